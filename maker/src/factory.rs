@@ -1,24 +1,14 @@
-//! `wearable factory`: makes one device's identity, its manifest and its label. Owns the manifest's form.
-//!
-//! A manifest says, signed by the maker, that this serial number is this device. It is JSON with an Ed25519 signature over
-//! the project's framing, and not COSE: the key and the verification are those of the firmware images, one more format
-//! would bring two parsers, and nobody but these programs reads it.
+//! `wearable factory`: makes one device's identity, its manifest and its label.
 
 use std::{
-    fmt,
     fs::{self, File},
     io::{self, Write},
     path::{Path, PathBuf},
-    str::FromStr,
 };
 
 use anyhow::Context;
 use clap::Args as Arguments;
-use crypto::{
-    Secret,
-    identity::{Signature, SigningKey, VerifyingKey},
-    purpose::StorageKey,
-};
+use crypto::{Secret, identity::SigningKey, purpose::StorageKey};
 use host::{
     clock::Clock,
     datadir::{self, DataDir},
@@ -29,10 +19,9 @@ use host::{
 use protocol::{
     id::{DeviceId, HardwareId},
     image::Header,
-    time::UnixMillis,
 };
+use provision::manifest::{LONGEST, Manifest, Serial};
 use rand_core::Rng;
-use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use serde_json::json;
 use wearable::{
     agent::{self, HARDWARE},
@@ -40,10 +29,6 @@ use wearable::{
 };
 
 use crate::{key, label};
-
-const FORMAT: u8 = 1;
-const PURPOSE: &str = "manifest";
-const LONGEST: usize = 4_096;
 
 /// What a person typed behind `factory`.
 #[derive(Debug, Clone, Arguments)]
@@ -85,133 +70,14 @@ pub struct FactoryArgs {
     pub json: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Serial(String);
-
-impl Serial {
-    /// As it is printed.
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl FromStr for Serial {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let allowed = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '-';
-        let digits = text.strip_prefix("SN-").filter(|rest| (1..=24).contains(&rest.len()));
-        digits
-            .filter(|rest| rest.chars().all(allowed))
-            .map(|_| Self(text.to_owned()))
-            .ok_or_else(|| format!("{text:?} is not SN- and 1 to 24 of A-Z 0-9 - (for example SN-000123)"))
-    }
-}
-
-impl<'de> Deserialize<'de> for Serial {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
-    }
-}
-
-/// What a maker says of a device. Only signing and [`Manifest::verify`] give one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Manifest {
-    pub serial: Serial,
-    pub device: DeviceId,
-    pub hardware: HardwareId,
-    pub made: UnixMillis,
-    /// Whether it is a program.
-    pub simulated: bool,
-}
-
-/// A manifest as a file, of which nothing is believed yet.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Signed {
-    format: u8,
-    serial: Serial,
-    device: String,
-    hardware: HardwareId,
-    made_unix_ms: u64,
-    simulated: bool,
-    maker: String,
-    signature: String,
-}
-
-impl Manifest {
-    /// As a signed JSON object.
-    ///
-    /// # Errors
-    /// None that can happen.
-    pub fn sign(&self, maker: &SigningKey) -> serde_json::Result<Vec<u8>> {
-        let signature = self.with_parts(|parts| maker.sign(PURPOSE, parts));
-        let mut file = serde_json::to_vec_pretty(&Signed {
-            format: FORMAT,
-            serial: self.serial.clone(),
-            device: self.device.to_string(),
-            hardware: self.hardware.clone(),
-            made_unix_ms: self.made.0,
-            simulated: self.simulated,
-            maker: hex::encode(maker.verifying_key().to_bytes()),
-            signature: hex::encode(signature.to_bytes()),
-        })?;
-        file.push(b'\n');
-        Ok(file)
-    }
-
-    /// Reads a manifest that this maker signed.
-    ///
-    /// # Errors
-    /// What is wrong with it, as the end of a sentence.
-    pub fn verify(bytes: &[u8], maker: &VerifyingKey) -> Result<Self, &'static str> {
-        let signed: Signed =
-            serde_json::from_slice(bytes).map_err(|_| "is no manifest; make one with wearable factory")?;
-        if signed.format != FORMAT {
-            return Err("is a manifest of another format; use the wearable program that made it");
-        }
-        if signed.maker != hex::encode(maker.to_bytes()) {
-            return Err("is signed by another maker's key");
-        }
-        let altered = "was altered after it was signed; fetch the maker's file again";
-        let manifest = Self {
-            serial: signed.serial,
-            device: signed.device.parse().map_err(|_| altered)?,
-            hardware: signed.hardware,
-            made: UnixMillis(signed.made_unix_ms),
-            simulated: signed.simulated,
-        };
-        let signature = hex::decode(&signed.signature).map_err(|_| altered)?;
-        let signature = Signature::from_bytes(&signature).map_err(|_| altered)?;
-        manifest.with_parts(|parts| maker.verify(PURPOSE, parts, &signature)).map_err(|_| altered)?;
-        Ok(manifest)
-    }
-
-    fn with_parts<T>(&self, use_them: impl FnOnce(&[&[u8]]) -> T) -> T {
-        use_them(&[
-            &[FORMAT],
-            self.serial.0.as_bytes(),
-            self.device.as_bytes(),
-            self.hardware.as_str().as_bytes(),
-            &self.made.0.to_be_bytes(),
-            &[u8::from(self.simulated)],
-        ])
-    }
-}
-
-impl fmt::Display for Manifest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let simulated = if self.simulated { "SIMULATED " } else { "" };
-        write!(
-            f,
-            "{simulated}device {} ({}), {}, made {}",
-            self.serial.0,
-            self.device,
-            self.hardware,
-            wearable_core::clock::utc(self.made)
-        )
-    }
+fn described(manifest: &Manifest) -> String {
+    let Manifest { serial, device, hardware, made, simulated } = manifest;
+    let simulated = if *simulated { "SIMULATED " } else { "" };
+    format!(
+        "{simulated}device {} ({device}), {hardware}, made {}",
+        serial.as_str(),
+        wearable_core::clock::utc(*made)
+    )
 }
 
 /// Makes a device, or checks a manifest, and says so.
@@ -236,7 +102,7 @@ pub fn run(args: &FactoryArgs, out: &mut impl Write) -> anyhow::Result<()> {
         });
         writeln!(out, "{fields}")?;
     } else {
-        write!(out, "{manifest}\n{places}")?;
+        write!(out, "{}\n{places}", described(&manifest))?;
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use std::fmt::Write;
 use fast_qr::{ECL, QRBuilder};
 use protocol::id::DeviceId;
 
-use crate::factory::Serial;
+use provision::manifest::Serial;
 
 /// Millimetres of a module of the QR code's symbol and the quiet zone around it.
 const SYMBOL: f64 = 25.0;

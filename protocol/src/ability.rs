@@ -41,6 +41,13 @@ impl Abilities {
         taken.iter().copied().collect()
     }
 
+    /// These, and one more message.
+    #[must_use]
+    pub fn and(mut self, opcode: Opcode) -> Self {
+        self.0.push(opcode as u8);
+        self
+    }
+
     /// Reads what a peer announces, or what was kept of it.
     ///
     /// # Errors

@@ -89,6 +89,8 @@ pub enum ToGateway {
     LiveSample(UnverifiedBatch),
     /// LIFE.
     Life(Life),
+    /// PROVISION, unread.
+    Provision(Vec<u8>),
     /// HEARTBEAT.
     Heartbeat,
     /// DISCONNECT.
@@ -110,6 +112,7 @@ impl ToGateway {
             Opcode::Help => codec::read(opcode, body).map(Self::Help),
             Opcode::LiveSample => codec::read(opcode, body).map(UnverifiedBatch::of).map(Self::LiveSample),
             Opcode::Life => Life::decode(body).map(Self::Life).map_err(|_| Fault::PeerMalformed(opcode)),
+            Opcode::Provision => Ok(Self::Provision(body.to_vec())),
             Opcode::Heartbeat if body.is_empty() => Ok(Self::Heartbeat),
             Opcode::Heartbeat => Err(Fault::PeerLimit("a client's heartbeat is empty")),
             Opcode::Disconnect => match codec::read::<Farewell>(opcode, body)? {
@@ -144,6 +147,8 @@ pub enum FromClient<'a> {
     LiveSample(&'a Sample),
     /// LIFE: the latest that it knows, to a gateway that lives an earlier one.
     Life(&'a Life),
+    /// PROVISION: the answer to an [`Instruction::Provision`].
+    Provision(&'a [u8]),
     /// HEARTBEAT.
     Heartbeat,
     /// DISCONNECT.
@@ -163,6 +168,7 @@ impl FromClient<'_> {
             Self::Help(help) => (Opcode::Help, of_patients(|| codec::encode(help))),
             Self::LiveSample(sample) => (Opcode::LiveSample, codec::encode(sample)),
             Self::Life(life) => (Opcode::Life, life.as_bytes().to_vec()),
+            Self::Provision(body) => (Opcode::Provision, body.to_vec()),
             Self::Heartbeat => (Opcode::Heartbeat, Vec::new()),
             Self::Disconnect(farewell) => (Opcode::Disconnect, codec::encode(farewell)),
         }
@@ -195,6 +201,8 @@ pub enum Instruction {
     Chunk(FirmwareChunk),
     /// CLOCK: a person vouches for the gateway's time; go by it, also if it was later once.
     Clock(UnixMillis),
+    /// PROVISION, also to a patient's program. Whoever announced it reads it: a board has no room for certificates.
+    Provision(Vec<u8>),
 }
 
 impl Instruction {
@@ -212,6 +220,7 @@ impl Instruction {
                 Self::Chunk(codec::decode::<FirmwareChunk>(body).map_err(malformed)?.check()?)
             }
             Opcode::Clock => Self::Clock(codec::decode(body).map_err(malformed)?),
+            Opcode::Provision => Self::Provision(body.to_vec()),
             _ => return Ok(None),
         }))
     }
@@ -223,6 +232,7 @@ impl Instruction {
             Self::Offer(offer) => (Opcode::FirmwareOffer, codec::encode(offer)),
             Self::Chunk(chunk) => (Opcode::FirmwareChunk, codec::encode(chunk)),
             Self::Clock(time) => (Opcode::Clock, codec::encode(time)),
+            Self::Provision(body) => (Opcode::Provision, body.clone()),
         }
     }
 }

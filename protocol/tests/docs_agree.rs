@@ -232,6 +232,8 @@ fn every_label_of_the_key_schedule_is_documented_and_used() {
         "pair confirm c",
         "pair enrol",
         "pair grant",
+        "provision c2g",
+        "provision g2c",
         "group step",
         "group aead",
         "alert",

@@ -995,6 +995,11 @@ fn play() -> Recording {
         }
     }
 
+    // A call for the code ABC-...; what is in such frames is pinned where it is made, in `vitalward-provision`.
+    seen.insert(
+        Opcode::Provision as u8,
+        (vitalward_protocol::frame::encode(Opcode::Provision, b"\x01ABC\x00"), None),
+    );
     seen.insert(Opcode::Error as u8, (error_frame(Fault::DeniedCodeWrong { tries_left: 2 }), None));
     Recording { json: json!({ "protocol": VERSION, "now_ms": START.wall.0, "scenes": scenes }), frames: seen }
 }

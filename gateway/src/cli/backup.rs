@@ -6,9 +6,9 @@ use std::{
     time::Duration,
 };
 
-use fast_qr::{ECL, QRBuilder};
 use host::exit::{Exit, Stop};
 use protocol::time::Readable;
+use provision::qr;
 
 use super::{Common, line, print::bytes};
 use crate::{
@@ -19,8 +19,6 @@ use crate::{
 
 /// How often whoever waits hears how far it is.
 const SOON: Duration = Duration::from_secs(1);
-/// Modules of white around a QR code.
-const QUIET: usize = 4;
 
 /// Sets the backup up in `folder`, copies now, or only says how it stands.
 pub(super) async fn backup(common: &Common, folder: Option<&Path>, now: bool) -> Result<Exit, Stop> {
@@ -146,33 +144,9 @@ fn on_paper(key: &RecoveryKeyView) -> String {
          Write these 12 words down NOW, or print this page. They are shown only once.\n\n{}\n\n\
          Keep the paper locked away, and not with the backup: both together open every patient's record.\n\
          Without it nobody can open a backup, not even the makers of this program.",
-        qr_code(&key.qr).unwrap_or_default(),
+        qr::printed(&key.qr).unwrap_or_default(),
         rows.join("\n")
     )
-}
-
-/// A QR code out of half blocks: black on white on paper, and on a terminal, which may be dark.
-pub(super) fn qr_code(text: &str) -> Option<String> {
-    let code = QRBuilder::new(text).ecl(ECL::M).build().ok()?;
-    let side = code.size + 2 * QUIET;
-    let is_dark = |row: usize, column: usize| {
-        let (row, column) = (row.checked_sub(QUIET)?, column.checked_sub(QUIET)?);
-        let place = (row < code.size && column < code.size).then_some(row * code.size + column)?;
-        code.data.get(place).map(|module| module.value())
-    };
-    let (begin, end) = if io::stdout().is_terminal() { ("\x1b[30;107m", "\x1b[0m") } else { ("", "") };
-    let half =
-        |row, column| match (is_dark(row, column) == Some(true), is_dark(row + 1, column) == Some(true)) {
-            (true, true) => '█',
-            (true, false) => '▀',
-            (false, true) => '▄',
-            (false, false) => ' ',
-        };
-    let rows = (0..side).step_by(2).map(|row| {
-        let blocks: String = (0..side).map(|column| half(row, column)).collect();
-        format!("{begin}{blocks}{end}\n")
-    });
-    Some(rows.collect())
 }
 
 #[cfg(test)]

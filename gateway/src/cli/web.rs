@@ -11,7 +11,7 @@ use std::{
 
 use host::exit::{Exit, Stop};
 
-use super::{Common, answered, backup::qr_code, json, line};
+use super::{Common, answered, json, line};
 use crate::{control::Request, ward::view::PagesView};
 
 pub(super) async fn web(common: &Common, network: Option<bool>) -> Result<(), Stop> {
@@ -40,7 +40,7 @@ fn on_network(pages: &PagesView) -> String {
          Sign in with name and PIN (gateway staff add). A browser there warns first, since it does not know this gateway.\n\
          So that it does: open {address}/trust and do what stands there. The certificate's fingerprint must be\n\n    {}\n\n\
          Only this machine again: gateway web --network=no",
-        qr_code(address).unwrap_or_default(),
+        provision::qr::printed(address).unwrap_or_default(),
         pages.authority
     )
 }

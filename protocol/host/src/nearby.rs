@@ -1,5 +1,6 @@
 //! How programs on one network find a gateway that has moved: it says over multicast DNS where it is, and clients ask. Anybody can
 //! answer, so an answer is no more than an address to try: who answers there is decided by the pinned keys alone.
+//! A gateway finds a device that shows a code in the same way, and there the code decides.
 
 use std::{
     collections::BTreeSet,
@@ -7,12 +8,19 @@ use std::{
     time::Duration,
 };
 
-use mdns_sd::{ResolvedService, ServiceDaemon, ServiceEvent, ServiceInfo};
-use protocol::{credential::ClientKind, id::GatewayId};
+use mdns_sd::{IfKind, ResolvedService, ServiceDaemon, ServiceEvent, ServiceInfo};
+use protocol::{credential::ClientKind, id::GatewayId, pairing::code::Selector};
+use rand_core::Rng;
 use tokio::time::{Instant, timeout_at};
+
+use crate::entropy::system_rng;
 
 /// What gateways are called there.
 const SERVICE: &str = "_vitalward._tcp.local.";
+/// And devices that show a code.
+const DEVICES: &str = "_vitalward-pair._tcp.local.";
+/// The first group of that code, which is public.
+const GROUP: &str = "group";
 /// What an answer says beside the ports.
 const ID: &str = "id";
 /// Addresses that are tried at most, whoever answers, and of each gateway.
@@ -25,7 +33,7 @@ pub const SEARCH_AGAIN: Duration = Duration::from_secs(20);
 /// Switches it off in clients: `VITALWARD_MDNS=off`.
 const SETTING: &str = "VITALWARD_MDNS";
 
-/// A gateway that is found until this is dropped.
+/// A gateway or a device that is found until this is dropped.
 pub struct Announced(ServiceDaemon);
 
 impl std::fmt::Debug for Announced {
@@ -109,14 +117,77 @@ pub async fn search(kind: ClientKind, wanted: Option<GatewayId>, patience: Durat
     found
 }
 
+/// With `is_local` nothing leaves this machine.
+fn daemon(is_local: bool) -> Result<Announced, mdns_sd::Error> {
+    let daemon = Announced(ServiceDaemon::new()?);
+    if is_local {
+        daemon.0.disable_interface(IfKind::All)?;
+        daemon.0.enable_interface(IfKind::LoopbackV4)?;
+    }
+    Ok(daemon)
+}
+
+/// Lets gateways find a device that listens for its code, by the code's first group. `None` where multicast DNS is off.
+///
+/// # Errors
+/// Why it cannot be found, in words.
+pub fn announce_device(selector: Selector, listen: SocketAddr) -> Result<Option<Announced>, String> {
+    let announce = || {
+        let name = format!("vitalward-{:016x}", system_rng().next_u64());
+        let named = Vec::from_iter(Some(listen.ip()).filter(|ip| !ip.is_unspecified()));
+        let told = [(GROUP, selector.to_string())];
+        let mut service = ServiceInfo::new(
+            DEVICES,
+            &name,
+            &format!("{name}.local."),
+            &named[..],
+            listen.port(),
+            &told[..],
+        )?;
+        // Nobody else has a random name, and asking for it would take a second.
+        service.set_requires_probe(false);
+        let daemon = daemon(listen.ip().is_loopback())?;
+        daemon.0.register(if named.is_empty() { service.enable_addr_auto() } else { service })?;
+        Ok(daemon)
+    };
+    is_allowed().then(announce).transpose().map_err(|error: mdns_sd::Error| error.to_string())
+}
+
+/// Where a device says that its code begins so, as soon as one does at an address that was not `tried`: two codes may begin alike.
+/// With `is_local` only devices on this machine are asked.
+pub async fn find_device(selector: Selector, tried: &[SocketAddr], is_local: bool) -> Option<SocketAddr> {
+    let daemon = is_allowed().then(|| daemon(is_local))?.ok()?;
+    let answers = daemon.0.browse(DEVICES).ok()?;
+    let (end, group) = (Instant::now() + SEARCH, selector.to_string());
+    while let Ok(Ok(answer)) = timeout_at(end, answers.recv_async()).await {
+        let ServiceEvent::ServiceResolved(service) = answer else { continue };
+        let addresses =
+            service.get_addresses().iter().map(|ip| SocketAddr::new(ip.to_ip_addr(), service.get_port()));
+        // At another of its addresses it is the same device, and each try costs it a guess.
+        let is_tried = addresses.clone().any(|address| tried.contains(&address));
+        if is_tried || service.get_property_val_str(GROUP) != Some(&group) {
+            continue;
+        }
+        if let Some(address) = addresses.filter(|address| can_be_dialled(address.ip())).min() {
+            return Some(address);
+        }
+    }
+    None
+}
+
+/// Whether one machine can be meant by this address alone.
+#[must_use]
+pub fn can_be_dialled(ip: IpAddr) -> bool {
+    !ip.is_multicast() && !ip.is_unspecified() && !is_of_a_link(ip)
+}
+
 /// Which gateway this is, and where it takes such clients.
 fn places(service: &ResolvedService, kind: ClientKind) -> Option<(GatewayId, Vec<SocketAddr>)> {
     let gateway = service.get_property_val_str(ID)?.parse().ok()?;
     let port = service.get_property_val_str(&kind.to_string())?.parse().ok()?;
     // The old kind of address first: more homes have a way for it.
     let mut addresses: Vec<IpAddr> = service.get_addresses().iter().map(|ip| ip.to_ip_addr()).collect();
-    addresses
-        .retain(|ip| !ip.is_loopback() && !ip.is_multicast() && !ip.is_unspecified() && !is_of_a_link(*ip));
+    addresses.retain(|ip| !ip.is_loopback() && can_be_dialled(*ip));
     addresses.sort_unstable();
     let addresses = addresses.into_iter().take(MOST_OF_ONE).map(|ip| SocketAddr::new(ip, port));
     Some((gateway, addresses.collect()))

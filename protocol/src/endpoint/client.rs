@@ -262,6 +262,7 @@ impl ClientEndpoint {
             ToClient::VitalsAck(seq) => Event::VitalsAcked(seq),
             ToClient::Instruction(instruction) => match self.identity.id.kind() {
                 ClientKind::Wearable => Event::Instruction(instruction),
+                ClientKind::Patient if record.opcode == Opcode::Provision => Event::Instruction(instruction),
                 ClientKind::Patient => {
                     let state = "in session as a patient's client";
                     return Err(Fault::PeerOutOfOrder { opcode: record.opcode, state });

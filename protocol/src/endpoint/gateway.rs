@@ -88,6 +88,8 @@ pub enum Event {
     LiveSample(Sample),
     /// The client knows a later life of this gateway, if this verifies.
     Life(Life),
+    /// The answer to an order about its provisioning, unread.
+    Provision(Vec<u8>),
     /// The client ended the session on purpose.
     Disconnected(Farewell),
     /// The conversation is over because of this. Send what is left to transmit, then close.
@@ -245,6 +247,7 @@ impl GatewayEndpoint {
             },
             (ToGateway::LiveSample(_), _) => return Err(out_of_place(Opcode::LiveSample)),
             (ToGateway::Life(life), _) => Event::Life(life),
+            (ToGateway::Provision(body), _) => Event::Provision(body),
             (ToGateway::Disconnect(farewell), _) => {
                 self.state = State::Closed;
                 Event::Disconnected(farewell)
@@ -312,7 +315,11 @@ impl GatewayEndpoint {
     /// As [`Self::say`].
     pub fn welcome(&mut self, token: [u8; 16], expires: UnixMillis, now: Now) -> Result<(), Fault> {
         self.say(&FromGateway::Token(token, expires), now)?;
-        self.say(&FromGateway::Abilities(Abilities::of_gateway(self.kind)), now)
+        let mut taken = Abilities::of_gateway(self.kind);
+        if matches!(&self.state, State::Established(session) if session.peer.takes(Opcode::Provision)) {
+            taken = taken.and(Opcode::Provision);
+        }
+        self.say(&FromGateway::Abilities(taken), now)
     }
 
     /// Seals any bytes as a record, as a peer may that holds the session's keys and keeps no other rule.

@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 
 use super::{
     Enrol, Grant, PairingKeys, Reply, Signed, Start, code::PairingCode, network::NetworkCredentials,
-    pake_identities,
+    pake_identities, sealed::SealedChannel,
 };
 use crate::{
     VERSION, codec,
@@ -115,6 +115,12 @@ pub struct AwaitGrant {
 }
 
 impl AwaitGrant {
+    /// The client's end of what else is said under this pairing. Take it once: each one counts from the beginning.
+    #[must_use]
+    pub fn channel(&self) -> SealedChannel {
+        SealedChannel::new(&self.keys, "provision c2g", "provision g2c")
+    }
+
     /// Takes the body of PAIR_GRANT. Store what it gives, then log in.
     ///
     /// # Errors

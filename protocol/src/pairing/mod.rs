@@ -18,6 +18,7 @@ pub mod code;
 pub mod initiator;
 pub mod network;
 pub mod responder;
+pub mod sealed;
 
 use alloc::vec::Vec;
 

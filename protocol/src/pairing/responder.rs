@@ -10,6 +10,7 @@ use super::{
     code::{Password, Selector},
     network::NetworkCredentials,
     pake_identities,
+    sealed::SealedChannel,
 };
 use crate::{
     codec,
@@ -51,8 +52,21 @@ impl Pairing {
         if start.kind != kind || !channel.admits(kind) {
             return Err(Fault::PeerSuite);
         }
+        Self::of(start, body, channel)
+    }
+
+    /// Reads the PAIR_START of a device of either kind that the gateway has called.
+    ///
+    /// # Errors
+    /// Malformed bytes, or another version.
+    pub fn parse_called(body: Vec<u8>) -> Result<Self, Fault> {
+        check_version(Opcode::PairStart, &body)?;
+        Self::of(codec::read(Opcode::PairStart, &body)?, body, Channel::Plain)
+    }
+
+    fn of(start: Start, body: Vec<u8>, channel: Channel) -> Result<Self, Fault> {
         let selector = Selector::from_bytes(start.selector).map_err(|_| Fault::DeniedCodeUnknown)?;
-        Ok(Self { channel, kind, selector, pake: start.pake, body })
+        Ok(Self { channel, kind: start.kind, selector, pake: start.pake, body })
     }
 
     /// Which offer is meant.
@@ -156,6 +170,18 @@ pub struct Enrolment {
 }
 
 impl Enrolment {
+    /// The gateway's end of what else is said under this pairing. Take it once: each one counts from the beginning.
+    #[must_use]
+    pub fn channel(&self) -> SealedChannel {
+        SealedChannel::new(&self.keys, "provision g2c", "provision c2g")
+    }
+
+    /// The key that it will log in with.
+    #[must_use]
+    pub const fn login(&self) -> &LoginVerifyingKey {
+        &self.login
+    }
+
     /// The offer whose code it knew.
     #[must_use]
     pub const fn selector(&self) -> Selector {

@@ -100,6 +100,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             Instruction::Waveform(request) => self.show(*request, now),
             Instruction::Offer(offer) => self.handle_offer(offer, now),
             Instruction::Chunk(chunk) => self.handle_chunk(chunk, now),
+            Instruction::Provision(_) => {}
             Instruction::Clock(time) => {
                 self.clock.forget();
                 self.configuration.floor = None;

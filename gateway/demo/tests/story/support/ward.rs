@@ -55,6 +55,9 @@ impl Spot {
             .args(arguments)
             .env("VITALWARD_HOME", self.path())
             .env("VITALWARD_MDNS", "off")
+            .env("VITALWARD_PROVISION_LISTEN", "127.0.0.1:0")
+            // A container may have no id of its own.
+            .env("VITALWARD_MACHINE_ID", "/proc/sys/kernel/random/boot_id")
             // Whoever runs the stories need not hear their emergencies.
             .env("PULSE_SERVER", "none")
             .envs(self.clock.iter().cloned());

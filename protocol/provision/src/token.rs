@@ -1,0 +1,132 @@
+//! What a device's QR code says: seven fields of JSON, of which `pairingToken` signs the others with the key that the device will
+//! have certified. Who has scanned it takes no other key.
+
+use std::net::SocketAddr;
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use crypto::identity::{Signature, SigningKey, VerifyingKey};
+use protocol::{pairing::code::PairingCode, time::UnixMillis};
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use crate::{
+    message::{Identity, decode, encode},
+    rfc3339,
+};
+
+const PURPOSE: &str = "provision token";
+/// Longest text of a QR code, in bytes.
+pub const LONGEST: usize = 2_048;
+
+/// What a token says.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claims {
+    /// The device's public key, Ed25519.
+    pub key: [u8; 32],
+    /// Who it is.
+    pub identity: Identity,
+    /// Where it listens.
+    pub address: SocketAddr,
+    /// When its code ends, by its own clock.
+    pub expires: UnixMillis,
+    /// Another one in each QR code.
+    pub random: [u8; 16],
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Fields {
+    device_id: String,
+    device_serial: String,
+    ip_address: String,
+    pairing_code: String,
+    pairing_token: String,
+    expires_at: String,
+    firmware_version: String,
+}
+
+impl Claims {
+    /// The text of the QR code.
+    #[must_use]
+    pub fn sign(&self, code: PairingCode, key: &SigningKey) -> String {
+        let mut token = encode(self);
+        token.extend(key.sign(PURPOSE, &[&token, code.to_string().as_bytes()]).to_bytes());
+        serde_json::to_string(&self.fields(code.to_string(), STANDARD.encode(token))).unwrap_or_default()
+    }
+
+    fn fields(&self, pairing_code: String, pairing_token: String) -> Fields {
+        Fields {
+            device_id: self.identity.device_id(),
+            device_serial: self.identity.serial.to_string(),
+            ip_address: self.address.to_string(),
+            pairing_code,
+            pairing_token,
+            expires_at: rfc3339(self.expires),
+            firmware_version: self.identity.firmware.clone(),
+        }
+    }
+}
+
+/// A text that is not what a device shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum BadScan {
+    /// Something else.
+    #[error(
+        "this is not the QR code that a device shows for provisioning; scan the one on its screen, not the one on its label"
+    )]
+    Other,
+    /// Its token does not sign its fields.
+    #[error("its token does not sign what it says")]
+    Forged,
+}
+
+/// A QR code whose token signs all that it says.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Scan {
+    code: PairingCode,
+    claims: Claims,
+}
+
+impl Scan {
+    /// Reads the text of a QR code.
+    ///
+    /// # Errors
+    /// [`BadScan`].
+    pub fn parse(text: &str) -> Result<Self, BadScan> {
+        let fields = (text.len() <= LONGEST).then(|| serde_json::from_str::<Fields>(text).ok());
+        let fields = fields.flatten().ok_or(BadScan::Other)?;
+        let scan = Self::of(&fields.device_id, &fields.pairing_code, &fields.pairing_token)?;
+        let signed = scan.claims.fields(fields.pairing_code.clone(), fields.pairing_token.clone());
+        if signed == fields { Ok(scan) } else { Err(BadScan::Forged) }
+    }
+
+    /// The same out of three of its fields.
+    ///
+    /// # Errors
+    /// [`BadScan::Forged`].
+    pub fn of(device_id: &str, code: &str, token: &str) -> Result<Self, BadScan> {
+        let read = || {
+            let code: PairingCode = code.parse().ok()?;
+            let token = STANDARD.decode(Some(token).filter(|token| token.len() <= LONGEST)?).ok()?;
+            let (signed, signature) = token.split_last_chunk::<64>()?;
+            let claims: Claims = decode(signed)?;
+            let (key, signature) =
+                (VerifyingKey::from_bytes(&claims.key).ok()?, Signature::from_bytes(signature).ok()?);
+            key.verify(PURPOSE, &[signed, code.to_string().as_bytes()], &signature).ok()?;
+            (claims.identity.device_id() == device_id).then_some(Self { code, claims })
+        };
+        read().ok_or(BadScan::Forged)
+    }
+
+    /// The pairing code.
+    #[must_use]
+    pub const fn code(&self) -> PairingCode {
+        self.code
+    }
+
+    /// What its token says.
+    #[must_use]
+    pub const fn claims(&self) -> &Claims {
+        &self.claims
+    }
+}

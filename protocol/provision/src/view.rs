@@ -1,0 +1,155 @@
+//! A device's provisioning as its person sees it: as JSON, in lines, and on a screen. The same on a wearable and a patient's computer.
+
+use std::fmt;
+
+use host::text::wrap;
+use ratatui::{
+    buffer::Buffer,
+    layout::{Constraint, Layout, Rect},
+    style::{Color, Style},
+    text::{Line, Text},
+    widgets::{Clear, Widget},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{certificate::Status, device::Action, qr::Qr, state::State};
+
+/// Columns that the words need beside a QR code.
+const BESIDE: u16 = 32;
+
+/// `8:45 remaining`.
+#[must_use]
+pub fn countdown(seconds: u64) -> String {
+    format!("{}:{:02} remaining", seconds / 60, seconds % 60)
+}
+
+/// How it stands; what `ctl provision show --json` prints.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct View {
+    /// How far it is.
+    pub provisioning_state: State,
+    /// The code, while it is shown.
+    pub pairing_code: Option<String>,
+    /// The text of the QR code, while it is shown.
+    pub qr_code_data: Option<String>,
+    /// Seconds for which the code still works.
+    pub expiration_time: u64,
+    /// In [`State::Error`]: why, and what to do.
+    pub error_message: Option<String>,
+    /// Whether it has a configuration that has worked.
+    pub is_provisioned: bool,
+    /// Where it logs in.
+    pub server_url: Option<String>,
+    /// How its certificate stands.
+    pub certificate_status: Status,
+    /// When that ends, RFC 3339.
+    pub certificate_expires_at: Option<String>,
+}
+
+// By hand: the code must not reach a log.
+impl fmt::Debug for View {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "View({}, {:?}, ..)", self.provisioning_state, self.error_message)
+    }
+}
+
+impl View {
+    /// What its person is offered: the key, its words, what it does.
+    #[must_use]
+    pub fn buttons(&self) -> Vec<(char, &'static str, Action)> {
+        let cancel = ('c', "Cancel provisioning", Action::Cancel);
+        match self.provisioning_state {
+            State::NotProvisioned => vec![('s', "Enter provisioning mode", Action::Start)],
+            State::Provisioned => vec![('s', "Re-provision device", Action::Start)],
+            State::ReadyToPair | State::Reprovisioning => {
+                vec![('r', "Regenerate QR code", Action::Regenerate), cancel]
+            }
+            State::Error => vec![('r', "Retry with a new code", Action::Regenerate), cancel],
+            State::Pairing | State::Configuring => vec![cancel],
+            State::Validating => Vec::new(),
+        }
+    }
+
+    /// All but the QR code: state, code and countdown first.
+    #[must_use]
+    pub fn sentences(&self) -> Vec<String> {
+        let state = self.provisioning_state;
+        let head = self.pairing_code.as_ref().map_or_else(
+            || state.to_string(),
+            |code| format!("{state}: {code}, {}", countdown(self.expiration_time)),
+        );
+        let message = match state {
+            State::NotProvisioned => "This device belongs to no gateway.",
+            State::ReadyToPair => "A technician scans the QR code, or types the code at the gateway.",
+            State::Reprovisioning => {
+                "A technician scans or types the code. Until then all goes on as before."
+            }
+            State::Pairing => "A gateway is calling.",
+            State::Configuring => "Checking the configuration.",
+            State::Validating => "Testing the connection.",
+            State::Provisioned if self.certificate_status == Status::None => {
+                "Paired without a certificate. That keeps working; re-provisioning adds one and keeps all settings."
+            }
+            State::Provisioned => "This device belongs to its gateway.",
+            State::Error => self.error_message.as_deref().unwrap_or_default(),
+        };
+        let mut sentences = vec![head, message.to_owned()];
+        if matches!(state, State::Provisioned | State::Error) {
+            sentences.extend(self.server_url.iter().map(|url| format!("Server: {url}")));
+            let day = self.certificate_expires_at.as_ref().and_then(|time| time.get(..10));
+            sentences.extend(day.map(|day| format!("Certificate: {}, until {day}", self.certificate_status)));
+        }
+        sentences
+    }
+
+    /// For standard output, with the QR code.
+    #[must_use]
+    pub fn printed(&self) -> String {
+        self.qr().map(|qr| qr.printed()).unwrap_or_default() + &self.sentences().join("\n")
+    }
+
+    fn qr(&self) -> Option<Qr> {
+        Qr::for_screen(self.qr_code_data.as_deref()?)
+    }
+
+    fn words(&self, width: u16, note: Option<String>) -> Text<'static> {
+        let kept = |text: String| text.replace(' ', &host::text::KEPT_TOGETHER.to_string());
+        let buttons: Vec<_> =
+            self.buttons().iter().map(|(key, words, _)| kept(format!("[{key}] {words}"))).collect();
+        let all = self.sentences().into_iter().chain(note).chain([buttons.join(" ")]).enumerate();
+        all.flat_map(|(n, sentence)| {
+            let style = if n == 0 { Style::new().bold() } else { Style::new() };
+            wrap(&sentence, width.into()).into_iter().map(move |line| Line::styled(line, style))
+        })
+        .collect()
+    }
+}
+
+/// The words stand above the QR code, or beside it where only that fits; a QR code is never cut.
+impl Widget for &View {
+    fn render(self, area: Rect, buffer: &mut Buffer) {
+        Clear.render(area, buffer);
+        let words = self.words(area.width, None);
+        let Some(qr) = self.qr() else { return words.render(area, buffer) };
+        let cells = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
+        let (width, height, above) = (cells(qr.side()), cells(qr.side().div_ceil(2)), cells(words.height()));
+        let [for_words, for_code] = if area.width >= width && area.height >= height.saturating_add(above) {
+            Layout::vertical([Constraint::Length(above), Constraint::Fill(1)]).areas(area)
+        } else if area.width >= width + BESIDE && area.height >= height {
+            let [left, right] =
+                Layout::horizontal([Constraint::Length(width + 2), Constraint::Fill(1)]).areas(area);
+            [right, left]
+        } else {
+            let (columns, rows) =
+                (width + buffer.area.width - area.width, height + 3 + buffer.area.height - area.height);
+            let note = format!(
+                "The QR code needs {columns} columns and {rows} lines: enlarge this window or make its letters smaller. The code works without it."
+            );
+            return self.words(area.width, Some(note)).render(area, buffer);
+        };
+        self.words(for_words.width, None).render(for_words, buffer);
+        let code = qr.rows().collect::<Text<'_>>().style(Style::new().fg(Color::Black).bg(Color::White));
+        code.render(Rect { width, height, ..for_code }, buffer);
+    }
+}

@@ -1,0 +1,88 @@
+//! The frames of a call on its socket. Whatever goes wrong with them is a [`Failure::Network`].
+
+use std::time::Duration;
+
+use protocol::{
+    endpoint::LOGIN_LIMIT,
+    frame::{Frame, FrameReader, MAX_BODY_BEFORE_LOGIN},
+    opcode::Opcode,
+    pairing::sealed::SealedChannel,
+};
+use serde::{Serialize, de::DeserializeOwned};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    time::timeout,
+};
+
+use crate::{
+    failure::Failure,
+    message::{decode, encode},
+};
+
+#[derive(Debug)]
+pub(crate) struct Wire {
+    stream: TcpStream,
+    reader: FrameReader,
+    /// Longest wait for a frame.
+    pub(crate) patience: Duration,
+}
+
+impl Wire {
+    pub(crate) fn new(stream: TcpStream) -> Self {
+        // Without it the call only takes longer.
+        stream.set_nodelay(true).ok();
+        Self { stream, reader: FrameReader::new(MAX_BODY_BEFORE_LOGIN), patience: LOGIN_LIMIT }
+    }
+
+    pub(crate) async fn send(&mut self, frame: &[u8]) -> Result<(), Failure> {
+        timeout(LOGIN_LIMIT, self.stream.write_all(frame)).await.map_err(lost)?.map_err(lost)
+    }
+
+    pub(crate) async fn next(&mut self) -> Result<Frame, Failure> {
+        let next = async {
+            loop {
+                if let Some(frame) = self.reader.next_frame().map_err(lost)? {
+                    return Ok(frame);
+                }
+                let mut bytes = Vec::with_capacity(MAX_BODY_BEFORE_LOGIN);
+                if self.stream.read_buf(&mut bytes).await.map_err(lost)? == 0 {
+                    return Err(Failure::Network);
+                }
+                self.reader.push(&bytes);
+            }
+        };
+        timeout(self.patience, next).await.map_err(lost)?
+    }
+
+    /// The body of the next frame. ERROR is how a gateway says that its code is another.
+    pub(crate) async fn body_of(&mut self, opcode: Opcode) -> Result<Vec<u8>, Failure> {
+        match self.next().await? {
+            frame if frame.opcode == opcode => Ok(frame.body),
+            Frame { opcode: Opcode::Error, .. } => Err(Failure::CodeInvalid),
+            _ => Err(Failure::Network),
+        }
+    }
+}
+
+/// A call from PAIR_ENROL on.
+#[derive(Debug)]
+pub(crate) struct SealedWire {
+    pub(crate) wire: Wire,
+    pub(crate) channel: SealedChannel,
+}
+
+impl SealedWire {
+    pub(crate) async fn send(&mut self, message: &(impl Serialize + Sync)) -> Result<(), Failure> {
+        self.wire.send(&self.channel.seal(&encode(message)).map_err(lost)?).await
+    }
+
+    pub(crate) async fn next<T: DeserializeOwned>(&mut self) -> Result<T, Failure> {
+        let body = self.wire.body_of(Opcode::Provision).await?;
+        decode(&self.channel.open(&body).map_err(lost)?).ok_or(Failure::Network)
+    }
+}
+
+pub(crate) fn lost<E>(_: E) -> Failure {
+    Failure::Network
+}
