@@ -21,7 +21,7 @@ use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 use crate::{
     api::{Api, By},
     backup::Backup,
-    config::Config,
+    config::{Config, Profile},
     control,
     happening::Happening,
     keyfile,
@@ -97,13 +97,24 @@ pub struct Facts {
     pub left_unrecorded: Unrecorded,
     /// Whether it is a backup that somebody looks at: nothing may be changed.
     pub is_only_shown: bool,
+    /// For how long a device's code is taken.
+    pub code_lifetime: Duration,
+    /// Whether multicast DNS may leave this machine.
+    pub mdns: bool,
+    /// What it is run for.
+    pub profile: Profile,
 }
 
 impl Facts {
     /// Where a port is reached from other machines. A port that was said beside the name is the patients'.
     pub(crate) fn reached_at(&self, listen: SocketAddr, is_patients: bool) -> Option<String> {
         let own = nearby::reached_at(listen)?;
-        let Some(said) = &self.address else { return Some(own.to_string()) };
+        self.said_address(listen, is_patients).or_else(|| Some(own.to_string()))
+    }
+
+    /// The same as far as somebody said it.
+    pub(crate) fn said_address(&self, listen: SocketAddr, is_patients: bool) -> Option<String> {
+        let said = self.address.as_ref()?;
         match parse_address(said) {
             Err(_) => Some(format!("{said}:{}", listen.port())),
             Ok(whole) if is_patients => Some(whole),
@@ -143,9 +154,15 @@ impl Gateway {
             }
             let now = clock.now().wall;
             let identity = identity(&store, config, left_unrecorded, now).await?;
-            let tls = tls::server_config(&identity, config.require_post_quantum)?;
             let ward = Ward::new(Arc::new(identity.keys), store.clone(), clock);
             ward.take_over(&left).await?;
+            ward.learn_authority().await?;
+            let tls = tls::server_config(
+                identity.tls_certificate,
+                &identity.tls_key,
+                Arc::clone(&ward),
+                config.require_post_quantum,
+            )?;
             let context = Arc::new(Context {
                 ward: Arc::clone(&ward),
                 limits: limits.clone(),
@@ -165,6 +182,9 @@ impl Gateway {
                 key_protection: protection,
                 left_unrecorded,
                 is_only_shown: false,
+                code_lifetime: config.code_lifetime,
+                mdns: config.mdns,
+                profile: config.profile,
             };
             let backup = Backup::open(Arc::clone(&ward), data_dir.path()).await?;
             let api = Arc::new(Api::new(Arc::clone(&ward), facts.clone(), limits, Arc::clone(&backup)));
@@ -344,6 +364,9 @@ impl Shown {
             key_protection: "a copy for looking at",
             left_unrecorded: Unrecorded::default(),
             is_only_shown: true,
+            code_lifetime: provision::device::CODE_LIFETIME,
+            mdns: false,
+            profile: Profile::Production,
         };
         let backup = Backup::open(Arc::clone(&ward), data_dir.path()).await?;
         let api = Api::new(ward, facts, Limits::new(raise_descriptor_limit()), backup);

@@ -5,6 +5,7 @@ mod alarms;
 mod alert;
 mod ask;
 mod backup;
+mod batch;
 mod carry_out;
 mod help;
 mod invite;
@@ -17,6 +18,7 @@ mod pairing;
 mod patient;
 mod print;
 mod proof;
+mod provision;
 mod rehearsal;
 mod restore;
 mod rotate;
@@ -53,6 +55,7 @@ pub use self::{
     pairing::{only_here, short_line},
     patient::PatientVerb,
     proof::AlertsVerb,
+    provision::{CertVerb, ProvisionVerb},
     rehearsal::LimitsVerb,
     run::{RunArgs, Settings, Start},
     staff::{StaffVerb, Switch, TokenVerb},

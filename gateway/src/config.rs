@@ -15,6 +15,7 @@ use host::{
     file,
 };
 use protocol::id::DoctorId;
+use provision::device::{CODE_LIFETIME, parse_lifetime};
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
 use crate::store::retention::Keep;
@@ -53,6 +54,10 @@ pub struct Config {
     pub address: Option<String>,
     /// Whether clients on the same network find it when it has moved.
     pub mdns: bool,
+    /// For how long a device's code is taken.
+    pub code_lifetime: Duration,
+    /// What it is run for.
+    pub profile: Profile,
     /// Whether verbs find it wherever its data folder is. Not a demo's: nobody's alert shall go there.
     pub announced: bool,
 }
@@ -73,6 +78,8 @@ impl Config {
             keep: Keep::default(),
             address: None,
             mdns: true,
+            code_lifetime: CODE_LIFETIME,
+            profile: Profile::Production,
             announced: false,
         }
     }
@@ -105,6 +112,21 @@ pub struct ConfigFile {
     pub address: Option<String>,
     /// `mdns = true`.
     pub mdns: Option<bool>,
+    /// `code_lifetime = "10m"`.
+    #[serde(default, deserialize_with = "length")]
+    pub code_lifetime: Option<String>,
+    /// `profile = "production"`.
+    pub profile: Option<Profile>,
+}
+
+/// What a gateway is run for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "snake_case")]
+pub enum Profile {
+    /// For patients.
+    Production,
+    /// To try things: provisioning can be simulated.
+    Development,
 }
 
 /// Where browsers are served, if they are.
@@ -214,6 +236,11 @@ impl ConfigFile {
             config.address = Some(parse_reached(address).map_err(|why| Stop::new(Exit::Configuration, why))?);
         }
         config.mdns = self.mdns.unwrap_or(config.mdns);
+        if let Some(text) = &self.code_lifetime {
+            config.code_lifetime = parse_lifetime(text)
+                .map_err(|why| Stop::new(Exit::Configuration, format!("code_lifetime: {why}")))?;
+        }
+        config.profile = self.profile.unwrap_or(config.profile);
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! What happened, as values. The journal keeps them, event lines are made of them, and `sentence` says them to people; nothing
 //! is read back from a text.
 
+mod provisioning;
 mod steps;
 mod text;
 
@@ -11,7 +12,10 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-pub use self::steps::{BackupStep, Heart, StaffStep, Stay, Step};
+pub use self::{
+    provisioning::{Provisioning, ProvisioningStep},
+    steps::{BackupStep, Heart, StaffStep, Stay, Step},
+};
 use crate::{
     api::By,
     store::StoreHealth,
@@ -89,6 +93,40 @@ pub enum Happening {
         kind: ClientKind,
         /// Whose it is or will be.
         patient: PatientId,
+    },
+    /// A step of a provisioning.
+    Provisioning(Provisioning),
+    /// A device has its next certificate, and the last one is revoked.
+    CertificateRenewed {
+        /// Which.
+        #[serde(with = "text")]
+        client: ClientId,
+        /// Until when, RFC 3339.
+        expires: String,
+        /// Who asked for it; null: it was due.
+        by: Option<By>,
+    },
+    /// A device is told to erase itself.
+    FactoryReset {
+        /// Which.
+        #[serde(with = "text")]
+        client: ClientId,
+        /// Samples that it had not sent.
+        unsent: u64,
+        /// By whom.
+        by: By,
+    },
+    /// A maker's word that a serial number is this device was taken.
+    ManifestImported {
+        /// The number.
+        serial: String,
+        /// The device.
+        #[serde(with = "text")]
+        client: ClientId,
+        /// Whether the maker's key was given.
+        verified: bool,
+        /// By whom.
+        by: By,
     },
     /// A patient comes, goes, or is entered differently. What the clinic calls them stays out of it.
     Patient {

@@ -11,7 +11,9 @@ use protocol::{
 use ratatui::text::Span;
 
 use crate::{
-    happening::{BackupStep, Client, Happening, Heart, StaffStep, Stay, Step},
+    happening::{
+        BackupStep, Client, Happening, Heart, Provisioning, ProvisioningStep, StaffStep, Stay, Step,
+    },
     store::StoreHealth,
     ward::{
         alarms::{Condition, Priority, Standing, Step as AlarmStep},
@@ -39,6 +41,10 @@ impl Happening {
         let who = |Client { id, patient }: &Client| match id {
             ClientId::Patient(_) => patient.to_string(),
             ClientId::Wearable(device) => format!("{patient}'s wearable {}", name(device)),
+        };
+        let device = |id: &ClientId| match id {
+            ClientId::Patient(patient) => format!("{patient}'s computer"),
+            ClientId::Wearable(device) => format!("wearable {}", name(device)),
         };
         let by = |by: &Option<_>| by.as_ref().map_or_else(String::new, |by| format!(", by {by}"));
         match self {
@@ -86,6 +92,42 @@ impl Happening {
                         (Tone::Plain, format!("{patient}'s {what} is revoked{}", by(who)))
                     }
                 }
+            }
+            Self::Provisioning(Provisioning { step, device: id, error, by: who, .. }) => {
+                let (device, by) = (id.parse().map_or_else(|_| "a device".into(), |id| device(&id)), by(who));
+                let said = match step {
+                    ProvisioningStep::ProvisioningModeEntered => format!("provisioning started{by}"),
+                    ProvisioningStep::ReprovisioningStarted => {
+                        format!("re-provisioning of {device} started{by}")
+                    }
+                    ProvisioningStep::PairingCodeGenerated => format!("the code of {device} was given{by}"),
+                    ProvisioningStep::PairingCodeValidated => format!("{device} proved its code"),
+                    ProvisioningStep::ConfigurationReceived => format!("{device} received its configuration"),
+                    ProvisioningStep::ConfigurationApplied => format!("{device} applied its configuration"),
+                    ProvisioningStep::ConnectionTested => format!("{device} tested its connection"),
+                    ProvisioningStep::ProvisioningCompleted => {
+                        return (Tone::Good, format!("{device} is provisioned"));
+                    }
+                    ProvisioningStep::ProvisioningFailed => format!("{device} was not provisioned{by}"),
+                };
+                match error {
+                    Some(error) => (Tone::Warning, format!("{said}: {error}")),
+                    None => (Tone::Plain, said),
+                }
+            }
+            Self::CertificateRenewed { client, expires, by: who } => {
+                (Tone::Plain, format!("{} has a new certificate until {expires}{}", device(client), by(who)))
+            }
+            Self::FactoryReset { client, unsent, by } => (
+                Tone::Warning,
+                format!(
+                    "{} is told to erase itself, with {}, by {by}",
+                    device(client),
+                    several(*unsent, "unsent sample")
+                ),
+            ),
+            Self::ManifestImported { serial, by, .. } => {
+                (Tone::Plain, format!("the manifest of {serial} was imported, by {by}"))
             }
             Self::Patient { step, patient, by } => {
                 let said = match step {

@@ -348,7 +348,15 @@ impl Node {
             let source = IpAddr::from(Ipv4Addr::from_bits(u32::try_from(id.0).unwrap()));
             let place = program.context.limits.place(kind).await.unwrap();
             let context = Arc::clone(&program.context);
-            tokio::spawn(connection::serve(theirs, (source, 1).into(), place, kind, channel, false, context));
+            tokio::spawn(connection::serve(
+                theirs,
+                (source, 1).into(),
+                place,
+                kind,
+                channel,
+                gateway::net::tls::Agreed::default(),
+                context,
+            ));
             let ear = tokio::spawn(listen(id, reader, Arc::clone(&program.said))).abort_handle();
             program.lines.insert(id, Line { writer, ear });
         });

@@ -4,7 +4,9 @@
 mod browser;
 mod by;
 mod login;
+mod needs;
 mod picture;
+mod provisioning;
 mod request;
 mod rights;
 mod staff;
@@ -19,6 +21,7 @@ use protocol::{
     time::UnixMillis,
     waveform::{MAX_SECONDS, Signal},
 };
+use provision::token::Scan;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -26,17 +29,25 @@ use tokio::sync::watch;
 pub(crate) use self::browser::{Entry, Served, Session};
 pub(crate) use self::by::token_name;
 pub(crate) use self::picture::Values;
-use self::{browser::Browsers, login::Tries, picture::Pictures, rights::Right, staff::staff};
+use self::{
+    browser::Browsers,
+    login::Tries,
+    picture::Pictures,
+    provisioning::{provisioning, typed},
+    rights::Right,
+    staff::staff,
+};
 pub use self::{
     by::{By, Role, Via},
     login::Login,
+    provisioning::Assignment,
     request::Request,
 };
 pub use crate::person::Details;
 use crate::{
     app::Facts,
     backup::{Backup, BackupError},
-    net::limits::Limits,
+    net::{limits::Limits, station::Station},
     store::StoreError,
     ward::{
         Ward,
@@ -68,6 +79,7 @@ pub struct Api {
     pictures: Pictures,
     tries: tokio::sync::Mutex<Tries>,
     browsers: Browsers,
+    station: Arc<Station>,
     /// Who asked the gateway to stop.
     stopping: watch::Sender<Option<By>>,
 }
@@ -76,7 +88,18 @@ impl Api {
     pub(crate) fn new(ward: Arc<Ward>, facts: Facts, limits: Limits, backup: Arc<Backup>) -> Self {
         let (pictures, tries) = (Pictures::new(), tokio::sync::Mutex::default());
         let browsers = Browsers::new(&ward.identity().alerts);
-        Self { ward, facts, limits, backup, pictures, tries, browsers, stopping: watch::Sender::new(None) }
+        let station = Station::new(Arc::clone(&ward), facts.clone());
+        Self {
+            ward,
+            facts,
+            station,
+            limits,
+            backup,
+            pictures,
+            tries,
+            browsers,
+            stopping: watch::Sender::new(None),
+        }
     }
 
     /// Who asked the gateway to stop, when somebody does.
@@ -89,7 +112,11 @@ impl Api {
     /// # Errors
     /// A [`Stop`] with a code for programs and a sentence for people.
     pub async fn carry_out(&self, request: Request, by: &By) -> Result<Value, Stop> {
-        self.allow(&request, by).await?;
+        self.allow(&request, by).await.inspect_err(|refusal| {
+            if request.is_provisioning() {
+                self.station.note_refusal(refusal, by);
+            }
+        })?;
         if self.facts.is_only_shown && !matches!(request.right(), Right::See | Right::Export) {
             let said = "this is a backup that is only looked at; nothing can be changed in it";
             return Err(Stop::new(Exit::Failed, said).coded("only_shown"));
@@ -252,6 +279,40 @@ impl Api {
                     by: by.clone(),
                 };
                 value(&ward.invite(invitation).await.map_err(people)?)
+            }
+            Request::Devices {} => value(&ward.devices().await.map_err(store)?),
+            Request::Provisioning {} => value(&self.station.view(by)),
+            Request::ProvisionStart { assignment } => {
+                value(&self.station.start(self.plan(assignment).await?, by).await.map_err(provisioning)?)
+            }
+            Request::ProvisionScan { text, start } => {
+                value(&self.provision(self.scanned(Scan::parse(&text), by)?, start, by).await?)
+            }
+            Request::ProvisionPair { device_id, pairing_code, pairing_token } => {
+                value(&self.pair_scanned(Scan::of(&device_id, &pairing_code, &pairing_token), by).await?)
+            }
+            Request::ProvisionEnter { code, address, serial, start } => {
+                value(&self.provision(typed(&code, address.as_deref(), serial)?, start, by).await?)
+            }
+            Request::ProvisionRetry {} => value(&self.station.retry(by).await.map_err(provisioning)?),
+            Request::ProvisionCancel {} => value(&self.station.cancel(by).await.map_err(provisioning)?),
+            Request::ProvisionSimulate {} => value(&self.simulate(by).await?),
+            Request::Reprovision { device, assignment, confirmed } => {
+                let plan = self.plan(assignment).await?;
+                value(&self.station.reprovision(&device, plan, confirmed, by).await.map_err(provisioning)?)
+            }
+            Request::ProvisionReset { device, confirmed } => {
+                value(&ward.reset_device(&device, confirmed, by).await.map_err(provisioning)?)
+            }
+            Request::FactoryReset { device, confirmed } => {
+                value(&ward.factory_reset(&device, confirmed, by).await.map_err(provisioning)?)
+            }
+            Request::ImportManifest { manifest, key } => {
+                value(&self.import_manifest(&manifest, key, by).await?)
+            }
+            Request::Certificates {} => value(&ward.certificates().await.map_err(store)?),
+            Request::RotateCertificate { device } => {
+                value(&ward.rotate_certificate(&device, by).await.map_err(provisioning)?)
             }
             Request::SetClock { name } => {
                 value(&ward.set_clock(name.as_deref(), by).await.map_err(wearables)?)
@@ -449,6 +510,9 @@ pub(crate) mod tests {
             key_protection: "",
             left_unrecorded: Unrecorded::default(),
             is_only_shown: false,
+            code_lifetime: provision::device::CODE_LIFETIME,
+            mdns: false,
+            profile: crate::config::Profile::Production,
         };
         let ward = ward(folder);
         let backup = Backup::open(Arc::clone(&ward), folder).await.unwrap();

@@ -1,10 +1,10 @@
-//! What can be asked of a running gateway, and which right each request needs.
+//! What can be asked of a running gateway. Which right each request needs is in `needs`.
 
 use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::rights::Right;
+use super::Assignment;
 use crate::{
     person::Details,
     store::journal::Stream,
@@ -269,6 +269,96 @@ pub enum Request {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         valid_ms: Option<u64>,
     },
+    /// List of [`DeviceView`](crate::ward::view::DeviceView).
+    Devices {},
+    /// [`JobView`](crate::ward::view::JobView): how the provisioning of who asks stands.
+    Provisioning {},
+    /// The same after it has begun.
+    ProvisionStart {
+        /// Whose it will be.
+        #[serde(default)]
+        assignment: Assignment,
+    },
+    /// The same after the device that shows this QR code has logged in.
+    ProvisionScan {
+        /// What the QR code says.
+        text: String,
+        /// Start in the same step.
+        #[serde(default)]
+        start: Option<Assignment>,
+    },
+    /// The same by three of its fields; it starts by itself, for a new bed, if it was not started.
+    #[serde(rename_all = "camelCase")]
+    ProvisionPair {
+        /// As in the QR code.
+        device_id: String,
+        /// As in the QR code.
+        pairing_code: String,
+        /// As in the QR code.
+        pairing_token: String,
+    },
+    /// The same by a code that was typed.
+    ProvisionEnter {
+        /// The code.
+        code: String,
+        /// Where the device listens; absent: the network is asked.
+        #[serde(default)]
+        address: Option<String>,
+        /// The only serial that is taken.
+        #[serde(default)]
+        serial: Option<String>,
+        /// Start in the same step.
+        #[serde(default)]
+        start: Option<Assignment>,
+    },
+    /// The same by the code that failed last.
+    ProvisionRetry {},
+    /// [`JobView`](crate::ward::view::JobView) after giving up.
+    ProvisionCancel {},
+    /// [`JobView`](crate::ward::view::JobView) of a SIMULATED device at a mock station.
+    ProvisionSimulate {},
+    /// [`JobView`](crate::ward::view::JobView) after it has begun for a device that is paired.
+    Reprovision {
+        /// A wearable's name or the start of its UUID; for a computer its patient's id.
+        device: String,
+        /// Whose it will be.
+        #[serde(default)]
+        assignment: Assignment,
+        /// Without it nothing is done, and the refusal `unconfirmed` says what would be.
+        #[serde(default)]
+        confirmed: bool,
+    },
+    /// [`ResetView`](crate::ward::view::ResetView): the device and its certificates are revoked.
+    ProvisionReset {
+        /// A wearable's name or the start of its UUID; for a computer its patient's id.
+        device: String,
+        /// Without it nothing is done, and the refusal `unconfirmed` says what would be.
+        #[serde(default)]
+        confirmed: bool,
+    },
+    /// The same, and it erases all that it keeps.
+    FactoryReset {
+        /// A wearable's name or the start of its UUID; for a computer its patient's id.
+        device: String,
+        /// Without it nothing is done, and the refusal `unconfirmed` says what would be.
+        #[serde(default)]
+        confirmed: bool,
+    },
+    /// [`ManifestView`](crate::ward::view::ManifestView).
+    ImportManifest {
+        /// The text of the file.
+        manifest: String,
+        /// The maker's public key, in hexadecimal.
+        #[serde(default)]
+        key: Option<String>,
+    },
+    /// List of [`CertificateView`](crate::ward::view::CertificateView).
+    Certificates {},
+    /// [`CertificateView`](crate::ward::view::CertificateView) that the device has now.
+    RotateCertificate {
+        /// A wearable's name or the start of its UUID; for a computer its patient's id.
+        device: String,
+    },
     /// [`SettingsView`](crate::ward::view::SettingsView).
     Settings {
         /// The wearable, by name or start of UUID.
@@ -442,122 +532,6 @@ pub enum Request {
 impl fmt::Debug for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Request(..)")
-    }
-}
-
-impl Request {
-    pub(super) const fn right(&self) -> Right {
-        match self {
-            Self::Status {}
-            | Self::Patients {}
-            | Self::People { .. }
-            | Self::Person { .. }
-            | Self::Trend { .. }
-            | Self::Clinic { name: None, phone: None }
-            | Self::Staff {}
-            | Self::Alarms { .. }
-            | Self::Alarm { .. }
-            | Self::Rehearse { .. }
-            | Self::Shifts {}
-            | Self::Handover { .. }
-            | Self::AlarmTimes { times: None }
-            | Self::News2 { .. }
-            | Self::Wearables {}
-            | Self::Alerts { .. }
-            | Self::Proof { .. }
-            | Self::Refusals { .. }
-            | Self::Vitals { .. }
-            | Self::Firmware {}
-            | Self::Waveform { .. }
-            | Self::Backup { .. }
-            | Self::Web { link: false, network: None }
-            | Self::Watch { .. } => Right::See,
-            Self::Web { .. } => Right::Open,
-            Self::Limits { profile: None, own: None, .. } => Right::See,
-            Self::Limits { .. } | Self::AlarmTimes { .. } => Right::Limits,
-            Self::OxygenScale { .. } => Right::Order,
-            Self::Observe { .. } => Right::Observe,
-            Self::TakeAlarm { .. } | Self::PassAlarm { .. } | Self::Silence { .. } => Right::Alarms,
-            Self::Alert { .. } | Self::Drill { .. } => Right::Alert,
-            Self::Admit { .. } | Self::EditPatient { .. } => Right::Admit,
-            Self::Standby { .. } | Self::Discharge { .. } => Right::Unwatch,
-            Self::Duty { .. } => Right::Duty,
-            Self::AddStaff { .. }
-            | Self::RemoveStaff { .. }
-            | Self::ChangePin { .. }
-            | Self::Tokens {}
-            | Self::CreateToken { .. }
-            | Self::RevokeToken { .. }
-            | Self::Clinic { .. } => Right::Staff,
-            // An open code lets somebody in.
-            Self::Offers {}
-            | Self::Pair { .. }
-            | Self::CancelOffer { .. }
-            | Self::Revoke { .. }
-            | Self::DisconnectAll {} => Right::Pair,
-            Self::Settings { .. }
-            | Self::SetClock { .. }
-            | Self::PublishFirmware { .. }
-            | Self::WithdrawFirmware { .. } => Right::Equip,
-            Self::Compact {} | Self::Holds {} | Self::Hold { .. } | Self::TakeOver {} | Self::Stop {} => {
-                Right::Maintain
-            }
-            Self::Journal { .. } | Self::VerifyJournal {} | Self::Follow { .. } => Right::Export,
-            Self::BackUp { .. } | Self::RecoveryKey { .. } | Self::ForgetRecoveryKey {} => Right::Backup,
-        }
-    }
-
-    /// Whether somebody may ask it in a browser: nothing that ends the gateway, or that only another program needs.
-    pub(super) const fn is_for_browsers(&self) -> bool {
-        !matches!(
-            self,
-            Self::Stop {}
-                | Self::TakeOver {}
-                | Self::Compact {}
-                | Self::Follow { .. }
-                | Self::RecoveryKey { .. }
-                | Self::ForgetRecoveryKey {}
-                | Self::Web { .. }
-                | Self::Watch { .. }
-        )
-    }
-
-    /// Whether somebody of this role, on duty for all, may ask it in a browser.
-    #[cfg(test)]
-    pub(crate) fn is_for(&self, role: super::Role) -> bool {
-        self.is_for_browsers() && role.may(self.right(), super::rights::Whose::Own)
-    }
-
-    /// Whether a screen may ask it though nobody has touched it for a while: to see, and to do what whoever is called does by name.
-    pub(super) const fn is_for_any_time(&self) -> bool {
-        matches!(
-            self,
-            Self::TakeAlarm { name: Some(_), .. }
-                | Self::PassAlarm { name: Some(_), .. }
-                | Self::Silence { .. }
-        ) || matches!(self.right(), Right::See)
-    }
-
-    /// Whose patient it is about, as somebody typed it; `None`: about the ward.
-    pub(super) fn patient(&self) -> Option<&str> {
-        match self {
-            Self::Person { patient }
-            | Self::EditPatient { patient, .. }
-            | Self::Standby { patient, .. }
-            | Self::Discharge { patient }
-            | Self::Trend { patient, .. }
-            | Self::Pair { patient, .. }
-            | Self::Vitals { patient, .. }
-            | Self::Limits { patient, .. }
-            | Self::Observe { patient, .. }
-            | Self::OxygenScale { patient, .. }
-            | Self::Hold { patient, .. } => Some(patient),
-            Self::Alarms { patient, .. }
-            | Self::News2 { patient }
-            | Self::Admit { patient, .. }
-            | Self::Duty { patient, .. } => patient.as_deref(),
-            _ => None,
-        }
     }
 }
 

@@ -4,8 +4,8 @@ use host::exit::{Exit, Stop};
 use serde::Serialize;
 
 use self::Right::{
-    Admit, Alarms, Alert, Backup, Duty, Equip, Export, Limits, Maintain, Observe, Open, Order, Pair, See,
-    Staff, Unwatch,
+    Admit, Alarms, Alert, Backup, Duty, Equip, Erase, Export, Limits, Maintain, Observe, Open, Order, Pair,
+    See, Staff, Unwatch,
 };
 use super::{Api, By, Request, Role, people};
 
@@ -33,8 +33,10 @@ pub(crate) enum Right {
     Duty,
     /// To decide which computers and wearables belong to whom.
     Pair,
-    /// To change what wearables do.
+    /// To provision devices, and to change what wearables do.
     Equip,
+    /// To erase a device, with what it has not sent.
+    Erase,
     /// To look after the gateway itself: its disk, what is kept, which of two copies it is.
     Maintain,
     /// To say who works here and with what other programs get in, and what the clinic is called.
@@ -57,15 +59,16 @@ pub(crate) enum Whose {
 }
 
 impl Right {
-    const ALL: [Self; 16] = [
-        See, Alert, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Maintain, Staff,
-        Export, Backup, Open,
+    const ALL: [Self; 17] = [
+        See, Alert, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Erase, Maintain,
+        Staff, Export, Backup, Open,
     ];
 
     /// Whether it is about what only the gateway that all follow can do or remember.
     pub(super) const fn is_lost_in_an_old_copy(self) -> bool {
         match self {
-            Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip | Staff => true,
+            Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip | Erase
+            | Staff => true,
             See | Maintain | Export | Backup | Open => false,
         }
     }
@@ -82,25 +85,25 @@ impl Role {
         match self {
             Self::Owner => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip
-                | Maintain | Staff | Export | Backup | Open => true,
+                | Erase | Maintain | Staff | Export | Backup | Open => true,
             },
             Self::Doctor => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair
                 | Maintain => true,
-                Equip | Staff | Export | Backup | Open => false,
+                Erase | Equip | Staff | Export | Backup | Open => false,
             },
             Self::Nurse => match right {
                 See | Alert | Alarms | Observe | Admit => true,
                 Limits | Unwatch | Duty | Pair => matches!(whose, Whose::Own),
-                Order | Equip | Maintain | Staff | Export | Backup | Open => false,
+                Order | Equip | Erase | Maintain | Staff | Export | Backup | Open => false,
             },
             Self::Technician => match right {
                 See | Pair | Equip | Maintain => true,
-                Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Staff | Export
-                | Backup | Open => false,
+                Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Erase | Staff
+                | Export | Backup | Open => false,
             },
             Self::Administrator => match right {
-                See | Duty | Pair | Maintain | Staff | Export | Backup => true,
+                See | Duty | Pair | Erase | Maintain | Staff | Export | Backup => true,
                 Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Equip | Open => false,
             },
             Self::Stranger => false,
@@ -162,6 +165,7 @@ mod tests {
         Duty       +     +      o       -            +
         Pair       +     +      o       +            +
         Equip      +     -      -       +            -
+        Erase      +     -      -       -            +
         Maintain   +     +      -       +            +
         Staff      +     -      -       -            +
         Export     +     -      -       -            +
@@ -171,8 +175,8 @@ mod tests {
     #[test]
     fn everybody_may_do_what_the_table_says_and_nothing_else() {
         let rights = [
-            See, Alert, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Maintain, Staff,
-            Export, Backup, Open,
+            See, Alert, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Erase, Maintain,
+            Staff, Export, Backup, Open,
         ];
         let roles = [Role::Owner, Role::Doctor, Role::Nurse, Role::Technician, Role::Administrator];
         let mut lines = TABLE.lines().skip(1);

@@ -14,7 +14,7 @@ use super::{
     pairing::{network, pair},
     patient,
     print::{self, alerts, patients, refusals, status},
-    proof, rehearsal, restore,
+    proof, provision, rehearsal, restore,
     rotate::rotate_database_key,
     service, staff, store,
     vitals::{self, vitals},
@@ -112,6 +112,8 @@ impl Verb {
                     let network = ssid.map(|ssid| network(ssid, open_network)).transpose()?;
                     pair(&common, wearable, patient, replace, code, network, count).await.map(done)
                 }
+                Self::Provision(verb) => provision::provision(verb).await,
+                Self::Cert(verb) => provision::cert(verb).await,
                 Self::Invite { common, patient, replace, print, valid } => {
                     invite::invite(&common, patient, replace, valid, print.as_deref()).await.map(done)
                 }

@@ -24,6 +24,8 @@ const GROUPS: [(&str, &[&str], &str); 6] = [
     (
         "Computers and devices",
         &[
+            "provision",
+            "cert",
             "pair",
             "invite",
             "revoke",

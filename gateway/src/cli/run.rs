@@ -74,6 +74,12 @@ pub struct SettingArgs {
     /// Whether clients on the same network find it when it has moved [default: yes].
     #[arg(long, value_name = "yes|no", hide_possible_values = true, value_parser = BoolishValueParser::new())]
     pub mdns: Option<bool>,
+    /// For how long the code that a device shows is taken [default: 10m].
+    #[arg(long, value_name = "TIME", value_parser = provision::device::parse_lifetime)]
+    pub code_lifetime: Option<Duration>,
+    /// With development, provisioning can be simulated [default: production].
+    #[arg(long, value_name = "production|development", hide_possible_values = true)]
+    pub profile: Option<crate::config::Profile>,
     /// How far a client's clock may be off [default: 30s].
     #[arg(long, value_parser = parse_duration)]
     pub clock_tolerance: Option<Duration>,
@@ -109,6 +115,8 @@ impl SettingArgs {
                 web: self.web,
                 address: self.address.clone(),
                 mdns: self.mdns,
+                code_lifetime: typed(self.code_lifetime),
+                profile: self.profile,
                 clock_tolerance: typed(self.clock_tolerance),
                 require_post_quantum: self.require_post_quantum,
                 thin_vitals_after: typed(self.thin_vitals_after),
@@ -159,6 +167,8 @@ impl Settings {
                 web: flags.web.or(last_flags.web),
                 address: flags.address.or(last_flags.address),
                 mdns: flags.mdns.or(last_flags.mdns),
+                code_lifetime: flags.code_lifetime.or(last_flags.code_lifetime),
+                profile: flags.profile.or(last_flags.profile),
                 clock_tolerance: flags.clock_tolerance.or(last_flags.clock_tolerance),
                 require_post_quantum: flags.require_post_quantum.or(last_flags.require_post_quantum),
                 thin_vitals_after: flags.thin_vitals_after.or(last_flags.thin_vitals_after),

@@ -16,6 +16,7 @@ use super::{
     news2::Typed,
     patient::PatientVerb,
     proof::AlertsVerb,
+    provision::{CertVerb, ProvisionVerb},
     rehearsal::LimitsVerb,
     run::SettingArgs,
     staff::{StaffVerb, Switch, TokenVerb},
@@ -236,6 +237,12 @@ pub enum Verb {
         #[arg(long)]
         yes: bool,
     },
+    /// Set up a device by the QR code or the code that it shows.
+    #[command(subcommand)]
+    Provision(ProvisionVerb),
+    /// List, rotate or revoke devices' certificates.
+    #[command(subcommand)]
+    Cert(CertVerb),
     /// Invite a patient's computer or a wearable: shows a code, good for 10 minutes and 3 tries.
     Pair {
         /// Which gateway.

@@ -111,12 +111,8 @@ fn said_of_settings(set: &SettingsView) -> String {
 pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
     match verb {
         FirmwareVerb::Publish { common, file: image, key } => {
-            let read = |path: &Path, limit: usize| {
-                let failed = |error| Stop::new(Exit::Usage, format!("{}: {error}", path.display()));
-                file::read(path, limit).map_err(failed)
-            };
             let image = hex::encode(read(&image, MAX_IMAGE)?);
-            let key = key.map(|path| public_key(&path, &read(&path, MAX_KEY_FILE)?)).transpose()?;
+            let key = key.as_deref().map(read_public_key).transpose()?;
             // Asked first: an error would not tell whether the image is published.
             let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
             let published: ImageView = common.ask(&Request::PublishFirmware { image, key }).await?;
@@ -145,10 +141,15 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
     }
 }
 
+fn read(path: &Path, limit: usize) -> Result<Vec<u8>, Stop> {
+    file::read(path, limit).map_err(|error| Stop::new(Exit::Usage, format!("{}: {error}", path.display())))
+}
+
 /// The text of a maker's public key.
-fn public_key(path: &Path, bytes: &[u8]) -> Result<String, Stop> {
+pub(super) fn read_public_key(path: &Path) -> Result<String, Stop> {
     let usage = |why: String| Stop::new(Exit::Usage, format!("{} {why}", path.display()));
-    let text = file::text(bytes).map_err(|error| usage(format!("is no maker's key: {error}")))?;
+    let text = file::text(&read(path, MAX_KEY_FILE)?)
+        .map_err(|error| usage(format!("is no maker's key: {error}")))?;
     if text.starts_with("secret ") {
         return Err(usage(format!(
             "is the private key; here belongs its public half, {}.pub",

@@ -92,6 +92,9 @@ impl Entry {
                 | H::Firmware { .. }
                 | H::Pruned { .. }
                 | H::KeyRotated {}
+                | H::Provisioning(_)
+                | H::CertificateRenewed { .. }
+                | H::ManifestImported { .. }
                 | H::Audited { .. }
                 | H::Receipt { stage: Stage::Decrypted, .. }
         )

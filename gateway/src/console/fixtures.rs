@@ -281,6 +281,7 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
         worries: Vec::new(),
         web: None,
         web_trouble: None,
+        certificates_ending: 0,
         data_dir: "/tmp/gateway-D001".into(),
         pid: 1,
         uptime_ms: 3_600_000,

@@ -132,6 +132,18 @@ fn all() -> Vec<Happening> {
         Happening::Replaced { since: "2026-01-01T00:00:00.000Z".into() },
         Happening::TookOver { by: By::program("a test") },
         Happening::KeyRotated {},
+        Happening::Provisioning(Provisioning::new(
+            ProvisioningStep::ProvisioningModeEntered,
+            Some(By::program("a test")),
+        )),
+        Happening::CertificateRenewed { client: "P001".parse().unwrap(), expires: "then".into(), by: None },
+        Happening::FactoryReset { client: "P001".parse().unwrap(), unsent: 3, by: By::program("a test") },
+        Happening::ManifestImported {
+            serial: "SN-1".into(),
+            client: "P001".parse().unwrap(),
+            verified: true,
+            by: By::program("a test"),
+        },
         Happening::NotKept { count: 4 },
         Happening::Stopping { by: None },
         Happening::Stopping { by: Some(By::program("a test")) },

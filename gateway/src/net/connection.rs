@@ -5,20 +5,19 @@ use std::{
     io,
     net::{IpAddr, SocketAddr},
     pin::{Pin, pin},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use bytes::{Buf, Bytes};
 use host::entropy::system_rng;
 use protocol::{
-    credential::{ClientKind, Suite},
+    credential::ClientKind,
     endpoint::gateway::{Event, GatewayEndpoint, Next, Work},
     error::{Fault, Refusal},
     handshake::Channel,
     id::{ClientId, DeviceId, Seq},
     message::{FromGateway, Instruction},
-    replay::ReplayCache,
     time::Now,
     vitals::{Sample, VitalsBatch},
 };
@@ -28,13 +27,15 @@ use tokio::{
     time::Instant,
 };
 
+pub use super::context::Context;
 use super::{
-    limits::{Limits, Place},
+    limits::Place,
     login::{self, Entry, Refused},
+    tls::Agreed,
 };
 use crate::{
     store::offers::Offer,
-    ward::{Admitted, Arrival, End, LeavingSession, Outbound, SessionEnd, Ward},
+    ward::{Admitted, Arrival, End, LeavingSession, Outbound, SessionEnd},
 };
 
 /// Longest wait for the last bytes to leave.
@@ -49,32 +50,6 @@ const EVENTS: usize = 16;
 /// Bytes that may wait for the socket before the queue is left alone and nothing more is read.
 const HIGH_WATER: usize = 256 * 1024;
 
-/// What all connections share.
-#[derive(Debug)]
-pub struct Context {
-    /// Where everything is decided.
-    pub ward: Arc<Ward>,
-    /// How much strangers may ask for.
-    pub limits: Limits,
-    /// Hellos that were used.
-    pub replays: Mutex<ReplayCache>,
-    /// How far a client's clock may be off.
-    pub clock_tolerance: Duration,
-    /// Whether wearables without suite 4 are refused. For patients the TLS configuration sees to it.
-    pub require_post_quantum: bool,
-}
-
-impl Context {
-    /// Whether a wearable may have a session of this suite.
-    pub(super) const fn takes(&self, suite: Suite) -> bool {
-        !self.require_post_quantum || matches!(suite.kind(), ClientKind::Patient) || suite.is_post_quantum()
-    }
-
-    pub(super) fn replays(&self) -> MutexGuard<'_, ReplayCache> {
-        self.replays.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// Serves one connection to its end.
 pub async fn serve<S: AsyncRead + AsyncWrite>(
     stream: S,
@@ -82,7 +57,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(
     place: Place,
     kind: ClientKind,
     channel: Channel,
-    post_quantum: bool,
+    tls: Agreed,
     context: Arc<Context>,
 ) {
     let now = context.ward.now();
@@ -90,7 +65,8 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(
         endpoint: GatewayEndpoint::new(kind, channel, now),
         arrival: Arrival {
             source: source.to_string(),
-            post_quantum,
+            post_quantum: tls.post_quantum,
+            certificate: tls.certificate,
             connected: now.mono,
             token: None,
             is_first: false,
@@ -217,7 +193,7 @@ impl Connection {
                         let bytes = buffer.get(..count).unwrap_or_default();
                         self.endpoint.handle_bytes(bytes, self.context.ward.now());
                         if let Some(Admitted { client, session_id, .. }) = &self.admitted {
-                            self.context.ward.hear(client, *session_id);
+                            self.context.ward.hear(client, *session_id, count);
                         }
                     }
                     Err(error) => self.lost(&error),
@@ -420,6 +396,15 @@ impl Connection {
                 self.start(async move {
                     ward.take_receipt(patient, key.ok_or(Fault::DeniedProof("no receipt key"))?, receipt)
                         .await?;
+                    Ok(Done::Noted)
+                });
+            }
+            (Event::Provision(body), Some(client), _) => {
+                let client = client.clone();
+                self.start(async move {
+                    if let Err(error) = ward.take_answer(&client, &body).await {
+                        tracing::warn!(%client, %error, "its certificate is not renewed");
+                    }
                     Ok(Done::Noted)
                 });
             }

@@ -92,16 +92,25 @@ async fn serve_one(
     }
     context.limits.attempt(source.ip()).await;
     let Some(acceptor) = acceptor else {
-        return connection::serve(stream, source, place, kind, Channel::Plain, false, context).await;
+        return connection::serve(
+            stream,
+            source,
+            place,
+            kind,
+            Channel::Plain,
+            tls::Agreed::default(),
+            context,
+        )
+        .await;
     };
     let accepted =
         timeout(LOGIN_LIMIT, acceptor.accept(stream)).await.unwrap_or_else(|late| Err(late.into()));
     match accepted.and_then(|stream| match tls::channel(&stream) {
-        Ok((channel, post_quantum)) => Ok((stream, channel, post_quantum)),
+        Ok((channel, agreed)) => Ok((stream, channel, agreed)),
         Err(error) => Err(io::Error::other(error)),
     }) {
-        Ok((stream, channel, post_quantum)) => {
-            connection::serve(stream, source, place, kind, channel, post_quantum, context).await;
+        Ok((stream, channel, agreed)) => {
+            connection::serve(stream, source, place, kind, channel, agreed, context).await;
         }
         Err(error) => {
             tracing::debug!(%error, "TLS handshake failed");
@@ -114,7 +123,7 @@ async fn serve_one(
 
 /// What whoever writes a client reads of a TLS handshake that came to nothing. Who only hung up has made no mistake.
 fn fault_of(error: &io::Error) -> Option<Fault> {
-    use rustls::{Error, InvalidMessage::InvalidContentType};
+    use rustls::{CertificateError, Error, InvalidMessage::InvalidContentType};
     if error.kind() == io::ErrorKind::TimedOut {
         return Some(Fault::PeerSlow);
     }
@@ -122,6 +131,11 @@ fn fault_of(error: &io::Error) -> Option<Fault> {
         Error::InvalidMessage(InvalidContentType) => "no TLS on the patients' port: is this a wearable?",
         Error::PeerIncompatible(_) => "client has no TLS 1.3, or no cipher or group of this port",
         Error::AlertReceived(_) => "client gave up the TLS handshake, perhaps because of the certificate",
+        Error::InvalidCertificate(CertificateError::Revoked) => "client's certificate is revoked",
+        Error::InvalidCertificate(CertificateError::ExpiredContext { .. }) => {
+            "client's certificate expired too long ago; provision it again"
+        }
+        Error::InvalidCertificate(_) => "client's certificate is not from this gateway",
         _ => "TLS handshake failed",
     };
     Some(Fault::Mistake(Mistake::Channel(said)))

@@ -150,7 +150,18 @@ async fn admit(
     frame: Vec<u8>,
 ) -> Result<Done, Fault> {
     let notice = context.ward.judge_clock(&established, context.clock_tolerance)?;
+    let (client, shown) = (established.client.clone(), arrival.certificate.as_deref().cloned());
+    let is_provisioned = context.ward.require_certificate(&client, established.key, shown.as_ref()).await?;
     let (admitted, welcome) = context.ward.admit(established, arrival).await?;
+    if is_provisioned {
+        // The login does not wait for the disk because of this.
+        let ward = Arc::clone(&context.ward);
+        tokio::spawn(async move {
+            if let Err(error) = ward.look_at_certificate(&client, shown).await {
+                tracing::warn!(%client, %error, "its certificate is not renewed");
+            }
+        });
+    }
     let instruction = match &admitted.client {
         ClientId::Wearable(device) => context.ward.standing_instruction(*device).await?,
         ClientId::Patient(_) => None,

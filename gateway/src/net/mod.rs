@@ -1,11 +1,13 @@
 //! Sockets: two listeners (patients on TLS, wearables on plain TCP with the handshake's own encryption), one task per
 //! connection. It carries bytes between a socket and `protocol::endpoint::gateway`, and carries out the endpoint's work
-//! by asking the ward; it decides nothing itself.
+//! by asking the ward; it decides nothing itself. The other way round, `station` calls a device that is being provisioned.
 
 pub mod connection;
+mod context;
 pub mod limits;
 pub mod listener;
 mod login;
+pub(crate) mod station;
 #[cfg(test)]
 mod tests;
 pub mod tls;

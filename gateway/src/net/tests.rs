@@ -89,7 +89,7 @@ impl<'a> Device<'a> {
             place,
             ClientKind::Wearable,
             Channel::Plain,
-            false,
+            super::tls::Agreed::default(),
             Arc::clone(context),
         ));
         let pinned = context.ward.identity().pinned(ClientKind::Wearable);
@@ -276,7 +276,15 @@ async fn try_code_slowly(
     let place = context.limits.place(kind).await.unwrap();
     let (mut wire, theirs) = tokio::io::duplex(64 * 1024);
     let source = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-    tokio::spawn(connection::serve(theirs, source, place, kind, channel(), false, Arc::clone(context)));
+    tokio::spawn(connection::serve(
+        theirs,
+        source,
+        place,
+        kind,
+        channel(),
+        super::tls::Agreed::default(),
+        Arc::clone(context),
+    ));
     loop {
         while let Some(bytes) = endpoint.poll_transmit() {
             wire.write_all(&bytes).await.unwrap();

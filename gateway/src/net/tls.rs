@@ -1,16 +1,22 @@
 //! The patients' port speaks TLS 1.3 only, with the hybrid post-quantum group preferred, a self-signed certificate that
-//! patients pin, and neither tickets nor early data: a session must not outlive a revocation.
+//! patients pin, and neither tickets nor early data: a session must not outlive a revocation. Each client is asked for its certificate, and
+//! one that is shown must be good; whether a client may come without one is known only after its login.
 
 use std::sync::Arc;
 
 use anyhow::Context;
 use protocol::{credential::GatewayIdentity, handshake::Channel, id::DoctorId};
+use provision::certificate::Certificate;
 use rcgen::{CertificateParams, KeyPair, PKCS_ED25519, PublicKeyData};
 use rustls::{
-    NamedGroup, ServerConfig,
-    crypto::{CryptoProvider, aws_lc_rs},
-    pki_types::{CertificateDer, PrivatePkcs8KeyDer},
-    server::NoServerSessionStorage,
+    DigitallySignedStruct, DistinguishedName, Error, NamedGroup, ServerConfig, SignatureScheme,
+    client::danger::HandshakeSignatureValid,
+    crypto::{CryptoProvider, WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls13_signature},
+    pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime},
+    server::{
+        NoServerSessionStorage,
+        danger::{ClientCertVerified, ClientCertVerifier},
+    },
     version::TLS13,
 };
 use sha2::{Digest, Sha256};
@@ -18,7 +24,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::server::TlsStream;
 use zeroize::Zeroizing;
 
-use crate::store::identity::StoredIdentity;
+use crate::{store::identity::StoredIdentity, ward::Ward};
 
 /// Makes all keys of a new gateway.
 ///
@@ -42,18 +48,21 @@ pub fn new_identity(doctor: &DoctorId) -> anyhow::Result<StoredIdentity> {
 /// # Errors
 /// If the stored certificate and key do not fit.
 pub fn server_config(
-    identity: &StoredIdentity,
+    certificate: Vec<u8>,
+    key: &[u8],
+    ward: Arc<Ward>,
     require_post_quantum: bool,
 ) -> anyhow::Result<Arc<ServerConfig>> {
     let mut provider = aws_lc_rs::default_provider();
     if require_post_quantum {
         provider.kx_groups.retain(|group| group.name() == NamedGroup::X25519MLKEM768);
     }
-    let certificate = CertificateDer::from(identity.tls_certificate.clone());
-    let key = PrivatePkcs8KeyDer::from(identity.tls_key.to_vec());
+    let certificate = CertificateDer::from(certificate);
+    let key = PrivatePkcs8KeyDer::from(key.to_vec());
+    let verifier = WardVerifier { ward, algorithms: provider.signature_verification_algorithms };
     let mut config = ServerConfig::builder_with_provider(Arc::<CryptoProvider>::new(provider))
         .with_protocol_versions(&[&TLS13])?
-        .with_no_client_auth()
+        .with_client_cert_verifier(Arc::new(verifier))
         .with_single_cert(vec![certificate], key.into())
         .context("the stored TLS certificate and key do not fit")?;
     config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -62,13 +71,74 @@ pub fn server_config(
     Ok(Arc::new(config))
 }
 
-/// The channel of a TLS session, and whether its recorded traffic stays closed to a later quantum computer.
+/// What a TLS handshake says of its client; by default, that there was none.
+#[derive(Debug, Default)]
+pub struct Agreed {
+    /// Whether its recorded traffic stays closed to a later quantum computer.
+    pub post_quantum: bool,
+    /// The good certificate whose key it holds.
+    pub certificate: Option<Box<Certificate>>,
+}
+
+/// The channel of a TLS session, and what was agreed.
 ///
 /// # Errors
 /// If the session has no keys to export.
-pub fn channel<S: AsyncRead + AsyncWrite>(stream: &TlsStream<S>) -> Result<(Channel, bool), rustls::Error> {
+pub fn channel<S: AsyncRead + AsyncWrite>(stream: &TlsStream<S>) -> Result<(Channel, Agreed), Error> {
     let (_, session) = stream.get_ref();
     let exporter = session.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None)?;
     let group = session.negotiated_key_exchange_group().map(|group| group.name());
-    Ok((Channel::Tls { exporter }, group == Some(NamedGroup::X25519MLKEM768)))
+    let certificate = Certificate::of_client(session).map(Box::new);
+    Ok((
+        Channel::Tls { exporter },
+        Agreed { post_quantum: group == Some(NamedGroup::X25519MLKEM768), certificate },
+    ))
+}
+
+/// Asks the ward, so that its clock and its revocation list count from one handshake to the next.
+#[derive(Debug)]
+struct WardVerifier {
+    ward: Arc<Ward>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ClientCertVerifier for WardVerifier {
+    fn client_auth_mandatory(&self) -> bool {
+        false
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        shown: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        self.ward.verify_certificate(shown).map(|_| ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Err(Error::General("TLS 1.3 only".into()))
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        shown: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, shown, signed, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
 }

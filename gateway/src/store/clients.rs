@@ -210,11 +210,7 @@ impl Ledger<'_> {
         if rivals.iter().any(is_rival) {
             return Err(StoreError::CodeInUse);
         }
-        let id = params![Text(self.doctor), Text(client.id.kind()), Text(&client.id)];
-        self.execute(
-            "DELETE FROM bindings WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'pending'",
-            id,
-        )?;
+        self.drop_pending(&client.id)?;
         self.insert(
             "INSERT INTO bindings
                  (doctor, kind, client, state, key_id, login_key, receipt_key, name, patient, offer, paired_at)
@@ -233,6 +229,17 @@ impl Ledger<'_> {
             ],
         )?;
         Ok(())
+    }
+
+    /// Drops a client's pending binding; how many there were.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn drop_pending(&self, id: &ClientId) -> Result<usize, StoreError> {
+        self.execute(
+            "DELETE FROM bindings WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'pending'",
+            params![Text(self.doctor), Text(id.kind()), Text(id)],
+        )
     }
 
     /// Makes the pending binding of this client and key the active one: the older one is replaced, its tokens are
@@ -263,6 +270,7 @@ impl Ledger<'_> {
             params![binding, Millis(now)],
         )?;
         self.delete_tokens(id)?;
+        self.revoke_certificates(id, Some(key))?;
         let sql = "SELECT patient FROM bindings WHERE binding = ?1";
         if let Some(patient) = self.first(sql, [binding], |row| text(row, "patient"))? {
             self.admit(&patient, now)?;
@@ -270,17 +278,14 @@ impl Ledger<'_> {
         self.use_up_offer(offer, now)
     }
 
-    /// Takes back a client's right to log in, with its tokens, any pending binding, and, for a patient, the open offers:
+    /// Takes back a client's right to log in, with its tokens and certificates, any pending binding, and, for a patient, the open offers:
     /// a code that is still in somebody's hand must not bring it back.
     ///
     /// # Errors
     /// [`StoreError::UnknownClient`] if it has none.
     pub fn revoke(&self, id: &ClientId, now: UnixMillis) -> Result<(), StoreError> {
-        let client = params![Text(self.doctor), Text(id.kind()), Text(id)];
-        let pending = self.execute(
-            "DELETE FROM bindings WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'pending'",
-            client,
-        )?;
+        let pending = self.drop_pending(id)?;
+        self.revoke_certificates(id, None)?;
         let active = self.execute(
             "UPDATE bindings SET state = 'revoked', ended_at = ?4
              WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active'",

@@ -100,6 +100,8 @@ const TABLES: &[Table] = &[
     few("staff", "member"),
     few("duty", "member, patient"),
     few("access", "access"),
+    few("certificates", "n"),
+    few("manifests", "serial"),
     Table {
         name: "patients",
         key: "patient",

@@ -13,7 +13,7 @@
 //! | key, durability, migrations | `cipher`, `migrations/` |
 //! | what the database does not use any more | `holes` |
 //! | who the gateway is, and whether another copy is it now | [`identity`], [`lives`] |
-//! | who may log in, and how they came | [`clients`], [`offers`], [`tokens`] |
+//! | who may log in, and how they came | [`clients`], [`offers`], [`tokens`], [`certificates`] |
 //! | who works here, on duty for whom, and tokens for other programs | [`staff`] |
 //! | samples: taking them in, and whose they are | [`vitals`], `wearers` |
 //! | samples: reading them, wherever they lie | [`history`] |
@@ -32,6 +32,7 @@
 pub mod alarms;
 pub mod alerts;
 mod blocks;
+pub mod certificates;
 mod check;
 mod cipher;
 pub mod clients;

@@ -190,6 +190,18 @@ impl Ledger<'_> {
         Ok(cancelled)
     }
 
+    /// Closes the open offer with this very code, if there is one.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn withdraw_code(&self, code: PairingCode, now: UnixMillis) -> Result<(), StoreError> {
+        let sql = "SELECT 1 FROM offers WHERE doctor = ?1 AND selector = ?2 AND outcome IS NULL AND password = CAST(?3 AS TEXT)";
+        if self.exists(sql, params![Text(self.doctor), Text(code.selector), code.password.expose()])? {
+            self.cancel_offer(code.selector, now)?;
+        }
+        Ok(())
+    }
+
     /// Closes an offer under which a client was enrolled.
     pub(super) fn use_up_offer(&self, offer: i64, now: UnixMillis) -> Result<(), StoreError> {
         self.execute(

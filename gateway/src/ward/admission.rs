@@ -20,6 +20,7 @@ use protocol::{
     session::Session,
     time::{Monotonic, UnixMillis},
 };
+use provision::certificate::Certificate;
 use rand_core::Rng;
 use tokio::{
     sync::{mpsc, watch},
@@ -29,7 +30,7 @@ use tokio::{
 use super::{
     Ward,
     ending::{LeavingSession, SessionEnd},
-    local,
+    local, provisioning,
     roster::{End, Outbound, QUEUE, SessionHandle},
 };
 use crate::{
@@ -57,6 +58,8 @@ pub(crate) struct Arrival {
     pub(crate) token: Option<[u8; 32]>,
     /// Whether it comes with the keys of a pairing that no login has confirmed yet.
     pub(crate) is_first: bool,
+    /// The certificate that it showed in TLS.
+    pub(crate) certificate: Option<Box<Certificate>>,
 }
 
 /// A client that is in: what its connection needs while it lasts. Dropping it ends the session in the roster, if nothing else did.
@@ -266,6 +269,7 @@ impl Ward {
             }
             state.roster.enter(client.clone(), handle, wrap, now.mono, &mut system_rng())?;
             state.unwritten.came(&client, key);
+            state.link(&client).takes_orders = session.peer().takes(Opcode::Provision);
             match &client {
                 ClientId::Patient(_) => {
                     state.away.remove(&patient);
@@ -287,6 +291,7 @@ impl Ward {
         };
         self.refuse_if_ended_meanwhile(&client, key).await?;
         if first_login {
+            self.learn_revoked(&client).await;
             // Whoever is paired is a patient here; the store has entered them.
             self.refresh(&patient).await.map_err(|_| Fault::LocalStorage)?;
             if let ClientId::Wearable(device) = client {
@@ -342,7 +347,7 @@ impl Ward {
         match committed {
             Ok(Ok((enrolled, paired))) => {
                 self.state().void.remove(&client);
-                let first_login = paired.is_some();
+                let first_login = !paired.is_empty();
                 paired.into_iter().for_each(|paired| self.publish(paired));
                 return Ok((enrolled, first_login));
             }
@@ -370,7 +375,7 @@ impl Ward {
         Arrival { source, token: resumed_with, .. }: Arrival,
         now: UnixMillis,
         came: impl Fn(PatientId) -> Happening + Send + 'static,
-    ) -> Result<(EnrolledClient, Option<Happening>), StoreError> {
+    ) -> Result<(EnrolledClient, Vec<Happening>), StoreError> {
         let committed = self.store.write_if_awaited(move |ledger| {
             let (id, key) = (&record.client, record.key_id);
             resumed_with.map_or(Ok(()), |hash| ledger.consume_token(&hash, now))?;
@@ -387,11 +392,15 @@ impl Ward {
             // One token at a time: a RESUME that somebody held back must not displace a newer session.
             ledger.delete_tokens(id)?;
             ledger.save_token(&token_hash(&token), &record, now)?;
-            let paired = first_login.then(|| Happening::Pairing {
-                step: Step::Enrolled { client: Some(id.clone()), key: Some(key), source },
-                kind: id.kind(),
-                patient: enrolled.patient.clone(),
-            });
+            let mut paired = Vec::new();
+            if first_login {
+                paired = provisioning::complete(ledger, id)?;
+                paired.push(Happening::Pairing {
+                    step: Step::Enrolled { client: Some(id.clone()), key: Some(key), source },
+                    kind: id.kind(),
+                    patient: enrolled.patient.clone(),
+                });
+            }
             paired.iter().try_for_each(|paired| ledger.note(paired, now))?;
             ledger.note(&came(enrolled.patient.clone()), now)?;
             Ok((enrolled, paired))
@@ -406,6 +415,7 @@ impl Ward {
         let (was_current, is_back) = {
             let mut state = self.state();
             let current = state.roster.leave(&admitted.client, admitted.session, deliberate, now.mono);
+            state.link(&admitted.client).errors += u64::from(!deliberate);
             let left = matches!(reason, SessionEnd::ByClient(Farewell::EndedByPatient));
             if current && left && matches!(admitted.client, ClientId::Patient(_)) {
                 state.away.insert(admitted.patient.clone());

@@ -64,9 +64,12 @@ impl Copies {
 
 impl Ward {
     /// A client in session has said something.
-    pub(crate) fn hear(&self, client: &ClientId, session: SessionId) {
+    pub(crate) fn hear(&self, client: &ClientId, session: SessionId, bytes: usize) {
         let now = self.now().mono;
         let mut state = self.state();
+        if let Some(link) = state.links.get_mut(client) {
+            link.bytes += bytes as u64;
+        }
         if let ClientId::Wearable(device) = client
             && state.roster.session(client).is_some_and(|present| present.session == session)
         {

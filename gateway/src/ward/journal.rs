@@ -98,6 +98,14 @@ impl Ward {
         self.note_later(happening);
     }
 
+    /// The same for a step that is not taken unless it is written down.
+    pub(crate) async fn note_now(&self, happening: Happening) -> Result<(), StoreError> {
+        let (noted, now) = (happening.clone(), self.now().wall);
+        self.store.write(move |ledger| ledger.note(&noted, now)).await?;
+        self.publish(happening);
+        Ok(())
+    }
+
     /// The disk did not take it together with what it tells; whoever watches was told.
     pub(super) fn note_later(&self, happening: Happening) {
         let now = self.now().wall;

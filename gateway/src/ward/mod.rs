@@ -8,6 +8,7 @@
 //! - whether one would arrive, and files that prove it did: `reach`, `proving`
 //! - two devices have the same keys: `copies`; two gateways have: `lives`
 //! - people: who is a patient here: [`people`]; pairing, revoking: [`pairing`]
+//! - a device that shows a code is taken: `provisioning`; then its `certificates`, and its connection and reset: `devices`
 //! - who works here, and who is on duty: [`staff`]
 //! - the store's housekeeping: `upkeep`
 //! - how everything stands: `picture`, from `beds`
@@ -21,11 +22,13 @@ pub mod alarms;
 pub mod alerts;
 pub mod answering;
 mod beds;
+mod certificates;
 mod chart;
 pub(crate) mod clocks;
 mod copies;
 mod delivery;
 mod device;
+pub(crate) mod devices;
 mod ecg;
 mod ending;
 pub mod event;
@@ -40,6 +43,7 @@ pub mod pairing;
 pub mod people;
 pub(crate) mod picture;
 mod proving;
+pub(crate) mod provisioning;
 mod reach;
 mod refusals;
 pub mod rehearsal;
@@ -80,10 +84,12 @@ pub(crate) use self::{
 };
 use self::{
     beds::Beds,
+    certificates::Certificates,
     chart::Chart,
     clocks::Clocks,
     delivery::Deliveries,
     device::Device,
+    devices::Link,
     event::WardEvent,
     journal::{Unnoted, Wake},
     reach::Reach,
@@ -129,6 +135,8 @@ struct State {
     deliveries: Deliveries,
     reach: Reach,
     devices: BTreeMap<DeviceId, Device>,
+    links: BTreeMap<ClientId, Link>,
+    certificates: Certificates,
     clocks: Clocks,
     lives: Lives,
     /// Those whose upload is overdue, and was told to be.
@@ -188,6 +196,8 @@ impl Ward {
             deliveries: Deliveries::default(),
             reach: Reach::default(),
             devices: BTreeMap::new(),
+            links: BTreeMap::new(),
+            certificates: Certificates::default(),
             clocks: Clocks::default(),
             lives: Lives::FIRST,
             overdue: BTreeSet::new(),
@@ -244,6 +254,16 @@ impl Ward {
     /// What happens from now on, without samples and signals.
     pub(crate) fn happenings(&self) -> broadcast::Receiver<Happening> {
         self.happenings.subscribe()
+    }
+
+    /// Waits for something that happens after this call.
+    pub(crate) fn next_happening(
+        &self,
+        mut is_it: impl FnMut(&Happening) -> bool,
+    ) -> impl Future<Output = ()> {
+        let mut happenings = self.happenings();
+        // The ward outlives this wait, so the only error is that some were missed.
+        async move { while !happenings.recv().await.is_ok_and(|happening| is_it(&happening)) {} }
     }
 
     /// Tells whoever watches.
@@ -353,6 +373,9 @@ impl Ward {
             self.happened(Happening::MoreRefused { count });
         }
         self.offer_again(now.mono).await;
+        if let Err(error) = self.tend_certificates().await {
+            tracing::warn!(%error, "certificates could not be looked after");
+        }
         let closed = self.store.write(move |ledger| ledger.close_expired_offers(now.wall)).await;
         if let Err(error) = closed {
             tracing::warn!(%error, "expired offers could not be closed");
@@ -381,6 +404,15 @@ impl Ward {
             client: client.map(ToString::to_string).unwrap_or_default(),
             reason: reason.clone(),
         };
+        if let Some(client) = client {
+            let mut state = self.state();
+            // A session's end is counted when it leaves, and a name that was never in is nobody's.
+            if state.roster.session(client).is_none()
+                && let Some(link) = state.links.get_mut(client)
+            {
+                link.errors += 1;
+            }
+        }
         if self.state().refusals.note(view, fault) {
             self.happened(Happening::Refused { source: source.to_owned(), client: client.cloned(), reason });
         }

@@ -275,7 +275,14 @@ impl Ward {
     /// # Errors
     /// [`PeopleError::NoSuchClient`], [`PeopleError::Ambiguous`], [`PeopleError::Store`]; [`PeopleError::NotRecorded`]: it holds.
     pub async fn revoke(&self, kind: ClientKind, name: &str, by: &By) -> Result<ClientId, PeopleError> {
-        let client = self.find(kind, name).await?;
+        self.revoke_client(self.find(kind, name).await?, by).await
+    }
+
+    pub(super) async fn revoke_client(
+        &self,
+        client: EnrolledClient,
+        by: &By,
+    ) -> Result<ClientId, PeopleError> {
         let EnrolledClient { id, patient, key_id: key, .. } = client;
         let revoked = Revoked { client: id.clone(), patient, key, by: Some(by.clone()), at: self.now().wall };
         {
@@ -299,6 +306,7 @@ impl Ward {
             }
             Ok(Err(_)) | Err(_) => return Err(PeopleError::NotRecorded(id)),
         }
+        self.learn_revoked(&id).await;
         Ok(id)
     }
 

@@ -246,6 +246,7 @@ impl Ward {
             patients_address: None,
             wearables_address: None,
             worries: Vec::new(),
+            certificates_ending: state.certificates.ending,
             web: None,
             web_trouble: None,
             pid: 0,

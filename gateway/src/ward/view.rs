@@ -5,6 +5,7 @@ mod backup;
 mod news2;
 mod pages;
 mod patients;
+mod provisioning;
 mod reach;
 mod rehearsal;
 mod shifts;
@@ -24,6 +25,7 @@ pub use self::{
     news2::{News2View, ObservedView, PartView, Trend},
     pages::PagesView,
     patients::{ClinicView, PatientView, PersonView, Reading, SignTrend, TrendView, Without},
+    provisioning::{CertificateView, DeviceView, JobView, ManifestView, Offered, ResetView},
     reach::{DrillView, LastDrillView, ReachView},
     rehearsal::{CountView, RehearsalView, SpellView},
     shifts::{BedCallsView, CallsView, ConditionCallsView, ShiftView, ShiftsView},
@@ -411,6 +413,9 @@ pub struct Status {
     /// What a person should know of it, a sentence for each.
     #[serde(default)]
     pub worries: Vec<String>,
+    /// Certificates in use that end within 30 days, or have ended.
+    #[serde(default)]
+    pub certificates_ending: usize,
     /// Where browsers of this machine find the ward; null: they are not served.
     #[serde(default)]
     pub web: Option<String>,
@@ -501,7 +506,16 @@ impl Status {
         let old_copy = self.replaced_since.as_deref().map(replaced);
         let backup = self.backup.iter().flat_map(BackupView::worries);
         let worries = old_copy.into_iter().chain(storage).chain(room).chain(clock).chain(left);
-        worries.chain(self.load.worries()).chain(backup).chain(self.web_trouble.clone()).collect()
+        let certificates = (self.certificates_ending > 0).then(|| {
+            let devices = several(self.certificates_ending as u64, "device");
+            format!("certificate ending or ended on {devices}; switched on, a device renews it. See: gateway cert list")
+        });
+        worries
+            .chain(self.load.worries())
+            .chain(backup)
+            .chain(self.web_trouble.clone())
+            .chain(certificates)
+            .collect()
     }
 }
 

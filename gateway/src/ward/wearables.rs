@@ -91,6 +91,10 @@ impl Ward {
 
     /// A wearable told about itself.
     pub(crate) fn take_status(&self, device: DeviceId, patient: &PatientId, status: &DeviceStatus) {
+        if let Some(waiting) = self.state().link(&ClientId::Wearable(device)).unsent.take() {
+            // They may have given up.
+            waiting.send(status.waiting).ok();
+        }
         let now = self.now().mono;
         let mut state = self.state();
         state.beds.expect(patient, device, status.cadence, now);

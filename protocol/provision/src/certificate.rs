@@ -82,7 +82,7 @@ impl fmt::Display for Status {
     }
 }
 
-/// What a device's certificate says. Only issuing and [`Root::verify`] give one.
+/// What a device's certificate says. Only issuing and verifying give one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Certificate {
@@ -101,6 +101,12 @@ pub struct Certificate {
 }
 
 impl Certificate {
+    /// The one that a TLS handshake has verified, if its client showed one.
+    #[must_use]
+    pub fn of_client(connection: &rustls::ServerConnection) -> Option<Self> {
+        Self::read(connection.peer_certificates()?.first()?)
+    }
+
     fn read(der: &[u8]) -> Option<Self> {
         let (_, read) = x509_parser::parse_x509_certificate(der).ok()?;
         Some(Self {

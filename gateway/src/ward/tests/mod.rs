@@ -141,6 +141,7 @@ fn here(connected: u64) -> Arrival {
         connected: Monotonic(connected),
         token: None,
         is_first: false,
+        certificate: None,
     }
 }
 

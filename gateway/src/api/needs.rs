@@ -1,0 +1,151 @@
+//! Which right each request needs, by which ways it may come, and whose patient it is about.
+
+use super::{Request, rights::Right};
+
+impl Request {
+    pub(super) const fn right(&self) -> Right {
+        match self {
+            Self::Status {}
+            | Self::Patients {}
+            | Self::People { .. }
+            | Self::Person { .. }
+            | Self::Trend { .. }
+            | Self::Clinic { name: None, phone: None }
+            | Self::Staff {}
+            | Self::Alarms { .. }
+            | Self::Alarm { .. }
+            | Self::Rehearse { .. }
+            | Self::Shifts {}
+            | Self::Handover { .. }
+            | Self::AlarmTimes { times: None }
+            | Self::News2 { .. }
+            | Self::Wearables {}
+            | Self::Alerts { .. }
+            | Self::Proof { .. }
+            | Self::Refusals { .. }
+            | Self::Vitals { .. }
+            | Self::Firmware {}
+            | Self::Devices {}
+            | Self::Provisioning {}
+            | Self::Certificates {}
+            | Self::Waveform { .. }
+            | Self::Backup { .. }
+            | Self::Web { link: false, network: None }
+            | Self::Watch { .. } => Right::See,
+            Self::Web { .. } => Right::Open,
+            Self::Limits { profile: None, own: None, .. } => Right::See,
+            Self::Limits { .. } | Self::AlarmTimes { .. } => Right::Limits,
+            Self::OxygenScale { .. } => Right::Order,
+            Self::Observe { .. } => Right::Observe,
+            Self::TakeAlarm { .. } | Self::PassAlarm { .. } | Self::Silence { .. } => Right::Alarms,
+            Self::Alert { .. } | Self::Drill { .. } => Right::Alert,
+            Self::Admit { .. } | Self::EditPatient { .. } => Right::Admit,
+            Self::Standby { .. } | Self::Discharge { .. } => Right::Unwatch,
+            Self::Duty { .. } => Right::Duty,
+            Self::AddStaff { .. }
+            | Self::RemoveStaff { .. }
+            | Self::ChangePin { .. }
+            | Self::Tokens {}
+            | Self::CreateToken { .. }
+            | Self::RevokeToken { .. }
+            | Self::Clinic { .. } => Right::Staff,
+            // An open code lets somebody in.
+            Self::Offers {}
+            | Self::Pair { .. }
+            | Self::CancelOffer { .. }
+            | Self::Revoke { .. }
+            | Self::DisconnectAll {} => Right::Pair,
+            Self::Settings { .. }
+            | Self::SetClock { .. }
+            | Self::PublishFirmware { .. }
+            | Self::WithdrawFirmware { .. }
+            | Self::ProvisionStart { .. }
+            | Self::ProvisionScan { .. }
+            | Self::ProvisionPair { .. }
+            | Self::ProvisionEnter { .. }
+            | Self::ProvisionRetry {}
+            | Self::ProvisionCancel {}
+            | Self::ProvisionSimulate {}
+            | Self::Reprovision { .. }
+            | Self::ProvisionReset { .. }
+            | Self::ImportManifest { .. }
+            | Self::RotateCertificate { .. } => Right::Equip,
+            Self::FactoryReset { .. } => Right::Erase,
+            Self::Compact {} | Self::Holds {} | Self::Hold { .. } | Self::TakeOver {} | Self::Stop {} => {
+                Right::Maintain
+            }
+            Self::Journal { .. } | Self::VerifyJournal {} | Self::Follow { .. } => Right::Export,
+            Self::BackUp { .. } | Self::RecoveryKey { .. } | Self::ForgetRecoveryKey {} => Right::Backup,
+        }
+    }
+
+    /// Whether it is a step of a provisioning: it may wait for a device, and the journal has it even if it is not allowed.
+    pub(crate) const fn is_provisioning(&self) -> bool {
+        matches!(
+            self,
+            Self::ProvisionStart { .. }
+                | Self::ProvisionScan { .. }
+                | Self::ProvisionPair { .. }
+                | Self::ProvisionEnter { .. }
+                | Self::ProvisionRetry {}
+                | Self::ProvisionSimulate {}
+                | Self::Reprovision { .. }
+                | Self::ProvisionReset { .. }
+                | Self::FactoryReset { .. }
+                | Self::RotateCertificate { .. }
+        )
+    }
+
+    /// Whether somebody may ask it in a browser: nothing that ends the gateway, or that only another program needs.
+    pub(super) const fn is_for_browsers(&self) -> bool {
+        !matches!(
+            self,
+            Self::Stop {}
+                | Self::TakeOver {}
+                | Self::Compact {}
+                | Self::Follow { .. }
+                | Self::RecoveryKey { .. }
+                | Self::ForgetRecoveryKey {}
+                | Self::Web { .. }
+                | Self::Watch { .. }
+        )
+    }
+
+    /// Whether somebody of this role, on duty for all, may ask it in a browser.
+    #[cfg(test)]
+    pub(crate) fn is_for(&self, role: super::Role) -> bool {
+        self.is_for_browsers() && role.may(self.right(), super::rights::Whose::Own)
+    }
+
+    /// Whether a screen may ask it though nobody has touched it for a while: to see, and to do what whoever is called does by name.
+    pub(super) const fn is_for_any_time(&self) -> bool {
+        matches!(
+            self,
+            Self::TakeAlarm { name: Some(_), .. }
+                | Self::PassAlarm { name: Some(_), .. }
+                | Self::Silence { .. }
+        ) || matches!(self.right(), Right::See)
+    }
+
+    /// Whose patient it is about, as somebody typed it; `None`: about the ward.
+    pub(super) fn patient(&self) -> Option<&str> {
+        match self {
+            Self::Person { patient }
+            | Self::EditPatient { patient, .. }
+            | Self::Standby { patient, .. }
+            | Self::Discharge { patient }
+            | Self::Trend { patient, .. }
+            | Self::Pair { patient, .. }
+            | Self::Vitals { patient, .. }
+            | Self::Limits { patient, .. }
+            | Self::Observe { patient, .. }
+            | Self::OxygenScale { patient, .. }
+            | Self::Hold { patient, .. } => Some(patient),
+            Self::Alarms { patient, .. }
+            | Self::News2 { patient }
+            | Self::Admit { patient, .. }
+            | Self::Duty { patient, .. } => patient.as_deref(),
+            _ => None,
+        }
+    }
+}

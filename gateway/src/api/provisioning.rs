@@ -1,0 +1,111 @@
+//! What a technician typed or scanned, read once, for the station and the ward.
+
+use host::exit::{Exit, Stop};
+use protocol::pairing::network::NetworkCredentials;
+use provision::{
+    manifest::Manifest,
+    station::Shown,
+    token::{BadScan, Scan},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{Api, By, maker_key, people, usage};
+use crate::{
+    config::Profile,
+    net::station::{Target, simulated},
+    ward::{
+        provisioning::{Plan, ProvisionError},
+        view::{JobView, ManifestView, Offered},
+    },
+};
+
+/// Whose a device will be, and what it is given.
+#[derive(Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(deny_unknown_fields)]
+#[expect(missing_debug_implementations, reason = "it holds a passphrase")]
+pub struct Assignment {
+    /// The patient; absent: a new bed, or for a device that is paired the one that it has.
+    #[serde(default)]
+    pub patient: Option<String>,
+    /// Name and passphrase of the network that a wearable is given.
+    #[serde(default)]
+    pub network: Option<(String, String)>,
+}
+
+impl Api {
+    pub(super) async fn plan(&self, Assignment { patient, network }: Assignment) -> Result<Plan, Stop> {
+        let patient = match patient {
+            Some(typed) => Some(self.ward.patient_to_provision(&typed).await.map_err(provisioning)?),
+            None => None,
+        };
+        let network = network.map(|(ssid, passphrase)| NetworkCredentials::new(ssid, passphrase.into()));
+        Ok(Plan { patient, network: network.transpose().map_err(usage)?, replaces: None })
+    }
+
+    pub(super) async fn provision(
+        &self,
+        target: Target,
+        start: Option<Assignment>,
+        by: &By,
+    ) -> Result<JobView, Stop> {
+        let plan = match start {
+            Some(assignment) => Some(self.plan(assignment).await?),
+            None => None,
+        };
+        self.station.provision(target, plan, by).await.map_err(provisioning)
+    }
+
+    pub(super) fn scanned(&self, scan: Result<Scan, BadScan>, by: &By) -> Result<Target, Stop> {
+        match scan {
+            Ok(scan) => Ok(scan.into()),
+            Err(BadScan::Forged) => Err(provisioning(self.station.forged(by))),
+            Err(other) => Err(usage(other)),
+        }
+    }
+
+    /// A program that knows only this one request has started by asking it.
+    pub(super) async fn pair_scanned(&self, scan: Result<Scan, BadScan>, by: &By) -> Result<JobView, Stop> {
+        let is_started = self.station.view(by).actions.contains(&Offered::Scan);
+        self.provision(self.scanned(scan, by)?, (!is_started).then(Assignment::default), by).await
+    }
+
+    pub(super) async fn import_manifest(
+        &self,
+        file: &str,
+        key: Option<String>,
+        by: &By,
+    ) -> Result<ManifestView, Stop> {
+        let refused = |why| usage(format!("the file {why}"));
+        let given = key.map(|key| maker_key(&key)).transpose()?;
+        let verified = given.is_some();
+        let maker = given.map_or_else(|| Manifest::claimed_maker(file.as_bytes()), Ok).map_err(refused)?;
+        let manifest = Manifest::verify(file.as_bytes(), &maker).map_err(refused)?;
+        self.ward.import_manifest(manifest, verified, by).await.map_err(provisioning)
+    }
+
+    pub(super) async fn simulate(&self, by: &By) -> Result<JobView, Stop> {
+        if self.facts.profile != Profile::Development {
+            let said =
+                "provisioning is simulated only by a gateway that was started with --profile development";
+            return Err(Stop::new(Exit::Failed, said).coded("not_development"));
+        }
+        Box::pin(simulated::simulate(by)).await.map_err(|error| Stop::new(Exit::Failed, format!("{error:#}")))
+    }
+}
+
+pub(super) fn typed(code: &str, address: Option<&str>, serial: Option<String>) -> Result<Target, Stop> {
+    let shown = Shown { code: code.parse().map_err(usage)?, claims: None, is_fresh: false };
+    let address = address
+        .map(str::parse)
+        .transpose()
+        .map_err(|_| usage("a device's address looks like 192.0.2.7:40123"))?;
+    Ok(Target { shown, address, serial })
+}
+
+pub(super) fn provisioning(error: ProvisionError) -> Stop {
+    let exit = if matches!(error, ProvisionError::PerhapsNotErased) { Exit::InPart } else { Exit::Failed };
+    match error {
+        ProvisionError::People(error) => people(error),
+        other => Stop::new(exit, other.to_string()).coded(other.code()),
+    }
+}

@@ -1,0 +1,257 @@
+//! `gateway provision batch`: the devices of a table one after the other, and a sheet of labels for them. What is done the gateway
+//! knows, so the same command goes on where it stopped.
+
+use std::{fs, net::SocketAddr, path::Path};
+
+use host::{
+    exit::{Exit, Stop},
+    file,
+    table::{StringRecord, Table},
+};
+use maud::{DOCTYPE, PreEscaped, html};
+use protocol::{id::PatientId, pairing::code::PairingCode};
+use provision::{qr::Qr, state::State, token::Scan};
+use serde::Serialize;
+
+use super::{Common, ask::people, json, line, provision::Network};
+use crate::{
+    api::Assignment,
+    control::Request,
+    ward::view::{DeviceView, JobView, PersonView},
+};
+
+/// Longest table, in bytes.
+const LONGEST: usize = 4 << 20;
+/// By this a sheet is known that may be written over.
+const TITLE: &str = "Vitalward device labels";
+/// Three labels of 63.5 x 38.1 mm in a row, 21 on a page of A4.
+const STYLE: &str = "@page{size:A4;margin:15.1mm 7.2mm}body{margin:0;font:10pt sans-serif;display:grid;\
+    grid-template-columns:repeat(3,63.5mm);column-gap:2.5mm;color:#000;background:#fff}\
+    div{height:38.1mm;display:flex;align-items:center;overflow:hidden;break-inside:avoid;overflow-wrap:anywhere}\
+    svg{width:25mm;flex:none}p{margin:0 2mm 0 0}b,small{display:block}b{font-size:12pt}small{font-size:6.5pt;margin-top:1mm}\
+    @media screen{body{margin:5mm}div{outline:1px dashed #bbb}}";
+
+#[derive(Debug, PartialEq)]
+struct Row {
+    line: usize,
+    patient: PatientId,
+    code: PairingCode,
+    serial: Option<String>,
+    address: Option<SocketAddr>,
+}
+
+impl Row {
+    /// The device of this row, if it is provisioned.
+    fn done<'a>(&self, devices: &'a [DeviceView]) -> Option<&'a DeviceView> {
+        let is = |known: &Option<String>, wanted: &str| {
+            known.as_ref().is_some_and(|known| known.eq_ignore_ascii_case(wanted))
+        };
+        let mut own = devices.iter().filter(|device| {
+            device.state == State::Provisioned && is(&device.patient, self.patient.as_str())
+        });
+        own.find(|device| match &self.serial {
+            Some(serial) => is(&device.serial, serial),
+            None => is(&device.code_group, &self.code.selector.to_string()),
+        })
+    }
+}
+
+/// What became of a row.
+#[derive(Serialize)]
+struct Outcome {
+    line: usize,
+    patient: String,
+    device: Option<String>,
+    /// `provisioned`, `already` or `failed`.
+    outcome: &'static str,
+    error: Option<String>,
+}
+
+pub(super) async fn batch(
+    common: &Common,
+    table: &Path,
+    labels: Option<&Path>,
+    network: Network,
+) -> Result<Exit, Stop> {
+    let refused = |path: &Path, why: String| {
+        Stop::new(Exit::Usage, format!("{}: {why}. Nothing was done", path.display()))
+    };
+    let text = file::read_text(table, LONGEST).map_err(|error| refused(table, error.to_string()))?;
+    let rows = rows(&text).map_err(|why| refused(table, why))?;
+    if let Some(other) = labels.filter(|path| {
+        path.exists() && !file::read_text(path, 64 * LONGEST).is_ok_and(|text| text.contains(TITLE))
+    }) {
+        return Err(refused(
+            other,
+            "is there already, and is no sheet of labels; choose another name".into(),
+        ));
+    }
+    let network = network.read(common)?;
+    let mut client = common.connect().await?;
+    let before: Vec<DeviceView> = client.ask(&Request::Devices {}).await?;
+    let mut failed = 0;
+    for (number, row) in rows.iter().enumerate() {
+        let patient = row.patient.to_string();
+        let request = Request::ProvisionEnter {
+            code: row.code.to_string(),
+            address: row.address.map(|address| address.to_string()),
+            serial: row.serial.clone(),
+            start: Some(Assignment { patient: Some(patient.clone()), network: network.clone() }),
+        };
+        let (outcome, device, error) = match row.done(&before) {
+            Some(device) => ("already", device.serial.clone(), None),
+            None => match client.ask::<JobView>(&request).await {
+                Ok(view) => ("provisioned", view.device, None),
+                // No later row would fare better.
+                Err(stop)
+                    if matches!(
+                        stop.code(),
+                        None | Some("not_allowed" | "locked" | "old_copy" | "storage")
+                    ) =>
+                {
+                    return Err(Stop::new(
+                        Stop::exit_of(&stop),
+                        format!("stopped at line {}: {stop}. The same command goes on from there", row.line),
+                    ));
+                }
+                Err(stop) => ("failed", row.serial.clone(), Some(stop.to_string())),
+            },
+        };
+        failed += usize::from(error.is_some());
+        if common.json {
+            json(&Outcome { line: row.line, patient, device, outcome, error })?;
+            continue;
+        }
+        let said = match (error, outcome) {
+            (Some(error), _) => format!("FAILED (line {}): {error}", row.line),
+            (None, "already") => "was provisioned before".into(),
+            (None, _) => "is provisioned".into(),
+        };
+        line(&format!(
+            "[{}/{}] {patient}: {} {said}",
+            number + 1,
+            rows.len(),
+            device.as_deref().unwrap_or("the device")
+        ))?;
+    }
+    let mut summary = format!("{} of {} provisioned", rows.len() - failed, rows.len());
+    if let Some(path) = labels {
+        let devices: Vec<DeviceView> = client.ask(&Request::Devices {}).await?;
+        let sheet = sheet(
+            rows.iter().filter_map(|row| row.done(&devices)),
+            &people(common).await.unwrap_or_default(),
+        );
+        let not_written = |error| {
+            Stop::new(Exit::InPart, format!("{summary}, but {} cannot be written: {error}", path.display()))
+        };
+        fs::write(path, sheet).map_err(not_written)?;
+        summary += &format!("; their labels are in {}", path.display());
+    }
+    if failed > 0 {
+        let exit = if failed == rows.len() { Exit::Failed } else { Exit::InPart };
+        return Err(Stop::new(
+            exit,
+            format!("{summary}. Mend the other lines and run the same command again"),
+        ));
+    }
+    if !common.json {
+        line(&summary)?;
+    }
+    Ok(Exit::Done)
+}
+
+/// All rows, or what is wrong with the first that cannot be read.
+fn rows(text: &str) -> Result<Vec<Row>, String> {
+    let table = Table::parse(text).map_err(|error| error.to_string())?;
+    let (head, _) = table
+        .head(&["patient", "code"])
+        .map_err(|error| format!("{error}; the first line names the columns patient and code"))?;
+    let mut lines = table.rows().iter().skip(head);
+    let names = lines.next().map(|(_, names)| names.clone()).unwrap_or_default();
+    let mut rows: Vec<Row> = Vec::new();
+    for (line, cells) in lines {
+        let row = row(*line, &names, cells).map_err(|why| format!("line {line}: {why}"))?;
+        if let Some(twin) = rows.iter().find(|earlier| earlier.code == row.code) {
+            return Err(format!("line {line} has the code of line {}", twin.line));
+        }
+        rows.push(row);
+    }
+    if rows.is_empty() { Err("there is no device below the names of the columns".into()) } else { Ok(rows) }
+}
+
+fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, Box<dyn std::error::Error>> {
+    let cell = |wanted: &str| {
+        let (_, cell) = names.iter().zip(cells).find(|(name, _)| name.eq_ignore_ascii_case(wanted))?;
+        Some(cell.trim()).filter(|cell| !cell.is_empty())
+    };
+    let patient = cell("patient").ok_or("it names no patient")?.parse()?;
+    let (code, serial) = (cell("code").ok_or("it has no code")?, cell("serial").map(str::to_owned));
+    // A scanner types the whole QR code into the cell. By now the device shows another one, so it counts as typed.
+    if code.starts_with('{') {
+        let scan = Scan::parse(code)?;
+        let serial = serial.or_else(|| Some(scan.claims().identity.serial.to_string()));
+        return Ok(Row { line, patient, code: scan.code(), serial, address: Some(scan.claims().address) });
+    }
+    let address =
+        cell("address").map(str::parse).transpose().map_err(|_| "an address looks like 192.0.2.7:40123")?;
+    Ok(Row { line, patient, code: code.parse()?, serial, address })
+}
+
+/// A label says which device goes to which bed. It names no person and opens nothing: its QR code is the device's id.
+fn sheet<'a>(devices: impl Iterator<Item = &'a DeviceView>, people: &[PersonView]) -> String {
+    let room = |device: &DeviceView| {
+        people.iter().find(|person| Some(&person.id) == device.patient.as_ref())?.room.as_ref()
+    };
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head { meta charset="utf-8"; title { (TITLE) } style { (PreEscaped(STYLE)) } }
+            body {
+                @for device in devices {
+                    div {
+                        @if let Some(qr) = Qr::for_paper(&device.id) {
+                            svg viewBox={ "0 0 " (qr.side()) " " (qr.side()) } shape-rendering="crispEdges" { path d=(qr.svg_path()) {} }
+                        }
+                        p {
+                            b { (device.serial.as_deref().unwrap_or(&device.name)) }
+                            (device.patient.as_deref().unwrap_or_default())
+                            @if let Some(room) = room(device) { ", room " (room) }
+                            small { (device.id) }
+                        }
+                    }
+                }
+            }
+        }
+    };
+    page.into_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_table_reads_the_same_however_it_was_saved() {
+        let clean = rows("patient,code,serial\nP001,ABC-DEF-GH2,W1\nP002,ABC-DEF-GH3,\n").unwrap();
+        assert_eq!((clean.len(), clean[0].serial.as_deref(), &clean[1].serial), (2, Some("W1"), &None));
+        for saved in [
+            "\u{feff}Serial;Note;CODE;Patient\r\nW1;\"a; b\";abc def gh2;P001\r\n;;\"ABCDEFGH3\"; P002 \r\n;;;\r\n",
+            "patient\tcode\tserial\nP001\tABC-DEF-GH2\tW1\nP002\tABC-DEF-GH3",
+        ] {
+            assert_eq!(rows(&file::text(saved.as_bytes()).unwrap()).unwrap(), clean, "{saved}");
+        }
+    }
+
+    #[test]
+    fn a_table_with_a_mistake_is_refused_whole_and_the_line_is_named() {
+        for (text, said) in [
+            ("patient,code\nP001,ABC-DEF-GH2\nP002,ABC-DEF-GH\n", "line 3: 1 character is missing"),
+            ("patient,code\nP001,ABC-DEF-GH2\nP002,abcdefgh2\n", "line 3 has the code of line 2"),
+            ("patient,code\n,ABC-DEF-GH2\n", "line 2: it names no patient"),
+            ("P001,ABC-DEF-GH2\n", "names the columns patient and code"),
+            ("patient,code\n", "no device"),
+        ] {
+            assert!(rows(text).unwrap_err().contains(said), "{:?}", rows(text));
+        }
+    }
+}

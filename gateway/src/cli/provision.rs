@@ -1,0 +1,389 @@
+//! The technician's verbs: `gateway provision` and `gateway cert`.
+
+use std::{net::SocketAddr, path::PathBuf, time::Duration};
+
+use clap::{Args, Subcommand};
+use host::{
+    exit::{Exit, Stop},
+    file,
+};
+use protocol::{id::PatientId, pairing::code::PairingCode, time::Readable};
+use provision::{certificate::Status, manifest, state::State, token, view::countdown};
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::{
+    Common,
+    ask::{Called, agreed, can_ask},
+    batch, done,
+    pairing::network,
+    print::{bytes, table},
+    wearables::read_public_key,
+};
+use crate::{
+    api::Assignment,
+    console::when,
+    control::Request,
+    sentence::several,
+    ward::view::{CertificateView, DeviceView, JobView, ManifestView, ResetView},
+};
+
+/// The network that wearables are given.
+#[derive(Debug, Args)]
+pub struct Network {
+    /// Give a wearable this network; its passphrase is read from standard input.
+    #[arg(long, value_name = "SSID")]
+    network: Option<String>,
+    /// That network is open: it has no passphrase.
+    #[arg(long, requires = "network")]
+    open_network: bool,
+}
+
+impl Network {
+    pub(super) fn read(self, common: &Common) -> Result<Option<(String, String)>, Stop> {
+        // Their PIN comes before the passphrase.
+        common.login()?;
+        let read = self.network.map(|ssid| network(ssid, self.open_network)).transpose()?;
+        Ok(read.map(|network| (network.ssid().to_owned(), network.expose().to_owned())))
+    }
+}
+
+/// Whose a device will be.
+#[derive(Debug, Args)]
+pub struct For {
+    /// Whose the device will be, for example P001.
+    #[arg(long)]
+    patient: Option<PatientId>,
+    #[command(flatten)]
+    network: Network,
+}
+
+impl For {
+    /// `None` if nothing was said.
+    fn read(self, common: &Common) -> Result<Option<Assignment>, Stop> {
+        let (patient, network) = (self.patient.map(|id| id.to_string()), self.network.read(common)?);
+        Ok((patient.is_some() || network.is_some()).then_some(Assignment { patient, network }))
+    }
+}
+
+/// A device that is paired, and the consent to change it.
+#[derive(Debug, Args)]
+pub struct Named {
+    /// A wearable's name or the start of its UUID; for a computer its patient's id.
+    device: String,
+    /// Do not ask; needed where nobody can answer.
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    common: Common,
+}
+
+/// What is typed behind `provision`.
+#[derive(Debug, Subcommand)]
+pub enum ProvisionVerb {
+    /// Begin: the next code that you scan or enter is taken. Without --patient the device gets a new bed.
+    Start {
+        #[command(flatten)]
+        whose: For,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Provision the device whose QR code says this. With --patient it needs no start.
+    Scan {
+        /// What the scanner read; - reads a line of standard input.
+        text: String,
+        #[command(flatten)]
+        whose: For,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Provision the device that shows this code. With --patient it needs no start.
+    Enter {
+        /// XXX-XXX-XXX, in any case.
+        code: PairingCode,
+        /// Where the device listens, on a network that passes no multicast DNS.
+        #[arg(long, value_name = "IP:PORT")]
+        at: Option<SocketAddr>,
+        #[command(flatten)]
+        whose: For,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Give up; the device keeps what it had.
+    Cancel(Common),
+    /// Try the code again that failed last.
+    Retry(Common),
+    /// Begin for a device that is paired: it shows a new code, keeps its data, and its old certificate is revoked.
+    Reprovision {
+        #[command(flatten)]
+        named: Named,
+        #[command(flatten)]
+        whose: For,
+    },
+    /// Shut a device out: it is Not Provisioned again, and keeps what it has not sent.
+    Reset(Named),
+    /// Erase a device that is connected, after saying what it has not sent. For administrators.
+    FactoryReset(Named),
+    /// List devices: state, connection, certificate.
+    List(Common),
+    /// Provision the devices of a table with the columns patient and code, and perhaps serial and address. Run it again to go on.
+    Batch {
+        /// The table, as a spreadsheet saves it.
+        #[arg(value_name = "FILE.csv")]
+        file: PathBuf,
+        /// Write a sheet of labels to print.
+        #[arg(long, value_name = "FILE.html")]
+        labels: Option<PathBuf>,
+        #[command(flatten)]
+        network: Network,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Learn from a maker's manifests which serial number is which device.
+    ImportManifest {
+        /// As `wearable factory --manifest` writes them.
+        #[arg(value_name = "FILE", required = true)]
+        files: Vec<PathBuf>,
+        /// The maker's public key; without it anybody may have signed them.
+        #[arg(long, value_name = "FILE")]
+        key: Option<PathBuf>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Run all steps on a SIMULATED device and a mock station; only with gateway --profile development.
+    Simulate(Common),
+}
+
+/// What is typed behind `cert`.
+#[derive(Debug, Subcommand)]
+pub enum CertVerb {
+    /// List devices' certificates.
+    List(Common),
+    /// Give a device that is connected its next certificate now; the old one is revoked when it has it.
+    Rotate {
+        /// A wearable's name or the start of its UUID; for a computer its patient's id.
+        name: String,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Revoke a device's certificate, which shuts it out at once.
+    Revoke(Named),
+}
+
+pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
+    let (request, common) = match verb {
+        ProvisionVerb::Start { whose, common } => {
+            (Request::ProvisionStart { assignment: whose.read(&common)?.unwrap_or_default() }, common)
+        }
+        ProvisionVerb::Scan { mut text, whose, common } => {
+            let start = whose.read(&common)?;
+            if text == "-" {
+                text = scanned_line()?;
+            }
+            (Request::ProvisionScan { text, start }, common)
+        }
+        ProvisionVerb::Enter { code, at, whose, common } => {
+            let (code, address, start) =
+                (code.to_string(), at.map(|at| at.to_string()), whose.read(&common)?);
+            (Request::ProvisionEnter { code, address, serial: None, start }, common)
+        }
+        ProvisionVerb::Cancel(common) => (Request::ProvisionCancel {}, common),
+        ProvisionVerb::Retry(common) => (Request::ProvisionRetry {}, common),
+        ProvisionVerb::Reprovision { named, whose } => {
+            let (assignment, called) =
+                (whose.read(&named.common)?.unwrap_or_default(), Called::ask(&named.common).await);
+            let request = |device, confirmed| Request::Reprovision {
+                device,
+                assignment: assignment.clone(),
+                confirmed,
+            };
+            return confirmed(&named, request, |view| job(view, &called)).await;
+        }
+        ProvisionVerb::Reset(named) => return reset(named).await,
+        ProvisionVerb::FactoryReset(named) => {
+            let said = |ResetView { name, erased_samples }: &ResetView| {
+                format!(
+                    "{name} is erased and shut out; it had {}",
+                    several(erased_samples.unwrap_or_default(), "unsent sample")
+                )
+            };
+            return confirmed(&named, |device, confirmed| Request::FactoryReset { device, confirmed }, said)
+                .await;
+        }
+        ProvisionVerb::List(common) => {
+            return common.print(&Request::Devices {}, |all: &Vec<_>| devices(all)).await.map(done);
+        }
+        ProvisionVerb::Batch { file, labels, network, common } => {
+            return batch::batch(&common, &file, labels.as_deref(), network).await;
+        }
+        ProvisionVerb::ImportManifest { files, key, common } => return import(&common, &files, key).await,
+        ProvisionVerb::Simulate(common) => {
+            let said = |view: &JobView| {
+                format!(
+                    "SIMULATED: a mock station made a configuration and pushed it; a device applied it and tested its connection, in {} ms",
+                    view.took_ms.unwrap_or_default()
+                )
+            };
+            return common.print(&Request::ProvisionSimulate {}, said).await.map(done);
+        }
+    };
+    let called = Called::ask(&common).await;
+    common.print(&request, |view| job(view, &called)).await.map(done).map_err(|stop| match stop.code() {
+        Some("not_started") => {
+            Stop::new(Exit::Failed, format!("{stop}: gateway provision start --patient ID"))
+        }
+        _ => stop,
+    })
+}
+
+pub(super) async fn cert(verb: CertVerb) -> Result<Exit, Stop> {
+    match verb {
+        CertVerb::List(common) => {
+            common.print(&Request::Certificates {}, |all: &Vec<_>| certificates(all)).await.map(done)
+        }
+        CertVerb::Rotate { name, common } => {
+            let said = |next: &CertificateView| {
+                format!(
+                    "{} has a new certificate, until {}; the old one is revoked",
+                    next.name,
+                    day(&next.expires)
+                )
+            };
+            common.print(&Request::RotateCertificate { device: name }, said).await.map(done)
+        }
+        CertVerb::Revoke(named) => reset(named).await,
+    }
+}
+
+fn scanned_line() -> Result<String, Stop> {
+    use std::io::{BufRead, Read, stdin};
+    let mut line = String::new();
+    let read = stdin().lock().take(token::LONGEST as u64).read_line(&mut line);
+    read.map(|_| line).map_err(|error| Stop::new(Exit::Usage, format!("standard input: {error}")))
+}
+
+async fn reset(named: Named) -> Result<Exit, Stop> {
+    // As with `gateway revoke`: a script that shuts out a stolen device has said so by calling.
+    let named = Named { yes: named.yes || !can_ask(), ..named };
+    let said = |reset: &ResetView| {
+        format!("{} is shut out and Not Provisioned; no certificate of it is taken any more", reset.name)
+    };
+    confirmed(&named, |device, confirmed| Request::ProvisionReset { device, confirmed }, said).await
+}
+
+/// The gateway says what would happen, and does it when somebody has agreed to that.
+async fn confirmed<T: DeserializeOwned + Serialize>(
+    named: &Named,
+    request: impl Fn(String, bool) -> Request,
+    said: impl FnOnce(&T) -> String,
+) -> Result<Exit, Stop> {
+    let Named { device, yes, common } = named;
+    if !yes && let Err(would) = common.ask::<T>(&request(device.clone(), false)).await {
+        match (would.code(), can_ask()) {
+            (Some("unconfirmed"), true) => agreed(false, || format!("{would} Go on?"))?,
+            (Some("unconfirmed"), false) => {
+                return Err(Stop::new(Exit::Failed, format!("{would} Nothing was done; add --yes to do it")));
+            }
+            _ => return Err(would),
+        }
+    }
+    common.print(&request(device.clone(), true), said).await.map(done)
+}
+
+async fn import(common: &Common, files: &[PathBuf], key: Option<PathBuf>) -> Result<Exit, Stop> {
+    let key = key.as_deref().map(read_public_key).transpose()?;
+    let said = |ManifestView { serial, device, simulated, verified, is_new }: &ManifestView| {
+        let (mark, known) =
+            (if *simulated { "SIMULATED " } else { "" }, if *is_new { "" } else { ", as was known" });
+        let signed = if *verified {
+            "its maker signed that"
+        } else {
+            "who signed that was not checked: add --key FILE"
+        };
+        format!("{serial} is {mark}device {device}{known}; {signed}")
+    };
+    for path in files {
+        let about =
+            |exit, error: &dyn std::fmt::Display| Stop::new(exit, format!("{}: {error}", path.display()));
+        let manifest =
+            file::read_text(path, manifest::LONGEST).map_err(|error| about(Exit::Usage, &error))?;
+        let imported = common.print(&Request::ImportManifest { manifest, key: key.clone() }, said).await;
+        imported.map_err(|stop| about(Stop::exit_of(&stop), &stop))?;
+    }
+    Ok(Exit::Done)
+}
+
+fn job(view: &JobView, called: &Called) -> String {
+    let JobView { state, patient, device, remaining_s, took_ms, .. } = view;
+    let whose = patient.as_ref().map_or_else(|| "a new bed".into(), |patient| called.of(patient));
+    let (device, left) = (device.as_deref().unwrap_or_default(), countdown(*remaining_s));
+    let next = "then here: gateway provision enter CODE (or scan TEXT)";
+    match (state, took_ms) {
+        (_, Some(ms)) => format!("{state}: {device} is connected for {whose}, after {ms} ms"),
+        (State::ReadyToPair, _) => format!(
+            "{state} for {whose}, {left}\non the device: wearable --provision (or patient --provision)\n{next}"
+        ),
+        (State::Reprovisioning, _) => format!(
+            "{state} {device} for {whose}, {left}\nif it shows no code by itself, start it with --provision\n{next}"
+        ),
+        _ => "provisioning is cancelled; the device keeps what it had".into(),
+    }
+}
+
+fn day(time: &str) -> &str {
+    time.get(..10).unwrap_or(time)
+}
+
+fn devices(all: &[DeviceView]) -> String {
+    if all.is_empty() {
+        return "no devices yet; begin with: gateway provision start --patient ID".into();
+    }
+    let row = |device: &DeviceView| {
+        let connection = match (device.uptime_ms, &device.last_connected) {
+            (Some(ms), _) => format!("up {}", Readable(Duration::from_secs((ms / 1_000).max(1)))),
+            (None, Some(last)) => format!("off since {}", when::exactly(last)),
+            (None, None) => "never".into(),
+        };
+        let certificate = match (device.certificate_status, device.certificate_expires.as_deref().map(day)) {
+            (Status::Valid, Some(day)) => format!("until {day}"),
+            (Status::Expiring, Some(day)) => format!("EXPIRES {day}"),
+            (status, _) => status.to_string(),
+        };
+        let name = match (&*device.name, &*device.kind) {
+            ("", _) => "(open code)".into(),
+            (name, "patient") => format!("{name} (computer)"),
+            (name, _) => name.to_owned(),
+        };
+        let patient = device.patient.clone().unwrap_or_default();
+        [
+            name,
+            patient,
+            device.state.to_string(),
+            connection,
+            bytes(device.bytes_sent),
+            device.errors.to_string(),
+            certificate,
+        ]
+    };
+    let without = all
+        .iter()
+        .find(|device| device.state == State::Provisioned && device.certificate_status == Status::None);
+    let offer = without.map(|device| {
+        format!(
+            "\nDevices without a certificate keep working. To give one: gateway provision reprovision {}",
+            device.name
+        )
+    });
+    table(["DEVICE", "PATIENT", "STATE", "CONNECTION", "SENT", "ERRORS", "CERTIFICATE"], all.iter().map(row))
+        + &offer.unwrap_or_default()
+}
+
+fn certificates(all: &[CertificateView]) -> String {
+    if all.is_empty() {
+        return "no certificates yet; a device gets one when it is provisioned: gateway provision start"
+            .into();
+    }
+    let row = |one: &CertificateView| {
+        [one.name.clone(), one.serial.clone(), day(&one.expires).into(), one.status.to_string()]
+    };
+    table(["DEVICE", "SERIAL NUMBER", "UNTIL", "STATUS"], all.iter().map(row))
+}

@@ -1,0 +1,243 @@
+//! The gateway as a provisioning station: each technician has one [`job`] at a time, and [`call`] carries it out. Jobs live in
+//! memory; what must outlast a power cut is the ward's pending binding.
+
+mod call;
+mod job;
+pub(crate) mod simulated;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use host::entropy::system_rng;
+use protocol::{pairing::code::PairingCode, time::Monotonic};
+use provision::{
+    failure::Failure,
+    message::Order,
+    state::{Input, NotNow},
+    station::Shown,
+    token::Scan,
+};
+use tokio::sync::watch;
+
+use self::job::Job;
+pub(crate) use self::job::Target;
+use crate::{
+    api::By,
+    app::Facts,
+    config::Profile,
+    happening::{Happening, Provisioning, ProvisioningStep},
+    ward::{
+        Ward,
+        devices::{described, name_of},
+        provisioning::{Plan, ProvisionError},
+        view::JobView,
+    },
+};
+
+/// After so many wrong codes within a minute, a person's next one is not tried.
+const WRONG_CODES: usize = 10;
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// A job, for its person and for the task that carries it out.
+#[derive(Debug, Clone)]
+struct SharedJob(watch::Sender<Job>);
+
+impl SharedJob {
+    fn change(
+        &self,
+        change: impl FnOnce(&mut Job) -> Result<(), ProvisionError>,
+    ) -> Result<(), ProvisionError> {
+        let mut outcome = Ok(());
+        self.0.send_modify(|job| outcome = change(job));
+        outcome
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&Job) -> T) -> T {
+        read(&self.0.borrow())
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Station {
+    ward: Arc<Ward>,
+    facts: Facts,
+    desk: Mutex<Desk>,
+}
+
+#[derive(Debug, Default)]
+struct Desk {
+    /// By person.
+    jobs: BTreeMap<String, SharedJob>,
+    /// Codes that are being used or were, and since when.
+    used: Vec<(PairingCode, Monotonic)>,
+    /// Who gave a wrong code, and when.
+    wrong: Vec<(String, Monotonic)>,
+}
+
+impl From<Scan> for Target {
+    fn from(scan: Scan) -> Self {
+        let shown = Shown { code: scan.code(), claims: Some(scan.claims().clone()), is_fresh: true };
+        Self { shown, address: Some(scan.claims().address), serial: None }
+    }
+}
+
+impl Station {
+    pub(crate) fn new(ward: Arc<Ward>, facts: Facts) -> Arc<Self> {
+        Arc::new(Self { ward, facts, desk: Mutex::default() })
+    }
+
+    /// Without what is over.
+    fn desk(&self) -> MutexGuard<'_, Desk> {
+        let now = self.ward.now().mono;
+        let mut desk = self.desk.lock().unwrap_or_else(PoisonError::into_inner);
+        desk.used.retain(|(_, since)| now.since(*since) < self.facts.code_lifetime);
+        desk.wrong.retain(|(_, at)| now.since(*at) < MINUTE);
+        desk.jobs.retain(|_, job| job.read(|job| now < job.until || job.machine.state().is_under_way()));
+        desk
+    }
+
+    fn job(&self, by: &By) -> Result<SharedJob, ProvisionError> {
+        self.desk().jobs.get(&by.to_string()).cloned().ok_or(ProvisionError::NotStarted)
+    }
+
+    fn view_of(&self, job: &Job) -> JobView {
+        job.view(self.ward.now().mono, self.facts.profile == Profile::Development)
+    }
+
+    /// How this person's provisioning stands.
+    pub(crate) fn view(&self, by: &By) -> JobView {
+        match self.job(by) {
+            Ok(job) => job.read(|job| self.view_of(job)),
+            Err(_) => self.view_of(&Job::new(Plan::default(), by.clone(), Monotonic(0), &mut system_rng())),
+        }
+    }
+
+    /// From now on this person's next code is taken. What they began before and is not under way gives way.
+    pub(crate) async fn start(&self, plan: Plan, by: &By) -> Result<JobView, ProvisionError> {
+        let job = self.begin(plan, by)?;
+        self.note(&job, ProvisioningStep::ProvisioningModeEntered, None).await?;
+        Ok(self.view(by))
+    }
+
+    fn begin(&self, plan: Plan, by: &By) -> Result<SharedJob, ProvisionError> {
+        let until = self.ward.now().mono + self.facts.code_lifetime;
+        let mut job = Job::new(plan, by.clone(), until, &mut system_rng());
+        job.machine.take(Input::Start)?;
+        let mut desk = self.desk();
+        let before = desk.jobs.get(&by.to_string()).map(|before| before.read(|job| job.machine.state()));
+        if let Some(state) = before.filter(|state| state.is_under_way()) {
+            return Err(NotNow(state).into());
+        }
+        let job = SharedJob(watch::Sender::new(job));
+        desk.jobs.insert(by.to_string(), job.clone());
+        Ok(job)
+    }
+
+    /// The same for a device that is paired, which is asked to show a code. It stays its patient's, unless the plan names another.
+    pub(crate) async fn reprovision(
+        &self,
+        name: &str,
+        mut plan: Plan,
+        confirmed: bool,
+        by: &By,
+    ) -> Result<JobView, ProvisionError> {
+        let device = self.ward.find_device(name).await?;
+        let patient = plan.patient.get_or_insert_with(|| device.patient.clone());
+        if !confirmed {
+            let moves =
+                if *patient == device.patient { String::new() } else { format!(" and makes it {patient}'s") };
+            return Err(ProvisionError::Unconfirmed(format!(
+                "This gives {} new keys{moves}. Its data stays, and it works as before until the new ones do.",
+                described(&device)
+            )));
+        }
+        let job = self.begin(Plan { replaces: Some(device.id.clone()), ..plan }, by)?;
+        job.0.send_modify(|job| {
+            (job.last.device_id, job.last.name) = (device.id.to_string(), Some(name_of(&device)))
+        });
+        self.note(&job, ProvisioningStep::ReprovisioningStarted, None).await?;
+        // One that cannot be told is started by hand.
+        self.ward.order(&device.id, &Order::Show).ok();
+        Ok(self.view(by))
+    }
+
+    /// Calls a device, and returns when it has logged in or that has failed; it goes on if whoever asked goes away. With a `plan` it is
+    /// started in the same step, so that two windows of one person cannot swap their patients.
+    pub(crate) async fn provision(
+        self: &Arc<Self>,
+        target: Target,
+        plan: Option<Plan>,
+        by: &By,
+    ) -> Result<JobView, ProvisionError> {
+        self.refuse_guessing(by)?;
+        let is_new = plan.is_some();
+        let job = plan.map_or_else(|| self.job(by), |plan| self.begin(plan, by))?;
+        job.change(|job| job.call(target.clone(), self.ward.now().mono))?;
+        let station = Arc::clone(self);
+        let called = tokio::spawn(async move { Box::pin(station.carry_out(&job, target, is_new)).await });
+        called.await.map_err(|_| ProvisionError::Cancelled)?
+    }
+
+    /// Tries the last code again.
+    pub(crate) async fn retry(self: &Arc<Self>, by: &By) -> Result<JobView, ProvisionError> {
+        let target = self.job(by).ok().and_then(|job| job.read(|job| job.last.target.clone()));
+        self.provision(target.ok_or(ProvisionError::NothingToRetry)?, None, by).await
+    }
+
+    /// Gives up; a device keeps what it had.
+    pub(crate) async fn cancel(&self, by: &By) -> Result<JobView, ProvisionError> {
+        let job = self.job(by)?;
+        job.change(|job| Ok(job.machine.take(Input::Cancel)?))?;
+        self.desk().jobs.remove(&by.to_string());
+        self.withdraw(&job).await?;
+        self.note(&job, ProvisioningStep::ProvisioningFailed, Some(&ProvisionError::Cancelled)).await?;
+        Ok(self.view(by))
+    }
+
+    /// What this job has granted is void.
+    async fn withdraw(&self, job: &SharedJob) -> Result<(), ProvisionError> {
+        let granted = job.read(|job| {
+            job.last.configuration.as_ref().and(job.last.target.as_ref()).map(|target| target.shown.code)
+        });
+        if let Some(code) = granted {
+            self.ward.withdraw_code(code).await?;
+        }
+        Ok(())
+    }
+
+    /// Somebody gave a token that its device did not sign: what they are told.
+    pub(crate) fn forged(&self, by: &By) -> ProvisionError {
+        if let Err(locked) = self.refuse_guessing(by) {
+            return locked;
+        }
+        self.desk().wrong.push((by.to_string(), self.ward.now().mono));
+        self.note_refusal(&Failure::CodeInvalid, by);
+        Failure::CodeInvalid.into()
+    }
+
+    /// Something was refused before it came to a job.
+    pub(crate) fn note_refusal(&self, why: &impl ToString, by: &By) {
+        let failed = Provisioning::new(ProvisioningStep::ProvisioningFailed, Some(by.clone()));
+        self.ward.happened(Happening::Provisioning(Provisioning { error: Some(why.to_string()), ..failed }));
+    }
+
+    fn refuse_guessing(&self, by: &By) -> Result<(), ProvisionError> {
+        let person = by.to_string();
+        let wrong = self.desk().wrong.iter().filter(|(who, _)| *who == person).count();
+        if wrong < WRONG_CODES { Ok(()) } else { Err(ProvisionError::Locked) }
+    }
+
+    async fn note(
+        &self,
+        job: &SharedJob,
+        step: ProvisioningStep,
+        error: Option<&ProvisionError>,
+    ) -> Result<(), ProvisionError> {
+        Ok(self.ward.note_now(job.read(|job| job.happening(step, error))).await?)
+    }
+}

@@ -1,0 +1,233 @@
+//! The key of the gateway's authority, the certificates that it has issued, and what makers say of their devices. It signs and
+//! verifies nothing.
+
+use crypto::{Secret, identity::SigningKey};
+use protocol::{
+    id::{ClientId, DeviceId, KeyId},
+    time::UnixMillis,
+};
+use provision::certificate::Certificate;
+use rusqlite::{Row, params};
+
+use super::{
+    column::{Millis, Text, damaged, text, time},
+    error::StoreError,
+    ledger::{Ledger, View},
+};
+
+/// How far a certificate has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// Its device may have it.
+    Issued,
+    /// Its device has it.
+    Installed,
+    /// Taken back, or followed by another.
+    Revoked,
+}
+
+/// How a device was provisioned; each of its certificates hands this on to the next.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Origin {
+    /// What the device calls itself.
+    pub device_serial: String,
+    /// Where it was told to log in.
+    pub server_url: String,
+    /// The public group of its code.
+    pub selector: String,
+    /// The hash of its configuration.
+    pub configuration: String,
+}
+
+/// What is kept of a certificate.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Issued {
+    /// Its number.
+    pub serial: [u8; 16],
+    /// Whose it is.
+    pub client: ClientId,
+    /// The login key of the binding that it belongs to.
+    pub login: KeyId,
+    /// How far it has come.
+    pub stage: Stage,
+    /// Its last moment.
+    pub expires: UnixMillis,
+    /// How its device came.
+    pub origin: Origin,
+}
+
+impl View<'_> {
+    /// A client's certificates, the newest first.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn certificates_of(&self, client: &ClientId) -> Result<Vec<Issued>, StoreError> {
+        self.all("SELECT * FROM certificates WHERE client = ?1 ORDER BY n DESC", [Text(client)], issued)
+    }
+
+    /// All that are installed or revoked, the oldest first.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn issued_certificates(&self) -> Result<Vec<Issued>, StoreError> {
+        self.all("SELECT * FROM certificates WHERE state != 'issued' ORDER BY n", [], issued)
+    }
+
+    /// Those that are installed and end by then.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn certificates_ending(&self, by: UnixMillis) -> Result<Vec<Issued>, StoreError> {
+        self.all(
+            "SELECT * FROM certificates WHERE state = 'installed' AND expires <= ?1",
+            [Millis(by)],
+            issued,
+        )
+    }
+
+    /// The revocation list.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn revoked_certificates(&self) -> Result<Vec<[u8; 16]>, StoreError> {
+        self.all("SELECT serial FROM certificates WHERE state = 'revoked'", [], |row| row.get("serial"))
+    }
+
+    /// Serial numbers and their devices, as makers say.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn manifests(&self) -> Result<Vec<(String, DeviceId)>, StoreError> {
+        self.all("SELECT * FROM manifests ORDER BY serial", [], manifest)
+    }
+
+    /// A manifest that has this serial number or this device, and not both.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn manifest_against(
+        &self,
+        serial: &str,
+        device: DeviceId,
+    ) -> Result<Option<(String, DeviceId)>, StoreError> {
+        let sql = "SELECT * FROM manifests WHERE (serial = ?1 OR device = ?2) AND NOT (serial = ?1 AND device = ?2)";
+        self.first(sql, params![serial, Text(device)], manifest)
+    }
+}
+
+impl Ledger<'_> {
+    /// The authority's key; `fresh` becomes that if there is none yet.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn authority_key(&self, fresh: &SigningKey) -> Result<SigningKey, StoreError> {
+        let kept = self.first(
+            "UPDATE identity SET authority_key = coalesce(authority_key, ?2) WHERE doctor = ?1 RETURNING authority_key",
+            params![Text(self.doctor), fresh.to_secret().expose()],
+            |row| row.get("authority_key").map(Secret::new),
+        )?;
+        Ok(SigningKey::from_secret(&kept.ok_or_else(|| damaged("there is no identity"))?))
+    }
+
+    /// Keeps a certificate as issued, unless it is known.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn keep_certificate(&self, certificate: &Certificate, origin: &Origin) -> Result<(), StoreError> {
+        let Certificate { serial, client, login, expires, .. } = certificate;
+        let Origin { device_serial, server_url, selector, configuration } = origin;
+        self.execute(
+            "INSERT OR IGNORE INTO certificates VALUES (NULL, ?1, ?2, ?3, 'issued', ?4, ?5, ?6, ?7, ?8)",
+            params![
+                serial,
+                Text(client),
+                Text(login),
+                Millis(*expires),
+                device_serial,
+                server_url,
+                selector,
+                configuration
+            ],
+        )?;
+        Ok(())
+    }
+
+    /// The client has the certificate that was issued for its active binding with this number, or else last; those before it are
+    /// revoked. `None` if there is no such.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn install_certificate(
+        &self,
+        client: &ClientId,
+        serial: Option<[u8; 16]>,
+    ) -> Result<Option<Issued>, StoreError> {
+        let Some(binding) = self.client(client)? else { return Ok(None) };
+        let installed = self.first(
+            "UPDATE certificates SET state = 'installed' WHERE n = (
+                 SELECT max(n) FROM certificates WHERE client = ?1 AND key_id = ?2 AND state = 'issued' AND serial = coalesce(?3, serial))
+             RETURNING *",
+            params![Text(client), Text(binding.key_id), serial],
+            |row| Ok((row.get::<_, i64>("n")?, issued(row)?)),
+        )?;
+        let Some((n, installed)) = installed else { return Ok(None) };
+        let sql = "UPDATE certificates SET state = 'revoked' WHERE client = ?1 AND key_id = ?2 AND n < ?3";
+        self.execute(sql, params![Text(client), Text(binding.key_id), n])?;
+        Ok(Some(installed))
+    }
+
+    /// Revokes a client's certificates, but for those of one login key.
+    pub(super) fn revoke_certificates(
+        &self,
+        client: &ClientId,
+        but: Option<KeyId>,
+    ) -> Result<(), StoreError> {
+        let sql = "UPDATE certificates SET state = 'revoked' WHERE client = ?1 AND key_id IS NOT ?2";
+        self.execute(sql, params![Text(client), but.map(Text)]).map(drop)
+    }
+
+    /// Forgets those that ended before then and are not in use.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn forget_certificates(&self, before: UnixMillis) -> Result<(), StoreError> {
+        self.execute(
+            "DELETE FROM certificates WHERE state IN ('issued', 'revoked') AND expires < ?1",
+            [Millis(before)],
+        )
+        .map(drop)
+    }
+
+    /// Keeps what a maker says; false if it was known.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn keep_manifest(&self, serial: &str, device: DeviceId) -> Result<bool, StoreError> {
+        Ok(self.execute("INSERT OR IGNORE INTO manifests VALUES (?1, ?2)", params![serial, Text(device)])?
+            > 0)
+    }
+}
+
+fn manifest(row: &Row<'_>) -> rusqlite::Result<(String, DeviceId)> {
+    Ok((row.get("serial")?, text(row, "device")?))
+}
+
+fn issued(row: &Row<'_>) -> rusqlite::Result<Issued> {
+    Ok(Issued {
+        serial: row.get("serial")?,
+        client: text(row, "client")?,
+        login: text(row, "key_id")?,
+        stage: match row.get_ref("state")?.as_str()? {
+            "issued" => Stage::Issued,
+            "installed" => Stage::Installed,
+            _ => Stage::Revoked,
+        },
+        expires: time(row, "expires")?,
+        origin: Origin {
+            device_serial: row.get("device_serial")?,
+            server_url: row.get("server_url")?,
+            selector: row.get("selector")?,
+            configuration: row.get("configuration")?,
+        },
+    })
+}
