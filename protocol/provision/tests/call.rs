@@ -1,0 +1,304 @@
+//! A device on a driven clock, called over loopback by a station that does as each test says.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test's helpers may stop it")]
+
+use std::{
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
+
+use crypto::identity::SigningKey;
+use host::{Clock, clock::TimeSource, entropy::system_rng};
+use protocol::{
+    credential::GatewayIdentity,
+    id::{ClientId, DeviceId},
+    time::UnixMillis,
+};
+use ratatui::{buffer::Buffer, layout::Rect, widgets::Widget};
+use serde_json::Value;
+use tokio::{net::TcpStream, sync::mpsc, task::JoinSet};
+use vitalward_provision::{
+    certificate::{Authority, requested_key, signing_request},
+    configuration::Configuration,
+    device::{Action, Flags, Provisioner, Push, Standing},
+    failure::Failure,
+    message::Identity,
+    qr::Qr,
+    state::State,
+    station::{Applicant, Configured, Shown, call},
+    token::{BadScan, Claims, Scan},
+};
+
+const ID: ClientId = ClientId::Wearable(DeviceId::from_bytes([7; 16]));
+/// In March 2030.
+const NOW: UnixMillis = UnixMillis(1_900_000_000_000);
+
+#[derive(Debug, Default)]
+struct Seconds(AtomicU64);
+
+impl TimeSource for Seconds {
+    fn age(&self) -> Duration {
+        Duration::from_secs(self.0.load(Ordering::SeqCst))
+    }
+
+    fn wall(&self) -> UnixMillis {
+        NOW + self.age()
+    }
+}
+
+struct Device {
+    own: Provisioner,
+    pushes: mpsc::Receiver<Push>,
+    time: &'static Seconds,
+}
+
+impl Device {
+    fn new(standing: Option<Standing>) -> Self {
+        let time = &*Box::leak(Box::<Seconds>::default());
+        let identity = Identity { id: Some(ID), serial: "SN-1".parse().unwrap(), firmware: "1.2.3".into() };
+        let flags = Flags { provision_listen: "127.0.0.1:0".parse().ok(), ..Flags::default() };
+        let (own, pushes) =
+            Provisioner::new(identity, "D001".parse().ok(), standing, flags, Clock::start_by(time));
+        Self { own, pushes, time }
+    }
+
+    async fn showing() -> Self {
+        let device = Self::new(None);
+        device.own.act(Action::Start).await.unwrap();
+        device
+    }
+
+    fn at(&self, second: u64) -> &Self {
+        self.time.0.store(second, Ordering::SeqCst);
+        self
+    }
+
+    fn scan(&self) -> Shown {
+        let scan = Scan::parse(&self.own.view().qr_code_data.unwrap()).unwrap();
+        Shown { code: scan.code(), claims: Some(scan.claims().clone()), is_fresh: true }
+    }
+
+    /// Its state when no call is under way any more.
+    async fn settled(&self) -> State {
+        let mut view = self.own.view();
+        while view.provisioning_state.is_under_way() {
+            view = self.own.changed(&view).await;
+        }
+        view.provisioning_state
+    }
+
+    /// Whether it answers to this, at no cost if it does.
+    async fn takes(&self, shown: &Shown) -> Result<(), Failure> {
+        dial(shown).await?.refuse().await;
+        self.settled().await;
+        Ok(())
+    }
+}
+
+async fn dial(shown: &Shown) -> Result<Applicant, Failure> {
+    Box::pin(call(shown.claims.as_ref().unwrap().address, shown)).await
+}
+
+fn key() -> SigningKey {
+    SigningKey::generate(&mut system_rng())
+}
+
+/// What is wrong with a push.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Flaw {
+    None,
+    Doctor,
+    Signer,
+    Id,
+    Url,
+    Time,
+    Authority,
+    Key,
+    Expired,
+}
+
+async fn push(shown: &Shown, flaw: Flaw) -> Result<Configured, Failure> {
+    let applicant = dial(shown).await?;
+    let doctor = if flaw == Flaw::Doctor { "D002" } else { "D001" };
+    let gateway = GatewayIdentity::generate(doctor.parse().unwrap(), [0; 32], &mut system_rng());
+    let [authority, other] = [(); 2].map(|()| Authority::new(gateway.gateway, &key()).unwrap());
+    let certified = if flaw == Flaw::Key { key().verifying_key() } else { applicant.key.clone() };
+    let issued = if flaw == Flaw::Expired { UnixMillis(0) } else { NOW };
+    let certificate =
+        authority.issue(&ID, applicant.enrolment.login().key_id(), &certified, issued, &mut system_rng());
+    let configuration = Configuration {
+        server_url: if flaw == Flaw::Url { "tcp://\x1b[2J:1" } else { "tcp://127.0.0.1:7301" }.into(),
+        ca_certificate: if flaw == Flaw::Authority { other } else { authority }.root().der().to_vec(),
+        client_certificate: certificate.unwrap().der,
+        device_id: if flaw == Flaw::Id { ClientId::Wearable(DeviceId::from_bytes([8; 16])) } else { ID },
+        bed_id: "ICU-3B".into(),
+        timestamp: if flaw == Flaw::Time { applicant.latest } else { NOW },
+    };
+    let grant = applicant.enrolment.grant(ID, &gateway, None, &mut system_rng()).unwrap();
+    let signer = if flaw == Flaw::Signer { key() } else { gateway.alerts };
+    applicant.configure(&grant, configuration.sign(&signer)).await
+}
+
+#[tokio::test]
+async fn nothing_is_shown_before_a_person_asks_and_nothing_listens_after_they_cancel() {
+    let device = Device::new(None);
+    assert_eq!(device.own.view().pairing_code, None);
+    assert!(device.own.act(Action::Regenerate).await.is_err());
+    device.own.act(Action::Start).await.unwrap();
+    let first = device.scan();
+    device.own.act(Action::Regenerate).await.unwrap();
+    let second = device.scan();
+    assert!(device.takes(&first).await.is_err() && device.takes(&second).await.is_ok());
+    assert_eq!(device.own.act(Action::Cancel).await.unwrap().provisioning_state, State::NotProvisioned);
+    assert!(device.takes(&second).await.is_err());
+}
+
+#[tokio::test]
+async fn the_qr_code_has_seven_fields_and_its_token_signs_each() {
+    let text = Device::showing().await.own.view().qr_code_data.unwrap();
+    let fields: serde_json::Map<String, Value> = serde_json::from_str(&text).unwrap();
+    let mut names: Vec<_> = fields.keys().collect();
+    names.sort();
+    assert_eq!(
+        names,
+        [
+            "deviceId",
+            "deviceSerial",
+            "expiresAt",
+            "firmwareVersion",
+            "ipAddress",
+            "pairingCode",
+            "pairingToken"
+        ]
+    );
+    assert_eq!(fields["expiresAt"], "2030-03-17T17:56:40Z");
+    for name in names {
+        let (mut altered, was) = (fields.clone(), fields[name].as_str().unwrap());
+        altered[name] = format!("{}{}", if was.starts_with('A') { 'B' } else { 'A' }, &was[1..]).into();
+        assert_eq!(Scan::parse(&Value::from(altered).to_string()), Err(BadScan::Forged), "{name}");
+    }
+    assert_eq!(Scan::parse("VITALWARD:1:SN-1:00"), Err(BadScan::Other));
+}
+
+#[tokio::test]
+async fn a_code_works_at_9_59_and_not_at_10_00() {
+    let device = Device::showing().await;
+    assert!(device.at(75).own.view().sentences()[0].ends_with("8:45 remaining"));
+    let last = device.at(599).scan();
+    assert_eq!(device.takes(&last).await, Ok(()));
+    assert!(device.at(600).takes(&last).await.is_err());
+    let view = device.own.view();
+    assert_eq!((view.pairing_code, view.error_message), (None, Some(Failure::CodeExpired.to_string())));
+    assert_eq!(device.own.act(Action::Regenerate).await.unwrap().expiration_time, 600);
+}
+
+#[tokio::test]
+async fn a_qr_code_is_new_every_30_seconds_and_the_last_one_works_for_15_more() {
+    let device = Device::showing().await;
+    let first = device.scan();
+    assert_eq!(device.at(29).scan().claims, first.claims);
+    let second = device.at(30).scan();
+    assert!(second.claims != first.claims && second.code == first.code);
+    assert_eq!(device.at(44).takes(&first).await, Ok(()));
+    assert_eq!(device.at(45).takes(&first).await, Err(Failure::CodeExpired));
+    assert_eq!(device.takes(&second).await, Ok(()));
+}
+
+#[tokio::test]
+async fn after_three_wrong_guesses_the_right_code_is_worth_nothing() {
+    let device = Device::showing().await;
+    let right = device.scan();
+    let wrong = Shown { code: format!("{}-222-222", right.code.selector).parse().unwrap(), ..right.clone() };
+    for state in [State::ReadyToPair, State::ReadyToPair, State::Error] {
+        assert_eq!(device.takes(&wrong).await, Err(Failure::CodeInvalid));
+        assert_eq!(device.settled().await, state);
+    }
+    assert_eq!(device.own.view().error_message, Some(Failure::CodeInvalid.to_string()));
+    assert!(device.takes(&right).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn of_fifty_stations_that_call_with_one_code_one_gets_the_device() {
+    let mut device = Device::showing().await;
+    let _silent = TcpStream::connect(device.scan().claims.unwrap().address).await.unwrap();
+    let stations = vec![device.scan(); 50].into_iter().map(async |shown| {
+        Box::pin(push(&shown, Flaw::None)).await.map(|configured| tokio::spawn(configured.apply())).is_ok()
+    });
+    let stations: JoinSet<bool> = stations.collect();
+    device.own.passed(&device.pushes.recv().await.unwrap().configuration);
+    assert_eq!(stations.join_all().await.iter().filter(|won| **won).count(), 1);
+    assert!(device.pushes.is_empty());
+    assert_eq!(device.own.view().server_url.unwrap(), "tcp://127.0.0.1:7301");
+}
+
+#[tokio::test]
+async fn who_knows_the_code_and_has_another_key_than_the_scanned_one_is_refused() {
+    // It stands in the middle: it has seen the code, and says all that the real device says but for its key.
+    let middle = Device::showing().await;
+    let own = middle.scan();
+    let real = Claims { key: key().verifying_key().to_bytes(), ..own.claims.clone().unwrap() };
+    assert_eq!(middle.takes(&Shown { claims: Some(real), ..own.clone() }).await, Err(Failure::CodeInvalid));
+    assert_eq!(middle.takes(&own).await, Ok(()));
+}
+
+#[tokio::test]
+async fn a_configuration_with_a_flaw_is_refused_three_times_and_the_old_one_stays() {
+    let flaws = [Flaw::Doctor, Flaw::Signer, Flaw::Id, Flaw::Url, Flaw::Time]
+        .map(|flaw| (flaw, Failure::Configuration));
+    let of_certificates =
+        [Flaw::Authority, Flaw::Key, Flaw::Expired].map(|flaw| (flaw, Failure::Certificate));
+    for (flaw, failure) in flaws.into_iter().chain(of_certificates) {
+        let device = Device::new(Some(Standing {
+            server_url: "tcp://old:1".into(),
+            expires: None,
+            timestamp: UnixMillis(9),
+        }));
+        device.own.act(Action::Start).await.unwrap();
+        for state in [State::Reprovisioning, State::Reprovisioning, State::Error] {
+            assert_eq!(Box::pin(push(&device.scan(), flaw)).await.unwrap_err(), failure, "{flaw:?}");
+            assert_eq!(device.settled().await, state);
+        }
+        let view = device.own.view();
+        assert_eq!(
+            (view.error_message.unwrap(), view.server_url.unwrap()),
+            (failure.to_string(), "tcp://old:1".into())
+        );
+        assert!(device.pushes.is_empty());
+    }
+}
+
+#[tokio::test]
+async fn a_gateway_that_dies_before_it_says_apply_changes_nothing_and_may_call_again() {
+    let mut device = Device::showing().await;
+    let shown = device.scan();
+    drop(dial(&shown).await.unwrap());
+    assert_eq!(device.settled().await, State::ReadyToPair);
+    drop(Box::pin(push(&shown, Flaw::None)).await.unwrap());
+    assert_eq!((device.settled().await, device.pushes.len()), (State::ReadyToPair, 0));
+    tokio::spawn(Box::pin(push(&shown, Flaw::None)).await.unwrap().apply());
+    assert_eq!(device.pushes.recv().await.unwrap().configuration.bed_id, "ICU-3B");
+    assert!(device.own.view().buttons().is_empty() && device.own.act(Action::Cancel).await.is_err());
+}
+
+#[test]
+fn a_signing_request_that_was_altered_gets_no_certificate() {
+    let key = key();
+    let request = signing_request(&key).unwrap();
+    assert_eq!(requested_key(&request), Ok(key.verifying_key()));
+    let at = request.windows(32).position(|bytes| bytes == key.verifying_key().to_bytes()).unwrap();
+    let swapped = [&request[..at], &self::key().verifying_key().to_bytes(), &request[at + 32..]].concat();
+    assert_eq!(requested_key(&swapped), Err(Failure::Certificate));
+}
+
+#[tokio::test]
+async fn a_screen_has_the_whole_qr_code_or_says_how_large_it_must_be() {
+    let view = Device::showing().await.own.view();
+    let rows: Vec<String> = Qr::for_screen(view.qr_code_data.as_ref().unwrap()).unwrap().rows().collect();
+    for (width, height, fits) in [(80, 44, true), (120, 40, true), (80, 24, false), (60, 60, false)] {
+        let mut buffer = Buffer::empty(Rect::new(0, 0, width, height));
+        view.render(buffer.area, &mut buffer);
+        let screen: String = buffer.content.iter().map(|cell| cell.symbol()).collect();
+        assert!(screen.contains(view.pairing_code.as_ref().unwrap()));
+        assert_eq!(rows.iter().all(|row| screen.contains(row)), fits, "{width} x {height}");
+        assert_eq!((screen.contains('█'), screen.contains("needs")), (fits, !fits));
+    }
+}
