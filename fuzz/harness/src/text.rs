@@ -18,6 +18,12 @@ use protocol::{
     id::{AlertId, BootId, ClientId, DeviceId, DoctorId, PatientId, Seq},
     vitals::{Sample, SampleTime, UnverifiedBatch, VitalsBatch},
 };
+use provision::{
+    certificate::{Root, requested_key},
+    configuration::SignedConfiguration,
+    message::{Answer, Order, decode},
+    token::{Claims, Scan},
+};
 use serde::{Serialize, de::DeserializeOwned};
 use wearable::{
     patient::Patient,
@@ -41,6 +47,7 @@ pub fn text(data: &[u8]) {
         4 => {
             code(bytes, &text);
             recovery_key(bytes);
+            provisioning(bytes, &text);
         }
         5 => json::<Asked>(&text),
         6 => json::<Reply>(&text),
@@ -60,6 +67,21 @@ fn config(text: &str) {
             assert_eq!(config.require_post_quantum, file.require_post_quantum.unwrap_or(false));
         }
         Err(_) => assert!(parse_duration(file.clock_tolerance.as_deref().unwrap_or_default()).is_err()),
+    }
+}
+
+/// Whatever a token can say reads back from its QR code, and nothing of a device or a gateway stops a program.
+fn provisioning(bytes: &[u8], text: &str) {
+    drop((Scan::parse(text), decode::<Order>(bytes), decode::<Answer>(bytes), requested_key(bytes)));
+    drop(decode::<SignedConfiguration>(bytes).map(|signed| signed.to_json()));
+    drop(Root::new(bytes.to_vec()).map(|root| root.verify(bytes, protocol::time::UnixMillis(0))));
+    if let Some(claims) = decode::<Claims>(bytes).filter(|_| bytes.len() < 256) {
+        let key = crypto::identity::SigningKey::from_secret(&crypto::Secret::new([1; 32]));
+        let claims = Claims { key: key.verifying_key().to_bytes(), ..claims };
+        assert_eq!(
+            Scan::parse(&claims.sign("ABC-DEF-GH2".parse().unwrap(), &key)).unwrap().claims(),
+            &claims
+        );
     }
 }
 

@@ -29,6 +29,7 @@ mod night;
 mod pairing;
 mod plain;
 mod proof;
+mod provision;
 mod releases;
 mod restart;
 mod restore;

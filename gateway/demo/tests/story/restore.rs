@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// `gateway restore`, with the recovery key on standard input.
-fn restoring(ward: &Ward, words: &str, more: &[&str]) -> Program {
+pub(crate) fn restoring(ward: &Ward, words: &str, more: &[&str]) -> Program {
     let stick = ward.spot.path().join("stick").display().to_string();
     let line = [&["restore", &stick, "--recovery-key", "-", "--json"], more].concat();
     Program::start(ward.spot.command("gateway", &line), Some(words))

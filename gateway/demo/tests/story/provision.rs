@@ -1,0 +1,273 @@
+//! A technician sets devices up by what they show, one or fifty, and types no address.
+
+use std::{
+    fs,
+    io::{Read, Write},
+    process::Command,
+};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use host::Clock;
+use serde_json::{Value, json};
+
+use crate::support::{Program, Proxy, Spot, Ward, program::path_of};
+
+/// Multicast DNS on loopback alone, since all listen there.
+const FINDING: [&str; 2] = ["env", "VITALWARD_MDNS=on"];
+
+fn skipped(package: &str) {
+    writeln!(std::io::stderr(), "\n*** SKIPPED: a part of provisioning needs the package {package} ***\n")
+        .unwrap();
+}
+
+fn showing(ward: &Ward, name: &str) -> Program {
+    let mut command = ward.spot.command("wearable", &["--name", name, "--provision", "--headless"]);
+    command.env("VITALWARD_MDNS", "on");
+    Program::start(command, None)
+}
+
+/// The text of its QR code, and its fields.
+fn shown(device: &Program) -> (String, Value) {
+    let view = device.wait(&json!({"event": "provisioning", "provisioningState": "ReadyToPair"}));
+    let text = view["qrCodeData"].as_str().unwrap().to_owned();
+    let fields = serde_json::from_str(&text).unwrap();
+    (text, fields)
+}
+
+#[test]
+fn a_scan_brings_a_wearables_vitals_to_the_ward() {
+    let ward = Ward::open();
+    ward.ask(&["patient", "add", "Patient A", "--room", "ICU-3B"]);
+    assert_eq!(ward.ask(&["provision", "start", "--patient", "p001"])["state"], "ReadyToPair");
+    let wearable = showing(&ward, "W1");
+    let ((text, fields), clock) = (shown(&wearable), Clock::start());
+    let done = ward.ask(&["provision", "scan", &text]);
+    ward.gateway().wait(&json!({"event": "vitals", "patient": "P001"}));
+    println!(
+        "from the QR code to stored vitals: {} ms, of which {} ms until the login",
+        clock.elapsed().as_millis(),
+        done["took_ms"]
+    );
+
+    let (pushed, url) = (&done["configuration"], json!(format!("tcp://{}", ward.wearables)));
+    assert_eq!(
+        [&pushed["deviceId"], &pushed["bedId"], &pushed["serverUrl"]],
+        [&fields["deviceId"], &json!("ICU-3B"), &url]
+    );
+    assert!(pushed.get("clientPrivateKey").is_none());
+    wearable
+        .wait(&json!({"provisioningState": "Provisioned", "serverUrl": url, "certificateStatus": "valid"}));
+    let listed = &ward.ask(&["provision", "list"])[0];
+    assert!(
+        listed["connected"] == true && listed["bytes_sent"].as_u64() > Some(0) && listed["errors"] == 0,
+        "{listed}"
+    );
+    ward.verb(&["provision", "scan", &text, "--patient", "P001"]).ended(1, &["Invalid Pairing Code"]);
+    wearable.kill();
+    ward.gateway().wait(&json!({"event": "disconnected"}));
+    assert_eq!(ward.ask(&["provision", "list"])[0]["errors"], 1);
+
+    // Somebody else's X.509 agrees.
+    let [root, own] = ["caCertificate", "clientCertificate"].map(|name| {
+        let (path, text) = (ward.spot.path().join(name), pushed[name].as_str().unwrap());
+        fs::write(&path, format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n"))
+            .unwrap();
+        path
+    });
+    match Command::new("openssl")
+        .args(["verify", "-x509_strict", "-purpose", "sslclient", "-CAfile"])
+        .args([root, own])
+        .output()
+    {
+        Ok(verified) => assert!(verified.status.success(), "{verified:?}"),
+        Err(_) => skipped("openssl"),
+    }
+}
+
+#[test]
+fn the_qr_code_in_a_terminal_is_read_by_zbarimg() {
+    const PIXELS: usize = 4;
+    let ward = Ward::open();
+    let wearable = showing(&ward, "W1");
+    let (_, fields) = shown(&wearable);
+    let printed = ward.spot.run("wearable", &["ctl", "provision", "show"]).text();
+    assert!(
+        printed.contains(fields["pairingCode"].as_str().unwrap()) && printed.contains(" remaining"),
+        "{printed}"
+    );
+    let rows = printed.lines().take_while(|row| row.chars().all(|block| " █▀▄".contains(block)));
+    let rows: Vec<Vec<char>> = rows.map(|row| row.chars().collect()).collect();
+    // With a dark terminal around it.
+    let side = (rows[0].len() + 16) * PIXELS;
+    let pixel = |at: usize| {
+        let (x, y) = ((at % side / PIXELS).checked_sub(8)?, (at / side / PIXELS).checked_sub(8)?);
+        (!['█', ['▀', '▄'][y % 2]].contains(rows.get(y / 2)?.get(x)?)).then_some(255)
+    };
+    let mut picture = format!("P5 {side} {side} 255\n").into_bytes();
+    picture.extend((0..side * side).map(|at| pixel(at).unwrap_or(0_u8)));
+    let file = ward.spot.path().join("terminal.pgm");
+    fs::write(&file, picture).unwrap();
+    let Ok(read) = Command::new("zbarimg")
+        .args(["--raw", "--quiet", "--nodbus", "-Sdisable", "-Sqrcode.enable"])
+        .arg(file)
+        .output()
+    else {
+        return skipped("zbar-tools");
+    };
+    ward.ask(&["provision", "start"]);
+    let scan = ward.spot.command("gateway", &["provision", "scan", "-"]);
+    Program::start(scan, Some(&String::from_utf8(read.stdout).unwrap())).end().ended(0, &[]);
+}
+
+#[test]
+fn fifty_devices_of_a_table_are_found_by_their_codes_and_a_second_run_does_what_was_left() {
+    let ward = Ward::launched(Spot::new(), &FINDING, &[]);
+    let (mut devices, mut table) = (Vec::new(), String::from("\u{feff}Ward 7;;\r\nPatient;Serial;Code\r\n"));
+    for n in 1..=50 {
+        if n < 50 {
+            ward.ask(&["patient", "add", &format!("Patient {n}"), "--room", "<b>7"]);
+        }
+        let device = showing(&ward, &format!("W{n}"));
+        let (code, serial) = (shown(&device).1["pairingCode"].to_string().to_lowercase(), format!("W{n}"));
+        table += &format!("P{n:03};{};{code}\r\n", if n % 2 == 0 { &serial } else { "" });
+        devices.push(device);
+    }
+    let [file, labels] =
+        ["ward.csv", "labels.html"].map(|name| ward.spot.path().join(name).display().to_string());
+    fs::write(&file, table).unwrap();
+    let line = ["provision", "batch", &file, "--labels", &labels, "--json"];
+    let (clock, first) = (Clock::start(), ward.spot.start("gateway", &line));
+    for n in 1..50 {
+        first.wait(
+            &json!({"outcome": "provisioned", "device": format!("W{n}"), "patient": format!("P{n:03}")}),
+        );
+    }
+    first.end().ended(3, &["49 of 50 provisioned"]);
+    println!("49 devices by their typed codes: {} ms", clock.elapsed().as_millis());
+
+    ward.ask(&["patient", "add", "Patient 50"]);
+    let second = ward.verb(&line);
+    second.ended(0, &[]);
+    assert_eq!(second.lines.iter().filter(|row| row["outcome"] == "already").count(), 49);
+    for n in 1..=50 {
+        ward.gateway().wait(&json!({"event": "vitals", "patient": format!("P{n:03}")}));
+    }
+    let sheet = fs::read_to_string(labels).unwrap();
+    assert!(
+        sheet.matches("<svg").count() == 50
+            && sheet.contains("room &lt;b&gt;7")
+            && !sheet.contains("Patient 1")
+    );
+}
+
+#[test]
+fn a_capture_of_the_call_shows_no_secret_and_works_no_second_time() {
+    // The connection test fails, so the device still listens for the same code.
+    let ward = Ward::open_with(&["--address", "127.255.255.254"]);
+    ward.ask(&["patient", "add", "Patient A", "--room", "ICU-3B"]);
+    let wearable = showing(&ward, "SERIAL-1");
+    let (_, fields) = shown(&wearable);
+    let [code, address, token] =
+        ["pairingCode", "ipAddress", "pairingToken"].map(|name| fields[name].as_str().unwrap());
+    let tap = Proxy::to(address);
+    let line =
+        ["provision", "enter", code, "--at", &tap.address(), "--patient", "P001", "--network", "Ward-Seven"];
+    Program::start(ward.spot.command("gateway", &line), Some("correct horse\n"))
+        .end()
+        .ended(1, &["Connection Test Failed"]);
+
+    // Here the gateway is who dials.
+    let (to_device, from_device) =
+        tap.heard().into_iter().map(|heard| (heard.to_gateway, heard.to_client)).next().unwrap();
+    let (all, password) = ([&to_device[..], &from_device].concat(), code[4..].replace('-', ""));
+    let public_key = &STANDARD.decode(token).unwrap()[..32];
+    let words = [&password, &code[4..], "correct horse", "Ward-Seven", "ICU-3B", "SERIAL-1", "Vitalward"];
+    assert!(all.len() > 1_000);
+    for hidden in words.map(str::as_bytes).into_iter().chain([public_key]) {
+        assert!(!all.windows(hidden.len()).any(|bytes| bytes == hidden), "{}", hidden.escape_ascii());
+    }
+
+    wearable.wait(&json!({"provisioningState": "Error"}));
+    let mut again = std::net::TcpStream::connect(address).unwrap();
+    again.write_all(&to_device).unwrap();
+    let mut answer = Vec::new();
+    // It may hang up on what it has not read.
+    again.read_to_end(&mut answer).ok();
+    assert!(!answer.is_empty() && answer[..44] != from_device[..44], "it answered, with a fresh PAKE");
+    wearable.wait(&json!({"provisioningState": "ReadyToPair", "isProvisioned": false}));
+}
+
+#[test]
+fn technicians_provision_administrators_erase_and_the_journal_has_who_else_tried() {
+    let ward = Ward::open();
+    for role in ["nurse", "doctor", "technician", "administrator"] {
+        let name = format!("The {role}");
+        let pin = ward.ask(&["staff", "add", &name, "--role", role])["pin"].as_str().unwrap().to_owned();
+        for (line, who) in [
+            (&["start"][..], "technician"),
+            (&["reprovision", "W1", "--yes"], "technician"),
+            (&["factory-reset", "W1", "--yes"], "administrator"),
+        ] {
+            let command = ward.spot.command("gateway", &[&["provision"], line, &["--as", &name]].concat());
+            let said = Program::start(command, Some(&pin)).end();
+            assert_eq!(said.err.contains(&format!("may only be done by: {who}")), role != who, "{said:?}");
+            if role != who {
+                ward.gateway().wait(&json!({"step": "provisioning_failed", "by": {"person": name}}));
+            }
+        }
+    }
+}
+
+#[test]
+fn provisioning_is_simulated_in_development_alone_and_leaves_nothing_on_the_ward() {
+    Ward::open().verb(&["provision", "simulate"]).ended(1, &["--profile development"]);
+    let ward = Ward::open_with(&["--profile", "development"]);
+    let simulated = ward.ask(&["provision", "simulate"]);
+    assert!(simulated["state"] == "Provisioned" && simulated["device"] == "SIMULATED", "{simulated}");
+    assert_eq!(ward.ask(&["provision", "list"]), json!([]));
+}
+
+#[test]
+fn a_factorys_manifest_is_imported_unless_it_was_altered() {
+    let ward = Ward::open();
+    let [key, label, manifest] =
+        ["maker", "label.svg", "manifest.json"].map(|name| ward.spot.path().join(name).display().to_string());
+    let maker = path_of("maker").display().to_string();
+    ward.spot.run(&maker, &["firmware", "keygen", "--out", &key]).ended(0, &[]);
+    ward.spot
+        .run(
+            &maker,
+            &["factory", "--serial", "SN-7", "--key", &key, "--label", &label, "--manifest", &manifest],
+        )
+        .ended(0, &[]);
+    let imported = ward.ask(&["provision", "import-manifest", &manifest, "--key", &format!("{key}.pub")]);
+    let wearable = showing(&ward, "SN-7");
+    let (text, fields) = shown(&wearable);
+    assert!(imported["verified"] == true && imported["device"] == fields["deviceId"]);
+    ward.ask(&["provision", "start"]);
+    assert_eq!(ward.ask(&["provision", "scan", &text])["device"], "SN-7");
+    fs::write(&manifest, fs::read_to_string(&manifest).unwrap().replace("SN-7", "SN-8")).unwrap();
+    ward.verb(&["provision", "import-manifest", &manifest]).ended(64, &["was altered"]);
+}
+
+#[test]
+fn a_gateway_out_of_its_backup_takes_a_certificate_that_is_newer_than_the_backup() {
+    let mut ward = Ward::open();
+    let patient = ward.spot.start("patient", &["--provision", "--headless"]);
+    ward.ask(&["provision", "scan", &shown(&patient).0, "--patient", "P001"]);
+    let stick = ward.spot.path().join("stick");
+    fs::create_dir(&stick).unwrap();
+    ward.ask(&["backup", stick.to_str().unwrap()]);
+    let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+    ward.ask(&["backup", "--now"]);
+    let newer = ward.ask(&["cert", "rotate", "P001"]);
+    ward.take_gateway().kill();
+    fs::remove_dir_all(ward.folder()).unwrap();
+    crate::restore::restoring(&ward, &words, &[]).end().ended(0, &[]);
+    ward.start();
+    ward.gateway().wait(&json!({"event": "session", "patient": "P001"}));
+    if ward.ask(&["cert", "list"])[0] != newer {
+        ward.gateway().wait(&json!({"event": "certificate_renewed"}));
+    }
+    assert_eq!(ward.ask(&["cert", "list"])[0], newer);
+}
