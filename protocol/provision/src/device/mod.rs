@@ -14,7 +14,11 @@ use std::{
 
 use crypto::identity::SigningKey;
 use host::{Clock, command_line::parse_duration, entropy::system_rng, nearby};
-use protocol::{id::DoctorId, pairing::initiator::Granted, time::UnixMillis};
+use protocol::{
+    id::{ClientId, DoctorId},
+    pairing::initiator::Granted,
+    time::UnixMillis,
+};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::{
@@ -281,6 +285,11 @@ impl Provisioner {
             progress.machine = progress.machine.with(standing.is_some());
             progress.standing = standing;
         });
+    }
+
+    /// A computer has learnt whose it is: its QR code says so, and it takes nobody else's configuration.
+    pub fn belongs_to(&self, id: ClientId) {
+        self.shared.progress.send_modify(|progress| progress.identity.id = Some(id));
     }
 
     /// How it stands now.
