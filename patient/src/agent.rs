@@ -11,27 +11,26 @@ mod ending;
 mod event;
 mod help;
 mod inbox;
+mod login;
 mod member;
 mod pairing;
 mod place;
 mod probe;
+mod provisioned;
+mod trial;
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{pin::pin, time::Duration};
 
 use host::{Backoff, Clock, drive::ClientLink, entropy::system_rng};
 use protocol::{
-    credential::ClientKind,
-    endpoint::{
-        HEARTBEAT_INTERVAL, SILENCE_LIMIT,
-        client::{ClientEndpoint, Event},
-    },
+    endpoint::{HEARTBEAT_INTERVAL, SILENCE_LIMIT, client::Event},
     error::{Fault, Refusal},
-    handshake::Terms,
     id::{DoctorId, PatientId},
-    message::Farewell,
+    message::{Farewell, Instruction},
     pairing::code::PairingCode,
-    time::{ClockFlag, Monotonic, Now, UnixMillis},
+    time::{Monotonic, Now, UnixMillis},
 };
+use provision::device::{Action, Flags, Provisioner};
 use tokio::{net::TcpStream, sync::mpsc, task::JoinHandle};
 use tokio_rustls::client::TlsStream;
 
@@ -39,13 +38,17 @@ pub use self::event::{AgentCommand, AgentError, AgentEvent, AlertNotice, Call, E
 use self::{
     ending::{connection_lost, farewell},
     help::OwnCall,
+    login::Login,
     member::{Member, off_thread},
     place::Places,
+    provisioned::Renewal,
+    trial::{Passed, Trial},
 };
 use crate::{
+    control::Control,
     link::{self, Connection, LinkError, LinkSettings},
-    store::Place,
-    trust::Trust,
+    provisioning,
+    store::{Place, Store},
     wording,
 };
 
@@ -104,12 +107,18 @@ pub struct Agent {
     places: Places,
     /// The patient's call for help, until it is over.
     call: Option<OwnCall>,
+    provisioner: Provisioner,
+    trial: Trial,
+    /// Whether a code is still to be shown because the command line says so.
+    shows_code: bool,
+    control: Option<Control>,
 }
 
 type Link = ClientLink<TlsStream<TcpStream>>;
 
-/// The end of the agent.
+/// The end of the agent, or of who it was.
 enum Halt {
+    Provisioned(Passed),
     Asked,
     Error(AgentError),
 }
@@ -142,10 +151,26 @@ impl Agent {
         place: Place,
         link: LinkSettings,
     ) -> (AgentHandle, JoinHandle<Result<(), AgentError>>) {
+        let (handle, task, _) = Self::start_with(config, place, link, None);
+        (handle, task)
+    }
+
+    /// The same; with `flags` it is a program of its own, which `patient ctl` reaches.
+    pub(crate) fn start_with(
+        config: AgentConfig,
+        place: Place,
+        link: LinkSettings,
+        flags: Option<Flags>,
+    ) -> (AgentHandle, JoinHandle<Result<(), AgentError>>, Provisioner) {
         let (tell, events) = mpsc::channel(EVENT_QUEUE);
         let (commands, hear) = mpsc::channel(COMMAND_QUEUE);
         let clock = Clock::start();
+        let (provisioner, pushes) = provisioning::open(&config, flags.unwrap_or_default(), clock);
         let agent = Self {
+            provisioner: provisioner.clone(),
+            trial: Trial::new(provisioner.clone(), pushes, place.clone(), clock),
+            shows_code: flags.is_some_and(|flags| flags.provision),
+            control: flags.map(|_| Control::new(provisioner.clone())),
             config,
             place,
             link,
@@ -159,16 +184,21 @@ impl Agent {
             places: Places::default(),
             call: None,
         };
-        (AgentHandle { events, commands }, tokio::spawn(Box::pin(agent.run())))
+        (AgentHandle { events, commands }, tokio::spawn(Box::pin(agent.run())), provisioner)
     }
 
     async fn run(mut self) -> Result<(), AgentError> {
-        let mut has_told = false;
+        let (mut has_told, mut provisioned) = (false, None);
         loop {
-            let error = match self.live().await {
+            let error = match Box::pin(self.live(provisioned.take())).await {
+                Err(Halt::Provisioned(passed)) => {
+                    provisioned = Some(passed);
+                    continue;
+                }
                 Ok(()) | Err(Halt::Asked) => return Ok(()),
                 Err(Halt::Error(error)) => error,
             };
+            self.provisioner.act(Action::Cancel).await.ok();
             // Whoever closes the other window must not be left with one to which nothing comes.
             let waits = self.config.asks_for_code && error.ending() == Ending::RunsAlready;
             if !has_told || !waits {
@@ -182,8 +212,17 @@ impl Agent {
         }
     }
 
-    async fn live(&mut self) -> Result<(), Halt> {
-        let (mut member, mut paired_on) = Box::pin(self.identify()).await?;
+    async fn live(&mut self, provisioned: Option<Passed>) -> Result<(), Halt> {
+        let (mut member, mut begun) = if let Some(passed) = provisioned {
+            (self.go_over(passed.0).await?, Some(passed.1))
+        } else {
+            let (member, paired_on) = Box::pin(self.identify()).await?;
+            self.stand(&member.binding);
+            self.open_up(Some(&member.store)).await?;
+            let begun =
+                paired_on.map(|connection| Login::begin(&member.binding, connection, None, self.clock));
+            (member, begun.transpose()?)
+        };
         let (patient, doctor) = (member.binding.patient.clone(), member.binding.gateway.doctor.clone());
         let kept = member.inbox.iter().map(|kept| member.notice(kept, kept.seen, None)).collect();
         self.tell(AgentEvent::Identified { patient, doctor, kept }).await;
@@ -197,14 +236,17 @@ impl Agent {
         }
         loop {
             self.keep_again(&mut member).await;
-            let after = match paired_on.take() {
-                Some(connection) => Box::pin(self.converse(&mut member, connection)).await?,
+            let after = match begun.take() {
+                Some(login) => Box::pin(self.attend(&mut member, login)).await?,
                 None => Box::pin(self.connect(&mut member)).await?,
             };
             member.inbox.lost();
             self.lose_call();
             let (reason, retry) = match after {
-                After::Again(reason) => (reason, self.backoff.wait(&mut system_rng())),
+                After::Again(reason) => {
+                    self.trial.again();
+                    (reason, self.backoff.wait(&mut system_rng()))
+                }
                 After::Slowly(reason) => (reason, self.link.patience),
                 After::Out => {
                     self.stay_out(&mut member).await?;
@@ -222,14 +264,14 @@ impl Agent {
     /// One try: dial, log in, stay until the session ends.
     async fn connect(&mut self, member: &mut Member) -> Result<After, Halt> {
         self.tell(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
-        let settings = self.link.clone();
-        let dialling = link::dial(&settings, Trust::Pinned(member.binding.gateway.tls_spki));
+        let (settings, binding) = (self.link.clone(), member.binding.clone());
+        let dialling = link::dial_as(&settings, &binding);
         match self.meanwhile(member, Box::pin(dialling), false).await? {
             Meanwhile::Done(Ok(connection)) => Box::pin(self.converse(member, connection)).await,
             Meanwhile::Done(Err(error)) => match self.elsewhere(member).await? {
                 Meanwhile::Done(Some(connection)) => Box::pin(self.converse(member, connection)).await,
                 Meanwhile::Done(None) if matches!(error, LinkError::Stranger { .. }) => {
-                    Err(self.not_the_gateway(member).await)
+                    self.not_the_gateway(member).await
                 }
                 Meanwhile::Done(None) => Ok(After::Again(wording::sentence(&error.to_string()))),
                 Meanwhile::Return => Ok(After::Again("Trying again.".to_owned())),
@@ -247,29 +289,23 @@ impl Agent {
 
     /// Logs in on a connection with the pinned gateway and stays until the session ends.
     async fn converse(&mut self, member: &mut Member, connection: Connection) -> Result<After, Halt> {
-        let Connection { stream, secured } = connection;
         let now = self.clock.now();
         let ticket = member.with_store(move |store| Ok(store.take_ticket(now.wall))).await.ok().flatten();
-        let identity = Arc::clone(&member.binding.identity);
-        let endpoint = ClientEndpoint::connect(
-            identity,
-            member.binding.gateway.clone(),
-            ticket,
-            Terms {
-                life: member.binding.life.clone(),
-                ..Terms::of(ClientKind::Patient, secured.channel, ClockFlag::Unsynced)
-            },
-            self.clock.now(),
-            &mut system_rng(),
-        );
-        let endpoint =
-            endpoint.map_err(|fault| AgentError::Protocol(wording::sentence(&fault.to_string())))?;
-        let mut link = Link::new(stream, endpoint, self.clock);
+        let login = Login::begin(&member.binding, connection, ticket, self.clock)?;
+        Box::pin(self.attend(member, login)).await
+    }
+
+    /// Stays with a login until its session ends.
+    async fn attend(&mut self, member: &mut Member, login: Login) -> Result<After, Halt> {
+        let Login { mut link, post_quantum: protected, mut heard } = login;
+        let mut renewal = Renewal::None;
         let mut was_in = false;
         loop {
-            let due = self.call_due();
+            let (due, is_caught_up) = (self.call_due(), heard.is_empty());
             let event = tokio::select! {
-                event = link.next_event() => event,
+                Some(event) = async { heard.pop_front() } => Ok(event),
+                event = link.next_event(), if is_caught_up => event,
+                passed = self.trial.passed() => return Err(Halt::Provisioned(passed)),
                 () = due => match self.go_on_calling(member, Some(&mut link)).await {
                     Ok(()) => continue,
                     Err(fault) => return Ok(self.lost(&fault).await),
@@ -301,7 +337,7 @@ impl Agent {
                     self.tell(AgentEvent::Disconnected { reason: reason.clone(), stays_out: false }).await;
                     return Ok(After::Again(reason));
                 }
-                Err(error) => return Ok(After::Again(connection_lost(&error))),
+                Err(error) => return self.broken(member, &error).await,
             };
             member.inbox.heard(self.clock.now().mono);
             match event {
@@ -314,7 +350,7 @@ impl Agent {
                     if let Err(error) = member.with_store(move |store| store.keep_address(&address)).await {
                         tracing::warn!(%error, "the gateway's address could not be kept");
                     }
-                    let protected = secured.post_quantum;
+                    self.stand(&member.binding);
                     self.tell(AgentEvent::Session { session, resumed, protected }).await;
                     self.call_again();
                     if let Err(fault) = self.say_owed(member, &mut link).await {
@@ -322,7 +358,9 @@ impl Agent {
                     }
                 }
                 Event::Ticket { ticket, expires } => {
-                    let kept = member.with_store(move |store| store.keep_ticket(&ticket, expires)).await;
+                    let is_sealed = member.binding.certified.is_some();
+                    let keep = if is_sealed { Store::keep_sealed_ticket } else { Store::keep_ticket };
+                    let kept = member.with_store(move |store| keep(store, &ticket, expires)).await;
                     // Without it the next login is a full one, no more.
                     if let Err(error) = kept {
                         tracing::warn!(%error, "the ticket could not be kept");
@@ -370,12 +408,20 @@ impl Agent {
                 }
                 Event::GatewayTime(time) => {
                     self.hear_heartbeat(time);
+                    if self.trial.is_outlived() {
+                        // One that stays is tested again after the next start.
+                        member.with_store(Store::drop_pending).await.ok();
+                    }
+                    self.install(member, &mut link, &mut renewal).await;
                     self.keep_again(member).await;
                     if let Err(fault) = self.say_owed(member, &mut link).await {
                         return Ok(self.lost(&fault).await);
                     }
                 }
-                // A patient's client sends no vitals, and its endpoint takes no instructions.
+                Event::Instruction(Instruction::Provision(order)) => {
+                    self.obey(member, &mut link, &mut renewal, &order).await?;
+                }
+                // A patient's client sends no vitals, and its endpoint takes no other instructions.
                 Event::VitalsAcked(_) | Event::Instruction(_) => {}
                 Event::Disconnected(said) => return self.disconnected(member, said).await,
                 Event::Closed(fault) => {
@@ -415,6 +461,7 @@ impl Agent {
             let due = self.call_due();
             let command = tokio::select! {
                 done = &mut work => return Ok(Meanwhile::Done(done)),
+                passed = self.trial.passed() => return Err(Halt::Provisioned(passed)),
                 () = due => {
                     self.go_on_calling(member, None).await.ok();
                     continue;

@@ -1,7 +1,7 @@
 //! The command line: what a person types, checked and turned into what the program needs. It knows no file but the
 //! home folder's name and asks nobody anything.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand};
 use host::{
@@ -18,6 +18,7 @@ use protocol::{
 
 use crate::{
     agent::AgentConfig,
+    control::Request,
     link::LinkSettings,
     store::{Place, StoreError},
 };
@@ -36,6 +37,7 @@ pub const DEFAULT_GATEWAY: &str = "127.0.0.1:7300";
                   Keys and messages are kept in --data-dir, else in $VITALWARD_HOME or\n\
                   ~/.local/share/vitalward, in patient-ID.\n\nNot a medical device.",
     mut_arg("data_dir", |flag| flag.help("Where to keep keys and alerts")),
+    mut_arg("provision", |flag| flag.conflicts_with_all(["pair", "invite"])),
     mut_arg("create", |flag| flag.help("Make a new identity even though others are stored here"))
 )]
 pub struct Args {
@@ -62,6 +64,10 @@ pub struct Args {
     /// Pair with this code; "-" reads it from standard input
     #[arg(long, value_name = "CODE|-")]
     pub pair: Option<GivenCode>,
+
+    /// The other way round: this computer shows the code.
+    #[command(flatten)]
+    pub provisioning: provision::device::Flags,
 
     /// Data folder and screen.
     #[command(flatten)]
@@ -100,6 +106,24 @@ pub enum Verb {
         #[arg(long)]
         json: bool,
     },
+    /// Ask the program that runs on this computer
+    Ctl(Ctl),
+}
+
+/// What a running program is asked, and which one.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Ctl {
+    #[command(subcommand)]
+    pub request: Request,
+    /// Whose program, where several run
+    #[arg(long, value_name = "ID", global = true)]
+    pub id: Option<PatientId>,
+    /// Its folder, if it was started with one
+    #[arg(long, value_name = "DIR", global = true)]
+    pub data_dir: Option<PathBuf>,
+    /// Print JSON
+    #[arg(long, global = true)]
+    pub json: bool,
 }
 
 /// `D001` or `D001@clinic.example:7300`.
@@ -239,6 +263,8 @@ mod tests {
     #[test]
     fn mistakes_are_refused() {
         for line in [
+            "patient --provision --pair ABC-DEF-GH2",
+            "patient ctl provision erase",
             "patient --doctor_id",
             "patient --doctor_id a/b",
             "patient --doctor_id D001@host",

@@ -8,9 +8,11 @@
 pub mod agent;
 pub mod cli;
 pub mod console;
+pub mod control;
 pub mod install;
 pub mod link;
 pub mod program;
+mod provisioning;
 pub mod report;
 pub mod store;
 pub mod trust;

@@ -7,7 +7,10 @@ use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-use crate::trust::{self, Secured, Trust};
+use crate::{
+    store::{Binding, Certified},
+    trust::{self, Secured, Trust},
+};
 
 /// How the gateway is reached.
 #[derive(Debug, Clone)]
@@ -64,23 +67,36 @@ pub struct Connection {
 /// # Errors
 /// [`LinkError`].
 pub async fn dial(settings: &LinkSettings, trust: Trust) -> Result<Connection, LinkError> {
+    dial_with(settings, trust, None).await
+}
+
+/// Dials the gateway that a binding pins, with its certificate if it has one.
+pub(crate) async fn dial_as(settings: &LinkSettings, binding: &Binding) -> Result<Connection, LinkError> {
+    dial_with(settings, Trust::Pinned(binding.gateway.tls_spki), binding.certified.as_ref()).await
+}
+
+async fn dial_with(
+    settings: &LinkSettings,
+    trust: Trust,
+    own: Option<&Certified>,
+) -> Result<Connection, LinkError> {
     let late = || {
         let said = format!("no answer within {} s", settings.dial_limit.as_secs());
         let source = io::Error::new(io::ErrorKind::TimedOut, said);
         LinkError::Unreachable { address: settings.gateway.clone(), source }
     };
-    tokio::time::timeout(settings.dial_limit, Box::pin(connect(&settings.gateway, trust)))
+    tokio::time::timeout(settings.dial_limit, Box::pin(connect(&settings.gateway, trust, own)))
         .await
         .unwrap_or_else(|_| Err(late()))
 }
 
-async fn connect(address: &str, trust: Trust) -> Result<Connection, LinkError> {
+async fn connect(address: &str, trust: Trust, own: Option<&Certified>) -> Result<Connection, LinkError> {
     let address = || address.to_owned();
     let tls = |source| LinkError::Tls { address: address(), source };
     let unreachable = |source| LinkError::Unreachable { address: address(), source };
     let stream = TcpStream::connect(address()).await.map_err(unreachable)?;
     stream.set_nodelay(true).map_err(unreachable)?;
-    let config = trust::client_config(trust).map_err(|error| tls(io::Error::other(error)))?;
+    let config = trust::config_as(trust, own).map_err(|error| tls(io::Error::other(error)))?;
     let connector = TlsConnector::from(config);
     let stream = connector.connect(trust::server_name(), stream).await.map_err(|source| {
         let stranger = source

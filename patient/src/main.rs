@@ -12,7 +12,7 @@ use host::{
 };
 use patient::{
     cli::{Args, Verb},
-    install, program,
+    control, install, program,
 };
 
 fn main() -> ExitCode {
@@ -24,7 +24,7 @@ fn main() -> ExitCode {
         Some(Verb::Install { id, json }) => Some(install::install(id.as_ref(), *json)),
         Some(Verb::Window { id }) => Some(install::open_window(id.as_ref())),
         Some(Verb::Uninstall { json }) => Some(install::uninstall(*json)),
-        None => None,
+        Some(Verb::Ctl(_)) | None => None,
     };
     if let Some(installed) = installed {
         return installed
@@ -35,7 +35,11 @@ fn main() -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return complain(&format!("no runtime: {error}"), Exit::Failed),
     };
-    match runtime.block_on(program::run(args)) {
+    let ended = match args.verb {
+        Some(Verb::Ctl(ctl)) => runtime.block_on(control::ask(ctl)),
+        _ => runtime.block_on(program::run(args)),
+    };
+    match ended {
         Ok(()) => Exit::Done.into(),
         Err(stop) => complain(&stop.to_string(), Stop::exit_of(&stop)),
     }

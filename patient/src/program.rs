@@ -15,6 +15,7 @@ use host::{
     signals::Signals,
 };
 use protocol::id::PatientId;
+use provision::device::Provisioner;
 use tokio::task::JoinHandle;
 
 use crate::{
@@ -52,17 +53,19 @@ pub fn run(mut args: Args) -> BoxedHere<'static, Result<(), Stop>> {
                 Some(given.read(&mut io::stdin().lock())?)
             }
         };
+        let flags = args.provisioning;
         let (config, place, link) = args.into_parts(code, form != Form::Json)?;
         let signals =
             Signals::listen(form != Form::Json && plain::is_terminal()).map_err(|error| failed(&error))?;
         let view = console::Opening::of(&config, &link);
-        let (handle, task) = Agent::start(config, place, link);
-        match form {
-            Form::Json => Box::pin(headless(handle, task, signals)).await,
-            _ if on_page => Box::pin(console::run(Shape::Web, view, handle, task, signals)).await,
-            Form::Plain => Box::pin(console::run(Shape::Plain, view, handle, task, signals)).await,
-            Form::Screen => Box::pin(console::run(Shape::Screen, view, handle, task, signals)).await,
-        }
+        let (handle, task, provisioner) = Agent::start_with(config, place, link, Some(flags));
+        let shape = match form {
+            Form::Json => return Box::pin(headless(handle, task, &provisioner, signals)).await,
+            _ if on_page => Shape::Web,
+            Form::Plain => Shape::Plain,
+            Form::Screen => Shape::Screen,
+        };
+        Box::pin(console::run(shape, view, handle, task, &provisioner, signals)).await
     })
 }
 
@@ -93,13 +96,24 @@ fn whose(is_new: bool) -> Result<Option<PatientId>, Stop> {
     }
 }
 
-async fn headless(mut handle: AgentHandle, task: Task, mut signals: Signals) -> Result<(), Stop> {
+async fn headless(
+    mut handle: AgentHandle,
+    task: Task,
+    provisioner: &Provisioner,
+    mut signals: Signals,
+) -> Result<(), Stop> {
     let lines = EventLines::to_stdout();
     // A terminal may belong to another program meanwhile.
     let mut typed = (!io::stdin().is_terminal()).then(Lines::typed);
+    let mut told = report::Provisioning::default();
     loop {
+        let view = provisioner.view();
+        if let Some(line) = told.line(&view) {
+            lines.emit(&line);
+        }
         let event = tokio::select! {
             event = handle.events.recv() => event,
+            _ = provisioner.changed(&view) => continue,
             Some(line) = next_line(&mut typed) => {
                 let wanted = match &*line.to_ascii_lowercase() {
                     "help" => true,

@@ -1,6 +1,7 @@
 //! Event lines: what scripts read from a headless patient, one JSON object per line.
 
 use protocol::alert::Priority;
+use provision::{certificate::Status, state::State, view::View};
 use serde_json::{Value, json};
 
 use crate::agent::{AgentEvent, Call};
@@ -69,6 +70,26 @@ pub fn line(event: &AgentEvent) -> Option<Value> {
         }),
         AgentEvent::Stopped { message } => json!({"event": "stopped", "reason": message}),
     })
+}
+
+/// What was last said of provisioning.
+#[derive(Debug, Default)]
+pub(crate) struct Provisioning(Option<View>);
+
+impl Provisioning {
+    /// The line, if more than the countdown has changed. Whoever never uses provisioning gets none.
+    pub(crate) fn line(&mut self, view: &View) -> Option<Value> {
+        let is_unused = matches!(view.provisioning_state, State::NotProvisioned | State::Provisioned)
+            && view.certificate_status == Status::None;
+        let timeless = View { expiration_time: 0, ..view.clone() };
+        if self.0.as_ref().map_or(is_unused, |told| *told == timeless) {
+            return None;
+        }
+        self.0 = Some(timeless);
+        let mut line = json!(view);
+        line.as_object_mut()?.insert("event".to_owned(), "provisioning".into());
+        Some(line)
+    }
 }
 
 /// A priority in one word.

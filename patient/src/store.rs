@@ -1,11 +1,12 @@
 //! What is kept in the data folder: this computer's keys and the pinned gateway (`identity.json`), the ticket of the
 //! last session (`ticket.json`), whom to call (`names.json`), where the gateway was last (`address.json`) and one file for each alert of the last 30 days
 //! (`alert-ID.json`). Every file is 0600 and replaced as a whole. It knows no connection and no screen.
+//! What provisioning adds stands in `provisioned`.
 
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -16,34 +17,45 @@ use host::{
     text::harmless,
 };
 use protocol::{
+    ability::Abilities,
     alert::{Alert, Stage},
-    credential::{ClientIdentity, PinnedGateway},
+    credential::{ClientIdentity, ClientKind, PinnedGateway},
     handshake::resume::Ticket,
     id::{AlertId, PatientId},
     life::Life,
+    opcode::Opcode,
     own::{MAX_NAME, Names},
     time::UnixMillis,
 };
+use provision::seal::{self, MachineKey, SealError};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
 mod kept;
+mod provisioned;
 #[cfg(test)]
 pub(crate) mod tests;
 
 use self::kept::{AlertFile, KeptAddress, KeptBinding, KeptCall, KeptTicket};
+pub use self::provisioned::Certified;
 
 /// How long an alert is remembered, so that it is not shown twice. Older ones are refused.
 pub const MEMORY: Duration = Duration::from_secs(30 * 24 * 3_600);
 
-const PROGRAM: &str = "patient";
+pub(crate) const PROGRAM: &str = "patient";
 const VERSION: u32 = 1;
 const IDENTITY: &str = "identity.json";
+const PENDING: &str = "pending.json";
 const TICKET: &str = "ticket.json";
 const NAMES: &str = "names.json";
 const ADDRESS: &str = "address.json";
 const CALL: &str = "call.json";
+
+/// What this program announces. A ticket is good only with the list that it was given for.
+pub(crate) fn abilities() -> Abilities {
+    Abilities::of(ClientKind::Patient).and(Opcode::Provision)
+}
 
 /// The data folder cannot be used.
 #[derive(Debug, Error)]
@@ -70,6 +82,9 @@ pub enum StoreError {
         /// What is wrong with it.
         what: String,
     },
+    /// Keys that this machine cannot seal or open.
+    #[error("{}: {why}", .path.display())]
+    Sealed { path: PathBuf, why: SealError },
     /// The disk does not answer.
     #[error("the disk does not answer")]
     Stalled,
@@ -113,7 +128,7 @@ impl Place {
             (Self::Home { home, .. }, Some(id)) => Some(meant(home, id)?),
             (Self::Home { .. }, None) if pairing => None,
             (Self::Home { home, .. }, None) => match &*known(home) {
-                [] => None,
+                [] => provisioned::cut_off(home, None),
                 [only] => Some(home.join(format!("{PROGRAM}-{only}"))),
                 several => return Err(StoreError::WhichOne(several.to_vec())),
             },
@@ -148,6 +163,15 @@ impl Place {
         Ok(datadir::writable(folder)?)
     }
 
+    /// The folder for a patient's new keys: the one that is `held`, unless it bears another patient's name.
+    pub(crate) fn take(&self, id: &PatientId, held: Option<Arc<Store>>) -> Result<Arc<Store>, StoreError> {
+        let fits = |held: &Arc<Store>| match self {
+            Self::Folder(_) => true,
+            Self::Home { home, .. } => held.path().as_os_str().eq_ignore_ascii_case(folder_of(home, id)),
+        };
+        held.filter(fits).map_or_else(|| self.open(id).map(Arc::new), Ok)
+    }
+
     /// Opens the folder of a patient, making it if it is not there.
     ///
     /// # Errors
@@ -171,7 +195,7 @@ fn meant(home: &Path, id: &PatientId) -> Result<PathBuf, StoreError> {
     alike.retain(|known| known.eq_ignore_ascii_case(id.as_str()));
     match &*alike {
         _ if exact.join(IDENTITY).exists() => Ok(exact),
-        [] => Ok(exact),
+        [] => Ok(provisioned::cut_off(home, Some(id)).unwrap_or(exact)),
         [only] => Ok(home.join(format!("{PROGRAM}-{only}"))),
         _ => Err(StoreError::WhichOne(alike)),
     }
@@ -205,6 +229,8 @@ pub struct Binding {
     /// The latest life of that gateway.
     pub life: Life,
     pub paired: UnixMillis,
+    /// What provisioning gave it; none after an invitation.
+    pub certified: Option<Certified>,
 }
 
 /// An alert that was accepted once, and how far it came.
@@ -223,6 +249,8 @@ pub struct KeptAlert {
 #[derive(Debug)]
 pub struct Store {
     folder: DataDir,
+    /// Held while keys are written: a write that was given up on a slow disk must not land on a later one.
+    keys: Mutex<()>,
 }
 
 impl Store {
@@ -231,7 +259,7 @@ impl Store {
     /// # Errors
     /// [`StoreError`].
     pub fn open(path: &Path) -> Result<Self, StoreError> {
-        let store = Self { folder: DataDir::open_at_least_to_read(path)? };
+        let store = Self { folder: DataDir::open_at_least_to_read(path)?, keys: Mutex::default() };
         // A write that was cut off leaves its draft behind; what it should have replaced is whole.
         for name in store.files()?.iter().filter(|name| name.ends_with(".new")) {
             match store.remove(name) {
@@ -274,7 +302,8 @@ impl Store {
         self.drop_ticket()?;
         self.remove(NAMES)?;
         self.remove(CALL)?;
-        self.update_binding(binding)
+        self.update_binding(binding)?;
+        self.drop_pending()
     }
 
     /// Keeps what was learnt about the gateway since.
@@ -282,7 +311,8 @@ impl Store {
     /// # Errors
     /// [`StoreError`].
     pub fn update_binding(&self, binding: &Binding) -> Result<(), StoreError> {
-        self.write(IDENTITY, &KeptBinding::of(binding))
+        let _alone = self.keys.lock();
+        self.write_as(IDENTITY, &KeptBinding::of(binding), binding.certified.is_some())
     }
 
     /// Takes the ticket out: it is gone from the disk before it is used, because it works once. One that cannot go is not used.
@@ -403,7 +433,8 @@ impl Store {
     }
 
     fn read<T: for<'de> Deserialize<'de>>(&self, name: &str) -> Result<Option<T>, StoreError> {
-        let Some(bytes) = self.folder.read(name)?.map(Zeroizing::new) else { return Ok(None) };
+        let Some(bytes) = self.folder.read(name)? else { return Ok(None) };
+        let bytes = seal::open(bytes).map_err(|why| self.sealed(why))?;
         let damaged = |error: serde_json::Error| self.damaged(name, error.to_string());
         let Format { version } = serde_json::from_slice(&bytes).map_err(damaged)?;
         if version != VERSION {
@@ -413,10 +444,20 @@ impl Store {
     }
 
     fn write<T: Serialize>(&self, name: &str, content: &T) -> Result<(), StoreError> {
+        self.write_as(name, content, false)
+    }
+
+    fn write_as<T: Serialize>(&self, name: &str, content: &T, is_sealed: bool) -> Result<(), StoreError> {
         // Large enough that it does not grow and leave copies of keys behind.
         let mut bytes = Zeroizing::new(Vec::with_capacity(16 * 1024));
         serde_json::to_writer(&mut *bytes, &Versioned { version: VERSION, content })
             .map_err(|error| self.damaged(name, error.to_string()))?;
+        if is_sealed {
+            bytes = MachineKey::own()
+                .and_then(|machine| machine.seal(&bytes))
+                .map_err(|why| self.sealed(why))?
+                .into();
+        }
         Ok(self.folder.write(name, &bytes)?)
     }
 
@@ -436,6 +477,10 @@ impl Store {
         let failed = |source| DataDirError::Io { action: "list", path: self.path().to_owned(), source };
         let entries = fs::read_dir(self.path()).map_err(failed)?;
         Ok(entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect())
+    }
+
+    fn sealed(&self, why: SealError) -> StoreError {
+        StoreError::Sealed { path: self.path().to_owned(), why }
     }
 
     fn damaged(&self, name: &str, what: impl Into<String>) -> StoreError {

@@ -2,11 +2,13 @@
 //! authority has a say. While pairing: anyone, because the code authenticates; then only pairing is spoken. Either
 //! way the server must prove to hold the certificate's private key.
 
-use std::{fmt, sync::Arc};
+use std::{fmt, io, sync::Arc};
 
 use protocol::handshake::Channel;
+use provision::certificate::pkcs8;
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, NamedGroup, OtherError, SignatureScheme,
+    AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, Error, NamedGroup, OtherError,
+    SignatureScheme,
     client::{
         Resumption,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
@@ -18,6 +20,8 @@ use rustls::{
 };
 use sha2::{Digest, Sha256};
 use thiserror::Error;
+
+use crate::store::Certified;
 
 /// Label of the exported value that ties a login to its TLS session (RFC 9266).
 const EXPORTER_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
@@ -41,13 +45,24 @@ struct NotPinned;
 /// # Errors
 /// [`enum@Error`] if the provider has no TLS 1.3, which ours has.
 pub fn client_config(trust: Trust) -> Result<Arc<ClientConfig>, Error> {
+    config_as(trust, None)
+}
+
+/// The same, showing this computer's certificate if it has one. TLS 1.3 shows it only to a server that was accepted.
+pub(crate) fn config_as(trust: Trust, own: Option<&Certified>) -> Result<Arc<ClientConfig>, Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let verifier = PinVerifier { trust, provider: Arc::clone(&provider) };
-    let mut config = ClientConfig::builder_with_provider(provider)
+    let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_no_client_auth();
+        .with_custom_certificate_verifier(Arc::new(verifier));
+    let mut config = match own {
+        Some(Certified { configuration, key }) => builder.with_client_auth_cert(
+            vec![configuration.client_certificate.clone().into()],
+            pkcs8(key).into(),
+        )?,
+        None => builder.with_no_client_auth(),
+    };
     config.resumption = Resumption::disabled();
     config.enable_sni = false;
     Ok(Arc::new(config))
@@ -62,6 +77,33 @@ pub(crate) fn server_name() -> ServerName<'static> {
 #[must_use]
 pub fn is_stranger(error: &Error) -> bool {
     matches!(error, Error::InvalidCertificate(_))
+}
+
+/// Why the gateway does not take this computer's certificate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rejection {
+    Expired,
+    /// Revoked, or none of its own.
+    Void,
+}
+
+impl Rejection {
+    /// Out of the error of the first read, which is where TLS 1.3 tells it.
+    pub(crate) fn of(error: &io::Error) -> Option<Self> {
+        let Error::AlertReceived(alert) = error.get_ref()?.downcast_ref()? else { return None };
+        match alert {
+            AlertDescription::CertificateExpired => Some(Self::Expired),
+            AlertDescription::CertificateRevoked
+            | AlertDescription::CertificateUnknown
+            | AlertDescription::CertificateRequired
+            | AlertDescription::BadCertificate
+            | AlertDescription::UnsupportedCertificate
+            | AlertDescription::UnknownCA
+            | AlertDescription::DecryptError
+            | AlertDescription::AccessDenied => Some(Self::Void),
+            _ => None,
+        }
+    }
 }
 
 /// What a finished TLS handshake says about its connection.

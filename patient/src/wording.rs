@@ -10,6 +10,24 @@ use protocol::{
     time::{Readable, UnixMillis},
 };
 
+use crate::trust::Rejection;
+
+/// After a factory reset.
+pub(crate) const ERASED: &str = "The clinic has erased its keys and messages from this computer. To set it up again, start with --provision.";
+
+/// The gateway does not take this computer's certificate.
+pub(crate) fn rejected(why: Rejection) -> String {
+    let why = match why {
+        Rejection::Expired => {
+            "This computer was away for too long, and its permission to reach the clinic has run out"
+        }
+        Rejection::Void => "The clinic has taken back this computer's permission to reach it",
+    };
+    format!(
+        "{why}. Ask the clinic to set it up again (patient ctl provision start). Trying again every minute."
+    )
+}
+
 /// How to get a first code, or a new one.
 #[must_use]
 pub fn how_to_pair(patient: Option<&PatientId>) -> String {

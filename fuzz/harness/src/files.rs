@@ -262,6 +262,7 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
     }
     let store = Store::open(&folder.path).unwrap();
     let binding = Binding {
+        certified: None,
         patient: "P001".parse().unwrap(),
         identity: std::sync::Arc::clone(&PATIENT),
         gateway: gateway(ClientKind::Patient),

@@ -6,11 +6,15 @@ use protocol::{
 };
 
 use super::{After, Agent, AgentError, AgentEvent, Halt, Link, Member, OWN_LOGIN};
-use crate::wording;
+use crate::{trust::Rejection, wording};
 
 impl Agent {
     /// The gateway ended the session on purpose.
-    pub(super) async fn disconnected(&mut self, member: &Member, said: Farewell) -> Result<After, Halt> {
+    pub(super) async fn disconnected(&mut self, member: &mut Member, said: Farewell) -> Result<After, Halt> {
+        if said == Farewell::Revoked {
+            self.try_pending(member).await?;
+            self.provisioner.stand(None);
+        }
         let stays_out = matches!(said, Farewell::EndedByDoctor | Farewell::EndedByPatient);
         let reason = said.to_string();
         self.tell(AgentEvent::Disconnected { reason: reason.clone(), stays_out }).await;
@@ -30,6 +34,7 @@ impl Agent {
                 wording::how_to_pair(Some(patient))
             ))
             .into()),
+            Farewell::Revoked if self.expects_keys() => Ok(After::Again(wording::sentence(&reason))),
             Farewell::Revoked => {
                 member.drop_ticket().await;
                 Err(AgentError::Revoked(format!(
@@ -41,6 +46,28 @@ impl Agent {
         }
     }
 
+    /// Whether a provisioning may still give this computer other keys: then the end of the old ones is not the program's.
+    fn expects_keys(&self) -> bool {
+        let state = self.provisioner.view().provisioning_state;
+        self.trial.is_open() || state.is_ready() || state.is_under_way()
+    }
+
+    /// The connection broke before there was a session.
+    pub(super) async fn broken(
+        &mut self,
+        member: &mut Member,
+        error: &std::io::Error,
+    ) -> Result<After, Halt> {
+        let Some(why) = Rejection::of(error) else { return Ok(After::Again(connection_lost(error))) };
+        self.try_pending(member).await?;
+        if why == Rejection::Void {
+            self.provisioner.stand(None);
+        }
+        let reason = wording::rejected(why);
+        self.tell_refusal(&reason, Some(Refusal::NotPaired)).await;
+        Ok(After::Slowly(reason))
+    }
+
     /// Whether a session may have been displaced by a login of this very program; asked once for each that was given up.
     pub(super) fn gave_up_lately(&mut self) -> bool {
         let now = self.clock.now().mono;
@@ -48,11 +75,15 @@ impl Agent {
     }
 
     /// The conversation ended because of a fault.
-    pub(super) async fn closed(&self, member: &Member, fault: Fault) -> Result<After, Halt> {
+    pub(super) async fn closed(&mut self, member: &mut Member, fault: Fault) -> Result<After, Halt> {
+        if matches!(fault, Fault::Refused(Refusal::NotPaired)) {
+            self.try_pending(member).await?;
+            self.provisioner.stand(None);
+        }
         let patient = Some(&member.binding.patient);
         match fault {
             Fault::DeniedGateway | Fault::Refused(Refusal::OtherGateway) => {
-                Err(self.not_the_gateway(member).await)
+                self.not_the_gateway(member).await
             }
             Fault::Refused(refused) => {
                 let reason = wording::refusal(&refused, patient);
@@ -87,10 +118,14 @@ impl Agent {
         After::Again(wording::sentence(&reason))
     }
 
-    pub(super) async fn not_the_gateway(&self, member: &Member) -> Halt {
+    pub(super) async fn not_the_gateway(&mut self, member: &Member) -> Result<After, Halt> {
         let reason = wording::not_the_gateway(&self.link.gateway, &member.binding.patient);
         self.tell_refusal(&reason, None).await;
-        AgentError::NotTheGateway(reason).into()
+        if self.expects_keys() {
+            self.trial.again();
+            return Ok(After::Slowly(reason));
+        }
+        Err(AgentError::NotTheGateway(reason).into())
     }
 
     /// The person leaves an established session.

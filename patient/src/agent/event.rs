@@ -2,7 +2,10 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use host::{datadir::DataDirError, exit::Exit};
+use host::{
+    datadir::DataDirError,
+    exit::{Exit, Stop},
+};
 use protocol::{
     alert::{Priority, Stage},
     error::Refusal,
@@ -199,6 +202,9 @@ pub enum AgentError {
     /// The code was refused and there is nobody to ask for another.
     #[error("{0}")]
     Code(String),
+    /// This computer was to show a code, and cannot.
+    #[error("{0}")]
+    NoCode(Stop),
     /// The stored identity, or the gateway that answers, is another one than was asked for.
     #[error("{0}")]
     Another(String),
@@ -239,6 +245,7 @@ impl AgentError {
             )
             | Self::NotPaired(_)
             | Self::Code(_)
+            | Self::NoCode(_)
             | Self::Another(_)
             | Self::Protocol(_) => Ending::Misused,
             Self::Store(_) => Ending::Unreadable,
@@ -247,8 +254,9 @@ impl AgentError {
 
     /// The exit code of a program that ends with this.
     #[must_use]
-    pub const fn exit(&self) -> Exit {
+    pub fn exit(&self) -> Exit {
         match self {
+            Self::NoCode(stop) => Stop::exit_of(stop),
             Self::NotPaired(_) | Self::Code(_) | Self::Another(_) | Self::Revoked(_) => Exit::Configuration,
             Self::Store(StoreError::Folder { source, .. }) => source.exit(),
             Self::Store(_) => Exit::Configuration,

@@ -20,10 +20,10 @@ pub(super) struct Member {
 
 impl Member {
     /// Opens what a paired identity has kept.
-    pub(super) fn open(store: Store, binding: Binding, now: UnixMillis) -> Result<Self, StoreError> {
+    pub(super) fn open(store: Arc<Store>, binding: Binding, now: UnixMillis) -> Result<Self, StoreError> {
         let kept = store.alerts(&binding.gateway.alerts, now)?;
         let names = store.names();
-        Ok(Self { store: Arc::new(store), binding, names, inbox: Inbox::new(kept, now), stores: true })
+        Ok(Self { store, binding, names, inbox: Inbox::new(kept, now), stores: true })
     }
 
     /// Uses the disk off the threads that serve connections, and waits for it no longer than an emergency may.

@@ -1,6 +1,8 @@
 //! Who this computer is: the stored identity, or a new one out of a pairing code. A pairing is stored before the
 //! login that makes it count.
 
+use std::sync::Arc;
+
 use host::{datadir::DataDirError, drive, entropy::system_rng};
 use protocol::{
     credential::{ClientIdentity, ClientKind, LoginKey, PinnedGateway},
@@ -10,11 +12,12 @@ use protocol::{
     life::Life,
     pairing::{code::PairingCode, initiator::Candidate},
 };
+use provision::device::Action;
 
 use super::{Agent, AgentCommand, AgentError, AgentEvent, Halt, Member, off_thread};
 use crate::{
     link::{self, Connection},
-    store::{Binding, Store, StoreError},
+    store::{Binding, Place, Store, StoreError},
     trust::Trust,
     wording,
 };
@@ -47,13 +50,13 @@ impl Agent {
         let found = off_thread(move || {
             let store = place.find(id.as_ref(), pairing)?;
             let binding = store.as_ref().map(Store::binding).transpose()?.flatten();
-            Ok::<_, StoreError>((store, binding))
+            Ok::<_, StoreError>((store.map(Arc::new), binding))
         })
         .await;
         let (store, binding) = match found {
             // Somebody can say whether it is new here or a typing error: by typing its code, or not.
             Err(StoreError::Folder { source: DataDirError::Unknown { wanted, existing }, .. })
-                if self.config.asks_for_code =>
+                if self.config.asks_for_code || self.shows_code =>
             {
                 let said =
                     format!("{wanted} is new on this computer; so far it has {}.", existing.join(" and "));
@@ -64,7 +67,8 @@ impl Agent {
         if let (Some(binding), Some(store)) = (&binding, &store) {
             self.check(binding, store)?;
         }
-        if let (Some(address), false) = (store.as_ref().and_then(Store::address), self.link.is_given) {
+        let address = store.as_deref().and_then(Store::address).or_else(|| binding.as_ref()?.address());
+        if let (Some(address), false) = (address, self.link.is_given) {
             self.link.gateway = address;
         }
         match (store, binding) {
@@ -104,11 +108,12 @@ impl Agent {
 
     async fn pair(
         &mut self,
-        mut store: Option<Store>,
+        mut store: Option<Arc<Store>>,
         earlier: Option<&Binding>,
         mut why: Option<String>,
     ) -> Result<(Member, Option<Connection>), Halt> {
-        if self.config.code.is_some() || self.config.asks_for_code {
+        let awaits_technician = self.shows_code;
+        if self.config.code.is_some() || self.config.asks_for_code || awaits_technician {
             match &store {
                 Some(store) => store.writable()?,
                 None => {
@@ -117,11 +122,18 @@ impl Agent {
                 }
             }
         }
+        let waits = self.config.asks_for_code || awaits_technician;
+        if let (None, Place::Folder(folder), true) = (&store, self.place.clone(), waits) {
+            store = Some(off_thread(move || Store::open(&folder)).await?.into());
+        }
+        if waits || (store.is_some() && self.config.code.is_none()) {
+            self.open_up(store.as_ref()).await?;
+        }
         let mut code = self.config.code.take();
         let (identity, gateway, connection) = loop {
             let given = match code.take() {
                 Some(code) => code,
-                None => self.ask_for_code(why.take()).await?,
+                None => self.ask_for_code(why.take(), waits).await?,
             };
             let tried = match Box::pin(self.pair_once(given)).await {
                 // Whoever answers on the network has no say in how this ends.
@@ -163,11 +175,13 @@ impl Agent {
         };
         self.backoff.reset();
         self.settle();
-        let binding = self.binding_of(identity, gateway, &connection, store.as_ref(), earlier)?;
+        self.trial.give_up().await;
+        self.provisioner.act(Action::Cancel).await.ok();
+        let binding = self.binding_of(identity, gateway, &connection, store.as_deref(), earlier)?;
         let (place, now, held) = (self.place.clone(), self.clock.now().wall, store.take());
         let wanted = binding.gateway.doctor.clone();
         let member = off_thread(move || {
-            let store = held.map_or_else(|| place.open(&binding.patient), Ok)?;
+            let store = place.take(&binding.patient, held)?;
             if let Some(other) = store.binding()?.filter(|kept| !same(kept.gateway.doctor.as_str(), wanted.as_str())) {
                 let said = format!(
                     "{} on this computer is already paired with {}'s gateway. Give a --data-dir of its own for a \
@@ -180,6 +194,11 @@ impl Agent {
             Ok(Member::open(store, binding, now)?)
         })
         .await?;
+        self.tell_paired(&member).await;
+        Ok((member, Some(connection)))
+    }
+
+    pub(super) async fn tell_paired(&self, member: &Member) {
         let binding = &member.binding;
         self.tell(AgentEvent::Paired {
             patient: binding.patient.clone(),
@@ -188,7 +207,6 @@ impl Agent {
             folder: member.store.path().to_owned(),
         })
         .await;
-        Ok((member, Some(connection)))
     }
 
     /// One connection, one try. The outer error ends the agent.
@@ -294,17 +312,30 @@ impl Agent {
             gateway,
             life: Life::default(),
             paired: self.clock.now().wall,
+            certified: None,
         })
     }
 
-    async fn ask_for_code(&mut self, why: Option<String>) -> Result<PairingCode, Halt> {
-        if !self.config.asks_for_code {
+    /// `waits`: there is somebody to type one, or a technician is expected.
+    async fn ask_for_code(&mut self, why: Option<String>, waits: bool) -> Result<PairingCode, Halt> {
+        if !waits {
+            self.unless_stopped(self.trial.over()).await?;
+        }
+        if !waits && !self.trial.is_open() {
             let said = wording::not_paired_yet(self.config.id.as_ref(), self.config.doctor.as_ref());
             return Err(AgentError::NotPaired(said).into());
         }
         self.tell(AgentEvent::CodeWanted { why }).await;
         loop {
-            match self.commands.recv().await {
+            let command = tokio::select! {
+                command = self.commands.recv() => command,
+                passed = self.trial.passed() => return Err(Halt::Provisioned(passed)),
+                () = tokio::time::sleep(self.link.patience) => {
+                    self.trial.again();
+                    continue;
+                }
+            };
+            match command {
                 Some(AgentCommand::Code(code)) => return Ok(code),
                 Some(AgentCommand::Stop) | None => return Err(Halt::Asked),
                 Some(
@@ -323,6 +354,7 @@ impl Agent {
         loop {
             tokio::select! {
                 done = &mut work => return Ok(done),
+                passed = self.trial.passed() => return Err(Halt::Provisioned(passed)),
                 command = self.commands.recv() => {
                     if let Some(AgentCommand::Stop) | None = command {
                         return Err(Halt::Asked);

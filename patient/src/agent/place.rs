@@ -8,10 +8,7 @@ use protocol::{credential::ClientKind, time::Monotonic};
 use tokio::time::timeout;
 
 use super::{Agent, Halt, Meanwhile, Member};
-use crate::{
-    link::{self, Connection, LinkSettings},
-    trust::Trust,
-};
+use crate::link::{self, Connection, LinkSettings};
 
 /// For what answers on the network, all together.
 const LONGEST: Duration = Duration::from_secs(10);
@@ -53,13 +50,12 @@ impl Agent {
             return Ok(Meanwhile::Done(None));
         }
         self.places.asked = Some(now);
-        let pinned = &member.binding.gateway;
-        let (gateway, trust) = (pinned.gateway, Trust::Pinned(pinned.tls_spki));
+        let (gateway, binding) = (member.binding.gateway.gateway, member.binding.clone());
         let settings = self.link.clone();
         let search = async {
             for address in nearby::search(ClientKind::Patient, Some(gateway), SEARCH).await {
                 let settings = LinkSettings { gateway: address.to_string(), ..settings.clone() };
-                if let Ok(connection) = link::dial(&settings, trust).await {
+                if let Ok(connection) = link::dial_as(&settings, &binding).await {
                     return Some((settings.gateway, connection));
                 }
             }

@@ -6,6 +6,7 @@ use protocol::{
     pairing::code::{ALPHABET, PairingCode},
     time::Now,
 };
+use provision::device::Action;
 
 use super::{
     reading::Page,
@@ -21,6 +22,7 @@ const CODE_WITH_DASHES: usize = 11;
 pub(super) enum Act {
     Nothing,
     Tell(AgentCommand),
+    Provision(Action),
     Quit,
 }
 
@@ -65,6 +67,11 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
         };
     }
     match (&mut screen.standing, screen.reading.page) {
+        // P is a letter of codes.
+        (Standing::Asking { .. }, Page::Home) if key.code == KeyCode::Tab => {
+            screen.open(Page::Setup, now);
+            Act::Nothing
+        }
         (Standing::Asking { typed, .. }, Page::Home) => match type_code(typed, key.code, with_control) {
             Ok(act) => act,
             Err(hint) => {
@@ -116,6 +123,11 @@ fn type_code(typed: &mut String, key: KeyCode, with_control: bool) -> Result<Act
 }
 
 fn choose(screen: &mut Screen, key: KeyCode, now: Now) -> Act {
+    if screen.reading.page == Page::Setup
+        && let Some(act) = key.as_char().and_then(|key| screen.setup_button(key))
+    {
+        return act;
+    }
     let is_out = matches!(screen.standing, Standing::Out { .. });
     let is_away = is_out || matches!(screen.standing, Standing::Waiting { .. });
     match key {
@@ -140,6 +152,7 @@ fn at_home(screen: &mut Screen, key: KeyCode, now: Now) {
         },
         KeyCode::Char('?') => screen.open(Page::Keys, now),
         KeyCode::Char('d' | 'D') => screen.open(Page::Details, now),
+        KeyCode::Char('p' | 'P') if screen.setup.is_some() => screen.open(Page::Setup, now),
         // What confirms an emergency may come once too often.
         KeyCode::Esc | KeyCode::Enter | KeyCode::Char(' ' | 'a' | 'A') => {}
         _ => screen.say("This key does nothing here. ? shows all keys.", now),

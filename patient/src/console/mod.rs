@@ -9,6 +9,7 @@ mod input;
 mod messages;
 mod plain;
 mod reading;
+mod setup;
 mod state;
 mod trouble;
 mod view;
@@ -28,6 +29,7 @@ use protocol::{
     id::{DoctorId, PatientId},
     time::Now,
 };
+use provision::device::Provisioner;
 use tokio::sync::mpsc::Receiver;
 
 use self::{
@@ -42,6 +44,8 @@ use crate::{
     agent::{AgentCommand, AgentConfig, AgentHandle},
     link::LinkSettings,
     program::{Task, end, outcome},
+    provisioning,
+    wording::sentence,
 };
 
 /// How often ages are counted on.
@@ -147,6 +151,7 @@ pub(crate) async fn run(
     opening: Opening,
     mut handle: AgentHandle,
     task: Task,
+    provisioner: &Provisioner,
     mut signals: Signals,
 ) -> Result<(), Stop> {
     let clock = Clock::start();
@@ -166,6 +171,7 @@ pub(crate) async fn run(
         if let Some(priority) = screen.rings(now) {
             speaker.play(priority);
         }
+        screen.see_setup(provisioner.view(), shape == Shape::Screen, now);
         face.show(&mut screen, now).map_err(|error| broken(&error))?;
         let act = tokio::select! {
             event = handle.events.recv(), if task.is_some() => match event {
@@ -193,6 +199,11 @@ pub(crate) async fn run(
             Act::Tell(command) => {
                 if handle.commands.try_send(command).is_err() {
                     screen.say("Busy; press the key again in a moment.", clock.now());
+                }
+            }
+            Act::Provision(action) => {
+                if let Err(stop) = provisioning::act(provisioner, action).await {
+                    screen.say(sentence(&stop.to_string()), clock.now());
                 }
             }
             Act::Quit => break,

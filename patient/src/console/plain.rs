@@ -10,6 +10,7 @@ use host::{
     text::harmless,
 };
 use protocol::{error::Refusal, id::AlertId, time::Now};
+use provision::state::State;
 
 use super::{
     help,
@@ -30,6 +31,7 @@ Enter alone: you have read the message; if there is none, how things are.
 r: try to connect now, or get messages again.
 1: get no more messages until you type r.
 d: details, for somebody who helps you.
+p: set-up, for your clinic's technician.
 q: close this program. Then no messages come.";
 
 const CONNECTED: &str =
@@ -47,12 +49,14 @@ pub(super) struct Plain {
     open: Option<AlertId>,
     asked: Option<Question>,
     call: Option<Call>,
+    /// The state and the code of a provisioning that is not at rest.
+    setup: Option<(State, Option<String>)>,
 }
 
 impl Plain {
     pub(super) fn open(clock: Clock) -> Self {
         let (teller, lines) = (Teller::default(), Lines::typed());
-        Self { clock, teller, lines, stands: None, open: None, asked: None, call: None }
+        Self { clock, teller, lines, stands: None, open: None, asked: None, call: None, setup: None }
     }
 
     pub(super) async fn next(&mut self) -> Option<String> {
@@ -89,6 +93,15 @@ impl Plain {
             }
         }
         screen.take_up(now);
+        // Nothing is read out into an emergency.
+        if let Some(view) = screen.setup.as_ref().filter(|_| !screen.is_pressed()) {
+            let is_at_rest = matches!(view.provisioning_state, State::NotProvisioned | State::Provisioned);
+            let setup = (!is_at_rest).then(|| (view.provisioning_state, view.pairing_code.clone()));
+            if self.setup != setup {
+                self.setup = setup;
+                tell_setup(screen)?;
+            }
+        }
         if !screen.reading.is_end_shown() {
             self.read_out(screen, now)?;
         }
@@ -107,6 +120,8 @@ impl Plain {
 
     fn tell_standing(&mut self, screen: &Screen, now: Now) -> io::Result<()> {
         let said = match &screen.standing {
+            // It is this computer that shows one.
+            Standing::Asking { .. } if screen.setup_offer().is_some() => return Ok(()),
             Standing::Asking { why, .. } => {
                 let why = why.as_ref().map(|why| format!("{why} ")).unwrap_or_default();
                 format!("{why}Type the code that your clinic gave you, then press Enter.")
@@ -158,6 +173,12 @@ impl Plain {
                 Act::Nothing
             }
             "q" | "Q" | "quit" => input::close(screen),
+            "p" | "P" | "ps" | "pr" | "pc" => {
+                match line.chars().nth(1).and_then(|key| screen.setup_button(key)) {
+                    Some(act) => act,
+                    None => tell_setup(screen).map(|()| Act::Nothing)?,
+                }
+            }
             _ if !is_asked && matches!(screen.standing, Standing::Asking { .. }) => {
                 type_code(screen, line, press)
             }
@@ -168,6 +189,9 @@ impl Plain {
                 if let Some((stands, values)) = device(screen, now) {
                     print(&format!("Your device: {stands}."))?;
                     print(&values)?;
+                }
+                if let Some(offer) = screen.setup_offer() {
+                    print(&format!("{offer} Type p for more."))?;
                 }
                 Act::Nothing
             }
@@ -185,6 +209,18 @@ impl Plain {
             },
         })
     }
+}
+
+/// How provisioning stands. A QR code would be read out block by block.
+fn tell_setup(screen: &Screen) -> io::Result<()> {
+    let Some(view) = &screen.setup else {
+        return print("Close this program, and start it with --provision.");
+    };
+    view.sentences().iter().try_for_each(|sentence| print(sentence))?;
+    if view.qr_code_data.is_some() {
+        print("The QR code is drawn by: patient ctl provision show")?;
+    }
+    view.buttons().iter().try_for_each(|(key, words, _)| print(&format!("Type p{key}: {words}.")))
 }
 
 /// A code, letter by letter as on the screen, up to the first that no code has.

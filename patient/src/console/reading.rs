@@ -25,6 +25,8 @@ pub(super) enum Page {
     Message(AlertId),
     Keys,
     Details,
+    /// Provisioning.
+    Setup,
 }
 
 /// What a drawing has shown of a text. A place in it is the number of letters before it, which is the same in every window.

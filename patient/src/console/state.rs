@@ -9,6 +9,7 @@ use protocol::{
     own::{Names, OwnVitals},
     time::{Monotonic, Now, UnixMillis},
 };
+use provision::view::View;
 
 use super::{
     Opening,
@@ -121,7 +122,10 @@ pub(super) struct Screen {
     pub(super) bell: bool,
     rung: Monotonic,
     /// When the last key was pressed.
-    pressed: Monotonic,
+    pub(super) pressed: Monotonic,
+    /// How provisioning stands while the agent runs, and since when it is in that state.
+    pub(super) setup: Option<View>,
+    pub(super) setup_since: Monotonic,
 }
 
 impl Screen {
@@ -153,6 +157,8 @@ impl Screen {
             bell: false,
             rung: now.mono,
             pressed: now.mono,
+            setup: None,
+            setup_since: now.mono,
         }
     }
 
@@ -168,6 +174,9 @@ impl Screen {
                 self.patient = Some(patient.to_string());
                 self.doctor = doctor.to_string();
                 self.messages = Messages::of(kept);
+                if matches!(self.reading.page, Page::Message(_)) && self.open_message().is_none() {
+                    self.reading = Reading::came(Page::Home, now);
+                }
                 self.bell = self.messages.next().is_some();
                 self.press_for_attention(now);
             }
@@ -177,10 +186,13 @@ impl Screen {
                 self.own = Some((vitals.clone(), now.mono));
             }
             AgentEvent::Help(call) => self.hear_of_call(call, now),
-            AgentEvent::Connecting { .. } => match &mut self.standing {
-                Standing::Waiting { retry_at, .. } => *retry_at = None,
-                _ => self.stand(Standing::Connecting, now),
-            },
+            AgentEvent::Connecting { gateway } => {
+                self.gateway.clone_from(gateway);
+                match &mut self.standing {
+                    Standing::Waiting { retry_at, .. } => *retry_at = None,
+                    _ => self.stand(Standing::Connecting, now),
+                }
+            }
             AgentEvent::Paired { patient, doctor, folder, .. } => {
                 self.patient = Some(patient.to_string());
                 self.note(now, format!("Paired as {patient} of {doctor}. Keys: {}", folder.display()));

@@ -22,6 +22,7 @@ use axum::{
 use futures_util::{Stream, stream};
 use host::{entropy::system_rng, invitation::Invitation, plain::print};
 use protocol::{id::AlertId, time::Now};
+use provision::qr::Qr;
 use rand_core::Rng;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -59,6 +60,8 @@ pub(super) enum Said {
     Code { code: String },
     /// They want messages again, or that it is tried now.
     Return {},
+    /// A button of provisioning.
+    Setup { key: char },
 }
 
 /// The page.
@@ -196,13 +199,21 @@ fn stands(screen: &Screen, now: Now) -> Value {
             "when": moment(notice.created, now.wall),
         })
     };
+    let setup = screen.setup.as_ref().map(|view| {
+        let qr = view.qr_code_data.as_deref().and_then(Qr::for_paper);
+        let buttons = view.buttons().into_iter().map(|(key, words, _)| json!({ "key": key, "words": words }));
+        json!({
+            "state": view.provisioning_state, "offer": screen.setup_offer(), "sentences": view.sentences(),
+            "qr": qr.map(|qr| json!({ "side": qr.side(), "path": qr.svg_path() })), "buttons": buttons.collect::<Vec<_>>(),
+        })
+    });
     let name = Some(&screen.names.patient).filter(|name| !name.is_empty()).unwrap_or(&id);
     json!({
         "name": name, "clinic": clinic(screen), "phone": screen.names.phone,
         "is_connected": screen.standing == Standing::Connected, "stands": stood, "asks_for_code": asks,
         "limits": limits(screen).collect::<Vec<_>>(), "call": call, "hint": screen.hint(now),
         "device": device(screen, now).map(|(stands, values)| json!({ "stands": stands, "values": values })),
-        "pressing": screen.messages.next().map(told),
+        "pressing": screen.messages.next().map(told), "setup": setup,
         "messages": screen.messages.newest_first().take(MESSAGES).map(told).collect::<Vec<_>>(),
     })
 }
@@ -221,6 +232,7 @@ pub(super) fn take(screen: &mut Screen, said: Said, now: Now) -> Act {
         Said::Help { needed: true } => screen.call_for_help(now),
         Said::Help { needed: false } => screen.end_call(now),
         Said::Return {} => Act::Tell(AgentCommand::Return),
+        Said::Setup { key } => screen.setup_button(key).unwrap_or(Act::Nothing),
         Said::Read { alert } => match alert.parse::<AlertId>() {
             Ok(alert) if screen.messages.get(alert).is_some() => Act::Tell(AgentCommand::Acknowledge(alert)),
             _ => Act::Nothing,

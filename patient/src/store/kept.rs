@@ -5,7 +5,6 @@ use std::{fmt, sync::Arc};
 
 use crypto::{Secret, identity};
 use protocol::{
-    ability::Abilities,
     alert::{Stage, UnverifiedAlert},
     credential::{ClientIdentity, ClientKind, LoginKey, LoginVerifyingKey, PinnedGateway, Suite},
     handshake::resume::Ticket,
@@ -13,10 +12,11 @@ use protocol::{
     life::Life,
     time::UnixMillis,
 };
+use provision::configuration::Configuration;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::{Binding, KeptAlert};
+use super::{Binding, Certified, KeptAlert};
 
 /// Secret bytes as hexadecimal digits, wiped when dropped and never shown.
 struct SecretHex(Zeroizing<String>);
@@ -51,7 +51,7 @@ impl<'de> Deserialize<'de> for SecretHex {
     }
 }
 
-/// `identity.json`.
+/// `identity.json` and `pending.json`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct KeptBinding {
     patient: PatientId,
@@ -59,6 +59,25 @@ pub(super) struct KeptBinding {
     login_key: SecretHex,
     receipt_key: SecretHex,
     gateway: KeptGateway,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    certified: Option<KeptCertified>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct KeptCertified {
+    configuration: Configuration,
+    key: SecretHex,
+}
+
+impl KeptCertified {
+    fn of(Certified { configuration, key }: &Certified) -> Self {
+        Self { configuration: configuration.clone(), key: SecretHex::of(key.to_secret().expose()) }
+    }
+
+    fn restore(self) -> Result<Certified, String> {
+        let key = identity::SigningKey::from_secret(&Secret::new(*self.key.bytes()?));
+        Ok(Certified { configuration: self.configuration, key: key.into() })
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -74,11 +93,12 @@ struct KeptGateway {
 
 impl KeptBinding {
     pub(super) fn of(binding: &Binding) -> Self {
-        let Binding { patient, identity, gateway, life, paired } = binding;
+        let Binding { patient, identity, gateway, life, paired, certified } = binding;
         let receipts = identity.receipts.as_ref().map(|key| SecretHex::of(key.to_secret().expose()));
         Self {
             patient: patient.clone(),
             paired: paired.0,
+            certified: certified.as_ref().map(KeptCertified::of),
             login_key: SecretHex::of(identity.login.to_secret().expose()),
             receipt_key: receipts.unwrap_or_else(|| SecretHex::of(&[])),
             gateway: KeptGateway {
@@ -93,7 +113,7 @@ impl KeptBinding {
     }
 
     pub(super) fn restore(self) -> Result<Binding, String> {
-        let Self { patient, paired, login_key, receipt_key, gateway } = self;
+        let Self { patient, paired, login_key, receipt_key, gateway, certified } = self;
         let hex = |text: &str| hex::decode(text).map_err(|error| error.to_string());
         let login = LoginKey::from_secret(ClientKind::Patient, *login_key.bytes()?);
         let receipts = identity::SigningKey::from_secret(&Secret::new(*receipt_key.bytes()?));
@@ -116,6 +136,7 @@ impl KeptBinding {
             },
             life: gateway.life,
             paired: UnixMillis(paired),
+            certified: certified.map(KeptCertified::restore).transpose()?,
         })
     }
 }
@@ -134,7 +155,7 @@ pub(super) struct KeptTicket {
 }
 
 fn abilities() -> String {
-    hex::encode(Abilities::of(ClientKind::Patient).as_bytes())
+    hex::encode(super::abilities().as_bytes())
 }
 
 impl KeptTicket {

@@ -51,7 +51,14 @@ pub(crate) fn binding(patient: &str, doctor: &str) -> Binding {
         alerts: gateway_key().verifying_key(),
         tls_spki: [9; 32],
     };
-    Binding { patient, identity: Arc::new(identity), gateway, life: Life::default(), paired: NOW }
+    Binding {
+        patient,
+        identity: Arc::new(identity),
+        gateway,
+        life: Life::default(),
+        paired: NOW,
+        certified: None,
+    }
 }
 
 fn folder() -> (tempfile::TempDir, PathBuf) {

@@ -1,6 +1,7 @@
 // The patient's page: what the program says is shown in large type, and what the patient says goes back.
 
 /** @typedef {{id: string, title: string, text: string, when: string, is_new: boolean}} Message */
+/** @typedef {{state: string, offer: string | null, sentences: string[], qr: {side: number, path: string} | null, buttons: {key: string, words: string}[]}} Setup */
 /**
  * @typedef {object} Stands
  * @property {string} name
@@ -14,6 +15,7 @@
  * @property {string | null} hint
  * @property {{stands: string, values: string} | null} device
  * @property {Message | null} pressing what takes the whole page until it was read
+ * @property {Setup | null} setup provisioning
  * @property {Message[]} messages the newest first
  */
 
@@ -78,6 +80,29 @@ function list(messages) {
   if (shown.length !== place.children.length || shown.some((item, at) => item !== place.children[at])) place.replaceChildren(...shown);
 }
 
+const SETUP_KEYS = ["s", "r", "c"];
+let state = "";
+
+/** It unfolds when there is a code, and folds when that is over. @param {Setup | null} setup */
+function setUp(setup) {
+  of("setup").hidden = !setup;
+  if (!setup) return;
+  if (state !== setup.state && (setup.qr || setup.state === "Provisioned")) of("setup").toggleAttribute("open", Boolean(setup.qr));
+  state = setup.state;
+  put("setup-offer", setup.offer ?? "Set-up, for your clinic's technician");
+  put("setup-state", setup.sentences[0] ?? "");
+  put("setup-said", setup.sentences.slice(1).join("\n"));
+  of("qr").toggleAttribute("hidden", !setup.qr);
+  of("qr").setAttribute("viewBox", `0 0 ${setup.qr?.side ?? 1} ${setup.qr?.side ?? 1}`);
+  of("qr-path").setAttribute("d", setup.qr?.path ?? "");
+  if (setup.qr) of("code").hidden = true;
+  for (const key of SETUP_KEYS) {
+    const button = setup.buttons.find((button) => button.key === key);
+    of(`setup-${key}`).hidden = !button;
+    put(`setup-${key}`, button?.words ?? "");
+  }
+}
+
 /** @param {Stands} now */
 function show(now) {
   put("name", now.name);
@@ -98,10 +123,12 @@ function show(now) {
   list(now.messages);
   of("help-too").hidden = Boolean(now.call);
   put("heard", now.call?.full ?? now.call?.short ?? now.hint ?? "");
+  setUp(now.setup);
   press(now.pressing);
 }
 
 for (const help of ["help", "help-too"]) of(help).addEventListener("click", () => say({ say: "help", needed: true }));
+for (const key of SETUP_KEYS) of(`setup-${key}`).addEventListener("click", () => say({ say: "setup", key }));
 of("over").addEventListener("click", () => say({ say: "help", needed: false }));
 of("return").addEventListener("click", () => say({ say: "return" }));
 of("read").addEventListener("click", () => {

@@ -27,6 +27,7 @@ pub(super) fn draw(
     all.push(Line::default());
     if why.is_none() {
         all.extend(said("You have no code? Ask your clinic for one."));
+        all.extend(said("A technician who sets this computer up presses Tab."));
     }
     put(frame, area, all);
 }

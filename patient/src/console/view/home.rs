@@ -54,7 +54,19 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     put(frame, head_area, head);
     put(frame, status_area, status);
     put(frame, device_area, device);
-    put(frame, list, messages(screen, list, now));
+    let mut listed = messages(screen, list, now);
+    if let Some(offer) = screen.setup_offer().filter(|_| screen.call.is_none()) {
+        let offer =
+            rows(&format!("{offer} p\u{a0}shows\u{a0}more."), area, Style::new().add_modifier(Modifier::DIM));
+        // Only in rows that no message needs.
+        if let Some(above) =
+            usize::from(list.height).checked_sub(offer.len()).filter(|above| *above > listed.len())
+        {
+            listed.resize(above, Line::default());
+            listed.extend(offer);
+        }
+    }
+    put(frame, list, listed);
     put(frame, foot_area, foot);
 }
 

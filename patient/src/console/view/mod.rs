@@ -7,6 +7,7 @@ mod home;
 mod letters;
 mod message;
 mod pages;
+mod setup;
 mod sheet;
 #[cfg(test)]
 mod tests;
@@ -75,21 +76,27 @@ pub(super) fn draw(frame: &mut Frame<'_>, screen: &Screen, palette: Palette, now
             home::draw(frame, area, screen, palette, now);
             None
         }
+        (_, Page::Setup) => {
+            setup::draw(frame, area, screen, palette, now);
+            None
+        }
         (_, Page::Message(_)) => Some(message::sheet(screen, area, palette, now)),
         (_, Page::Keys) => Some(pages::keys(screen, area, palette, now)),
         (_, Page::Details) => Some(pages::details(screen, area, palette, now)),
     };
     let shown = sheet.map_or_else(Shown::default, |sheet| {
-        // No text may hide these.
-        let call = help::in_full(screen);
-        let beside = [call, news(screen), trouble(screen, now)].into_iter().flatten();
-        let beside = beside.flat_map(|said| rows(&said, area, palette.warning())).collect();
-        sheet::draw(frame, area, &sheet, beside, screen.reading.top)
+        sheet::draw(frame, area, &sheet, beside(screen, area, palette, now), screen.reading.top)
     });
     if let Some(question) = screen.question {
         dialog::draw(frame, area, question, palette);
     }
     shown
+}
+
+/// What no page may hide.
+fn beside(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'static>> {
+    let beside = [help::in_full(screen), news(screen), trouble(screen, now)].into_iter().flatten();
+    beside.flat_map(|said| rows(&said, area, palette.warning())).collect()
 }
 
 /// Rows of a text with a column free on both sides; their ground is as wide as the window.

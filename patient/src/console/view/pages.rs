@@ -18,6 +18,7 @@ Space        say that you have read it (Enter and a do the same)
 Esc          back
 r            try to connect now, or get messages again
 d            details, for somebody who helps you
+p            set-up, for your clinic's technician
 q or 2       close this program; then no messages come
 1            get no more messages until you press r
 ?            this page

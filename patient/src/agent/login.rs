@@ -1,0 +1,50 @@
+//! A login on its way, which whoever began it can hand on.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use host::{Clock, entropy::system_rng};
+use protocol::{
+    credential::ClientKind,
+    endpoint::client::{ClientEndpoint, Event},
+    handshake::{Terms, resume::Ticket},
+    time::ClockFlag,
+};
+
+use super::{AgentError, Link};
+use crate::{
+    link::Connection,
+    store::{Binding, abilities},
+    wording,
+};
+
+pub(super) struct Login {
+    pub(super) link: Link,
+    pub(super) post_quantum: bool,
+    /// What was taken from the link, and nothing has followed from yet.
+    pub(super) heard: VecDeque<Event>,
+}
+
+impl Login {
+    pub(super) fn begin(
+        binding: &Binding,
+        connection: Connection,
+        ticket: Option<Ticket>,
+        clock: Clock,
+    ) -> Result<Self, AgentError> {
+        let Connection { stream, secured } = connection;
+        let terms = Terms {
+            life: binding.life.clone(),
+            abilities: abilities(),
+            ..Terms::of(ClientKind::Patient, secured.channel, ClockFlag::Unsynced)
+        };
+        let (identity, gateway) = (Arc::clone(&binding.identity), binding.gateway.clone());
+        let endpoint =
+            ClientEndpoint::connect(identity, gateway, ticket, terms, clock.now(), &mut system_rng())
+                .map_err(|fault| AgentError::Protocol(wording::sentence(&fault.to_string())))?;
+        Ok(Self {
+            link: Link::new(stream, endpoint, clock),
+            post_quantum: secured.post_quantum,
+            heard: VecDeque::new(),
+        })
+    }
+}

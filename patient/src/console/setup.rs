@@ -1,0 +1,132 @@
+//! Provisioning on a patient's screen: when its page opens and closes by itself, and what is said of it elsewhere. To a patient it is
+//! the set-up; the technician's words stand on its page alone.
+
+use protocol::time::Now;
+use provision::{certificate::Status, state::State, view::View};
+
+use super::{
+    input::Act,
+    reading::{DARK, Page, Reading},
+    state::{Screen, Standing},
+};
+
+impl Screen {
+    /// Takes in how provisioning stands. `has_page`: somebody looks at a screen on which its page can open.
+    pub(super) fn see_setup(&mut self, view: View, has_page: bool, now: Now) {
+        let state = view.provisioning_state;
+        let before = self.setup.as_ref().map(|before| before.provisioning_state);
+        if before != Some(state) {
+            self.setup_since = now.mono;
+        }
+        let is_at_rest = |state| matches!(state, State::NotProvisioned | State::Provisioned);
+        let begins =
+            state.is_ready() && before.is_none_or(|before| is_at_rest(before) || before == State::Error);
+        let ends = is_at_rest(state) && before.is_some_and(|before| !is_at_rest(before));
+        // No patient is left with a technician's error while messages come.
+        let is_left = state == State::Error
+            && view.is_provisioned
+            && now.mono.since(self.setup_since.max(self.pressed)) >= DARK;
+        self.setup = Some(view).filter(|_| !self.is_stopped());
+        match self.reading.page {
+            Page::Setup if ends || is_left || self.is_stopped() => {
+                self.reading = Reading::came(Page::Home, now)
+            }
+            Page::Home if begins && has_page && self.call.is_none() => self.open(Page::Setup, now),
+            _ => {}
+        }
+    }
+
+    /// What a key does on that page, if the state has such a button.
+    pub(super) fn setup_button(&self, key: char) -> Option<Act> {
+        let mut buttons = self.setup.as_ref()?.buttons().into_iter();
+        buttons.find(|(own, ..)| own.eq_ignore_ascii_case(&key)).map(|(.., action)| Act::Provision(action))
+    }
+
+    /// What is said of it in passing.
+    pub(super) fn setup_offer(&self) -> Option<&'static str> {
+        let view = self.setup.as_ref()?;
+        if view.provisioning_state.is_ready() {
+            return Some("There is a code for your clinic's technician.");
+        }
+        (self.standing == Standing::Connected && view.certificate_status == Status::None)
+            .then_some("No hurry: your clinic can add protection to this computer.")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crossterm::event::KeyCode;
+    use provision::device::Action;
+
+    use super::*;
+    use crate::{
+        agent::{AgentCommand, AgentEvent},
+        console::{
+            fixtures::{NOW, connected, later, look, notice},
+            input,
+        },
+    };
+
+    fn view(state: State) -> View {
+        View {
+            provisioning_state: state,
+            pairing_code: state.is_ready().then(|| "ABC-DEF-GH2".to_owned()),
+            qr_code_data: state.is_ready().then(|| "a text".to_owned()),
+            expiration_time: 525,
+            error_message: None,
+            is_provisioned: true,
+            server_url: None,
+            certificate_status: Status::None,
+            certificate_expires_at: None,
+        }
+    }
+
+    fn at(state: State) -> Screen {
+        let mut screen = connected();
+        screen.see_setup(view(state), true, NOW);
+        screen
+    }
+
+    fn press(screen: &mut Screen, key: char) -> Act {
+        input::press(screen, KeyCode::Char(key).into(), NOW)
+    }
+
+    #[test]
+    fn an_emergency_goes_over_the_code_and_no_code_over_an_emergency() {
+        let mut screen = at(State::Reprovisioning);
+        assert!(look(&mut screen, (80, 24), NOW).contains("ABC-DEF-GH2, 8:45 remaining"));
+        screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
+        for state in [State::Provisioned, State::Reprovisioning] {
+            screen.see_setup(view(state), true, NOW);
+            press(&mut screen, 'p');
+            assert!(screen.is_pressed() && !look(&mut screen, (80, 24), NOW).contains("ABC"));
+        }
+    }
+
+    #[test]
+    fn the_page_has_the_buttons_of_its_state_and_the_key_for_help() {
+        let mut screen = at(State::Reprovisioning);
+        assert!(matches!(press(&mut screen, 's'), Act::Nothing));
+        assert!(matches!(press(&mut screen, 'r'), Act::Provision(Action::Regenerate)));
+        assert!(matches!(press(&mut screen, 'c'), Act::Provision(Action::Cancel)));
+        assert!(matches!(press(&mut screen, 'h'), Act::Tell(AgentCommand::Help(true))));
+    }
+
+    #[test]
+    fn who_has_no_certificate_is_offered_one_without_a_sound_or_a_word_of_the_trade() {
+        let mut screen = at(State::Provisioned);
+        let said = look(&mut screen, (80, 24), NOW);
+        assert!(said.contains("No hurry") && !said.contains("ertificate") && screen.rings(NOW).is_none());
+        screen.see_setup(View { certificate_status: Status::Valid, ..view(State::Provisioned) }, true, NOW);
+        assert!(!look(&mut screen, (80, 24), NOW).contains("No hurry"));
+    }
+
+    #[test]
+    fn an_error_that_nobody_looks_at_gives_way_to_the_messages() {
+        let mut screen = at(State::Reprovisioning);
+        for (time, page) in [(600_000, Page::Setup), (720_000, Page::Home)] {
+            screen.see_setup(view(State::Error), true, later(time));
+            assert_eq!(screen.reading.page, page);
+        }
+    }
+}

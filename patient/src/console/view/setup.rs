@@ -1,0 +1,27 @@
+//! The technician's page. What the patient must know stands below it, and gets its rows first.
+
+use protocol::time::Now;
+use ratatui::{
+    Frame,
+    layout::{Constraint, Layout, Margin, Rect},
+};
+
+use super::{Palette, beside, foot, put, share};
+use crate::console::state::{Screen, Standing};
+
+pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: Palette, now: Now) {
+    let keys = match screen.standing {
+        Standing::Asking { .. } => "Esc\u{a0}type\u{a0}a\u{a0}code\u{a0}instead    q\u{a0}close",
+        Standing::Connected => {
+            "For a technician. Messages come as always.    h\u{a0}call\u{a0}for\u{a0}help    Esc\u{a0}back"
+        }
+        _ => "h\u{a0}call\u{a0}for\u{a0}help    Esc\u{a0}back",
+    };
+    let below = [beside(screen, area, palette, now), foot(screen, keys, area, palette, now)].concat();
+    let [rows] = share(area.height.saturating_sub(1), [below.len()]);
+    let [page, rest] = Layout::vertical([Constraint::Fill(1), Constraint::Length(rows)]).areas(area);
+    if let Some(view) = &screen.setup {
+        frame.render_widget(view, page.inner(Margin::new(1, 0)));
+    }
+    put(frame, rest, below);
+}

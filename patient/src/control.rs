@@ -1,0 +1,153 @@
+//! `patient ctl`: both ends of the control socket. It lies in the patient's folder; while there is none, in `patient.new-ID` beside
+//! where that will be.
+
+use std::{
+    fs,
+    io::{self, Write},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use host::{
+    control::{ANSWER_LIMIT, Caller, ControlSocket, Desk},
+    datadir::{self, DataDir},
+    exit::{Exit, Stop, written},
+};
+use protocol::id::PatientId;
+use provision::{
+    device::{Action, Provisioner},
+    view::View,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::{net::unix::UCred, sync::broadcast, task::JoinSet};
+
+use crate::{
+    cli::Ctl,
+    provisioning,
+    store::{PROGRAM, Store},
+};
+
+const NEW: &str = "patient.new";
+
+/// What a running program can be asked.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, clap::Subcommand)]
+#[serde(tag = "verb", rename_all = "snake_case")]
+pub enum Request {
+    /// The QR code and the pairing code with which a technician sets this computer up
+    Provision {
+        /// What to do
+        #[arg(default_value = "show")]
+        action: Action,
+    },
+}
+
+struct Answers(Provisioner);
+
+impl Desk for Answers {
+    type Request = Request;
+    type Event = ();
+    const PROGRAM: &'static str = "patient's program";
+
+    fn watches(_: &Request) -> bool {
+        false
+    }
+
+    fn subscribe(&self, _: &Request) -> broadcast::Receiver<()> {
+        broadcast::channel(1).1
+    }
+
+    async fn carry_out(&self, Request::Provision { action }: Request, _: &UCred) -> Result<Value, Stop> {
+        provisioning::act(&self.0, action).await.map(|view| json!(view))
+    }
+}
+
+/// A folder for the socket alone, which goes with it.
+struct Lobby(DataDir);
+
+impl Drop for Lobby {
+    fn drop(&mut self) {
+        fs::remove_file(self.0.path().join("lock")).and_then(|()| fs::remove_dir(self.0.path())).ok();
+    }
+}
+
+/// The program's end. Messages come without it, so a socket that cannot be had is only logged.
+#[derive(Debug)]
+pub(crate) struct Control {
+    provisioner: Provisioner,
+    serving: Option<(PathBuf, JoinSet<()>)>,
+}
+
+impl Control {
+    pub(crate) const fn new(provisioner: Provisioner) -> Self {
+        Self { provisioner, serving: None }
+    }
+
+    /// Answers in a patient's folder from now on.
+    pub(crate) fn serve_in(&mut self, store: &Arc<Store>) {
+        self.serve(store.path(), || Ok(Arc::clone(store)));
+    }
+
+    /// Answers for a computer that has no folder yet.
+    pub(crate) fn serve_below(&mut self, home: &Path, id: Option<&PatientId>) {
+        let folder = home.join(format!("{NEW}-{}", id.map_or("", PatientId::as_str)));
+        self.serve(&folder, || Ok(Lobby(DataDir::open(&folder)?)));
+    }
+
+    fn serve<L: Send + 'static>(&mut self, folder: &Path, lock: impl FnOnce() -> Result<L, Stop>) {
+        if self.serving.as_ref().is_some_and(|(served, _)| served == folder) {
+            return;
+        }
+        let (desk, mut task) = (Arc::new(Answers(self.provisioner.clone())), JoinSet::new());
+        match lock().and_then(|lock| Ok((ControlSocket::bind(folder)?, lock))) {
+            Ok(bound) => drop(task.spawn(async move {
+                // The socket goes first: after the lock it may be the next program's.
+                let (socket, _lock) = { bound };
+                socket.serve(desk).await;
+            })),
+            Err(error) => tracing::warn!(%error, "patient ctl does not reach this program"),
+        }
+        self.serving = Some((folder.to_owned(), task));
+    }
+}
+
+/// Asks the running program, and prints its answer.
+///
+/// # Errors
+/// [`Stop`]: none runs, several do, or it refuses.
+pub async fn ask(ctl: Ctl) -> Result<(), Stop> {
+    let view: View = find(&ctl).await?.request_within(ANSWER_LIMIT, &ctl.request).await?;
+    let said = if ctl.json { json!(view).to_string() } else { view.printed() };
+    written(writeln!(io::stdout(), "{said}"))
+}
+
+async fn find(ctl: &Ctl) -> Result<Caller, Stop> {
+    let none = || {
+        let said = "the patient's program does not run here; start it (patient --provision), or give its --id or --data-dir";
+        Stop::new(Exit::Unavailable, said)
+    };
+    if let Some(folder) = &ctl.data_dir {
+        return Caller::connect(Answers::PROGRAM, folder).await.map_err(|_| none());
+    }
+    let (home, wanted) = (datadir::home()?, ctl.id.as_ref().map_or("", PatientId::as_str));
+    let (mut ids, mut found) = (Vec::new(), None);
+    for kind in [PROGRAM, NEW] {
+        for id in datadir::existing(&home, kind) {
+            if (wanted.is_empty() || wanted.eq_ignore_ascii_case(&id))
+                && let Ok(caller) =
+                    Caller::connect(Answers::PROGRAM, &home.join(format!("{kind}-{id}"))).await
+            {
+                if id == wanted {
+                    return Ok(caller);
+                }
+                ids.push(id);
+                found = Some(caller);
+            }
+        }
+    }
+    if ids.len() > 1 {
+        let said = format!("the programs of {} run here; say which one with --id", ids.join(", "));
+        return Err(Stop::new(Exit::Usage, said));
+    }
+    found.ok_or_else(none)
+}
