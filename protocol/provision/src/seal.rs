@@ -45,7 +45,9 @@ impl MachineKey {
         files.iter().find_map(|path: &PathBuf| Self::read(path)).ok_or(SealError::NoMachine)
     }
 
-    fn read(path: &Path) -> Option<Self> {
+    /// Of the machine whose id is in this file.
+    #[must_use]
+    pub fn read(path: &Path) -> Option<Self> {
         let id = Zeroizing::new(file::read(path, 4_096).ok()?);
         (id.trim_ascii().len() >= 16).then(|| Self::of(id.trim_ascii()))
     }
@@ -72,7 +74,9 @@ impl MachineKey {
         Ok([MAGIC, &salt, &sealed].concat())
     }
 
-    fn open(&self, sealed: &[u8]) -> Option<Vec<u8>> {
+    /// What this machine has sealed.
+    #[must_use]
+    pub fn open(&self, sealed: &[u8]) -> Option<Vec<u8>> {
         let (salt, sealed) = sealed.strip_prefix(MAGIC)?.split_first_chunk()?;
         let key = self.key(salt);
         key.open(key.only_nonce(), MAGIC, sealed).ok()
