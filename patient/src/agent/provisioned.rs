@@ -39,17 +39,17 @@ impl Agent {
     /// From now on a technician can reach this computer, whose folder this is if it has one. Goes on with a provisioning that was cut
     /// off, and begins the one that the command line asks for.
     pub(super) async fn open_up(&mut self, store: Option<&Arc<Store>>) -> Result<(), Halt> {
-        let shows_code = mem::take(&mut self.shows_code);
-        if shows_code {
-            store.map(|store| store.writable()).transpose()?;
-            provisioning::act(&self.provisioner, Action::Start).await.map_err(AgentError::NoCode)?;
-        }
         match (&mut self.control, store, &self.place) {
             (Some(control), Some(store), _) => control.serve_in(store),
             (Some(control), None, Place::Home { home, .. }) => {
                 control.serve_below(home, self.config.id.as_ref())
             }
             _ => {}
+        }
+        let shows_code = mem::take(&mut self.shows_code);
+        if shows_code {
+            store.map(|store| store.writable()).transpose()?;
+            provisioning::act(&self.provisioner, Action::Start).await.map_err(AgentError::NoCode)?;
         }
         let is_first = mem::replace(&mut self.trial.held, store.cloned()).is_none();
         if let Some(store) = store.filter(|_| is_first).cloned()

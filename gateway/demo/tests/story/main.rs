@@ -30,6 +30,7 @@ mod pairing;
 mod plain;
 mod proof;
 mod provision;
+mod provision_patient;
 mod releases;
 mod restart;
 mod restore;
