@@ -1,7 +1,5 @@
 //! Alerts of the pinned gateway: kept before they are shown, and receipted once they are kept.
 
-use std::sync::Arc;
-
 use protocol::{
     alert::{Alert, NoReceipt, Receipt, Stage},
     error::Fault,
@@ -86,9 +84,7 @@ impl Agent {
 
     /// Keeps what the disk did not take before, as soon as it does.
     pub(super) async fn keep_again(&self, member: &mut Member) {
-        // What a stalled disk holds up must come back first, or there would be more of it with every try.
-        let is_at_work = Arc::strong_count(&member.store) > 1;
-        if member.stores || is_at_work || member.with_store(Store::writable).await.is_err() {
+        if member.stores || member.is_stalled() || member.with_store(Store::writable).await.is_err() {
             return;
         }
         for kept in member.inbox.unstored() {

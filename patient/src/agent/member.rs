@@ -16,6 +16,8 @@ pub(super) struct Member {
     pub(super) inbox: Inbox,
     /// Whether alerts can be kept, as far as it is known.
     pub(super) stores: bool,
+    /// Each use of the disk holds a copy until it is over.
+    uses: Arc<()>,
 }
 
 impl Member {
@@ -23,7 +25,7 @@ impl Member {
     pub(super) fn open(store: Arc<Store>, binding: Binding, now: UnixMillis) -> Result<Self, StoreError> {
         let kept = store.alerts(&binding.gateway.alerts, now)?;
         let names = store.names();
-        Ok(Self { store, binding, names, inbox: Inbox::new(kept, now), stores: true })
+        Ok(Self { store, binding, names, inbox: Inbox::new(kept, now), stores: true, uses: Arc::default() })
     }
 
     /// Uses the disk off the threads that serve connections, and waits for it no longer than an emergency may.
@@ -31,9 +33,18 @@ impl Member {
         &self,
         work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
-        let store = Arc::clone(&self.store);
-        let done = tokio::time::timeout(DISK_LIMIT, off_thread(move || work(&store))).await;
+        let (store, one) = (Arc::clone(&self.store), Arc::clone(&self.uses));
+        let work = move || {
+            let _until_over = one;
+            work(&store)
+        };
+        let done = tokio::time::timeout(DISK_LIMIT, off_thread(work)).await;
         done.unwrap_or(Err(StoreError::Stalled))
+    }
+
+    /// What a stalled disk holds up must come back before it is tried again, or there would be more of it with every try.
+    pub(super) fn is_stalled(&self) -> bool {
+        Arc::strong_count(&self.uses) > 1
     }
 
     /// Deletes the ticket. One that stays works once more at most, and only for who has this folder.

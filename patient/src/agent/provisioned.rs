@@ -148,7 +148,7 @@ impl Agent {
 
     /// Keeps key and certificate in one write, and only then has the old ones revoked.
     pub(super) async fn install(&self, member: &mut Member, link: &mut Link, renewal: &mut Renewal) {
-        let Renewal::Issued(certified, serial) = &*renewal else { return };
+        let (Renewal::Issued(certified, serial), false) = (&*renewal, member.is_stalled()) else { return };
         let renewed = Binding { certified: Some(certified.clone()), ..member.binding.clone() };
         let kept = renewed.clone();
         if let Err(error) = member.with_store(move |store| store.update_binding(&kept)).await {
