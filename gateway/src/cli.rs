@@ -3,6 +3,7 @@
 
 mod alarms;
 mod alert;
+mod appliance;
 mod ask;
 mod backup;
 mod batch;
@@ -49,6 +50,7 @@ use serde::{Serialize, de::DeserializeOwned};
 pub(crate) use self::print::{csv, shifts};
 pub use self::{
     alarms::{AlarmVerb, TypedLimits},
+    appliance::{Appliance, HotspotVerb},
     help::{arranged, command},
     news2::{Typed, typed},
     open::{open, show},

@@ -44,6 +44,10 @@ pub struct Config {
     pub wearable_listen: SocketAddr,
     /// Where browsers are served; `None`: at the usual port of this machine, or at a free one.
     pub web: Option<WebListen>,
+    /// Whether it is a box with a button and a hotspot.
+    pub appliance: bool,
+    /// The program that works that box's radio; `None`: it is simulated.
+    pub radio: Option<PathBuf>,
     /// How far a client's clock may be off.
     pub clock_tolerance: Duration,
     /// Whether patients whose TLS has no post-quantum key exchange and wearables without suite 4 are refused.
@@ -73,6 +77,8 @@ impl Config {
             listen: loopback(PATIENTS_PORT),
             wearable_listen: loopback(WEARABLES_PORT),
             web: None,
+            appliance: false,
+            radio: None,
             clock_tolerance: CLOCK_TOLERANCE,
             require_post_quantum: false,
             keep: Keep::default(),
@@ -97,6 +103,10 @@ pub struct ConfigFile {
     pub wearable_listen: Option<SocketAddr>,
     /// `web = "127.0.0.1:8443"`, or `"off"`.
     pub web: Option<WebListen>,
+    /// `appliance = false`.
+    pub appliance: Option<bool>,
+    /// `radio = "/usr/local/sbin/radio"`.
+    pub radio: Option<PathBuf>,
     /// `clock_tolerance = "30s"`.
     #[serde(default, deserialize_with = "length")]
     pub clock_tolerance: Option<String>,
@@ -231,6 +241,8 @@ impl ConfigFile {
         config.listen = self.listen.unwrap_or(config.listen);
         config.wearable_listen = self.wearable_listen.unwrap_or(config.wearable_listen);
         config.web = self.web.or(config.web);
+        config.appliance = self.appliance.unwrap_or(config.appliance);
+        config.radio = self.radio.clone().or_else(|| config.radio.take());
         config.require_post_quantum = self.require_post_quantum.unwrap_or(config.require_post_quantum);
         if let Some(address) = &self.address {
             config.address = Some(parse_reached(address).map_err(|why| Stop::new(Exit::Configuration, why))?);

@@ -6,7 +6,7 @@ use anyhow::Context;
 use gateway::{
     app::Gateway,
     background::{self, Log},
-    cli::{self, Cli, RunArgs, Verb},
+    cli::{self, Appliance, Cli, RunArgs, Verb},
     control::client::Target,
     ward::event::WardEvent,
 };
@@ -64,8 +64,12 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
     start.keep(gateway.data_dir(), facts.patients, facts.wearables);
     let lines = EventLines::to_stdout();
     let mut events = gateway.ward().subscribe();
+    let appliance = Appliance::start(&config, &lines);
     let log = args.background.then(|| background::tell_ready(&config.data_dir)).transpose()?;
     let ended = serve(&gateway, &lines, &mut events, log.as_ref()).await;
+    if let Some(appliance) = appliance {
+        appliance.stop().await;
+    }
     gateway.stop().await;
     // What the end brought: who was told, and that it is over.
     loop {

@@ -20,7 +20,11 @@ use protocol::{
     id::{DeviceId, HardwareId},
     image::Header,
 };
-use provision::manifest::{LONGEST, Manifest, Serial};
+use provision::{
+    hotspot::Folder,
+    label::Label,
+    manifest::{LONGEST, Manifest, Serial},
+};
 use rand_core::Rng;
 use serde_json::json;
 use wearable::{
@@ -28,7 +32,7 @@ use wearable::{
     identity::{DEVICE_ID, FLASH, MAKER, STORAGE_KEY},
 };
 
-use crate::{key, label};
+use crate::key;
 
 /// What a person typed behind `factory`.
 #[derive(Debug, Clone, Arguments)]
@@ -45,7 +49,7 @@ pub struct FactoryArgs {
     #[arg(long, value_name = "FILE")]
     pub key: PathBuf,
 
-    /// Where to write the label (SVG, 62 x 29 mm); it must not exist
+    /// Where to write the label (SVG, 62 x 29 mm), which has the hotspot's passphrase; it must not exist
     #[arg(long, value_name = "FILE.svg", required_unless_present = "check")]
     pub label: Option<PathBuf>,
 
@@ -169,8 +173,15 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
         made: Clock::start().now().wall,
         simulated: args.hardware.as_str() == HARDWARE,
     };
-    let svg = label::svg(serial, manifest.device, manifest.hardware.as_str(), manifest.simulated)
-        .context("the label's text is too long")?;
+    let label = Label {
+        kind: "wearable",
+        serial: serial.as_str(),
+        id: &manifest.device.to_string(),
+        hardware: manifest.hardware.as_str(),
+        simulated: manifest.simulated,
+        hotspot: &Folder::within(dir.path()).make_label(&mut system_rng())?,
+    };
+    let svg = label.svg().context("the label's text is too long")?;
     let signed = manifest.sign(&key)?;
     if manifest.simulated {
         install_program(&dir, &key, &args.hardware)?;
@@ -180,11 +191,12 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
     let public = hex::encode(key.verifying_key().to_bytes());
     dir.write(MAKER, format!("{public}\n").as_bytes()).map_err(Stop::from)?;
     dir.write(DEVICE_ID, format!("{}\n", manifest.device).as_bytes()).map_err(Stop::from)?;
-    let papers = [(label_path, svg.as_bytes())];
-    let mut papers = papers.into_iter().chain(args.manifest.as_deref().map(|path| (path, signed.as_slice())));
+    let papers = [(label_path, svg.as_bytes(), 0o600)];
+    let mut papers =
+        papers.into_iter().chain(args.manifest.as_deref().map(|path| (path, signed.as_slice(), 0o644)));
     let mut written = Vec::new();
     let placed = papers
-        .try_for_each(|(path, bytes)| key::create(path, bytes, 0o644).map(|()| written.push(path)))
+        .try_for_each(|(path, bytes, mode)| key::create(path, bytes, mode).map(|()| written.push(path)))
         .and_then(|()| place(dir.path(), &folder));
     if let Err(stop) = placed {
         // Papers of a device that is not there would only be in the way of the next try.

@@ -6,4 +6,3 @@
 pub mod factory;
 pub mod firmware;
 pub mod key;
-pub mod label;

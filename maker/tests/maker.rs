@@ -175,10 +175,10 @@ fn keys_and_manifests_that_another_editor_saved_are_read() {
     }
 }
 
-/// The QR code of a label, read as a camera does.
-fn scan(svg: &str) -> String {
+/// A QR code of a label, read as a camera does.
+fn scan(svg: &str, which: usize) -> String {
     const PIXELS: usize = 4;
-    let path = svg.split_once("<path d='").unwrap().1.split_once('\'').unwrap().0;
+    let path = svg.split("<path d=\"").nth(1 + which).unwrap().split_once('"').unwrap().0;
     let dark: Vec<(usize, usize)> = path
         .split('M')
         .skip(1)
@@ -217,7 +217,13 @@ fn a_device_is_made_with_a_manifest_and_a_label() {
         assert!(svg.contains(part), "{part} in {svg}");
     }
     let hex = id.replace('-', "").to_uppercase();
-    assert_eq!(scan(&svg), format!("VITALWARD:1:SN-000042:{hex}:SIMULATED"));
+    assert_eq!(scan(&svg, 0), format!("VITALWARD:1:SN-000042:{hex}:SIMULATED"));
+    let hotspot = |folder: &str| provision::hotspot::Folder::within(&at.join(folder)).label().unwrap();
+    let own = hotspot("device");
+    assert_eq!(scan(&svg, 1), format!("WIFI:T:WPA;S:{};P:{};;", own.ssid(), own.expose()));
+    assert!(svg.contains(&format!(">{}<", own.expose())));
+    assert!(!format!("{made} {}", fs::read_to_string(at.join("out.json")).unwrap()).contains(own.expose()));
+    assert_eq!((mode(&at.join("out.svg")), mode(&device.join("hotspot/label"))), (0o600, 0o600));
 
     let said = type_in(at, "wearable factory --check @out.json --key @maker.pub").unwrap();
     assert!(
@@ -231,6 +237,7 @@ fn a_device_is_made_with_a_manifest_and_a_label() {
     assert!(!at.join("2.svg").exists());
     let other =
         json(at, &format!("{again} --json").replace("@device", "@device2").replace("000042", "000043"));
+    assert_ne!(hotspot("device2").expose(), own.expose());
     assert_ne!(other["device"], made["device"]);
     assert_ne!(
         fs::read(at.join("device2/storage-key")).unwrap(),
@@ -281,7 +288,7 @@ fn a_real_devices_label_has_no_mark_of_simulation() {
     assert_eq!(json(at, &make)["simulated"], false);
     let svg = fs::read_to_string(at.join("out.svg")).unwrap();
     assert!(!svg.contains("SIMULATED") && svg.contains("lm3s6965"));
-    assert!(scan(&svg).starts_with(&format!("VITALWARD:1:{longest}:")));
+    assert!(scan(&svg, 0).starts_with(&format!("VITALWARD:1:{longest}:")));
 }
 
 #[test]

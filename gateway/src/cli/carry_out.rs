@@ -9,6 +9,7 @@ use protocol::credential::ClientKind;
 use super::{
     StaffVerb, Verb, alarms,
     alert::{Asked, alert},
+    appliance,
     ask::{Called, agreed},
     backup, done, invite, journal, news2,
     pairing::{network, pair},
@@ -196,6 +197,8 @@ impl Verb {
                 Self::Install { common, user, settings } => {
                     service::install(&common, user, settings).await.map(done)
                 }
+                Self::Hotspot { common, what, yes } => appliance::hotspot(&common, what, yes).await.map(done),
+                Self::Label { common, file } => appliance::label(&common, &file).await.map(done),
                 Self::Uninstall { common, yes } => service::uninstall(&common, yes).map(done),
                 Self::RotateDatabaseKey { id, data_dir } => {
                     rotate_database_key(&id, data_dir.as_deref()).await.map(done)

@@ -80,6 +80,12 @@ pub struct SettingArgs {
     /// With development, provisioning can be simulated [default: production].
     #[arg(long, value_name = "production|development", hide_possible_values = true)]
     pub profile: Option<crate::config::Profile>,
+    /// Be a box whose button opens a hotspot, where a phone tells it its network; `--appliance=no` ends that.
+    #[arg(long, value_name = "yes|no", num_args = 0..=1, require_equals = true, default_missing_value = "yes", hide_possible_values = true, value_parser = BoolishValueParser::new())]
+    pub appliance: Option<bool>,
+    /// The program that works an appliance's radio [default: a SIMULATED radio].
+    #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
+    pub radio: Option<PathBuf>,
     /// How far a client's clock may be off [default: 30s].
     #[arg(long, value_parser = parse_duration)]
     pub clock_tolerance: Option<Duration>,
@@ -113,6 +119,8 @@ impl SettingArgs {
                 listen: self.listen.or_else(|| on_lan(PATIENTS_PORT)),
                 wearable_listen: self.wearable_listen.or_else(|| on_lan(WEARABLES_PORT)),
                 web: self.web,
+                appliance: self.appliance,
+                radio: self.radio.clone(),
                 address: self.address.clone(),
                 mdns: self.mdns,
                 code_lifetime: typed(self.code_lifetime),
@@ -165,6 +173,8 @@ impl Settings {
                 listen: flags.listen.or(last_flags.listen),
                 wearable_listen: flags.wearable_listen.or(last_flags.wearable_listen),
                 web: flags.web.or(last_flags.web),
+                appliance: flags.appliance.or(last_flags.appliance),
+                radio: flags.radio.or(last_flags.radio),
                 address: flags.address.or(last_flags.address),
                 mdns: flags.mdns.or(last_flags.mdns),
                 code_lifetime: flags.code_lifetime.or(last_flags.code_lifetime),
@@ -196,8 +206,8 @@ impl Settings {
         for (key, value) in toml::Table::try_from(&self.flags).unwrap_or_default() {
             let flag = format!("--{}", key.replace('_', "-"));
             match value {
-                // The flag of the first release, which had no value.
-                toml::Value::Boolean(wanted) if key == "require_post_quantum" => {
+                // Flags that need no value.
+                toml::Value::Boolean(wanted) if key == "require_post_quantum" || key == "appliance" => {
                     flags.push(format!("{flag}={wanted}").into());
                 }
                 toml::Value::String(text) => flags.extend([flag.into(), text.into()]),
@@ -374,8 +384,7 @@ mod tests {
     fn what_is_started_in_the_background_is_what_was_typed() {
         let parent = tempfile::tempdir().unwrap();
         let folder = parent.path().join("gateway-D001");
-        let line =
-            "gateway --id D001 --lan --mdns no --clock-tolerance 5s --require-post-quantum --config x.toml";
+        let line = "gateway --id D001 --lan --mdns no --clock-tolerance 5s --require-post-quantum --config x.toml --appliance --radio r";
         let first = start(line, &folder);
         let line = ["gateway".into()].into_iter().chain(first.command_line());
         let second = Cli::try_parse_from(line).unwrap().run.start().unwrap();

@@ -12,6 +12,7 @@ use protocol::{
 use super::{
     Common,
     alarms::{AlarmVerb, TypedLimits},
+    appliance::HotspotVerb,
     moment::{Moment, parse_moment},
     news2::Typed,
     patient::PatientVerb,
@@ -533,6 +534,27 @@ pub enum Verb {
         /// What it runs with; without any, as last time.
         #[command(flatten)]
         settings: SettingArgs,
+    },
+    /// Open the hotspot of a box (--appliance), to tell it its network.
+    Hotspot {
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// What to do.
+        #[arg(default_value = "status")]
+        what: HotspotVerb,
+        /// Open it even though that may cut off patients who are connected.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Write the label of a box (--appliance), with its hotspot's passphrase.
+    Label {
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// Where to (62 x 29 mm); it must not exist.
+        #[arg(value_name = "FILE.svg")]
+        file: PathBuf,
     },
     /// Take the service away again; all data is kept.
     Uninstall {

@@ -5,6 +5,7 @@
 //! - values: [`state`], [`failure`], [`token`] (what the QR code says), [`certificate`], [`configuration`], [`message`], [`manifest`]
 //! - the two ends of a call: [`device`] and [`station`]
 //! - for people: [`view`], [`qr`]
+//! - before all that, a box gets onto a network: [`hotspot`], [`label`]
 //! - keys at rest: [`seal`]
 #![warn(missing_docs)]
 
@@ -12,6 +13,8 @@ pub mod certificate;
 pub mod configuration;
 pub mod device;
 pub mod failure;
+pub mod hotspot;
+pub mod label;
 pub mod manifest;
 pub mod message;
 pub mod qr;

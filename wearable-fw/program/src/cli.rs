@@ -94,6 +94,10 @@ pub(crate) struct Args {
     #[arg(long)]
     pub(crate) button: bool,
 
+    /// The program that works its Wi-Fi radio [default: a SIMULATED radio]
+    #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
+    pub(crate) radio: Option<PathBuf>,
+
     /// End when N samples were taken and everything is acknowledged
     #[arg(long, value_name = "N")]
     pub(crate) samples: Option<u64>,
@@ -206,6 +210,7 @@ impl Args {
             recording,
             scenario,
             seed: self.seed,
+            radio: self.radio,
             speed,
             samples: self.samples,
             ..usual

@@ -23,6 +23,7 @@ bus stuck | free           light, motion and temperature cannot be read
 reads late | prompt        once a second only, so that FIFOs overflow
 button press | twice (calls for help) | hold [SECONDS]   slide working | configuration
 code ABC-DEF-GH2           confirm                    a code of the gateway's; a factory reset
+hotspot                    the setup button: a phone tells the device its Wi-Fi network
 network on | off | delay MILLISECONDS | corrupt       gateway wrong | right
 flash flip [BIT]           power-cut N                one bit changes; the N-th write from now is torn and power lost
 clock skew SECONDS (ahead)   reboot                     battery PERCENT
@@ -58,6 +59,8 @@ pub enum Act {
     Board(Board),
     /// Another course begins.
     Scenario(Name),
+    /// The setup button.
+    Hotspot,
     /// Connect now.
     Retry,
     /// Measure no more, and end when everything is acknowledged.
@@ -252,6 +255,7 @@ fn parse(words: &[&str]) -> Option<Act> {
             Act::Board(Board::Battery(percent.parse().ok().filter(|percent| *percent <= 100)?))
         }
         ("scenario", [name]) => Act::Scenario(name.parse().ok()?),
+        ("hotspot", []) => Act::Hotspot,
         ("retry", []) => Act::Retry,
         ("finish", []) => Act::Finish,
         ("stop", []) => Act::Stop,
@@ -399,6 +403,7 @@ impl fmt::Display for Act {
             Self::Board(Board::Reboot) => f.write_str("reboot"),
             Self::Board(Board::Battery(percent)) => write!(f, "battery {percent}"),
             Self::Scenario(name) => write!(f, "scenario {}", name.as_str()),
+            Self::Hotspot => f.write_str("hotspot"),
             Self::Retry => f.write_str("retry"),
             Self::Finish => f.write_str("finish"),
             Self::Stop => f.write_str("stop"),

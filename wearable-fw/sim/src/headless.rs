@@ -28,6 +28,7 @@ pub fn lines(event: &DeviceEvent) -> Vec<Value> {
             });
             std::iter::once(boot).chain(found(report)).collect()
         }
+        DeviceEvent::Hotspot(view) => vec![json!(view)],
         // A device takes one a second; its number comes with the acknowledgement.
         DeviceEvent::Taken(_) => vec![],
         DeviceEvent::NotStored(reason) => {

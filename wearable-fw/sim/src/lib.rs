@@ -22,6 +22,7 @@ pub mod fleet;
 pub mod headless;
 pub mod identity;
 pub mod patient;
+mod radio;
 pub mod recording;
 pub mod sampling;
 pub mod scenario;

@@ -8,6 +8,7 @@
 )]
 
 mod alarms;
+mod appliance;
 mod authentication;
 mod backup;
 mod board;

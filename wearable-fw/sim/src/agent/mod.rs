@@ -39,6 +39,7 @@ use crate::{
     act::Act,
     identity::IdentityError,
     patient::Patient,
+    radio::Radio,
     recording::{Recording, ReplayError},
     sampling::Wearer,
     scenario::Scenario,
@@ -121,6 +122,8 @@ pub struct DeviceConfig {
     pub samples: Option<u64>,
     /// The suites that it offers, the preferred first.
     pub suites: Vec<Suite>,
+    /// The program that works its radio; `None`: that is simulated.
+    pub radio: Option<PathBuf>,
     /// How much flash it has.
     pub flash: FlashSize,
     /// Between two tries after a refusal.
@@ -145,6 +148,7 @@ impl DeviceConfig {
             speed: Speed::REAL,
             samples: None,
             suites: ClientKind::Wearable.suites().to_vec(),
+            radio: None,
             flash: FlashSize::default(),
             refused_wait: REFUSED_WAIT,
         }
@@ -279,6 +283,7 @@ pub fn start(config: DeviceConfig) -> Result<Device, DeviceError> {
     let counter = wires.counter(orders.downgrade(), state.clone());
     let settings = run::Settings {
         gateway: config.gateway,
+        radio: Radio::start(&config.data_dir, config.radio, device.network(), wires.for_radio()),
         speed,
         samples: config.samples,
         pairing: config.pairing,

@@ -25,6 +25,7 @@ use super::{
 use crate::{
     act::{Act, Board as Trouble, Person, Wire},
     cable::{Arrival, Cable},
+    radio::Radio,
     sampling::{Step, Wearer},
     scenario::Scenario,
 };
@@ -42,6 +43,7 @@ const STEP_MS: u32 = 1_000;
 
 pub(super) struct Settings {
     pub(super) gateway: String,
+    pub(super) radio: Radio,
     pub(super) speed: Speed,
     pub(super) samples: Option<u64>,
     pub(super) pairing: Option<Pairing>,
@@ -179,6 +181,7 @@ impl Runner {
         self.device.shut_down(self.clock.now());
         self.settle()?;
         self.publish();
+        self.settings.radio.hotspot.stop().await;
         self.farewells.join_all().await;
         Ok(ended)
     }
@@ -216,6 +219,7 @@ impl Runner {
     }
 
     fn hear(&mut self, event: Event) -> Result<(), DeviceError> {
+        self.settings.radio.hear(&event, self.device.network());
         let end = self.end_by(&event);
         match &event {
             Event::Session { .. } => {
@@ -292,6 +296,8 @@ impl Runner {
         self.lost_because = None;
         let (device, report) = self.board.boot(self.switch, self.clock.now())?;
         self.device = device;
+        self.settings.radio.hotspot.close();
+        self.settings.radio.follow(self.device.network());
         self.wearer.restart()?;
         self.set_battery(self.battery);
         self.wires.tell(DeviceEvent::Booted { why, report });
@@ -421,6 +427,7 @@ impl Runner {
             }
             Act::Board(Trouble::Reboot) => self.reboot("reboot")?,
             Act::Board(Trouble::Battery(percent)) => self.set_battery(*percent),
+            Act::Hotspot => return Ok(self.settings.radio.press()),
             Act::Retry => self.device.retry(now),
             Act::Finish => self.settings.samples = Some(self.taken),
         }

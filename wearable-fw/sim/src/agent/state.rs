@@ -29,6 +29,8 @@ pub enum DeviceEvent {
     Booted { why: &'static str, report: BootReport },
     /// What the first start found, if it is worth a word.
     Found(BootReport),
+    /// Its radio does something else.
+    Hotspot(provision::hotspot::View),
     /// A sample is kept.
     Taken(Seq),
     /// A sample could not be written down and is lost.

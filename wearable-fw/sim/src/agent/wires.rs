@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
+use provision::hotspot::View;
+use serde_json::{Value, json};
 use tokio::sync::{broadcast, mpsc, watch};
 
 use super::{DeviceEvent, DeviceState, Order};
@@ -31,6 +32,17 @@ impl Wires {
         state: watch::Receiver<DeviceState>,
     ) -> Arc<Counter> {
         Counter::new(orders, state, self.lines.clone())
+    }
+
+    /// How the radio, which is a task of its own, tells what it does.
+    pub(super) fn for_radio(&self) -> impl Fn(&View) + Send + Sync + use<> {
+        let (events, lines) = (self.events.downgrade(), self.lines.clone());
+        move |view| {
+            lines.send(json!(view)).ok();
+            if let Some(events) = events.upgrade() {
+                events.try_send(DeviceEvent::Hotspot(view.clone())).ok();
+            }
+        }
     }
 
     /// Never waits: a reader that stopped must not stop the device.

@@ -137,6 +137,7 @@ async fn order(device: &Device, act: Act) -> String {
 fn news(event: &DeviceEvent, refusal: Option<&str>) -> Option<String> {
     let DeviceEvent::Device(event) = event else {
         return match event {
+            DeviceEvent::Hotspot(view) => Some(view.to_string()),
             DeviceEvent::NotStored(reason) => Some(format!("a sample could not be stored: {reason}")),
             DeviceEvent::Booted { why, report } => Some(format!(
                 "{why}: started again as {}, {} samples kept",

@@ -1,0 +1,306 @@
+//! Somebody unpacks a box, presses its button, and tells it with a phone which network to join.
+
+use std::{
+    fs,
+    io::{Read, Write},
+    net::{SocketAddr, TcpStream},
+    os::unix::fs::PermissionsExt,
+    path::Path,
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
+
+use host::{Clock, clock::TimeSource, entropy::system_rng};
+use protocol::time::UnixMillis;
+use provision::hotspot::{Folder, Hotspot};
+use serde_json::{Value, json};
+use socket2::{Domain, Socket, Type};
+
+use crate::support::{Program, Spot, Ward, program::PATIENCE};
+
+#[derive(Clone)]
+struct Phone {
+    own: [u8; 4],
+    page: SocketAddr,
+    host: String,
+    origin: String,
+    cookie: String,
+}
+
+impl Phone {
+    fn at(open: &Value) -> Self {
+        let origin = open["url"].as_str().unwrap().to_owned();
+        let host = origin.replace("http://", "");
+        Self { own: [127, 0, 0, 1], page: host.parse().unwrap(), host, origin, cookie: String::new() }
+    }
+
+    fn let_in(open: &Value, passphrase: &str) -> Self {
+        let phone = Self::at(open);
+        let answer = phone.sends(&[("label", passphrase)], 303, "set-cookie");
+        Self { cookie: between(&answer, "set-cookie: ", ";").into(), ..phone }
+    }
+
+    /// Posts a form, or without one looks at the page; checks the answer.
+    #[track_caller]
+    fn sends(&self, form: &[(&str, &str)], status: u16, part: &str) -> String {
+        let escaped = |text: &str| text.bytes().map(|byte| format!("%{byte:02x}")).collect::<String>();
+        let body: String = form.iter().map(|(name, text)| format!("{name}={}&", escaped(text))).collect();
+        let Self { own, page, host, origin, cookie } = self;
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+        socket.bind(&SocketAddr::from((*own, 0)).into()).unwrap();
+        socket.connect(&(*page).into()).unwrap();
+        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        let (method, length) = (if form.is_empty() { "GET" } else { "POST" }, body.len());
+        let head =
+            format!("Host: {host}\r\nOrigin: {origin}\r\nCookie: {cookie}\r\nContent-Length: {length}");
+        (&socket).write_all(format!("{method} / HTTP/1.1\r\n{head}\r\n\r\n{body}").as_bytes()).unwrap();
+        let mut answer = String::new();
+        (&socket).read_to_string(&mut answer).unwrap();
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")) && answer.contains(part), "{answer}");
+        answer
+    }
+
+    #[track_caller]
+    fn enters(&self, name: &str, passphrase: &str) {
+        let answer = self.sends(&[("name", name), ("passphrase", passphrase)], 202, "closes its hotspot");
+        assert!(!answer.contains(passphrase));
+    }
+
+    fn finds_nobody(&self) -> bool {
+        TcpStream::connect(self.page).is_err()
+    }
+}
+
+fn between<'a>(text: &'a str, before: &str, behind: &str) -> &'a str {
+    text.split_once(before).unwrap().1.split_once(behind).unwrap().0
+}
+
+fn radio(state: &str) -> Value {
+    json!({"event": "hotspot", "state": state})
+}
+
+fn joined(network: &str) -> Value {
+    json!({"event": "hotspot", "state": "joined", "network": network})
+}
+
+fn private(file: &Path) -> String {
+    assert_eq!(fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
+    String::from_utf8_lossy(&fs::read(file).unwrap()).into()
+}
+
+fn passphrase_on(label: &Path) -> String {
+    between(&private(label), "id=\"passphrase\"", "<").split_once('>').unwrap().1.into()
+}
+
+fn passphrase_of(ward: &Ward) -> String {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("label.svg");
+    let said = ward.ask(&["label", file.to_str().unwrap()]);
+    let passphrase = passphrase_on(&file);
+    assert!(!said.to_string().contains(&passphrase));
+    passphrase
+}
+
+/// The TCP ports at which a program listens.
+fn ports(program: &Program) -> usize {
+    let open = fs::read_dir(format!("/proc/{}/fd", program.id())).unwrap();
+    let open: Vec<_> = open.filter_map(|file| fs::read_link(file.ok()?.path()).ok()).collect();
+    let table = fs::read_to_string("/proc/net/tcp").unwrap();
+    let rows = table.lines().map(|row| row.split_whitespace().collect::<Vec<_>>());
+    let listening: Vec<_> =
+        rows.filter(|row| row[3] == "0A").map(|row| format!("socket:[{}]", row[9])).collect();
+    open.iter().filter(|file| listening.iter().any(|socket| *file == Path::new(socket))).count()
+}
+
+#[test]
+fn a_box_waits_for_its_button_joins_the_network_that_is_typed_and_tells_no_passphrase() {
+    let mut ward =
+        Ward::launched(Spot::new(), &["env", "VITALWARD_LOG=trace"], &["--appliance", "--web", "off"]);
+    let label = passphrase_of(&ward);
+    assert_eq!((ports(ward.gateway()), &ward.ask(&["hotspot"])["state"]), (2, &json!("waiting")));
+    let open = ward.ask(&["hotspot", "open"]);
+    assert_eq!(ports(ward.gateway()), 3);
+    let phone = Phone::let_in(&open, &label);
+    let (name, secret) = ("ü".repeat(16), "p".repeat(63));
+    for wrong in ["", "a\nb", &format!("{name}x")] {
+        phone.sends(&[("name", wrong), ("passphrase", &secret)], 422, "has 1 to 32 bytes");
+    }
+    for wrong in ["", "1234567", "übermäßig", &"a".repeat(64)] {
+        let page = phone.sends(&[("name", "\"><b>"), ("passphrase", wrong)], 422, "has 8 to 63");
+        assert!(page.contains("&quot;&gt;&lt;b&gt;"));
+    }
+    phone.enters("nowhere", "12345678");
+    ward.gateway().wait_for("a failure", |line| line["state"] == "open" && line["error"].is_string());
+    let page = phone.sends(&[], 200, "was not found");
+    phone.enters(&name, &secret);
+    ward.gateway().wait(&joined(&name));
+    assert!(phone.finds_nobody());
+
+    let answers = ["status", "journal", "hotspot"].map(|verb| ward.verb(&[verb, "--json"]));
+    let kept = private(&ward.folder().join("hotspot/network"));
+    let all = format!("{open} {page} {answers:?} {kept} {:?}", ward.take_gateway().kill());
+    assert!(!all.contains(&label) && !all.contains(&secret));
+    ward.start();
+    ward.gateway().wait(&joined(&name));
+    assert_eq!((ports(ward.gateway()), passphrase_of(&ward)), (2, label));
+}
+
+#[test]
+fn the_page_is_for_one_phone_that_knows_the_label_and_for_no_other_site() {
+    let ward = Ward::open_with(&["--appliance"]);
+    let (label, others) = (passphrase_of(&ward), passphrase_of(&Ward::open_with(&["--appliance"])));
+    let network = [("name", "Ward7"), ("passphrase", "correct horse")];
+    let stranger = Phone::at(&ward.ask(&["hotspot", "open"]));
+    stranger.sends(&[], 403, "SIMULATED");
+    stranger.sends(&network, 403, "not the label's");
+    stranger.sends(&[("label", &others)], 403, "not the label's");
+    stranger.sends(&[("label", "")], 403, "three times");
+    ward.gateway().wait(&radio("waiting"));
+    assert!(stranger.finds_nobody());
+
+    let open = ward.ask(&["hotspot", "open"]);
+    let phone = Phone::let_in(&open, &label);
+    Phone::at(&open).sends(&[("label", &label)], 409, "Another phone");
+    for origin in ["http://other.example", "null", ""] {
+        Phone { origin: origin.into(), ..phone.clone() }.sends(&network, 403, "another origin");
+    }
+    Phone { host: "other.example".into(), ..phone.clone() }.sends(&network, 303, &phone.origin);
+    assert_eq!(ward.ask(&["hotspot", "close"])["state"], "waiting");
+    assert!(phone.finds_nobody() && ward.gateway().all(&radio("joining")).is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_hotspot_is_open_at_9_59_and_closed_at_10_00_however_often_the_button_is_pressed() {
+    #[derive(Debug)]
+    struct Seconds(AtomicU64);
+    impl TimeSource for Seconds {
+        fn age(&self) -> Duration {
+            Duration::from_secs(self.0.load(Ordering::SeqCst))
+        }
+        fn wall(&self) -> UnixMillis {
+            UnixMillis(0)
+        }
+    }
+    static TIME: Seconds = Seconds(AtomicU64::new(0));
+    let spot = Spot::new();
+    let label = Folder::within(spot.path()).make_label(&mut system_rng()).unwrap();
+    let hotspot = Hotspot::start(spot.path(), None, None, Clock::start_by(&TIME), |_| {});
+    assert_eq!(hotspot.press().await.ok(), None);
+    let phone = Phone::let_in(&json!(hotspot.view()), label.expose());
+    TIME.0.store(599, Ordering::SeqCst);
+    assert_eq!(hotspot.press().await.ok(), None);
+    phone.sends(&[], 200, "closes in 1 min");
+    TIME.0.store(600, Ordering::SeqCst);
+    tokio::time::timeout(PATIENCE, hotspot.closed()).await.unwrap();
+    assert!(phone.finds_nobody() && hotspot.view().to_string().contains("ten minutes are over"));
+}
+
+#[test]
+fn a_gateway_that_is_no_appliance_has_no_hotspot_and_no_label() {
+    let ward = Ward::open();
+    ward.verb(&["hotspot", "open"]).ended(1, &["--appliance"]);
+    ward.verb(&["label", ward.spot.path().join("l.svg").to_str().unwrap()]).ended(1, &["--appliance"]);
+    assert!(!ward.folder().join("hotspot").exists());
+}
+
+#[test]
+fn neither_the_button_nor_damaged_files_keep_a_gateway_from_its_patients() {
+    let mut ward = Ward::open_with(&["--appliance"]);
+    let phone = Phone::let_in(&ward.ask(&["hotspot", "open"]), &passphrase_of(&ward));
+    let _first = ward.pair("P001", &[]);
+    phone.enters("Ward7", "correct horse");
+    ward.gateway().wait(&joined("Ward7"));
+    ward.verb(&["hotspot", "open"]).ended(1, &["patients are connected", "--yes"]);
+    Phone::let_in(&ward.ask(&["hotspot", "open", "--yes"]), &passphrase_of(&ward))
+        .enters("nowhere", "12345678");
+    ward.gateway().wait_for("a failure", |line| line["state"] == "open" && line["error"].is_string());
+    ward.ask(&["hotspot", "close"]);
+    ward.gateway().wait(&joined("Ward7"));
+    for file in ["hotspot/label", "hotspot/network"] {
+        fs::write(ward.folder().join(file), "nonsense").unwrap();
+    }
+    ward.crash_and_restart();
+    assert!(ward.gateway().wait(&radio("waiting"))["error"].to_string().contains("enter the network again"));
+    ward.verb(&["hotspot", "open"]).ended(1, &["label is damaged"]);
+    ward.pair("P002", &[]);
+}
+
+/// Notes what it is asked, blabs, and takes only the key of IEEE 802.11's test vector (network `IEEE`, passphrase `password`).
+const RADIO: &str = r#"#!/bin/sh
+printf '%s ' "$@" >> "$0.calls"
+tee "$0.$1" >&2
+case $1 in
+open) echo lo 127.0.0.1:0 ;;
+join) grep -qx psk=f42c6fc52df0ebef9ebb4b90b38a5f902e83fe1b135a70e23aed762e9710a12e "$0.join" || exit 11 ;;
+esac
+"#;
+
+#[test]
+fn a_makers_radio_gets_secrets_only_on_its_input_and_names_stay_names() {
+    let spot = Spot::new();
+    let program = spot.path().join("radio");
+    let noted = |what: &str| fs::read_to_string(program.with_extension(what)).unwrap();
+    fs::write(&program, RADIO).unwrap();
+    fs::set_permissions(&program, fs::Permissions::from_mode(0o700)).unwrap();
+    let mut ward = Ward::launched(spot, &[], &["--appliance", "--radio", program.to_str().unwrap()]);
+    let phone = Phone::at(&ward.ask(&["hotspot", "open"]));
+    assert!(noted("open").contains("\nwpa=2\n") && noted("open").contains("\nmax_num_sta=1\n"));
+    assert!(!phone.sends(&[], 200, "Name of the").contains("SIMULATED"));
+    Phone { own: [127, 0, 0, 2], ..phone.clone() }.sends(&[], 409, "Another phone");
+    phone.enters("\"}#$", "quote\" # and $HOME");
+    ward.gateway().wait_for("a failure", |line| line["state"] == "open" && line["error"].is_string());
+    assert!(noted("join").contains("\nssid=227d2324\n") && !noted("join").contains(['"', '#', '$']));
+    phone.sends(&[], 200, "refused the passphrase");
+    phone.enters("IEEE", "password");
+    ward.gateway().wait(&joined("IEEE"));
+    ward.ask(&["hotspot", "open"]);
+    ward.gateway().signal("TERM");
+    assert!(!format!("{:?}", ward.take_gateway().end()).contains("psk"));
+    assert_eq!(noted("calls"), "close open close join open close join open close ");
+
+    fs::remove_file(&program).unwrap();
+    ward.start();
+    ward.verb(&["hotspot", "open"]).ended(1, &["The radio failed"]);
+    ward.pair("P001", &[]);
+}
+
+#[test]
+fn a_wearable_joins_the_newer_of_a_typed_network_and_its_pairings_and_a_factory_reset_forgets_both() {
+    let ward = Ward::open();
+    let [key, label] = ["maker", "label.svg"].map(|name| ward.spot.path().join(name).display().to_string());
+    let run = |line: &[&str]| ward.spot.run("wearable", line).ended(0, &[]);
+    run(&["firmware", "keygen", "--out", &key]);
+    run(&["factory", "--serial", "SN-1", "--key", &key, "--label", &label]);
+    let label = passphrase_on(Path::new(&label));
+    let ctl = |words: &str| run(&["ctl", "--name", "SN-1", words]);
+    let set_up = |wearable: &Program, name: &str| {
+        ctl("hotspot");
+        Phone::let_in(&wearable.wait(&radio("open")), &label).enters(name, "correct horse");
+        wearable.wait(&joined(name));
+    };
+    let restarted = |wearable: Program, more: &[&str]| {
+        let said = format!("{:?}", wearable.kill());
+        assert!(!said.contains(&label) && !said.contains("horse"));
+        ward.wearable("SN-1", &[&["--button"], more].concat())
+    };
+    let wearable = ward.wearable("SN-1", &["--button"]);
+    wearable.wait(&json!({"event": "started"}));
+    assert_eq!(ports(&wearable), 0);
+    set_up(&wearable, "Home");
+
+    ward.ask(&["patient", "add", "NAME", "--patient", "P001"]);
+    let code = ward.code(&["--wearable", "--patient", "P001", "--network", "Ward7", "--open-network"]);
+    let wearable = restarted(wearable, &["--pair", &code]);
+    wearable.wait(&json!({"event": "paired"}));
+    wearable.wait(&joined("Ward7"));
+    let wearable = restarted(wearable, &[]);
+    wearable.wait(&joined("Ward7"));
+    set_up(&wearable, "Ward8");
+    let wearable = restarted(wearable, &[]);
+    wearable.wait(&joined("Ward8"));
+
+    ["slide configuration", "button hold 10.2", "confirm"].into_iter().for_each(ctl);
+    wearable.wait(&radio("waiting"));
+    assert!(!ward.spot.path().join("wearable-SN-1/hotspot/network").exists());
+    set_up(&wearable, "Home");
+}

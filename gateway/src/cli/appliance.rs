@@ -1,0 +1,178 @@
+//! A gateway that is a box (`--appliance`): its radio, the verb that is its button, and its label. The radio has a socket of its own,
+//! for this machine's owner only, and knows nothing of the ward: whatever goes wrong here, the gateway watches on.
+
+use std::{fs::OpenOptions, io::Write, os::unix::fs::OpenOptionsExt, path::Path, sync::Arc, time::Duration};
+
+use clap::ValueEnum;
+use host::{
+    Clock,
+    control::{Caller, ControlSocket, Desk},
+    entropy::system_rng,
+    events::EventLines,
+    exit::{Exit, Stop},
+};
+use provision::{
+    hotspot::{Folder, Hotspot, View},
+    label::Label,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::{net::unix::UCred, sync::broadcast, task::JoinHandle};
+
+use super::{Common, json, line};
+use crate::{config::Config, control::Request, ward::view::Status};
+
+/// Longer than the radio's program may take.
+const PATIENCE: Duration = Duration::from_secs(70);
+
+/// What is asked of the radio.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(tag = "verb", rename_all = "snake_case")]
+pub enum HotspotVerb {
+    /// Say what the radio does.
+    Status,
+    /// The button: open the hotspot for ten minutes.
+    Open,
+    /// Close it before its time.
+    Close,
+}
+
+/// The radio of a gateway that runs.
+#[derive(Debug)]
+pub struct Appliance {
+    hotspot: Hotspot,
+    button: Option<JoinHandle<()>>,
+}
+
+impl Appliance {
+    /// Starts it if the gateway is an appliance. The caller holds the data folder.
+    #[must_use]
+    pub fn start(config: &Config, lines: &EventLines) -> Option<Self> {
+        if !config.appliance {
+            return None;
+        }
+        let lines = lines.clone();
+        let tell = move |view: &View| {
+            if view.error.is_some() {
+                tracing::warn!("{view}");
+            }
+            lines.emit(view);
+        };
+        let socket = socket(&Folder::within(&config.data_dir));
+        let socket = socket.inspect_err(|error| tracing::error!(%error, "the box's button does not work"));
+        let hotspot = Hotspot::start(&config.data_dir, config.radio.clone(), None, Clock::start(), tell);
+        let button = socket.ok().map(|socket| tokio::spawn(socket.serve(Arc::new(Button(hotspot.clone())))));
+        Some(Self { hotspot, button })
+    }
+
+    /// Leaves no hotspot open.
+    pub async fn stop(self) {
+        if let Some(button) = self.button {
+            button.abort();
+            button.await.ok();
+        }
+        self.hotspot.stop().await;
+    }
+}
+
+fn socket(folder: &Folder) -> Result<ControlSocket, Stop> {
+    if !folder.has_label() {
+        folder.make_label(&mut system_rng())?;
+    }
+    ControlSocket::bind(folder.path())
+}
+
+struct Button(Hotspot);
+
+impl Desk for Button {
+    type Request = HotspotVerb;
+    type Event = ();
+    const PROGRAM: &'static str = "gateway";
+
+    fn watches(_: &HotspotVerb) -> bool {
+        false
+    }
+
+    fn subscribe(&self, _: &HotspotVerb) -> broadcast::Receiver<()> {
+        broadcast::channel(1).1
+    }
+
+    async fn carry_out(&self, verb: HotspotVerb, _: &UCred) -> Result<Value, Stop> {
+        match verb {
+            HotspotVerb::Status => {}
+            HotspotVerb::Open => {
+                if let Ok(why) = self.0.press().await {
+                    return Err(Stop::new(Exit::Failed, why));
+                }
+            }
+            HotspotVerb::Close => {
+                self.0.close();
+                self.0.closed().await;
+            }
+        }
+        Ok(json!(self.0.view()))
+    }
+}
+
+/// The gateway that is meant, and the folder of its radio.
+async fn meant(common: &Common) -> Result<(Status, Folder), Stop> {
+    if common.login()?.is_some() {
+        return Err(Stop::new(
+            Exit::Usage,
+            "this is for the owner of the machine; ask without --as and without a token",
+        ));
+    }
+    let status: Status = common.ask(&Request::Status {}).await?;
+    let folder = Folder::within(Path::new(&status.data_dir));
+    Ok((status, folder))
+}
+
+async fn ask(folder: &Folder, verb: HotspotVerb) -> Result<View, Stop> {
+    let none = "this gateway has no hotspot; start it with --appliance, or if it was, see its log";
+    let radio = Caller::connect("gateway", folder.path()).await;
+    radio.map_err(|_| Stop::new(Exit::Failed, none))?.request_within(PATIENCE, &verb).await
+}
+
+pub(super) async fn hotspot(common: &Common, verb: HotspotVerb, yes: bool) -> Result<(), Stop> {
+    let (status, folder) = meant(common).await?;
+    let before = ask(&folder, HotspotVerb::Status).await?;
+    let has_network = before.network.is_some() && before.url.is_none();
+    // Somebody who leans on the button must not take the ward off the air.
+    if verb == HotspotVerb::Open
+        && !yes
+        && has_network
+        && status.patients_connected + status.wearables_connected > 0
+    {
+        let said = "patients are connected, and the hotspot would take the box off their network for up to ten minutes; if that is meant, add --yes";
+        return Err(Stop::new(Exit::Failed, said));
+    }
+    let view = ask(&folder, verb).await?;
+    if common.json { json(&view) } else { line(&view.to_string()) }
+}
+
+pub(super) async fn label(common: &Common, file: &Path) -> Result<(), Stop> {
+    let (status, folder) = meant(common).await?;
+    let simulated = ask(&folder, HotspotVerb::Status).await?.simulated;
+    // From the disk: no answer has the passphrase.
+    let hotspot = &folder.label()?;
+    let label = Label {
+        kind: "gateway",
+        serial: &status.doctor,
+        id: &status.gateway,
+        hardware: "",
+        simulated,
+        hotspot,
+    };
+    let svg = label.svg().ok_or_else(|| Stop::new(Exit::Failed, "this gateway's id fits on no label"))?;
+    let name = file.display().to_string();
+    let made = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
+    made.and_then(|mut file| file.write_all(svg.as_bytes()))
+        .map_err(|why| Stop::new(Exit::Usage, format!("cannot write {name}: {why}; name a new file")))?;
+    if common.json {
+        return json(&json!({ "label": name, "gateway": status.gateway, "hotspot": hotspot.ssid() }));
+    }
+    line(&format!(
+        "The label is in {name}, with the passphrase of {}: print it, then delete the file.",
+        hotspot.ssid()
+    ))
+}

@@ -1,0 +1,122 @@
+//! What a box keeps for its radio: the hotspot of its label, for life, and the network that somebody typed.
+
+use std::{
+    fs,
+    io::ErrorKind,
+    path::{Path, PathBuf},
+};
+
+use host::{
+    datadir::DataDir,
+    exit::{Exit, Stop},
+    file,
+};
+use protocol::pairing::network::NetworkCredentials;
+use rand_core::CryptoRng;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use zeroize::Zeroizing;
+
+use crate::seal::{self, MachineKey};
+
+/// Not sealed: a factory writes it on another machine, and it is printed on the box.
+const LABEL: &str = "label";
+const NETWORK: &str = "network";
+/// None looks like another, and none needs escaping in a QR code or in hostapd's configuration.
+const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
+
+/// A network that somebody typed.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Typed {
+    pub(super) network: NetworkCredentials,
+    /// What a pairing had brought by then.
+    pub(super) instead_of: Option<NetworkCredentials>,
+}
+
+/// The folder `hotspot` in a data folder.
+#[derive(Debug, Clone)]
+pub struct Folder(PathBuf);
+
+impl Folder {
+    /// That of this data folder. It is made with its first file.
+    #[must_use]
+    pub fn within(data_dir: &Path) -> Self {
+        Self(data_dir.join("hotspot"))
+    }
+
+    /// Where it is.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Name and passphrase of the hotspot.
+    ///
+    /// # Errors
+    /// There is no label, or its file is damaged.
+    pub fn label(&self) -> Result<NetworkCredentials, Stop> {
+        let none = "this device has no label with a hotspot's passphrase; `wearable factory` makes devices that have one";
+        self.read(LABEL)?.ok_or_else(|| unusable(&none))
+    }
+
+    /// Whether there is a label, be it damaged.
+    #[must_use]
+    pub fn has_label(&self) -> bool {
+        self.0.join(LABEL).exists()
+    }
+
+    /// Makes a new name and a passphrase of 80 bits: a recorded WPA2 handshake can be guessed at without a limit.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn make_label(&self, rng: &mut impl CryptoRng) -> Result<NetworkCredentials, Stop> {
+        let mut group = || -> String {
+            let letter = |byte: u8| LETTERS.get(usize::from(byte) % LETTERS.len()).copied().map(char::from);
+            rng.next_u32().to_le_bytes().into_iter().filter_map(letter).collect()
+        };
+        let name = format!("Vitalward-{}", group());
+        let passphrase = Zeroizing::new([group(), group(), group(), group()]).join("-");
+        let label = NetworkCredentials::new(name, passphrase.into()).map_err(|why| unusable(&why))?;
+        DataDir::open(&self.0)?.write(LABEL, &encoded(&label)?)?;
+        Ok(label)
+    }
+
+    pub(super) fn typed(&self) -> Result<Option<Typed>, Stop> {
+        self.read(NETWORK)
+    }
+
+    pub(super) fn keep(&self, typed: &Typed) -> Result<(), Stop> {
+        let plain = encoded(typed)?;
+        let sealed = MachineKey::own().and_then(|key| key.seal(&plain)).map_err(|why| unusable(&why))?;
+        Ok(DataDir::open(&self.0)?.write(NETWORK, &sealed)?)
+    }
+
+    /// Removes the network that was typed.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn forget(&self) -> Result<(), Stop> {
+        match fs::remove_file(self.0.join(NETWORK)).and_then(|()| fs::File::open(&self.0)?.sync_all()) {
+            Err(why) if why.kind() != ErrorKind::NotFound => Err(unusable(&why)),
+            _ => Ok(()),
+        }
+    }
+
+    fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Stop> {
+        let path = self.0.join(name);
+        let bytes = match file::read(&path, 4_096) {
+            Err(why) if why.kind() == ErrorKind::NotFound => return Ok(None),
+            read => read.map_err(|why| unusable(&format!("cannot read {}: {why}", path.display())))?,
+        };
+        let value = seal::open(bytes).ok().and_then(|bytes| postcard::from_bytes(&bytes).ok());
+        let damaged = || unusable(&format!("{} is damaged, or another machine's", path.display()));
+        value.map(Some).ok_or_else(damaged)
+    }
+}
+
+fn encoded(value: &impl Serialize) -> Result<Zeroizing<Vec<u8>>, Stop> {
+    postcard::to_allocvec(value).map(Zeroizing::new).map_err(|why| unusable(&why))
+}
+
+fn unusable(why: &impl ToString) -> Stop {
+    Stop::new(Exit::Configuration, why.to_string())
+}

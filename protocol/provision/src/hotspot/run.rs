@@ -1,0 +1,155 @@
+//! What the radio does when: it stays on its network, except from a press of the button until the hotspot closes.
+
+use std::{convert::Infallible, future::pending, time::Duration};
+
+use host::{Clock, entropy::system_rng};
+use protocol::pairing::network::NetworkCredentials;
+use tokio::{
+    sync::{mpsc, watch},
+    time::sleep,
+};
+
+use super::{Folder, Order, Presser, State, View, kept::Typed, page::Page, radio::Radio};
+
+/// Between two tries to join: after a power cut the box may be up before its access point.
+const AGAIN: Duration = Duration::from_secs(10);
+
+pub(super) struct Setup {
+    pub(super) folder: Folder,
+    pub(super) granted: Option<NetworkCredentials>,
+    pub(super) clock: Clock,
+    pub(super) shown: watch::Sender<View>,
+    pub(super) tell: Box<dyn Fn(&View) + Send + Sync>,
+}
+
+/// What the radio was last asked to join.
+#[derive(Default)]
+struct Link {
+    network: Option<NetworkCredentials>,
+    is_up: bool,
+}
+
+impl Setup {
+    pub(super) async fn run(mut self, radio: impl Radio, mut orders: mpsc::Receiver<Order>) {
+        let mut link = Link::default();
+        // A run that was killed may have left it open.
+        let mut error = radio.close().await.err();
+        loop {
+            let mut order = tokio::select! {
+                biased;
+                order = orders.recv() => order.unwrap_or(Order::Stop),
+                never = self.stay(&radio, &mut link, error.take()) => match never {},
+            };
+            if let Order::Press(presser) = order {
+                let mut presser = Some(presser);
+                (order, error) = tokio::select! {
+                    order = other_than_press(&mut orders) => (order, None),
+                    ended = self.set_up(&radio, &mut link, &mut presser) => (Order::Close, ended.err()),
+                };
+                if let Some((presser, why)) = presser.zip(error.clone()) {
+                    presser.send(why).ok();
+                }
+                if !link.is_up {
+                    let closed = radio.close().await;
+                    error = error.or_else(|| closed.err());
+                }
+            }
+            match order {
+                Order::Press(_) | Order::Close => {}
+                Order::Granted(network) => self.granted = network,
+                Order::Forget => {
+                    error =
+                        self.folder.forget().err().map(|why| format!("The network is not forgotten: {why}."));
+                }
+                Order::Stop => return,
+            }
+        }
+    }
+
+    /// Gets onto the network that counts: the newer of the one that was typed and the one that a pairing brought.
+    async fn stay(&self, radio: &impl Radio, link: &mut Link, mut error: Option<String>) -> Infallible {
+        let typed = self.folder.typed().unwrap_or_else(|why| {
+            error = Some(format!("Press the button and enter the network again: {why}."));
+            None
+        });
+        let typed = typed.filter(|typed| self.granted.is_none() || typed.instead_of == self.granted);
+        let Some(network) = typed.map(|typed| typed.network).or_else(|| self.granted.clone()) else {
+            if link.network.is_some() {
+                link.is_up = false;
+                error = radio.leave().await.err().or(error);
+                link.network = None;
+            }
+            self.show(State::Waiting, None, None, error);
+            return pending().await;
+        };
+        if !link.is_up || link.network.as_ref() != Some(&network) {
+            self.show(State::Joining, Some(&network), None, error.clone());
+            while let Err(why) = link.join(radio, &network).await {
+                self.show(State::Joining, Some(&network), None, Some(why));
+                sleep(AGAIN).await;
+            }
+        }
+        self.show(State::Joined, Some(&network), None, error);
+        pending().await
+    }
+
+    /// From the button until a network is joined and kept. Until then the one before stays on the disk.
+    async fn set_up<R: Radio>(
+        &self,
+        radio: &R,
+        link: &mut Link,
+        presser: &mut Option<Presser>,
+    ) -> Result<(), String> {
+        let label = self.folder.label().map_err(|why| format!("No hotspot: {why}."))?;
+        link.is_up = false;
+        let listener = radio.open(&label).await?.listen();
+        let page =
+            listener.and_then(|at| Page::new(at, label.clone(), !R::GUARDS, self.clock, &mut system_rng()));
+        let page = page.map_err(|why| format!("The page cannot be served where the radio says: {why}."))?;
+        let mut error = None;
+        loop {
+            self.show(State::Open, Some(&label), Some(page.url()), error.clone());
+            *presser = None;
+            let network = page.ask(error).await?;
+            self.show(State::Joining, Some(&network), None, None);
+            radio.close().await?;
+            let joined = link.join(radio, &network).await;
+            let typed = Typed { network, instead_of: self.granted.clone() };
+            let keep =
+                |()| self.folder.keep(&typed).map_err(|why| format!("The network cannot be kept: {why}."));
+            let Err(why) = joined.and_then(keep) else { return Ok(()) };
+            (error, link.is_up) = (Some(why), false);
+            radio.open(&label).await?;
+        }
+    }
+
+    fn show(
+        &self,
+        state: State,
+        network: Option<&NetworkCredentials>,
+        url: Option<String>,
+        error: Option<String>,
+    ) {
+        let network = network.map(|network| network.ssid().to_owned());
+        let view = View { state, network, url, error, simulated: self.shown.borrow().simulated };
+        if self.shown.send_replace(view.clone()) != view {
+            (self.tell)(&view);
+        }
+    }
+}
+
+impl Link {
+    async fn join(&mut self, radio: &impl Radio, network: &NetworkCredentials) -> Result<(), String> {
+        *self = Self { network: Some(network.clone()), is_up: false };
+        radio.join(network).await.map(|()| self.is_up = true)
+    }
+}
+
+async fn other_than_press(orders: &mut mpsc::Receiver<Order>) -> Order {
+    loop {
+        match orders.recv().await {
+            Some(Order::Press(_)) => {}
+            other => return other.unwrap_or(Order::Stop),
+        }
+    }
+}
