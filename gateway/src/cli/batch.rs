@@ -134,6 +134,10 @@ pub(super) async fn batch(
             device.as_deref().unwrap_or("the device")
         ))?;
     }
+    if failed > 0 {
+        // A code that is typed next must not go to the patient of a row that failed. If the last one did not, there is nothing to cancel.
+        client.ask::<JobView>(&Request::ProvisionCancel {}).await.ok();
+    }
     let mut summary = format!("{} of {} provisioned", rows.len() - failed, rows.len());
     if let Some(path) = labels {
         let devices: Vec<DeviceView> = client.ask(&Request::Devices {}).await?;

@@ -316,6 +316,7 @@ fn job(view: &JobView, called: &Called) -> String {
     let JobView { state, patient, device, remaining_s, took_ms, .. } = view;
     let whose = patient.as_ref().map_or_else(|| "a new bed".into(), |patient| called.of(patient));
     let (device, left) = (device.as_deref().unwrap_or_default(), countdown(*remaining_s));
+    let device = if patient.as_deref() == Some(device) { "the computer" } else { device };
     let next = "then here: gateway provision enter CODE (or scan TEXT)";
     match (state, took_ms) {
         (_, Some(ms)) => format!("{state}: {device} is connected for {whose}, after {ms} ms"),

@@ -93,7 +93,7 @@ pub(crate) type Report = Result<(), Failure>;
 pub enum Order {
     /// Show a code; everything goes on meanwhile.
     Show,
-    /// Answer [`Answer::Erasing`], and erase keys, configuration and all that is kept.
+    /// Erase keys, configuration and all that is kept, and answer [`Answer::Erasing`].
     Erase,
     /// To a patient's computer: make a new key, and answer [`Answer::SigningRequest`].
     Renew,

@@ -64,7 +64,7 @@ impl Station {
             match (&error, &mut job.last.target) {
                 // Another try would cost the device another guess.
                 (ProvisionError::Failed(Failure::CodeExpired | Failure::CodeInvalid), target) => {
-                    *target = None
+                    *target = None;
                 }
                 // By the time that the cause is mended it shows another QR code; its key stays pinned.
                 (_, Some(target)) => target.shown.is_fresh = false,

@@ -158,7 +158,7 @@ impl Station {
         }
         let job = self.begin(Plan { replaces: Some(device.id.clone()), ..plan }, by)?;
         job.0.send_modify(|job| {
-            (job.last.device_id, job.last.name) = (device.id.to_string(), Some(name_of(&device)))
+            (job.last.device_id, job.last.name) = (device.id.to_string(), Some(name_of(&device)));
         });
         self.note(&job, ProvisioningStep::ReprovisioningStarted, None).await?;
         // One that cannot be told is started by hand.
@@ -176,11 +176,22 @@ impl Station {
     ) -> Result<JobView, ProvisionError> {
         self.refuse_guessing(by)?;
         let is_new = plan.is_some();
-        let job = plan.map_or_else(|| self.job(by), |plan| self.begin(plan, by))?;
+        let job = plan.map_or_else(|| self.job(by), |plan| self.begin(self.completed(plan, by), by))?;
         job.change(|job| job.call(target.clone(), self.ward.now().mono))?;
         let station = Arc::clone(self);
         let called = tokio::spawn(async move { Box::pin(station.carry_out(&job, target, is_new)).await });
         called.await.map_err(|_| ProvisionError::Cancelled)?
+    }
+
+    /// Who names the patient again, or adds a network, takes back nothing else that they began with.
+    fn completed(&self, plan: Plan, by: &By) -> Plan {
+        let now = self.ward.now().mono;
+        let open =
+            self.job(by).ok().and_then(|job| job.read(|job| job.takes_code(now).then(|| job.plan.clone())));
+        match open.filter(|open| plan.patient.is_none() || plan.patient == open.patient) {
+            Some(open) => Plan { network: plan.network.or(open.network), ..open },
+            None => plan,
+        }
     }
 
     /// Tries the last code again.

@@ -298,7 +298,8 @@ async fn re_provisioning_needs_a_confirmation_takes_that_device_alone_and_revoke
     );
     assert_eq!(bench.refusal(scanned(&other).await, None).await, "other_device");
     bench.ward().verify_certificate(&old.client_certificate).unwrap();
-    let new = bench.provision(&mut device, None).await;
+    let named_again = Plan { patient: "P001".parse().ok(), ..Plan::default() };
+    let new = bench.provision(&mut device, Some(named_again)).await;
     assert!(new.bed_id == old.bed_id && new.timestamp > old.timestamp);
     assert_eq!(
         bench.ward().verify_certificate(&old.client_certificate),

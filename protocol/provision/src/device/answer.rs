@@ -33,7 +33,7 @@ const SILENT: usize = 64;
 /// Serves the window with this code until it closes.
 pub(super) async fn listen(shared: Arc<Shared>, listener: TcpListener, at: SocketAddr, code: PairingCode) {
     let _announced = nearby::announce_device(code.selector, at).inspect_err(|error| {
-        tracing::warn!("the code can be scanned, but is not found when it is typed: {error}")
+        tracing::warn!("the code can be scanned, but is not found when it is typed: {error}");
     });
     let mut changes = shared.progress.subscribe();
     let is_closed = |progress: &Progress| progress.window.as_ref().is_none_or(|window| window.code != code);
