@@ -256,6 +256,20 @@ impl Provisioner {
         std::mem::replace(&mut self.listening.lock().unwrap_or_else(PoisonError::into_inner), task)
     }
 
+    /// Back to rest from any state, without a word to the gateway: power went, or the device is paired in another way now.
+    pub fn close(&self) {
+        self.shared.progress.send_modify(|progress| {
+            progress.machine = Machine::at_rest(progress.machine.is_provisioned());
+            progress.window = None;
+        });
+    }
+
+    /// Whether a gateway may call; also in [`State::Error`], while the code has time and attempts left.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.shared.progress.borrow().window.is_some()
+    }
+
     /// The program tests a configuration that it kept earlier: before a power cut, or before a test that failed.
     pub fn resume(&self) {
         self.shared.progress.send_modify(|progress| {
