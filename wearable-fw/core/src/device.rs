@@ -16,6 +16,8 @@ mod event;
 mod line;
 mod measuring;
 mod pairing;
+#[cfg(feature = "provisioning")]
+mod provisioning;
 mod refusal;
 mod reset;
 mod status;
@@ -156,6 +158,8 @@ pub struct Device<F, P, R> {
     /// Whether its wearer calls for help, and no sample says so yet.
     calls: bool,
     events: Events,
+    #[cfg(feature = "provisioning")]
+    provisioning: provisioning::Provisioning,
 }
 
 impl<F, P, R> fmt::Debug for Device<F, P, R> {
@@ -220,6 +224,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             sampled: None,
             calls: false,
             events: Events::default(),
+            #[cfg(feature = "provisioning")]
+            provisioning: provisioning::Provisioning::default(),
             setup,
         };
         Ok((device, BootReport { boot, mode, configuration_damaged, samples }))
@@ -235,6 +241,10 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         match self.controls.release(now) {
             // The sample that is due now brings the call.
             Some(Gesture::Twice) if matches!(self.mode, Mode::Working(_)) => self.calls = true,
+            #[cfg(feature = "provisioning")]
+            Some(Gesture::Twice) if self.gateway().is_some() && self.tested_note().is_some() => {
+                self.calls = true
+            }
             Some(Gesture::Short | Gesture::Twice) => self.handle_short_press(now),
             Some(Gesture::Held) => self.open_window(now),
             Some(Gesture::ResetConfirmed) => self.reset(now),

@@ -54,7 +54,7 @@ pub enum Mode {
 pub enum Input {
     /// The button was held with the switch so, and somebody is near.
     Held(Switch),
-    /// The gateway granted a binding, and it is written down as pending.
+    /// The gateway granted a binding, in the window or in a call of its own, and it is written down as pending.
     Granted,
     /// The window closed, or the pending binding did not prove itself; there is no older one.
     Failed,
@@ -74,6 +74,8 @@ pub enum Input {
     Revoked,
     /// A person asked for the factory reset with the switch so, and confirmed it.
     Reset(Switch),
+    /// A person gave a pairing up, and there is no older binding.
+    Cancelled,
 }
 
 /// Something that is not possible now. Nothing changed.
@@ -89,7 +91,8 @@ pub struct NoSuchEdge {
 /// Every edge: from, on, to.
 pub const EDGES: &[(Mode, Input, Mode)] = {
     use Input::{
-        Dialing, Established, Failed, FellBack, Granted, Held, Lost, Reset, Retry, Revoked, Validated,
+        Cancelled, Dialing, Established, Failed, FellBack, Granted, Held, Lost, Reset, Retry, Revoked,
+        Validated,
     };
     use Link::{Connecting, Offline, Online};
     use Mode::{Error, PairingOpen, Unprovisioned, Validating, Working};
@@ -103,6 +106,13 @@ pub const EDGES: &[(Mode, Input, Mode)] = {
         (Working(Online), Held(Switch::Configuration), PairingOpen),
         (Working(Offline), Held(Switch::Configuration), PairingOpen),
         (PairingOpen, Granted, Validating),
+        (Unprovisioned, Granted, Validating),
+        (Error, Granted, Validating),
+        (Working(Connecting), Granted, Validating),
+        (Working(Online), Granted, Validating),
+        (Working(Offline), Granted, Validating),
+        (PairingOpen, Cancelled, Unprovisioned),
+        (Error, Cancelled, Unprovisioned),
         (PairingOpen, Failed, Error),
         (PairingOpen, FellBack, Working(Connecting)),
         (Validating, Validated, Working(Online)),
@@ -174,7 +184,7 @@ mod tests {
         Mode::Working(Link::Offline),
         Mode::Error,
     ];
-    const INPUTS: [Input; 13] = [
+    const INPUTS: [Input; 14] = [
         Input::Held(Switch::Working),
         Input::Held(Switch::Configuration),
         Input::Granted,
@@ -188,18 +198,19 @@ mod tests {
         Input::Revoked,
         Input::Reset(Switch::Working),
         Input::Reset(Switch::Configuration),
+        Input::Cancelled,
     ];
 
     /// Written by hand, not from the table: rows and columns as above, each cell the first letter of the state that
     /// follows (`C`, `N`, `F` for Connecting, Online, Offline), a dot for "refused".
     const EXPECTED: [&str; 7] = [
-        "PP..........U", // Unprovisioned
-        "..VEC.......U", // PairingOpen
-        ".P.ECN......U", // Validating
-        ".P......NF..U", // Working/Connecting
-        ".P.......FU.U", // Working/Online
-        ".P.....C....U", // Working/Offline
-        "PP....V.....U", // Error
+        "PPV.........U.", // Unprovisioned
+        "..VEC.......UU", // PairingOpen
+        ".P.ECN......U.", // Validating
+        ".PV.....NF..U.", // Working/Connecting
+        ".PV......FU.U.", // Working/Online
+        ".PV....C....U.", // Working/Offline
+        "PPV...V.....UU", // Error
     ];
 
     fn letter(mode: Mode) -> char {

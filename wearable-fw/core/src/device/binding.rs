@@ -32,6 +32,12 @@ impl From<Granted> for Binding {
 }
 
 impl Binding {
+    /// Tells it from every other.
+    #[cfg(feature = "provisioning")]
+    pub(super) fn mark(&self) -> [u8; 32] {
+        crypto::sha256("binding mark", &[self.login.expose()])
+    }
+
     /// Who the device is towards this gateway.
     pub(super) fn identity(&self, device: DeviceId) -> Arc<ClientIdentity> {
         let login = LoginKey::Ed25519(identity::SigningKey::from_secret(&self.login));
@@ -54,6 +60,9 @@ pub(super) struct Configuration {
     pub(super) reserved: Option<Seq>,
     /// The latest life of the gateway that it is bound to.
     pub(super) life: Life,
+    /// What the carrier keeps with a binding, by its mark. Whoever appends a field gives this one to every build.
+    #[cfg(feature = "provisioning")]
+    pub(super) notes: Vec<([u8; 32], Vec<u8>)>,
 }
 
 mod pinned {

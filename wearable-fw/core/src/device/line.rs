@@ -67,7 +67,7 @@ pub(super) enum State {
 #[derive(Debug)]
 pub(super) struct Line {
     pub(super) state: State,
-    hang_up: bool,
+    pub(super) hang_up: bool,
     backoff: Backoff,
     /// When another device with the same keys last took the session.
     displaced: Option<Monotonic>,
@@ -115,6 +115,8 @@ impl Line {
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     /// What to do about the connection.
     pub fn poll_link(&mut self, now: Monotonic) -> LinkWish {
+        #[cfg(feature = "provisioning")]
+        self.watch_test(now);
         if core::mem::take(&mut self.line.hang_up) {
             return LinkWish::HangUp;
         }
@@ -194,6 +196,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         };
         let upload = self.upload.filter(|_| self.line.is_established());
         let validating = Some(self.line.validating).filter(|_| self.mode == Mode::Validating);
+        #[cfg(feature = "provisioning")]
+        let validating = self.provisioning.until.or(validating);
         let window = self.window.as_ref().map(|window| window.until);
         let (person, trial) = (self.controls.poll_timeout(), self.updates.poll_timeout());
         let all = [connection, upload, validating, window, person, trial];
@@ -298,6 +302,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
                 suites: self.setup.suites.clone(),
                 // Whichever copy a person pairs with is the gateway.
                 life: if is_new { Life::default() } else { configuration.life.clone() },
+                #[cfg(feature = "provisioning")]
+                abilities: self.provisioning.abilities(),
                 ..Terms::of(ClientKind::Wearable, Channel::Plain, self.clock.flag())
             },
             self.clock.now(now),

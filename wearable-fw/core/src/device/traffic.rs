@@ -100,6 +100,9 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             Instruction::Waveform(request) => self.show(*request, now),
             Instruction::Offer(offer) => self.handle_offer(offer, now),
             Instruction::Chunk(chunk) => self.handle_chunk(chunk, now),
+            #[cfg(feature = "provisioning")]
+            Instruction::Provision(order) => self.provisioning.hear(order),
+            #[cfg(not(feature = "provisioning"))]
             Instruction::Provision(_) => {}
             Instruction::Clock(time) => {
                 self.clock.forget();

@@ -6,6 +6,7 @@ mod board;
 mod delivery;
 mod pairing;
 mod power;
+mod provisioning;
 mod trust;
 mod updates;
 mod world;

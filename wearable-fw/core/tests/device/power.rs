@@ -14,7 +14,7 @@ use crate::world::World;
 const MOMENT: Duration = Duration::from_secs(30);
 
 /// Every operation of a piece of life, cut off before it and in its middle.
-fn cuts(life: impl Fn(&mut World), start: impl Fn() -> World) -> impl Iterator<Item = Cut> {
+pub(crate) fn cuts(life: impl Fn(&mut World), start: impl Fn() -> World) -> impl Iterator<Item = Cut> {
     let mut world = start();
     let from = world.flash.borrow().operations();
     life(&mut world);

@@ -1,0 +1,130 @@
+//! A binding that came by the gateway's call: its test, its note, and orders in a session.
+
+use std::time::Duration;
+
+use crypto::identity::SigningKey;
+use protocol::{
+    credential::{ClientIdentity, ClientKind, LoginKey},
+    message::Instruction,
+    pairing::initiator::Granted,
+};
+use wearable_core::mode::{Link, Mode};
+
+use crate::{power::cuts, world::World};
+
+const MOMENT: Duration = Duration::from_secs(35);
+
+/// That gateway takes only the new key from now on.
+fn push(world: &mut World, gateway: usize, note: &[u8]) {
+    let login = LoginKey::Ed25519(SigningKey::generate(&mut world.rng));
+    let identity = ClientIdentity { id: world.id(), login, receipts: None };
+    world.gateways[gateway].enrol(&identity);
+    let (gateway, now) = (world.gateways[gateway].identity.pinned(ClientKind::Wearable), world.now());
+    world.device().adopt(Granted { identity, gateway, network: None }, note.to_vec(), now);
+}
+
+fn provisioned() -> World {
+    let mut world = World::new(210);
+    push(&mut world, 0, b"old");
+    assert!(world.run_until(MOMENT, World::is_online), "{:?}", world.events);
+    world
+}
+
+#[test]
+fn power_cut_at_every_write_leaves_the_old_or_the_new_binding_with_its_own_note_and_all_samples() {
+    let start = || {
+        let mut world = provisioned();
+        world.set_network(false);
+        world.sample_for(3);
+        (world.answers, world.network) = (1, true);
+        world
+    };
+    let life = |world: &mut World| {
+        push(world, 1, b"new");
+        world.run(MOMENT);
+    };
+    let mut seen = [0; 2];
+    for cut in cuts(life, start) {
+        let mut world = start();
+        world.cut_power_at(cut);
+        life(&mut world);
+        assert!(!world.has_power(), "{cut:?}");
+        world.boot();
+        // As a carrier does: it dials where the note says.
+        let device = world.device();
+        let note = device.tested_note().or_else(|| device.note()).unwrap().to_vec();
+        world.answers = usize::from(note == b"new");
+        seen[world.answers] += 1;
+        world.run(MOMENT);
+        assert!(world.is_online(), "{cut:?}: {:?}", world.events);
+        assert_eq!(world.device().note().unwrap(), note, "{cut:?}");
+        assert_eq!(world.stored_at(world.answers), [1, 2, 3], "{cut:?}");
+    }
+    assert!(seen.iter().all(|times| *times > 0), "{seen:?}");
+}
+
+#[test]
+fn a_test_is_three_attempts_whether_nobody_is_there_or_somebody_refuses_or_is_silent() {
+    for (network, stranger, seconds) in [(false, None, 2), (true, None, 3), (true, Some(Vec::new()), 32)] {
+        let mut world = World::new(211);
+        (world.network, world.stranger) = (network, stranger);
+        push(&mut world, 1, b"new");
+        assert!(world.run_until(Duration::from_secs(seconds), |world| world.mode() == Mode::Error));
+        world.run(10 * MOMENT);
+        assert_eq!(world.dials, 3);
+
+        let now = world.now();
+        world.device().cancel(now);
+        assert_eq!([world.mode(), world.boot().mode], [Mode::Unprovisioned; 2]);
+    }
+}
+
+#[test]
+fn a_failed_test_keeps_the_old_binding_and_a_call_for_help_that_was_made_meanwhile() {
+    let mut world = provisioned();
+    push(&mut world, 1, b"new");
+    let now = world.now();
+    [true, false, true, false].into_iter().for_each(|down| world.device().button(down, now));
+    assert!(world.device().is_calling());
+    world.sample_for(6);
+    assert_eq!(world.stored_at(0), [1, 2, 3, 4, 5, 6]);
+    assert_eq!(world.boot().mode, Mode::Working(Link::Connecting));
+    assert_eq!(world.device().note().unwrap(), b"old");
+}
+
+#[test]
+fn a_device_that_fell_back_although_its_gateway_took_the_new_binding_heals_itself() {
+    let mut world = provisioned();
+    world.set_network(false);
+    push(&mut world, 0, b"new");
+    world.run(MOMENT);
+    assert_eq!(world.mode(), Mode::Working(Link::Offline));
+    world.set_network(true);
+    assert!(world.run_until(3 * MOMENT, World::is_online), "{:?}", world.events);
+    assert_eq!(world.device().note().unwrap(), b"new");
+}
+
+#[test]
+fn the_revocation_of_the_old_session_does_not_touch_the_new_binding() {
+    let mut world = provisioned();
+    let (id, at) = (world.id(), world.gateway_now());
+    world.gateways[0].revoke(&id, at);
+    push(&mut world, 0, b"new");
+    assert!(world.run_until(MOMENT, World::is_online), "{:?}", world.events);
+    assert_eq!(world.device().note().unwrap(), b"new");
+}
+
+#[test]
+fn orders_come_only_to_a_carrier_that_takes_them() {
+    for takes in [false, true] {
+        let mut world = World::new(212);
+        if takes {
+            world.device().take_orders();
+        }
+        world.pair();
+        let (id, at) = (world.id(), world.gateway_now());
+        world.gateways[0].instruct(&id, &Instruction::Provision(vec![7]), at);
+        world.run(MOMENT);
+        assert_eq!(world.device().poll_order(), takes.then(|| vec![7]));
+    }
+}
