@@ -16,7 +16,7 @@ use protocol::{
     id::WearableName,
 };
 use wearable::{
-    agent::{DeviceConfig, Pairing, Speed},
+    agent::{DEFAULT_GATEWAY, DeviceConfig, Pairing, Speed},
     ctl::{CtlArgs, PressArgs},
     fleet::FleetArgs,
     identity::last_gateway,
@@ -33,7 +33,8 @@ use wearable::{
     about = "A SIMULATED wearable: replays recorded signals and sends vitals to a doctor's gateway",
     after_help = "The first time it needs a code. The clinic makes one for --pair with:\n\n    gateway pair --wearable P001\n\n\
                   Or the device shows its own (--show-code, or hold the button), and the\n\
-                  clinic adds --code to that line.\n\n\
+                  clinic adds --code to that line. With --provision it shows a QR code, and\n\
+                  nobody types an address.\n\n\
                   Keys and samples are kept in --data-dir, else in $VITALWARD_HOME or\n\
                   ~/.local/share/vitalward, in wearable-NAME.\n\nNot a medical device.",
     mut_arg("data_dir", |flag| flag.help("Where to keep keys and samples")),
@@ -53,12 +54,16 @@ pub(crate) struct Args {
     pub(crate) gateway: Option<String>,
 
     /// Pair with the code that the gateway shows; "-" reads it from standard input
-    #[arg(long, value_name = "CODE|-", conflicts_with = "show_code")]
+    #[arg(long, value_name = "CODE|-", conflicts_with_all = ["show_code", "provision"])]
     pub(crate) pair: Option<GivenCode>,
 
     /// Pair with a code that this device makes and shows
-    #[arg(long)]
+    #[arg(long, conflicts_with = "provision")]
     pub(crate) show_code: bool,
+
+    /// Or by a QR code.
+    #[command(flatten)]
+    pub(crate) provisioning: provision::device::Flags,
 
     /// An own recording in place of the shipped one of its kind (ECG or PPG): WFDB (.hea), CSV, or this program's form
     #[arg(long, value_name = "FILE")]
@@ -128,8 +133,6 @@ pub(crate) enum Verb {
 
 /// The name of the first device on a machine.
 const FIRST: &str = "W001";
-/// The port for wearables of a gateway on this machine.
-const DEFAULT_GATEWAY: &str = "127.0.0.1:7301";
 
 fn numbered(number: usize) -> Result<WearableName, Stop> {
     format!("W{number:03}").parse().map_err(|error| Stop::new(Exit::Usage, format!("{error}")))
@@ -152,7 +155,12 @@ impl Args {
         if let Some(name) = &self.name {
             return Ok((
                 name.clone(),
-                datadir::resolve("wearable", name.as_str(), given, self.flags.create)?,
+                datadir::resolve(
+                    "wearable",
+                    name.as_str(),
+                    given,
+                    self.flags.create || self.provisioning.provision,
+                )?,
             ));
         }
         let first = || numbered(1);
@@ -164,7 +172,7 @@ impl Args {
         let place = |name: &WearableName| home.join(format!("wearable-{name}"));
         let name = match &*kept {
             // Whoever pairs another one beside it need not think of a name.
-            _ if self.pair.is_some() || self.show_code => (1..=kept.len() + 1)
+            _ if self.pair.is_some() || self.show_code || self.provisioning.provision => (1..=kept.len() + 1)
                 .map(numbered)
                 .find(|name| name.as_ref().is_ok_and(|name| !datadir::is_in_use(&place(name))))
                 .unwrap_or_else(first)?,
@@ -199,12 +207,15 @@ impl Args {
         let recording = recording.map_err(|bad| Stop::new(Exit::Usage, format!("--recording {bad}")))?;
         let scenario = Scenario::load(&self.scenario)?;
         let speed = self.speed.or_else(|| scenario.speed.and_then(Speed::new)).unwrap_or(Speed::REAL);
+        let is_gateway_chosen = self.gateway.is_some();
         let gateway = self.gateway.or_else(|| last_gateway(&data_dir));
         let gateway = gateway.unwrap_or_else(|| DEFAULT_GATEWAY.to_owned());
         let usual = DeviceConfig::new(name, gateway, data_dir);
         Ok(DeviceConfig {
             suites: if self.suites.is_empty() { usual.suites.clone() } else { self.suites },
+            is_gateway_chosen,
             pairing,
+            provision: self.provisioning,
             attended: self.button,
             control: true,
             recording,
@@ -264,6 +275,8 @@ mod tests {
             "wearable --gateway ::1:7301",
             "wearable --pair ABC",
             "wearable --pair - --show-code",
+            "wearable --provision --show-code",
+            "wearable --provision --pair -",
             "wearable --speed -1",
             "wearable --speed 5000",
             "wearable --speed fast",

@@ -6,7 +6,9 @@
 
 use std::{borrow::Cow, fmt, str::FromStr};
 
+use clap::ValueEnum;
 use protocol::pairing::code::PairingCode;
+use provision::device::Action;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -24,6 +26,7 @@ reads late | prompt        once a second only, so that FIFOs overflow
 button press | twice (calls for help) | hold [SECONDS]   slide working | configuration
 code ABC-DEF-GH2           confirm                    a code of the gateway's; a factory reset
 hotspot                    the setup button: a phone tells the device its Wi-Fi network
+provision show | start | regenerate | cancel          the QR code for a technician
 network on | off | delay MILLISECONDS | corrupt       gateway wrong | right
 flash flip [BIT]           power-cut N                one bit changes; the N-th write from now is torn and power lost
 clock skew SECONDS (ahead)   reboot                     battery PERCENT
@@ -61,6 +64,8 @@ pub enum Act {
     Scenario(Name),
     /// The setup button.
     Hotspot,
+    /// To its provisioning.
+    Provision(Action),
     /// Connect now.
     Retry,
     /// Measure no more, and end when everything is acknowledged.
@@ -256,6 +261,7 @@ fn parse(words: &[&str]) -> Option<Act> {
         }
         ("scenario", [name]) => Act::Scenario(name.parse().ok()?),
         ("hotspot", []) => Act::Hotspot,
+        ("provision", [action]) => Act::Provision(Action::from_str(action, false).ok()?),
         ("retry", []) => Act::Retry,
         ("finish", []) => Act::Finish,
         ("stop", []) => Act::Stop,
@@ -404,6 +410,9 @@ impl fmt::Display for Act {
             Self::Board(Board::Battery(percent)) => write!(f, "battery {percent}"),
             Self::Scenario(name) => write!(f, "scenario {}", name.as_str()),
             Self::Hotspot => f.write_str("hotspot"),
+            Self::Provision(action) => {
+                write!(f, "provision {}", action.to_possible_value().ok_or(fmt::Error)?.get_name())
+            }
             Self::Retry => f.write_str("retry"),
             Self::Finish => f.write_str("finish"),
             Self::Stop => f.write_str("stop"),
@@ -446,6 +455,7 @@ mod tests {
             ("flash flip 77", Act::Board(Board::Flip(Some(77)))),
             ("power-cut 3", Act::Board(Board::PowerCut(3))),
             ("clock skew 90", Act::Board(Board::ClockSkew(90))),
+            ("provision regenerate", Act::Provision(Action::Regenerate)),
             ("battery 4", Act::Board(Board::Battery(4))),
             ("scenario finger-off", Act::Scenario("finger-off".parse().unwrap())),
         ];

@@ -143,9 +143,27 @@ impl Cable {
         &self.address
     }
 
+    /// Where the gateway is said to be.
+    pub(crate) fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// The gateway is there from now on.
+    pub(crate) fn move_to(&mut self, address: &str) {
+        (self.address, self.reached) = (address.to_owned(), address.to_owned());
+    }
+
+    /// Connects to this address, for once.
+    pub(crate) fn dial_at(&mut self, address: &str) {
+        self.dial_among(address.to_owned(), address.to_owned(), None);
+    }
+
     /// Connects; [`Arrival::Connected`] or [`Arrival::Closed`] follows. Where nobody answers, `pinned` may have moved.
     pub(crate) fn dial(&mut self, pinned: Option<GatewayId>) {
-        let (address, reached) = (self.address.clone(), self.reached.clone());
+        self.dial_among(self.address.clone(), self.reached.clone(), pinned);
+    }
+
+    fn dial_among(&mut self, address: String, reached: String, pinned: Option<GatewayId>) {
         let was_asked = self.asked.is_some_and(|asked| asked.elapsed() < SEARCH_AGAIN);
         let pinned = pinned.filter(|_| !was_asked && !nearby::is_this_machine(&address));
         if pinned.is_some() {

@@ -3,6 +3,7 @@
 //! ```text
 //! {"verb":"do","what":"button hold 2.5"}   {"done":null}, when it is done (the button is up again)
 //! {"verb":"status"}                        {"done":{...}}
+//! {"verb":"provisioning"}                  {"done":{"provisioningState":...}}
 //! {"verb":"watch"}                         from now on the device's event lines
 //! ```
 
@@ -36,6 +37,8 @@ pub enum Request {
     },
     /// How things stand.
     Status {},
+    /// How its provisioning stands.
+    Provisioning {},
     /// From now on every event line, until the connection closes.
     Watch {},
 }
@@ -75,6 +78,7 @@ impl Desk for Counter {
         let act = match request {
             Request::Do { what } => what,
             Request::Status {} => return Ok(status(&self.state.borrow())),
+            Request::Provisioning {} => return Ok(json!(self.state.borrow().provisioning)),
             Request::Watch {} => return Ok(Value::Null),
         };
         let ended = || Stop::new(Exit::Unavailable, "the wearable has ended");

@@ -10,7 +10,8 @@ use host::{
     exit::{Exit, Stop},
 };
 use protocol::id::WearableName;
-use serde_json::Value;
+use provision::view::View;
+use serde_json::{Value, json};
 
 use crate::{
     act::{self, Act, Person},
@@ -47,7 +48,7 @@ pub struct CtlArgs {
     #[command(flatten)]
     pub target: Target,
 
-    /// `status` as one JSON object
+    /// `status` or `provision` as one JSON object
     #[arg(long)]
     pub json: bool,
 
@@ -131,6 +132,10 @@ async fn ask(wearable: &mut Caller, request: &Request, json: bool) -> Result<Str
         };
     }
     done?;
+    if let Request::Do { what: Act::Provision(_) } = request {
+        let view: View = wearable.request(&Request::Provisioning {}).await?;
+        return Ok(if json { json!(view).to_string() } else { view.printed() } + "\n");
+    }
     // It is done; after `finish` nobody may be there to tell more.
     let status: Option<Value> = wearable.request(&Request::Status {}).await.ok();
     let code = status.as_ref().and_then(|status| status.get("code")).and_then(Value::as_str);

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use clap::Args as Arguments;
 use host::{
     command_line::parse_address,
@@ -23,6 +23,7 @@ use host::{
     signals::Signals,
 };
 use protocol::{id::Seq, pairing::code::PairingCode};
+use provision::device::Flags;
 use serde_json::{Value, json};
 use tokio::{
     sync::{Semaphore, mpsc},
@@ -35,6 +36,7 @@ use crate::{
     act::Act,
     agent::{self, Device, DeviceConfig, DeviceError, DeviceEvent, FlashSize, Order, Pairing, Speed},
     flash::Durable,
+    headless,
     scenario::Scenario,
 };
 
@@ -62,13 +64,17 @@ pub struct FleetArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9_999))]
     pub count: u16,
 
-    /// Where the gateway takes wearables
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7301", value_parser = parse_address)]
-    pub gateway: String,
+    /// Where the gateway takes wearables [default: as they were provisioned, else 127.0.0.1:7301]
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
+    pub gateway: Option<String>,
 
     /// Codes for those that are not paired yet, one in a line; "-" reads standard input
-    #[arg(long, value_name = "FILE|-")]
+    #[arg(long, value_name = "FILE|-", conflicts_with = "provision")]
     pub codes: Option<PathBuf>,
+
+    /// Or they show their own, in event lines.
+    #[command(flatten)]
+    pub provision: Flags,
 
     /// Where to keep their keys
     #[arg(long, value_name = "DIR")]
@@ -123,6 +129,7 @@ impl FleetArgs {
             count: self.count.into(),
             gateway: self.gateway,
             codes: codes.transpose()?.unwrap_or_default(),
+            provision: self.provision,
             folder,
             speed: self.speed,
             scenario: Scenario::load(&self.scenario)?,
@@ -136,10 +143,12 @@ impl FleetArgs {
 #[derive(Debug)]
 pub struct FleetConfig {
     pub count: usize,
-    /// `HOST:PORT` of the gateway's port for wearables.
-    pub gateway: String,
+    /// `HOST:PORT` of the gateway's port for wearables, if a person said it.
+    pub gateway: Option<String>,
     /// Codes of the gateway's, for devices that are not paired yet.
     pub codes: VecDeque<PairingCode>,
+    /// Or they show their own.
+    pub provision: Flags,
     /// The folder of all.
     pub folder: PathBuf,
     pub speed: Speed,
@@ -252,7 +261,7 @@ pub async fn run(
     config: FleetConfig,
     progress: &mut (impl Write + Send),
 ) -> anyhow::Result<(Tally, Duration)> {
-    let FleetConfig { count, gateway, codes, folder, speed, scenario, seed, seconds } = config;
+    let FleetConfig { count, gateway, codes, provision, folder, speed, scenario, seed, seconds } = config;
     let mut signals = Signals::listen(false).context("cannot wait for signals")?;
     // One fleet at a time.
     let _lock = DataDir::open(&folder)?;
@@ -261,13 +270,16 @@ pub async fn run(
     let codes = Arc::new(Mutex::new(codes));
     let mut starting = JoinSet::new();
     for number in 1..=count {
-        let called = format!("F{number:04}");
+        let called = name_of(number);
+        let address = gateway.as_deref().unwrap_or(agent::DEFAULT_GATEWAY).to_owned();
         let config = DeviceConfig {
             scenario: scenario.clone(),
             seed: Some(seed.wrapping_add(number as u64)),
             speed,
             flash: FLASH,
-            ..DeviceConfig::new(called.parse()?, gateway.clone(), folder.join(called))
+            provision,
+            is_gateway_chosen: gateway.is_some(),
+            ..DeviceConfig::new(called.parse()?, address, folder.join(called))
         };
         starting.spawn(start(number, config, Arc::clone(&codes), Arc::clone(&permits), news.clone()));
     }
@@ -297,7 +309,13 @@ pub async fn run(
                 tally.paired = members.len();
                 all_there = starting.is_empty().then(Instant::now);
             }
-            Some(news) = heard.recv() => hear(&mut tally, &mut waiting, news),
+            Some(news) = heard.recv() => match &news.event {
+                DeviceEvent::Provisioning(view) if provision.provision => {
+                    // Who has read the codes may go.
+                    writeln!(io::stdout(), "{}", headless::provisioning(view, Some(&name_of(news.device)))).ok();
+                }
+                _ => hear(&mut tally, &mut waiting, news),
+            },
             _ = tick.tick() => {
                 ticks += 1;
                 if is_terminal || ticks.is_multiple_of(10) {
@@ -329,6 +347,10 @@ pub async fn run(
     Ok((tally, ran))
 }
 
+fn name_of(number: usize) -> String {
+    format!("F{number:04}")
+}
+
 /// Starts a device and passes on what it tells; returns when it is paired.
 async fn start(
     number: usize,
@@ -338,7 +360,8 @@ async fn start(
     news: mpsc::Sender<Heard>,
 ) -> anyhow::Result<mpsc::Sender<Order>> {
     let called = config.name.clone();
-    match agent::start(config.clone()) {
+    let at_rest = Flags { provision: false, ..config.provision };
+    match agent::start(DeviceConfig { provision: at_rest, ..config.clone() }) {
         Ok(device) => {
             let orders = device.orders.clone();
             tokio::spawn(pass_on(number, device.events, news));
@@ -347,32 +370,40 @@ async fn start(
         Err(DeviceError::Unpaired) => {}
         Err(error) => return Err(anyhow::Error::new(error).context(called)),
     }
+    if config.provision.provision {
+        // Its code has a time of its own, and the gateway decides how many it calls at once.
+        let provisioned = until_paired(number, config, news).await;
+        return provisioned.with_context(|| format!("{called} could not be provisioned"));
+    }
     let _permit = permits.acquire_owned().await?;
     let code = codes.lock().unwrap_or_else(PoisonError::into_inner).pop_front().with_context(|| {
         format!(
             "{called} is not paired and no code is left; get more with: gateway pair --wearable --patient P001 --count N"
         )
     })?;
-    let Device { mut events, orders, task, .. } =
-        agent::start(DeviceConfig { pairing: Some(Pairing::Enter(code)), ..config })?;
-    let pairing = async {
-        while let Some(event) = events.recv().await {
-            if matches!(event, DeviceEvent::Device(Event::Bound { .. })) {
-                return Ok(());
-            }
-        }
-        Err(match task.await? {
-            Ok(_) => anyhow!("it ended"),
-            Err(error) => error.into(),
-        })
-    };
+    let pairing = until_paired(number, DeviceConfig { pairing: Some(Pairing::Enter(code)), ..config }, news);
     let limited = timeout(PAIRING_LIMIT, pairing).await;
-    limited
-        .map_err(anyhow::Error::from)
-        .flatten()
-        .with_context(|| format!("{called} could not be paired"))?;
-    tokio::spawn(pass_on(number, events, news));
-    Ok(orders)
+    limited.map_err(anyhow::Error::from).flatten().with_context(|| format!("{called} could not be paired"))
+}
+
+async fn until_paired(
+    device: usize,
+    config: DeviceConfig,
+    news: mpsc::Sender<Heard>,
+) -> anyhow::Result<mpsc::Sender<Order>> {
+    let Device { mut events, orders, task, .. } = agent::start(config)?;
+    while let Some(event) = events.recv().await {
+        match event {
+            DeviceEvent::Device(Event::Bound { .. }) => {
+                tokio::spawn(pass_on(device, events, news));
+                return Ok(orders);
+            }
+            DeviceEvent::Provisioning(_) => news.send(Heard { device, at: Instant::now(), event }).await?,
+            _ => {}
+        }
+    }
+    task.await??;
+    bail!("it ended")
 }
 
 async fn pass_on(device: usize, mut events: mpsc::Receiver<DeviceEvent>, news: mpsc::Sender<Heard>) {

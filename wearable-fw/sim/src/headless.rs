@@ -1,6 +1,7 @@
 //! The device's events as lines for scripts: one JSON object each. Everything else goes to the log on standard error.
 
 use protocol::id::{DeviceId, WearableName};
+use provision::view::View;
 use serde_json::{Value, json};
 
 use wearable_core::{
@@ -34,9 +35,20 @@ pub fn lines(event: &DeviceEvent) -> Vec<Value> {
         DeviceEvent::NotStored(reason) => {
             vec![json!({"event": "gap", "reason": "storage", "lost": 1, "error": reason})]
         }
+        DeviceEvent::Provisioning(view) => vec![provisioning(view, None)],
         DeviceEvent::Did(act) => vec![json!({"event": "did", "what": act.to_string()})],
         DeviceEvent::Missed(events) => vec![json!({"event": "missed", "events": events})],
     }
+}
+
+/// The line of a view; with a name where several devices speak.
+pub(crate) fn provisioning(view: &View, name: Option<&str>) -> Value {
+    let mut line = json!(view);
+    if let Some(fields) = line.as_object_mut() {
+        fields.insert("event".into(), "provisioning".into());
+        fields.extend(name.map(|name| ("name".into(), name.into())));
+    }
+    line
 }
 
 fn found(report: &BootReport) -> Vec<Value> {

@@ -11,13 +11,14 @@ use host::{
     file,
 };
 use protocol::id::DeviceId;
+use provision::seal::{self, MachineKey, SealError};
 use rand_core::Rng;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
 /// In the device's folder: its UUID, as text.
 pub const DEVICE_ID: &str = "device-id";
-/// In the device's folder: 32 bytes that seal its configuration.
+/// In the device's folder: 32 bytes that seal its configuration; once it is provisioned, sealed to the machine.
 pub const STORAGE_KEY: &str = "storage-key";
 /// In the device's folder: whose firmware it takes.
 pub const MAKER: &str = "maker.pub";
@@ -32,6 +33,9 @@ pub enum IdentityError {
     /// The data folder refused.
     #[error(transparent)]
     Folder(#[from] DataDirError),
+    /// This is not its machine.
+    #[error(transparent)]
+    Seal(#[from] SealError),
     /// A file is not what this program wrote.
     #[error("{0} in the data folder is damaged; restore it, or start a new device with another --name")]
     Damaged(&'static str),
@@ -58,7 +62,7 @@ impl Identity {
     /// # Errors
     /// [`IdentityError`].
     pub fn open(dir: &DataDir) -> Result<Self, IdentityError> {
-        let storage_key = match dir.read(STORAGE_KEY)?.map(Zeroizing::new) {
+        let storage_key = match dir.read(STORAGE_KEY)?.map(seal::open).transpose()? {
             Some(bytes) => {
                 let bytes: [u8; 32] =
                     bytes.as_slice().try_into().map_err(|_| IdentityError::Damaged(STORAGE_KEY))?;
@@ -93,6 +97,14 @@ impl Identity {
     }
 }
 
+/// Seals the storage key, and with it all keys, to this machine, unless it is.
+pub(crate) fn seal_keys(dir: &DataDir) -> Result<(), IdentityError> {
+    if let Some(bare) = dir.read(STORAGE_KEY)?.map(Zeroizing::new).filter(|key| key.len() == 32) {
+        dir.write(STORAGE_KEY, &MachineKey::own()?.seal(&bare)?)?;
+    }
+    Ok(())
+}
+
 /// Where the gateway of the device in this folder was when it last answered.
 #[must_use]
 pub fn last_gateway(data_dir: &Path) -> Option<String> {
@@ -107,6 +119,12 @@ pub(crate) fn keep_gateway(dir: &DataDir, address: &str) {
     {
         tracing::warn!(%error, "the gateway's address could not be kept");
     }
+}
+
+/// Forgets it.
+pub(crate) fn forget_gateway(dir: &DataDir) {
+    // There may be none, and it is no secret.
+    fs::remove_file(dir.path().join(GATEWAY)).ok();
 }
 
 /// A maker's public key as its file has it: 64 hex digits.

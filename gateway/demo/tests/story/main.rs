@@ -32,6 +32,7 @@ mod plain;
 mod proof;
 mod provision;
 mod provision_patient;
+mod provision_wearable;
 mod releases;
 mod restart;
 mod restore;

@@ -25,7 +25,7 @@ use wearable_core::{
 use super::DeviceError;
 use crate::{
     flash::{Durable, FileFlash, PAGE, Trouble},
-    identity::{FLASH, Identity, IdentityError, MAKER, keep_gateway, parse_maker},
+    identity::{FLASH, Identity, IdentityError, MAKER, forget_gateway, keep_gateway, parse_maker, seal_keys},
 };
 
 /// What the simulator is, to firmware images.
@@ -122,6 +122,16 @@ impl Board {
     /// Keeps where the gateway is.
     pub(super) fn keep_gateway(&self, address: &str) {
         keep_gateway(&self.dir, address);
+    }
+
+    /// Forgets that.
+    pub(super) fn forget_gateway(&self) {
+        forget_gateway(&self.dir);
+    }
+
+    /// From now on its folder opens on this machine only.
+    pub(super) fn seal(&self) -> Result<(), IdentityError> {
+        seal_keys(&self.dir)
     }
 
     /// The hand that makes trouble with the flash.

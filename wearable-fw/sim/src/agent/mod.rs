@@ -24,6 +24,10 @@ use protocol::{
     id::{DeviceId, InvalidId, WearableName},
     pairing::code::PairingCode,
 };
+use provision::{
+    device::{ActionError, Flags},
+    seal::MachineKey,
+};
 use thiserror::Error;
 use tokio::{
     sync::{mpsc, watch},
@@ -45,6 +49,8 @@ use crate::{
     scenario::Scenario,
 };
 
+/// The port for wearables of a gateway on this machine.
+pub const DEFAULT_GATEWAY: &str = "127.0.0.1:7301";
 /// Between two tries after a refusal.
 pub const REFUSED_WAIT: Duration = Duration::from_secs(60);
 
@@ -101,9 +107,13 @@ pub struct DeviceConfig {
     pub name: WearableName,
     /// `HOST:PORT` of the gateway's port for wearables.
     pub gateway: String,
+    /// Whether its person said that: then it goes before the address that it was provisioned with.
+    pub is_gateway_chosen: bool,
     pub data_dir: PathBuf,
     /// Pair first, even if it is paired: the buttons are pressed at the start.
     pub pairing: Option<Pairing>,
+    /// Whether it shows a QR code at the start; and whenever it does, where it listens and for how long.
+    pub provision: Flags,
     /// Whether somebody is there to press buttons: then it goes on without a gateway, and after a pairing that failed.
     pub attended: bool,
     /// Whether it answers on a control socket in its data folder.
@@ -138,7 +148,9 @@ impl DeviceConfig {
             name,
             gateway,
             data_dir,
+            is_gateway_chosen: true,
             pairing: None,
+            provision: Flags::default(),
             attended: false,
             control: false,
             recording: None,
@@ -195,7 +207,7 @@ pub enum DeviceError {
     Replay(#[from] ReplayError),
     /// It was never paired, and nobody is there to press its button.
     #[error(
-        "this wearable is not paired yet; ask the clinic for a code and start with --pair CODE, or start with --show-code and enter the code at the gateway"
+        "this wearable is not paired yet; ask the clinic for a code and start with --pair CODE, or start with --show-code and enter the code at the gateway, or with --provision for a QR code"
     )]
     Unpaired,
     /// The gateway revoked this device, and said so in a session.
@@ -211,6 +223,17 @@ pub enum DeviceError {
         "pairing ended without a gateway: a code is good for ten minutes and three tries; start again with a new code"
     )]
     PairingOver,
+    /// It cannot show a code.
+    #[error(transparent)]
+    Provision(#[from] ActionError),
+    /// Its provisioning failed for good.
+    #[error("{0} For a new code, start again with --provision.")]
+    NotProvisioned(String),
+    /// A factory reset, and nobody is there to go on.
+    #[error(
+        "this wearable was reset: keys, configuration and samples are erased; to use it again, start with --provision"
+    )]
+    Erased,
 }
 
 impl DeviceError {
@@ -220,11 +243,19 @@ impl DeviceError {
         match self {
             Self::Folder(error) => error.exit(),
             Self::Control(stop) => Stop::exit_of(stop),
-            Self::Identity(_) | Self::Boot(_) | Self::NoImage | Self::Unpaired | Self::Revoked => {
-                Exit::Configuration
-            }
+            Self::Identity(_)
+            | Self::Boot(_)
+            | Self::NoImage
+            | Self::Unpaired
+            | Self::Revoked
+            | Self::Erased => Exit::Configuration,
             Self::Replay(_) => Exit::Usage,
-            Self::Flash(_) | Self::Hardware(_) | Self::PairingRefused(_) | Self::PairingOver => Exit::Failed,
+            Self::Flash(_)
+            | Self::Hardware(_)
+            | Self::PairingRefused(_)
+            | Self::PairingOver
+            | Self::Provision(_)
+            | Self::NotProvisioned(_) => Exit::Failed,
         }
     }
 }
@@ -256,6 +287,9 @@ impl Device {
 /// # Errors
 /// [`DeviceError`]: a folder that cannot be used, a recording that does not fit, or no pairing.
 pub fn start(config: DeviceConfig) -> Result<Device, DeviceError> {
+    if config.provision.provision {
+        MachineKey::own().map_err(IdentityError::from)?;
+    }
     let patient = Patient::new(config.recording, config.scenario, config.seed)?.worn_for(config.worn);
     let wearer = Wearer::new(patient)?;
     let dir = DataDir::open(&config.data_dir)?;
@@ -269,7 +303,8 @@ pub fn start(config: DeviceConfig) -> Result<Device, DeviceError> {
     };
     let board = board::Board::open(dir, made)?;
     let (device, report) = board.boot(run::SWITCH, clock.now())?;
-    if report.mode == Mode::Unprovisioned && config.pairing.is_none() && !config.attended {
+    let pairs = config.pairing.is_some() || config.provision.provision;
+    if report.mode == Mode::Unprovisioned && !pairs && !config.attended {
         return Err(DeviceError::Unpaired);
     }
     let socket = config.control.then(|| ControlSocket::bind(&config.data_dir)).transpose();
@@ -284,6 +319,8 @@ pub fn start(config: DeviceConfig) -> Result<Device, DeviceError> {
     let settings = run::Settings {
         gateway: config.gateway,
         radio: Radio::start(&config.data_dir, config.radio, device.network(), wires.for_radio()),
+        is_gateway_chosen: config.is_gateway_chosen,
+        provision: config.provision,
         speed,
         samples: config.samples,
         pairing: config.pairing,

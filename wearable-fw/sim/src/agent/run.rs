@@ -1,9 +1,12 @@
 //! The device's loop: what comes goes into the core; what the core wants is carried out. Decides nothing about the
 //! protocol; owns only the passing of time and what people and scenarios do.
 
+mod provisioning;
+
 use std::time::Duration;
 
 use protocol::{status::Battery, time::Monotonic, waveform::Signal};
+use provision::device::Flags;
 use tokio::{
     sync::{mpsc, oneshot},
     task::JoinSet,
@@ -15,6 +18,7 @@ use wearable_core::{
     sensing::quantities,
 };
 
+use self::provisioning::Provisioning;
 use super::{
     DeviceError, DeviceEvent, Ended, Order, Pairing, Speed,
     board::{Board, Wearable},
@@ -44,6 +48,8 @@ const STEP_MS: u32 = 1_000;
 pub(super) struct Settings {
     pub(super) gateway: String,
     pub(super) radio: Radio,
+    pub(super) is_gateway_chosen: bool,
+    pub(super) provision: Flags,
     pub(super) speed: Speed,
     pub(super) samples: Option<u64>,
     pub(super) pairing: Option<Pairing>,
@@ -63,6 +69,9 @@ pub(super) struct Runner {
     board: Board,
     device: Wearable,
     cable: Cable,
+    provisioning: Provisioning,
+    /// Why it ends, once its last words are out.
+    over: Option<DeviceError>,
     farewells: JoinSet<()>,
     wearer: Wearer,
     wires: Wires,
@@ -88,7 +97,10 @@ impl Runner {
         wires: Wires,
         clock: BoardClock,
     ) -> Self {
+        let name = wires.state.borrow().name.clone();
         Self {
+            provisioning: Provisioning::new(device.id(), name, settings.provision),
+            over: None,
             cable: Cable::new(settings.gateway.clone()),
             settings,
             board,
@@ -115,25 +127,36 @@ impl Runner {
     ) -> Result<Ended, DeviceError> {
         self.wires.tell(DeviceEvent::Found(report));
         self.set_battery(100);
+        self.begin_provisioning();
         self.press_to_pair();
         let mut sampling = Sampling::at(self.settings.speed);
         loop {
             self.settle()?;
+            self.provision().await?;
             self.publish();
+            if let Some(error) = self.over.take().or_else(|| self.dead_end()) {
+                self.settings.radio.hotspot.stop().await;
+                self.farewells.join_all().await;
+                return Err(error);
+            }
+            if std::mem::take(&mut self.provisioning.owes_sample) {
+                sampling = Sampling::at(self.settings.speed);
+            }
             if self.is_delivered() {
                 return self.end(Ended::Delivered).await;
             }
             let due = self.due().map(|due| self.clock.until(due));
-            let may_sample = self.may_sample();
+            let sample = self.may_sample().then_some(&mut sampling);
             // Only the waits are raced; what follows runs to its end.
-            let wake =
-                Wake::next(&mut orders, &mut self.cable, due, may_sample.then_some(&mut sampling)).await;
+            let wake = Wake::next(&mut orders, &mut self.cable, due, sample, self.provisioning.next()).await;
             match wake {
                 Wake::Order(None | Some(Order { act: Act::Stop, .. })) => {
                     return self.end(Ended::Stopped).await;
                 }
                 Wake::Order(Some(Order { act, done })) => self.carry_out(act, done)?,
                 Wake::Network(arrival) => self.arrive(arrival),
+                Wake::Provisioning(Some(push)) => self.adopt(*push),
+                Wake::Provisioning(None) => {}
                 Wake::TimeOut => self.time_out()?,
                 Wake::SampleDue => {
                     if !self.sample()? && matches!(sampling, Sampling::Unlimited) {
@@ -174,7 +197,7 @@ impl Runner {
 
     fn due(&self) -> Option<Monotonic> {
         let released = self.pressed.as_ref().map(|pressed| pressed.until);
-        self.device.poll_timeout().into_iter().chain(released).min()
+        self.device.poll_timeout().into_iter().chain(released).chain(self.provisioning_due()).min()
     }
 
     async fn end(mut self, ended: Ended) -> Result<Ended, DeviceError> {
@@ -198,8 +221,12 @@ impl Runner {
                 self.hear(event)?;
                 continue;
             }
+            if let Some(order) = self.device.poll_order() {
+                self.obey(&order);
+                continue;
+            }
             match self.device.poll_link(self.clock.now()) {
-                LinkWish::Dial => self.cable.dial(self.device.gateway().map(|pinned| pinned.gateway)),
+                LinkWish::Dial => self.dial(),
                 LinkWish::HangUp => {
                     self.send();
                     self.farewells.spawn(self.cable.hang_up());
@@ -220,13 +247,15 @@ impl Runner {
 
     fn hear(&mut self, event: Event) -> Result<(), DeviceError> {
         self.settings.radio.hear(&event, self.device.network());
-        let end = self.end_by(&event);
+        self.follow(&event);
+        self.over = self.over.take().or_else(|| self.end_by(&event));
         match &event {
             Event::Session { .. } => {
                 self.lost_because = None;
                 self.board.keep_gateway(self.cable.is_right());
             }
             Event::Disconnected(why) => self.lost_because = Some(why.clone()),
+            Event::ResetDone if self.over.is_some() => self.over = Some(DeviceError::Erased),
             Event::Restart => {
                 self.wires.tell(DeviceEvent::Device(event));
                 self.device.shut_down(self.clock.now());
@@ -239,12 +268,12 @@ impl Runner {
             self.settings.pairing = None;
         }
         self.wires.tell(DeviceEvent::Device(event));
-        end.map_or(Ok(()), Err)
+        Ok(())
     }
 
     /// Whether it is of no use to go on, with nobody there who could press a button.
     fn end_by(&self, event: &Event) -> Option<DeviceError> {
-        if self.settings.attended {
+        if self.settings.attended || self.provisioning.is_open() {
             return None;
         }
         match (event, self.settings.pairing) {
@@ -298,6 +327,7 @@ impl Runner {
         self.device = device;
         self.settings.radio.hotspot.close();
         self.settings.radio.follow(self.device.network());
+        self.power_provisioning();
         self.wearer.restart()?;
         self.set_battery(self.battery);
         self.wires.tell(DeviceEvent::Booted { why, report });
@@ -365,6 +395,10 @@ impl Runner {
     // What is done to it.
 
     fn carry_out(&mut self, act: Act, done: Done) -> Result<(), DeviceError> {
+        if let Act::Provision(action) = act {
+            self.provisioning.asked.push_back((action, done));
+            return Ok(());
+        }
         if let Act::Person(Person::Press(millis)) = act {
             let now = self.clock.now();
             if let Some(pressed) = &self.pressed {
@@ -399,7 +433,7 @@ impl Runner {
                 Ok(scenario) => self.wearer.set_scenario(scenario)?,
                 Err(error) => return Ok(Err(error.to_string())),
             },
-            Act::Person(Person::Press(_)) | Act::Stop => {}
+            Act::Person(Person::Press(_)) | Act::Provision(_) | Act::Stop => {}
             Act::Person(Person::Twice) => {
                 [true, false, true, false].into_iter().for_each(|down| self.device.button(down, now));
             }
@@ -436,11 +470,13 @@ impl Runner {
 
     /// Shows how things stand.
     fn publish(&mut self) {
+        let provisioning = self.tell_provisioning();
         let faults = *self.wearer.faults();
         let (device, uplink) = (&self.device, self.device.uplink());
         self.wires.state.send_modify(|state| {
             state.mode = device.mode();
             state.doctor = device.gateway().map(|gateway| gateway.doctor.clone());
+            state.provisioning = Some(provisioning);
             state.code = device.code();
             state.refusal = device.refusal().map(ToOwned::to_owned);
             state.lost_because.clone_from(&self.lost_because);

@@ -5,6 +5,7 @@ use protocol::{
     id::{DeviceId, DoctorId, Seq, WearableName},
     pairing::code::PairingCode,
 };
+use provision::view::View;
 use tokio::sync::oneshot;
 use wearable_core::{
     device::{BootReport, Event},
@@ -35,6 +36,8 @@ pub enum DeviceEvent {
     Taken(Seq),
     /// A sample could not be written down and is lost.
     NotStored(String),
+    /// How its provisioning stands: at the start, and when more than the countdown changes.
+    Provisioning(Box<View>),
     /// Somebody did this to it.
     Did(Act),
     /// Nobody read so many events in time.
@@ -55,6 +58,8 @@ pub struct DeviceState {
     pub doctor: Option<DoctorId>,
     /// The code to enter at the gateway, while a window is open.
     pub code: Option<PairingCode>,
+    /// How its provisioning stands, as soon as it runs.
+    pub provisioning: Option<View>,
     /// How the last try was refused, until a try ends in another way. Nobody vouches for it.
     pub refusal: Option<String>,
     /// Why there is no session, when there was one or a try.
@@ -99,6 +104,7 @@ impl DeviceState {
             mode,
             doctor: None,
             code: None,
+            provisioning: None,
             refusal: None,
             lost_because: None,
             switch: Switch::Working,

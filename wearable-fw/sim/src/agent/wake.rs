@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use provision::device::Push;
 use tokio::{
     sync::mpsc,
     time::{Interval, MissedTickBehavior, sleep},
@@ -15,6 +16,8 @@ pub(super) enum Wake {
     /// `None`: nobody can give one any more.
     Order(Option<Order>),
     Network(Arrival),
+    /// `None`: there is only something new to show or do.
+    Provisioning(Option<Box<Push>>),
     SampleDue,
     TimeOut,
 }
@@ -26,10 +29,12 @@ impl Wake {
         cable: &mut Cable,
         due: Option<Duration>,
         sampling: Option<&mut Sampling>,
+        provisioning: impl Future<Output = Self>,
     ) -> Self {
         tokio::select! {
             order = orders.recv() => Self::Order(order),
             arrival = cable.next() => Self::Network(arrival),
+            wake = provisioning => wake,
             () = timed_out(due) => Self::TimeOut,
             () = sample_due(sampling) => Self::SampleDue,
         }
@@ -82,11 +87,17 @@ mod tests {
         let (mut seen, mut sampling) = ([0; 4], Sampling::Unlimited);
         for _ in 0..EACH {
             give.try_send(crate::act::Act::Retry.into()).unwrap();
-            let wake = Wake::next(&mut orders, &mut cable, Some(Duration::ZERO), Some(&mut sampling));
+            let wake = Wake::next(
+                &mut orders,
+                &mut cable,
+                Some(Duration::ZERO),
+                Some(&mut sampling),
+                std::future::pending(),
+            );
             seen[match wake.await {
                 Wake::Order(_) => 0,
                 Wake::Network(_) => 1,
-                Wake::TimeOut => 2,
+                Wake::TimeOut | Wake::Provisioning(_) => 2,
                 Wake::SampleDue => 3,
             }] += 1;
         }

@@ -1,6 +1,7 @@
 //! The menu: the twelve options of the first simulator by their numbers, the new ones by numbers and letters. One table
 //! for what is shown and what a key does.
 
+use provision::device::Action;
 use wearable_core::mode::Switch;
 
 use crate::{
@@ -88,6 +89,7 @@ pub(super) fn option(letter: char, state: &DeviceState) -> Option<(&'static str,
             (to, Act::Person(Person::Slide { configuration }))
         }
         'y' => ("confirm", Act::Person(Person::Confirm)),
+        super::provisioning::KEY => ("provisioning", Act::Provision(Action::Show)),
         'r' => ("retry now", Act::Retry),
         'n' => {
             let plugged = state.condition.plugged;

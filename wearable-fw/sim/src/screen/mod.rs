@@ -4,6 +4,7 @@
 mod input;
 mod menu;
 mod plain;
+mod provisioning;
 mod trace;
 mod view;
 
@@ -15,6 +16,7 @@ use host::{
     signals::Signals,
     terminal::{Input, Page, has_colours, keys},
 };
+use provision::device::Action;
 use tokio::sync::{mpsc::Receiver, oneshot};
 use wearable_core::device::Event;
 
@@ -77,9 +79,12 @@ pub async fn show(mut device: Device, form: Form) -> anyhow::Result<Result<Ended
     let mut stopping = false;
     let mut events_open = true;
     let mut is_news = true;
+    let mut is_provisioning = false;
+    let mut shown_code = None;
     loop {
         let state: DeviceState = device.state.borrow_and_update().clone();
-        let screen = Screen { state, message: message.clone(), typed: typed.clone(), colours };
+        let screen =
+            Screen { state, message: message.clone(), typed: typed.clone(), is_provisioning, colours };
         let news_now = Some(&*message).filter(|_| std::mem::take(&mut is_news));
         face.show(&screen, news_now).context("cannot draw")?;
         tokio::select! {
@@ -88,20 +93,33 @@ pub async fn show(mut device: Device, form: Form) -> anyhow::Result<Result<Ended
                 return device.task.await.context("the device failed");
             },
             event = device.events.recv(), if events_open => match event {
+                // A new code brings its page to the front.
+                Some(DeviceEvent::Provisioning(view)) => if view.qr_code_data.is_some() && view.pairing_code != shown_code {
+                    (is_provisioning, shown_code) = (true, view.pairing_code);
+                },
                 Some(event) => if let Some(said) = news(&event, screen.state.refusal.as_deref()) {
+                    is_provisioning &= !matches!(event, DeviceEvent::Device(Event::Bound { .. }));
                     (message, is_news) = (said, true);
                 },
                 None => events_open = false,
             },
             entry = face.next(), if !stopping => {
                 let wish = match entry {
-                    Some(Entry::Input(key)) => typed.take(&key, &screen.state),
+                    Some(Entry::Input(key)) => match &screen.state.provisioning {
+                        Some(view) if is_provisioning => {
+                            let wish = provisioning::take(&key, view);
+                            is_provisioning = wish.is_some();
+                            wish.unwrap_or(Wish::Nothing)
+                        }
+                        _ => typed.take(&key, &screen.state),
+                    },
                     Some(Entry::Line(line)) => Plain::take(&line, &screen)?,
                     None => Wish::Act(Act::Stop),
                 };
                 is_news = !matches!(wish, Wish::Nothing);
                 match wish {
                     Wish::Act(Act::Stop) => stopping = true,
+                    Wish::Act(Act::Provision(Action::Show)) => is_provisioning = true,
                     Wish::Act(act) => message = order(&device, act).await,
                     Wish::Wrong(said) => message = said,
                     Wish::Nothing => {}

@@ -1,17 +1,18 @@
 //! The same in sentences: what the picture would show is said when it changes, and lines are typed in the place of keys.
 
-use std::io;
+use std::io::{self, Write};
 
 use host::{
     Clock,
     plain::{Lines, Teller, print},
 };
+use provision::{device::Action, view::View};
 use ratatui::{
     crossterm::event::{KeyCode, KeyEvent, KeyModifiers},
     text::Line,
 };
 
-use super::{Input, Screen, Typed, Wish, menu};
+use super::{Input, Screen, Typed, Wish, menu, provisioning};
 use crate::{act::Act, agent::DeviceState};
 
 const HELP: &str =
@@ -24,11 +25,19 @@ pub(super) struct Plain {
     clock: Clock,
     /// What its person was told to know or do.
     notice: Option<Vec<String>>,
+    /// How its provisioning stood, without what changes by itself.
+    provisioning: Option<View>,
 }
 
 impl Plain {
     pub(super) fn open() -> Self {
-        Self { lines: Lines::typed(), teller: Teller::default(), clock: Clock::start(), notice: None }
+        Self {
+            lines: Lines::typed(),
+            teller: Teller::default(),
+            clock: Clock::start(),
+            notice: None,
+            provisioning: None,
+        }
     }
 
     /// Says what is new. `message`: what just happened, if something did.
@@ -40,6 +49,13 @@ impl Plain {
         }
         if let Some(message) = message.filter(|message| !message.is_empty()) {
             self.teller.say(now, message)?;
+        }
+        if let Some(view) = &screen.state.provisioning {
+            let lasting = View { expiration_time: 0, qr_code_data: None, ..view.clone() };
+            // The window of the button has its notice.
+            if self.provisioning.replace(lasting.clone()) != Some(lasting) && screen.state.code.is_none() {
+                provisioning::sentences(view).iter().try_for_each(|line| self.teller.say(now, line))?;
+            }
         }
         let notice: Vec<String> = screen.notice().iter().map(sentence).collect();
         let said = self.notice.replace(notice.clone()).unwrap_or_default();
@@ -56,11 +72,17 @@ impl Plain {
             }
             "?" | "help" => {
                 menu::lines(&screen.state).iter().try_for_each(|line| print(line))?;
+                screen.state.provisioning.iter().try_for_each(|view| print(&provisioning::offer(view)))?;
                 print("Type a number, a letter or words such as: finger off")?;
                 Ok(Wish::Nothing)
             }
             "quit" => Ok(Wish::Act(Act::Stop)),
-            line => Ok(wish(line, &screen.state)),
+            line => match (wish(line, &screen.state), &screen.state.provisioning) {
+                (Wish::Act(Act::Provision(Action::Show)), Some(view)) => {
+                    writeln!(io::stdout(), "{}", view.printed()).map(|()| Wish::Nothing)
+                }
+                (wish, _) => Ok(wish),
+            },
         }
     }
 }

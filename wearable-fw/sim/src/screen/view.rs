@@ -8,6 +8,7 @@ use protocol::{
     time::Readable,
     vitals::{KnownQuantity, Quantity},
 };
+use provision::state::State;
 use ratatui::{
     Frame,
     layout::{Constraint, Layout},
@@ -20,7 +21,7 @@ use wearable_core::{
     sensing::quantities,
 };
 
-use super::{input::Typed, menu, trace::trace};
+use super::{input::Typed, menu, provisioning, trace::trace};
 use crate::agent::DeviceState;
 
 /// Everything that the picture depends on.
@@ -31,6 +32,8 @@ pub struct Screen {
     pub message: String,
     /// What is being typed.
     pub typed: Typed,
+    /// Whether the page for provisioning is in front.
+    pub is_provisioning: bool,
     /// Whether colours are wanted.
     pub colours: bool,
 }
@@ -44,7 +47,13 @@ const MENU: u16 = 13;
 
 pub fn draw(frame: &mut Frame<'_>, screen: &Screen) {
     let title = format!(" SIMULATED wearable {} - not a medical device ", screen.state.name);
-    let block = Block::bordered().title(Line::styled(title, screen.style(Color::Yellow)));
+    let title = Line::styled(title, screen.style(Color::Yellow));
+    let offer = match &screen.state.provisioning {
+        Some(view) if screen.is_provisioning => return provisioning::draw(frame, title, screen, view),
+        Some(view) => format!(" {} ", provisioning::offer(view)),
+        None => String::new(),
+    };
+    let block = Block::bordered().title(title).title_bottom(offer);
     let inner = block.inner(frame.area());
     frame.render_widget(block, frame.area());
     let notice = screen.notice();
@@ -163,7 +172,9 @@ impl Screen {
             Line::styled(said, self.style(Color::Cyan))
         });
         let refusal = state.refusal.clone().map(|refusal| Line::styled(refusal, self.style(Color::Red)));
-        let todo = (state.mode == Mode::Unprovisioned && state.refusal.is_none()).then(|| {
+        let is_idle =
+            state.provisioning.as_ref().is_none_or(|view| view.provisioning_state == State::NotProvisioned);
+        let todo = (state.mode == Mode::Unprovisioned && is_idle && state.refusal.is_none()).then(|| {
             Line::styled(
                 "Not paired: hold the button (j) to open a pairing window.",
                 self.style(Color::Yellow),
@@ -285,10 +296,17 @@ fn in_words(reason: Reason) -> String {
 #[cfg(test)]
 mod tests {
     use protocol::id::{DeviceId, Seq};
-    use ratatui::{Terminal, backend::TestBackend, buffer::Buffer};
+    use ratatui::{Terminal, backend::TestBackend, buffer::Buffer, crossterm::event::KeyCode};
 
     use super::*;
-    use crate::{act::Name, agent::Speed, patient::Patient, sampling::Wearer, scenario::Scenario};
+    use crate::{
+        act::Name,
+        agent::Speed,
+        patient::Patient,
+        sampling::Wearer,
+        scenario::Scenario,
+        screen::{Input, Wish},
+    };
 
     fn screen(scenario: &str, seconds: usize) -> Screen {
         let scenario = Scenario::load(scenario).unwrap();
@@ -303,7 +321,13 @@ mod tests {
             ..DeviceState::new("W001".parse().unwrap(), id, mode, Name::of("normal"), Speed::REAL)
         };
         (0..seconds).for_each(|_| state.pass(wearer.next_second().1));
-        Screen { state, message: String::new(), typed: Typed::default(), colours: true }
+        Screen {
+            state,
+            message: String::new(),
+            typed: Typed::default(),
+            is_provisioning: false,
+            colours: true,
+        }
     }
 
     fn drawn(screen: &Screen, width: u16, height: u16) -> (String, Buffer) {
@@ -420,6 +444,29 @@ mod tests {
         screen.state.doctor = None;
         let (text, _) = drawn(&screen, 80, 24);
         assert!(text.contains("Unprovisioned") && text.contains("hold the button (j)"), "{text}");
+    }
+
+    #[test]
+    fn who_has_no_certificate_is_offered_one_and_the_page_takes_only_the_keys_that_it_shows() {
+        let view = provision::view::View {
+            provisioning_state: State::Provisioned,
+            pairing_code: None,
+            qr_code_data: None,
+            expiration_time: 0,
+            error_message: None,
+            is_provisioned: true,
+            server_url: None,
+            certificate_status: provision::certificate::Status::None,
+            certificate_expires_at: None,
+        };
+        let mut screen = screen("normal", 1);
+        screen.state.provisioning = Some(view.clone());
+        assert!(drawn(&screen, 80, 24).0.contains("g provisioning: paired without a certificate"));
+        screen.is_provisioning = true;
+        assert!(drawn(&screen, 80, 24).0.contains("[s]"));
+        let press = |letter| provisioning::take(&Input::Key(KeyCode::Char(letter).into()), &view);
+        let start = Wish::Act("provision start".parse().unwrap());
+        assert_eq!(['s', 'c', 'g'].map(press), [Some(start), Some(Wish::Nothing), None]);
     }
 
     #[test]

@@ -1,0 +1,219 @@
+//! A wearable's provisioning when it is not the first, or does not go well: what it keeps, and what it loses.
+
+use std::{fs, os::unix::fs::PermissionsExt};
+
+use serde_json::{Value, json};
+
+use crate::{
+    releases,
+    support::{Program, Said, Spot, Ward},
+    vitals::{has_no_gap, more_acknowledgements},
+};
+
+fn open(options: &[&str]) -> Ward {
+    let ward = Ward::open_with(options);
+    ward.verb(&["patient", "add", "P001"]).ended(0, &[]);
+    ward
+}
+
+/// It is told no address.
+fn start(spot: &Spot, more: &[&str]) -> Program {
+    spot.start("wearable", &[&["--name", "W001", "--headless", "--speed", "10"], more].concat())
+}
+
+fn ctl(spot: &Spot, words: &str) -> Said {
+    spot.run("wearable", &["ctl", "--json", words])
+}
+
+fn view(spot: &Spot) -> Value {
+    ctl(spot, "provision show").json().clone()
+}
+
+#[track_caller]
+fn reaches(wearable: &Program, state: &str) -> Value {
+    wearable.wait(&json!({"event": "provisioning", "provisioningState": state}))
+}
+
+fn scan(ward: &Ward, shown: &Value) -> Said {
+    ward.verb(&["provision", "scan", shown["qrCodeData"].as_str().unwrap(), "--patient", "P001"])
+}
+
+fn provisioned(ward: &Ward, more: &[&str]) -> Program {
+    let wearable = start(&ward.spot, &[&["--provision"], more].concat());
+    scan(ward, &reaches(&wearable, "ReadyToPair")).ended(0, &[]);
+    reaches(&wearable, "Provisioned");
+    wearable
+}
+
+fn reprovision(ward: &Ward, wearable: &Program) -> Said {
+    ward.verb(&["provision", "reprovision", "W001", "--yes"]).ended(0, &[]);
+    let shown = reaches(wearable, "Reprovisioning");
+    more_acknowledgements(wearable, 2);
+    scan(ward, &shown)
+}
+
+#[track_caller]
+fn goes_on_without_a_gap(ward: &Ward, wearable: &Program) {
+    more_acknowledgements(wearable, 3);
+    has_no_gap(&ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]));
+}
+
+#[test]
+fn a_reprovisioning_loses_no_sample_and_later_starts_need_no_address() {
+    let ward = open(&[]);
+    let wearable = provisioned(&ward, &[]);
+    reprovision(&ward, &wearable).ended(0, &[]);
+    goes_on_without_a_gap(&ward, &wearable);
+    wearable.kill();
+    // As if power had failed before this was written.
+    fs::remove_file(ward.spot.path().join("wearable-W001/gateway")).unwrap();
+    let wearable = start(&ward.spot, &[]);
+    assert_eq!(reaches(&wearable, "Provisioned")["serverUrl"], format!("tcp://{}", ward.wearables));
+    more_acknowledgements(&wearable, 1);
+}
+
+#[test]
+fn a_failed_connection_test_keeps_the_old_pairing_and_its_folder_unsealed() {
+    let ward = open(&["--address", "127.9.9.9"]);
+    let wearable = ward.pair_wearable("W001", "P001", &["--speed", "10"]);
+    let before = reaches(&wearable, "Provisioned");
+    reprovision(&ward, &wearable).ended(1, &["Connection Test Failed"]);
+    let failed = reaches(&wearable, "Error");
+    assert_eq!((&failed["isProvisioned"], &failed["serverUrl"]), (&json!(true), &before["serverUrl"]));
+    goes_on_without_a_gap(&ward, &wearable);
+    assert_eq!(ctl(&ward.spot, "provision cancel").json()["provisioningState"], "Provisioned");
+    assert_eq!(fs::read(ward.spot.path().join("wearable-W001/storage-key")).unwrap().len(), 32);
+}
+
+#[test]
+fn a_new_wearable_that_nobody_attends_ends_only_when_no_gateway_can_retry() {
+    let ward = open(&["--address", "127.9.9.9"]);
+    let wearable = start(&ward.spot, &["--provision"]);
+    scan(&ward, &reaches(&wearable, "ReadyToPair")).ended(1, &["Connection Test Failed"]);
+    for _ in 0..2 {
+        ward.verb(&["provision", "retry"]).ended(1, &["Connection Test Failed"]);
+    }
+    wearable.end().ended(1, &["Connection Test Failed", "--provision"]);
+    start(&Spot::new(), &["--provision", "--code-lifetime", "1s"]).end().ended(1, &["Pairing Code Expired"]);
+}
+
+#[test]
+fn a_power_cut_after_the_configuration_is_kept_does_not_stop_the_provisioning() {
+    // The first two writes keep it; without them there is nothing to go on with.
+    for write in 3..=9 {
+        let ward = open(&[]);
+        let wearable = start(&ward.spot, &["--provision"]);
+        let shown = reaches(&wearable, "ReadyToPair");
+        ctl(&ward.spot, &format!("power-cut {write}")).ended(0, &[]);
+        scan(&ward, &shown).ended(0, &[]);
+        wearable.wait(&json!({"event": "boot", "reason": "power cut"}));
+        more_acknowledgements(&wearable, 1);
+        assert_eq!(view(&ward.spot)["provisioningState"], "Provisioned", "write {write}");
+    }
+}
+
+#[test]
+fn a_provisioned_folder_is_private_and_opens_on_no_other_machine() {
+    let ward = open(&[]);
+    provisioned(&ward, &["--samples", "1"]).end().ended(0, &[]);
+    for file in fs::read_dir(ward.spot.path().join("wearable-W001")).unwrap().map(Result::unwrap) {
+        assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600, "{file:?}");
+    }
+    let id = ward.spot.path().join("machine-id");
+    let elsewhere = |arguments: &[&str]| {
+        let mut command = ward.spot.command("wearable", arguments);
+        command.env("VITALWARD_MACHINE_ID", &id);
+        Program::start(command, None).end()
+    };
+    elsewhere(&["--name", "W002", "--provision"]).ended(78, &["no id to seal keys to"]);
+    fs::write(&id, "the id of another machine").unwrap();
+    elsewhere(&[]).ended(78, &["sealed to another machine"]);
+    start(&ward.spot, &["--samples", "1"]).end().ended(0, &[]);
+}
+
+#[test]
+fn a_rotated_certificate_is_kept_and_the_session_goes_on() {
+    let ward = open(&[]);
+    let wearable = provisioned(&ward, &[]);
+    // Certificates count in seconds, and these samples take more than one.
+    more_acknowledgements(&wearable, 15);
+    let before = view(&ward.spot);
+    ward.verb(&["cert", "rotate", "W001"]).ended(0, &[]);
+    let end = "certificateExpiresAt";
+    let after = wearable.wait_for("a later end", |line| line[end].as_str() > before[end].as_str());
+    goes_on_without_a_gap(&ward, &wearable);
+    assert_eq!(wearable.all(&json!({"event": "session"})).len(), 1);
+    wearable.kill();
+    assert_eq!(reaches(&start(&ward.spot, &[]), "Provisioned")[end], after[end]);
+}
+
+#[test]
+fn a_wearable_that_was_reset_is_not_provisioned_and_can_be_again() {
+    let ward = open(&[]);
+    let wearable = provisioned(&ward, &["--button"]);
+    ward.verb(&["provision", "reset", "W001", "--yes"]).ended(0, &[]);
+    assert_eq!(reaches(&wearable, "NotProvisioned")["serverUrl"], Value::Null);
+    scan(&ward, ctl(&ward.spot, "provision start").json()).ended(0, &[]);
+    goes_on_without_a_gap(&ward, &wearable);
+}
+
+#[test]
+fn a_factory_reset_is_answered_and_leaves_no_configuration_and_no_sample() {
+    let ward = open(&[]);
+    let wearable = provisioned(&ward, &[]);
+    ward.verb(&["provision", "factory-reset", "W001", "--yes"]).ended(0, &[]);
+    wearable.end().ended(78, &["erased"]);
+    assert!(!ward.spot.path().join("wearable-W001/gateway").exists());
+    let wearable = start(&ward.spot, &["--button"]);
+    assert_eq!(reaches(&wearable, "NotProvisioned")["certificateExpiresAt"], Value::Null);
+    assert_eq!(ctl(&ward.spot, "status").json()["waiting"], 0);
+}
+
+#[test]
+fn the_buttons_window_is_told_in_the_same_states_and_is_never_open_beside_the_other() {
+    let ward = open(&[]);
+    let wearable = ward.wearable("W001", &["--show-code"]);
+    let code = || ctl(&ward.spot, "status").json()["code"].clone();
+    assert_eq!(reaches(&wearable, "ReadyToPair")["pairingCode"], code());
+    ctl(&ward.spot, "provision start").ended(1, &["Ready to Pair"]);
+    assert_eq!(ctl(&ward.spot, "provision cancel").json()["provisioningState"], "NotProvisioned");
+    assert_eq!(code(), Value::Null);
+
+    let shown = ctl(&ward.spot, "provision start");
+    ctl(&ward.spot, "button hold 2.1").ended(0, &[]);
+    assert_eq!(view(&ward.spot)["pairingCode"], code());
+    scan(&ward, shown.json()).ended(1, &["Network Error"]);
+    let shown = ctl(&ward.spot, "provision regenerate");
+    assert_eq!(code(), Value::Null);
+    scan(&ward, shown.json()).ended(0, &[]);
+}
+
+#[test]
+fn a_fleet_shows_its_codes_and_needs_neither_codes_nor_an_address_the_next_time() {
+    let ward = open(&[]);
+    let line = ["fleet", "--count", "2", "--seconds", "1", "--json", "--provision"];
+    let fleet = ward.spot.start("wearable", &line);
+    for shown in [reaches(&fleet, "ReadyToPair"), reaches(&fleet, "ReadyToPair")] {
+        scan(&ward, &shown).ended(0, &[]);
+    }
+    fleet.end().ended(0, &[]);
+    assert_eq!(ward.spot.run("wearable", &line[..6]).json()["sessions"], 2);
+}
+
+#[test]
+fn a_wearable_of_a_release_is_offered_the_step_and_keeps_its_settings() {
+    for release in releases::all() {
+        let (spot, data) = (Spot::new(), release.join("data.tar.xz"));
+        spot.run("tar", &["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()]).ended(0, &[]);
+        let ward = Ward::launched(spot, &[], &[]);
+        ward.verb(&["settings", "--wearable", "W001", "--sample", "2s", "--upload", "2s"]).ended(0, &[]);
+        let wearable = start(&ward.spot, &["--gateway", &ward.wearables]);
+        more_acknowledgements(&wearable, 1);
+        let offer = ward.spot.run("wearable", &["ctl", "provision", "show"]).text();
+        assert!(offer.contains("without a certificate"), "{offer}");
+        reprovision(&ward, &wearable).ended(0, &[]);
+        more_acknowledgements(&wearable, 2);
+        assert!(view(&ward.spot)["certificateExpiresAt"].is_string());
+        assert_eq!(ctl(&ward.spot, "status").json()["sample_ms"], 2_000);
+    }
+}

@@ -1,0 +1,308 @@
+//! Where the [`Provisioner`], which shows a code and takes the gateway's call, meets the core, which keeps and tests what was pushed.
+//! The configuration is the note of the core's binding. The window of the core's button is told in the same states, and only one of
+//! the two windows is ever open.
+
+use std::{collections::VecDeque, time::Duration};
+
+use host::Clock;
+use protocol::{
+    credential::ClientKind,
+    id::{ClientId, DeviceId, WearableName},
+    time::{Monotonic, UnixMillis},
+};
+use provision::{
+    configuration::{Configuration, server_url},
+    device::{Action, Flags, Provisioner, Push, Standing},
+    failure::Failure,
+    message::{Answer, Identity, Order, decode, encode},
+    seal::MachineKey,
+    state::{NotNow, State},
+    view::View,
+};
+use tokio::sync::mpsc;
+use wearable_core::{device::Event, mode::Mode};
+
+use super::{DeviceError, DeviceEvent, Done, Runner, Wake, answer};
+
+/// Between two looks at a countdown.
+const TICK: Duration = Duration::from_secs(1);
+
+pub(super) struct Provisioning {
+    provisioner: Provisioner,
+    pushes: mpsc::Receiver<Push>,
+    /// What waits for the loop's next round: opening a port is awaited.
+    pub(super) asked: VecDeque<(Action, Done)>,
+    /// It was started to be provisioned, and that is neither done nor cancelled.
+    is_wanted: bool,
+    /// No code was shown for that since power came.
+    owes_code: bool,
+    /// It has just got its first gateway, which waits for a sample.
+    pub(super) owes_sample: bool,
+    /// That of its binding.
+    configuration: Option<Configuration>,
+    /// The provisioner's view at the last look.
+    seen: View,
+    /// What was told last, without the countdown.
+    told: Option<View>,
+}
+
+impl Provisioning {
+    pub(super) fn new(id: DeviceId, serial: WearableName, flags: Flags) -> Self {
+        let identity =
+            Identity { id: Some(ClientId::Wearable(id)), serial, firmware: env!("CARGO_PKG_VERSION").into() };
+        let (provisioner, pushes) = Provisioner::new(identity, None, None, flags, Clock::start());
+        Self {
+            seen: provisioner.view(),
+            provisioner,
+            pushes,
+            asked: VecDeque::new(),
+            is_wanted: flags.provision,
+            owes_code: false,
+            owes_sample: false,
+            configuration: None,
+            told: None,
+        }
+    }
+
+    /// Waits for a push, or for something new to show. May be cancelled.
+    pub(super) async fn next(&mut self) -> Wake {
+        if !self.asked.is_empty() {
+            return Wake::Provisioning(None);
+        }
+        tokio::select! {
+            Some(push) = self.pushes.recv() => Wake::Provisioning(Some(Box::new(push))),
+            _ = self.provisioner.changed(&self.seen) => Wake::Provisioning(None),
+        }
+    }
+
+    /// Whether a gateway may still call.
+    pub(super) fn is_open(&self) -> bool {
+        self.provisioner.is_open()
+    }
+
+    fn state(&self) -> State {
+        self.provisioner.view().provisioning_state
+    }
+}
+
+impl Runner {
+    /// When the program starts.
+    pub(super) fn begin_provisioning(&mut self) {
+        self.provisioning.configuration = self.device.note().and_then(decode);
+        if let Some(configuration) = &self.provisioning.configuration
+            && !self.settings.is_gateway_chosen
+        {
+            self.cable.move_to(configuration.address());
+        }
+        self.power_provisioning();
+    }
+
+    /// Whenever power comes: no window is open, and a test that was cut off begins again.
+    pub(super) fn power_provisioning(&mut self) {
+        self.device.take_orders();
+        self.provisioning.provisioner.close();
+        self.provisioning.owes_code = true;
+        self.stand();
+        if self.device.tested_note().is_some() {
+            self.provisioning.provisioner.resume();
+        }
+    }
+
+    /// Follows the core's binding, however that changed.
+    fn stand(&mut self) {
+        let provisioning = &mut self.provisioning;
+        let before = std::mem::replace(&mut provisioning.configuration, self.device.note().and_then(decode));
+        let Some(configuration) = &provisioning.configuration else {
+            return provisioning.provisioner.stand(self.device.gateway().map(|_| Standing {
+                server_url: server_url(ClientKind::Wearable, self.cable.address()),
+                expires: None,
+                timestamp: UnixMillis(0),
+            }));
+        };
+        if let Err(error) = self.board.seal() {
+            tracing::error!(%error, "the keys are not sealed to this machine; the next start tries again");
+        }
+        if before.is_some_and(|before| before.timestamp == configuration.timestamp) {
+            return provisioning.provisioner.stand(Some(configuration.into()));
+        }
+        self.cable.move_to(configuration.address());
+        provisioning.provisioner.passed(configuration);
+        provisioning.is_wanted = false;
+        provisioning.owes_sample = !provisioning.seen.is_provisioned;
+    }
+
+    /// A configuration is tested at its own address and nowhere else.
+    pub(super) fn dial(&mut self) {
+        match self.device.tested_note().and_then(decode::<Configuration>) {
+            Some(tested) => self.cable.dial_at(tested.address()),
+            None => self.cable.dial(self.device.gateway().map(|pinned| pinned.gateway)),
+        }
+    }
+
+    pub(super) fn adopt(&mut self, Push { granted, configuration, .. }: Push) {
+        // Else its window was closed while it waited.
+        if self.provisioning.state() == State::Validating
+            && !self.device.adopt(granted, encode(&configuration), self.clock.now())
+        {
+            self.provisioning.provisioner.failed(Failure::Configuration);
+        }
+    }
+
+    /// What an event of the core means for provisioning.
+    pub(super) fn follow(&mut self, event: &Event) {
+        match event {
+            Event::Mode { to: Mode::PairingOpen, .. } | Event::ResetDone => {
+                self.provisioning.is_wanted = false;
+                self.provisioning.provisioner.close();
+                self.stand();
+            }
+            Event::Mode { to: Mode::Unprovisioned, .. } => {
+                if self.provisioning.state() == State::Error {
+                    self.provisioning.provisioner.close();
+                }
+                self.stand();
+            }
+            Event::Mode { from: Mode::Validating, .. } => {
+                self.stand();
+                // Had it passed, it would be further now.
+                if self.provisioning.state() == State::Validating && self.provisioning.pushes.is_empty() {
+                    self.provisioning.provisioner.failed(Failure::ConnectionTest);
+                }
+            }
+            Event::Session { .. } => {
+                // Its person said another address, and the gateway is there.
+                let server_url = server_url(ClientKind::Wearable, self.cable.address());
+                if let Some(kept) = self.provisioning.configuration.clone()
+                    && kept.server_url != server_url
+                {
+                    self.keep(&Configuration { server_url, ..kept });
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn keep(&mut self, configuration: &Configuration) -> bool {
+        let is_kept = self.device.keep_note(encode(configuration));
+        self.stand();
+        is_kept
+    }
+
+    /// Does what the gateway ordered in the session.
+    pub(super) fn obey(&mut self, order: &[u8]) {
+        let now = self.clock.now();
+        match decode(order) {
+            Some(Order::Show) if self.provisioning.state().is_ready() => {}
+            Some(Order::Show) => self.provisioning.asked.push_back((Action::Start, None)),
+            Some(Order::Erase) => {
+                self.device.answer_order(&encode(&Answer::Erasing), now);
+                self.device.factory_reset(now);
+                self.board.forget_gateway();
+            }
+            Some(Order::Certificate(certificate)) => match self.install(certificate) {
+                Ok(serial) => self.device.answer_order(&encode(&Answer::Installed(serial)), now),
+                Err(failure) => self.wires.tell(DeviceEvent::Device(Event::Refused(failure.to_string()))),
+            },
+            Some(Order::Renew) | None => {}
+        }
+    }
+
+    fn install(&mut self, certificate: Vec<u8>) -> Result<[u8; 16], Failure> {
+        let kept = self.provisioning.configuration.as_ref().ok_or(Failure::Certificate)?;
+        let (next, certificate) = kept.renewed(certificate, &kept.certificate()?.key)?;
+        if self.keep(&next) { Ok(certificate.serial) } else { Err(Failure::Configuration) }
+    }
+
+    /// Does what the command line, its person and its gateway have asked for.
+    pub(super) async fn provision(&mut self) -> Result<(), DeviceError> {
+        if self.provisioning.is_wanted && self.provisioning.owes_code && self.device.tested_note().is_none() {
+            self.provisioning.owes_code = false;
+            self.provisioning.provisioner.act(Action::Start).await?;
+        }
+        while let Some((action, done)) = self.provisioning.asked.pop_front() {
+            let outcome = self.take(action).await.map_err(|error| error.to_string());
+            self.settle()?;
+            self.publish();
+            match (outcome, done) {
+                (Err(why), None) => self.wires.tell(DeviceEvent::Device(Event::Refused(why))),
+                (outcome, done) => answer(done, outcome),
+            }
+        }
+        Ok(())
+    }
+
+    async fn take(&mut self, action: Action) -> anyhow::Result<()> {
+        let view = self.view();
+        let state = view.provisioning_state;
+        match action {
+            Action::Show => return Ok(()),
+            Action::Start if state == State::Error => {}
+            _ if view.buttons().iter().any(|(_, _, offered)| *offered == action) => {}
+            _ => return Err(NotNow(state).into()),
+        }
+        if action == Action::Cancel {
+            // If it is at rest, the window is the button's.
+            if !is_at_rest(&self.provisioning.seen) {
+                self.provisioning.provisioner.act(action).await?;
+            }
+            self.provisioning.is_wanted = false;
+        } else {
+            MachineKey::own()?;
+            let action = if is_at_rest(&self.provisioning.seen) { Action::Start } else { action };
+            self.provisioning.provisioner.act(action).await?;
+        }
+        self.settings.pairing = None;
+        self.device.cancel(self.clock.now());
+        Ok(())
+    }
+
+    /// How it stands, whichever way it is being paired.
+    fn view(&mut self) -> View {
+        let mut view = self.provisioning.provisioner.view();
+        self.provisioning.seen.clone_from(&view);
+        if !is_at_rest(&view) {
+            return view;
+        }
+        if let Some(until) = self.device.window_until() {
+            view.provisioning_state =
+                if view.is_provisioned { State::Reprovisioning } else { State::ReadyToPair };
+            view.pairing_code = self.device.code().map(|code| code.to_string());
+            view.expiration_time = self.clock.until(until).as_secs();
+        } else if self.device.mode() == Mode::Validating {
+            view.provisioning_state = State::Validating;
+        } else if self.device.mode() == Mode::Error {
+            view.provisioning_state = State::Error;
+            view.error_message = self.device.refusal().map(ToOwned::to_owned);
+        }
+        view
+    }
+
+    /// The view, told as an event if more than its countdown is new.
+    pub(super) fn tell_provisioning(&mut self) -> View {
+        let view = self.view();
+        let lasting = Some(View { expiration_time: 0, ..view.clone() });
+        if self.provisioning.told != lasting {
+            self.provisioning.told = lasting;
+            self.wires.tell(DeviceEvent::Provisioning(Box::new(view.clone())));
+        }
+        view
+    }
+
+    /// When to look again although nothing happens.
+    pub(super) fn provisioning_due(&self) -> Option<Monotonic> {
+        (!is_at_rest(&self.provisioning.seen) || self.device.code().is_some())
+            .then(|| self.clock.now() + TICK)
+    }
+
+    /// It failed, no gateway can try again, there is none to go back to, and nobody to ask for another code.
+    pub(super) fn dead_end(&self) -> Option<DeviceError> {
+        let why = self.provisioning.seen.error_message.as_ref()?;
+        let has_hope =
+            self.settings.attended || self.device.gateway().is_some() || self.provisioning.is_open();
+        (!has_hope).then(|| DeviceError::NotProvisioned(why.clone()))
+    }
+}
+
+const fn is_at_rest(view: &View) -> bool {
+    matches!(view.provisioning_state, State::NotProvisioned | State::Provisioned)
+}

@@ -1,0 +1,53 @@
+//! The page for provisioning: what it shows and what its keys mean, and the same in sentences.
+
+use host::terminal::Input;
+use provision::{certificate::Status, device::Action, state::State, view::View};
+use ratatui::{
+    Frame,
+    crossterm::event::KeyCode,
+    text::Line,
+    widgets::{Block, Borders},
+};
+
+use super::{Screen, Wish};
+use crate::act::Act;
+
+/// Leads to the page, and back.
+pub(super) const KEY: char = 'g';
+
+/// How the menu leads to it.
+pub(super) fn offer(view: &View) -> String {
+    if view.provisioning_state == State::Provisioned && view.certificate_status == Status::None {
+        format!("{KEY} provisioning: paired without a certificate; add one there")
+    } else {
+        format!("{KEY} provisioning: {}", view.provisioning_state)
+    }
+}
+
+/// Without a frame at the sides: the QR code needs the columns.
+pub(super) fn draw(frame: &mut Frame<'_>, title: Line<'_>, screen: &Screen, view: &View) {
+    let foot = format!(" Esc back  q quit  {}", screen.message);
+    let block = Block::new().borders(Borders::TOP | Borders::BOTTOM).title(title);
+    frame.render_widget(view, block.inner(frame.area()));
+    frame.render_widget(block.title_bottom(format!("{} ", foot.trim_end())), frame.area());
+}
+
+/// What a key means on the page; `None`: back to the menu.
+pub(super) fn take(input: &Input, view: &View) -> Option<Wish> {
+    let Input::Key(key) = input else { return Some(Wish::Nothing) };
+    let button = view.buttons().into_iter().find(|(letter, ..)| key.code.is_char(*letter));
+    match key.code {
+        KeyCode::Esc | KeyCode::Char(KEY) => None,
+        KeyCode::Char('c' | 'd') if !key.modifiers.is_empty() => Some(Wish::Act(Act::Stop)),
+        KeyCode::Char('q') => Some(Wish::Act(Act::Stop)),
+        _ => Some(button.map_or(Wish::Nothing, |(.., action)| Wish::Act(Act::Provision(action)))),
+    }
+}
+
+/// For whoever reads lines or has them read aloud: the QR code is only offered.
+pub(super) fn sentences(view: &View) -> Vec<String> {
+    let qr = view.qr_code_data.as_ref().map(|_| (KEY, "Print the QR code", Action::Show));
+    let buttons = qr.into_iter().chain(view.buttons());
+    let buttons = buttons.map(|(_, words, action)| format!("{words}: type {}", Act::Provision(action)));
+    view.sentences().into_iter().chain(buttons).collect()
+}
