@@ -11,7 +11,7 @@ use wearable_core::{
     mode::{EDGES, Mode, Switch},
 };
 
-use crate::world::World;
+use crate::{provisioning::push, world::World};
 
 const MOMENT: Duration = Duration::from_secs(90);
 
@@ -21,7 +21,7 @@ fn below(world: &mut World, bound: u64) -> u64 {
 
 fn act(world: &mut World) {
     let now = world.now();
-    match below(world, 17) {
+    match below(world, 19) {
         0 => world.hold(Duration::from_millis(300)),
         1 => world.hold(Duration::from_secs(3)),
         2 => {
@@ -64,6 +64,8 @@ fn act(world: &mut World) {
             let (id, now) = (world.id(), world.gateway_now());
             world.gateways[world.answers].revoke(&id, now);
         }
+        16 => push(world, 0, b"note"),
+        17 => world.device().cancel(now),
         _ => world.cut_one_in = below(world, 12),
     }
 }

@@ -15,7 +15,7 @@ use crate::{power::cuts, world::World};
 const MOMENT: Duration = Duration::from_secs(35);
 
 /// That gateway takes only the new key from now on.
-fn push(world: &mut World, gateway: usize, note: &[u8]) {
+pub(crate) fn push(world: &mut World, gateway: usize, note: &[u8]) {
     let login = LoginKey::Ed25519(SigningKey::generate(&mut world.rng));
     let identity = ClientIdentity { id: world.id(), login, receipts: None };
     world.gateways[gateway].enrol(&identity);
