@@ -45,11 +45,12 @@ fn provisioned(ward: &Ward, more: &[&str]) -> Program {
     wearable
 }
 
-fn reprovision(ward: &Ward, wearable: &Program) -> Said {
+/// So many acknowledgements come in the old session while the code is shown.
+fn reprovision(ward: &Ward, wearable: &Program, meanwhile: usize) -> Said {
     ward.verb(&["provision", "reprovision", "W001", "--yes"]).ended(0, &[]);
     let shown = reaches(wearable, "Reprovisioning");
-    more_acknowledgements(wearable, 2);
-    scan(ward, &shown)
+    more_acknowledgements(wearable, meanwhile);
+    ward.verb(&["provision", "scan", shown["qrCodeData"].as_str().unwrap()])
 }
 
 #[track_caller]
@@ -62,7 +63,7 @@ fn goes_on_without_a_gap(ward: &Ward, wearable: &Program) {
 fn a_reprovisioning_loses_no_sample_and_later_starts_need_no_address() {
     let ward = open(&[]);
     let wearable = provisioned(&ward, &[]);
-    reprovision(&ward, &wearable).ended(0, &[]);
+    reprovision(&ward, &wearable, 2).ended(0, &[]);
     goes_on_without_a_gap(&ward, &wearable);
     wearable.kill();
     // As if power had failed before this was written.
@@ -77,7 +78,7 @@ fn a_failed_connection_test_keeps_the_old_pairing_and_its_folder_unsealed() {
     let ward = open(&["--address", "127.9.9.9"]);
     let wearable = ward.pair_wearable("W001", "P001", &["--speed", "10"]);
     let before = reaches(&wearable, "Provisioned");
-    reprovision(&ward, &wearable).ended(1, &["Connection Test Failed"]);
+    reprovision(&ward, &wearable, 2).ended(1, &["Connection Test Failed"]);
     let failed = reaches(&wearable, "Error");
     assert_eq!((&failed["isProvisioned"], &failed["serverUrl"]), (&json!(true), &before["serverUrl"]));
     goes_on_without_a_gap(&ward, &wearable);
@@ -98,15 +99,20 @@ fn a_new_wearable_that_nobody_attends_ends_only_when_no_gateway_can_retry() {
 }
 
 #[test]
-fn a_power_cut_after_the_configuration_is_kept_does_not_stop_the_provisioning() {
-    // The first two writes keep it; without them there is nothing to go on with.
-    for write in 3..=9 {
+fn after_a_power_cut_at_any_write_it_shows_a_new_code_or_finishes_by_itself() {
+    for write in 1..=12 {
         let ward = open(&[]);
         let wearable = start(&ward.spot, &["--provision"]);
         let shown = reaches(&wearable, "ReadyToPair");
         ctl(&ward.spot, &format!("power-cut {write}")).ended(0, &[]);
-        scan(&ward, &shown).ended(0, &[]);
-        wearable.wait(&json!({"event": "boot", "reason": "power cut"}));
+        let line = ["provision", "scan", shown["qrCodeData"].as_str().unwrap(), "--patient", "P001"];
+        let scanning = ward.spot.start("gateway", &line);
+        if wearable.wait(&json!({"event": "boot", "reason": "power cut"}))["mode"] == "Unprovisioned" {
+            assert!(write <= 3, "two pages are erased, and the third write keeps it");
+            assert_ne!(reaches(&wearable, "ReadyToPair")["pairingCode"], shown["pairingCode"]);
+            continue;
+        }
+        scanning.end().ended(0, &[]);
         more_acknowledgements(&wearable, 1);
         assert_eq!(view(&ward.spot)["provisioningState"], "Provisioned", "write {write}");
     }
@@ -206,14 +212,13 @@ fn a_wearable_of_a_release_is_offered_the_step_and_keeps_its_settings() {
         let (spot, data) = (Spot::new(), release.join("data.tar.xz"));
         spot.run("tar", &["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()]).ended(0, &[]);
         let ward = Ward::launched(spot, &[], &[]);
-        ward.verb(&["settings", "--wearable", "W001", "--sample", "2s", "--upload", "2s"]).ended(0, &[]);
         let wearable = start(&ward.spot, &["--gateway", &ward.wearables]);
-        more_acknowledgements(&wearable, 1);
+        wearable.wait(&json!({"event": "session"}));
         let offer = ward.spot.run("wearable", &["ctl", "provision", "show"]).text();
         assert!(offer.contains("without a certificate"), "{offer}");
-        reprovision(&ward, &wearable).ended(0, &[]);
-        more_acknowledgements(&wearable, 2);
+        reprovision(&ward, &wearable, 0).ended(0, &[]);
+        wearable.wait(&json!({"event": "paired"}));
         assert!(view(&ward.spot)["certificateExpiresAt"].is_string());
-        assert_eq!(ctl(&ward.spot, "status").json()["sample_ms"], 2_000);
+        assert_eq!(ctl(&ward.spot, "status").json()["upload_ms"], 60_000);
     }
 }

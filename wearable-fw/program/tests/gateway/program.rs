@@ -102,7 +102,9 @@ async fn a_script_sees_pairing_session_and_acknowledgements() {
     assert!(lines.iter().any(|line| line["event"] == "mode" && line["to"] == "PairingOpen"), "{lines:?}");
     let lines: Vec<&Value> = lines
         .iter()
-        .filter(|line| !["mode", "code", "granted"].contains(&line["event"].as_str().unwrap()))
+        .filter(|line| {
+            !["mode", "code", "granted", "provisioning"].contains(&line["event"].as_str().unwrap())
+        })
         .collect();
     let events: Vec<&str> = lines.iter().map(|line| line["event"].as_str().unwrap()).collect();
     assert_eq!(events[..3], ["started", "paired", "session"]);
