@@ -3,7 +3,7 @@
 use std::sync::{Arc, atomic::Ordering};
 
 use axum::{
-    Json,
+    Json, RequestExt,
     body::{Body, to_bytes},
     extract::{FromRequestParts, Path, State},
     http::{
@@ -30,6 +30,9 @@ const KEPT_SECONDS: u32 = 400 * 24 * 3_600;
 
 /// Longest that an answer is waited for: a page asks again.
 const LONGEST_WAIT_MS: u64 = 60_000;
+
+/// Where a station's own program pairs a device.
+pub(super) const PAIR: &str = "/api/provisioning/pair";
 
 /// Somebody who has shown who they are.
 #[derive(Debug, Clone)]
@@ -75,6 +78,13 @@ impl From<Stop> for Refusal {
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
+        let (status, code) = self.coded();
+        (status, Json(json!({ "code": code, "error": self.0.to_string() }))).into_response()
+    }
+}
+
+impl Refusal {
+    fn coded(&self) -> (StatusCode, &str) {
         let Self(stop) = self;
         let code = stop.code().unwrap_or("failed");
         let status = match code {
@@ -85,10 +95,10 @@ impl IntoResponse for Refusal {
             "not_allowed" | "not_here" | "only_shown" | "old_copy" => StatusCode::FORBIDDEN,
             "unknown" | "no_such_staff" => StatusCode::NOT_FOUND,
             "storage" => StatusCode::SERVICE_UNAVAILABLE,
-            _ if Stop::exit_of(&stop) == Exit::Usage => StatusCode::BAD_REQUEST,
+            _ if Stop::exit_of(stop) == Exit::Usage => StatusCode::BAD_REQUEST,
             _ => StatusCode::CONFLICT,
         };
-        (status, Json(json!({ "code": code, "error": stop.to_string() }))).into_response()
+        (status, code)
     }
 }
 
@@ -115,7 +125,7 @@ async fn to_its_end<T: Send + 'static>(
     tokio::spawn(work).await.map_err(|error| Stop::new(Exit::Failed, error.to_string()))?
 }
 
-fn wrong(error: &impl ToString) -> Stop {
+pub(super) fn wrong(error: &impl ToString) -> Stop {
     Stop::new(Exit::Usage, error.to_string()).coded("usage")
 }
 
@@ -153,10 +163,47 @@ fn who(api: &Api, visitor: &Visitor) -> Value {
 /// A request of `api`: its verb is in the address, its fields are the body.
 pub(super) async fn ask(
     State(api): State<Arc<Api>>,
-    mut visitor: Visitor,
+    visitor: Visitor,
     Path(verb): Path<String>,
-    Json(mut fields): Json<Map<String, Value>>,
+    Json(fields): Json<Map<String, Value>>,
 ) -> Result<Response, Refusal> {
+    let (done, session) = carry_out(&api, visitor, &verb, fields).await?;
+    Ok((keep(&api, &session), Json(done)).into_response())
+}
+
+/// [`Request::ProvisionPair`] at [`PAIR`], where each answer says whether it is a `success`.
+pub(super) async fn pair(State(api): State<Arc<Api>>, mut request: axum::extract::Request) -> Response {
+    let paired = async {
+        // A stranger's body is not read.
+        let visitor: Visitor = request.extract_parts_with_state(&api).await?;
+        let fields = request.extract::<Json<Map<String, Value>>, _>().await;
+        let Json(mut fields) = fields.map_err(|error| wrong(&error.body_text()))?;
+        // All that a QR code says may be sent as it is: its token holds these, too.
+        for repeated in ["deviceSerial", "ipAddress", "expiresAt", "firmwareVersion"] {
+            fields.remove(repeated);
+        }
+        carry_out(&api, visitor, "provision_pair", fields).await
+    };
+    match paired.await {
+        Ok((job, session)) => {
+            let said = json!({ "success": true, "configuration": job.get("configuration") });
+            (keep(&api, &session), Json(said)).into_response()
+        }
+        Err(refusal) => {
+            let (status, code) = refusal.coded();
+            (status, Json(json!({ "success": false, "code": code, "error": refusal.0.to_string() })))
+                .into_response()
+        }
+    }
+}
+
+/// The answer, and the session as it is afterwards.
+async fn carry_out(
+    api: &Arc<Api>,
+    mut visitor: Visitor,
+    verb: &str,
+    mut fields: Map<String, Value>,
+) -> Result<(Value, Session), Refusal> {
     // Somebody else may do something once on a screen where another one is signed in.
     let login = fields.remove("login").map(serde_json::from_value::<Entry>).transpose();
     let login = login.map_err(|error| wrong(&error))?;
@@ -168,7 +215,7 @@ pub(super) async fn ask(
     }
     let request: Request = serde_json::from_value(Value::Object(fields)).map_err(|error| wrong(&error))?;
     let is_journal = matches!(request, Request::Journal { .. });
-    let (own, source) = (Arc::clone(&api), visitor.ends.source);
+    let (own, source) = (Arc::clone(api), visitor.ends.source);
     let asked = async move {
         if let Some(login) = login {
             let done = own.carry_out_for(request, &mut own.enter(&login, source).await?, source).await?;
@@ -181,7 +228,7 @@ pub(super) async fn ask(
     if is_journal {
         done = said(done);
     }
-    Ok((keep(&api, &visitor.session), Json(done)).into_response())
+    Ok((done, visitor.session))
 }
 
 /// Rows of the journal, each with its sentence.

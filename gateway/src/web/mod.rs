@@ -7,12 +7,14 @@
 //! | who sits there, and what they ask for | `ask` |
 //! | what can be asked, for other programs | `openapi` |
 //! | how everything stands, as it changes | `live` |
+//! | the QR code that a phone sees | `camera` |
 //! | signals | `signals` |
 //! | charts, and tables for spreadsheets | `chart`, `table` |
 //! | what the next shift has to know, on paper | [`handover`] |
 //! | the page and its files | `page`, `files/` |
 
 mod ask;
+mod camera;
 mod certificate;
 mod chart;
 mod guard;
@@ -291,6 +293,8 @@ fn routes(api: Arc<Api>) -> Router {
         .route("/leave", post(ask::leave))
         .route("/me", get(ask::me))
         .route("/api/{verb}", post(ask::ask))
+        .route(ask::PAIR, post(ask::pair))
+        .route("/camera", camera::route())
         .route("/openapi.json", get(openapi::document))
         .route("/live", get(live::live))
         .route("/signals", any(signals::signals))

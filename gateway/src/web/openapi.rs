@@ -4,6 +4,7 @@ use axum::Json;
 use serde_json::{Map, Value, json};
 use utoipa::{PartialSchema, ToSchema};
 
+use super::ask::PAIR;
 use crate::api::Request;
 
 /// How an answer can be refused, and when.
@@ -16,7 +17,7 @@ const REFUSALS: [(&str, &str); 10] = [
     ("413", "it is too long"),
     ("415", "it is no JSON"),
     ("422", "it has not the form that is described"),
-    ("429", "too many wrong PINs"),
+    ("429", "too many wrong PINs or pairing codes"),
     ("503", "the gateway's disk does not take it"),
 ];
 
@@ -33,6 +34,7 @@ fn openapi() -> Value {
         .filter_map(|(name, schema)| Some((name, serde_json::to_value(schema).ok()?)))
         .collect();
     let paths = requests.get("oneOf").and_then(Value::as_array).into_iter().flatten().filter_map(path);
+    let paths = paths.chain([(PAIR.to_owned(), pair())]);
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -71,6 +73,42 @@ fn path(request: &Value) -> Option<(String, Value)> {
         "responses": responses,
     });
     Some((format!("/api/{verb}"), json!({ "post": post })))
+}
+
+/// The one request whose answers have a form of their own.
+fn pair() -> Value {
+    let text = json!({ "type": "string" });
+    let object = |properties: Value| {
+        let required: Vec<_> = properties.as_object().into_iter().flat_map(Map::keys).collect();
+        json!({ "type": "object", "required": required, "properties": properties })
+    };
+    let texts = |names: &[&str]| object(names.iter().map(|name| (*name, text.clone())).collect());
+    let content = |schema: Value| json!({ "application/json": { "schema": schema } });
+    let configuration = texts(&[
+        "serverUrl",
+        "caCertificate",
+        "clientCertificate",
+        "deviceId",
+        "bedId",
+        "timestamp",
+        "signature",
+    ]);
+    let done = content(object(json!({ "success": { "const": true }, "configuration": configuration })));
+    let refused = content(object(json!({ "success": { "const": false }, "code": text, "error": text })));
+    let refusal = |(status, said): &(&str, &str)| {
+        ((*status).to_owned(), json!({ "description": said, "content": refused }))
+    };
+    let mut responses: Map<String, Value> = REFUSALS.iter().map(refusal).collect();
+    responses.insert(
+        "200".into(),
+        json!({ "description": "the device has logged in with this", "content": done }),
+    );
+    json!({ "post": {
+        "operationId": "provisioning_pair",
+        "summary": "Provisions the device whose QR code says this: as provision_start said, else for a new bed.",
+        "requestBody": { "required": true, "content": content(texts(&["deviceId", "pairingCode", "pairingToken"])) },
+        "responses": responses,
+    } })
 }
 
 /// A comment without its links.

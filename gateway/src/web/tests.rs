@@ -11,6 +11,7 @@ use axum::{
     },
 };
 use crypto::Secret;
+use provision::failure::Failure;
 use serde_json::{Value, json};
 
 use super::*;
@@ -136,6 +137,14 @@ fn fields(verb: &str) -> Value {
         "follow" => json!({ "reader": "r", "stream": "journal", "done": null, "limit": 1, "wait_ms": 0 }),
         "back_up" => json!({ "folder": null }),
         "recovery_key" => json!({ "new": false }),
+        // None of these can be read as a code, so that nobody is looked for or called.
+        "provision_scan" => json!({ "text": "" }),
+        "provision_enter" => json!({ "code": "" }),
+        "provision_pair" => json!({ "deviceId": "", "pairingCode": "", "pairingToken": "" }),
+        "reprovision" | "provision_reset" | "factory_reset" | "rotate_certificate" => {
+            json!({ "device": "W" })
+        }
+        "import_manifest" => json!({ "manifest": "" }),
         _ => json!({}),
     }
 }
@@ -254,5 +263,16 @@ async fn the_network_is_let_in_also_after_a_restart_and_no_address_keeps_the_gat
     for _ in 0..2 {
         assert!(is_here() && api.served().borrow().trouble.as_ref().unwrap().contains("192.0.2.1:8443"));
         pages.settle().await;
+    }
+}
+
+#[test]
+fn the_page_knows_the_six_errors_by_their_codes_which_are_their_first_words() {
+    use Failure::{Certificate, CodeExpired, CodeInvalid, Configuration, ConnectionTest, Network};
+    let words: Value = serde_json::from_slice(&page::Files::get("words.json").unwrap().data).unwrap();
+    for failure in [CodeExpired, CodeInvalid, Configuration, ConnectionTest, Certificate, Network] {
+        let said = failure.to_string();
+        assert_eq!(said.split(':').next().unwrap().to_lowercase().replace(' ', "_"), failure.code());
+        assert_eq!(words[format!("provision.refused.{}", failure.code())][0], said);
     }
 }

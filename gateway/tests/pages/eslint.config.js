@@ -4,7 +4,7 @@ import js from "@eslint/js";
 const browser = ["document", "window", "location", "history", "navigator", "localStorage", "fetch", "console", "setTimeout", "setInterval", "performance",
   "requestAnimationFrame", "matchMedia", "getComputedStyle", "addEventListener", "removeEventListener", "scrollTo", "scrollY", "innerHeight", "innerWidth",
   "devicePixelRatio", "EventSource", "WebSocket", "AudioContext", "OscillatorNode", "GainNode", "FormData", "URLSearchParams", "Element", "Node", "process",
-  "AbortSignal", "clearInterval", "postMessage", "Worker", "ResizeObserver", "HTMLElement", "URL", "dispatchEvent", "PopStateEvent", "Intl"];
+  "AbortSignal", "clearInterval", "postMessage", "Worker", "ResizeObserver", "HTMLElement", "URL", "dispatchEvent", "PopStateEvent", "Intl", "Blob"];
 
 export default [
   js.configs.recommended,
@@ -12,7 +12,7 @@ export default [
     languageOptions: { ecmaVersion: 2024, sourceType: "module", globals: Object.fromEntries(browser.map((name) => [name, "readonly"])) },
     rules: {
       eqeqeq: "error", "no-eval": "error", "no-implied-eval": "error", "no-new-func": "error", "no-script-url": "error", 
-      "no-var": "error", "prefer-const": "error", "no-unused-vars": ["error", { args: "all" }], "no-promise-executor-return": "off",
+      "no-var": "error", "prefer-const": "error", "no-unused-vars": ["error", { args: "all", argsIgnorePattern: "^_$" }], "no-promise-executor-return": "off",
       "no-restricted-properties": ["error", { property: "innerHTML", message: "what somebody typed stays text" }, { property: "outerHTML" }, { property: "insertAdjacentHTML" }],
       complexity: ["error", 22],
     },

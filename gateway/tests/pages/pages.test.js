@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { browser, look, pictures, until, Ward } from "./support.js";
 
-const PARTS = ["/", "/bed/P002", "/messages", "/patients", "/devices", "/staff", "/events", "/gateway"];
+const PARTS = ["/", "/bed/P002", "/messages", "/patients", "/devices", "/staff", "/events", "/gateway", "/settings"];
 let ward;
 let opened;
 const troubles = [];
@@ -221,6 +221,8 @@ test("the requests are what they are described as", { skip: process.env.SCHEMATH
     await context.request.post(`${other.at.web}/enter`, { data: { link: link.split("#")[1] } });
     const [{ name, value }] = await context.cookies(other.at.web);
     const args = ["run", `${other.at.web}/openapi.json`, "-H", `Cookie: ${name}=${value}`, "--tls-verify=false", "--checks", "not_a_server_error,status_code_conformance",
+      // It would have the gateway call addresses that it makes up. One in a QR code counts only under a signature, which it cannot make.
+      "--exclude-path", "/api/provision_enter",
       "--phases", "fuzzing", "--max-examples", "3", "--workers", "2", "--request-timeout", "70", "--no-color"];
     const tried = spawnSync(process.env.SCHEMATHESIS, args, { encoding: "utf8", timeout: 300_000 });
     assert.equal(tried.status, 0, tried.stdout.slice(-4_000) + tried.stderr.slice(-1_000));

@@ -23,8 +23,9 @@ export async function until(what, is, patience = 20_000) {
 }
 
 /** A program that runs, and the JSON lines that it prints. */
-export function start(name, args, home) {
-  const child = spawn(join(programs, name), args, { env: { ...process.env, VITALWARD_HOME: home, VITALWARD_MDNS: "off" }, stdio: ["pipe", "pipe", "inherit"] });
+export function start(name, args, home, more = {}) {
+  const env = { ...process.env, VITALWARD_HOME: home, VITALWARD_MDNS: "off", VITALWARD_PROVISION_LISTEN: "127.0.0.1:0", ...more };
+  const child = spawn(join(programs, name), args, { env, stdio: ["pipe", "pipe", "inherit"] });
   const lines = [];
   createInterface({ input: child.stdout }).on("line", (line) => lines.push(line));
   const ended = new Promise((resolve) => child.on("exit", resolve));
@@ -41,6 +42,11 @@ export class Ward {
   home = mkdtempSync(join(tmpdir(), "vitalward-pages-"));
   programs = [];
 
+  /** `env` is for the gateway. */
+  constructor(env = {}) {
+    this.env = env;
+  }
+
   static async open(patients, web = "127.0.0.1:0") {
     const ward = new Ward();
     try {
@@ -51,9 +57,9 @@ export class Ward {
     }
   }
 
-  async begin(patients, web) {
+  async begin(patients, web, flags = []) {
     this.data = join(this.home, "gateway-D001");
-    this.gateway = this.run("gateway", ["--id", "D001", "--create", "--data-dir", this.data, "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0", "--web", web, "--headless"]);
+    this.gateway = this.run("gateway", ["--id", "D001", "--create", "--data-dir", this.data, "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0", "--web", web, "--headless", ...flags]);
     this.at = JSON.parse(await this.gateway.line('"listening"'));
     this.ask("clinic", "--name", "Clinic North", "--phone", "030 1234");
     for (const [place, { name, scenario }] of patients.entries()) {
@@ -65,8 +71,8 @@ export class Ward {
     return this;
   }
 
-  run(name, args) {
-    const program = start(name, args, this.home);
+  run(name, args, env = name === "gateway" ? this.env : {}) {
+    const program = start(name, args, this.home, env);
     this.programs.push(program);
     return program;
   }
@@ -75,6 +81,11 @@ export class Ward {
   ask(...args) {
     const env = { ...process.env, VITALWARD_HOME: this.home };
     return execFileSync(join(programs, "gateway"), [...args, "--data-dir", this.data], { env, input: "", encoding: "utf8" });
+  }
+
+  /** Asks a wearable that runs. */
+  wearable(name, ...words) {
+    return execFileSync(join(programs, "wearable"), ["ctl", "--name", name, ...words], { env: { ...process.env, VITALWARD_HOME: this.home }, encoding: "utf8" });
   }
 
   /** A patient's own computer, without a screen. */
@@ -91,9 +102,9 @@ export class Ward {
   }
 }
 
-export const browser = () => chromium.launch({
+export const browser = (flags = []) => chromium.launch({
   executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-  args: [...(process.getuid?.() === 0 ? ["--no-sandbox"] : []), "--disable-background-networking", "--disable-component-update", "--disable-sync", "--autoplay-policy=no-user-gesture-required"],
+  args: [...(process.getuid?.() === 0 ? ["--no-sandbox"] : []), "--disable-background-networking", "--disable-component-update", "--disable-sync", "--autoplay-policy=no-user-gesture-required", ...flags],
 });
 
 /** A page on which no error is passed over. */

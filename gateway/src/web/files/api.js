@@ -13,6 +13,7 @@ export class Refused extends Error {
     const plain = said.replace(/[;:,.] [^;:]*\bgateway [a-z][\w-]+.*$/s, ".").slice(0, 300);
     super(isKnown(`refused.${code}`) ? t(`refused.${code}`) : plain);
     this.code = code;
+    this.said = said;
   }
 }
 
@@ -33,8 +34,8 @@ export function askWhoIsThere(asks) {
 export async function call(path, body) {
   const sent = body === undefined ? {} : {
     method: "POST",
-    headers: { "content-type": "application/json" },
-    body: JSON.stringify(body),
+    headers: { "content-type": body instanceof Blob ? body.type : "application/json" },
+    body: body instanceof Blob ? body : JSON.stringify(body),
     signal: AbortSignal.timeout(LONGEST),
   };
   let response;

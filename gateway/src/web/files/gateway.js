@@ -5,10 +5,7 @@ import { ask } from "./api.js";
 import { attempt, notice, request } from "./dialog.js";
 import { fill, h, refill } from "./dom.js";
 import * as live from "./live.js";
-import { duration, moment, t } from "./words.js";
-
-/** @param {number} bytes */
-const size = (bytes) => (bytes >= 1e9 ? `${(bytes / 1e9).toFixed(1)} GB` : `${Math.round(bytes / 1e6)} MB`);
+import { duration, moment, size, t } from "./words.js";
 
 /** @param {HTMLElement} main */
 export function gateway(main) {

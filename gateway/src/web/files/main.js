@@ -1,6 +1,6 @@
 // The page: who is signed in, what stands above all, and which part of the ward is shown.
 
-import { alarmLine, counts, me } from "./alarms.js";
+import { alarmLine, counts, may, me } from "./alarms.js";
 import { askWhoIsThere, call, Refused } from "./api.js";
 import { bedPage } from "./bedpage.js";
 import { form, request } from "./dialog.js";
@@ -9,7 +9,9 @@ import { events } from "./events.js";
 import { gateway } from "./gateway.js";
 import * as live from "./live.js";
 import { messages } from "./messages.js";
+import { status as networkStatus } from "./network.js";
 import { people } from "./people.js";
+import { provisioning } from "./provisioning.js";
 import { isOn, label, quiet, ring, switchOn } from "./sound.js";
 import { staff } from "./staff.js";
 import { trust } from "./trust.js";
@@ -19,8 +21,11 @@ import { counted, duration, language, loadWords, speak, t } from "./words.js";
 
 /** What a part draws itself into; it gives what ends it. @typedef {(main: HTMLElement, rest: string) => (() => void) | void} Part */
 
+/** Who provisions is there with one tap. @type {Part} */
+const settings = (place, rest) => (rest === "network/provisioning" || (rest !== "network/status" && may("equip")) ? provisioning : networkStatus)(place);
+
 /** @type {Record<string, Part>} */
-const PARTS = { "": wall, bed: bedPage, messages, patients: people, devices, staff, events, gateway };
+const PARTS = { "": wall, bed: bedPage, messages, patients: people, devices, staff, events, gateway, settings };
 
 const main = h("main", { id: "main", tabindex: "-1" });
 const notices = h("div", { id: "notice", role: "status" });
@@ -34,7 +39,7 @@ function route(isFirst = false) {
   const part = PARTS[name] ?? wall;
   end = part(main, decodeURIComponent(rest.join("/")));
   document.title = `${main.querySelector("h1")?.textContent ?? ""} - Vitalward`;
-  for (const link of document.querySelectorAll("nav a")) {
+  for (const link of document.querySelectorAll("header nav a")) {
     if (link.getAttribute("href") === `/${name}`) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
   }
@@ -66,7 +71,7 @@ function header() {
   const out = h("button", { onclick: async () => { await call("/leave", {}); location.reload(); } }, t("sign_out"));
   const other = language === "de" ? ["en", "English"] : ["de", "Deutsch"];
   const tongue = h("button", { lang: other[0], onclick: () => speak(other[0] ?? "en") }, other[1]);
-  const names = ["", "messages", "patients", "devices", "staff", "events", "gateway"];
+  const names = ["", "messages", "patients", "devices", "settings", "staff", "events", "gateway"];
   const nav = h("nav", { "aria-label": t("parts") }, names.map((name) => h("a", { href: `/${name}` }, t(`part.${name}`))));
   const top = h("header", {}, h("div", { class: "state" }, clinic, beds, urgent, looks, simulated, reach, clock),
     h("div", { class: "who" }, nav, sound, h("details", { class: "menu" }, h("summary", {}, who), h("div", {}, tongue, out))));
@@ -142,6 +147,7 @@ async function start() {
   fill(document.body, h("a", { class: "skip", href: "#main", target: "_self" }, t("skip")), header(), main, notices);
   live.listen(() => ring(live.calls, live.silence() !== null, live.now()));
   live.follow(() => {
+    end?.();
     signIn(t("signed_out"));
     document.querySelector("h1")?.after(h("button", { type: "button", onclick: () => quiet(live.now()) }, t("sound.quiet")));
   });

@@ -95,4 +95,33 @@
 
 /** @typedef {{at: number, said: string, tone: string, patient: string | null}} Happened */
 
+/**
+ * @typedef {object} Job
+ * @property {string} state
+ * @property {string | null} patient
+ * @property {string | null} device
+ * @property {string | null} error
+ * @property {number} remaining_s
+ * @property {number} attempts
+ * @property {number | null} took_ms
+ * @property {string[]} actions
+ */
+
+/**
+ * @typedef {object} Device
+ * @property {string} id
+ * @property {string} name
+ * @property {string} kind
+ * @property {string} state
+ * @property {string} certificate_status
+ * @property {string | null} patient
+ * @property {string | null} server_url
+ * @property {string | null} certificate_expires
+ * @property {string | null} last_connected
+ * @property {boolean} connected
+ * @property {number | null} uptime_ms
+ * @property {number} bytes_sent
+ * @property {number} errors
+ */
+
 export {};

@@ -56,3 +56,9 @@ export function moment(time) {
   if (at.toDateString() === new Date().toDateString()) return clock;
   return `${at.toLocaleDateString(language, { day: "2-digit", month: "2-digit", year: "numeric" })} ${clock}`;
 }
+
+/** @param {number} bytes */
+export function size(bytes) {
+  if (bytes < 1e6) return bytes < 1e3 ? `${bytes} B` : `${Math.round(bytes / 1e3)} kB`;
+  return bytes < 1e9 ? `${Math.round(bytes / 1e6)} MB` : `${(bytes / 1e9).toFixed(1)} GB`;
+}

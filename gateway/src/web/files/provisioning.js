@@ -1,0 +1,188 @@
+// Settings > Network > Provisioning. The gateway says how it stands and what that allows; the page offers that and nothing else.
+
+import { may } from "./alarms.js";
+import { ask, Refused } from "./api.js";
+import { film } from "./camera.js";
+import { table } from "./chart.js";
+import { attempt, form, notice, request } from "./dialog.js";
+import { fill, h, refill, say } from "./dom.js";
+import * as live from "./live.js";
+import { called, certificate, heading, LISTED, poll } from "./network.js";
+import { isKnown, language, t } from "./words.js";
+
+/** @import { Device, Job } from "./types.js" */
+
+/** A refusal in the reader's language, where the page has it. One of the six errors begins with its code in words. @param {string} said */
+function reason(said, code = said.replace(/:.*/s, "").toLowerCase().replaceAll(" ", "_")) {
+  const key = `provision.refused.${code}`;
+  return language !== "en" && isKnown(key) ? t(key) : live.named(said.replace(/: gateway provision .*/s, "."));
+}
+
+/** Whose the next device will be, and its network, which stays from one device to the next. */
+function choice() {
+  const patient = h("select", { id: "whose" });
+  const ssid = h("input", { id: "ssid", autocomplete: "off", autocapitalize: "none" });
+  const passphrase = h("input", { id: "passphrase", type: "password", autocomplete: "new-password" });
+  const summary = h("summary");
+  const field = (/** @type {HTMLElement} */ input) => h("div", { class: "field" }, h("label", { for: input.id }, t(`provision.${input.id}`)), input);
+  const network = () => (ssid.value ? [ssid.value, passphrase.value] : null);
+  return {
+    patient, network,
+    element: h("div", {}, field(patient), h("details", {}, summary, field(ssid), field(passphrase))),
+    draw() {
+      say(summary, ssid.value ? `${t("network")}: ${ssid.value}` : t("provision.network"));
+      const beds = [...live.patients.values()].map(({ id, without }) => [id, live.whoIs(id) + (without === "no_wearable" ? ` (${t("without.no_wearable")})` : "")]);
+      refill(patient, beds, () => [["", t("provision.new_bed")], ...beds].map(([id, said]) => h("option", { value: id, selected: id === patient.value }, said)));
+    },
+  };
+}
+
+/** Asks the gateway what it would do, and does it when somebody has agreed to that. @param {string} verb @param {Device} device @param {Record<string, unknown>} [more] */
+async function agreed(verb, device, more = {}) {
+  const act = (/** @type {boolean} */ confirmed) => ask(verb, { ...more, device: device.id, confirmed });
+  const would = await act(false).catch((error) => {
+    if (error instanceof Refused && error.code === "unconfirmed") return error.said;
+    throw error;
+  });
+  return request(`${t(verb)}: ${called(device)}`, [], t(verb), () => act(true), live.named(would));
+}
+
+/** The devices that are here, and what can be done with each. @param {Device[]} all @param {boolean} canStart @param {(verb: string, device: Device) => Promise<void>} act */
+function deviceList(all, canStart, act) {
+  return table([t("network.device"), t("patient"), t("state"), t("certificate"), ""], all.map((device) => {
+    const [isPaired, isBare] = [device.state === "Provisioned", device.certificate_status === "none"];
+    const verbs = { reprovision: canStart, rotate_certificate: may("equip") && device.connected && !isBare, provision_reset: may("equip"), factory_reset: may("erase") && device.connected };
+    const buttons = Object.entries(verbs).filter(([, isAllowed]) => isPaired && isAllowed).map(([verb]) =>
+      h("button", { class: isBare && verb === "reprovision" && "main", "aria-label": `${t(verb)}: ${called(device)}`, onclick: () => attempt(() => act(verb, device)) }, t(verb)));
+    return [h("b", {}, called(device)), device.patient ? live.whoIs(device.patient) : "--", t(`state.${device.state}`),
+      [certificate(device), isPaired && isBare && h("small", {}, t("provision.bare"))], h("div", { class: "buttons" }, buttons)];
+  }));
+}
+
+/** @param {HTMLElement} main */
+export function provisioning(main) {
+  const [lamp, timer, whose, message] = [h("h2", { class: "lamp", tabindex: "-1" }, t("loading")), h("span", { role: "timer" }), h("p", { class: "warning" }), h("p")];
+  const [trouble, scanning, typing, buttons, starting, list] = [h("p", { class: "trouble", role: "alert" }), h("div"), h("div"), h("div", { class: "buttons" }), h("div"), h("div")];
+  const video = h("video", { playsinline: true, "aria-hidden": "true", hidden: true });
+  const next = choice();
+  /** @type {Job | undefined} */
+  let job;
+  /** @type {Device[] | undefined} */
+  let devices;
+  /** @type {(() => void) | undefined} */
+  let stopCamera;
+  let [wantsCamera, isStale, isOver] = [false, false, false];
+  /** What is on its way is not asked for twice. @type {Set<string>} */
+  const asked = new Set();
+  const allows = (/** @type {string} */ action) => may("equip") && !isStale && Boolean(job?.actions.includes(action));
+  const button = (/** @type {string} */ key, /** @type {() => unknown} */ onclick, isMain = false) => h("button", { class: isMain && "main", onclick }, t(`provision.${key}`));
+
+  /** Takes a step; gives the answer if it was done. @param {string} action @param {Record<string, unknown>} [fields] @returns {Promise<Job | undefined>} */
+  async function step(action, fields) {
+    if (asked.has(action)) return undefined;
+    asked.add(action);
+    camera(false);
+    const done = await ask(`provision_${action}`, fields).catch((error) => error);
+    await jobs.again();
+    asked.delete(action);
+    listed.again();
+    if (!(done instanceof Error)) return done;
+    const { code, said } = done instanceof Refused ? done : { code: "failed", said: done.message };
+    if (code !== "cancelled" && said !== job?.error) say(trouble, reason(said, code));
+    return undefined;
+  }
+
+  /** @param {boolean} isWanted */
+  function camera(isWanted, why = "") {
+    wantsCamera = isWanted;
+    say(trouble, why);
+    draw();
+    if (isWanted) lamp.scrollIntoView();
+  }
+
+  /** Of two devices side by side the wrong one could become this patient's. @param {string[]} texts */
+  function seen(texts) {
+    const codes = texts.filter((text) => text.includes('"pairingToken"'));
+    if (codes.length === 1) step("scan", { text: codes[0] });
+    else if (texts.length > 0) say(trouble, t(codes.length > 1 ? "camera.several" : "camera.other"));
+  }
+
+  async function start() {
+    if (await step("start", { assignment: { patient: next.patient.value || null, network: next.network() } })) camera(true);
+  }
+
+  async function simulate() {
+    const done = await step("simulate");
+    if (done) notice(t("provision.simulated", { ms: done.took_ms ?? 0 }));
+  }
+
+  /** @param {string} verb @param {Device} device */
+  async function change(verb, device) {
+    const isAgain = verb === "reprovision";
+    const done = verb === "rotate_certificate" ? ask(verb, { device: device.id }) : agreed(verb, device, isAgain ? { assignment: { network: next.network() } } : {});
+    if (!await done) return;
+    await Promise.all([jobs.again(), listed.again()]);
+    if (isAgain) camera(true);
+    else notice(t(`${verb}.done`, { name: called(device) }));
+  }
+
+  /** @param {Job} now */
+  function drawState({ state, patient, device, remaining_s: left, attempts, error }) {
+    lamp.dataset["state"] = isStale ? "unknown" : state;
+    say(lamp, t(isStale ? "network.unknown" : `state.${state}`));
+    say(timer, left > 0 && !isStale ? t("provision.remaining", { time: `${Math.floor(left / 60)}:${String(left % 60).padStart(2, "0")}` }) : "");
+    const who = patient ? live.whoIs(patient) : t("provision.new_bed");
+    refill(whose, [state, device, who], () => (state === "NotProvisioned" ? [] : [device && `${device} → `, state === "Provisioned" ? h("a", { href: `/bed/${patient}` }, who) : who]));
+    say(message, isStale ? "" : error ? reason(error) : t(`state.${state}.said`, { attempts }));
+    message.classList.toggle("trouble", Boolean(error));
+  }
+
+  function drawCamera() {
+    const isOn = wantsCamera && allows("scan") && !document.hidden && !isOver;
+    if (!isOn) stopCamera?.();
+    stopCamera = isOn ? stopCamera ?? film(video, seen, (why) => camera(false, why)) : undefined;
+    video.hidden = !isOn;
+    refill(scanning, [allows("scan"), isOn], () => [allows("scan") && button(isOn ? "camera_off" : "scan", () => camera(!isOn), !isOn)]);
+  }
+
+  function draw() {
+    const focused = document.activeElement;
+    if (job) drawState(job);
+    drawCamera();
+    next.draw();
+    refill(typing, allows("enter"), () => [allows("enter")
+      && form([{ name: "code", label: t("provision.code"), required: true }], t("provision.enter"), async ({ code = "" }) => { await step("enter", { code: code.trim() }); })]);
+    const steps = ["retry", "cancel"].filter(allows);
+    refill(buttons, steps, () => steps.map((action) => button(action, () => step(action))));
+    const [canStart, isNext] = [allows("start"), job?.state === "Provisioned"];
+    refill(starting, [canStart, isNext, allows("scan"), allows("simulate")], () => (canStart
+      ? [next.element, h("div", { class: "buttons" }, button(isNext ? "next" : "start", start, !allows("scan")), allows("simulate") && button("simulate", simulate))] : []));
+    const shown = devices?.map((device) => [device.id, device.name, device.state, device.connected, device.certificate_status, device.certificate_expires, live.whoIs(device.patient ?? "")]);
+    refill(list, [shown, canStart], () => [devices && deviceList(devices, canStart, change)]);
+    // The keyboard stays here when its button goes.
+    if (focused !== document.activeElement) lamp.focus({ preventScroll: true });
+  }
+
+  const jobs = poll("provisioning", 400, (/** @type {Job} */ now, isOld) => {
+    // The next device is not this patient's by oversight.
+    if (now.state === "Provisioned" && job?.state !== now.state) next.patient.value = "";
+    if (now.state === "NotProvisioned" && job?.actions.includes("scan") && !asked.has("cancel")) say(trouble, t("provision.refused.not_started"));
+    if (!now.actions.includes("scan")) wantsCamera = false;
+    [job, isStale] = [now, isOld];
+    draw();
+  });
+  const listed = poll("devices", LISTED, (/** @type {Device[]} */ all) => {
+    devices = all.filter(({ id }) => id);
+    draw();
+  });
+  const card = h("section", { class: "card job" }, jobs.warning, timer, h("div", { role: "status" }, lamp, whose, message), trouble, video, scanning, typing, buttons, starting);
+  fill(main, heading("provisioning"), may("equip") ? card : h("p", {}, t("provision.not_yours")), h("section", { class: "paired" }, h("h2", {}, t("part.devices")), listed.warning, list));
+  document.addEventListener("visibilitychange", drawCamera);
+  return () => {
+    isOver = true;
+    drawCamera();
+    document.removeEventListener("visibilitychange", drawCamera);
+    jobs.end();
+    listed.end();
+  };
+}
