@@ -49,27 +49,6 @@ test("numbers stand on the wall as they come, and what somebody typed stays text
   await page.context().close();
 });
 
-test("every part is for everybody: by keyboard, for screen readers, light and dark, in both languages, on a phone", async () => {
-  for (const [colorScheme, locale, width] of [["dark", "en-US", 1280], ["light", "de-DE", 360]]) {
-    const page = await owner({ colorScheme, locale, viewport: { width, height: 740 }, reducedMotion: "reduce" });
-    for (const part of PARTS) {
-      await go(page, part);
-      await page.locator("main h1").first().waitFor({ state: "attached" });
-      // What is asked for has come.
-      if (part.startsWith("/bed")) await page.locator(".card tbody").nth(2).waitFor();
-      else await page.waitForLoadState("networkidle", { timeout: 700 }).catch(() => undefined);
-      const { violations } = await new AxeBuilder({ page }).analyze();
-      assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), [], `${part} ${colorScheme}`);
-      const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
-      assert.ok(wide <= 0, `${part} is ${wide} pixels too wide for ${width}`);
-      await page.screenshot({ path: join(pictures, `${colorScheme}-${part.split("/")[1] || "wall"}.png`), fullPage: true });
-    }
-    await page.keyboard.press("Tab");
-    assert.ok(await page.evaluate(() => document.activeElement?.matches("a, button, input, summary")), "the keyboard leads somewhere");
-    await page.context().close();
-  }
-});
-
 test("a call for help is taken by name, and the patient reads who comes", async () => {
   const patient = await ward.computer("P003");
   const page = await owner();
@@ -171,6 +150,28 @@ test("a bed's past is read by pointing, enlarged by dragging, and a table; the h
   await page.locator("section", { hasText: "Cem Ak, room 3" }).getByText(/blood pressure 95 mmHg \(Ann/).waitFor();
   assert.ok(await page.locator("section svg").count() >= 3);
   await page.context().close();
+});
+
+// After the calls for help: on a busy machine it takes so long that the second bed's hypoxia has the alarm line.
+test("every part is for everybody: by keyboard, for screen readers, light and dark, in both languages, on a phone", async () => {
+  for (const [colorScheme, locale, width] of [["dark", "en-US", 1280], ["light", "de-DE", 360]]) {
+    const page = await owner({ colorScheme, locale, viewport: { width, height: 740 }, reducedMotion: "reduce" });
+    for (const part of PARTS) {
+      await go(page, part);
+      await page.locator("main h1").first().waitFor({ state: "attached" });
+      // What is asked for has come.
+      if (part.startsWith("/bed")) await page.locator(".card tbody").nth(2).waitFor();
+      else await page.waitForLoadState("networkidle", { timeout: 700 }).catch(() => undefined);
+      const { violations } = await new AxeBuilder({ page }).analyze();
+      assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), [], `${part} ${colorScheme}`);
+      const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
+      assert.ok(wide <= 0, `${part} is ${wide} pixels too wide for ${width}`);
+      await page.screenshot({ path: join(pictures, `${colorScheme}-${part.split("/")[1] || "wall"}.png`), fullPage: true });
+    }
+    await page.keyboard.press("Tab");
+    assert.ok(await page.evaluate(() => document.activeElement?.matches("a, button, input, summary")), "the keyboard leads somewhere");
+    await page.context().close();
+  }
 });
 
 test("who switches an alarm off is asked, and the wall says so from then on", async () => {

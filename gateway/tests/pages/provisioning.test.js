@@ -115,6 +115,7 @@ test("without the camera a code is typed, and errors are told in German", async 
   await page.keyboard.type(`${shown.pairingCode.slice(0, 4)}AAA-AAA\n`);
   await page.getByText(/^Ungültiger Kopplungscode/).waitFor();
   await isForEverybody(page, "error");
+  assert.match(await page.getByLabel("Oder den Code eingeben").inputValue(), /AAA-AAA$/, "what was typed stays");
   await page.getByLabel("Oder den Code eingeben").fill(shown.pairingCode.toLowerCase());
   await press(page, "Koppeln");
   await state(page, "Eingerichtet");
@@ -146,7 +147,7 @@ test("buttons that a state or a role does not allow are not in the page", async 
     ["Configuring", "Configuring", ["cancel"], [cancel]],
     ["Validating", "Validating", [], []],
     ["Provisioned", "Provisioned", ["start", "simulate"], ["Provision the next device", "Simulate configuration"]],
-    ["Error", "Error", ["start", "scan", "enter", "retry", "cancel"], [...scan, "Retry", cancel, start]],
+    ["Error", "Error", ["start", "scan", "enter", "retry", "cancel"], [...scan, "Retry", cancel]],
     ["Reprovisioning", "Re-provisioning", ["scan", "enter", "cancel"], [...scan, cancel]],
   ];
   const ofDevice = async (page) => {

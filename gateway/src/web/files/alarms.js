@@ -71,7 +71,7 @@ export function alarmLine() {
   const [take, pass] = [answerButton(t("alarm.take"), (alarm) => answer(alarm, "take_alarm")), answerButton(t("alarm.pass"), (alarm) => answer(alarm, "pass_alarm"))];
   take.button.className = "main";
   const silence = h("button", { type: "button", onclick: () => attempt(() => ask("silence", { time_ms: live.calls.silent_ms ? 0 : 120_000 })) });
-  const line = h("section", { class: "alarm-line", "aria-label": t("alarms") }, h("div", {}, text, more), h("div", { class: "buttons" }, take.button, pass.button, silence));
+  const line = h("section", { class: "alarm-line", "aria-label": t("alarm.line") }, h("div", {}, text, more), h("div", { class: "buttons" }, take.button, pass.button, silence));
   live.watch(() => {
     const { alarms, silent_ms: silent } = live.calls;
     const open = alarms.filter((alarm) => alarm.call && !alarm.owner && alarm.priority !== "low");

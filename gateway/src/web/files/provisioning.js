@@ -65,6 +65,7 @@ export function provisioning(main) {
   const [trouble, scanning, typing, buttons, starting, list] = [h("p", { class: "trouble", role: "alert" }), h("div"), h("div"), h("div", { class: "buttons" }), h("div"), h("div")];
   const video = h("video", { playsinline: true, "aria-hidden": "true", hidden: true });
   const next = choice();
+  const typed = form([{ name: "code", label: t("provision.code"), required: true }], t("provision.enter"), async ({ code = "" }) => { await step("enter", { code: code.trim() }); });
   /** @type {Job | undefined} */
   let job;
   /** @type {Device[] | undefined} */
@@ -150,13 +151,14 @@ export function provisioning(main) {
     if (job) drawState(job);
     drawCamera();
     next.draw();
-    refill(typing, allows("enter"), () => [allows("enter")
-      && form([{ name: "code", label: t("provision.code"), required: true }], t("provision.enter"), async ({ code = "" }) => { await step("enter", { code: code.trim() }); })]);
+    refill(typing, allows("enter"), () => [allows("enter") && typed]);
     const steps = ["retry", "cancel"].filter(allows);
     refill(buttons, steps, () => steps.map((action) => button(action, () => step(action))));
     const [canStart, isNext] = [allows("start"), job?.state === "Provisioned"];
-    refill(starting, [canStart, isNext, allows("scan"), allows("simulate")], () => (canStart
-      ? [next.element, h("div", { class: "buttons" }, button(isNext ? "next" : "start", start, !allows("scan")), allows("simulate") && button("simulate", simulate))] : []));
+    // Not beside the scanner after an error: a patient who is chosen there would seem to get the device that is scanned.
+    const canChoose = canStart && !allows("scan");
+    refill(starting, [canChoose, isNext, allows("simulate")], () => (canChoose
+      ? [next.element, h("div", { class: "buttons" }, button(isNext ? "next" : "start", start, true), allows("simulate") && button("simulate", simulate))] : []));
     const shown = devices?.map((device) => [device.id, device.name, device.state, device.connected, device.certificate_status, device.certificate_expires, live.whoIs(device.patient ?? "")]);
     refill(list, [shown, canStart], () => [devices && deviceList(devices, canStart, change)]);
     // The keyboard stays here when its button goes.
@@ -168,6 +170,8 @@ export function provisioning(main) {
     if (now.state === "Provisioned" && job?.state !== now.state) next.patient.value = "";
     if (now.state === "NotProvisioned" && job?.actions.includes("scan") && !asked.has("cancel")) say(trouble, t("provision.refused.not_started"));
     if (!now.actions.includes("scan")) wantsCamera = false;
+    // A code with a slip in it stays, to be mended.
+    if (now.state.endsWith("Provisioned")) typed.reset();
     [job, isStale] = [now, isOld];
     draw();
   });
