@@ -381,9 +381,16 @@ impl Ward {
             resumed_with.map_or(Ok(()), |hash| ledger.consume_token(&hash, now))?;
             let first_login = resumed_with.is_none()
                 && ledger.pending_client(id)?.is_some_and(|pending| pending.key_id == key);
+            let mut paired = Vec::new();
             if first_login {
+                let wearer = || ledger.client(id).map(|client| client.map(|client| client.patient));
+                let before = wearer()?;
                 ledger.confirm_enrolment(id, key, now)?;
-                begin_with_defaults(ledger, id, now)?;
+                paired = provisioning::complete(ledger, id)?;
+                let is_reprovisioned = !paired.is_empty() && wearer()? == before;
+                if !is_reprovisioned {
+                    begin_with_defaults(ledger, id, now)?;
+                }
             }
             // It may have been replaced or revoked while its proof was being checked.
             let enrolled = ledger.client(id)?.filter(|client| client.key_id == key);
@@ -392,9 +399,7 @@ impl Ward {
             // One token at a time: a RESUME that somebody held back must not displace a newer session.
             ledger.delete_tokens(id)?;
             ledger.save_token(&token_hash(&token), &record, now)?;
-            let mut paired = Vec::new();
             if first_login {
-                paired = provisioning::complete(ledger, id)?;
                 paired.push(Happening::Pairing {
                     step: Step::Enrolled { client: Some(id.clone()), key: Some(key), source },
                     kind: id.kind(),

@@ -90,7 +90,7 @@ fn the_qr_code_in_a_terminal_is_read_by_zbarimg() {
     let ward = Ward::open();
     let wearable = showing(&ward, "W1");
     let (_, fields) = shown(&wearable);
-    let printed = ward.spot.run("wearable", &["ctl", "provision", "show"]).text();
+    let printed = ward.spot.run("wearable", &["ctl", "--name", "W1", "provision", "show"]).text();
     assert!(
         printed.contains(fields["pairingCode"].as_str().unwrap()) && printed.contains(" remaining"),
         "{printed}"
