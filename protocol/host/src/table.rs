@@ -61,7 +61,10 @@ impl Table {
             // Where it ended: before it may have been remarks.
             let within = row.iter().map(|cell| cell.matches('\n').count()).sum::<usize>();
             let next = usize::try_from(reader.position().line()).unwrap_or(usize::MAX);
-            let line = next.saturating_sub(1 + within).max(1);
+            // The last line may have no end.
+            let read = usize::try_from(reader.position().byte()).ok().and_then(|end| text.get(..end));
+            let ended = usize::from(read.is_some_and(|read| read.ends_with('\n')));
+            let line = next.saturating_sub(ended + within).max(1);
             if row.as_slice().len() > MAX_ROW {
                 let what = format!("is longer than {MAX_ROW} bytes; is there a quote that is never closed?");
                 return Err(BadTable::Line { line, what });
@@ -195,6 +198,13 @@ fn with_point(cell: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_last_line_without_an_end_has_its_own_number() {
+        for text in ["t\n1\n2", "t\n1\n2\n", "t\r\n1\r\n2\r\n"] {
+            assert_eq!(Table::parse(text).unwrap().rows()[2].0, 3, "{text:?}");
+        }
+    }
 
     fn refused(text: &str) -> String {
         match Table::parse(text).and_then(|table| table.numbers(["t", "v"])) {
