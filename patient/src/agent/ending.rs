@@ -48,8 +48,7 @@ impl Agent {
 
     /// Whether a provisioning may still give this computer other keys: then the end of the old ones is not the program's.
     fn expects_keys(&self) -> bool {
-        let state = self.provisioner.view().provisioning_state;
-        self.trial.is_open() || state.is_ready() || state.is_under_way()
+        self.trial.is_open() || self.provisioner.is_open()
     }
 
     /// The connection broke before there was a session.

@@ -42,7 +42,7 @@ impl Agent {
         match (&mut self.control, store, &self.place) {
             (Some(control), Some(store), _) => control.serve_in(store),
             (Some(control), None, Place::Home { home, .. }) => {
-                control.serve_below(home, self.config.id.as_ref())
+                control.serve_below(home, self.config.id.as_ref());
             }
             _ => {}
         }
@@ -94,6 +94,7 @@ impl Agent {
         if self.trial.is_open() {
             self.trial.again();
             self.lose_call();
+            self.tell(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
             if let Meanwhile::Left = self.meanwhile(member, self.trial.over(), false).await? {
                 self.leave_unheard(member).await?;
                 self.stay_out(member).await?;
@@ -119,6 +120,8 @@ impl Agent {
                     .await;
                 }
             }
+            // There may be nothing to cancel.
+            (Some(Order::Cancel), ..) => drop(provisioning::act(&self.provisioner, Action::Cancel).await),
             (Some(Order::Erase), ..) => return Err(self.erase(member, link).await.into()),
             (Some(Order::Renew), Some(_), _) => {
                 // Asked twice, either answer may be the one that is certified.
@@ -135,7 +138,7 @@ impl Agent {
                 let key = Arc::clone(if let Renewal::Requested(key) = &*renewal { key } else { &old.key });
                 match old.configuration.renewed(der, &key.verifying_key()) {
                     Ok((configuration, issued)) => {
-                        *renewal = Renewal::Issued(Certified { configuration, key }, issued.serial)
+                        *renewal = Renewal::Issued(Certified { configuration, key }, issued.serial);
                     }
                     Err(error) => tracing::warn!(%error, "the old certificate stays"),
                 }

@@ -29,7 +29,7 @@ impl Screen {
         self.setup = Some(view).filter(|_| !self.is_stopped());
         match self.reading.page {
             Page::Setup if ends || is_left || self.is_stopped() => {
-                self.reading = Reading::came(Page::Home, now)
+                self.reading = Reading::came(Page::Home, now);
             }
             Page::Home if begins && has_page && self.call.is_none() => self.open(Page::Setup, now),
             _ => {}

@@ -190,7 +190,7 @@ impl Authority {
     /// Certifies a key that a client has proved to hold, for [`LIFETIME`].
     ///
     /// # Errors
-    /// As [`Self::new`].
+    /// [`Failure::Certificate`] if the clock cannot be right: the certificate would be over as soon as that is mended.
     pub fn issue(
         &self,
         client: &ClientId,
@@ -199,7 +199,10 @@ impl Authority {
         now: UnixMillis,
         rng: &mut impl CryptoRng,
     ) -> Result<Certificate, Failure> {
-        let mut params = params(&client.to_string(), (now.max(EARLIEST) + LIFETIME).min(LATEST));
+        if now < EARLIEST {
+            return Err(Failure::Certificate);
+        }
+        let mut params = params(&client.to_string(), (now + LIFETIME).min(LATEST));
         params.distinguished_name.push(DnType::OrganizationalUnitName, login.to_string());
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];

@@ -11,7 +11,7 @@ pub enum Failure {
     CodeExpired,
     /// The code is wrong or used, or the token is not the device's.
     #[error(
-        "Invalid Pairing Code: it is not recognized or already used. Compare it with the device, or regenerate it."
+        "Invalid Pairing Code: it is not recognized, already used, or void after three wrong tries. Check it, or regenerate it at the device."
     )]
     CodeInvalid,
     /// The configuration is not from that gateway, not for this device, older than the last, or cannot be kept.

@@ -99,6 +99,8 @@ pub enum Order {
     Renew,
     /// Keep this certificate in the place of the old one, and answer [`Answer::Installed`]. A wearable's is for its login key.
     Certificate(Vec<u8>),
+    /// The technician has given up: show the code no more.
+    Cancel,
 }
 
 /// What a device says to an [`Order`].

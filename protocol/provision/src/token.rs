@@ -72,7 +72,7 @@ impl Claims {
 pub enum BadScan {
     /// Something else.
     #[error(
-        "this is not the QR code that a device shows for provisioning; scan the one on its screen, not the one on its label"
+        "this is not the QR code that a device shows for provisioning; scan the one on its screen, not the one on its label, or enter its code"
     )]
     Other,
     /// Its token does not sign its fields.

@@ -12,7 +12,7 @@ use ratatui::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{certificate::Status, device::Action, qr::Qr, state::State};
+use crate::{certificate::Status, device::Action, qr::Qr, state::State, token::Scan};
 
 /// Columns that the words need beside a QR code.
 const BESIDE: u16 = 32;
@@ -106,7 +106,11 @@ impl View {
     /// For standard output, with the QR code.
     #[must_use]
     pub fn printed(&self) -> String {
-        self.qr().map(|qr| qr.printed()).unwrap_or_default() + &self.sentences().join("\n")
+        let scan = self.qr_code_data.as_deref().and_then(|text| Scan::parse(text).ok());
+        let address = scan.map(|scan| format!("\nIt listens at {}.", scan.claims().address));
+        self.qr().map(|qr| qr.printed()).unwrap_or_default()
+            + &self.sentences().join("\n")
+            + &address.unwrap_or_default()
     }
 
     fn qr(&self) -> Option<Qr> {

@@ -10,7 +10,7 @@ use crypto::identity::SigningKey;
 use host::{Clock, clock::TimeSource, entropy::system_rng};
 use protocol::{
     credential::GatewayIdentity,
-    id::{ClientId, DeviceId},
+    id::{ClientId, DeviceId, GatewayId, KeyId},
     time::UnixMillis,
 };
 use ratatui::{buffer::Buffer, layout::Rect, widgets::Widget};
@@ -122,7 +122,7 @@ async fn push(shown: &Shown, flaw: Flaw) -> Result<Configured, Failure> {
     let gateway = GatewayIdentity::generate(doctor.parse().unwrap(), [0; 32], &mut system_rng());
     let [authority, other] = [(); 2].map(|()| Authority::new(gateway.gateway, &key()).unwrap());
     let certified = if flaw == Flaw::Key { key().verifying_key() } else { applicant.key.clone() };
-    let issued = if flaw == Flaw::Expired { UnixMillis(0) } else { NOW };
+    let issued = if flaw == Flaw::Expired { UnixMillis(1_800_000_000_000) } else { NOW };
     let certificate =
         authority.issue(&ID, applicant.enrolment.login().key_id(), &certified, issued, &mut system_rng());
     let configuration = Configuration {
@@ -301,4 +301,17 @@ async fn a_screen_has_the_whole_qr_code_or_says_how_large_it_must_be() {
         assert_eq!(rows.iter().all(|row| screen.contains(row)), fits, "{width} x {height}");
         assert_eq!((screen.contains('█'), screen.contains("needs")), (fits, !fits));
     }
+}
+
+#[test]
+fn a_gateway_that_believes_it_is_1970_issues_nothing() {
+    let authority = Authority::new(GatewayId::from_bytes([1; 16]), &key()).unwrap();
+    let issued = authority.issue(
+        &ID,
+        KeyId::from_bytes([1; 16]),
+        &key().verifying_key(),
+        UnixMillis(9),
+        &mut system_rng(),
+    );
+    assert_eq!(issued, Err(Failure::Certificate));
 }

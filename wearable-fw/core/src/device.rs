@@ -243,7 +243,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             Some(Gesture::Twice) if matches!(self.mode, Mode::Working(_)) => self.calls = true,
             #[cfg(feature = "provisioning")]
             Some(Gesture::Twice) if self.gateway().is_some() && self.tested_note().is_some() => {
-                self.calls = true
+                self.calls = true;
             }
             Some(Gesture::Short | Gesture::Twice) => self.handle_short_press(now),
             Some(Gesture::Held) => self.open_window(now),

@@ -153,9 +153,15 @@ impl Cable {
         (self.address, self.reached) = (address.to_owned(), address.to_owned());
     }
 
-    /// Connects to this address, for once.
-    pub(crate) fn dial_at(&mut self, address: &str) {
+    /// Connects to this address, for once, when the network is there.
+    pub(crate) fn dial_at(&mut self, address: &str, network: impl Future<Output = ()> + Send + 'static) {
         self.dial_among(address.to_owned(), address.to_owned(), None);
+        if let State::Dialing(dial) = std::mem::replace(&mut self.state, State::Idle) {
+            self.state = State::Dialing(Box::pin(async {
+                network.await;
+                dial.await
+            }));
+        }
     }
 
     /// Connects; [`Arrival::Connected`] or [`Arrival::Closed`] follows. Where nobody answers, `pinned` may have moved.

@@ -1,4 +1,4 @@
-//! The device's radio: [`provision::hotspot`], kept in step with pairings and the factory reset. The cable does not wait for it.
+//! The device's radio: [`provision::hotspot`], kept in step with pairings and the factory reset. Only a connection test waits for it.
 
 use std::path::{Path, PathBuf};
 
@@ -11,6 +11,8 @@ pub(crate) struct Radio {
     pub(crate) hotspot: Hotspot,
     folder: Folder,
     granted: Option<NetworkCredentials>,
+    /// That of the last binding which worked.
+    bound: Option<NetworkCredentials>,
 }
 
 impl Radio {
@@ -22,7 +24,7 @@ impl Radio {
         tell: impl Fn(&View) + Send + Sync + 'static,
     ) -> Self {
         let hotspot = Hotspot::start(data_dir, program, granted.cloned(), Clock::start(), tell);
-        Self { hotspot, folder: Folder::within(data_dir), granted: granted.cloned() }
+        Self { hotspot, folder: Folder::within(data_dir), granted: granted.cloned(), bound: granted.cloned() }
     }
 
     /// The setup button. The device measures on; what comes of it is an event.
@@ -39,7 +41,11 @@ impl Radio {
 
     pub(crate) fn hear(&mut self, event: &Event, granted: Option<&NetworkCredentials>) {
         self.follow(granted);
-        if matches!((event, granted), (Event::ResetDone, _) | (Event::Bound { .. }, Some(_))) {
+        // With the same network as before, a binding has worked over the one that was typed since.
+        let is_another =
+            matches!(event, Event::Bound { .. }) && granted.is_some() && self.bound != self.granted;
+        if is_another || *event == Event::ResetDone {
+            self.bound = granted.cloned();
             // At once, for the power may go when the reset is told. The radio tries again, and says what fails.
             self.folder.forget().ok();
             self.hotspot.forget();

@@ -92,6 +92,7 @@ enum Order {
 pub struct Hotspot {
     orders: mpsc::Sender<Order>,
     view: watch::Receiver<View>,
+    joined: watch::Receiver<Option<NetworkCredentials>>,
 }
 
 impl Hotspot {
@@ -106,12 +107,20 @@ impl Hotspot {
     ) -> Self {
         let (orders, taken) = mpsc::channel(ORDERS);
         let (shown, view) = watch::channel(View { simulated: radio.is_none(), ..View::default() });
-        let setup = Setup { folder: Folder::within(data_dir), granted, clock, shown, tell: Box::new(tell) };
+        let (on_network, joined) = watch::channel(None);
+        let setup = Setup {
+            on_network,
+            folder: Folder::within(data_dir),
+            granted,
+            clock,
+            shown,
+            tell: Box::new(tell),
+        };
         match radio {
             Some(program) => tokio::spawn(setup.run(Program(program), taken)),
             None => tokio::spawn(setup.run(Simulated, taken)),
         };
-        Self { orders, view }
+        Self { orders, view, joined }
     }
 
     /// How things stand.
@@ -152,6 +161,13 @@ impl Hotspot {
     pub async fn stop(&self) {
         self.orders.send(Order::Stop).await.ok();
         self.orders.closed().await;
+    }
+
+    /// Waits until the radio has followed this grant and is on a network; for no grant, not at all.
+    pub fn joined(&self, granted: Option<NetworkCredentials>) -> impl Future<Output = ()> + use<> {
+        let mut joined = self.joined.clone();
+        // A radio that has stopped is not waited for.
+        async move { drop(joined.wait_for(|joined| granted.is_none() || *joined == granted).await) }
     }
 
     fn order(&self, order: Order) {

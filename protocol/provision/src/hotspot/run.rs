@@ -18,6 +18,8 @@ pub(super) struct Setup {
     pub(super) folder: Folder,
     pub(super) granted: Option<NetworkCredentials>,
     pub(super) clock: Clock,
+    /// The grant under which the radio is on a network now.
+    pub(super) on_network: watch::Sender<Option<NetworkCredentials>>,
     pub(super) shown: watch::Sender<View>,
     pub(super) tell: Box<dyn Fn(&View) + Send + Sync>,
 }
@@ -40,6 +42,7 @@ impl Setup {
                 order = orders.recv() => order.unwrap_or(Order::Stop),
                 never = self.stay(&radio, &mut link, error.take()) => match never {},
             };
+            self.on_network.send_replace(None);
             if let Order::Press(presser) = order {
                 let mut presser = Some(presser);
                 (order, error) = tokio::select! {
@@ -90,6 +93,7 @@ impl Setup {
             }
         }
         self.show(State::Joined, Some(&network), None, error);
+        self.on_network.send_replace(self.granted.clone());
         pending().await
     }
 

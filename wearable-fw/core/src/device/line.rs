@@ -197,7 +197,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         let upload = self.upload.filter(|_| self.line.is_established());
         let validating = Some(self.line.validating).filter(|_| self.mode == Mode::Validating);
         #[cfg(feature = "provisioning")]
-        let validating = self.provisioning.until.or(validating);
+        let validating = self.test_due().or(validating);
         let window = self.window.as_ref().map(|window| window.until);
         let (person, trial) = (self.controls.poll_timeout(), self.updates.poll_timeout());
         let all = [connection, upload, validating, window, person, trial];

@@ -24,6 +24,8 @@ const ATTEMPTS: u8 = 3;
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 /// Between two.
 const PAUSE: Duration = Duration::from_secs(1);
+/// Further logins of a first binding after a power cut.
+const CHANCES: u8 = 10;
 /// Orders that may wait for the carrier; later ones stay unanswered.
 const ORDERS: usize = 4;
 
@@ -36,9 +38,10 @@ pub(super) struct Provisioning {
     /// Of the test that is under way.
     attempts: u8,
     /// The end of the attempt that is under way.
-    pub(super) until: Option<Monotonic>,
+    until: Option<Monotonic>,
     /// When a binding that had failed its test was last tried all the same.
     second_chance: Option<Monotonic>,
+    chances_spent: u8,
 }
 
 impl Provisioning {
@@ -58,10 +61,12 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     /// Keeps a grant and its note as the pending binding, in one write, and tests it: three logins, then [`Event::Bound`] or back to
     /// the old one. The old session ends first, so nothing that is said in it can touch the new binding. From now on
     /// [`LinkWish::HangUp`](super::LinkWish::HangUp) may also end a dial. False: it could not be kept, and nothing changed.
-    pub fn adopt(&mut self, granted: Granted, note: Vec<u8>, now: Monotonic) -> bool {
+    pub fn adopt(&mut self, mut granted: Granted, note: Vec<u8>, now: Monotonic) -> bool {
         if self.configuration.erasing && !self.erase() {
             return false;
         }
+        // New keys do not take it off its network.
+        granted.network = granted.network.or_else(|| self.configuration.bound.as_ref()?.network.clone());
         let (doctor, gateway) = (granted.gateway.doctor.clone(), granted.gateway.gateway);
         let before = self.configuration.pending.replace(Binding::from(granted));
         if !self.commit_notes([self.note().map(Vec::from), Some(note)]) {
@@ -70,7 +75,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
         self.window = None;
         self.line.refusal = None;
-        self.provisioning.second_chance = None;
+        // A technician stands by, and decides about further tries.
+        (self.provisioning.second_chance, self.provisioning.chances_spent) = (None, CHANCES);
         self.begin_test(ATTEMPTS, now);
         self.events.tell(Event::Granted { doctor, gateway });
         true
@@ -108,9 +114,23 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.say(&FromClient::Provision(body), now);
     }
 
-    /// The factory reset without a question, on the gateway's order.
-    pub fn factory_reset(&mut self, now: Monotonic) {
+    /// The factory reset without a question, on the gateway's order. The answer is said only once no power cut can prevent the reset;
+    /// false: the flash fails, and nothing changed.
+    pub fn factory_reset(&mut self, answer: &[u8], now: Monotonic) -> bool {
+        self.configuration.erasing = true;
+        if !self.try_commit() {
+            self.configuration.erasing = false;
+            return false;
+        }
+        self.answer_order(answer, now);
         self.reset(now);
+        true
+    }
+
+    /// Whether it goes on trying a first binding that it found untested at its start: after a power cut the gateway may start later.
+    #[must_use]
+    pub fn awaits_gateway(&self) -> bool {
+        self.mode == Mode::Error && self.pending_note().is_some() && self.provisioning.chances_spent < CHANCES
     }
 
     /// When the button's window closes, while it is open.
@@ -136,14 +156,21 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.change(Input::Cancelled);
     }
 
+    /// When [`Self::watch_test`] has something to do.
+    pub(super) fn test_due(&self) -> Option<Monotonic> {
+        let last = self.provisioning.second_chance.filter(|_| self.awaits_gateway());
+        last.map(|last| last + self.setup.refused_wait).or(self.provisioning.until)
+    }
+
     /// Counts and times the attempts, before each look at the line.
     pub(super) fn watch_test(&mut self, now: Monotonic) {
         // The gateway may have taken the new binding while its answers got lost: then the old one never works again.
-        if self.mode == Mode::Working(Link::Offline)
+        if (self.mode == Mode::Working(Link::Offline) || self.awaits_gateway())
             && self.pending_note().is_some()
             && self.provisioning.second_chance.is_none_or(|last| now.since(last) >= self.setup.refused_wait)
         {
             self.provisioning.second_chance = Some(now);
+            self.provisioning.chances_spent = self.provisioning.chances_spent.saturating_add(1);
             self.begin_test(1, now);
         }
         if self.tested_note().is_none() {

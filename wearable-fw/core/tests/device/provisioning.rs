@@ -128,3 +128,14 @@ fn orders_come_only_to_a_carrier_that_takes_them() {
         assert_eq!(world.device().poll_order(), takes.then(|| vec![7]));
     }
 }
+
+#[test]
+fn after_a_power_cut_a_first_binding_waits_for_a_gateway_that_starts_later() {
+    let mut world = World::new(213);
+    world.network = false;
+    push(&mut world, 0, b"new");
+    world.boot();
+    world.run(3 * MOMENT);
+    world.set_network(true);
+    assert!(world.run_until(3 * MOMENT, World::is_online), "{:?}", world.events);
+}

@@ -250,11 +250,11 @@ impl DeviceError {
             | Self::Revoked
             | Self::Erased => Exit::Configuration,
             Self::Replay(_) => Exit::Usage,
+            Self::Provision(_) => Exit::Unavailable,
             Self::Flash(_)
             | Self::Hardware(_)
             | Self::PairingRefused(_)
             | Self::PairingOver
-            | Self::Provision(_)
             | Self::NotProvisioned(_) => Exit::Failed,
         }
     }

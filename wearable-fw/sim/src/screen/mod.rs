@@ -96,6 +96,10 @@ pub async fn show(mut device: Device, form: Form) -> anyhow::Result<Result<Ended
                 // A new code brings its page to the front.
                 Some(DeviceEvent::Provisioning(view)) => if view.qr_code_data.is_some() && view.pairing_code != shown_code {
                     (is_provisioning, shown_code) = (true, view.pairing_code);
+                } else if view.is_provisioned && !view.provisioning_state.is_ready() && !view.provisioning_state.is_under_way() {
+                    // A device that is worn shows its vitals again.
+                    is_provisioning &= shown_code.take().is_none();
+                    message = view.error_message.unwrap_or(message);
                 },
                 Some(event) => if let Some(said) = news(&event, screen.state.refusal.as_deref()) {
                     is_provisioning &= !matches!(event, DeviceEvent::Device(Event::Bound { .. }));

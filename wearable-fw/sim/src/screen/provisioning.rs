@@ -10,7 +10,7 @@ use ratatui::{
 };
 
 use super::{Screen, Wish};
-use crate::act::Act;
+use crate::act::{Act, Person};
 
 /// Leads to the page, and back.
 pub(super) const KEY: char = 'g';
@@ -26,7 +26,7 @@ pub(super) fn offer(view: &View) -> String {
 
 /// Without a frame at the sides: the QR code needs the columns.
 pub(super) fn draw(frame: &mut Frame<'_>, title: Line<'_>, screen: &Screen, view: &View) {
-    let foot = format!(" Esc back  q quit  {}", screen.message);
+    let foot = format!(" Esc back  e call for help  q quit  {}", screen.message);
     let block = Block::new().borders(Borders::TOP | Borders::BOTTOM).title(title);
     frame.render_widget(view, block.inner(frame.area()));
     frame.render_widget(block.title_bottom(format!("{} ", foot.trim_end())), frame.area());
@@ -39,6 +39,7 @@ pub(super) fn take(input: &Input, view: &View) -> Option<Wish> {
     match key.code {
         KeyCode::Esc | KeyCode::Char(KEY) => None,
         KeyCode::Char('c' | 'd') if !key.modifiers.is_empty() => Some(Wish::Act(Act::Stop)),
+        KeyCode::Char('e') => Some(Wish::Act(Act::Person(Person::Twice))),
         KeyCode::Char('q') => Some(Wish::Act(Act::Stop)),
         _ => Some(button.map_or(Wish::Nothing, |(.., action)| Wish::Act(Act::Provision(action)))),
     }

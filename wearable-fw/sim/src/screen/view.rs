@@ -466,6 +466,7 @@ mod tests {
         assert!(drawn(&screen, 80, 24).0.contains("[s]"));
         let press = |letter| provisioning::take(&Input::Key(KeyCode::Char(letter).into()), &view);
         let start = Wish::Act("provision start".parse().unwrap());
+        assert_eq!(press('e'), Some(Wish::Act(crate::act::Act::Person(crate::act::Person::Twice))));
         assert_eq!(['s', 'c', 'g'].map(press), [Some(start), Some(Wish::Nothing), None]);
     }
 

@@ -131,10 +131,13 @@ impl Runner {
         provisioning.owes_sample = !provisioning.seen.is_provisioned;
     }
 
-    /// A configuration is tested at its own address and nowhere else.
+    /// A configuration is tested on its own network, at its own address, and nowhere else.
     pub(super) fn dial(&mut self) {
         match self.device.tested_note().and_then(decode::<Configuration>) {
-            Some(tested) => self.cable.dial_at(tested.address()),
+            Some(tested) => self.cable.dial_at(
+                tested.address(),
+                self.settings.radio.hotspot.joined(self.device.network().cloned()),
+            ),
             None => self.cable.dial(self.device.gateway().map(|pinned| pinned.gateway)),
         }
     }
@@ -195,15 +198,19 @@ impl Runner {
             Some(Order::Show) if self.provisioning.state().is_ready() => {}
             Some(Order::Show) => self.provisioning.asked.push_back((Action::Start, None)),
             Some(Order::Erase) => {
-                self.device.answer_order(&encode(&Answer::Erasing), now);
-                self.device.factory_reset(now);
-                self.board.forget_gateway();
+                self.provisioning.provisioner.close();
+                if self.device.factory_reset(&encode(&Answer::Erasing), now) {
+                    self.board.forget_gateway();
+                }
             }
             Some(Order::Certificate(certificate)) => match self.install(certificate) {
                 Ok(serial) => self.device.answer_order(&encode(&Answer::Installed(serial)), now),
                 Err(failure) => self.wires.tell(DeviceEvent::Device(Event::Refused(failure.to_string()))),
             },
-            Some(Order::Renew) | None => {}
+            Some(Order::Cancel) if self.provisioning.is_open() => {
+                self.provisioning.asked.push_back((Action::Cancel, None))
+            }
+            Some(Order::Renew | Order::Cancel) | None => {}
         }
     }
 
@@ -297,8 +304,11 @@ impl Runner {
     /// It failed, no gateway can try again, there is none to go back to, and nobody to ask for another code.
     pub(super) fn dead_end(&self) -> Option<DeviceError> {
         let why = self.provisioning.seen.error_message.as_ref()?;
-        let has_hope =
-            self.settings.attended || self.device.gateway().is_some() || self.provisioning.is_open();
+        let has_hope = self.settings.attended
+            || self.device.gateway().is_some()
+            || self.provisioning.is_open()
+            || self.device.awaits_gateway()
+            || self.device.tested_note().is_some();
         (!has_hope).then(|| DeviceError::NotProvisioned(why.clone()))
     }
 }
