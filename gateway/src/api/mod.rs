@@ -289,7 +289,8 @@ impl Api {
                 value(&self.provision(self.scanned(Scan::parse(&text), by)?, start, by).await?)
             }
             Request::ProvisionPair { device_id, pairing_code, pairing_token } => {
-                value(&self.pair_scanned(Scan::of(&device_id, &pairing_code, &pairing_token), by).await?)
+                let target = self.scanned(Scan::of(&device_id, &pairing_code, &pairing_token), by)?;
+                value(&self.provision(target, Some(Assignment::default()), by).await?)
             }
             Request::ProvisionEnter { code, address, serial, start } => {
                 value(&self.provision(typed(&code, address.as_deref(), serial)?, start, by).await?)

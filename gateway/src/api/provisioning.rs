@@ -15,7 +15,7 @@ use crate::{
     net::station::{Target, simulated},
     ward::{
         provisioning::{Plan, ProvisionError},
-        view::{JobView, ManifestView, Offered},
+        view::{JobView, ManifestView},
     },
 };
 
@@ -63,12 +63,6 @@ impl Api {
         }
     }
 
-    /// A program that knows only this one request has started by asking it.
-    pub(super) async fn pair_scanned(&self, scan: Result<Scan, BadScan>, by: &By) -> Result<JobView, Stop> {
-        let is_started = self.station.view(by).actions.contains(&Offered::Scan);
-        self.provision(self.scanned(scan, by)?, (!is_started).then(Assignment::default), by).await
-    }
-
     pub(super) async fn import_manifest(
         &self,
         file: &str,
@@ -94,6 +88,9 @@ impl Api {
 }
 
 pub(super) fn typed(code: &str, address: Option<&str>, serial: Option<String>) -> Result<Target, Stop> {
+    if let Ok(Target { shown, address, .. }) = Scan::parse(code).map(Target::from) {
+        return Ok(Target { shown: Shown { is_fresh: false, ..shown }, address, serial });
+    }
     let shown = Shown { code: code.parse().map_err(usage)?, claims: None, is_fresh: false };
     let address = address
         .map(str::parse)

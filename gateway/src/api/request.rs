@@ -299,7 +299,7 @@ pub enum Request {
     },
     /// The same by a code that was typed.
     ProvisionEnter {
-        /// The code.
+        /// The code, or the text of an earlier QR code with it, whose address and key count.
         code: String,
         /// Where the device listens; absent: the network is asked.
         #[serde(default)]

@@ -91,7 +91,16 @@ impl Called {
         self.find(id).unwrap_or_else(|| id.to_owned())
     }
 
-    /// The same for who has a name.
+    /// A sentence with `Patient C (P003)'s` for each `P003's` in it.
+    pub(super) fn within(&self, sentence: &str) -> String {
+        let named = |word: &str| {
+            word.split_once('\'')
+                .map_or_else(|| word.to_owned(), |(id, rest)| format!("{}'{rest}", self.of(id)))
+        };
+        sentence.split(' ').map(named).collect::<Vec<_>>().join(" ")
+    }
+
+    /// [`Self::of`] for who has a name.
     pub(super) fn find(&self, id: &str) -> Option<String> {
         self.0.get(id).map(|name| format!("{name} ({id})"))
     }

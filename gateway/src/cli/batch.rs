@@ -13,7 +13,12 @@ use protocol::{id::PatientId, pairing::code::PairingCode};
 use provision::{qr::Qr, state::State, token::Scan};
 use serde::Serialize;
 
-use super::{Common, ask::people, json, line, provision::Network};
+use super::{
+    Common,
+    ask::people,
+    json, line,
+    provision::{Network, warn_if_second},
+};
 use crate::{
     api::Assignment,
     control::Request,
@@ -36,6 +41,8 @@ struct Row {
     line: usize,
     patient: PatientId,
     code: PairingCode,
+    /// The whole text of its QR code.
+    scanned: Option<String>,
     serial: Option<String>,
     address: Option<SocketAddr>,
 }
@@ -93,7 +100,7 @@ pub(super) async fn batch(
     for (number, row) in rows.iter().enumerate() {
         let patient = row.patient.to_string();
         let request = Request::ProvisionEnter {
-            code: row.code.to_string(),
+            code: row.scanned.clone().unwrap_or_else(|| row.code.to_string()),
             address: row.address.map(|address| address.to_string()),
             serial: row.serial.clone(),
             start: Some(Assignment { patient: Some(patient.clone()), network: network.clone() }),
@@ -101,7 +108,10 @@ pub(super) async fn batch(
         let (outcome, device, error) = match row.done(&before) {
             Some(device) => ("already", device.serial.clone(), None),
             None => match client.ask::<JobView>(&request).await {
-                Ok(view) => ("provisioned", view.device, None),
+                Ok(view) => {
+                    warn_if_second(&view, &people(common).await.unwrap_or_default());
+                    ("provisioned", view.device, None)
+                }
                 // No later row would fare better.
                 Err(stop)
                     if matches!(
@@ -133,10 +143,6 @@ pub(super) async fn batch(
             rows.len(),
             device.as_deref().unwrap_or("the device")
         ))?;
-    }
-    if failed > 0 {
-        // A code that is typed next must not go to the patient of a row that failed. If the last one did not, there is nothing to cancel.
-        client.ask::<JobView>(&Request::ProvisionCancel {}).await.ok();
     }
     let mut summary = format!("{} of {} provisioned", rows.len() - failed, rows.len());
     if let Some(path) = labels {
@@ -190,15 +196,22 @@ fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, B
     };
     let patient = cell("patient").ok_or("it names no patient")?.parse()?;
     let (code, serial) = (cell("code").ok_or("it has no code")?, cell("serial").map(str::to_owned));
-    // A scanner types the whole QR code into the cell. By now the device shows another one, so it counts as typed.
+    // A scanner types the whole QR code into the cell.
     if code.starts_with('{') {
         let scan = Scan::parse(code)?;
         let serial = serial.or_else(|| Some(scan.claims().identity.serial.to_string()));
-        return Ok(Row { line, patient, code: scan.code(), serial, address: Some(scan.claims().address) });
+        return Ok(Row {
+            line,
+            patient,
+            code: scan.code(),
+            scanned: Some(code.to_owned()),
+            serial,
+            address: None,
+        });
     }
     let address =
         cell("address").map(str::parse).transpose().map_err(|_| "an address looks like 192.0.2.7:40123")?;
-    Ok(Row { line, patient, code: code.parse()?, serial, address })
+    Ok(Row { line, patient, code: code.parse()?, scanned: None, serial, address })
 }
 
 /// A label says which device goes to which bed. It names no person and opens nothing: its QR code is the device's id.

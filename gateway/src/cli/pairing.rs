@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     control::{Request, client::Client},
-    ward::view::{OfferView, Status},
+    ward::view::{OfferView, PersonView, Status},
 };
 
 pub(super) async fn pair(
@@ -50,14 +50,8 @@ pub(super) async fn pair(
     };
     let people = people(common).await.unwrap_or_default();
     let called = Called::of_people(&people);
-    let worn = people.iter().find(|person| person.id.eq_ignore_ascii_case(patient.as_str()));
-    if let Some(person) = worn.filter(|person| wearable && !person.wearables.is_empty() && !common.json) {
-        let said = format!(
-            "{} wears {} already. Two devices of one patient must be on the same body: a heart that beats on one hides that it stopped on the other",
-            called.of(&person.id),
-            person.wearables.join(" and "),
-        );
-        writeln!(io::stderr(), "{said}").ok();
+    if wearable && !common.json {
+        warn_of_other_wearables(&people, patient.as_str(), None);
     }
     for _ in 0..count {
         let offer: OfferView = client.ask(&request).await?;
@@ -72,6 +66,21 @@ pub(super) async fn pair(
         }
     }
     Ok(())
+}
+
+/// One wrong digit in an id would put two people's vitals on one bed. `own`: the wearable that this is about.
+pub(super) fn warn_of_other_wearables(people: &[PersonView], patient: &str, own: Option<&str>) {
+    let Some(person) = people.iter().find(|person| person.id.eq_ignore_ascii_case(patient)) else { return };
+    let others: Vec<&str> =
+        person.wearables.iter().map(String::as_str).filter(|name| Some(*name) != own).collect();
+    if !others.is_empty() {
+        let said = format!(
+            "{} wears {} already. Two devices of one patient must be on the same body: a heart that beats on one hides that it stopped on the other",
+            Called::of_people(people).of(&person.id),
+            others.join(" and "),
+        );
+        writeln!(io::stderr(), "{said}").ok();
+    }
 }
 
 /// What to know before a code goes to another machine.

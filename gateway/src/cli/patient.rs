@@ -244,7 +244,7 @@ fn about(person: &PersonView) -> String {
     let hint = if person.discharged.is_none() && !person.has_computer && person.wearables.is_empty() {
         let id = &person.id;
         format!(
-            "\na wearable for them: gateway pair --wearable --patient {id}\na computer: gateway pair --patient {id}"
+            "\na wearable for them: gateway pair --wearable --patient {id}\na computer: gateway pair --patient {id}\neither, if it shows a QR code: gateway provision enter CODE --patient {id}"
         )
     } else {
         String::new()

@@ -7,15 +7,18 @@ use host::{
     exit::{Exit, Stop},
     file,
 };
-use protocol::{id::PatientId, pairing::code::PairingCode, time::Readable};
+use protocol::{
+    id::{ClientId, PatientId},
+    time::Readable,
+};
 use provision::{certificate::Status, manifest, state::State, token, view::countdown};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     Common,
-    ask::{Called, agreed, can_ask},
+    ask::{Called, agreed, can_ask, people},
     batch, done,
-    pairing::network,
+    pairing::{network, warn_of_other_wearables},
     print::{bytes, table},
     wearables::read_public_key,
 };
@@ -24,7 +27,7 @@ use crate::{
     console::when,
     control::Request,
     sentence::several,
-    ward::view::{CertificateView, DeviceView, JobView, ManifestView, ResetView},
+    ward::view::{CertificateView, DeviceView, JobView, ManifestView, PersonView, ResetView},
 };
 
 /// The network that wearables are given.
@@ -70,7 +73,7 @@ impl For {
 pub struct Named {
     /// A wearable's name or the start of its UUID; for a computer its patient's id.
     device: String,
-    /// Do not ask; needed where nobody can answer.
+    /// Do not ask. Without a terminal, reprovision and factory-reset need it.
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -99,7 +102,8 @@ pub enum ProvisionVerb {
     /// Provision the device that shows this code. With --patient it needs no start.
     Enter {
         /// XXX-XXX-XXX, in any case.
-        code: PairingCode,
+        #[arg(required = true, num_args = 1..=3)]
+        code: Vec<String>,
         /// Where the device listens, on a network that passes no multicast DNS.
         #[arg(long, value_name = "IP:PORT")]
         at: Option<SocketAddr>,
@@ -140,7 +144,7 @@ pub enum ProvisionVerb {
     },
     /// Learn from a maker's manifests which serial number is which device.
     ImportManifest {
-        /// As `wearable factory --manifest` writes them.
+        /// As `maker factory --manifest` writes them.
         #[arg(value_name = "FILE", required = true)]
         files: Vec<PathBuf>,
         /// The maker's public key; without it anybody may have signed them.
@@ -182,8 +186,7 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
             (Request::ProvisionScan { text, start }, common)
         }
         ProvisionVerb::Enter { code, at, whose, common } => {
-            let (code, address, start) =
-                (code.to_string(), at.map(|at| at.to_string()), whose.read(&common)?);
+            let (code, address, start) = (code.concat(), at.map(|at| at.to_string()), whose.read(&common)?);
             (Request::ProvisionEnter { code, address, serial: None, start }, common)
         }
         ProvisionVerb::Cancel(common) => (Request::ProvisionCancel {}, common),
@@ -226,8 +229,12 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
             return common.print(&Request::ProvisionSimulate {}, said).await.map(done);
         }
     };
-    let called = Called::ask(&common).await;
-    common.print(&request, |view| job(view, &called)).await.map(done).map_err(|stop| match stop.code() {
+    let people = people(&common).await.unwrap_or_default();
+    let said = |view: &JobView| {
+        warn_if_second(view, &people);
+        job(view, &Called::of_people(&people))
+    };
+    common.print(&request, said).await.map(done).map_err(|stop| match stop.code() {
         Some("not_started") => {
             Stop::new(Exit::Failed, format!("{stop}: gateway provision start --patient ID"))
         }
@@ -251,6 +258,15 @@ pub(super) async fn cert(verb: CertVerb) -> Result<Exit, Stop> {
             common.print(&Request::RotateCertificate { device: name }, said).await.map(done)
         }
         CertVerb::Revoke(named) => reset(named).await,
+    }
+}
+
+/// Says so if a wearable has just joined another one on its patient.
+pub(super) fn warn_if_second(view: &JobView, people: &[PersonView]) {
+    let device =
+        view.configuration.as_ref().and_then(|pushed| pushed.get("deviceId")?.as_str()?.parse().ok());
+    if let (Some(ClientId::Wearable(_)), Some(patient)) = (device, &view.patient) {
+        warn_of_other_wearables(people, patient, view.device.as_deref());
     }
 }
 
@@ -278,10 +294,14 @@ async fn confirmed<T: DeserializeOwned + Serialize>(
 ) -> Result<Exit, Stop> {
     let Named { device, yes, common } = named;
     if !yes && let Err(would) = common.ask::<T>(&request(device.clone(), false)).await {
+        let question = Called::ask(common).await.within(&would.to_string());
         match (would.code(), can_ask()) {
-            (Some("unconfirmed"), true) => agreed(false, || format!("{would} Go on?"))?,
+            (Some("unconfirmed"), true) => agreed(false, || format!("{question} Go on?"))?,
             (Some("unconfirmed"), false) => {
-                return Err(Stop::new(Exit::Failed, format!("{would} Nothing was done; add --yes to do it")));
+                return Err(Stop::new(
+                    Exit::Failed,
+                    format!("{question} Nothing was done; add --yes to do it"),
+                ));
             }
             _ => return Err(would),
         }
@@ -320,6 +340,9 @@ fn job(view: &JobView, called: &Called) -> String {
     let next = "then here: gateway provision enter CODE (or scan TEXT)";
     match (state, took_ms) {
         (_, Some(ms)) => format!("{state}: {device} is connected for {whose}, after {ms} ms"),
+        (State::Provisioned, _) => format!(
+            "{state}: {device} has connected for {whose} after all; `gateway provision reset` undoes that"
+        ),
         (State::ReadyToPair, _) => format!(
             "{state} for {whose}, {left}\non the device: wearable --provision (or patient --provision)\n{next}"
         ),
@@ -341,6 +364,7 @@ fn devices(all: &[DeviceView]) -> String {
     let row = |device: &DeviceView| {
         let connection = match (device.uptime_ms, &device.last_connected) {
             (Some(ms), _) => format!("up {}", Readable(Duration::from_secs((ms / 1_000).max(1)))),
+            (None, Some(_)) if device.state == State::NotProvisioned => "shut out".into(),
             (None, Some(last)) => format!("off since {}", when::exactly(last)),
             (None, None) => "never".into(),
         };

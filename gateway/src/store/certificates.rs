@@ -129,13 +129,15 @@ impl Ledger<'_> {
         Ok(SigningKey::from_secret(&kept.ok_or_else(|| damaged("there is no identity"))?))
     }
 
-    /// Keeps a certificate as issued, unless it is known.
+    /// Keeps a certificate as issued, unless it is known, in the place of one that its device never took.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn keep_certificate(&self, certificate: &Certificate, origin: &Origin) -> Result<(), StoreError> {
         let Certificate { serial, client, login, expires, .. } = certificate;
         let Origin { device_serial, server_url, selector, configuration } = origin;
+        let sql = "DELETE FROM certificates WHERE client = ?1 AND key_id = ?2 AND state = 'issued' AND serial != ?3";
+        self.execute(sql, params![Text(client), Text(login), serial])?;
         self.execute(
             "INSERT OR IGNORE INTO certificates VALUES (NULL, ?1, ?2, ?3, 'issued', ?4, ?5, ?6, ?7, ?8)",
             params![
@@ -198,13 +200,15 @@ impl Ledger<'_> {
         .map(drop)
     }
 
-    /// Keeps what a maker says; false if it was known.
+    /// Keeps what a maker says, in the place of what contradicts it; false if it was known.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn keep_manifest(&self, serial: &str, device: DeviceId) -> Result<bool, StoreError> {
-        Ok(self.execute("INSERT OR IGNORE INTO manifests VALUES (?1, ?2)", params![serial, Text(device)])?
-            > 0)
+        let both = params![serial, Text(device)];
+        let is_known = self.exists("SELECT 1 FROM manifests WHERE serial = ?1 AND device = ?2", both)?;
+        self.execute("INSERT OR REPLACE INTO manifests VALUES (?1, ?2)", both)?;
+        Ok(!is_known)
     }
 }
 

@@ -36,6 +36,13 @@ pub(super) fn worn_by(
 }
 
 impl View<'_> {
+    /// Since when a device is its present patient's, however often it got new keys meanwhile.
+    pub(crate) fn worn_since(&self, device: DeviceId) -> Result<Option<UnixMillis>, StoreError> {
+        let wearers = self.wearers(device)?;
+        let present = wearers.chunk_by(|one, next| one.patient == next.patient).next_back();
+        Ok(present.and_then(<[_]>::first).map(|worn| worn.since))
+    }
+
     /// All who have worn a device, in the order of their pairings.
     pub(super) fn wearers(&self, device: DeviceId) -> Result<Vec<Worn>, StoreError> {
         self.all(

@@ -68,7 +68,7 @@ pub(crate) struct Admitted {
     pub(crate) client: ClientId,
     pub(crate) receipt_key: Option<VerifyingKey>,
     pub(crate) patient: PatientId,
-    /// When it was paired for that patient.
+    /// When it was first paired for that patient.
     pub(crate) paired: UnixMillis,
     pub(crate) session_id: SessionId,
     pub(crate) queue: mpsc::Receiver<Outbound>,
@@ -240,6 +240,12 @@ impl Ward {
         let paired = enrolled.paired_at;
         let name = enrolled.name.as_ref().map(ToString::to_string);
         let patient = enrolled.patient;
+        let worn = match client {
+            ClientId::Wearable(device) => {
+                self.store.read(move |view| view.worn_since(device)).await.ok().flatten()
+            }
+            ClientId::Patient(_) => None,
+        };
 
         let (queue, inbox) = mpsc::channel(QUEUE);
         let (end, ended) = watch::channel(None);
@@ -309,7 +315,7 @@ impl Ward {
             client,
             receipt_key,
             patient,
-            paired,
+            paired: worn.unwrap_or(paired),
             session_id,
             queue: inbox,
             end: ended,

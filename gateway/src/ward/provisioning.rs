@@ -38,7 +38,7 @@ pub(crate) enum ProvisionError {
     #[error(transparent)]
     Failed(#[from] Failure),
     #[error(
-        "{} No device on this network shows a code that begins so; where multicast DNS does not pass, scan the QR code.",
+        "{} No device on this network shows a code that begins so; where multicast DNS does not pass, scan the QR code. A wearable that has no QR code is paired with `gateway pair --wearable --code`.",
         Failure::CodeInvalid
     )]
     NotFound,
@@ -46,6 +46,12 @@ pub(crate) enum ProvisionError {
     NotNow(#[from] NotNow),
     #[error("provisioning is not started, or its time is over; start it, and say whose the device will be")]
     NotStarted,
+    #[error("you have started for {}, perhaps in another window. Finish that, or cancel it first: gateway provision cancel", .0.as_ref().map_or("a new bed", PatientId::as_str))]
+    Started(Option<PatientId>),
+    #[error(
+        "a computer holds its patient's messages, and goes to no other; erase it by a factory reset, then provision it anew"
+    )]
+    ComputerStays,
     #[error("there is no code that failed and could be tried again; scan or type one")]
     NothingToRetry,
     #[error("provisioning was cancelled")]
@@ -56,7 +62,7 @@ pub(crate) enum ProvisionError {
     #[error("{0}")]
     Unconfirmed(String),
     #[error(
-        "{described} is paired already. To take its place, re-provision it first: gateway provision reprovision {name}"
+        "{described} is paired already. If this is another one in its place, reset the old one first; if it is the same, re-provision it: gateway provision reprovision {name}"
     )]
     Paired { described: String, name: String },
     #[error("this is {found}, not {wanted}; nothing was changed")]
@@ -65,13 +71,17 @@ pub(crate) enum ProvisionError {
         "this computer says that it is {0}'s, and would get their messages. If that is right, start again and name {0} as the patient"
     )]
     Claims(PatientId),
-    #[error("a maker's manifest says that {0} is device {1}, and this says otherwise; ask the maker")]
+    #[error(
+        "a maker's manifest says that {0} is device {1}, and this says otherwise; ask the maker. A manifest that is imported with --key replaces that one"
+    )]
     Manifest(String, DeviceId),
     #[error(
         "the device could not reach this gateway, which listens for this machine alone. Type once: gateway --lan"
     )]
     OnlyHere,
-    #[error("no device called {0} is paired; `gateway provision list` lists them")]
+    #[error(
+        "no device called {0} is paired now (`gateway provision list`; a computer goes by its patient's id). One that is Not Provisioned is set up like a new one"
+    )]
     NoDevice(String),
     #[error("it was paired without a certificate; re-provision it to give it one")]
     NoCertificate,
@@ -97,13 +107,15 @@ impl ProvisionError {
         match self {
             Self::Failed(failure) => failure.code(),
             Self::NotFound => Failure::CodeInvalid.code(),
-            Self::NotNow(_) | Self::NothingToRetry => "not_now",
+            Self::NotNow(_) | Self::Started(_) | Self::NothingToRetry => "not_now",
             Self::NotStarted => "not_started",
             Self::Cancelled => "cancelled",
             Self::Locked => "locked",
             Self::Unconfirmed(_) => "unconfirmed",
             Self::Paired { .. } => "already_paired",
-            Self::OtherDevice { .. } | Self::Claims(_) | Self::Manifest(..) => "other_device",
+            Self::OtherDevice { .. } | Self::Claims(_) | Self::ComputerStays | Self::Manifest(..) => {
+                "other_device"
+            }
             Self::OnlyHere => "not_reachable",
             Self::NoDevice(_) => "unknown",
             Self::NoCertificate => "no_certificate",
@@ -199,17 +211,22 @@ impl Ward {
             .grant(client.clone(), &self.identity, network, rng)
             .map_err(|_| Failure::Configuration)?;
 
-        ledger.create_offer(&Offer {
-            code,
-            kind,
-            patient: patient.clone(),
-            replaces: plan.replaces.is_some(),
-            created: now,
-            expires: now + OFFER_LIFETIME,
-            // The code opens nothing at the gateway's own ports.
-            tries_left: 0,
-            network: None,
-        })?;
+        ledger
+            .create_offer(&Offer {
+                code,
+                kind,
+                patient: patient.clone(),
+                replaces: plan.replaces.is_some(),
+                created: now,
+                expires: now + OFFER_LIFETIME,
+                // The code opens nothing at the gateway's own ports.
+                tries_left: 0,
+                network: None,
+            })
+            .map_err(|error| match error {
+                StoreError::SelectorTaken => ProvisionError::from(PeopleError::SelectorTaken),
+                other => other.into(),
+            })?;
         ledger.drop_pending(&client)?;
         let name = (kind == ClientKind::Wearable).then_some(&applicant.identity.serial);
         ledger.enrol_pending(&pinned, name, code.selector, now)?;
@@ -229,7 +246,14 @@ impl Ward {
         self.store.write(move |ledger| ledger.withdraw_code(code, now)).await
     }
 
-    /// From now on that serial number is taken from that device alone.
+    /// Whether a client may log in with this key.
+    pub(crate) async fn is_paired_with(&self, client: ClientId, login: KeyId) -> Result<bool, StoreError> {
+        self.store
+            .read(move |view| Ok(view.client(&client)?.is_some_and(|paired| paired.key_id == login)))
+            .await
+    }
+
+    /// From now on that serial number is taken from that device alone. Only with its maker's key does a manifest correct another.
     pub(crate) async fn import_manifest(
         &self,
         manifest: Manifest,
@@ -245,7 +269,7 @@ impl Ward {
         };
         let (noted, number) = (imported.clone(), serial.clone());
         let kept = self.store.write(move |ledger| {
-            if let Some((serial, device)) = ledger.manifest_against(&number, device)? {
+            if let Some((serial, device)) = ledger.manifest_against(&number, device)?.filter(|_| !verified) {
                 return Ok(Err(ProvisionError::Manifest(serial, device)));
             }
             let is_new = ledger.keep_manifest(&number, device)?;
@@ -297,7 +321,7 @@ fn decide(
         _ => ClientId::Patient(patient.clone()),
     };
     match (&plan.replaces, view.client(&client)?) {
-        (Some(replaced), _) if *replaced != client => Err(ProvisionError::OtherDevice {
+        (Some(replaced), _) if *replaced != client || claimed.is_none() => Err(ProvisionError::OtherDevice {
             found: serial.to_string(),
             wanted: "the device that is being re-provisioned".into(),
         }),

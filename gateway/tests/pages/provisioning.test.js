@@ -15,8 +15,8 @@ const [pins, troubles] = [{}, []];
 let opened;
 
 before(async () => {
-  await ward.begin([{ name: "Anna Berg" }], "127.0.0.1:0", ["--profile", "development"]);
-  ward.ask("patient", "add", "Ben Carr", "--room", "2");
+  await ward.begin([{ name: "Patient A" }], "127.0.0.1:0", ["--profile", "development"]);
+  ward.ask("patient", "add", "Patient B", "--room", "2");
   for (const role of ["technician", "administrator", "nurse"]) pins[role] = JSON.parse(ward.ask("staff", "add", role, "--role", role, "--json")).pin;
   record(video, "");
   opened = await browser(["--use-fake-device-for-media-stream", `--use-file-for-fake-video-capture=${video}`, "--deny-permission-prompts"]);
@@ -69,11 +69,11 @@ test("a technician holds a phone before a wearable, and its vitals stand on the 
   await press(page, "Enter provisioning mode");
   await state(page, "Provisioned");
   t.diagnostic(`provisioned ${Date.now() - began} ms after the tap`);
-  await page.getByText("W1 → Ben Carr, room 2").waitFor();
+  await page.getByText("W1 → Patient B, room 2").waitFor();
   assert.equal(await isFilming(page.locator("video")), false);
-  assert.equal(await page.getByLabel("Whose device").inputValue(), "", "the next one is not his by oversight");
+  assert.equal(await page.getByLabel("Whose device").inputValue(), "", "the next one is not theirs by oversight");
   await page.getByRole("link", { name: "Wall" }).click();
-  await page.locator("li.bed", { hasText: "Ben Carr" }).locator(".hr .value", { hasText: /^\d+$/ }).waitFor();
+  await page.locator("li.bed", { hasText: "Patient B" }).locator(".hr .value", { hasText: /^\d+$/ }).waitFor();
   t.diagnostic(`a heart rate after ${Date.now() - began} ms`);
 });
 
@@ -84,7 +84,7 @@ test("a device without a certificate is offered one, and the camera is on only w
   await isForEverybody(page, "done");
   await page.route("**/camera", (route) => route.fulfill({ json: { texts: [] } }));
   await press(row, "Re-provision: W001");
-  await page.getByText(/This gives Anna Berg's wearable W001 new keys/).waitFor();
+  await page.getByText(/This gives Patient A's wearable W001 new keys/).waitFor();
   await press(page.getByRole("dialog"), "Re-provision");
   await state(page, "Re-provisioning");
   const camera = await page.locator("video").elementHandle();
@@ -175,9 +175,9 @@ test("buttons that a state or a role does not allow are not in the page", async 
 
 test("the status is only read, warns of a certificate's end, and says when it is not up to date", async () => {
   const page = await phone("nurse", {}, "/settings/network/status");
-  const row = page.getByRole("row", { name: /Ben Carr/ });
+  const row = page.getByRole("row", { name: /Patient B/ });
   await row.waitFor();
-  assert.match((await row.locator("td").allTextContents()).join("|"), /^W1\|Ben Carr, room 2\|Connected\|\S+127\.0\.0\.1:\d+\|valid until .+\|.*\d\d:\d\d\|\d+ \w+\|[1-9]\d* [kM]?B\|0$/);
+  assert.match((await row.locator("td").allTextContents()).join("|"), /^W1\|Patient B, room 2\|Connected\|\S+127\.0\.0\.1:\d+\|valid until .+\|.*\d\d:\d\d\|\d+ \w+\|[1-9]\d* [kM]?B\|0$/);
   assert.equal(await page.locator("main :is(button, input, select)").count(), 0);
   const all = await (await page.request.post("/api/devices", { data: {} })).json();
   await page.route("**/api/devices", (route) => route.fulfill({ json: all.map((device) => ({ ...device, certificate_status: "expiring" })) }));
@@ -225,7 +225,7 @@ test("a certificate is renewed at once; a reset and a factory reset only after t
   const page = await phone("technician");
   await press(page, "Renew certificate: W1");
   await page.getByText("W1 has a new certificate.").waitFor();
-  for (const [at, what, name, question] of [[page, "Reset", "W1", /This shuts out Ben Carr's wearable W1/], [await phone("administrator"), "Factory reset", "W4", /This erases .* unsent sample/]]) {
+  for (const [at, what, name, question] of [[page, "Reset", "W1", /This shuts out Patient B's wearable W1/], [await phone("administrator"), "Factory reset", "W4", /This erases .* unsent sample/]]) {
     for (const answer of ["Cancel", what]) {
       await press(at, `${what}: ${name}`);
       await at.getByText(question).waitFor();

@@ -13,6 +13,13 @@ const WITHOUT_OBSERVATIONS: &str = "
     ALTER TABLE patients DROP COLUMN low_oxygen;
     DROP TABLE observations;";
 
+const WITHOUT_PROVISIONING: &str = "
+    DROP VIEW security_audit_log;
+    DROP VIEW provisioning_events;
+    DROP TABLE certificates;
+    DROP TABLE manifests;
+    ALTER TABLE identity DROP COLUMN authority_key;";
+
 const WITHOUT_PAGES: &str = "
     DROP TRIGGER hour_comes;
     DROP TRIGGER hour_goes;
@@ -105,6 +112,7 @@ pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
     let db = folder.by_hand();
     db.execute_batch(
         &[
+            WITHOUT_PROVISIONING,
             WITHOUT_PAGES,
             WITHOUT_DRILLS,
             WITHOUT_OBSERVATIONS,

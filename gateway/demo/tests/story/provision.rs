@@ -17,7 +17,7 @@ const FINDING: [&str; 2] = ["env", "VITALWARD_MDNS=on"];
 
 fn skipped(package: &str) {
     writeln!(std::io::stderr(), "\n*** SKIPPED: a part of provisioning needs the package {package} ***\n")
-        .unwrap();
+        .ok();
 }
 
 fn showing(ward: &Ward, name: &str) -> Program {

@@ -344,7 +344,9 @@ fn another_doctor_or_patient_does_not_get_the_folder() {
         .run("gateway", &scan_line(&ctl(&ward.spot, "regenerate")))
         .ended(1, &["Configuration Validation Failed"]);
     assert!(!folder(&ward.spot).join("pending.json").exists());
+    ward.ask(&["provision", "cancel"]);
     gets(&ward, &patient, "Still mine");
+    assert_eq!(ctl(&ward.spot, "show")["provisioningState"], "Provisioned", "its code is gone");
 }
 
 #[test]
@@ -356,4 +358,18 @@ fn a_factory_reset_leaves_no_key_and_no_message() {
     patient.end().ended(78, &["erased"]);
     assert!(files(&ward.spot).is_empty());
     provisioned(&ward);
+}
+
+#[test]
+fn a_re_provisioning_takes_no_other_computer_and_moves_none() {
+    let ward = Ward::open();
+    let patient = provisioned(&ward);
+    ward.verb(&["provision", "reprovision", "P001", "--patient", "P002", "--yes"])
+        .ended(1, &["goes to no other"]);
+    ordered_to_show(&ward, &patient);
+    let next_bed = Spot::new();
+    let neighbours = start(&next_bed, &["--provision"]);
+    scan(&ward, &reaches(&neighbours, "ReadyToPair"))
+        .ended(1, &["not the device that is being re-provisioned"]);
+    gets(&ward, &patient, "Still mine");
 }

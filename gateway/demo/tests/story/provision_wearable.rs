@@ -222,3 +222,45 @@ fn a_wearable_of_a_release_is_offered_the_step_and_keeps_its_settings() {
         assert_eq!(ctl(&ward.spot, "status").json()["upload_ms"], 60_000);
     }
 }
+
+#[test]
+fn a_network_stays_over_new_keys_and_one_that_cannot_be_joined_fails_the_test() {
+    let ward = open(&[]);
+    let wearable = start(&ward.spot, &["--provision"]);
+    let scanning = |state, network| {
+        let shown = reaches(&wearable, state);
+        let text = shown["qrCodeData"].as_str().unwrap();
+        ward.spot.start(
+            "gateway",
+            &["provision", "scan", text, "--patient", "P001", "--network", network, "--open-network"],
+        )
+    };
+    let on_ward = json!({"event": "hotspot", "state": "joined", "network": "Ward"});
+    scanning("ReadyToPair", "Ward").end().ended(0, &[]);
+    reprovision(&ward, &wearable, 1).ended(0, &[]);
+    more_acknowledgements(&wearable, 2);
+    assert_eq!(wearable.all(&json!({"event": "hotspot"})).last(), wearable.all(&on_ward).last());
+
+    ward.ask(&["provision", "reprovision", "W001", "--yes"]);
+    let failing = scanning("Reprovisioning", "nowhere");
+    wearable.wait(&json!({"event": "hotspot", "network": "nowhere"}));
+    wearable.wait_for("a first attempt that ends", |line| line["event"] == "disconnected");
+    failing.end().ended(1, &["Connection Test Failed"]);
+    goes_on_without_a_gap(&ward, &wearable);
+}
+
+#[test]
+fn a_call_for_help_from_before_its_new_keys_is_still_the_patients() {
+    let ward = open(&[]);
+    let wearable = provisioned(&ward, &[]);
+    ctl(&ward.spot, "network off").ended(0, &[]);
+    ctl(&ward.spot, "button twice").ended(0, &[]);
+    let waiting = || ctl(&ward.spot, "status").json()["waiting"].as_u64().unwrap();
+    let before = waiting();
+    while waiting() < before + 3 {}
+    ward.ask(&["provision", "reset", "W001"]);
+    wearable.kill();
+    let wearable = start(&ward.spot, &["--provision"]);
+    scan(&ward, &reaches(&wearable, "Reprovisioning")).ended(0, &[]);
+    ward.gateway().wait(&json!({"event": "alarm", "condition": "help", "patient": "P001"}));
+}

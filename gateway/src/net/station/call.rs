@@ -52,7 +52,7 @@ impl Station {
         {
             tracing::warn!(%error, "a pending binding stays until its offer ends");
         }
-        if error.code() == Failure::CodeInvalid.code() {
+        if matches!(error, ProvisionError::Failed(Failure::CodeInvalid)) {
             let person = job.read(|job| job.by.to_string());
             self.desk().wrong.push((person, self.ward.now().mono));
         }
@@ -164,6 +164,7 @@ impl Station {
         job.change(|job| {
             (job.last.device_id, job.last.patient) = (client.to_string(), Some(patient));
             job.last.configuration = Some(configuration.clone());
+            job.last.granted = Some((client.clone(), login));
             job.go_on(Input::Accept)
         })?;
         self.note(job, Done::PairingCodeValidated, None).await?;

@@ -3,7 +3,10 @@
 use std::net::SocketAddr;
 
 use crypto::{Secret, purpose::MacKey};
-use protocol::{id::PatientId, time::Monotonic};
+use protocol::{
+    id::{ClientId, KeyId, PatientId},
+    time::Monotonic,
+};
 use provision::{
     configuration::SignedConfiguration,
     state::{Input, Machine, State},
@@ -37,6 +40,8 @@ pub(super) struct Job {
     pub(super) by: By,
     /// The first moment at which no code is taken.
     pub(super) until: Monotonic,
+    /// It was begun together with one code, and takes no other: that may be the next bed's.
+    pub(super) is_single: bool,
     /// What is known of the last code and its device.
     pub(super) last: Last,
     /// Codes are hashed under it for the journal.
@@ -51,6 +56,8 @@ pub(super) struct Last {
     pub(super) name: Option<String>,
     pub(super) patient: Option<PatientId>,
     pub(super) configuration: Option<SignedConfiguration>,
+    /// The pending binding.
+    pub(super) granted: Option<(ClientId, KeyId)>,
     pub(super) error: Option<String>,
     pub(super) took_ms: Option<u64>,
 }
@@ -59,16 +66,29 @@ impl Job {
     /// At rest.
     pub(super) fn new(plan: Plan, by: By, until: Monotonic, rng: &mut impl CryptoRng) -> Self {
         let machine = Machine::at_rest(plan.replaces.is_some());
-        Self { machine, plan, by, until, last: Last::default(), key: Secret::generate(rng) }
+        Self { machine, plan, by, until, is_single: false, last: Last::default(), key: Secret::generate(rng) }
     }
 
     pub(super) fn takes_code(&self, now: Monotonic) -> bool {
         now < self.until && self.machine.allows(Input::Call)
     }
 
+    pub(super) fn takes_any_code(&self, now: Monotonic) -> bool {
+        self.takes_code(now) && !self.is_single
+    }
+
+    /// Its device has logged in, after the job had given up on it.
+    pub(super) fn pass(&mut self) {
+        self.machine = Machine::at_rest(true);
+        self.last.target = None;
+    }
+
     /// A code was scanned or typed.
     pub(super) fn call(&mut self, target: Target, now: Monotonic) -> Result<(), ProvisionError> {
-        if !self.takes_code(now) && !self.machine.state().is_under_way() {
+        let is_other = self.last.attempts > 0
+            && self.last.target.as_ref().is_none_or(|last| last.shown.code != target.shown.code);
+        let is_taken = if is_other { self.takes_any_code(now) } else { self.takes_code(now) };
+        if !is_taken && !self.machine.state().is_under_way() {
             return Err(ProvisionError::NotStarted);
         }
         self.machine.take(Input::Call)?;
@@ -105,8 +125,8 @@ impl Job {
         let (machine, last, takes_code) = (self.machine, &self.last, self.takes_code(now));
         let actions = [
             (Offered::Start, machine.allows(Input::Start)),
-            (Offered::Scan, takes_code),
-            (Offered::Enter, takes_code),
+            (Offered::Scan, self.takes_any_code(now)),
+            (Offered::Enter, self.takes_any_code(now)),
             (Offered::Retry, takes_code && last.target.is_some()),
             (Offered::Cancel, machine.allows(Input::Cancel)),
             (Offered::Simulate, can_simulate && machine.allows(Input::Start)),

@@ -8,17 +8,17 @@ pub(crate) mod simulated;
 mod tests;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use host::entropy::system_rng;
-use protocol::{pairing::code::PairingCode, time::Monotonic};
+use protocol::{id::ClientId, pairing::code::PairingCode, time::Monotonic};
 use provision::{
     failure::Failure,
     message::Order,
-    state::{Input, NotNow},
+    state::{Input, NotNow, State},
     station::Shown,
     token::Scan,
 };
@@ -73,6 +73,8 @@ pub(crate) struct Station {
 struct Desk {
     /// By person.
     jobs: BTreeMap<String, SharedJob>,
+    /// Who named a patient and let the time run out: their next device must not get a new bed unasked.
+    lapsed: BTreeSet<String>,
     /// Codes that are being used or were, and since when.
     used: Vec<(PairingCode, Monotonic)>,
     /// Who gave a wrong code, and when.
@@ -97,7 +99,11 @@ impl Station {
         let mut desk = self.desk.lock().unwrap_or_else(PoisonError::into_inner);
         desk.used.retain(|(_, since)| now.since(*since) < self.facts.code_lifetime);
         desk.wrong.retain(|(_, at)| now.since(*at) < MINUTE);
-        desk.jobs.retain(|_, job| job.read(|job| now < job.until || job.machine.state().is_under_way()));
+        let Desk { jobs, lapsed, .. } = &mut *desk;
+        let over = jobs
+            .extract_if(.., |_, job| job.read(|job| now >= job.until && !job.machine.state().is_under_way()));
+        let has_lapsed = |job: &Job| job.plan.patient.is_some() && job.machine.allows(Input::Call);
+        lapsed.extend(over.filter(|(_, job)| job.read(has_lapsed)).map(|(person, _)| person));
         desk
     }
 
@@ -117,28 +123,59 @@ impl Station {
         }
     }
 
-    /// From now on this person's next code is taken. What they began before and is not under way gives way.
+    /// From now on this person's next code is taken.
     pub(crate) async fn start(&self, plan: Plan, by: &By) -> Result<JobView, ProvisionError> {
-        let job = self.begin(plan, by)?;
+        self.conclude(by).await?;
+        let job = self.begin(plan, false, by)?;
         self.note(&job, ProvisioningStep::ProvisioningModeEntered, None).await?;
         Ok(self.view(by))
     }
 
-    fn begin(&self, plan: Plan, by: &By) -> Result<SharedJob, ProvisionError> {
-        let until = self.ward.now().mono + self.facts.code_lifetime;
-        let mut job = Job::new(plan, by.clone(), until, &mut system_rng());
-        job.machine.take(Input::Start)?;
+    /// In the place of this person's last job. `has_code`: its code comes in the same step.
+    fn begin(&self, plan: Plan, has_code: bool, by: &By) -> Result<SharedJob, ProvisionError> {
+        let (now, person) = (self.ward.now().mono, by.to_string());
         let mut desk = self.desk();
-        let before = desk.jobs.get(&by.to_string()).map(|before| before.read(|job| job.machine.state()));
-        if let Some(state) = before.filter(|state| state.is_under_way()) {
-            return Err(NotNow(state).into());
-        }
+        let before = desk.jobs.get(&person).map(|job| {
+            job.read(|job| (job.machine.state(), job.takes_any_code(now).then(|| job.plan.clone())))
+        });
+        let (plan, is_single) = match before {
+            Some((state, _)) if state.is_under_way() => return Err(NotNow(state).into()),
+            // Who names the patient again, or adds a network, takes back nothing else that they began with.
+            Some((_, Some(open))) if has_code && (plan.patient.is_none() || plan.patient == open.patient) => {
+                (Plan { network: plan.network.or(open.network), ..open }, false)
+            }
+            // Another window of theirs may be about to scan for that one.
+            Some((state, Some(open))) if !has_code && state.is_ready() && plan.patient != open.patient => {
+                return Err(ProvisionError::Started(open.patient));
+            }
+            _ if has_code && plan.patient.is_none() && desk.lapsed.contains(&person) => {
+                return Err(ProvisionError::NotStarted);
+            }
+            _ => (plan, has_code),
+        };
+        let mut job = Job::new(plan, by.clone(), now + self.facts.code_lifetime, &mut system_rng());
+        job.is_single = is_single;
+        job.machine.take(Input::Start)?;
         let job = SharedJob(watch::Sender::new(job));
-        desk.jobs.insert(by.to_string(), job.clone());
+        desk.lapsed.remove(&person);
+        desk.jobs.insert(person, job.clone());
         Ok(job)
     }
 
-    /// The same for a device that is paired, which is asked to show a code. It stays its patient's, unless the plan names another.
+    /// A person goes on after a failure, so what was granted then is void. True: its device has come with it meanwhile, and stays.
+    async fn conclude(&self, by: &By) -> Result<bool, ProvisionError> {
+        let Ok(job) = self.job(by) else { return Ok(false) };
+        let failed = |job: &Job| job.last.granted.clone().filter(|_| job.machine.state() == State::Error);
+        let Some((client, login)) = job.read(failed) else { return Ok(false) };
+        self.withdraw(&job).await?;
+        let has_come = self.ward.is_paired_with(client, login).await?;
+        if has_come {
+            job.0.send_modify(Job::pass);
+        }
+        Ok(has_come)
+    }
+
+    /// [`Self::start`] for a device that is paired, which is asked to show a code. It stays its patient's, unless the plan names another.
     pub(crate) async fn reprovision(
         &self,
         name: &str,
@@ -148,15 +185,26 @@ impl Station {
     ) -> Result<JobView, ProvisionError> {
         let device = self.ward.find_device(name).await?;
         let patient = plan.patient.get_or_insert_with(|| device.patient.clone());
+        let is_computer = matches!(device.id, ClientId::Patient(_));
+        if is_computer && *patient != device.patient {
+            return Err(ProvisionError::ComputerStays);
+        }
         if !confirmed {
+            let pause = if is_computer {
+                ""
+            } else {
+                " While it tests them, for up to half a minute, its vitals and alarms wait."
+            };
+
             let moves =
                 if *patient == device.patient { String::new() } else { format!(" and makes it {patient}'s") };
             return Err(ProvisionError::Unconfirmed(format!(
-                "This gives {} new keys{moves}. Its data stays, and it works as before until the new ones do.",
+                "This gives {} new keys{moves}. What was recorded stays with whom it is, and it works as before until the new ones do.{pause}",
                 described(&device)
             )));
         }
-        let job = self.begin(Plan { replaces: Some(device.id.clone()), ..plan }, by)?;
+        self.conclude(by).await?;
+        let job = self.begin(Plan { replaces: Some(device.id.clone()), ..plan }, false, by)?;
         job.0.send_modify(|job| {
             (job.last.device_id, job.last.name) = (device.id.to_string(), Some(name_of(&device)));
         });
@@ -175,36 +223,36 @@ impl Station {
         by: &By,
     ) -> Result<JobView, ProvisionError> {
         self.refuse_guessing(by)?;
-        let is_new = plan.is_some();
-        let job = plan.map_or_else(|| self.job(by), |plan| self.begin(self.completed(plan, by), by))?;
+        self.conclude(by).await?;
+        let job = plan.map_or_else(|| self.job(by), |plan| self.begin(plan, true, by))?;
+        let is_new = job.read(|job| job.is_single && job.last.attempts == 0);
         job.change(|job| job.call(target.clone(), self.ward.now().mono))?;
         let station = Arc::clone(self);
         let called = tokio::spawn(async move { Box::pin(station.carry_out(&job, target, is_new)).await });
         called.await.map_err(|_| ProvisionError::Cancelled)?
     }
 
-    /// Who names the patient again, or adds a network, takes back nothing else that they began with.
-    fn completed(&self, plan: Plan, by: &By) -> Plan {
-        let now = self.ward.now().mono;
-        let open =
-            self.job(by).ok().and_then(|job| job.read(|job| job.takes_code(now).then(|| job.plan.clone())));
-        match open.filter(|open| plan.patient.is_none() || plan.patient == open.patient) {
-            Some(open) => Plan { network: plan.network.or(open.network), ..open },
-            None => plan,
-        }
-    }
-
     /// Tries the last code again.
     pub(crate) async fn retry(self: &Arc<Self>, by: &By) -> Result<JobView, ProvisionError> {
+        if self.conclude(by).await? {
+            return Ok(self.view(by));
+        }
         let target = self.job(by).ok().and_then(|job| job.read(|job| job.last.target.clone()));
         self.provision(target.ok_or(ProvisionError::NothingToRetry)?, None, by).await
     }
 
     /// Gives up; a device keeps what it had.
     pub(crate) async fn cancel(&self, by: &By) -> Result<JobView, ProvisionError> {
+        if self.conclude(by).await? {
+            return Ok(self.view(by));
+        }
         let job = self.job(by)?;
         job.change(|job| Ok(job.machine.take(Input::Cancel)?))?;
         self.desk().jobs.remove(&by.to_string());
+        if let Some(device) = job.read(|job| job.plan.replaces.clone()) {
+            // Untold, its code ends by itself.
+            self.ward.order(&device, &Order::Cancel).ok();
+        }
         self.withdraw(&job).await?;
         self.note(&job, ProvisioningStep::ProvisioningFailed, Some(&ProvisionError::Cancelled)).await?;
         Ok(self.view(by))
@@ -213,7 +261,7 @@ impl Station {
     /// What this job has granted is void.
     async fn withdraw(&self, job: &SharedJob) -> Result<(), ProvisionError> {
         let granted = job.read(|job| {
-            job.last.configuration.as_ref().and(job.last.target.as_ref()).map(|target| target.shown.code)
+            job.last.granted.as_ref().and(job.last.target.as_ref()).map(|target| target.shown.code)
         });
         if let Some(code) = granted {
             self.ward.withdraw_code(code).await?;

@@ -231,10 +231,7 @@ async fn a_line_that_breaks_is_tried_three_times_and_then_by_hand() {
         (view.state, view.attempts, view.error),
         (State::Error, 3, Some(Failure::Network.to_string()))
     );
-    assert_eq!(
-        view.actions,
-        [Offered::Start, Offered::Scan, Offered::Enter, Offered::Retry, Offered::Cancel]
-    );
+    assert_eq!(view.actions, [Offered::Start, Offered::Retry, Offered::Cancel]);
     bench.pass(120);
     let retried = async { bench.station.retry(&by).await.unwrap() };
     assert_eq!(tokio::join!(retried, bench.test(&mut device)).0.attempts, 1);
@@ -374,6 +371,9 @@ async fn a_serial_number_is_taken_only_from_the_device_that_its_manifest_or_its_
         made: UnixMillis(0),
         simulated: true,
     };
+    let wrong = Manifest { device: protocol::id::DeviceId::from_bytes([1; 16]), ..manifest.clone() };
+    bench.ward().import_manifest(wrong, false, &by()).await.unwrap();
+    assert!(bench.ward().import_manifest(manifest.clone(), false, &by()).await.is_err());
     bench.ward().import_manifest(manifest, true, &by()).await.unwrap();
     let states =
         async || bench.ward().devices().await.unwrap().iter().map(|device| device.state).collect::<Vec<_>>();
@@ -385,4 +385,37 @@ async fn a_serial_number_is_taken_only_from_the_device_that_its_manifest_or_its_
     );
     bench.provision(&mut made, new_bed()).await;
     assert_eq!(states().await, [State::Provisioned]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_device_goes_to_a_patient_who_was_named_for_another_one() {
+    let bench = Bench::new().await;
+    let whose = |id: &str| Plan { patient: id.parse().ok(), ..Plan::default() };
+    let (first, next) = (bench.device("W1"), bench.device("W2"));
+    assert_eq!(bench.refusal(scanned(&first).await, Some(whose("P001"))).await, "unknown");
+    assert_eq!(bench.refusal(scanned(&next).await, None).await, "not_started", "at the next bed");
+    bench.station.start(whose("P001"), &by()).await.unwrap();
+    assert_eq!(
+        bench.station.start(whose("P002"), &by()).await.unwrap_err().code(),
+        "not_now",
+        "in another window"
+    );
+    bench.pass(300);
+    assert_eq!(bench.refusal(scanned(&next).await, new_bed()).await, "not_started", "nor to a new bed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_device_that_comes_late_stays_only_if_the_technician_has_not_gone_on() {
+    let bench = Bench::new().await;
+    let failed = async |serial| {
+        let mut device = bench.device(serial);
+        let target = scanned(&device).await;
+        let fails =
+            async { device.1.recv().await.inspect(|_| device.0.failed(Failure::ConnectionTest)).unwrap() };
+        tokio::join!(bench.refusal(target, new_bed()), fails).1
+    };
+    let (first, second) = (failed("W1").await, failed("W2").await);
+    assert!(log_in(first, Clock::start()).await.is_err());
+    log_in(second, Clock::start()).await.unwrap();
+    assert_eq!(bench.station.cancel(&by()).await.unwrap().state, State::Provisioned);
 }

@@ -133,7 +133,10 @@ export function provisioning(main) {
     say(lamp, t(isStale ? "network.unknown" : `state.${state}`));
     say(timer, left > 0 && !isStale ? t("provision.remaining", { time: `${Math.floor(left / 60)}:${String(left % 60).padStart(2, "0")}` }) : "");
     const who = patient ? live.whoIs(patient) : t("provision.new_bed");
-    refill(whose, [state, device, who], () => (state === "NotProvisioned" ? [] : [device && `${device} → `, state === "Provisioned" ? h("a", { href: `/bed/${patient}` }, who) : who]));
+    // One slip in the choice would put two people's vitals on one bed.
+    const others = (devices ?? []).filter((other) => other.patient === patient && other.kind === "wearable" && other.state === "Provisioned" && other.name !== device);
+    const wears = others.length > 0 && ` ${t("provision.wears", { names: others.map(called).join(", ") })}`;
+    refill(whose, [state, device, who, wears], () => (state === "NotProvisioned" ? [] : [device && `${device} → `, state === "Provisioned" ? h("a", { href: `/bed/${patient}` }, who) : who, wears]));
     say(message, isStale ? "" : error ? reason(error) : t(`state.${state}.said`, { attempts }));
     message.classList.toggle("trouble", Boolean(error));
   }
