@@ -344,9 +344,7 @@ fn another_doctor_or_patient_does_not_get_the_folder() {
         .run("gateway", &scan_line(&ctl(&ward.spot, "regenerate")))
         .ended(1, &["Configuration Validation Failed"]);
     assert!(!folder(&ward.spot).join("pending.json").exists());
-    ward.ask(&["provision", "cancel"]);
     gets(&ward, &patient, "Still mine");
-    assert_eq!(ctl(&ward.spot, "show")["provisioningState"], "Provisioned", "its code is gone");
 }
 
 #[test]
@@ -371,5 +369,7 @@ fn a_re_provisioning_takes_no_other_computer_and_moves_none() {
     let neighbours = start(&next_bed, &["--provision"]);
     scan(&ward, &reaches(&neighbours, "ReadyToPair"))
         .ended(1, &["not the device that is being re-provisioned"]);
+    ward.ask(&["provision", "cancel"]);
     gets(&ward, &patient, "Still mine");
+    assert_eq!(ctl(&ward.spot, "show")["provisioningState"], "Provisioned", "its code is gone");
 }
