@@ -17,10 +17,6 @@ use crate::entropy::system_rng;
 
 /// What gateways are called there.
 const SERVICE: &str = "_vitalward._tcp.local.";
-/// And devices that show a code.
-const DEVICES: &str = "_vitalward-pair._tcp.local.";
-/// The first group of that code, which is public.
-const GROUP: &str = "group";
 /// What an answer says beside the ports.
 const ID: &str = "id";
 /// Addresses that are tried at most, whoever answers, and of each gateway.
@@ -117,6 +113,11 @@ pub async fn search(kind: ClientKind, wanted: Option<GatewayId>, patience: Durat
     found
 }
 
+/// What devices are called whose code begins so. As a subtype, so that of fifty only one answers: each does so once a second at most.
+fn showing(selector: Selector) -> String {
+    format!("_{selector}._sub._vitalward-pair._tcp.local.").to_ascii_lowercase()
+}
+
 /// With `is_local` nothing leaves this machine.
 fn daemon(is_local: bool) -> Result<Announced, mdns_sd::Error> {
     let daemon = Announced(ServiceDaemon::new()?);
@@ -135,14 +136,13 @@ pub fn announce_device(selector: Selector, listen: SocketAddr) -> Result<Option<
     let announce = || {
         let name = format!("vitalward-{:016x}", system_rng().next_u64());
         let named = Vec::from_iter(Some(listen.ip()).filter(|ip| !ip.is_unspecified()));
-        let told = [(GROUP, selector.to_string())];
         let mut service = ServiceInfo::new(
-            DEVICES,
+            &showing(selector),
             &name,
             &format!("{name}.local."),
             &named[..],
             listen.port(),
-            &told[..],
+            None,
         )?;
         // Nobody else has a random name, and asking for it would take a second.
         service.set_requires_probe(false);
@@ -157,15 +157,15 @@ pub fn announce_device(selector: Selector, listen: SocketAddr) -> Result<Option<
 /// With `is_local` only devices on this machine are asked.
 pub async fn find_device(selector: Selector, tried: &[SocketAddr], is_local: bool) -> Option<SocketAddr> {
     let daemon = is_allowed().then(|| daemon(is_local))?.ok()?;
-    let answers = daemon.0.browse(DEVICES).ok()?;
-    let (end, group) = (Instant::now() + SEARCH, selector.to_string());
+    let answers = daemon.0.browse(&showing(selector)).ok()?;
+    let end = Instant::now() + SEARCH;
     while let Ok(Ok(answer)) = timeout_at(end, answers.recv_async()).await {
         let ServiceEvent::ServiceResolved(service) = answer else { continue };
         let addresses =
             service.get_addresses().iter().map(|ip| SocketAddr::new(ip.to_ip_addr(), service.get_port()));
         // At another of its addresses it is the same device, and each try costs it a guess.
         let is_tried = addresses.clone().any(|address| tried.contains(&address));
-        if is_tried || service.get_property_val_str(GROUP) != Some(&group) {
+        if is_tried {
             continue;
         }
         if let Some(address) = addresses.filter(|address| can_be_dialled(address.ip())).min() {
