@@ -98,8 +98,10 @@ impl Ward {
             (ClientId::Patient(_), Some(shown)) => {
                 match own.iter().find(|issued| issued.serial == shown.serial) {
                     Some(issued) => issued.stage != Stage::Revoked,
-                    // Issued after the backup from which this gateway came back.
-                    None => good.all(|issued| issued.expires <= shown.expires),
+                    // Issued after the backup from which this gateway came back, or given up before its device spoke of it.
+                    None => {
+                        good.all(|issued| issued.stage == Stage::Issued || issued.expires <= shown.expires)
+                    }
                 }
             }
         };

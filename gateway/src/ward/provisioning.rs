@@ -68,7 +68,7 @@ pub(crate) enum ProvisionError {
     #[error("this is {found}, not {wanted}; nothing was changed")]
     OtherDevice { found: String, wanted: String },
     #[error(
-        "this computer says that it is {0}'s, and would get their messages. If that is right, start again and name {0} as the patient"
+        "this computer says that it is {0}'s, and would get their messages. If that is right, cancel, and start again with {0} as the patient"
     )]
     Claims(PatientId),
     #[error(

@@ -77,6 +77,11 @@ impl Job {
         self.takes_code(now) && !self.is_single
     }
 
+    /// Whether it names a patient who has not got the device.
+    pub(super) const fn owes_patient(&self) -> bool {
+        self.plan.patient.is_some() && self.machine.allows(Input::Call)
+    }
+
     /// Its device has logged in, after the job had given up on it.
     pub(super) fn pass(&mut self) {
         self.machine = Machine::at_rest(true);

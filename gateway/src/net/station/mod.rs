@@ -102,8 +102,7 @@ impl Station {
         let Desk { jobs, lapsed, .. } = &mut *desk;
         let over = jobs
             .extract_if(.., |_, job| job.read(|job| now >= job.until && !job.machine.state().is_under_way()));
-        let has_lapsed = |job: &Job| job.plan.patient.is_some() && job.machine.allows(Input::Call);
-        lapsed.extend(over.filter(|(_, job)| job.read(has_lapsed)).map(|(person, _)| person));
+        lapsed.extend(over.filter(|(_, job)| job.read(Job::owes_patient)).map(|(person, _)| person));
         desk
     }
 
@@ -138,17 +137,20 @@ impl Station {
         let before = desk.jobs.get(&person).map(|job| {
             job.read(|job| (job.machine.state(), job.takes_any_code(now).then(|| job.plan.clone())))
         });
+        let has_named = desk.lapsed.contains(&person)
+            || desk.jobs.get(&person).is_some_and(|job| job.read(Job::owes_patient));
         let (plan, is_single) = match before {
             Some((state, _)) if state.is_under_way() => return Err(NotNow(state).into()),
             // Who names the patient again, or adds a network, takes back nothing else that they began with.
             Some((_, Some(open))) if has_code && (plan.patient.is_none() || plan.patient == open.patient) => {
-                (Plan { network: plan.network.or(open.network), ..open }, false)
+                let is_single = plan.patient.is_some() && open.replaces.is_none();
+                (Plan { network: plan.network.or(open.network), ..open }, is_single)
             }
             // Another window of theirs may be about to scan for that one.
-            Some((state, Some(open))) if !has_code && state.is_ready() && plan.patient != open.patient => {
+            Some((_, Some(open))) if !has_code && plan.replaces.is_none() && plan.patient != open.patient => {
                 return Err(ProvisionError::Started(open.patient));
             }
-            _ if has_code && plan.patient.is_none() && desk.lapsed.contains(&person) => {
+            _ if has_code && plan.patient.is_none() && has_named => {
                 return Err(ProvisionError::NotStarted);
             }
             _ => (plan, has_code),
@@ -243,7 +245,7 @@ impl Station {
 
     /// Gives up; a device keeps what it had.
     pub(crate) async fn cancel(&self, by: &By) -> Result<JobView, ProvisionError> {
-        if self.conclude(by).await? {
+        if self.conclude(by).await? || self.desk().lapsed.remove(&by.to_string()) {
             return Ok(self.view(by));
         }
         let job = self.job(by)?;

@@ -394,7 +394,9 @@ async fn no_device_goes_to_a_patient_who_was_named_for_another_one() {
     let (first, next) = (bench.device("W1"), bench.device("W2"));
     assert_eq!(bench.refusal(scanned(&first).await, Some(whose("P001"))).await, "unknown");
     assert_eq!(bench.refusal(scanned(&next).await, None).await, "not_started", "at the next bed");
+    assert_eq!(bench.refusal(scanned(&first).await, new_bed()).await, "not_started", "it was meant for P001");
     bench.station.start(whose("P001"), &by()).await.unwrap();
+    assert_eq!(bench.refusal(scanned(&first).await, None).await, "unknown");
     assert_eq!(
         bench.station.start(whose("P002"), &by()).await.unwrap_err().code(),
         "not_now",
@@ -402,6 +404,8 @@ async fn no_device_goes_to_a_patient_who_was_named_for_another_one() {
     );
     bench.pass(300);
     assert_eq!(bench.refusal(scanned(&next).await, new_bed()).await, "not_started", "nor to a new bed");
+    bench.station.cancel(&by()).await.unwrap();
+    bench.provision(&mut bench.device("W3"), new_bed()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -205,7 +205,12 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         if self.provisioning.attempts < ATTEMPTS {
             self.line.try_at(now + PAUSE);
         } else {
+            let tested = self.network().cloned();
             self.fail(TEST_FAILED, now);
+            if tested.as_ref() != self.network() {
+                // The radio needs time to return to the old network.
+                self.provisioning.second_chance = Some(now);
+            }
         }
     }
 
