@@ -208,7 +208,7 @@ impl Runner {
                 Err(failure) => self.wires.tell(DeviceEvent::Device(Event::Refused(failure.to_string()))),
             },
             Some(Order::Cancel) if self.provisioning.is_open() => {
-                self.provisioning.asked.push_back((Action::Cancel, None))
+                self.provisioning.asked.push_back((Action::Cancel, None));
             }
             Some(Order::Renew | Order::Cancel) | None => {}
         }
