@@ -16,6 +16,10 @@ pub const BUILD_FLOOR: UnixMillis = UnixMillis(1_735_689_600_000);
 /// day, and a gateway's clock may be put back by a day.
 const FLOOR_STEP_MS: u64 = 24 * 3_600_000;
 
+/// A gateway's time is heard late, by as long as its answer took. One that is less than this behind the device's own sets no clock back:
+/// the next sample would be dated before the last.
+const LATE_MS: u64 = 2_000;
+
 /// A gateway's time that was not taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
@@ -63,7 +67,10 @@ impl DeviceClock {
             self.started = None;
             return Err(BeforeFloor { said, floor: self.floor });
         }
-        self.started = Some(UnixMillis(said.0.saturating_sub(self.since_boot_ms(now))));
+        let started = said.0.saturating_sub(self.since_boot_ms(now));
+        if self.doubted || self.started.is_none_or(|own| own.0.wrapping_sub(started) >= LATE_MS) {
+            self.started = Some(UnixMillis(started));
+        }
         self.doubted = false;
         Ok(())
     }
@@ -210,6 +217,20 @@ mod tests {
             clock.learn(UnixMillis(said), Monotonic(5)).unwrap();
             assert_eq!(clock.wall(Monotonic(7)), Some(UnixMillis(said + 2)));
         }
+    }
+
+    #[test]
+    fn a_slow_answer_to_a_later_login_dates_no_sample_before_the_last() {
+        let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(0));
+        clock.learn(TOLD, Monotonic(0)).unwrap();
+        clock.learn(UnixMillis(TOLD.0 + 60_000), Monotonic(61_500)).unwrap();
+        assert_eq!(clock.wall(Monotonic(61_500)), Some(UnixMillis(TOLD.0 + 61_500)));
+        clock.learn(UnixMillis(TOLD.0 + 70_005), Monotonic(70_000)).unwrap();
+        assert_eq!(
+            clock.wall(Monotonic(70_000)),
+            Some(UnixMillis(TOLD.0 + 70_005)),
+            "a quicker one is nearer"
+        );
     }
 
     #[test]
