@@ -42,6 +42,18 @@ open_set! {
     ACCELERATION = 8, "acceleration";
     /// How a signal looks to the detectors that use it.
     SIGNAL_INDEX = 9, "signal index";
+    /// Told by an old device, over a link on which it can be altered or played again.
+    INSECURE_LINK = 10, "insecure link";
+    /// The same, and that device has sent these very values before.
+    REPLAYED = 11, "insecure link, replayed";
+}
+
+impl Method {
+    /// Whether the value came over a link that does not protect it.
+    #[must_use]
+    pub const fn is_insecure(self) -> bool {
+        matches!(self, Self::INSECURE_LINK | Self::REPLAYED)
+    }
 }
 
 open_set! {

@@ -232,6 +232,15 @@ pub struct Sample {
     pub quantities: Vec<Quantity>,
 }
 
+impl Sample {
+    /// How it came, if that was a link that does not protect it.
+    #[must_use]
+    pub fn insecure_origin(&self) -> Option<Method> {
+        let mut methods = self.quantities.iter().filter_map(|quantity| Some(quantity.reading.ok()?.method));
+        methods.find(|method| method.is_insecure())
+    }
+}
+
 /// Samples that travel together. Only [`UnverifiedBatch`] is read from the wire:
 /// ```compile_fail,E0277
 /// fn read_from_wire<T: serde::de::DeserializeOwned>() {}

@@ -55,6 +55,8 @@ open_set! {
     ACCELERATION_Y = 4, "acceleration-y";
     /// Acceleration along z.
     ACCELERATION_Z = 5, "acceleration-z";
+    /// The voltage of an old device's pulse sensor.
+    PULSE = 6, "pulse";
 }
 
 /// Body of WAVEFORM_REQUEST: send this signal from now on.
