@@ -27,6 +27,7 @@ use crate::{
     keyfile,
     net::{
         connection::Context,
+        legacy::{LegacyPort, settings::SOCKETS_EACH},
         limits::{Limits, raise_descriptor_limit},
         listener::Port,
         tls,
@@ -60,6 +61,7 @@ pub struct Gateway {
     stopping: watch::Receiver<Option<By>>,
     /// Where browsers of this machine find the ward.
     web: Option<String>,
+    legacy: Option<SocketAddr>,
     /// Lets clients of the network find it.
     _announced: Option<Announced>,
     data_dir: DataDir,
@@ -130,7 +132,9 @@ impl Gateway {
     /// A [`Stop`] with the exit code where the cause is the user's to mend.
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
         Box::pin(async move {
-            let limits = Limits::new(raise_descriptor_limit());
+            let descriptors = raise_descriptor_limit();
+            let legacy_places = config.legacy.places(descriptors);
+            let limits = Limits::new(descriptors - legacy_places * SOCKETS_EACH);
             let data_dir = DataDir::open(&config.data_dir).map_err(Stop::from)?;
             refuse_long_path(data_dir.path())?;
             let key = keyfile::obtain(&data_dir)?;
@@ -174,6 +178,7 @@ impl Gateway {
             tables.await?;
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
+            let legacy = LegacyPort::open(&config.legacy, legacy_places, &ward).await?;
             let facts = Facts {
                 patients: patients_address,
                 wearables: wearables_address,
@@ -221,11 +226,15 @@ impl Gateway {
                 note,
                 stopping: api.stopping(),
                 web: api.served().borrow().url(),
+                legacy: legacy.as_ref().map(|port| port.address),
                 _announced: announced,
                 data_dir,
             };
             gateway.keep("the patients' port", patients.serve(Arc::clone(&context), closed.clone()));
             gateway.keep("the wearables' port", wearables.serve(context, closed));
+            if let Some(legacy) = legacy {
+                gateway.keep("the old devices' port", legacy.serve());
+            }
             gateway.keep("the control socket", control.serve());
             if let Some(pages) = pages {
                 gateway.keep("the web server", pages.serve());
@@ -291,6 +300,12 @@ impl Gateway {
         &self.facts
     }
 
+    /// The old devices' port, if there is one.
+    #[must_use]
+    pub const fn legacy(&self) -> Option<SocketAddr> {
+        self.legacy
+    }
+
     /// The event that says where it listens.
     #[must_use]
     pub fn listening(&self) -> WardEvent {
@@ -302,6 +317,7 @@ impl Gateway {
             gateway: identity.gateway.to_string(),
             data_dir: self.facts.data_dir.display().to_string(),
             web: self.web.clone(),
+            legacy: self.legacy.map(|address| address.to_string()),
         }
     }
 

@@ -18,7 +18,7 @@ use protocol::id::DoctorId;
 use provision::device::{CODE_LIFETIME, parse_lifetime};
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
-use crate::store::retention::Keep;
+use crate::{net::legacy::settings::LegacySettings, store::retention::Keep};
 
 /// Default port for patients.
 pub const PATIENTS_PORT: u16 = 7300;
@@ -62,6 +62,8 @@ pub struct Config {
     pub code_lifetime: Duration,
     /// What it is run for.
     pub profile: Profile,
+    /// Old devices.
+    pub legacy: LegacySettings,
     /// Whether verbs find it wherever its data folder is. Not a demo's: nobody's alert shall go there.
     pub announced: bool,
 }
@@ -86,6 +88,7 @@ impl Config {
             mdns: true,
             code_lifetime: CODE_LIFETIME,
             profile: Profile::Production,
+            legacy: LegacySettings::default(),
             announced: false,
         }
     }
@@ -127,6 +130,8 @@ pub struct ConfigFile {
     pub code_lifetime: Option<String>,
     /// `profile = "production"`.
     pub profile: Option<Profile>,
+    /// `[legacy]`, which has no flags.
+    pub legacy: Option<LegacySettings>,
 }
 
 /// What a gateway is run for.
@@ -177,7 +182,9 @@ impl From<WebListen> for String {
     }
 }
 
-fn address<'de, D: Deserializer<'de>, const PORT: u16>(from: D) -> Result<Option<SocketAddr>, D::Error> {
+pub(crate) fn address<'de, D: Deserializer<'de>, const PORT: u16>(
+    from: D,
+) -> Result<Option<SocketAddr>, D::Error> {
     parse_listen(&String::deserialize(from)?, PORT).map(Some).map_err(D::Error::custom)
 }
 
@@ -220,7 +227,12 @@ impl ConfigFile {
     pub fn read(path: &Path) -> Result<Self, Stop> {
         let wrong = |why: String| Stop::new(Exit::Configuration, format!("{}: {why}", path.display()));
         let text = file::read_text(path, MAX_FILE).map_err(|error| wrong(error.to_string()))?;
-        toml::from_str(&text).map_err(|error| wrong(error.to_string()))
+        let mut read: Self = toml::from_str(&text).map_err(|error| wrong(error.to_string()))?;
+        // A service starts in another folder than whoever wrote this.
+        for named in read.legacy.iter_mut().flat_map(|legacy| &mut legacy.keys) {
+            *named = path.with_file_name("").join(&named);
+        }
+        Ok(read)
     }
 
     /// Puts the file's settings over the defaults.
@@ -253,6 +265,9 @@ impl ConfigFile {
                 .map_err(|why| Stop::new(Exit::Configuration, format!("code_lifetime: {why}")))?;
         }
         config.profile = self.profile.unwrap_or(config.profile);
+        if let Some(legacy) = &self.legacy {
+            config.legacy.clone_from(legacy);
+        }
         Ok(())
     }
 }

@@ -8,13 +8,13 @@ mod text;
 use protocol::{
     alert::Stage,
     credential::ClientKind,
-    id::{AlertId, ClientId, DeviceId, HardwareId, PatientId, SessionId},
+    id::{AlertId, ClientId, DeviceId, HardwareId, PatientId, SessionId, WearableName},
 };
 use serde::{Deserialize, Serialize};
 
 pub use self::{
     provisioning::{Provisioning, ProvisioningStep},
-    steps::{BackupStep, Heart, StaffStep, Stay, Step},
+    steps::{BackupStep, Heart, LegacyStep, StaffStep, Stay, Step},
 };
 use crate::{
     api::By,
@@ -127,6 +127,14 @@ pub enum Happening {
         verified: bool,
         /// By whom.
         by: By,
+    },
+    /// Something became of an old device.
+    Legacy {
+        /// What.
+        #[serde(flatten)]
+        step: LegacyStep,
+        /// Its id in the file of keys.
+        name: WearableName,
     },
     /// A patient comes, goes, or is entered differently. What the clinic calls them stays out of it.
     Patient {

@@ -12,7 +12,8 @@ use ratatui::text::Span;
 
 use crate::{
     happening::{
-        BackupStep, Client, Happening, Heart, Provisioning, ProvisioningStep, StaffStep, Stay, Step,
+        BackupStep, Client, Happening, Heart, LegacyStep, Provisioning, ProvisioningStep, StaffStep, Stay,
+        Step,
     },
     store::StoreHealth,
     ward::{
@@ -129,6 +130,18 @@ impl Happening {
             Self::ManifestImported { serial, by, .. } => {
                 (Tone::Plain, format!("the manifest of {serial} was imported, by {by}"))
             }
+            Self::Legacy { step, name } => match step {
+                LegacyStep::Imported { by } => {
+                    (Tone::Plain, format!("the key of {name} was imported, by {by}"))
+                }
+                LegacyStep::Waiting { .. } => (Tone::Warning, format!("{name} sends, and is no patient's")),
+                LegacyStep::Assigned { patient, by } => {
+                    (Tone::Good, format!("{name} was given to {patient}, by {by}"))
+                }
+                LegacyStep::Removed { by } => {
+                    (Tone::Plain, format!("the key of {name} was removed, by {by}"))
+                }
+            },
             Self::Patient { step, patient, by } => {
                 let said = match step {
                     Stay::Admitted {} => "was admitted".into(),

@@ -3,6 +3,7 @@
 
 mod browser;
 mod by;
+mod legacy;
 mod login;
 mod needs;
 mod picture;
@@ -31,6 +32,7 @@ pub(crate) use self::by::token_name;
 pub(crate) use self::picture::Values;
 use self::{
     browser::Browsers,
+    legacy::legacy,
     login::Tries,
     picture::Pictures,
     provisioning::{provisioning, typed},
@@ -311,6 +313,13 @@ impl Api {
             Request::ImportManifest { manifest, key } => {
                 value(&self.import_manifest(&manifest, key, by).await?)
             }
+            Request::Legacy {} => value(&ward.legacy_devices().await.map_err(store)?),
+            Request::LegacyImport { keys } => value(&self.import_legacy(keys, by).await.map_err(legacy)?),
+            Request::LegacyAssign { name, patient } => {
+                let patient = ward.named(&patient).await.map_err(people)?;
+                value(&ward.assign_legacy(&name, &patient, by).await.map_err(legacy)?)
+            }
+            Request::LegacyRemove { name } => value(&ward.remove_legacy(&name, by).await.map_err(legacy)?),
             Request::Certificates {} => value(&ward.certificates().await.map_err(store)?),
             Request::RotateCertificate { device } => {
                 value(&ward.rotate_certificate(&device, by).await.map_err(provisioning)?)

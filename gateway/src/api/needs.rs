@@ -26,6 +26,7 @@ impl Request {
             | Self::Vitals { .. }
             | Self::Firmware {}
             | Self::Devices {}
+            | Self::Legacy {}
             | Self::Provisioning {}
             | Self::Certificates {}
             | Self::Waveform { .. }
@@ -54,6 +55,7 @@ impl Request {
             | Self::Pair { .. }
             | Self::CancelOffer { .. }
             | Self::Revoke { .. }
+            | Self::LegacyAssign { .. }
             | Self::DisconnectAll {} => Right::Pair,
             Self::Settings { .. }
             | Self::SetClock { .. }
@@ -69,6 +71,8 @@ impl Request {
             | Self::Reprovision { .. }
             | Self::ProvisionReset { .. }
             | Self::ImportManifest { .. }
+            | Self::LegacyImport { .. }
+            | Self::LegacyRemove { .. }
             | Self::RotateCertificate { .. } => Right::Equip,
             Self::FactoryReset { .. } => Right::Erase,
             Self::Compact {} | Self::Holds {} | Self::Hold { .. } | Self::TakeOver {} | Self::Stop {} => {
@@ -136,6 +140,7 @@ impl Request {
             | Self::Discharge { patient }
             | Self::Trend { patient, .. }
             | Self::Pair { patient, .. }
+            | Self::LegacyAssign { patient, .. }
             | Self::Vitals { patient, .. }
             | Self::Limits { patient, .. }
             | Self::Observe { patient, .. }

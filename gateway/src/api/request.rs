@@ -352,6 +352,25 @@ pub enum Request {
         #[serde(default)]
         key: Option<String>,
     },
+    /// [`LegacyList`](crate::ward::view::LegacyList): the old devices.
+    Legacy {},
+    /// [`ImportView`](crate::ward::view::ImportView).
+    LegacyImport {
+        /// The text of a file of keys.
+        keys: String,
+    },
+    /// [`LegacyDeviceView`](crate::ward::view::LegacyDeviceView).
+    LegacyAssign {
+        /// An old device that is nobody's.
+        name: String,
+        /// Who wears it from now on.
+        patient: String,
+    },
+    /// The name of the old device whose key is forgotten.
+    LegacyRemove {
+        /// Which.
+        name: String,
+    },
     /// List of [`CertificateView`](crate::ward::view::CertificateView).
     Certificates {},
     /// [`CertificateView`](crate::ward::view::CertificateView) that the device has now.

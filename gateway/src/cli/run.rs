@@ -129,6 +129,7 @@ impl SettingArgs {
                 require_post_quantum: self.require_post_quantum,
                 thin_vitals_after: typed(self.thin_vitals_after),
                 keep_vitals: typed(self.keep_vitals),
+                ..ConfigFile::default()
             },
         }
     }
@@ -183,6 +184,7 @@ impl Settings {
                 require_post_quantum: flags.require_post_quantum.or(last_flags.require_post_quantum),
                 thin_vitals_after: flags.thin_vitals_after.or(last_flags.thin_vitals_after),
                 keep_vitals: flags.keep_vitals.or(last_flags.keep_vitals),
+                ..ConfigFile::default()
             },
         }
     }
@@ -306,6 +308,11 @@ impl Start {
             })?;
         }
         self.settings.flags.apply(&mut config)?;
+        if config.require_post_quantum && config.legacy.listen.is_some() {
+            let said =
+                "old devices cannot meet require_post_quantum; leave out either that or [legacy] listen";
+            return Err(Stop::new(Exit::Configuration, said));
+        }
         config.announced = true;
         Ok(config)
     }

@@ -13,6 +13,7 @@ use super::{
     Common,
     alarms::{AlarmVerb, TypedLimits},
     appliance::HotspotVerb,
+    legacy::LegacyVerb,
     moment::{Moment, parse_moment},
     news2::Typed,
     patient::PatientVerb,
@@ -244,6 +245,9 @@ pub enum Verb {
     /// List, rotate or revoke devices' certificates.
     #[command(subcommand)]
     Cert(CertVerb),
+    /// Old Pico boxes: list them, import their keys, give them to patients.
+    #[command(subcommand)]
+    Legacy(LegacyVerb),
     /// Invite a patient's computer or a wearable: shows a code, good for 10 minutes and 3 tries.
     Pair {
         /// Which gateway.

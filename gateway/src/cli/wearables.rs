@@ -456,6 +456,7 @@ mod tests {
     #[test]
     fn a_table_says_what_was_simulated() {
         let event = WardEvent::Waveform {
+            origin: None,
             device: String::new(),
             signal: "ecg".into(),
             boot: String::new(),

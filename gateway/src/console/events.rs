@@ -95,6 +95,7 @@ impl Entry {
                 | H::Provisioning(_)
                 | H::CertificateRenewed { .. }
                 | H::ManifestImported { .. }
+                | H::Legacy { step: crate::happening::LegacyStep::Imported { .. }, .. }
                 | H::Audited { .. }
                 | H::Receipt { stage: Stage::Decrypted, .. }
         )

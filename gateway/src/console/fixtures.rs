@@ -61,6 +61,7 @@ pub(super) fn no_reading(name: &str, reason: Reason) -> QuantityView {
 
 pub(super) fn sample(seq: u64, now: Now) -> SampleView {
     SampleView {
+        origin: None,
         time: Some(rfc3339(now.wall)),
         time_by_gateway: None,
         received: rfc3339(now.wall),
@@ -90,6 +91,7 @@ pub(super) fn hear(state: &mut State, id: &str, sample: SampleView, now: Now) {
 /// The bed of a patient whose newest sample this is; its device measures and sends once a second.
 pub(super) fn measured(bed: PatientView, sample: SampleView) -> PatientView {
     let reading = |quantity: &QuantityView| Reading {
+        origin: None,
         device: sample.device.clone(),
         seq: sample.seq,
         quantity: quantity.clone(),
@@ -170,6 +172,7 @@ pub(super) fn need(condition: Condition, text: &str) -> AlarmView {
 /// Four seconds of a device's ECG.
 pub(super) fn ecg(device: &str) -> WardEvent {
     WardEvent::Waveform {
+        origin: None,
         device: device.into(),
         signal: "ecg".into(),
         boot: "1".into(),
@@ -193,6 +196,7 @@ pub(super) fn trend() -> TrendView {
 
 pub(super) fn wearable(patient: &str) -> WearableView {
     WearableView {
+        origin: None,
         id: WORN.to_string(),
         name: Some("W001".into()),
         patient: patient.into(),
@@ -270,6 +274,7 @@ pub(super) fn offer(kind: &str) -> OfferView {
 
 pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) -> WardEvent {
     let status = Status {
+        legacy: None,
         clinic: ClinicView::default(),
         doctor: "D001".into(),
         gateway: "uuid".into(),

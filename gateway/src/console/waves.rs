@@ -108,6 +108,7 @@ mod tests {
 
     fn wave(first: u64, samples: Vec<i32>) -> WardEvent {
         WardEvent::Waveform {
+            origin: None,
             device: String::new(),
             signal: "ecg".into(),
             boot: "1".into(),

@@ -93,6 +93,7 @@ mod tests {
     #[test]
     fn who_watches_the_signals_of_a_device_is_told_nothing_else() {
         let signal = |device: &str| WardEvent::Waveform {
+            origin: None,
             device: device.into(),
             signal: "ecg".into(),
             boot: "1".into(),

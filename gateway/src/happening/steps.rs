@@ -1,6 +1,6 @@
 //! What becomes of something that takes several steps: a stay, a pairing, the staff, the backup.
 
-use protocol::id::{ClientId, KeyId};
+use protocol::id::{ClientId, KeyId, PatientId};
 use serde::{Deserialize, Serialize};
 
 use super::text;
@@ -137,6 +137,34 @@ pub enum BackupStep {
     /// Somebody made another recovery key, and saw it.
     KeyMade {
         /// Who.
+        by: By,
+    },
+}
+
+/// What became of an old device.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "step", rename_all = "snake_case")]
+pub enum LegacyStep {
+    /// Its key was taken, or another one.
+    Imported {
+        /// By whom.
+        by: By,
+    },
+    /// It sends, and is nobody's.
+    Waiting {
+        /// From which address.
+        source: String,
+    },
+    /// It is a patient's.
+    Assigned {
+        /// Whose.
+        patient: PatientId,
+        /// By whom.
+        by: By,
+    },
+    /// Its key is forgotten.
+    Removed {
+        /// By whom.
         by: By,
     },
 }

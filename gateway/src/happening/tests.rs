@@ -144,6 +144,10 @@ fn all() -> Vec<Happening> {
             verified: true,
             by: By::program("a test"),
         },
+        Happening::Legacy {
+            step: LegacyStep::Assigned { patient: "P001".parse().unwrap(), by: By::program("a test") },
+            name: "box".parse().unwrap(),
+        },
         Happening::NotKept { count: 4 },
         Happening::Stopping { by: None },
         Happening::Stopping { by: Some(By::program("a test")) },

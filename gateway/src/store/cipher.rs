@@ -34,6 +34,7 @@ const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0017-pages.sql")),
     M::up(include_str!("migrations/0018-drawn.sql")),
     M::up(include_str!("migrations/0019-provisioning.sql")),
+    M::up(include_str!("migrations/0020-legacy.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

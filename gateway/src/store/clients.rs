@@ -71,6 +71,12 @@ pub struct Computer {
 }
 
 impl EnrolledClient {
+    /// Whether it is an old device, which has no login and can be told nothing.
+    #[must_use]
+    pub const fn is_legacy(&self) -> bool {
+        self.login_key.is_empty()
+    }
+
     /// Its id and keys, checked.
     ///
     /// # Errors
@@ -260,11 +266,7 @@ impl Ledger<'_> {
         if let (ClientId::Patient(patient), false) = (id, replaces) {
             self.refuse_if_paired(patient)?;
         }
-        self.execute(
-            "UPDATE bindings SET state = 'replaced', ended_at = coalesce(ended_at, ?4)
-             WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state IN ('active', 'revoked')",
-            params![Text(self.doctor), Text(id.kind()), Text(id), Millis(now)],
-        )?;
+        self.replace_binding(id, now)?;
         self.execute(
             "UPDATE bindings SET state = 'active', paired_at = ?2, last_seen = ?2 WHERE binding = ?1",
             params![binding, Millis(now)],
@@ -276,6 +278,15 @@ impl Ledger<'_> {
             self.admit(&patient, now)?;
         }
         self.use_up_offer(offer, now)
+    }
+
+    /// A client's binding makes room for its next.
+    pub(super) fn replace_binding(&self, id: &ClientId, now: UnixMillis) -> Result<usize, StoreError> {
+        self.execute(
+            "UPDATE bindings SET state = 'replaced', ended_at = coalesce(ended_at, ?4)
+             WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state IN ('active', 'revoked')",
+            params![Text(self.doctor), Text(id.kind()), Text(id), Millis(now)],
+        )
     }
 
     /// Takes back a client's right to log in, with its tokens and certificates, any pending binding, and, for a patient, the open offers:

@@ -102,6 +102,7 @@ const TABLES: &[Table] = &[
     few("access", "access"),
     few("certificates", "n"),
     few("manifests", "serial"),
+    few("legacy_devices", "device"),
     Table {
         name: "patients",
         key: "patient",
@@ -185,6 +186,7 @@ const TABLES: &[Table] = &[
     growing("audit", "n"),
     growing("journal", "n"),
     growing("observations", "n"),
+    growing("legacy_connections", "n"),
     growing("recent", "cursor"),
     of_files(
         "hours",

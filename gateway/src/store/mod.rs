@@ -14,6 +14,7 @@
 //! | what the database does not use any more | `holes` |
 //! | who the gateway is, and whether another copy is it now | [`identity`], [`lives`] |
 //! | who may log in, and how they came | [`clients`], [`offers`], [`tokens`], [`certificates`] |
+//! | old devices: their keys and connections | [`legacy`] |
 //! | who works here, on duty for whom, and tokens for other programs | [`staff`] |
 //! | samples: taking them in, and whose they are | [`vitals`], `wearers` |
 //! | samples: reading them, wherever they lie | [`history`] |
@@ -48,6 +49,7 @@ pub mod identity;
 pub mod journal;
 mod lane;
 mod ledger;
+pub mod legacy;
 pub mod lives;
 pub mod observations;
 pub mod offers;

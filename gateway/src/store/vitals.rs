@@ -109,7 +109,7 @@ impl Sender {
         }
     }
 
-    fn newest(&self) -> Option<Seq> {
+    pub(super) fn newest(&self) -> Option<Seq> {
         self.ends.get(&self.series)?.newest
     }
 }

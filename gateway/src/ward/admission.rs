@@ -78,11 +78,11 @@ pub(crate) struct Admitted {
 
 /// A session's place in the roster: whatever becomes of its connection, none is left there without one.
 #[derive(Debug)]
-struct Seat {
-    ward: Arc<Ward>,
-    client: ClientId,
-    patient: PatientId,
-    session: SessionId,
+pub(super) struct Seat {
+    pub(super) ward: Arc<Ward>,
+    pub(super) client: ClientId,
+    pub(super) patient: PatientId,
+    pub(super) session: SessionId,
 }
 
 impl Drop for Seat {
@@ -119,7 +119,7 @@ impl Ward {
             let pending = view.pending_client(&id)?.filter(|client| client.key_id == key);
             Ok(match pending {
                 Some(pending) => Some(pending),
-                None => view.client(&id)?,
+                None => view.client(&id)?.filter(|client| !client.is_legacy()),
             })
         });
         read.await.map_err(|error| local(&error))
@@ -163,6 +163,9 @@ impl Ward {
             Some(ClientId::Wearable(device)) => ClientId::Wearable(*device),
             _ => ClientId::Patient(offer.patient.clone()),
         };
+        if matches!(id, ClientId::Wearable(device) if self.state().legacy.has(device)) {
+            return Err(Fault::DeniedUnknown);
+        }
         let pinned = enrolment.binding(id.clone())?;
         let (name, selector, now) = (enrolment.name().cloned(), enrolment.selector(), self.now().wall);
         let (replaces, wanted) = (offer.replaces, id.clone());
@@ -326,7 +329,7 @@ impl Ward {
 
     /// A revocation or replacement that was committed after the login was, but looked into the roster before the client
     /// was in it, is carried out here. Nothing of its queue has been sent yet.
-    async fn refuse_if_ended_meanwhile(&self, client: &ClientId, key: KeyId) -> Result<(), Fault> {
+    pub(super) async fn refuse_if_ended_meanwhile(&self, client: &ClientId, key: KeyId) -> Result<(), Fault> {
         let id = client.clone();
         // First: what is written down meanwhile would be in neither.
         let is_revoked = self.state().unwritten.is_revoked(client, key);

@@ -51,9 +51,13 @@ impl Copies {
     fn are_two(&mut self, connected: Monotonic, now: Monotonic) -> bool {
         let are_two = self.heard > Some(connected);
         if are_two {
-            self.refused = Some(now);
+            self.refuse(now);
         }
         are_two
+    }
+
+    pub(super) const fn refuse(&mut self, now: Monotonic) {
+        self.refused = Some(now);
     }
 
     /// Whether there was a copy lately.

@@ -33,6 +33,9 @@ pub enum WardEvent {
         /// Where browsers of this machine find the ward.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         web: Option<String>,
+        /// Address of the old devices' port, if there is one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        legacy: Option<String>,
     },
     /// Samples of a patient are stored.
     Vitals {
@@ -65,6 +68,9 @@ pub enum WardEvent {
         unit: String,
         /// Whether it was simulated.
         simulated: bool,
+        /// `insecure link` or `insecure link, replayed`; absent: the link protected it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        origin: Option<String>,
         /// The samples; none: the device has no such signal.
         samples: Vec<i32>,
     },
@@ -228,6 +234,9 @@ pub struct SampleView {
     pub seq: u64,
     /// Whether it was simulated.
     pub simulated: bool,
+    /// `insecure link` or `insecure link, replayed`; absent: the link protected it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
     /// What the device measures, and what became of each.
     pub quantities: Vec<QuantityView>,
     /// Its place among all that is stored, which only grows; where samples are read back.
@@ -342,6 +351,7 @@ impl SampleView {
             device: device.to_owned(),
             seq: sample.seq.0,
             simulated: sample.simulated,
+            origin: sample.insecure_origin().map(|origin| origin.to_string()),
             quantities: sample.quantities.iter().map(QuantityView::new).collect(),
             cursor: None,
         }

@@ -9,6 +9,7 @@
 //! - two devices have the same keys: `copies`; two gateways have: `lives`
 //! - people: who is a patient here: [`people`]; pairing, revoking: [`pairing`]
 //! - a device that shows a code is taken: `provisioning`; then its `certificates`, and its connection and reset: `devices`
+//! - old devices, which have no login: `legacy`
 //! - who works here, and who is on duty: [`staff`]
 //! - the store's housekeeping: `upkeep`
 //! - how everything stands: `picture`, from `beds`
@@ -35,6 +36,7 @@ pub mod event;
 mod heart;
 mod help;
 mod journal;
+pub(crate) mod legacy;
 pub(crate) mod lives;
 pub mod news2;
 pub mod observing;
@@ -92,6 +94,7 @@ use self::{
     devices::Link,
     event::WardEvent,
     journal::{Unnoted, Wake},
+    legacy::Legacy,
     reach::Reach,
     refusals::Refusals,
     roster::Roster,
@@ -137,6 +140,7 @@ struct State {
     devices: BTreeMap<DeviceId, Device>,
     links: BTreeMap<ClientId, Link>,
     certificates: Certificates,
+    legacy: Legacy,
     clocks: Clocks,
     lives: Lives,
     /// Those whose upload is overdue, and was told to be.
@@ -198,6 +202,7 @@ impl Ward {
             devices: BTreeMap::new(),
             links: BTreeMap::new(),
             certificates: Certificates::default(),
+            legacy: Legacy::default(),
             clocks: Clocks::default(),
             lives: Lives::FIRST,
             overdue: BTreeSet::new(),
@@ -396,8 +401,11 @@ impl Ward {
 
     /// Notes a refusal: for the `refusals` verb and, unless they flood, for the journal and whoever watches.
     pub(crate) fn refused(&self, source: &str, client: Option<&ClientId>, fault: &Fault) {
+        self.refused_because(source, client, fault, self.reason(client, fault));
+    }
+
+    fn refused_because(&self, source: &str, client: Option<&ClientId>, fault: &Fault, reason: String) {
         let now = self.now().wall;
-        let reason = self.reason(client, fault);
         let view = RefusalView {
             time: event::rfc3339(now),
             source: source.to_owned(),

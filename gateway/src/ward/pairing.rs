@@ -116,6 +116,9 @@ pub enum PeopleError {
         /// What was asked for.
         name: String,
     },
+    /// It only sends.
+    #[error("{0} is an old device, which can be told nothing; see: gateway legacy --help")]
+    Legacy(String),
     /// More than one wearable fits.
     #[error("{name} fits more than one wearable; give more of its UUID: {}", .found.join(", "))]
     Ambiguous {
@@ -160,6 +163,7 @@ impl PeopleError {
             Self::AlreadyPaired { .. } => "already_paired",
             Self::SelectorTaken => "code_taken",
             Self::NoPatient(_) | Self::NoSuchClient { .. } => "unknown",
+            Self::Legacy(_) => "not_supported",
             Self::NotDrawn => "not_yet",
             Self::Id(_)
             | Self::Trend
@@ -321,6 +325,7 @@ impl Ward {
         let lives = self.store.read(|view| view.lives()).await?;
         self.learn_people().await?;
         self.learn_staff().await?;
+        self.learn_legacy().await?;
         self.learn_paired().await;
         // With whom they are depends on who is here.
         self.learn_observed().await?;

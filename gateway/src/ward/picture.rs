@@ -11,6 +11,7 @@ use protocol::{
     cadence::Settings,
     credential::{ClientKind, Suite},
     id::{ClientId, DeviceId, PatientId},
+    reading::Method,
     time::Monotonic,
 };
 
@@ -217,6 +218,7 @@ impl Ward {
                 set: paired.settings.get(&id).map(|set| (set.cadence().sample_ms, set.cadence().upload_ms)),
                 suite: client.suite.map(Suite::number),
                 post_quantum: client.suite.map(Suite::is_post_quantum),
+                origin: client.is_legacy().then(|| Method::INSECURE_LINK.to_string()),
                 copied: device.is_some_and(|device| device.copies.are_known(now)),
                 has_no_time: device.is_some_and(|device| device.uptime.has_no_time()),
                 takes_clock: device.is_some_and(|device| device.takes_clock),
@@ -247,6 +249,7 @@ impl Ward {
             wearables_address: None,
             worries: Vec::new(),
             certificates_ending: state.certificates.ending,
+            legacy: state.legacy_status(paired, now.mono),
             web: None,
             web_trouble: None,
             pid: 0,
@@ -282,7 +285,7 @@ impl Ward {
 
 impl State {
     /// The clients whose pairing holds, also where the disk does not know yet that it was revoked.
-    fn valid<'a>(&'a self, paired: &'a Paired) -> impl Iterator<Item = &'a EnrolledClient> {
+    pub(super) fn valid<'a>(&'a self, paired: &'a Paired) -> impl Iterator<Item = &'a EnrolledClient> {
         paired.clients.iter().filter(|client| !self.unwritten.is_revoked(&client.id, client.key_id))
     }
 
@@ -302,6 +305,7 @@ fn reading_view(beds::Reading { from, quantity }: &beds::Reading<'_>, now: Monot
         current: from.is_current(now),
         limit_ms: from.limit().map(millis),
         simulated: from.sample.simulated,
+        origin: from.sample.insecure_origin().map(|origin| origin.to_string()),
     }
 }
 

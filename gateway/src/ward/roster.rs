@@ -125,17 +125,23 @@ impl Roster {
         now: Monotonic,
         rng: &mut (impl CryptoRng + ?Sized),
     ) -> Result<(), Fault> {
-        if self.sessions.get(&client).is_some_and(|present| present.order > handle.order) {
-            return Err(Fault::DeniedOvertaken);
-        }
         let session = handle.session;
-        if let Some(earlier) = self.sessions.insert(client.clone(), handle) {
-            earlier.end.send_replace(Some(End::Farewell(Farewell::Displaced)));
-        }
+        self.seat(client.clone(), handle)?;
         if let ClientId::Patient(patient) = client {
             self.lost.remove(&patient);
             let rekeys = self.group.join(&patient, session, wrap, now, rng);
             self.deliver(rekeys);
+        }
+        Ok(())
+    }
+
+    /// The same for a client that is no member of the group.
+    pub(crate) fn seat(&mut self, client: ClientId, handle: SessionHandle) -> Result<(), Fault> {
+        if self.sessions.get(&client).is_some_and(|present| present.order > handle.order) {
+            return Err(Fault::DeniedOvertaken);
+        }
+        if let Some(earlier) = self.sessions.insert(client, handle) {
+            earlier.end.send_replace(Some(End::Farewell(Farewell::Displaced)));
         }
         Ok(())
     }

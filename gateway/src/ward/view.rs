@@ -2,6 +2,7 @@
 
 mod alarms;
 mod backup;
+mod legacy;
 mod news2;
 mod pages;
 mod patients;
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     alarms::{AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView},
     backup::{BackupView, CopyProgress, RecoveryKeyView},
+    legacy::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus},
     news2::{News2View, ObservedView, PartView, Trend},
     pages::PagesView,
     patients::{ClinicView, PatientView, PersonView, Reading, SignTrend, TrendView, Without},
@@ -76,6 +78,9 @@ pub struct WearableView {
     /// Whether `gateway set-clock` can help it.
     #[serde(default)]
     pub takes_clock: bool,
+    /// `insecure link`: it is an old device.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
 }
 
 /// What a wearable told of itself.
@@ -416,6 +421,9 @@ pub struct Status {
     /// Certificates in use that end within 30 days, or have ended.
     #[serde(default)]
     pub certificates_ending: usize,
+    /// The port for old devices; absent: there is none, and no patient has such a device.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub legacy: Option<LegacyStatus>,
     /// Where browsers of this machine find the ward; null: they are not served.
     #[serde(default)]
     pub web: Option<String>,
@@ -512,6 +520,7 @@ impl Status {
         });
         worries
             .chain(self.load.worries())
+            .chain(self.legacy.iter().flat_map(LegacyStatus::worries))
             .chain(backup)
             .chain(self.web_trouble.clone())
             .chain(certificates)

@@ -109,10 +109,13 @@ impl State {
             let limits = self.people.get(patient).map(|person| person.limits.clone()).unwrap_or_default();
             self.watching.watches.insert(patient.clone(), Watch::new(limits));
         }
+        // An old device cannot feel a body: where nothing else is worn, that it sends is all that can be known.
+        let cannot_feel = self.worn_by(patient).iter().all(|worn| self.legacy.has(worn.device));
+        let is_felt = cannot_feel && sample.insecure_origin().is_some();
         let Watching { watches, alarms, felt, .. } = &mut self.watching;
         let heard = Heard { patient, device, sample, taken: sample.taken.wall.or(dated), limit };
         let at = watches.get_mut(patient).and_then(|watch| alarms.hear(watch, &heard, now));
-        if let Some(at) = at {
+        if let Some(at) = at.or_else(|| is_felt.then_some(now.mono)) {
             match felt.get_mut(patient) {
                 Some(felt) => *felt = at.max(*felt),
                 None => drop(felt.insert(patient.clone(), at)),
@@ -282,6 +285,7 @@ impl State {
                 Condition::DeviceCopied,
                 first(&|worn| device(worn).is_some_and(|device| device.copies.are_known(now))),
             ),
+            (Condition::Replayed, first(&|worn| self.legacy.was_just_replayed(worn.device, now))),
             (Condition::Clock, no_time.or_else(|| low(is_wrong))),
         ]);
         self.look_at_score(patient, time, &mut found);

@@ -11,6 +11,7 @@ use protocol::{
     id::{ClientId, DeviceId, PatientId},
     image::{self, Refusal},
     message::Instruction,
+    reading::Method,
     status::DeviceStatus,
     time::Monotonic,
     waveform::{Signal, Waveform, WaveformRequest},
@@ -200,6 +201,12 @@ impl Ward {
             state.device(device, now).waveforms.take(waveform, now)?;
             state.watching.recordings.hear(device, waveform, now);
         }
+        self.tell_waveform(device, waveform, None);
+        Ok(())
+    }
+
+    /// `origin`: the insecure link that it came over, if it did.
+    pub(crate) fn tell_waveform(&self, device: DeviceId, waveform: &Waveform, origin: Option<Method>) {
         self.publish(WardEvent::Waveform {
             device: device.to_string(),
             signal: waveform.signal.to_string(),
@@ -210,9 +217,9 @@ impl Ward {
             scale: waveform.scale.to_f64(),
             unit: waveform.unit.clone(),
             simulated: waveform.simulated,
+            origin: origin.map(|origin| origin.to_string()),
             samples: waveform.samples.unpack(),
         });
-        Ok(())
     }
 
     /// Sets how often a wearable measures and sends: kept, then told at once if it is there, and after each login.
@@ -221,6 +228,9 @@ impl Ward {
     /// [`WearableError::People`].
     pub async fn set(&self, name: &str, settings: Settings, by: &By) -> Result<SettingsView, WearableError> {
         let device = self.wearable(name).await?;
+        if self.state().legacy.has(device) {
+            return Err(PeopleError::Legacy(name.to_owned()).into());
+        }
         let now = self.now().wall;
         let Cadence { sample_ms, upload_ms } = settings.cadence();
         let told = Happening::Settings { device, sample_ms, upload_ms, by: Some(by.clone()) };
@@ -257,6 +267,7 @@ impl Ward {
             };
             let takes_clock = |id: &ClientId| device(id).is_some_and(|device| device.takes_clock);
             let told = match chosen {
+                Some((name, client)) if client.is_legacy() => return Err(PeopleError::Legacy(name).into()),
                 Some((name, client)) if state.roster.session(&client.id).is_none() => {
                     return Err(WearableError::NotConnected(name));
                 }

@@ -144,6 +144,9 @@ fn fields(verb: &str) -> Value {
         "reprovision" | "provision_reset" | "factory_reset" | "rotate_certificate" => {
             json!({ "device": "W" })
         }
+        "legacy_import" => json!({ "keys": "" }),
+        "legacy_assign" => json!({ "name": "W", "patient": "P001" }),
+        "legacy_remove" => json!({ "name": "W" }),
         "import_manifest" => json!({ "manifest": "" }),
         _ => json!({}),
     }

@@ -13,6 +13,8 @@ const WITHOUT_OBSERVATIONS: &str = "
     ALTER TABLE patients DROP COLUMN low_oxygen;
     DROP TABLE observations;";
 
+const WITHOUT_LEGACY: &str = "DROP TABLE legacy_devices; DROP TABLE legacy_connections;";
+
 const WITHOUT_PROVISIONING: &str = "
     DROP VIEW security_audit_log;
     DROP VIEW provisioning_events;
@@ -112,6 +114,7 @@ pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
     let db = folder.by_hand();
     db.execute_batch(
         &[
+            WITHOUT_LEGACY,
             WITHOUT_PROVISIONING,
             WITHOUT_PAGES,
             WITHOUT_DRILLS,
@@ -190,7 +193,7 @@ async fn a_ward_from_before_the_newest_migrations_is_all_there_after_them() {
     assert_eq!((more.acknowledged, more.duplicates, more.chain_ok), (Seq(4), 1, true));
     store.close().await;
     let version: u32 = folder.by_hand().query_row("PRAGMA user_version", [], |row| row.get(0)).unwrap();
-    assert_eq!(version, 19);
+    assert_eq!(version, 20);
     let db = folder.by_hand();
     let indexes = "SELECT count(*) FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'batches'";
     for (question, answer) in [("PRAGMA integrity_check", "ok"), (indexes, "0")] {

@@ -9,7 +9,7 @@ use rusqlite::Connection;
 use crate::support::*;
 
 /// What grows with every sample, login, pairing or alert.
-const GROWING: [&str; 18] = [
+const GROWING: [&str; 19] = [
     "alarms",
     "alerts",
     "audit",
@@ -22,6 +22,7 @@ const GROWING: [&str; 18] = [
     "gaps",
     "hours",
     "journal",
+    "legacy_connections",
     "observations",
     "offers",
     "patients",

@@ -25,6 +25,7 @@ mod help;
 mod hops;
 mod hostile;
 mod journal;
+mod legacy;
 mod lives;
 mod night;
 mod pairing;

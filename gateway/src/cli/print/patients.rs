@@ -151,6 +151,7 @@ mod tests {
     #[test]
     fn stale_vitals_are_not_shown_as_current() {
         let sample = SampleView {
+            origin: None,
             time: None,
             time_by_gateway: None,
             received: String::new(),
@@ -168,6 +169,7 @@ mod tests {
             cursor: None,
         };
         let reading = |quantity: &QuantityView| Reading {
+            origin: None,
             device: String::new(),
             seq: 1,
             quantity: quantity.clone(),

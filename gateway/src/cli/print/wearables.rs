@@ -182,6 +182,7 @@ mod tests {
 
     fn reading(device: &str, age_ms: u64) -> Reading {
         Reading {
+            origin: None,
             device: device.into(),
             seq: 1,
             quantity: quantity("heart rate", "72", "/min"),
@@ -217,6 +218,7 @@ mod tests {
             age_ms: 13_000,
         };
         let mut wearable = WearableView {
+            origin: None,
             id: "07070707-0707-4707-8707-070707070707".into(),
             name: Some("W001".into()),
             patient: "P001".into(),

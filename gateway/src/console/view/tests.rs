@@ -281,6 +281,7 @@ fn a_heart_that_stopped_is_a_flat_line_whatever_its_noise() {
         keys(&mut ward, "\n");
         ward.see_signal(
             WardEvent::Waveform {
+                origin: None,
                 device,
                 signal,
                 boot,

@@ -54,6 +54,8 @@ pub enum Condition {
     DeviceOff,
     /// Two devices have the same keys.
     DeviceCopied,
+    /// An old device sends what it has sent before.
+    Replayed,
     /// Samples were lost before they came here.
     Gap,
     /// A device or computer has a wrong time, or none.
@@ -87,6 +89,7 @@ impl Condition {
             Self::Battery,
             Self::DeviceOff,
             Self::DeviceCopied,
+            Self::Replayed,
             Self::Gap,
             Self::Clock,
             Self::Storage,
@@ -132,6 +135,7 @@ impl Condition {
             Self::Battery => "battery low".into(),
             Self::DeviceOff => "a device is off".into(),
             Self::DeviceCopied => "another device has the same keys".into(),
+            Self::Replayed => "a device repeats old values".into(),
             Self::Gap => "some vitals are missing".into(),
             Self::Clock => "a clock is wrong".into(),
             Self::Storage => "the disk takes nothing".into(),
@@ -191,6 +195,7 @@ impl fmt::Display for Condition {
             Self::Battery => "battery",
             Self::DeviceOff => "device_off",
             Self::DeviceCopied => "device_copied",
+            Self::Replayed => "replayed",
             Self::Gap => "gap",
             Self::Clock => "clock",
             Self::Storage => "storage",

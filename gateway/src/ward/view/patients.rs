@@ -91,6 +91,9 @@ pub struct Reading {
     pub limit_ms: Option<u64>,
     /// Whether it was simulated.
     pub simulated: bool,
+    /// `insecure link` or `insecure link, replayed`; absent: the link protected it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
 }
 
 /// Why a bed has no current vitals.

@@ -1,0 +1,248 @@
+//! Old Pico boxes at their port.
+
+use std::{
+    fs,
+    io::{Read, Write},
+    net::TcpStream,
+    sync::mpsc::{self, RecvTimeoutError},
+    thread,
+};
+
+use serde_json::{Value, json};
+
+use crate::support::{
+    Spot, Ward, fits,
+    legacy::{PicoBox, captured, keys, record},
+    program::PATIENCE,
+};
+
+const ONE: &str = "patients = { box1 = 'P001' }";
+
+/// The oldest first.
+fn stored(ward: &Ward, patient: &str) -> Vec<Value> {
+    ward.ask(&["vitals", "--patient", patient, "--last", "5000"])
+        .as_array()
+        .unwrap()
+        .iter()
+        .rev()
+        .cloned()
+        .collect()
+}
+
+/// In millivolts.
+fn pulses(ward: &Ward, patient: &str) -> Vec<u32> {
+    let pulse =
+        |sample: &Value| sample["quantities"][2]["text"].as_str().unwrap().replace('.', "").parse().unwrap();
+    stored(ward, patient).iter().map(pulse).collect()
+}
+
+#[track_caller]
+fn is_refused(ward: &Ward, words: &str) {
+    ward.gateway()
+        .wait_for(words, |line| line["event"] == "refused" && line["reason"].to_string().contains(words));
+}
+
+#[track_caller]
+fn is_hung_up_on(mut stream: &TcpStream) {
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    let read = stream.read(&mut [0]).map_err(|error| error.kind());
+    assert!(matches!(read, Ok(0) | Err(std::io::ErrorKind::ConnectionReset)), "{read:?}");
+}
+
+/// The box sends at its own pace until this is dropped.
+fn sending(pico: PicoBox, temperature: &'static str) -> mpsc::Sender<()> {
+    let (on, off) = mpsc::channel();
+    thread::spawn(move || {
+        let due = (0..).take_while(|_| off.recv_timeout(pico::PERIOD) == Err(RecvTimeoutError::Timeout));
+        due.for_each(|n| pico.send_json(&record(temperature, n)));
+    });
+    on
+}
+
+#[test]
+fn the_captures_are_stored_whole_and_flagged_when_they_come_again() {
+    let Some(keys) = captured("DEVICES_KEYS.txt") else { return };
+    let patients =
+        "allow_sample_keys = true\npatients = { iot_med_dev_01 = 'P001', iot_med_dev_02 = 'P002' }";
+    let ward = Ward::with_legacy(&keys, patients);
+    for (file, patient, count) in
+        [("capture_negative_axes.bin", "P001", 251), ("capture_simulator.bin", "P002", 232)]
+    {
+        for (round, cut) in [(1, 7), (2, 100_000)] {
+            let mut stream = TcpStream::connect(ward.legacy()).unwrap();
+            stream.set_nodelay(true).unwrap();
+            captured(file).unwrap().as_bytes().chunks(cut).for_each(|piece| stream.write_all(piece).unwrap());
+            ward.has_stored(patient, round * count as u64);
+        }
+        let samples = stored(&ward, patient);
+        assert_eq!((samples.len(), &pulses(&ward, patient)[..3]), (2 * count, &[1_830, 1_795, 1_815][..]));
+        assert!(
+            samples[..count]
+                .iter()
+                .all(|sample| fits(sample, &json!({"origin": "insecure link", "simulated": true})))
+        );
+        assert!(samples[count + 31..].iter().all(|sample| sample["origin"] == "insecure link, replayed"));
+        ward.gateway().wait(&json!({"event": "alarm", "condition": "replayed", "patient": patient}));
+    }
+}
+
+#[test]
+fn no_port_is_open_until_the_settings_say_where() {
+    let sockets = |ward: &Ward| {
+        let listening = ward.spot.run("ss", &["-Hltnp"]).text();
+        listening.matches(&format!("pid={},", ward.gateway().id())).count()
+    };
+    let mut ward = Ward::with_legacy(&keys(1..2), ONE);
+    let with_port = sockets(&ward);
+    fs::write(ward.spot.path().join("gateway.toml"), "[legacy]\nkeys = 'DEVICES_KEYS.txt'").unwrap();
+    ward.crash_and_restart();
+    assert_eq!((sockets(&ward), sockets(&Ward::open())), (with_port - 1, with_port - 1));
+    assert!(ward.ask(&["status"])["worries"].to_string().contains("their port is off"));
+}
+
+#[test]
+fn an_unknown_box_is_refused_then_imported_then_given_to_one_patient_after_another() {
+    let ward = Ward::with_legacy(&keys(1..2), ONE);
+    let stranger = ward.pico(2);
+    stranger.send(0..1);
+    is_refused(&ward, "gateway legacy import FILE");
+    is_hung_up_on(&stranger.stream);
+    let file = ward.spot.path().join("more.txt");
+    fs::write(&file, format!("\u{feff}{}", keys(1..3).replace('\n', "\r\n"))).unwrap();
+    assert!(fits(
+        &ward.ask(&["legacy", "import", file.to_str().unwrap()]),
+        &json!({"added": ["box2"], "unchanged": 1})
+    ));
+
+    let pico = ward.pico(2);
+    pico.send(0..1);
+    ward.gateway().wait(&json!({"event": "legacy", "step": "waiting", "name": "box2"}));
+    assert!(fits(&ward.ask(&["status"])["legacy"], &json!({"waiting": ["box2"], "refused": []})));
+    ward.verb(&["legacy", "assign", "box2", "P002"]).ended(1, &["there is no patient P002"]);
+    ward.ask(&["patient", "add", "Second bed"]);
+    for (patient, records) in [("P001", 10..20), ("P002", 20..30)] {
+        ward.ask(&["legacy", "assign", "BOX2", patient]);
+        ward.gateway().wait(&json!({"event": "session", "patient": patient}));
+        pico.send(records.clone());
+        ward.has_stored(patient, 10);
+        assert_eq!(pulses(&ward, patient), records.collect::<Vec<_>>());
+        ward.verb(&["legacy", "remove", "box2", "--yes"]).ended(1, &[patient, "gateway revoke"]);
+        ward.ask(&["revoke", "box2", "--yes"]);
+        ward.gateway().wait(&json!({"event": "legacy", "step": "waiting", "name": "box2"}));
+    }
+    ward.verb(&["legacy", "assign", "box1", "P002"]).ended(1, &["box1 is P001's"]);
+    ward.ask(&["legacy", "remove", "box2", "--yes"]);
+    is_hung_up_on(&pico.stream);
+    assert!(ward.gateway().all(&json!({"event": "gap"})).is_empty());
+}
+
+#[test]
+fn a_bad_record_is_counted_and_the_connection_goes_on() {
+    let ward = Ward::with_legacy(&keys(1..2), ONE);
+    let pico = ward.pico(1);
+    pico.send_json(&record("nan", 0));
+    is_refused(&ward, "Temp is no decimal number");
+    pico.send(1..3);
+    pico.send_json(&record("36.600", 3).replace("Acel_z", "z"));
+    pico.send(4..5);
+    ward.has_stored("P001", 3);
+    assert_eq!(pulses(&ward, "P001"), [1, 2, 4]);
+    let counted = json!({"records": 3, "refused": 2, "last_refusal": "Acel_z is missing"});
+    assert!(fits(&ward.ask(&["legacy", "list"])["devices"][0], &counted));
+    assert_eq!(ward.gateway().all(&json!({"event": "refused"})).len(), 1, "the journal is not flooded");
+}
+
+#[test]
+fn sample_keys_clear_text_and_a_device_too_many_are_refused_and_silent_strangers_keep_nobody_out() {
+    let sample = r#"{"id":"sample", "key":"BBBBBBBBBBBBBBBB", "iv":"AAAAAAAAAAAAAAAA"}"#;
+    let ward = Ward::with_legacy(&(keys(1..3) + sample), &format!("{ONE}\nmax_connections = 1"));
+    let (key, clear) = (pico::Key::new([b'B'; 16], [b'A'; 16]), record("36.600", 0));
+    let connect = |_| TcpStream::connect(ward.legacy()).unwrap();
+    for (sent, words) in
+        [(pico::stream::encode(&clear, &key, pico::Encoding::Device), "sample key"), (clear, "clear JSON")]
+    {
+        connect(0).write_all(sent.as_bytes()).unwrap();
+        is_refused(&ward, words);
+    }
+    let _silent: Vec<_> = (0..50).map(connect).collect();
+    let pico = ward.pico(1);
+    pico.send(0..1);
+    ward.has_stored("P001", 1);
+    ward.pico(2).send(0..1);
+    is_refused(&ward, "max_connections");
+}
+
+#[test]
+fn a_box_that_sends_has_a_wave_and_alarms_and_is_not_displaced_by_a_second_with_its_key() {
+    let ward = Ward::with_legacy(&keys(1..2), ONE);
+    let on = sending(ward.pico(1), "41.500");
+    ward.has_stored("P001", 1);
+    let reading = &ward.ask(&["patients"])[0]["readings"][0];
+    assert!(
+        fits(reading, &json!({"origin": "insecure link", "simulated": false, "current": true})),
+        "{reading}"
+    );
+    let wave = ward.spot.start(
+        "gateway",
+        &["waveform", "--wearable", "box1", "--signal", "pulse", "--seconds", "40", "--json"],
+    );
+    let piece = wave.wait(&json!({"signal": "pulse", "unit": "V", "origin": "insecure link"}));
+    assert_eq!(piece["samples"][0].as_u64().unwrap() + 1, piece["first"]);
+    ward.verb(&["settings", "--wearable", "box1", "--sample", "30s", "--upload", "30s"])
+        .ended(1, &["old device"]);
+
+    let second = ward.pico(1);
+    second.send(9_000..9_010);
+    is_refused(&ward, "a second device has its key");
+    ward.gateway().wait(&json!({"event": "alarm", "condition": "device_copied"}));
+    ward.gateway().wait_within(2 * PATIENCE, &json!({"event": "alarm", "condition": "temperature_high"}));
+    assert!(!pulses(&ward, "P001").contains(&9_000));
+    drop(on);
+    ward.gateway().wait(&json!({"event": "alarm", "condition": "no_data"}));
+}
+
+#[test]
+fn after_the_first_start_the_database_counts_and_numbers_go_on() {
+    let mut ward = Ward::with_legacy(&keys(1..3), "patients = { box1 = 'P001', box2 = 'P002' }");
+    // The first is left open, as by a box that lost its power.
+    let before = ward.pico(1);
+    before.send(0..5);
+    ward.has_stored("P001", 5);
+    let after = ward.pico(1);
+    after.send(5..10);
+    after.send_json("{}");
+    is_refused(&ward, "a record of box1");
+    // They are read, and not due for the disk yet.
+    let gateway = ward.take_gateway();
+    gateway.signal("TERM");
+    gateway.end().ended(0, &[]);
+    ward.start();
+    ward.ask(&["patient", "discharge", "P002", "--yes"]);
+    fs::remove_file(ward.spot.path().join("DEVICES_KEYS.txt")).unwrap();
+    ward.crash_and_restart();
+    ward.pico(1).send(10..15);
+    ward.pico(2).send(0..1);
+    ward.gateway().wait(&json!({"event": "legacy", "step": "waiting", "name": "box2"}));
+    ward.has_stored("P001", 5);
+    assert_eq!(pulses(&ward, "P001"), (0..15).collect::<Vec<_>>());
+    assert!(stored(&ward, "P001").iter().zip(1..).all(|(sample, seq)| sample["seq"] == seq));
+}
+
+#[test]
+fn wrong_settings_end_the_start_with_what_to_mend() {
+    let twins = keys(1..2) + &keys(1..2).replace("box1", "box2").replace("5uJa", "0002");
+    for (keys, settings, words) in [
+        (twins, "[legacy]", "box1 and box2 would have the same key"),
+        (keys(1..2) + "{", "[legacy]", "keys.txt: line 2"),
+        (keys(1..2), "[legacy]\npatients = { box7 = 'P001' }", "box7"),
+        (keys(1..2), "require_post_quantum = true\n[legacy]", "old devices cannot meet"),
+    ] {
+        let spot = Spot::new();
+        let file = spot.path().join("gateway.toml");
+        fs::write(spot.path().join("keys.txt"), keys).unwrap();
+        let ports = "listen = '127.0.0.1:0'\nwearable_listen = '127.0.0.1:0'";
+        fs::write(&file, format!("{ports}\n{settings}\nlisten = '127.0.0.1:0'\nkeys = 'keys.txt'")).unwrap();
+        spot.run("gateway", &["--id", "D001", "--headless", "--config", file.to_str().unwrap()])
+            .ended(78, &[words]);
+    }
+}

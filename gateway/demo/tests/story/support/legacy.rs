@@ -1,0 +1,88 @@
+//! A ward with a port for old devices, and boxes that send to it.
+
+use std::{fs, io::Write, net::TcpStream, ops::Range, path::Path};
+
+use pico::{Encoding, Key, stream::encode};
+use serde_json::json;
+
+use super::{Spot, Ward, fits};
+
+const IV: &str = "h3Nc8sYd1mQe5uJa";
+
+fn secret(n: usize) -> String {
+    format!("kT7#pq0Zr2vL{n:04}")
+}
+
+/// The lines of the boxes `box1`, `box2` and so on in a file of keys.
+pub(crate) fn keys(boxes: Range<usize>) -> String {
+    boxes.map(|n| format!("{}\n", json!({"id": format!("box{n}"), "key": secret(n), "iv": IV}))).collect()
+}
+
+/// A file of the old system, if those lie beside the project.
+#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+pub(crate) fn captured(name: &str) -> Option<String> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/pico").join(name);
+    fs::read_to_string(&path).inspect_err(|error| eprintln!("SKIP: {}: {error}", path.display())).ok()
+}
+
+/// A record whose pulse signal is `n` millivolts.
+pub(crate) fn record(temperature: &str, n: u32) -> String {
+    let pulse = format!("{}.{:03}", n / 1_000, n % 1_000);
+    format!(
+        r#"{{"Temp":"{temperature}","TempMcu":"23.700","PulseSig":"{pulse}","Acel_x":"-0.10","Acel_y":"0.020","Acel_z":"0.980","TempMpu":"23.400"}}"#
+    )
+}
+
+impl Ward {
+    /// With this file of keys; `settings` goes on in `[legacy]`.
+    pub(crate) fn with_legacy(keys: &str, settings: &str) -> Self {
+        let spot = Spot::new();
+        let file = spot.path().join("gateway.toml");
+        fs::write(spot.path().join("DEVICES_KEYS.txt"), keys).unwrap();
+        fs::write(&file, format!("[legacy]\nlisten = '127.0.0.1:0'\nkeys = 'DEVICES_KEYS.txt'\n{settings}"))
+            .unwrap();
+        Self::launched(spot, &[], &["--config", file.to_str().unwrap()])
+    }
+
+    /// Where old devices send, since the last start.
+    pub(crate) fn legacy(&self) -> String {
+        self.gateway().all(&json!({"event": "listening"}))[0]["legacy"].as_str().unwrap().to_owned()
+    }
+
+    /// Connects the box of this number.
+    pub(crate) fn pico(&self, n: usize) -> PicoBox {
+        PicoBox {
+            stream: TcpStream::connect(self.legacy()).unwrap(),
+            key: Key::of_text(&secret(n), IV).unwrap(),
+        }
+    }
+
+    /// Waits until so many samples of a patient were stored since the last start.
+    #[track_caller]
+    pub(crate) fn has_stored(&self, patient: &str, count: u64) {
+        let wanted = json!({"event": "vitals", "patient": patient});
+        self.gateway().wait_until(&format!("{count} samples of {patient}"), |lines| {
+            let stored =
+                lines.iter().filter(|line| fits(line, &wanted)).filter_map(|line| line["count"].as_u64());
+            (stored.sum::<u64>() >= count).then_some(())
+        });
+    }
+}
+
+/// A box's connection.
+pub(crate) struct PicoBox {
+    pub(crate) stream: TcpStream,
+    key: Key,
+}
+
+impl PicoBox {
+    pub(crate) fn send_json(&self, json: &str) {
+        // It never learns what becomes of it.
+        (&self.stream).write_all(encode(json, &self.key, Encoding::Device).as_bytes()).ok();
+    }
+
+    /// Records with these pulse signals, at once.
+    pub(crate) fn send(&self, pulses: Range<u32>) {
+        pulses.for_each(|n| self.send_json(&record("36.600", n)));
+    }
+}

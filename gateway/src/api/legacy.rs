@@ -1,0 +1,26 @@
+//! Requests about old devices.
+
+use std::collections::BTreeMap;
+
+use host::exit::{Exit, Stop};
+use zeroize::Zeroizing;
+
+use super::{Api, By, people};
+use crate::ward::{legacy::LegacyError, view::ImportView};
+
+impl Api {
+    pub(super) async fn import_legacy(&self, file: String, by: &By) -> Result<ImportView, LegacyError> {
+        let keys = pico::key::parse_file(&Zeroizing::new(file))?;
+        self.ward.import_legacy(keys, BTreeMap::new(), by).await
+    }
+}
+
+pub(super) fn legacy(error: LegacyError) -> Stop {
+    let (exit, code) = match error {
+        LegacyError::People(error) => return people(error),
+        LegacyError::Keys(_) | LegacyError::SameKey(..) => (Exit::Usage, "usage"),
+        LegacyError::Unknown(_) => (Exit::Failed, "unknown"),
+        LegacyError::Worn(..) => (Exit::Failed, "already_paired"),
+    };
+    Stop::new(exit, error.to_string()).coded(code)
+}

@@ -1,0 +1,106 @@
+//! The pulse signal of an old device as a wave. The device cannot be asked for it, so the gateway answers in its place. A value.
+
+use std::time::Duration;
+
+use pico::{Encoding, PERIOD};
+use protocol::{
+    id::BootId,
+    time::Monotonic,
+    vitals::{Decimal, SampleTime},
+    waveform::{Packed, Signal, Waveform, WaveformRequest},
+};
+
+use super::saving::Received;
+
+/// Over so long it is measured how fast a device sends: none says it.
+const MEASURED_MS: u64 = 5_000;
+
+/// The wave of one session.
+#[derive(Debug)]
+pub(super) struct Wave {
+    boot: BootId,
+    wanted_until: Monotonic,
+    rate_millihertz: u32,
+    /// Time and number of the record since which the rate is being measured.
+    since: Option<(u64, u64)>,
+}
+
+impl Wave {
+    pub(super) fn new(boot: BootId) -> Self {
+        Self {
+            boot,
+            wanted_until: Monotonic(0),
+            rate_millihertz: 1_000_000_000 / PERIOD.subsec_micros(),
+            since: None,
+        }
+    }
+
+    /// Somebody asks for a signal; the answer, if there is no such signal.
+    pub(super) fn ask(
+        &mut self,
+        WaveformRequest { signal, seconds }: WaveformRequest,
+        now: Monotonic,
+    ) -> Option<Waveform> {
+        if signal == Signal::PULSE {
+            self.wanted_until = now + Duration::from_secs(seconds.into());
+        }
+        (signal != Signal::PULSE && seconds > 0).then(|| self.waveform(signal, &[]))
+    }
+
+    /// Takes the next records; their piece of the wave, if somebody waits for it.
+    pub(super) fn hear(&mut self, records: &[Received], now: Monotonic) -> Option<Waveform> {
+        let (at, seq) = records.last().map(|last| (last.at.since_boot_ms, last.seq.0))?;
+        let (since, first) = *self.since.get_or_insert((at, seq));
+        if at - since >= MEASURED_MS {
+            let measured = u32::try_from((seq - first) * 1_000_000 / (at - since)).unwrap_or(u32::MAX).max(1);
+            // Screens begin a wave anew when its rate changes.
+            if measured.abs_diff(self.rate_millihertz) > self.rate_millihertz / 10 {
+                self.rate_millihertz = measured;
+            }
+            self.since = Some((at, seq));
+        }
+        (now < self.wanted_until).then(|| self.waveform(Signal::PULSE, records))
+    }
+
+    fn waveform(&self, signal: Signal, records: &[Received]) -> Waveform {
+        #[expect(clippy::cast_possible_truncation, reason = "it saturates, far beyond any sensor")]
+        let millivolts = |received: &Received| (received.record.pulse().to_f64() * 1_000.0).round() as i32;
+        let first = records.first();
+        Waveform {
+            signal,
+            boot: self.boot,
+            first: first.map_or(0, |first| first.seq.0),
+            taken: first.map_or(SampleTime { since_boot_ms: 0, wall: None }, |first| first.at),
+            rate_millihertz: self.rate_millihertz,
+            scale: Decimal { mantissa: 1, exponent: -3 },
+            unit: "V".into(),
+            simulated: first.is_some_and(|first| first.encoding == Encoding::Simulator),
+            samples: Packed::pack(&records.iter().map(millivolts).collect::<Vec<_>>()).0,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::id::Seq;
+
+    use super::*;
+
+    #[test]
+    fn a_wave_comes_while_it_is_wanted_at_the_rate_that_the_device_really_has() {
+        let mut wave = Wave::new(BootId(1));
+        let ask = |signal| WaveformRequest { signal, seconds: 10 };
+        assert!(wave.ask(ask(Signal::ECG), Monotonic(0)).unwrap().samples.is_empty());
+        assert_eq!(wave.ask(ask(Signal::PULSE), Monotonic(0)), None);
+        let record = pico::Record([Decimal { mantissa: 183, exponent: -2 }; 7]);
+        let pieces = (0..200).filter_map(|n| {
+            let at = SampleTime { since_boot_ms: n * 100, wall: None };
+            wave.hear(
+                &[Received { seq: Seq(n), at, record, encoding: Encoding::Device, is_replayed: false }],
+                Monotonic(n * 100),
+            )
+        });
+        let pieces: Vec<_> = pieces.map(|piece| (piece.rate_millihertz, piece.samples.unpack())).collect();
+        assert_eq!((pieces.len(), &pieces[0], pieces[99].0), (100, &(19_300, vec![1_830]), 10_000));
+    }
+}
