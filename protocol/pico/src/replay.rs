@@ -41,7 +41,10 @@ impl Replays {
         self.run = (self.run << (64 / RUN)).wrapping_add(hash);
         self.count += 1;
         if let Some(&before) = self.known.get(&self.run) {
-            let is_cycle = before > self.connected && (self.count - before).is_multiple_of(SIMULATOR_CYCLE);
+            // The old simulator leaves out the first of its samples.
+            let cycles = [SIMULATOR_CYCLE, SIMULATOR_CYCLE - 1];
+            let is_cycle = before > self.connected
+                && cycles.iter().any(|cycle| (self.count - before).is_multiple_of(*cycle));
             if !(is_cycle && encoding == Encoding::Simulator) {
                 self.found_until = self.count + 2 * RUN;
             }

@@ -135,9 +135,10 @@ fn a_replay_is_found_wherever_it_begins_and_is_over_when_new_records_come() {
 
 #[test]
 fn a_simulator_s_own_cycle_is_no_replay_and_a_box_has_none() {
-    for encoding in ENCODINGS {
+    for (encoding, cycle) in [(Encoding::Device, 400), (Encoding::Simulator, 400), (Encoding::Simulator, 399)]
+    {
         let mut replays = Replays::default();
-        let is_found = (0..2_000).any(|n| replays.hear(&record(n % 400), encoding));
+        let is_found = (0..20_000).any(|n| replays.hear(&record(n % cycle), encoding));
         assert_eq!(is_found, encoding == Encoding::Device);
         replays.connect();
         assert!((0..64).any(|n| replays.hear(&record(n), encoding)), "on another connection it is one");
