@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, ValueEnum};
 use evaluate::cli::EvaluateArgs;
 use host::{
     command_line::{ClientFlags, GivenCode, parse_address},
@@ -20,6 +20,7 @@ use wearable::{
     ctl::{CtlArgs, PressArgs},
     fleet::FleetArgs,
     identity::last_gateway,
+    pico_box::{self, PicoFlags},
     recording::{Hints, Recording},
     scenario::Scenario,
 };
@@ -45,12 +46,16 @@ pub(crate) struct Args {
     #[command(subcommand)]
     pub(crate) verb: Option<Verb>,
 
+    /// What it speaks: pico makes it an old Pico box
+    #[arg(long, value_name = "NAME", default_value = "vitalward")]
+    pub(crate) protocol: Protocol,
+
     /// What people call it [default: the only one here; at first W001]
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<WearableName>,
 
-    /// Where the gateway takes wearables [default: where it was last; at first 127.0.0.1:7301]
-    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
+    /// Where the gateway takes wearables [default: where it was last; at first 127.0.0.1:7301]; for a Pico box HOST alone means port 9998
+    #[arg(long, value_name = "HOST:PORT")]
     pub(crate) gateway: Option<String>,
 
     /// Pair with the code that the gateway shows; "-" reads it from standard input
@@ -110,6 +115,17 @@ pub(crate) struct Args {
     /// Data folder and screen.
     #[command(flatten)]
     pub(crate) flags: ClientFlags,
+
+    /// Of a Pico box.
+    #[command(flatten)]
+    pub(crate) pico: PicoFlags,
+}
+
+/// Which kind of device it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Protocol {
+    Vitalward,
+    Pico,
 }
 
 /// What the program does when it is not to be a device.
@@ -146,6 +162,58 @@ fn parse_suite(text: &str) -> Result<Suite, String> {
 }
 
 impl Args {
+    /// Checks what depends on the protocol.
+    ///
+    /// # Errors
+    /// [`Stop`] with [`Exit::Usage`]: a flag of another protocol, or no address.
+    pub(crate) fn checked(mut self) -> Result<Self, Stop> {
+        use Protocol::{Pico, Vitalward};
+        // What the environment says is for all programs, and no mistake.
+        let listens = self.provisioning.provision_listen.is_some()
+            && std::env::var_os("VITALWARD_PROVISION_LISTEN").is_none();
+        let flags = [
+            ("pair", Vitalward, self.pair.is_some()),
+            ("show-code", Vitalward, self.show_code),
+            ("provision", Vitalward, self.provisioning.provision),
+            ("provision-listen", Vitalward, listens),
+            ("code-lifetime", Vitalward, self.provisioning.code_lifetime.is_some()),
+            ("recording", Vitalward, self.recording.is_some()),
+            ("scenario", Vitalward, self.scenario != "normal"),
+            ("seed", Vitalward, self.seed.is_some()),
+            ("suites", Vitalward, !self.suites.is_empty()),
+            ("button", Vitalward, self.button),
+            ("radio", Vitalward, self.radio.is_some()),
+            ("keys", Pico, self.pico.keys.is_some()),
+            ("slide", Pico, self.pico.slide.is_some()),
+            ("allow-old-form", Pico, self.pico.allow_old_form),
+        ];
+        if let Some((flag, of, _)) = flags.iter().find(|(_, of, is_given)| *is_given && *of != self.protocol)
+        {
+            let said =
+                format!("--{flag} is for --protocol {of:?} only; leave it out, or choose that protocol");
+            return Err(Stop::new(Exit::Usage, said.to_lowercase()));
+        }
+        if let Some(address) = &mut self.gateway {
+            if self.protocol == Pico && (!address.contains(':') || address.ends_with(']')) {
+                *address = format!("{address}:{}", pico::PORT);
+            }
+            parse_address(address).map_err(|why| Stop::new(Exit::Usage, format!("--gateway {why}")))?;
+        }
+        Ok(self)
+    }
+
+    /// What a Pico box is started with.
+    ///
+    /// # Errors
+    /// Those of [`Self::device`].
+    pub(crate) fn into_pico(mut self) -> Result<pico_box::Config, Stop> {
+        // The file tells whether the name is mistyped.
+        self.flags.create |= self.pico.keys.is_some();
+        let (name, data_dir) = self.device()?;
+        let Self { gateway, speed, samples, pico: flags, .. } = self;
+        Ok(pico_box::Config { name, data_dir, gateway, speed: speed.unwrap_or(Speed::REAL), samples, flags })
+    }
+
     /// The device's name and its data folder.
     ///
     /// # Errors
@@ -238,8 +306,18 @@ fn parse_rate(text: &str) -> Result<f64, String> {
 mod tests {
     use super::*;
 
-    fn parse(line: &str) -> Result<Args, clap::Error> {
-        Args::try_parse_from(line.split(' '))
+    fn parse(line: &str) -> anyhow::Result<Args> {
+        Ok(Args::try_parse_from(line.split(' '))?.checked()?)
+    }
+
+    #[test]
+    fn a_pico_box_has_its_usual_port() {
+        for (typed, meant) in [("host", "host:9998"), ("[::1]", "[::1]:9998"), ("host:7", "host:7")] {
+            assert_eq!(
+                parse(&format!("wearable --protocol pico --gateway {typed}")).unwrap().gateway.unwrap(),
+                meant
+            );
+        }
     }
 
     #[test]
@@ -281,6 +359,8 @@ mod tests {
             "wearable --speed 5000",
             "wearable --speed fast",
             "wearable --samples x",
+            "wearable --keys FILE",
+            "wearable --protocol pico --show-code",
         ] {
             assert!(parse(line).is_err(), "{line}");
         }

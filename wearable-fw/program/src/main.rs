@@ -23,12 +23,12 @@ use wearable::{
     agent::{self, Device, DeviceError, Ended, Pairing},
     ctl::{self, CtlArgs},
     fleet::{self, FleetArgs},
-    headless,
+    headless, pico_box,
     scenario::{self, Scenario},
     screen,
 };
 
-use self::cli::{Args, Verb};
+use self::cli::{Args, Protocol, Verb};
 
 fn main() -> ExitCode {
     let args: Args = match typed() {
@@ -87,9 +87,26 @@ fn run_fleet(args: FleetArgs) -> anyhow::Result<Exit> {
 }
 
 fn run(args: Args) -> anyhow::Result<()> {
+    let args = args.checked()?;
     let form = args.flags.form();
-    let headless = form == Form::Json;
     log_to_stderr(form == Form::Screen);
+    match args.protocol {
+        Protocol::Vitalward => run_wearable(args, form),
+        Protocol::Pico => run_pico(args.into_pico()?, form),
+    }
+}
+
+fn run_pico(config: pico_box::Config, form: Form) -> anyhow::Result<()> {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start")?;
+    let ended = runtime.block_on(async { screen::pico_box::show(pico_box::start(config)?, form).await });
+    // A name that is being looked up is not waited for.
+    runtime.shutdown_background();
+    ended
+}
+
+fn run_wearable(args: Args, form: Form) -> anyhow::Result<()> {
+    let headless = form == Form::Json;
     let (name, data_dir) = args.device()?;
     let pairing = match &args.pair {
         Some(given) => Some(Pairing::Enter(given.read(&mut io::stdin().lock())?)),

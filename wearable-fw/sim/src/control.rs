@@ -43,25 +43,44 @@ pub enum Request {
     Watch {},
 }
 
+/// What a kind of device tells a script of itself.
+pub(crate) trait Status: Send + Sync + 'static {
+    fn status(&self) -> Value;
+
+    fn provisioning(&self) -> Value {
+        Value::Null
+    }
+}
+
+impl Status for DeviceState {
+    fn status(&self) -> Value {
+        status(self)
+    }
+
+    fn provisioning(&self) -> Value {
+        json!(self.provisioning)
+    }
+}
+
 /// Who answers.
 #[derive(Debug)]
-pub(crate) struct Counter {
+pub(crate) struct Counter<S> {
     orders: mpsc::WeakSender<Order>,
-    state: watch::Receiver<DeviceState>,
+    state: watch::Receiver<S>,
     lines: broadcast::Sender<Value>,
 }
 
-impl Counter {
+impl<S> Counter<S> {
     pub(crate) fn new(
         orders: mpsc::WeakSender<Order>,
-        state: watch::Receiver<DeviceState>,
+        state: watch::Receiver<S>,
         lines: broadcast::Sender<Value>,
     ) -> Arc<Self> {
         Arc::new(Self { orders, state, lines })
     }
 }
 
-impl Desk for Counter {
+impl<S: Status> Desk for Counter<S> {
     type Request = Request;
     type Event = Value;
     const PROGRAM: &'static str = "wearable";
@@ -77,8 +96,8 @@ impl Desk for Counter {
     async fn carry_out(&self, request: Request, _caller: &UCred) -> Result<Value, Stop> {
         let act = match request {
             Request::Do { what } => what,
-            Request::Status {} => return Ok(status(&self.state.borrow())),
-            Request::Provisioning {} => return Ok(json!(self.state.borrow().provisioning)),
+            Request::Status {} => return Ok(self.state.borrow().status()),
+            Request::Provisioning {} => return Ok(self.state.borrow().provisioning()),
             Request::Watch {} => return Ok(Value::Null),
         };
         let ended = || Stop::new(Exit::Unavailable, "the wearable has ended");

@@ -10,6 +10,8 @@
 //!
 //! Start a device with [`agent::start`]; [`headless`] and [`screen`] show it. [`fleet`] is many of them at once. The program
 //! `wearable` is a package of its own, so that the demo does not wait for its verbs.
+//!
+//! [`pico_box`] is another device with the same acts: an old box that speaks its own protocol.
 
 pub mod act;
 pub mod agent;
@@ -22,6 +24,7 @@ pub mod fleet;
 pub mod headless;
 pub mod identity;
 pub mod patient;
+pub mod pico_box;
 mod radio;
 pub mod recording;
 pub mod sampling;

@@ -29,6 +29,7 @@ mod legacy;
 mod lives;
 mod night;
 mod pairing;
+mod pico;
 mod plain;
 mod proof;
 mod provision;

@@ -30,7 +30,7 @@ impl Wires {
         &self,
         orders: mpsc::WeakSender<Order>,
         state: watch::Receiver<DeviceState>,
-    ) -> Arc<Counter> {
+    ) -> Arc<Counter<DeviceState>> {
         Counter::new(orders, state, self.lines.clone())
     }
 

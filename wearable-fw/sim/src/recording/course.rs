@@ -164,7 +164,7 @@ impl Course {
 
 /// A number that somebody can change, at once or evenly.
 #[derive(Clone, Copy, Debug)]
-struct Level {
+pub(crate) struct Level {
     usual: i32,
     from: i32,
     to: i32,
@@ -173,11 +173,11 @@ struct Level {
 }
 
 impl Level {
-    const fn new(usual: i32) -> Self {
+    pub(crate) const fn new(usual: i32) -> Self {
         Self { usual, from: usual, to: usual, start: 0, over: 0 }
     }
 
-    fn at(&self, second: u32) -> i32 {
+    pub(crate) fn at(&self, second: u32) -> i32 {
         let passed = second.saturating_sub(self.start);
         if passed >= self.over {
             return self.to;
@@ -186,7 +186,7 @@ impl Level {
         self.from + i32::try_from(way).unwrap_or(0)
     }
 
-    fn change(&mut self, change: Change, second: u32) {
+    pub(crate) fn change(&mut self, change: Change, second: u32) {
         /// Farther from zero than any range of any number here.
         const FAR: i32 = 100_000;
         let from = self.at(second);

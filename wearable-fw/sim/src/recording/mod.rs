@@ -13,7 +13,7 @@ mod player;
 mod replay;
 pub mod wfdb;
 
-pub(crate) use course::ACCELERATION_HZ;
+pub(crate) use course::{ACCELERATION_HZ, Level};
 pub use course::{Contact, Motion, Temperatures};
 pub use fault::{BadFile, Fault};
 pub use file::{Kind, Recording};

@@ -3,8 +3,8 @@
 use host::terminal::Input;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-use super::menu;
-use crate::{act::Act, agent::DeviceState};
+use super::Menu;
+use crate::act::Act;
 
 /// Longest line of words.
 const LONGEST: usize = 60;
@@ -26,7 +26,7 @@ pub struct Typed(pub(super) String);
 
 impl Typed {
     /// The wish behind an input.
-    pub fn take(&mut self, input: &Input, state: &DeviceState) -> Wish {
+    pub fn take(&mut self, input: &Input, state: &impl Menu) -> Wish {
         let Input::Key(KeyEvent { code, modifiers, .. }) = input else { return Wish::Nothing };
         if modifiers.contains(KeyModifiers::CONTROL) {
             return match code {
@@ -48,15 +48,15 @@ impl Typed {
             KeyCode::Char('q') => return Wish::Act(Act::Stop),
             KeyCode::Char(letter) => {
                 self.0.clear();
-                let option = menu::option(letter.to_ascii_lowercase(), state);
-                return option.map_or_else(|| wrong(&letter.to_string()), |(_, act)| Wish::Act(act));
+                let option = state.letter(letter.to_ascii_lowercase());
+                return option.map_or_else(|| wrong(&letter.to_string()), Wish::Act);
             }
             other => return wrong(&other.to_string()),
         }
         Wish::Nothing
     }
 
-    fn enter(&mut self, state: &DeviceState) -> Wish {
+    fn enter<M: Menu>(&mut self, state: &M) -> Wish {
         let typed = std::mem::take(&mut self.0);
         if let Some(words) = typed.strip_prefix(':') {
             return words.parse().map_or_else(|unclear| Wish::Wrong(format!("{unclear}")), Wish::Act);
@@ -64,8 +64,11 @@ impl Typed {
         if typed.is_empty() {
             return Wish::Nothing;
         }
-        let act = typed.parse().ok().and_then(|number| menu::act_of_number(number, state));
-        act.map_or_else(|| Wish::Wrong(format!("there is no option {typed}; there are 1 to 20")), Wish::Act)
+        let act = typed.parse().ok().and_then(|number| state.number(number));
+        act.map_or_else(
+            || Wish::Wrong(format!("there is no option {typed}; there are 1 to {}", M::NUMBERS)),
+            Wish::Act,
+        )
     }
 }
 
@@ -81,7 +84,10 @@ mod tests {
     use wearable_core::mode::Mode;
 
     use super::*;
-    use crate::{act::Name, agent::Speed};
+    use crate::{
+        act::Name,
+        agent::{DeviceState, Speed},
+    };
 
     fn unpaired() -> DeviceState {
         let (name, id) = ("W001".parse().unwrap(), DeviceId::from_random([5; 16]));

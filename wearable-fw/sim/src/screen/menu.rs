@@ -33,22 +33,48 @@ const LETTERS: [char; 23] = [
 /// Letters in a row.
 const IN_A_ROW: usize = 3;
 /// What the screen itself does, in the last place.
-const OWN: &str = ": words q quit";
+pub(super) const OWN: &str = ": words q quit";
 /// Charge of a battery that is low, percent.
 const LOW: u8 = 9;
 const DELAY_MS: u32 = 500;
 const SKEW_SECONDS: u32 = 90;
 
-/// The menu, line by line, at most 45 columns wide.
-pub(super) fn lines(state: &DeviceState) -> Vec<String> {
+/// What keys do on a kind of device, as it is now.
+pub trait Menu {
+    /// Its numbers go from 1 to this.
+    const NUMBERS: usize;
+
+    fn number(&self, number: usize) -> Option<Act>;
+
+    fn letter(&self, letter: char) -> Option<Act>;
+}
+
+impl Menu for DeviceState {
+    const NUMBERS: usize = 2 * NUMBERED.len() + Sensor::ALL.len();
+
+    fn number(&self, number: usize) -> Option<Act> {
+        act_of_number(number, self)
+    }
+
+    fn letter(&self, letter: char) -> Option<Act> {
+        option(letter, self).map(|(_, act)| act)
+    }
+}
+
+/// Two entries of [`NUMBERED`] in a line.
+pub(super) fn steps(left: usize, right: usize) -> String {
     let pair = |at: usize| {
         NUMBERED.get(at).map_or_else(String::new, |(what, step, _)| {
             let numbers = format!("{}/{}", 2 * at + 1, 2 * at + 2);
             format!("{numbers:>5} {what:<5} +/- {step}")
         })
     };
-    let two = |left: usize, right: usize| format!("{:<23}{}", pair(left), pair(right));
-    let mut lines = vec![two(0, 3), two(1, 4), two(2, 5), two(6, 7)];
+    format!("{:<23}{}", pair(left), pair(right))
+}
+
+/// The menu, line by line, at most 45 columns wide.
+pub(super) fn lines(state: &DeviceState) -> Vec<String> {
+    let mut lines = vec![steps(0, 3), steps(1, 4), steps(2, 5), steps(6, 7)];
     lines.push("17 light 18 motion 19 temperature 20 ECG NACK".into());
     let cell = |letter: &char| {
         let label = option(*letter, state).map(|(label, _)| label).unwrap_or_default();
@@ -60,16 +86,29 @@ pub(super) fn lines(state: &DeviceState) -> Vec<String> {
 }
 
 /// What a number does.
-pub(super) fn act_of_number(number: usize, state: &DeviceState) -> Option<Act> {
+fn act_of_number(number: usize, state: &DeviceState) -> Option<Act> {
     if let Some(sensor) = number.checked_sub(2 * NUMBERED.len() + 1).and_then(|at| Sensor::ALL.get(at)) {
         return Some(Act::Nack { sensor: *sensor, on: state.faults.mute().all(|mute| mute != *sensor) });
     }
+    step(number)
+}
+
+/// The switch, to Configuration or back.
+pub(super) const fn slide(configuration: bool) -> (&'static str, Act) {
+    (
+        if configuration { "slide: Conf." } else { "slide: Work." },
+        Act::Person(Person::Slide { configuration }),
+    )
+}
+
+/// What a number of [`NUMBERED`] does.
+pub(super) fn step(number: usize) -> Option<Act> {
     let (_, _, body) = NUMBERED.get(number.checked_sub(1)? / 2)?;
     Some(Act::Body(body(if number % 2 == 1 { 1 } else { -1 })))
 }
 
 /// What a letter is called now, and what it does. `:` and `q` are the screen's own.
-pub(super) fn option(letter: char, state: &DeviceState) -> Option<(&'static str, Act)> {
+fn option(letter: char, state: &DeviceState) -> Option<(&'static str, Act)> {
     let contact = state.contact;
     let choose = |now: bool, if_so: &'static str, if_not: &'static str| if now { if_so } else { if_not };
     let board = |trouble| Act::Board(trouble);
@@ -83,11 +122,7 @@ pub(super) fn option(letter: char, state: &DeviceState) -> Option<(&'static str,
         'e' => ("call for help", Act::Person(Person::Twice)),
         'j' => ("hold 2.5 s", Act::Person(Person::Press(2_500))),
         'z' => ("hold 10.5 s", Act::Person(Person::Press(10_500))),
-        's' => {
-            let configuration = state.switch == Switch::Working;
-            let to = choose(configuration, "slide: Conf.", "slide: Work.");
-            (to, Act::Person(Person::Slide { configuration }))
-        }
+        's' => slide(state.switch == Switch::Working),
         'y' => ("confirm", Act::Person(Person::Confirm)),
         super::provisioning::KEY => ("provisioning", Act::Provision(Action::Show)),
         'r' => ("retry now", Act::Retry),

@@ -3,6 +3,7 @@
 
 mod input;
 mod menu;
+pub mod pico_box;
 mod plain;
 mod provisioning;
 mod trace;
@@ -23,6 +24,7 @@ use wearable_core::device::Event;
 use self::plain::Plain;
 pub use self::{
     input::{Typed, Wish},
+    menu::Menu,
     view::{Screen, draw},
 };
 use crate::{

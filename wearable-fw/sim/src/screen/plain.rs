@@ -12,10 +12,10 @@ use ratatui::{
     text::Line,
 };
 
-use super::{Input, Screen, Typed, Wish, menu, provisioning};
-use crate::{act::Act, agent::DeviceState};
+use super::{Input, Menu, Screen, Typed, Wish, menu, provisioning};
+use crate::act::Act;
 
-const HELP: &str =
+pub(super) const HELP: &str =
     "Press Enter to hear how it is. Type ? for what can be done, or q to end it; then press Enter.";
 
 /// What was said, and who types.
@@ -87,7 +87,7 @@ impl Plain {
     }
 }
 
-fn wish(line: &str, state: &DeviceState) -> Wish {
+pub(super) fn wish(line: &str, state: &impl Menu) -> Wish {
     let is_key =
         line.chars().count() == 1 || line.starts_with(':') || line.chars().all(|c| c.is_ascii_digit());
     let keys = if is_key { line.to_owned() } else { format!(":{line}") };
@@ -108,7 +108,10 @@ mod tests {
     use wearable_core::mode::Mode;
 
     use super::*;
-    use crate::{act::Name, agent::Speed};
+    use crate::{
+        act::Name,
+        agent::{DeviceState, Speed},
+    };
 
     #[test]
     fn a_line_means_what_its_keys_mean_and_words_need_no_colon() {

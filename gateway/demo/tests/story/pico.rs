@@ -1,0 +1,280 @@
+//! The simulator as an old Pico box: its switch, its page, its menu, and what a gateway stores of it.
+
+use std::{
+    fs,
+    io::{Read, Write},
+    net::{TcpListener, TcpStream},
+    os::unix::fs::{DirBuilderExt, PermissionsExt},
+    path::PathBuf,
+};
+
+use aws_lc_rs::{
+    aead::{AES_256_GCM, Aad, LessSafeKey, Nonce},
+    hkdf::{HKDF_SHA256, Salt},
+};
+use serde_json::{Value, json};
+
+use crate::support::{
+    Program, Spot, Ward, fits,
+    legacy::keys,
+    program::{PATIENCE, Said},
+};
+
+const ONE: &str = "patients = { box1 = 'P001' }";
+const KEY: &str = "AAAAAAAAAAAAAAAA";
+const IV: &str = "BBBBBBBBBBBBBBBB";
+const PASSWORD: &str = "a \"password\" of more than 16 bytes";
+const USUAL: &str = "36.600 23.700 0.000 0.000 0.000 23.400";
+
+fn start(spot: &Spot, flags: &str) -> Program {
+    let mut command = spot.command("wearable", &["--protocol", "pico", "--name", "box1"]);
+    command.args(flags.split_whitespace()).current_dir(spot.path());
+    Program::attended(command)
+}
+
+fn ctl(spot: &Spot, words: &str) -> Said {
+    spot.run("wearable", &["ctl", "--name", "box1", words])
+}
+
+fn event(name: &str) -> Value {
+    json!({"event": name})
+}
+
+fn file(spot: &Spot, name: &str) -> PathBuf {
+    spot.path().join("wearable-box1").join(name)
+}
+
+/// A folder with the keys for the page as Windows saves them, and a server that only listens.
+fn prepared() -> (Spot, TcpListener, String) {
+    let (spot, server) = (Spot::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+    fs::DirBuilder::new().mode(0o700).create(file(&spot, "")).unwrap();
+    fs::write(
+        file(&spot, "PKEYS_SERVER_MOD.txt"),
+        format!("\u{feff}{{ \"key\":\"{KEY}\",\r\n  \"iv\":\"{IV}\"}}"),
+    )
+    .unwrap();
+    let address = server.local_addr().unwrap().to_string();
+    (spot, server, address)
+}
+
+fn conf(address: &str) -> Value {
+    let (ip, port) = address.split_once(':').unwrap();
+    json!({"Server_ip": ip, "Server_port": port, "Wifi_name": "Station Süd, second floor", "Wifi_password": PASSWORD})
+}
+
+/// The oldest first: the pulse signal in thousandths, and the other values. All are simulated, and none is a replay.
+fn stored(ward: &Ward) -> (Vec<i32>, Vec<String>) {
+    let samples = ward.ask(&["vitals", "--patient", "P001", "--last", "5000"]);
+    let values = |sample: &Value| {
+        assert!(fits(sample, &json!({"origin": "insecure link", "simulated": true})), "{sample}");
+        let text = |at: usize| sample["quantities"][at]["text"].as_str().unwrap();
+        (text(2).replace('.', "").parse::<i32>().unwrap(), [0, 1, 3, 4, 5, 6].map(text).join(" "))
+    };
+    samples.as_array().unwrap().iter().rev().map(values).unzip()
+}
+
+/// A browser at the access point.
+#[derive(Default)]
+struct Station {
+    host: String,
+    cookie: String,
+    challenge: String,
+}
+
+impl Station {
+    fn near(pico: &Program) -> Self {
+        let open = pico.wait(&json!({"event": "access_point", "network": "IoT_Med"}));
+        Self { host: open["url"].as_str().unwrap().replace("http://", ""), ..Self::default() }
+    }
+
+    fn with_page(self) -> Self {
+        let page = self.asks("GET /", &[], 200);
+        let between = |from, to| page.split_once(from).unwrap().1.split_once(to).unwrap().0.to_owned();
+        Self { cookie: between("set-cookie: ", ';'), challenge: between("data-challenge=\"", '"'), ..self }
+    }
+
+    #[track_caller]
+    fn asks(&self, request: &str, body: &[u8], status: u16) -> String {
+        let Self { host, cookie, .. } = self;
+        let head = format!(
+            "{request} HTTP/1.1\r\nHost: {host}\r\nCookie: {cookie}\r\nContent-Length: {}\r\n\r\n",
+            body.len()
+        );
+        let (mut stream, mut answer) = (TcpStream::connect(host).unwrap(), String::new());
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.write_all(&[head.as_bytes(), body].concat()).unwrap();
+        stream.read_to_string(&mut answer).unwrap();
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
+        answer
+    }
+
+    fn seals(&self, conf: &Value, keys: [&str; 2]) -> Vec<u8> {
+        let secret = Salt::new(HKDF_SHA256, self.challenge.as_bytes()).extract(keys.concat().as_bytes());
+        let key = LessSafeKey::new(secret.expand(&[b"vitalward pico form 1"], &AES_256_GCM).unwrap().into());
+        let (iv, mut bytes) = ([7; 12], conf.to_string().into_bytes());
+        key.seal_in_place_append_tag(Nonce::assume_unique_for_key(iv), Aad::empty(), &mut bytes).unwrap();
+        [&iv[..], &bytes].concat()
+    }
+}
+
+#[test]
+fn a_new_box_sends_after_save_and_its_next_start_is_no_replay() {
+    let ward = Ward::with_legacy(&keys(2..3), "patients = { box2 = 'P001' }");
+    let pico = start(&ward.spot, "--speed 0 --samples 500");
+    ward.ask(&["legacy", "import", pico.wait(&event("key_for_gateway"))["file"].as_str().unwrap()]);
+    ward.ask(&["legacy", "assign", "box1", "P001"]);
+    let read = |name| serde_json::from_slice::<Value>(&fs::read(file(&ward.spot, name)).unwrap()).unwrap();
+    let (for_page, for_records) = (read("PKEYS_SERVER_MOD.txt"), read("PKEYS_CLIENT_MOD.txt"));
+    let [for_page, for_records] =
+        [&for_page, &for_records].map(|keys| ["key", "iv"].map(|name| keys[name].as_str().unwrap()));
+    let (station, conf) = (Station::near(&pico).with_page(), conf(&ward.legacy()));
+    station.asks("POST /", &station.seals(&conf, for_records), 403);
+    station.asks("POST /", &station.seals(&conf, for_page), 200);
+    pico.wait(&json!({"event": "joined", "network": conf["Wifi_name"]}));
+    pico.wait(&json!({"event": "sent", "records": 500}));
+    let said = pico.end();
+    said.ended(0, &[]);
+    assert!(
+        [for_page[0], for_records[0], "than 16 bytes"]
+            .iter()
+            .all(|secret| !format!("{said:?}").contains(secret))
+    );
+    assert_eq!(read("conf_file.txt"), conf);
+    assert_eq!(file(&ward.spot, "conf_file.txt").metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    ward.has_stored("P001", 500);
+
+    start(&ward.spot, "--speed 100 --samples 100").end().ended(0, &[]);
+    ward.has_stored("P001", 600);
+    let (pulse, others) = stored(&ward);
+    assert_eq!(others, [USUAL; 600]);
+    assert!((0..100).all(|n| pulse[n].abs_diff(pulse[n + 400]) <= 6), "a cycle: {pulse:?}");
+    assert!(pulse[0] < 2_000 && pulse.iter().any(|peak| *peak > 3_500), "an ECG: {pulse:?}");
+}
+
+#[test]
+fn only_a_fresh_whole_form_of_the_one_station_under_both_keys_is_saved() {
+    let (spot, _server, address) = prepared();
+    let (pico, good) = (start(&spot, ""), conf(&address));
+    let station = Station::near(&pico).with_page();
+    let form = station.seals(&good, [KEY, IV]);
+    let second = Station { host: station.host.clone(), ..Station::default() };
+    assert!(second.asks("GET /", &[], 409).contains("Another station"));
+    second.asks("POST /", &form, 409);
+    for wrong in [[KEY, KEY], [IV, IV]] {
+        assert!(station.asks("POST /", &station.seals(&good, wrong), 403).contains("Check both keys"));
+    }
+    for at in [0, 30, form.len() - 1] {
+        let mut changed = form.clone();
+        changed[at] ^= 1;
+        station.asks("POST /", &changed, 403);
+    }
+    station.asks("POST /", &station.seals(&conf("127.0.0.1:65536"), [KEY, IV]), 422);
+    ctl(&spot, "slide working").ended(1, &["conf_file.txt: There is none"]);
+    station.asks("POST /", &form, 200);
+    pico.wait(&json!({"event": "connected", "gateway": address}));
+
+    ctl(&spot, "slide configuration").ended(0, &[]);
+    Station::near(&pico).with_page().asks("POST /", &form, 403);
+    ctl(&spot, "slide working").ended(0, &[]);
+    pico.wait(&event("connected"));
+    ctl(&spot, "stop").ended(0, &[]);
+    pico.end().ended(0, &[]);
+}
+
+#[test]
+fn the_old_form_is_taken_only_where_it_is_allowed() {
+    let (spot, _server, address) = prepared();
+    let (key, (ip, port)) = (pico::Key::of_text(KEY, IV).unwrap(), address.split_once(':').unwrap());
+    let fields = [("server_ip", ip), ("server_port", port), ("wifi_name", "IoT"), ("wifi_pass", "IoT")].map(
+        |(name, value)| {
+            let block = format!("{value:#>16}").into_bytes().try_into().unwrap();
+            format!("{name}={}", hex::encode(key.encrypt(&block, key.iv())))
+        },
+    );
+    let request = format!("GET /action_page.php?{}", fields.join("&"));
+    let pico = start(&spot, "");
+    assert!(Station::near(&pico).asks(&request, &[], 403).contains("--allow-old-form"));
+    pico.kill();
+    // What is saved goes before the command line.
+    let pico = start(&spot, &format!("--allow-old-form --slide configuration --gateway localhost:{port}"));
+    Station::near(&pico).asks(&request, &[], 200);
+    pico.wait(&json!({"event": "connected", "gateway": address}));
+}
+
+#[test]
+fn all_twelve_options_show_in_the_stored_samples() {
+    let ward = Ward::with_legacy(&keys(1..2), ONE);
+    let address = ward.legacy().replace("127.0.0.1", "localhost");
+    let mut pico = start(&ward.spot, &format!("--keys DEVICES_KEYS.txt --gateway {address} --plain"));
+    let mut answer = |line: &str, part: &str| {
+        pico.types(line);
+        pico.wait_for(part, |line| line.to_string().contains(part));
+    };
+    answer("13", "there is no option 13; there are 1 to 12");
+    answer("f", "f means nothing here");
+    answer("finger off", "a Pico box knows only");
+    let sent = || {
+        ward.spot.run("wearable", &["ctl", "--name", "box1", "--json", "status"]).json()["sent"]
+            .as_u64()
+            .unwrap()
+    };
+    // Records have no event line, so the box is asked.
+    let one_more = || {
+        let before = sent();
+        (0..5_000).map(|_| sent()).find(|now| *now > before).expect("it sends")
+    };
+    let mut count = one_more();
+    for (number, what) in (1..).step_by(2).zip(["temperature", "mcu", "mpu", "x", "y", "z"]) {
+        for (number, sign) in [(number + 1, '-'), (number, '+')] {
+            answer(&number.to_string(), &format!("{what} {sign}"));
+            count = one_more();
+        }
+    }
+    pico.types("q");
+    pico.end().ended(0, &[]);
+    ward.has_stored("P001", count);
+    let (_, mut values) = stored(&ward);
+    values.dedup();
+    let lowered = [
+        "36.100 23.700 0.000 0.000 0.000 23.400",
+        "36.600 23.200 0.000 0.000 0.000 23.400",
+        "36.600 23.700 0.000 0.000 0.000 22.900",
+        "36.600 23.700 -0.100 0.000 0.000 23.400",
+        "36.600 23.700 0.000 -0.100 0.000 23.400",
+        "36.600 23.700 0.000 0.000 -0.100 23.400",
+    ];
+    assert_eq!(values[1..], lowered.map(|lowered| [lowered, USUAL]).concat());
+}
+
+#[test]
+fn a_box_dials_until_its_gateway_is_there_and_again_when_it_is_back() {
+    let mut ward = Ward::with_legacy(&keys(1..2), ONE);
+    // At the ward's own address nobody else takes the port.
+    let address =
+        TcpListener::bind((ward.wearables.split_once(':').unwrap().0, 0)).unwrap().local_addr().unwrap();
+    let pico = start(
+        &ward.spot,
+        &format!("--keys DEVICES_KEYS.txt --gateway {address} --data-dir new/box --headless"),
+    );
+    pico.wait(&event("disconnected"));
+    fs::write(ward.spot.path().join("gateway.toml"), format!("[legacy]\nlisten = '{address}'")).unwrap();
+    for _ in 0..2 {
+        ward.crash_and_restart();
+        ward.has_stored("P001", 1);
+    }
+    pico.signal("TERM");
+    pico.end().ended(0, &[]);
+}
+
+#[test]
+fn a_wrong_flag_or_file_is_named_with_what_to_do() {
+    let (spot, ..) = prepared();
+    fs::write(spot.path().join("others.txt"), keys(2..3)).unwrap();
+    start(&spot, "--keys others.txt").end().ended(64, &["no line has the id box1"]);
+    start(&spot, "--scenario fever").end().ended(64, &["--scenario is for --protocol vitalward only"]);
+    for (name, advice) in [("conf_file.txt", "--slide configuration"), ("PKEYS_CLIENT_MOD.txt", "remove it")]
+    {
+        fs::write(file(&spot, name), "{").unwrap();
+        start(&spot, "").end().ended(78, &[name, advice]);
+    }
+}

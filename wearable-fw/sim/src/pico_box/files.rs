@@ -1,0 +1,98 @@
+//! What a box keeps in its folder, under the names and in the forms of a real one. No error quotes a file: they hold secrets.
+
+use std::{fmt::Display, io::ErrorKind, path::Path};
+
+use host::{
+    entropy::system_rng,
+    exit::{Exit, Stop},
+    file,
+};
+use pico::Key;
+use protocol::id::WearableName;
+use rand_core::Rng as _;
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+use super::{PicoBox, form::Conf};
+
+pub(super) const CONF: &str = "conf_file.txt";
+/// In Configuration the box is a server, in Working a client.
+pub(super) const PAGE_KEYS: &str = "PKEYS_SERVER_MOD.txt";
+const RECORD_KEYS: &str = "PKEYS_CLIENT_MOD.txt";
+/// Its line of a `DEVICES_KEYS.txt`; not under that name, for a person's own may lie there.
+const FOR_GATEWAY: &str = "for-gateway.txt";
+/// Bytes of a file.
+const LONGEST: usize = 4_096;
+/// Of a new key. They are typed on a phone, so none looks like another: 93 bits in 16 of them.
+const LETTERS: &[u8] = b"ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz23456789";
+
+/// The key of `name` in a `DEVICES_KEYS.txt`.
+pub(super) fn listed_key(path: &Path, name: &WearableName) -> Result<Key, Stop> {
+    let wrong = |why: &dyn Display| Stop::new(Exit::Usage, format!("--keys {}: {why}", path.display()));
+    let text = Zeroizing::new(file::read_text(path, pico::key::MAX_FILE).map_err(|why| wrong(&why))?);
+    let mut keys = pico::key::parse_file(&text).map_err(|why| wrong(&why))?;
+    keys.remove(name)
+        .ok_or_else(|| wrong(&format!("no line has the id {name}; give one of its ids as --name")))
+}
+
+impl PicoBox {
+    /// The key for its records, which is laid out for a gateway too.
+    pub(super) fn own_key(&self) -> Result<Key, Stop> {
+        let key = self.key(RECORD_KEYS)?;
+        let [secret, iv] = [key.expose().0, key.iv()].map(|bytes| String::from_utf8_lossy(bytes));
+        let line = json!({"id": self.config.name.as_str(), "key": secret, "iv": iv});
+        self.folder.write(FOR_GATEWAY, format!("{line}\n").as_bytes())?;
+        let file = self.path_of(FOR_GATEWAY);
+        let advice = format!("A gateway gets its key with: gateway legacy import {file}");
+        self.tell(json!({"event": "key_for_gateway", "file": file}), &advice);
+        self.state.send_modify(|state| state.advice = Some(advice));
+        Ok(key)
+    }
+
+    /// Key and IV of a file, which is made if there is none.
+    pub(super) fn key(&self, name: &str) -> Result<Key, Stop> {
+        let fields = if let Some(text) = self.read(name)? {
+            serde_json::from_str(&text).unwrap_or_default()
+        } else {
+            let (fields, file) = (json!({"key": random_word(), "iv": random_word()}), self.path_of(name));
+            self.folder.write(name, format!("{fields}\n").as_bytes())?;
+            self.tell(json!({"event": "keys_made", "file": file}), &format!("New random keys are in {file}"));
+            fields
+        };
+        let field = |name| fields.get(name).and_then(Value::as_str).unwrap_or_default();
+        Key::of_text(field("key"), field("iv")).ok_or_else(|| {
+            self.wrong(name, r#"it is not like {"key":"16 characters", "iv":"16 characters"}; mend it, or remove it to get new keys"#)
+        })
+    }
+
+    pub(super) fn conf(&self) -> Result<Conf, Stop> {
+        let wrong = |why: &dyn Display| {
+            self.wrong(CONF, &format!("{why} Save one on the page (--slide configuration)"))
+        };
+        let text = self.read(CONF)?.ok_or_else(|| wrong(&"There is none, and no --gateway."))?;
+        Conf::parse(text.as_bytes()).map_err(|why| wrong(&why))
+    }
+
+    pub(super) fn path_of(&self, name: &str) -> String {
+        self.folder.path().join(name).display().to_string()
+    }
+
+    /// Whatever its mode: it may be copied from a real box, and the folder is closed to others.
+    fn read(&self, name: &str) -> Result<Option<Zeroizing<String>>, Stop> {
+        match file::read_text(&self.folder.path().join(name), LONGEST) {
+            Ok(text) => Ok(Some(text.into())),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(self.wrong(name, &error.to_string())),
+        }
+    }
+
+    fn wrong(&self, name: &str, why: &str) -> Stop {
+        Stop::new(Exit::Configuration, format!("{}: {why}", self.path_of(name)))
+    }
+}
+
+/// 16 characters that nobody guesses.
+pub(super) fn random_word() -> String {
+    let drawn = std::iter::repeat_with(|| LETTERS.get(system_rng().next_u32() as usize % 64));
+    drawn.flatten().copied().map(char::from).take(16).collect()
+}
