@@ -4,7 +4,8 @@ import js from "@eslint/js";
 const browser = ["document", "window", "location", "history", "navigator", "localStorage", "fetch", "console", "setTimeout", "setInterval", "performance",
   "requestAnimationFrame", "matchMedia", "getComputedStyle", "addEventListener", "removeEventListener", "scrollTo", "scrollY", "innerHeight", "innerWidth",
   "devicePixelRatio", "EventSource", "WebSocket", "AudioContext", "OscillatorNode", "GainNode", "FormData", "URLSearchParams", "Element", "Node", "process",
-  "AbortSignal", "clearInterval", "postMessage", "Worker", "ResizeObserver", "HTMLElement", "URL", "dispatchEvent", "PopStateEvent", "Intl", "Blob"];
+  "AbortSignal", "clearInterval", "postMessage", "Worker", "ResizeObserver", "HTMLElement", "URL", "dispatchEvent", "PopStateEvent", "Intl", "Blob",
+  "crypto", "TextEncoder"];
 
 export default [
   js.configs.recommended,
