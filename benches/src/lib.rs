@@ -18,6 +18,7 @@ pub mod clinic;
 pub mod cpu_time;
 pub mod groups;
 pub mod lab;
+pub mod legacy;
 pub mod parties;
 pub mod past;
 pub mod reference;
