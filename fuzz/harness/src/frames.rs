@@ -1,7 +1,9 @@
 //! Cutting a stream into frames: however it arrives, the same frames come out.
 
 use arbitrary::Unstructured;
+use pico::{Decoder, Encoding, Key, Record, stream::encode};
 use protocol::frame::{self, Frame, FrameError, FrameReader, HEADER_LEN, MAX_BODY, MAX_BODY_BEFORE_LOGIN};
+use wearable::pico_box::form::Conf;
 
 /// The stream in one piece, and in pieces whose lengths the input chooses: the same frames, the same end, and never more
 /// kept than one frame and one read. Frames encode back to the bytes they were cut from.
@@ -16,6 +18,7 @@ pub fn frames(data: &[u8]) {
         (0..input.int_in_range(0..=8).unwrap_or(0)).filter_map(|_| input.arbitrary().ok()).collect();
     let stream = input.take_rest();
 
+    pico(stream, cuts.first().map_or(1, |length| usize::from(*length) + 1));
     let (whole, end, left) = cut(limit, [stream]);
     let again: Vec<u8> = whole.iter().flat_map(|f| frame::encode(f.opcode, &f.body)).collect();
     assert_eq!(again, stream[..again.len()], "frames are the bytes they were cut from");
@@ -33,6 +36,29 @@ pub fn frames(data: &[u8]) {
     pieces.push(rest);
     let (cut_whole, cut_end, _) = cut(limit, pieces);
     assert_eq!((cut_whole, cut_end), (whole, end), "cut in other pieces");
+}
+
+/// The same bytes at the port for old devices, as they are and encrypted: the cuts change nothing, and the record after them is read.
+fn pico(bytes: &[u8], piece: usize) {
+    let (key, text) = (Key::new([1; 16], [2; 16]), String::from_utf8_lossy(bytes));
+    drop(pico::key::parse_file(&text));
+    let forms = [Conf::parse(bytes), Conf::of_form(bytes, &key, ""), Conf::of_old_form(&text, &key)];
+    for conf in forms.into_iter().flatten() {
+        assert_eq!(Conf::parse(conf.json().as_bytes()), Ok(conf));
+    }
+    let good = Record([protocol::vitals::Decimal { mantissa: 1, exponent: 0 }; 7]);
+    for encoding in [Encoding::Device, Encoding::Simulator] {
+        let records =
+            [good.json().replacen('1', &text, 1), good.json()].map(|json| encode(&json, &key, encoding));
+        let stream = [bytes, records.concat().as_bytes()].concat();
+        let whole = Decoder::new(key.clone()).read(&stream);
+        let mut decoder = Decoder::new(key.clone());
+        assert_eq!(stream.chunks(piece).flat_map(|piece| decoder.read(piece)).collect::<Vec<_>>(), whole);
+        assert_eq!(whole.last(), Some(&Ok((good, encoding))));
+        for (record, _) in whole.into_iter().flatten() {
+            assert_eq!(Record::parse(record.json().as_bytes()), Ok(record));
+        }
+    }
 }
 
 /// The frames of a stream, the error that ended it, and the bytes left over.
