@@ -1,5 +1,5 @@
 //! The task of one old device: reads its connection, one at a time, shows what comes, and hands it on to be stored. A connection lasts
-//! whatever becomes of its records and its patient, since a box may not dial again by itself.
+//! whatever becomes of its records and its patient, since the old simulator does not dial again.
 
 use std::{
     future::pending,
@@ -195,8 +195,8 @@ impl Device {
     /// Why the connection from `source` is over though it looks open, if it is. While it sends, no other takes its place.
     fn gives_way(&mut self, source: SocketAddr) -> Option<&'static str> {
         let now = self.ward.now().mono;
-        if let Ok(newest) = self.connections.try_recv() {
-            self.second = Some((newest, self.second.take().map_or(now, |(_, since)| since)));
+        if self.second.is_none() {
+            self.second = self.connections.try_recv().ok().map(|second| (second, now));
         }
         if let Some((second, _)) = self.second.take_if(|(_, since)| self.heard.since(*since) >= BESIDE) {
             self.ward.refuse_legacy(second.ends.0, Some(self.id), Refusal::Second(self.name.clone(), source));

@@ -17,8 +17,8 @@ use crate::{
 };
 
 const MAX_CONNECTIONS: usize = 1_000;
-/// Sockets for each device: its connection, a second one with its key, and one of somebody who has not said yet who they are.
-pub(crate) const SOCKETS_EACH: usize = 3;
+/// Sockets for each device: its connection, two more with its key that wait, and one of somebody who has not said yet who they are.
+pub(crate) const SOCKETS_EACH: usize = 4;
 
 /// `[legacy]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
