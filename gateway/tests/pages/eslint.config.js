@@ -18,4 +18,5 @@ export default [
       complexity: ["error", 22],
     },
   },
+  { files: ["**/*.cjs"], languageOptions: { sourceType: "commonjs" } },
 ];

@@ -1,0 +1,168 @@
+// Old devices from end to end: a client that shares no code with the gateway, mosquitto, aedes, and Node-RED as `deploy/up` starts it.
+// It needs optimised programs: `.ci/pages devices`.
+import assert from "node:assert/strict";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { createCipheriv, createDecipheriv } from "node:crypto";
+import { once } from "node:events";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
+import { Aedes } from "aedes";
+import { Ward, browser, look, pictures, until } from "./support.js";
+
+const source = process.env.VITALWARD_SOURCE;
+const gateway = join(process.env.VITALWARD_PROGRAMS, "gateway");
+const old = join(source, "../shared/pico");
+const noCaptures = !existsSync(old) && `SKIP: there are no captures in ${old}`;
+const noMosquitto = spawnSync("mosquitto_sub", ["--help"]).error && "SKIP: apt-get install mosquitto mosquitto-clients";
+const RATE = 19.3;
+const PATIENCE = 240_000;
+const IV = "A".repeat(16);
+/** The fields in the order of their topics. */
+const PUBLISHED = ["Temp", "PulseSig", "Acel_x", "Acel_y", "Acel_z", "TempMcu", "TempMpu"];
+
+const keyOf = (n) => `key-${String(n).padStart(12, "0")}`;
+const keyLine = (id, n) => JSON.stringify({ id, key: keyOf(n), iv: IV });
+const range = (count) => [...Array(count).keys()];
+
+/** A record on the wire: in one chain as a box makes it, or block by block as the simulator does. */
+function encrypted(record, key, isChained) {
+  const json = JSON.stringify(record);
+  const filled = json.padEnd(json.length - (json.length % 16) + 16, "&");
+  const cbc = (text) => createCipheriv("aes-128-cbc", key, IV).setAutoPadding(false).update(text, "ascii", "hex");
+  return (isChained ? cbc(filled).match(/.{32}/g) : filled.match(/.{16}/g).map(cbc)).join("+");
+}
+
+/** The records of both captures. */
+function captures() {
+  return [["capture_simulator.bin", IV], ["capture_negative_axes.bin", "1234567890123456"]].map(([file, key]) => {
+    const plain = (block) => createDecipheriv("aes-128-cbc", key, IV).setAutoPadding(false).update(block, "hex", "ascii");
+    const records = readFileSync(join(old, file), "ascii").match(/\w{32}(\+\w{32})*/g);
+    return records.map((record) => JSON.parse(record.split("+").map(plain).join("").replace(/&+$/, "")));
+  });
+}
+
+/** Sends records as box `n`, so many a second. Half of the boxes are simulators. */
+async function send(address, n, records, rate) {
+  const socket = connect(Number(address.split(":")[1]), "127.0.0.1").setNoDelay();
+  await once(socket, "connect");
+  const began = performance.now();
+  let sent = 0;
+  for (const record of records) {
+    const ahead = began + (sent++ * 1000) / rate - performance.now();
+    if (ahead > 0) await pause(ahead);
+    if (!socket.write(encrypted(record, keyOf(n), n % 4 < 2))) await once(socket, "drain");
+  }
+  socket.end();
+}
+
+/** A gateway with so many boxes, each a patient's. */
+async function wardOf(t, count, more = "") {
+  const ward = new Ward();
+  t.after(() => ward.close());
+  writeFileSync(join(ward.home, "keys.txt"), range(count).map((n) => keyLine(`box${n}`, n)).join("\n"));
+  const patients = range(count).map((n) => `box${n} = "P${n}"`).join(", ");
+  writeFileSync(join(ward.home, "gateway.toml"), `[legacy]\nlisten = "127.0.0.1:0"\nkeys = "keys.txt"\npatients = { ${patients} }\n${more}`);
+  return ward.begin([], "off", ["--config", join(ward.home, "gateway.toml")]);
+}
+
+/** Waits until so many samples are stored; none was refused or missed. */
+async function hasStored(ward, count) {
+  await until(`${count} samples are stored`, () => JSON.parse(ward.ask("status", "--json")).samples === count, PATIENCE);
+  assert.deepEqual(ward.gateway.lines.filter((line) => /"event":"(gap|refused|renumbered)"/.test(line)), []);
+}
+
+for (const count of [5, 100]) {
+  test(`the captures, replayed by ${count} devices at their pace, are stored and reach aedes in order`, { skip: noCaptures }, async (t) => {
+    const heard = range(count).map(() => []);
+    const broker = await Aedes.createBroker();
+    broker.subscribe("Pico/#", ({ topic, payload }, done) => {
+      if (!topic.endsWith("_address")) heard[Number(topic.match(/\d+/)[0])].push(String(payload));
+      done();
+    });
+    const server = createServer(broker.handle).listen(0, "127.0.0.1");
+    await once(server, "listening");
+    t.after(() => { broker.close(); server.close(); });
+    const ward = await wardOf(t, count, `[[mqtt]]\nbroker = "mqtt://127.0.0.1:${server.address().port}"\nallow_plain = true\ntopics = "pico"`);
+    const both = captures();
+    const sent = range(count).map((n) => both[n % 2]);
+    await Promise.all(sent.map((records, n) => send(ward.at.legacy, n, records, RATE)));
+    await until("the broker has all", () => sent.every((records, n) => heard[n].length >= 7 * records.length), PATIENCE);
+    await hasStored(ward, sent.flat().length);
+    sent.forEach((records, n) => assert.deepEqual(heard[n], records.flatMap((record) => PUBLISHED.map((field) => record[field]))));
+  });
+}
+
+const made = (n) => ({ Temp: "37.125", TempMcu: "24.250", PulseSig: (n / 1000).toFixed(3), Acel_x: "-0.11", Acel_y: "-0.22", Acel_z: "0.933", TempMpu: "25.375" });
+
+test("an hour of five devices, sent as fast as the gateway reads, is there after kill -9, each record once and in order", async (t) => {
+  const ward = await wardOf(t, 5);
+  const hour = range(Math.round(3600 * RATE)).map(made);
+  await Promise.all(range(5).map((n) => send(ward.at.legacy, n, hour, Infinity)));
+  await hasStored(ward, 5 * hour.length);
+  await ward.gateway.stop("SIGKILL");
+  await ward.begin([], "off");
+  const follow = ["follow", "--data-dir", ward.data, "--reader", "test", "--stream", "samples", "--after", "0", "--once", "--json"];
+  const reader = spawn(gateway, follow, { stdio: ["ignore", "pipe", "inherit"] });
+  t.after(() => reader.kill());
+  const next = new Map();
+  for await (const line of createInterface({ input: reader.stdout })) {
+    const { patient, quantities, origin } = JSON.parse(line);
+    const at = next.get(patient) ?? 0;
+    assert.deepEqual([quantities[2].text, origin], [hour[at].PulseSig, "insecure link"]);
+    next.set(patient, at + 1);
+  }
+  assert.deepEqual([...next.values()], range(5).map(() => hour.length));
+});
+
+test("one command starts everything, and a new box is on the ward's screen and with every topic on the board", { skip: noMosquitto }, async (t) => {
+  const home = mkdtempSync(join(tmpdir(), "vitalward-up-"));
+  const env = { ...process.env, VITALWARD_HOME: home, BROKER_PORT: "0", BOARD_PORT: "0", LEGACY_PORT: "0", WEB_PORT: "0" };
+  const up = spawn(join(source, "deploy/up"), [home], { env, stdio: ["ignore", "pipe", "inherit"] });
+  const ended = once(up, "exit");
+  let [said, isOn] = ["", true];
+  t.after(async () => { isOn = false; up.kill(); await ended; rmSync(home, { recursive: true }); });
+  up.stdout.on("data", (more) => { said += more; });
+  await until("it has started", () => said.includes("Ctrl-C") || assert.equal(up.exitCode, null, said), 2 * PATIENCE);
+  const at = Object.fromEntries([...said.matchAll(/^ {2}(\w+) +(.*)/gm)].map(([, part, where]) => [part, where]));
+  const ask = (...words) => execFileSync(gateway, words, { env });
+  writeFileSync(join(home, "own.txt"), keyLine("own", 1));
+  ask("legacy", "import", join(home, "own.txt"));
+  ask("patient", "add", "Fourth bed");
+  ask("legacy", "assign", "own", "P004");
+
+  const opened = await browser();
+  t.after(() => opened.close());
+  const page = await look(opened, { viewport: { width: 1280, height: 1080 } }, []);
+  page.setDefaultTimeout(PATIENCE / 4);
+  const sending = send(at.boxes, 1, (function* records() {
+    if (!noCaptures) yield* captures()[1];
+    for (let n = 0; isOn; n++) yield made(1000 + n);
+  })(), RATE);
+  await page.goto(at.ward);
+  await page.locator("li.bed").filter({ hasText: "Fourth bed" }).filter({ hasText: "37.1" }).filter({ hasText: "insecure link" }).waitFor();
+  await page.screenshot({ path: join(pictures, "boxes.png") });
+
+  await page.goto(at.board);
+  await page.getByText("SIMULATED").first().waitFor();
+  for (const box of ["box1", "box2", "box3"]) await page.getByRole("row").filter({ hasText: box }).getByText("36.600").waitFor();
+  const own = page.getByRole("row").filter({ hasText: "own" });
+  const row = new RegExp(`^own 37.125 \\d.\\d{3} -0.11 -0.22 0.933 24.250 25.375 127.0.0.1 \\d+ ${at.boxes.replace(":", " ")}$`);
+  await until("the board has every topic", async () => row.test((await own.innerText()).trim().split(/\s+/).join(" ")));
+  await page.screenshot({ path: join(pictures, "board.png") });
+  await own.click();
+  await page.getByText("Charts: own").waitFor();
+  isOn = false;
+  await sending;
+  await page.getByText("own, which is SILENT").waitFor();
+  await own.filter({ hasNotText: "37.125" }).waitFor();
+  assert.equal((await fetch(new URL("/flows", at.board))).status, 404, "the editor is off");
+
+  up.kill();
+  assert.deepEqual(await ended, [0, null]);
+  assert.equal(String(spawnSync("pgrep", ["-af", home]).stdout), "", "nothing of it is left");
+});
