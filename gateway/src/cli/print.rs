@@ -58,10 +58,13 @@ pub(super) fn status(status: &Status) -> String {
     });
     let alert_key = Some(&status.alert_key).filter(|key| !key.is_empty());
     let alert_key = alert_key.map_or_else(String::new, |key| format!("\nalert key   {key}"));
+    let legacy = status.legacy.as_ref().and_then(|legacy| legacy.listen.as_ref());
+    let legacy =
+        legacy.map_or_else(String::new, |listen| format!("\nold devices port {listen}, insecure link"));
     let said = format!(
         "gateway of {}   {} (version {}, up {uptime}, process {})\n\
          patients    {} of {} connected   port {}{reach}{}\n\
-         wearables   {} of {} connected   port {}{}\n\
+         wearables   {} of {} connected   port {}{legacy}{}\n\
          storage     {}, {} in {}{left}; {} since start   {}\n\
          key         {}{alert_key}\n\
          group epoch {}, {} refused since start{}{}{}{}",
@@ -208,6 +211,25 @@ fn laid_out<const N: usize>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::console::fixtures::{old_bed, old_device, old_sample};
+
+    #[test]
+    fn every_list_says_what_came_over_an_insecure_link() {
+        let (beds, samples) = ([old_bed()], [old_sample(true)]);
+        let devices = |is_wide| wearables(&[old_device()], &beds, protocol::time::UnixMillis(0), is_wide);
+        for (said, part) in [
+            (patients(&beds, false), "not heart, oxygen or breathing\n~ insecure link: P001"),
+            (patients(&beds, true), "body temperature 36.6 °C (insecure link)"),
+            (vitals(&samples, true), "36.6~  insecure link, replayed"),
+            (every_quantity(&samples, &mut None), "insecure link, replayed: body temperature 36.6 °C"),
+            (csv(&samples, true), ",origin\n"),
+            (csv(&samples, false), ",\"insecure link, replayed\"\n"),
+            (devices(false), "insecure link"),
+            (devices(true), "  insecure link\n"),
+        ] {
+            assert!(said.contains(part) && !said.contains('?'), "{part} in {said}");
+        }
+    }
 
     #[test]
     fn a_table_fits_its_terminal_and_a_file_gets_whole_lines() {

@@ -327,9 +327,9 @@ pub enum Verb {
         /// Which wearable.
         #[command(flatten)]
         which: Which,
-        /// ecg, ppg-infrared, ppg-red, acceleration-x, acceleration-y, acceleration-z.
+        /// ecg, ppg-infrared, ppg-red, acceleration-x, acceleration-y, acceleration-z, pulse [default: ecg; of an old device: pulse].
         #[arg(long, value_parser = parse_signal)]
-        signal: Signal,
+        signal: Option<Signal>,
         /// For how long.
         #[arg(long, default_value = "10", value_parser = parse_seconds)]
         seconds: u16,

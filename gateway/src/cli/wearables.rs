@@ -187,7 +187,8 @@ struct Offered {
 impl Offered {
     fn of(image: &ImageView, wearables: &[WearableView]) -> Self {
         let mut offered = Self::default();
-        for wearable in wearables {
+        // Old devices take no firmware.
+        for wearable in wearables.iter().filter(|wearable| wearable.origin.is_none()) {
             match &wearable.status {
                 None => offered.unknown += 1,
                 Some(is) if is.hardware != image.hardware => {
@@ -276,14 +277,26 @@ impl Received {
     }
 }
 
+/// The ECG, or the only signal that an old device has.
+async fn usual_signal(common: &Common, typed: &str) -> Result<Signal, Stop> {
+    let all: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
+    let named = all.iter().find(|one| one.name.as_ref().is_some_and(|name| name.eq_ignore_ascii_case(typed)));
+    let found = named.or_else(|| all.iter().find(|one| one.id.starts_with(&typed.to_ascii_lowercase())));
+    Ok(if found.is_some_and(|found| found.origin.is_some()) { Signal::PULSE } else { Signal::ECG })
+}
+
 /// Shows a signal. Whoever interrupts it stops it on the device, too.
 pub(super) async fn waveform(
     common: &Common,
     wearable: String,
-    signal: Signal,
+    signal: Option<Signal>,
     seconds: u16,
     csv: bool,
 ) -> Result<Exit, Stop> {
+    let signal = match signal {
+        Some(signal) => signal,
+        None => usual_signal(common, &wearable).await?,
+    };
     let mut signals =
         Signals::listen(false).map_err(|error| Stop::new(Exit::Unavailable, error.to_string()))?;
     let asks = |seconds| Request::Waveform { name: wearable.clone(), signal: signal.to_string(), seconds };
@@ -327,11 +340,12 @@ async fn show(
             return Err(Stop::new(Exit::Unavailable, "the gateway went away"));
         };
         match &event {
-            WardEvent::Waveform { device, signal, boot, first, rate_hz, samples, .. }
+            WardEvent::Waveform { device, signal, boot, first, rate_hz, origin, samples, .. }
                 if *device == asked.device && *signal == asked.signal =>
             {
                 if samples.is_empty() {
-                    return Err(Stop::new(Exit::Failed, format!("the device has no {signal} now")));
+                    let why = if origin.is_some() { ": an old one has only --signal pulse" } else { " now" };
+                    return Err(Stop::new(Exit::Failed, format!("the device has no {signal}{why}")));
                 }
                 let is_first = received.boot.is_none();
                 if !received.take(boot, *first, samples.len() as u64, *rate_hz, seconds) {
@@ -357,18 +371,20 @@ async fn show(
     Ok(())
 }
 
-/// A batch for people or for a table; SIMULATED stands on every line for people and in the head of a table.
+/// A batch for people or for a table; SIMULATED and an origin stand on every line for people and in the head of a table.
 fn batch(event: &WardEvent, is_first: bool, csv: bool) -> String {
-    let WardEvent::Waveform { signal, first, time, rate_hz, scale, unit, simulated, samples, .. } = event
+    let WardEvent::Waveform { signal, first, time, rate_hz, scale, unit, simulated, origin, samples, .. } =
+        event
     else {
         return String::new();
     };
     let simulated = if *simulated { " SIMULATED" } else { "" };
+    let origin = origin.as_ref().map_or_else(String::new, |origin| format!(" ({origin})"));
     let value = |sample: &i32| f64::from(*sample) * scale;
     let mut text = String::new();
     if csv {
         if is_first {
-            writeln!(text, "# {signal}, {rate_hz} Hz, {unit}{simulated}\nnumber,value").ok();
+            writeln!(text, "# {signal}, {rate_hz} Hz, {unit}{simulated}{origin}\nnumber,value").ok();
         }
         for (number, sample) in (*first..).zip(samples) {
             writeln!(text, "{number},{}", trimmed(value(sample))).ok();
@@ -379,7 +395,11 @@ fn batch(event: &WardEvent, is_first: bool, csv: bool) -> String {
     let high = samples.iter().max().map(value).unwrap_or_default();
     let last = first + samples.len() as u64 - 1;
     let time = time.as_deref().map_or_else(|| "time uncertain".into(), when::exactly);
-    format!("{time}{simulated} {signal} {first} to {last}: {} to {} {unit}", trimmed(low), trimmed(high))
+    format!(
+        "{time}{simulated} {signal} {first} to {last}: {} to {} {unit}{origin}",
+        trimmed(low),
+        trimmed(high)
+    )
 }
 
 /// Nine decimals are more than any scale has.
@@ -456,7 +476,6 @@ mod tests {
     #[test]
     fn a_table_says_what_was_simulated() {
         let event = WardEvent::Waveform {
-            origin: None,
             device: String::new(),
             signal: "ecg".into(),
             boot: String::new(),
@@ -466,6 +485,7 @@ mod tests {
             scale: 0.005,
             unit: "mV".into(),
             simulated: true,
+            origin: None,
             samples: vec![200, -1],
         };
         assert_eq!(batch(&event, true, true), "# ecg, 360 Hz, mV SIMULATED\nnumber,value\n7,1\n8,-0.005\n");

@@ -17,6 +17,9 @@ use crate::ward::{
     view::{self, AlarmView, PatientView, Without},
 };
 
+/// Said of a bed that has nothing but an old device.
+pub(crate) const ONLY_TEMPERATURE: &str = "only the temperature is watched, not heart, oxygen or breathing";
+
 /// How much a bed needs somebody, the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
@@ -89,6 +92,8 @@ pub(crate) struct Number {
     /// Whether it is the pulse, in the place of a heart rate that is not known.
     pub(crate) is_pulse: bool,
     pub(crate) is_plausible: bool,
+    /// Whether it came over an insecure link.
+    pub(crate) is_insecure: bool,
     /// Why the device has no value.
     pub(crate) why_not: Option<String>,
 }
@@ -105,14 +110,16 @@ impl Number {
             value: measured.map(|measured| sign.said(measured.value)),
             is_pulse: pulse.is_some(),
             is_plausible: measured.is_none_or(|measured| measured.plausible),
+            is_insecure: shown.is_some_and(QuantityView::is_insecure),
             why_not: shown.and_then(QuantityView::why_not).map(str::to_owned),
         }
     }
 
-    /// `72`, `96*` for a pulse, `290?` for what cannot be, `--` for nothing.
+    /// `72`, `96*` for a pulse, `36.6~` over an insecure link, `290?` for what cannot be, `--` for nothing.
     pub(crate) fn short(&self) -> String {
         let mark = match (self.is_plausible, self.is_pulse) {
             (false, _) => "?",
+            _ if self.is_insecure => "~",
             (true, true) => "*",
             (true, false) => " ",
         };
@@ -127,17 +134,19 @@ pub(crate) struct Word {
     lasts: Option<Duration>,
     /// Who has taken it, in words.
     owner: Option<String>,
+    /// As [`AlarmView::whence`].
+    pub(crate) whence: String,
 }
 
 impl Word {
     fn new(text: &str, lasts: Option<Duration>) -> Self {
-        Self { text: harmless(text), lasts, owner: None }
+        Self { text: harmless(text), lasts, owner: None, whence: String::new() }
     }
 
     /// `later`: how long ago the gateway told of it.
     pub(crate) fn of(alarm: &AlarmView, later: Duration) -> Self {
         let owner = alarm.owner.as_deref().map(names::owner);
-        Self { owner, ..Self::new(&alarm.text, alarm.lasts(later)) }
+        Self { owner, whence: alarm.whence(), ..Self::new(&alarm.text, alarm.lasts(later)) }
     }
 
     /// The same, also for how long where only whoever should come needs to know it.
@@ -150,7 +159,7 @@ impl Word {
 
     /// `NO HEARTBEAT for 7 min (Ann has it)`.
     pub(crate) fn whole(&self) -> String {
-        self.with(" for") + &self.taken()
+        self.with(" for") + &self.whence + &self.taken()
     }
 
     /// `NO HEARTBEAT 7 min (Ann has it)`.
@@ -193,7 +202,8 @@ impl<'a> Bed<'a> {
         Self { patient, later }
     }
 
-    fn current(&self) -> impl Iterator<Item = &'a view::Reading> {
+    /// What may be shown as what is so now.
+    pub(crate) fn current(&self) -> impl Iterator<Item = &'a view::Reading> {
         let later = self.later;
         self.patient.readings.iter().filter(move |reading| {
             let limit = reading.limit_ms.filter(|_| reading.current).map(Duration::from_millis);
@@ -252,12 +262,26 @@ impl<'a> Bed<'a> {
 
     /// Why numbers are missing, as far as that is known.
     pub(crate) fn gaps(&self) -> Vec<Word> {
+        if self.has_only_temperature() {
+            return vec![Word::new("only TEMP", None)];
+        }
         let why = |sign: Sign| self.number(sign).why_not.map(|why| format!("{}: {why}", sign.label()));
         Sign::ALL.into_iter().filter_map(why).map(|why| Word::new(&why, None)).collect()
     }
 
     pub(crate) fn is_simulated(&self) -> bool {
         self.patient.readings.iter().any(|reading| reading.simulated)
+    }
+
+    /// The insecure link over which some of its values came; `insecure link, replayed` goes first.
+    pub(crate) fn origin(&self) -> Option<&'a str> {
+        self.current().filter_map(|reading| reading.origin.as_deref()).max()
+    }
+
+    /// Whether all that came is of old devices, which measure no other vital sign.
+    pub(crate) fn has_only_temperature(&self) -> bool {
+        let readings = &self.patient.readings;
+        !readings.is_empty() && readings.iter().all(|reading| reading.origin.is_some())
     }
 
     /// The device whose heart rate or pulse is shown, by UUID: it is the one on the body.

@@ -11,7 +11,7 @@ use protocol::{
 
 use super::{state::State, when};
 use crate::{
-    happening::{Client, Happening, Step},
+    happening::{Client, Happening, LegacyStep, Step},
     sentence::{self, Tone},
 };
 
@@ -95,7 +95,7 @@ impl Entry {
                 | H::Provisioning(_)
                 | H::CertificateRenewed { .. }
                 | H::ManifestImported { .. }
-                | H::Legacy { step: crate::happening::LegacyStep::Imported { .. }, .. }
+                | H::Legacy { step: LegacyStep::Imported { .. }, .. }
                 | H::Audited { .. }
                 | H::Receipt { stage: Stage::Decrypted, .. }
         )
@@ -180,6 +180,7 @@ impl Entry {
             | H::LateSamples { patient, .. }
             | H::Receipt { patient, .. }
             | H::Limits { patient, .. }
+            | H::Legacy { step: LegacyStep::Assigned { patient, .. }, .. }
             | H::Hold { patient, .. } => Some(patient),
             H::Alarm { patient, .. } => patient.as_ref(),
             _ => None,

@@ -4,9 +4,10 @@ use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use protocol::{
-    id::DeviceId,
+    id::{BootId, DeviceId, Seq},
     reading::Reason,
     time::{Monotonic, Now, UnixMillis},
+    vitals::{Decimal, Sample, SampleTime},
 };
 
 use super::{
@@ -31,6 +32,8 @@ use crate::{
 
 /// The wearable of P001.
 pub(super) const WORN: DeviceId = DeviceId::from_bytes([1; 16]);
+/// An old device of P001.
+pub(super) const OLD: &str = "02020202-0202-0202-0202-020202020202";
 pub(super) const START: Now = Now { wall: UnixMillis(1_795_232_000_000), mono: Monotonic(100_000) };
 
 pub(super) fn after(seconds: u64) -> Now {
@@ -61,13 +64,13 @@ pub(super) fn no_reading(name: &str, reason: Reason) -> QuantityView {
 
 pub(super) fn sample(seq: u64, now: Now) -> SampleView {
     SampleView {
-        origin: None,
         time: Some(rfc3339(now.wall)),
         time_by_gateway: None,
         received: rfc3339(now.wall),
         device: WORN.to_string(),
         seq,
         simulated: false,
+        origin: None,
         quantities: vec![
             quantity("heart rate", "72", "/min"),
             quantity("SpO2", "97.6", "%"),
@@ -91,7 +94,6 @@ pub(super) fn hear(state: &mut State, id: &str, sample: SampleView, now: Now) {
 /// The bed of a patient whose newest sample this is; its device measures and sends once a second.
 pub(super) fn measured(bed: PatientView, sample: SampleView) -> PatientView {
     let reading = |quantity: &QuantityView| Reading {
-        origin: None,
         device: sample.device.clone(),
         seq: sample.seq,
         quantity: quantity.clone(),
@@ -99,6 +101,7 @@ pub(super) fn measured(bed: PatientView, sample: SampleView) -> PatientView {
         current: true,
         limit_ms: Some(12_000),
         simulated: sample.simulated,
+        origin: sample.origin.clone(),
     };
     PatientView {
         without: None,
@@ -164,6 +167,7 @@ pub(super) fn need(condition: Condition, text: &str) -> AlarmView {
         owner: None,
         call: is_heart.then_some(Standing::Everybody {}),
         text: text.into(),
+        origin: None,
         worst: None,
         ended: None,
     }
@@ -172,7 +176,6 @@ pub(super) fn need(condition: Condition, text: &str) -> AlarmView {
 /// Four seconds of a device's ECG.
 pub(super) fn ecg(device: &str) -> WardEvent {
     WardEvent::Waveform {
-        origin: None,
         device: device.into(),
         signal: "ecg".into(),
         boot: "1".into(),
@@ -182,6 +185,7 @@ pub(super) fn ecg(device: &str) -> WardEvent {
         scale: 1.0,
         unit: "mV".into(),
         simulated: true,
+        origin: None,
         samples: (0..400).map(|n| n % 80).collect(),
     }
 }
@@ -190,13 +194,13 @@ pub(super) fn ecg(device: &str) -> WardEvent {
 pub(super) fn trend() -> TrendView {
     let points = (0..60_u8)
         .map(|minute| (minute < 50).then(|| (95.0 + f32::from(minute % 10), 95.0 + f32::from(minute % 10))));
-    let sign = SignTrend { name: "heart rate".into(), unit: "/min".into(), points: points.collect() };
+    let sign =
+        SignTrend { name: "heart rate".into(), unit: "/min".into(), origin: None, points: points.collect() };
     TrendView { since_ms: START.wall.0 - 3_600_000, step_ms: 60_000, damaged: false, signs: vec![sign] }
 }
 
 pub(super) fn wearable(patient: &str) -> WearableView {
     WearableView {
-        origin: None,
         id: WORN.to_string(),
         name: Some("W001".into()),
         patient: patient.into(),
@@ -210,7 +214,35 @@ pub(super) fn wearable(patient: &str) -> WearableView {
         copied: false,
         has_no_time: false,
         takes_clock: true,
+        origin: None,
     }
+}
+
+pub(crate) fn old_device() -> WearableView {
+    let (name, origin) = (Some("box1".into()), Some("insecure link".into()));
+    WearableView {
+        id: OLD.into(),
+        name,
+        origin,
+        status: None,
+        suite: None,
+        post_quantum: None,
+        ..wearable("P001")
+    }
+}
+
+pub(crate) fn old_sample(is_replayed: bool) -> SampleView {
+    let values = [36_600, 27_000, 2_010, -250, 100, 980, 26_500];
+    let quantities =
+        pico::Record(values.map(|mantissa| Decimal { mantissa, exponent: -3 })).quantities(is_replayed);
+    let taken = SampleTime { since_boot_ms: 0, wall: Some(START.wall) };
+    let sample = Sample { seq: Seq(1), boot: BootId(1), taken, simulated: false, quantities };
+    SampleView::new(OLD, START.wall, &sample, None)
+}
+
+/// P001 with nothing but that device.
+pub(crate) fn old_bed() -> PatientView {
+    measured(named("P001", "Name with many letters", "1"), old_sample(false))
 }
 
 /// What a wearable told that measures and sends every so many milliseconds.
@@ -274,7 +306,6 @@ pub(super) fn offer(kind: &str) -> OfferView {
 
 pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) -> WardEvent {
     let status = Status {
-        legacy: None,
         clinic: ClinicView::default(),
         doctor: "D001".into(),
         gateway: "uuid".into(),
@@ -287,6 +318,7 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
         web: None,
         web_trouble: None,
         certificates_ending: 0,
+        legacy: None,
         data_dir: "/tmp/gateway-D001".into(),
         pid: 1,
         uptime_ms: 3_600_000,

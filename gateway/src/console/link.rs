@@ -8,19 +8,17 @@ use host::{
     control::{ANSWER_LIMIT, answered_within},
     exit::{Exit, Stop},
 };
-use protocol::{
-    time::{Monotonic, UnixMillis},
-    waveform::Signal,
-};
+use protocol::time::{Monotonic, UnixMillis};
 use tokio::{
     sync::{mpsc, watch},
     task::{JoinHandle, JoinSet},
-    time::{Instant, timeout, timeout_at},
+    time::timeout,
 };
 
 use super::{
     messages::life,
     screen::{Draft, Span},
+    signals::{SIGNALS, watch_signals},
 };
 use crate::{
     api::Details,
@@ -32,8 +30,8 @@ use crate::{
     ward::{
         event::WardEvent,
         view::{
-            AlarmView, AlertReport, ClinicView, EntryView, News2View, OfferView, PersonView, RefusalView,
-            ShiftsView, TrendView, WaveformAsked,
+            AlarmView, AlertReport, ClinicView, EntryView, LegacyDeviceView, News2View, OfferView,
+            PersonView, RefusalView, ShiftsView, TrendView,
         },
     },
 };
@@ -45,12 +43,6 @@ const REFUSALS: usize = 200;
 /// How much of what happened before the console was opened is looked through: most of it only concerns the machine.
 const PAST: u32 = 2_000;
 
-/// For how long a device is asked for its signals: if this program dies, it goes on for no longer.
-const ASKED_FOR: u16 = 120;
-/// When it is asked again. Each time is written down in the journal.
-const ASK_AGAIN: Duration = Duration::from_secs(100);
-/// A device that sends nothing was not there, or has come back since.
-const NOTHING_CAME: Duration = Duration::from_secs(10);
 /// Longest wait for a gateway that is told that nobody looks any more.
 const GOODBYE: Duration = Duration::from_secs(1);
 
@@ -92,6 +84,15 @@ pub(super) enum Ask {
     },
     CancelOffer {
         code: String,
+    },
+    /// An old device, by name, to a patient.
+    Give {
+        device: String,
+        patient: String,
+    },
+    /// The same back, by UUID.
+    TakeOff {
+        device: String,
     },
     Admit(Details),
     Edit {
@@ -143,6 +144,8 @@ impl Ask {
                 | Self::Discharge { .. }
                 | Self::Standby { until: Some(_), .. }
                 | Self::Observe { .. }
+                | Self::Give { .. }
+                | Self::TakeOff { .. }
                 | Self::Pair { replace: true, .. }
         )
     }
@@ -222,6 +225,11 @@ pub(super) enum Answer {
     OfferCancelled {
         code: String,
     },
+    Given {
+        device: String,
+        patient: String,
+    },
+    TakenOff,
     Admitted(PersonView),
     Changed(PersonView),
     Observed(Box<News2View>),
@@ -253,9 +261,9 @@ pub(super) struct Link {
     pub(super) events: Watch,
     /// Signals of the device that is looked at.
     pub(super) signals: mpsc::Receiver<WardEvent>,
-    looked_at: watch::Sender<Option<String>>,
+    looked_at: [watch::Sender<Option<String>>; 2],
     reader: JoinHandle<()>,
-    watcher: JoinHandle<()>,
+    watchers: JoinSet<()>,
 }
 
 impl Link {
@@ -270,9 +278,13 @@ impl Link {
         let (replies, answers) = mpsc::channel(QUEUE);
         let (readings, questions) = mpsc::channel(QUEUE);
         let reader = tokio::spawn(read(target.connect().await?, questions, replies.clone()));
-        let (looked_at, devices) = watch::channel(None);
         let (samples, signals) = mpsc::channel(QUEUE);
-        let watcher = tokio::spawn(watch_signals(target.clone(), devices, samples));
+        let mut watchers = JoinSet::new();
+        let looked_at = SIGNALS.map(|signals| {
+            let (looked_at, devices) = watch::channel(None);
+            watchers.spawn(watch_signals(target.clone(), signals, devices, samples.clone()));
+            looked_at
+        });
         Ok(Self {
             target: target.clone(),
             folder: None,
@@ -284,7 +296,7 @@ impl Link {
             signals,
             looked_at,
             reader,
-            watcher,
+            watchers,
         })
     }
 
@@ -326,30 +338,32 @@ impl Link {
         true
     }
 
-    /// From now on signals of this device come, or none.
-    pub(super) fn look_at(&self, device: Option<&str>) {
-        self.looked_at.send_if_modified(|looked_at| {
-            let is_other = looked_at.as_deref() != device;
-            if is_other {
-                *looked_at = device.map(str::to_owned);
-            }
-            is_other
-        });
+    /// From now on signals of this wearable and this old device come, or none.
+    pub(super) fn look_at(&self, devices: [Option<&str>; 2]) {
+        for (looked_at, device) in self.looked_at.iter().zip(devices) {
+            looked_at.send_if_modified(|looked_at| {
+                let is_other = looked_at.as_deref() != device;
+                if is_other {
+                    *looked_at = device.map(str::to_owned);
+                }
+                is_other
+            });
+        }
     }
 
     /// Lets a message go out that was sent at the last moment, and a device that is looked at know that nobody does any more.
     pub(super) async fn close(mut self) {
         timeout(GOODBYE, async { while self.wishes.join_next().await.is_some() {} }).await.ok();
-        self.looked_at.send_replace(None);
-        // It ends when nobody can look at anything any more.
-        self.looked_at = watch::channel(None).0;
-        timeout(GOODBYE, &mut self.watcher).await.ok();
+        self.look_at([None, None]);
+        // They end when nobody can look at anything any more.
+        self.looked_at = SIGNALS.map(|_| watch::channel(None).0);
+        timeout(GOODBYE, async { while self.watchers.join_next().await.is_some() {} }).await.ok();
     }
 }
 
 impl Drop for Link {
     fn drop(&mut self) {
-        [&self.reader, &self.watcher].into_iter().for_each(JoinHandle::abort);
+        self.reader.abort();
     }
 }
 
@@ -449,6 +463,14 @@ async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, Stop> {
             let _was_open: bool = client.request(&Request::CancelOffer { code: code.clone() }).await?;
             Answer::OfferCancelled { code }
         }
+        Ask::Give { device, patient } => {
+            let request = Request::LegacyAssign { name: device, patient: patient.clone() };
+            Answer::Given { device: client.request::<LegacyDeviceView>(&request).await?.name, patient }
+        }
+        Ask::TakeOff { device } => {
+            client.request::<String>(&Request::Revoke { kind: "wearable".into(), name: device }).await?;
+            Answer::TakenOff
+        }
         Ask::Admit(person) => {
             Answer::Admitted(client.request(&Request::Admit { patient: None, person }).await?)
         }
@@ -487,64 +509,6 @@ async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, Stop> {
             Answer::SignedIn
         }
     })
-}
-
-/// Asks the device that is looked at for its signals, again and again, and tells it when nobody looks any more.
-async fn watch_signals(
-    target: Target,
-    mut devices: watch::Receiver<Option<String>>,
-    samples: mpsc::Sender<WardEvent>,
-) {
-    loop {
-        let device = devices.borrow_and_update().clone();
-        if let Some(device) = device
-            && let (Ok(watcher), Ok(mut client)) = (target.connect().await, target.connect().await)
-            && let Ok(events) = watcher.watch_signals(&device).await
-        {
-            tokio::select! {
-                () = keep_signals(&device, &mut client, events, &samples) => {}
-                _ = devices.changed() => {}
-            }
-            // What is under way on the old connection would be taken for the answer.
-            if let Ok(mut client) = target.connect().await {
-                ask_signals(&mut client, &device, 0).await;
-            }
-            if devices.has_changed().is_ok() && devices.borrow().as_ref() != Some(&device) {
-                continue;
-            }
-        }
-        if devices.changed().await.is_err() {
-            return;
-        }
-    }
-}
-
-async fn keep_signals(
-    device: &str,
-    client: &mut Client,
-    mut events: Watch,
-    samples: &mpsc::Sender<WardEvent>,
-) {
-    loop {
-        ask_signals(client, device, ASKED_FOR).await;
-        let again = Instant::now() + ASK_AGAIN;
-        let mut came = Instant::now();
-        while let Ok(event) = timeout_at(again.min(came + NOTHING_CAME), events.next()).await {
-            let Some(event) = event else { return };
-            came = Instant::now();
-            if samples.send(event).await.is_err() {
-                return;
-            }
-        }
-    }
-}
-
-async fn ask_signals(client: &mut Client, device: &str, seconds: u16) {
-    for signal in [Signal::ECG, Signal::PPG_INFRARED] {
-        let request = Request::Waveform { name: device.to_owned(), signal: signal.to_string(), seconds };
-        // A device that is not there is asked again later.
-        client.request::<WaveformAsked>(&request).await.ok();
-    }
 }
 
 #[cfg(test)]

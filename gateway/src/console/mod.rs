@@ -17,6 +17,7 @@ mod messages;
 mod names;
 mod plain;
 mod screen;
+mod signals;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -265,7 +266,7 @@ pub fn run(form: Form, target: &Target, welcome: Option<String>) -> BoxedHere<'_
             if let Some(status) = &state.status {
                 link.stay_with(&status.data_dir);
             }
-            link.look_at(state.looked_at());
+            link.look_at(state.all_looked_at());
             let since = drawn.map_or(REDRAW, |drawn| now.mono.since(drawn));
             let soon = if is_pressed { TYPING } else { TICK };
             if since >= REDRAW || is_urgent || (is_stale && since >= soon) {

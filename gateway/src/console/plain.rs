@@ -9,7 +9,7 @@ use protocol::time::{Monotonic, Now, Readable};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use super::{
-    bed::{Bed, Rank, Sign, Word},
+    bed::{Bed, ONLY_TEMPERATURE, Rank, Sign, Word},
     events::Entry,
     field::Field,
     input::{self, Act, placed, wording},
@@ -160,7 +160,7 @@ impl Plain {
             };
             let patient = alarm.patient.as_deref().and_then(|id| state.patient(id));
             let whose = patient.map_or_else(|| state.whereto(alarm).1, |patient| placed(state, patient));
-            let said = format!("{whose}: {}", Word::of(alarm, Duration::ZERO).brief());
+            let said = format!("{whose}: {}{}", Word::of(alarm, Duration::ZERO).brief(), alarm.whence());
             let trouble = (alarm.patient.clone().unwrap_or_default(), alarm.condition.to_string());
             troubles.insert(trouble, (loudly, said));
         }
@@ -198,6 +198,11 @@ impl Plain {
         }
         if state.is_simulated() && !state.is_partly_simulated() {
             print("All of these numbers are SIMULATED.")?;
+        }
+        for name in state.nobodys() {
+            print(&format!(
+                "Device {name} sends, and is nobody's. To give it to a patient: gateway legacy assign {name} PATIENT"
+            ))?;
         }
         for message in state.in_order(now).into_iter().filter(|message| state.is_open(message, now.wall)) {
             print(&format!("{}: {}.", state.title(message), state.progress(message, now.wall)))?;
@@ -279,7 +284,9 @@ fn said_of(bed: &Bed<'_>, now: Now) -> String {
         let number = bed.number(sign);
         let name = if number.is_pulse { "pulse" } else { sign.quantity() };
         let doubt = if number.is_plausible { "" } else { ", which cannot be" };
-        Some(format!("{name} {}{doubt}", number.value?))
+        let origin = bed.origin().filter(|_| number.is_insecure);
+        let origin = origin.map_or_else(String::new, |origin| format!(" ({origin})"));
+        Some(format!("{name} {}{origin}{doubt}", number.value?))
     };
     let mut numbers: Vec<String> = Sign::ALL.into_iter().filter_map(number).collect();
     if !numbers.is_empty() {
@@ -289,8 +296,13 @@ fn said_of(bed: &Bed<'_>, now: Now) -> String {
         let doubt = if score.total.is_none() { " by what is known" } else { "" };
         format!("NEWS2 {}{doubt}", score.shown)
     }));
-    let words = Some(bed.words(now.wall)).filter(|words| !words.is_empty()).unwrap_or_else(|| bed.gaps());
+    let only =
+        (bed.has_only_temperature() && bed.origin().is_some()).then(|| sentence::begin(ONLY_TEMPERATURE));
+    let words = Some(bed.words(now.wall))
+        .filter(|words| !words.is_empty() || only.is_some())
+        .unwrap_or_else(|| bed.gaps());
     let words = words.iter().map(Word::whole).collect::<Vec<_>>().join("; ");
-    let parts = [numbers.join(", "), words].into_iter().filter(|part| !part.is_empty());
+    let parts =
+        [numbers.join(", "), words, only.unwrap_or_default()].into_iter().filter(|part| !part.is_empty());
     parts.collect::<Vec<_>>().join(". ")
 }

@@ -39,6 +39,10 @@ pub(super) enum Screen {
     Help {
         first: usize,
     },
+    OldDevices {
+        devices: Vec<OldDevice>,
+        chosen: usize,
+    },
     Menu(Menu),
     Pick(Picker),
     Form(Form),
@@ -142,6 +146,14 @@ pub(super) struct Draft {
     pub(super) text: String,
 }
 
+/// An old device in a list.
+#[derive(Debug, Clone)]
+pub(super) struct OldDevice {
+    pub(super) name: String,
+    /// Who wears it; absent: nobody.
+    pub(super) patient: Option<String>,
+}
+
 /// A choice by letters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Menu {
@@ -167,7 +179,7 @@ pub(super) struct Picker {
 }
 
 /// What patients are chosen for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// To open a bed.
     Find,
@@ -175,6 +187,8 @@ pub(super) enum Purpose {
     Write,
     /// To pair a computer or device.
     Connect,
+    /// To wear an old device.
+    Give { device: String },
 }
 
 /// Something that is typed line by line.
@@ -240,6 +254,16 @@ pub(super) enum Question {
     },
     TakeBack {
         code: String,
+    },
+    /// To give an old device to a patient.
+    Give {
+        device: String,
+        patient: String,
+    },
+    /// To take it from them.
+    TakeOff {
+        device: String,
+        patient: String,
     },
     DisconnectAll,
     /// To end the gateway of this process.

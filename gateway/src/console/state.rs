@@ -219,7 +219,8 @@ impl State {
     /// Whether somebody types or is asked something. Then nothing opens by itself: the next letter would mean something else.
     fn is_busy(&self) -> bool {
         use Screen as S;
-        let is_asked = |screen| matches!(screen, &S::Menu(_) | &S::Ask { .. } | &S::Who { .. });
+        let is_asked =
+            |screen| matches!(screen, &S::Menu(_) | &S::Ask { .. } | &S::Who { .. } | &S::OldDevices { .. });
         self.is_typing() || self.screens.last().is_some_and(is_asked)
     }
 
@@ -244,7 +245,7 @@ impl State {
 
     /// Takes in what a device measures at this moment, if it is the one that is looked at: others' may still be on their way.
     pub(super) fn see_signal(&mut self, samples: WardEvent, now: Now) {
-        if matches!(&samples, WardEvent::Waveform { device, .. } if Some(device.as_str()) == self.looked_at())
+        if matches!(&samples, WardEvent::Waveform { device, .. } if self.all_looked_at().contains(&Some(device)))
         {
             self.waves.take(samples, now.mono);
         }
@@ -279,6 +280,8 @@ impl State {
         let chosen = self.chosen().map(|patient| (patient.id.clone(), Span::Hour));
         let order = self.order();
         let seen = order.get(self.seen.clone()).unwrap_or_default().iter();
+        // Their lines show the heart rate: an hour of an old device is much to read, and has none.
+        let seen = seen.filter(|patient| !self.bed(patient, now).has_only_temperature());
         let seen = seen.filter(|_| self.is_wide).map(|patient| (patient.id.clone(), Span::Hour));
         let looked_at = match open {
             Some(open) => vec![open],
@@ -303,11 +306,29 @@ impl State {
         })
     }
 
-    /// The device whose signals should come.
+    /// The device whose ECG and pulse should come.
     pub(super) fn looked_at(&self) -> Option<&str> {
         let patient = self.patient(self.open_bed()?.0)?;
-        let connected = self.wearables_of(&patient.id).find(|wearable| wearable.connected);
+        let connected =
+            self.wearables_of(&patient.id).find(|wearable| wearable.connected && wearable.origin.is_none());
         Bed::new(patient, Duration::ZERO).device().or_else(|| connected.map(|wearable| wearable.id.as_str()))
+    }
+
+    /// The old device of the opened bed; of several, the one whose values are shown.
+    pub(super) fn old_device(&self) -> Option<&WearableView> {
+        let patient = self.patient(self.open_bed()?.0)?;
+        let old = self.wearables_of(&patient.id).filter(|wearable| wearable.origin.is_some());
+        old.max_by_key(|old| patient.readings.iter().any(|reading| reading.device == old.id))
+    }
+
+    /// Both of these, by UUID.
+    pub(super) fn all_looked_at(&self) -> [Option<&str>; 2] {
+        [self.looked_at(), self.old_device().map(|old| old.id.as_str())]
+    }
+
+    /// Old devices that send and are nobody's, by name.
+    pub(super) fn nobodys(&self) -> &[String] {
+        self.status.as_ref().and_then(|status| status.legacy.as_ref()).map_or(&[], |legacy| &legacy.waiting)
     }
 
     pub(super) fn patient(&self, id: &str) -> Option<&PatientView> {

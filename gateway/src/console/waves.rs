@@ -15,16 +15,20 @@ const BEAT_MV: f64 = 1.0;
 const PULSE: f64 = 0.01;
 /// A sensor that sees no finger has less light than this, in counts of its converter; that flickers.
 const DARK: f64 = 10_000.0;
+/// The least that an old device's pulse signal is drawn to span, in volts.
+const OLD_VOLTS: f64 = 0.5;
 /// How many seconds are kept: more than any screen shows.
 const SECONDS: f64 = 12.0;
 /// After so long without samples there is no signal. Devices send some four times a second.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// The signals of one device.
+/// The signals of one bed.
 #[derive(Debug, Default)]
 pub(super) struct Waves {
     pub(super) ecg: Wave,
     pub(super) pulse: Wave,
+    /// The pulse signal of an old device.
+    pub(super) old: Wave,
 }
 
 /// One signal.
@@ -55,10 +59,13 @@ impl Waves {
         };
         // More blood swallows more light: upside down it is the pulse as people know it.
         let is_ecg = signal == Signal::ECG.to_string();
+        let is_old = signal == Signal::PULSE.to_string();
         let (wave, worth) = if is_ecg {
             (&mut self.ecg, scale * millivolts(&unit))
         } else if signal == Signal::PPG_INFRARED.to_string() {
             (&mut self.pulse, -scale)
+        } else if is_old {
+            (&mut self.old, scale)
         } else {
             return;
         };
@@ -75,12 +82,17 @@ impl Waves {
         for sample in samples {
             let sample = f64::from(sample) * worth;
             let (before, drawn) = wave.last.unwrap_or((sample, 0.0));
-            let drawn = kept * (drawn + sample - before);
+            // An old device's beats may be as slow as what is cut off, and its sensor has a fixed baseline.
+            let drawn = if is_old { sample } else { kept * (drawn + sample - before) };
             wave.last = Some((sample, drawn));
             wave.samples.push_back(drawn);
         }
         let light = wave.last.map_or(0.0, |(light, _)| light.abs());
-        wave.least = if is_ecg { BEAT_MV } else { light.max(DARK) * PULSE };
+        wave.least = match (is_ecg, is_old) {
+            (true, _) => BEAT_MV,
+            (_, true) => OLD_VOLTS,
+            _ => light.max(DARK) * PULSE,
+        };
         while wave.samples.len() as f64 > rate_hz * SECONDS {
             wave.samples.pop_front();
         }
@@ -88,7 +100,7 @@ impl Waves {
 
     /// Takes note of the time.
     pub(super) fn tick(&mut self, now: Monotonic) {
-        for wave in [&mut self.ecg, &mut self.pulse] {
+        for wave in [&mut self.ecg, &mut self.pulse, &mut self.old] {
             let came = *wave.came.get_or_insert(now);
             if !wave.is_silent && now.since(came) >= SILENCE {
                 *wave = Wave {
@@ -108,7 +120,6 @@ mod tests {
 
     fn wave(first: u64, samples: Vec<i32>) -> WardEvent {
         WardEvent::Waveform {
-            origin: None,
             device: String::new(),
             signal: "ecg".into(),
             boot: "1".into(),
@@ -118,6 +129,7 @@ mod tests {
             scale: 1.0,
             unit: "mV".into(),
             simulated: true,
+            origin: None,
             samples,
         }
     }

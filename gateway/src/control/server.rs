@@ -93,7 +93,6 @@ mod tests {
     #[test]
     fn who_watches_the_signals_of_a_device_is_told_nothing_else() {
         let signal = |device: &str| WardEvent::Waveform {
-            origin: None,
             device: device.into(),
             signal: "ecg".into(),
             boot: "1".into(),
@@ -103,6 +102,7 @@ mod tests {
             scale: 1.0,
             unit: "mV".into(),
             simulated: true,
+            origin: None,
             samples: Vec::new(),
         };
         let told = |signals_of: Option<&str>, event| {

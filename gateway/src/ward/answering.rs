@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use protocol::{id::PatientId, time::Now};
+use protocol::{id::PatientId, reading::Method, time::Now};
 use thiserror::Error;
 use tokio::time::timeout;
 
@@ -74,7 +74,22 @@ impl State {
         };
         let person = alarm.patient.as_ref().and_then(|patient| self.people.get(patient));
         let view = AlarmView::new(alarm, person, None, ended.since(alarm.began.wall), None, None);
-        AlarmView { state: AlarmState::Off, ended: Some(rfc3339(*ended)), ..view }
+        AlarmView {
+            state: AlarmState::Off,
+            ended: Some(rfc3339(*ended)),
+            origin: self.origin_of(alarm),
+            ..view
+        }
+    }
+
+    /// The insecure link over which the value came that an alarm rests on.
+    fn origin_of(&self, alarm: &Alarm) -> Option<String> {
+        let is_of_value = matches!(
+            alarm.condition,
+            Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Implausible(_)
+        );
+        let is_old = alarm.device.is_some_and(|device| self.legacy.has(device));
+        (is_of_value && is_old).then(|| Method::INSECURE_LINK.to_string())
     }
 
     /// An alarm for people.
@@ -100,7 +115,8 @@ impl State {
         } else {
             None
         };
-        AlarmView::new(alarm, person, with, lasts, name.as_deref(), without)
+        let view = AlarmView::new(alarm, person, with, lasts, name.as_deref(), without);
+        AlarmView { origin: self.origin_of(alarm), ..view }
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use jiff::Timestamp;
 use protocol::{
-    reading::{Measurement, Reason},
+    reading::{Measurement, Method, Reason},
     time::UnixMillis,
     vitals::{KnownQuantity, Quantity, Sample},
 };
@@ -398,6 +398,13 @@ impl QuantityView {
         }
     }
 
+    /// Whether its value came over an insecure link.
+    #[must_use]
+    pub fn is_insecure(&self) -> bool {
+        self.measured()
+            .is_some_and(|measured| measured.method.starts_with(&Method::INSECURE_LINK.to_string()))
+    }
+
     /// Why it has no value, as the device said it.
     #[must_use]
     pub fn reason(&self) -> Option<&str> {
@@ -427,6 +434,10 @@ impl QuantityView {
         let doubt = if measured.plausible { "" } else { " (implausible)" };
         if *name == KnownQuantity::MOTION.name && measured.plausible {
             return format!("{name} {}", if measured.value < 0.5 { "still" } else { "moving" });
+        }
+        // Old devices send thousandths of a degree, which no thermometer of theirs knows.
+        if self.unit == "Cel" && self.is_insecure() {
+            return format!("{name} {:.1} °C{doubt}", measured.value);
         }
         let unit = match self.unit.as_str() {
             "Cel" => " °C".into(),

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use protocol::{
     id::PatientId,
+    reading::{Measurement, Method},
     time::UnixMillis,
     vitals::{KnownQuantity, Sample},
 };
@@ -20,8 +21,6 @@ use crate::store::{StoreError, drawn::Undrawn, vitals::StoredSample};
 pub(super) const MOST: u64 = 2_000;
 /// What is read at once, and what the store keeps how it went.
 const HOUR: u64 = 3_600_000;
-/// Samples of an hour that are looked at, the newest: more than five devices measure in it once a second.
-const IN_AN_HOUR: u32 = 20_000;
 /// Longest time that is drawn, in points of at least as much as the store keeps one for; and in shorter ones, for which samples are read: a
 /// day of one wearable takes about half a second of a processor.
 const LONGEST: Duration = Duration::from_secs(400 * 86_400);
@@ -66,7 +65,7 @@ impl Ward {
             return Err(PeopleError::NoPatient(patient.clone()));
         }
         let count = usize::try_from(points).unwrap_or_default() + 1;
-        let mut drawn = Drawn { since: since.0, step_ms, signs: vec![vec![None; count]; SIGNS.len()] };
+        let mut drawn = Drawn::new(since.0, step_ms, count);
         let hours = since.0 / HOUR..until.0.div_ceil(HOUR);
         // What the store has yet to make out is read, and so is all where the points are shorter than those that it keeps.
         let mut to_read: BTreeSet<u64> = hours.clone().collect();
@@ -92,7 +91,7 @@ impl Ward {
         for hour in to_read {
             let (from, to) = (since.0.max(hour * HOUR), until.0.min((hour + 1) * HOUR));
             let read = self.samples_of(patient, UnixMillis(from), UnixMillis(to), |at, sign, value| {
-                drawn.take(at, sign, (value, value));
+                drawn.measure(at, sign, value);
             });
             match read.await {
                 // One file must not hide all others.
@@ -100,11 +99,13 @@ impl Ward {
                 read => read?,
             }
         }
-        let drawn = drawn.signs;
-        let signs = SIGNS.iter().zip(drawn).filter(|(_, points)| points.iter().any(Option::is_some));
-        let signs = signs.map(|((sign, _), points)| SignTrend {
+        let Drawn { signs, insecure, .. } = drawn;
+        let signs =
+            SIGNS.iter().enumerate().zip(signs).filter(|(_, points)| points.iter().any(Option::is_some));
+        let signs = signs.map(|((at, (sign, _)), points)| SignTrend {
             name: sign.name.into(),
             unit: sign.unit.into(),
+            origin: (insecure & (1 << at) != 0).then(|| Method::INSECURE_LINK.to_string()),
             points,
         });
         Ok(TrendView { since_ms: since.0, step_ms, damaged, signs: signs.collect() })
@@ -116,10 +117,10 @@ impl Ward {
         patient: &PatientId,
         from: UnixMillis,
         to: UnixMillis,
-        mut take: impl FnMut(u64, usize, f32),
+        mut take: impl FnMut(u64, usize, Measurement),
     ) -> Result<(), StoreError> {
         let id = patient.clone();
-        let read = self.store.list(move |view| view.vitals_between(&id, from, (to, 0), IN_AN_HOUR)).await?;
+        let read = self.store.list(move |view| view.vitals_between(&id, from, (to, 0), u32::MAX)).await?;
         // What nobody knows the time of has no place.
         let dated = |stored: &&StoredSample| stored.sample.taken.wall.or(stored.dated).is_some();
         for stored in read.iter().filter(dated) {
@@ -172,9 +173,9 @@ impl Ward {
     async fn draw(&self, Undrawn { patient, hour, .. }: &Undrawn) -> Result<Vec<u8>, StoreError> {
         let since = hour * HOUR;
         let count = usize::try_from(HOUR / KEPT_MS).unwrap_or_default();
-        let mut drawn = Drawn { since, step_ms: KEPT_MS, signs: vec![vec![None; count]; SIGNS.len()] };
+        let mut drawn = Drawn::new(since, KEPT_MS, count);
         let (from, to) = (UnixMillis(since), UnixMillis(since + HOUR));
-        self.samples_of(patient, from, to, |at, sign, value| drawn.take(at, sign, (value, value))).await?;
+        self.samples_of(patient, from, to, |at, sign, value| drawn.measure(at, sign, value)).await?;
         Ok(drawn.kept())
     }
 }
@@ -184,9 +185,22 @@ struct Drawn {
     since: u64,
     step_ms: u64,
     signs: Vec<Vec<Option<(f32, f32)>>>,
+    /// A bit for each sign of which a value came over an insecure link.
+    insecure: u8,
 }
 
 impl Drawn {
+    fn new(since: u64, step_ms: u64, points: usize) -> Self {
+        Self { since, step_ms, signs: vec![vec![None; points]; SIGNS.len()], insecure: 0 }
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "it is drawn")]
+    fn measure(&mut self, at: u64, sign: usize, Measurement { value, method, .. }: Measurement) {
+        let value = value.to_f64() as f32;
+        self.insecure |= u8::from(method.is_insecure()) << sign;
+        self.take(at, sign, (value, value));
+    }
+
     fn take(&mut self, at: u64, sign: usize, (least, most): (f32, f32)) {
         let place = at.checked_sub(self.since).and_then(|after| usize::try_from(after / self.step_ms).ok());
         let points = self.signs.get_mut(sign);
@@ -197,13 +211,16 @@ impl Drawn {
     }
 
     /// As the store keeps them: of each sign in turn the two values of each point, in four bytes each; no number where there is none.
+    /// Then `insecure`, unless it is 0.
     fn kept(&self) -> Vec<u8> {
         let points = self.signs.iter().flatten().map(|point| point.unwrap_or((f32::NAN, f32::NAN)));
-        points.flat_map(|(least, most)| [least, most]).flat_map(f32::to_le_bytes).collect()
+        let points = points.flat_map(|(least, most)| [least, most]).flat_map(f32::to_le_bytes);
+        points.chain((self.insecure != 0).then_some(self.insecure)).collect()
     }
 
     fn take_kept(&mut self, since: u64, kept: &[u8]) {
-        let (values, _) = kept.as_chunks::<4>();
+        let (values, insecure) = kept.as_chunks::<4>();
+        self.insecure |= insecure.first().copied().unwrap_or_default();
         let values: Vec<f32> = values.iter().copied().map(f32::from_le_bytes).collect();
         let in_an_hour = usize::try_from(HOUR / KEPT_MS).unwrap_or(1);
         for (at, point) in
@@ -216,12 +233,27 @@ impl Drawn {
 }
 
 /// What a sample has of a sign that can be believed.
-#[expect(clippy::cast_possible_truncation, reason = "it is drawn")]
-fn value(sample: &Sample, (sign, stand_in): &(KnownQuantity, Option<KnownQuantity>)) -> Option<f32> {
+fn value(sample: &Sample, (sign, stand_in): &(KnownQuantity, Option<KnownQuantity>)) -> Option<Measurement> {
     let of = |known: &KnownQuantity| {
         let mut found = sample.quantities.iter().filter(|quantity| quantity.code == known.code);
         let found = found.find(|quantity| quantity.is_plausible());
-        Some(found?.reading.ok()?.value.to_f64() as f32)
+        found?.reading.ok()
     };
     of(sign).or_else(|| stand_in.as_ref().and_then(of))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_hour_that_is_kept_remembers_an_insecure_link() {
+        let measured = KnownQuantity::BODY_TEMPERATURE.measured(366, -1).reading.unwrap();
+        for (method, insecure) in [(measured.method, 0), (Method::REPLAYED, 0b1000)] {
+            let (mut hour, mut read) = (Drawn::new(0, KEPT_MS, 6), Drawn::new(0, KEPT_MS, 6));
+            hour.measure(HOUR - 1, 3, Measurement { method, ..measured });
+            read.take_kept(0, &hour.kept());
+            assert_eq!((read.signs, read.insecure), (hour.signs, insecure));
+        }
+    }
 }

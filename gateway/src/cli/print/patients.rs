@@ -1,6 +1,6 @@
 //! The patients, as the ward's screen shows them.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use host::Clock;
 use protocol::{time::Readable, vitals::KnownQuantity};
@@ -8,7 +8,7 @@ use protocol::{time::Readable, vitals::KnownQuantity};
 use super::{table, vitals::with_quality, wide_table};
 use crate::{
     console::{
-        bed::{Bed, Sign, Word},
+        bed::{Bed, ONLY_TEMPERATURE, Sign, Word},
         when,
     },
     ward::{
@@ -65,7 +65,9 @@ fn below(patients: &[PatientView]) -> String {
     for patient in patients {
         let clock = patient.clock_ahead_ms.map(|ahead| format!("computer's clock {}", how_far(ahead)));
         let words = bed(patient).words(now);
-        let words: Vec<String> = words.iter().map(Word::whole).chain(clock).collect();
+        let origin = bed(patient).origin();
+        let only = (origin.is_some() && bed(patient).has_only_temperature()).then(|| ONLY_TEMPERATURE.into());
+        let words: Vec<String> = words.iter().map(Word::whole).chain(only).chain(clock).collect();
         if !words.is_empty() {
             let alarm =
                 if patient.needs.iter().any(|need| need.priority == Priority::High) { "ALARM " } else { "" };
@@ -76,6 +78,13 @@ fn below(patients: &[PatientView]) -> String {
     if patients.iter().any(|patient| bed(patient).number(Sign::Heart).is_pulse) {
         lines.push("* is the pulse, where there is no heart rate".into());
     }
+    let mut origins: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for patient in patients {
+        if let Some(origin) = bed(patient).origin() {
+            origins.entry(origin).or_default().push(&patient.id);
+        }
+    }
+    lines.extend(origins.iter().map(|(origin, ids)| format!("~ {origin}: {}", ids.join(", "))));
     let measured = patients.iter().filter(|patient| !patient.readings.is_empty());
     let (simulated, real): (Vec<_>, Vec<_>) = measured.partition(|patient| bed(patient).is_simulated());
     let simulated: Vec<&str> = simulated.iter().map(|patient| patient.id.as_str()).collect();
@@ -122,7 +131,10 @@ fn newest_vitals(patient: &PatientView) -> String {
         );
     };
     let simulated = if current.iter().any(|reading| reading.simulated) { "SIMULATED " } else { "" };
-    let values = current.iter().map(|reading| with_quality(&reading.quantity)).collect::<Vec<_>>();
+    let origin =
+        |reading: &Reading| reading.origin.as_ref().map(|origin| format!(" ({origin})")).unwrap_or_default();
+    let values =
+        current.iter().map(|reading| with_quality(&reading.quantity) + &origin(reading)).collect::<Vec<_>>();
     format!("{simulated}{} ({} ago)", values.join(", "), Readable(Duration::from_millis(oldest)))
 }
 
@@ -151,13 +163,13 @@ mod tests {
     #[test]
     fn stale_vitals_are_not_shown_as_current() {
         let sample = SampleView {
-            origin: None,
             time: None,
             time_by_gateway: None,
             received: String::new(),
             device: String::new(),
             seq: 1,
             simulated: true,
+            origin: None,
             quantities: [
                 (KnownQuantity::HEART_RATE, Ok((72.0, Some(90)))),
                 (KnownQuantity::SPO2, Err(Reason::FINGER_OFF)),
@@ -169,7 +181,6 @@ mod tests {
             cursor: None,
         };
         let reading = |quantity: &QuantityView| Reading {
-            origin: None,
             device: String::new(),
             seq: 1,
             quantity: quantity.clone(),
@@ -177,6 +188,7 @@ mod tests {
             current: true,
             limit_ms: Some(12_000),
             simulated: true,
+            origin: None,
         };
         let mut patient = PatientView {
             id: "P001".into(),

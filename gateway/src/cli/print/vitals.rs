@@ -31,7 +31,8 @@ pub(in crate::cli) fn vitals(samples: &[SampleView], is_first: bool) -> String {
         let simulated = sample.simulated.then(|| "SIMULATED".to_owned());
         let reckoned = sample.time_by_gateway.is_some().then(|| "time by the gateway".to_owned());
         let whys = Sign::ALL.into_iter().zip(&numbers).filter_map(why);
-        let notes: Vec<String> = simulated.into_iter().chain(reckoned).chain(whys).collect();
+        let notes: Vec<String> =
+            simulated.into_iter().chain(sample.origin.clone()).chain(reckoned).chain(whys).collect();
         row(&time(sample), numbers.each_ref().map(Number::short), &notes.join("; "))
     });
     head.into_iter().chain(rows).collect()
@@ -50,7 +51,8 @@ pub(crate) fn csv(samples: &[SampleView], is_first: bool) -> String {
             // A unit that lists its values has commas.
             text += &if unit.starts_with('{') { format!(",{name}") } else { format!(",{name} ({unit})") };
         }
-        text.push('\n');
+        // Last, so that the columns before it are where scripts know them.
+        text += ",origin\n";
     }
     for sample in samples {
         let time = sample.taken().map(when::exactly).unwrap_or_default();
@@ -61,7 +63,7 @@ pub(crate) fn csv(samples: &[SampleView], is_first: bool) -> String {
             text.push(',');
             text += quantity.and_then(QuantityView::measured).map_or("", |measured| &measured.text);
         }
-        text.push('\n');
+        text += &sample.origin.as_ref().map_or_else(|| ",\n".into(), |origin| format!(",\"{origin}\"\n"));
     }
     text
 }
@@ -91,5 +93,6 @@ pub(super) fn with_quality(quantity: &QuantityView) -> String {
 fn sample_line(sample: &SampleView, is_wanted: impl Fn(&&QuantityView) -> bool) -> String {
     let simulated = if sample.simulated { "SIMULATED " } else { "" };
     let values: Vec<String> = sample.quantities.iter().filter(is_wanted).map(with_quality).collect();
-    format!("{simulated}{}", values.join(", "))
+    let origin = sample.origin.as_ref().map_or_else(String::new, |origin| format!("{origin}: "));
+    format!("{simulated}{origin}{}", values.join(", "))
 }

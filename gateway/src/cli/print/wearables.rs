@@ -29,9 +29,12 @@ pub(in crate::cli) fn wearables(
     let overdue =
         "OVERDUE: connected, but its samples do not come; see whether the device measures, and restart it";
     let open = "NO: whoever records this link can read it with a later quantum computer; suite 4 prevents it";
+    let old =
+        "insecure link: an old device, whose values can be altered on their way; see: gateway legacy list";
     let legend = [
         (any(|wearable| wearable.connected && wearable.overdue), overdue),
         (is_wide && any(|wearable| wearable.post_quantum == Some(false)), open),
+        (any(|wearable| wearable.origin.is_some()), old),
     ];
     let legend = legend.iter().filter(|(is, _)| *is).map(|(_, said)| (*said).to_owned());
     let below: Vec<String> = notes.into_iter().chain(legend).collect();
@@ -46,6 +49,11 @@ fn state(wearable: &WearableView) -> &'static str {
     }
 }
 
+/// In the place of what it has not told: an old device never will.
+fn untold(wearable: &WearableView) -> String {
+    if wearable.origin.is_some() { "-" } else { "?" }.into()
+}
+
 /// What a nurse asks for.
 fn short(wearables: &[&WearableView], patients: &[PatientView]) -> String {
     let called = Called::of_beds(patients);
@@ -55,8 +63,8 @@ fn short(wearables: &[&WearableView], patients: &[PatientView]) -> String {
         [
             name(wearable),
             called.of(&wearable.patient),
-            state(wearable).into(),
-            wearable.status.as_ref().map_or_else(|| "?".into(), battery),
+            [state(wearable)].into_iter().chain(wearable.origin.as_deref()).collect::<Vec<_>>().join(", "),
+            wearable.status.as_ref().map_or_else(|| untold(wearable), battery),
             last.map_or_else(|| "-".into(), |age| format!("{} ago", Readable(Duration::from_millis(age)))),
         ]
     });
@@ -77,7 +85,7 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
             (false, _) => "not connected",
         };
         let told = wearable.status.as_ref();
-        let of = |say: &dyn Fn(&StatusView) -> String| told.map_or_else(|| "?".into(), say);
+        let of = |say: &dyn Fn(&StatusView) -> String| told.map_or_else(|| untold(wearable), say);
         [
             wearable.name.clone().unwrap_or_else(|| "-".into()),
             wearable.id.chars().take(8).collect(),
@@ -94,7 +102,7 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
             match (wearable.suite, wearable.post_quantum) {
                 (Some(suite), Some(true)) => format!("{suite} yes"),
                 (Some(suite), Some(false)) => format!("{suite} NO"),
-                _ => "-".into(),
+                _ => wearable.origin.clone().unwrap_or_else(|| "-".into()),
             },
         ]
     });
@@ -122,6 +130,9 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
 fn notes(wearable: &WearableView) -> Vec<String> {
     let name = wearable.name.as_deref().unwrap_or(&wearable.id);
     let copied = wearable.copied.then(|| {
+        if wearable.origin.is_some() {
+            return format!("{name}: TWO DEVICES have its key: give each its own, then: gateway legacy import FILE");
+        }
         format!("{name}: TWO DEVICES have its keys, a copy of its memory: pair the worn one again, without a reset")
     });
     let cure = if wearable.takes_clock {
@@ -182,7 +193,6 @@ mod tests {
 
     fn reading(device: &str, age_ms: u64) -> Reading {
         Reading {
-            origin: None,
             device: device.into(),
             seq: 1,
             quantity: quantity("heart rate", "72", "/min"),
@@ -190,6 +200,7 @@ mod tests {
             current: true,
             limit_ms: Some(12_000),
             simulated: false,
+            origin: None,
         }
     }
 
@@ -218,7 +229,6 @@ mod tests {
             age_ms: 13_000,
         };
         let mut wearable = WearableView {
-            origin: None,
             id: "07070707-0707-4707-8707-070707070707".into(),
             name: Some("W001".into()),
             patient: "P001".into(),
@@ -232,6 +242,7 @@ mod tests {
             copied: true,
             has_no_time: true,
             takes_clock: true,
+            origin: None,
         };
         let now = when::parsed("2026-11-21T23:00:00Z").unwrap();
         let bed = PatientView {

@@ -2,6 +2,7 @@
 //! Esc goes back and never further. Nothing that other people would notice happens without a `y`.
 
 mod answer;
+mod legacy;
 mod question;
 mod steps;
 
@@ -146,6 +147,7 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
         // It means the same wherever somebody is: who runs to the next screen because of a fire must not have warned one.
         'e' | '2' => write(state, true, None),
         'n' => state.over(Screen::Menu(Menu::New)),
+        'g' => legacy::open(state, now),
         '/' => {
             let pick = steps::pick(state, Purpose::Find);
             state.over(pick);

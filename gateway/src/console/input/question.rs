@@ -73,6 +73,18 @@ pub(super) fn decide(state: &mut State, question: Question, first: usize, key: K
             Ask::CallOff { told: told(state, &message), life: life(is_emergency), message }
         }
         Question::TakeBack { code } => Ask::CancelOffer { code },
+        Question::Give { device, patient } => Ask::Give { device, patient },
+        Question::TakeOff { device, patient } => {
+            // Another screen may have given it to somebody else meanwhile.
+            let worn = state
+                .wearables_of(&patient)
+                .find(|worn| worn.origin.is_some() && worn.name.as_ref() == Some(&device));
+            let Some(device) = worn.map(|worn| worn.id.clone()) else {
+                state.say(Tone::Plain, "Nothing was changed: it is not theirs any more.", now);
+                return Act::Nothing;
+            };
+            Ask::TakeOff { device }
+        }
         Question::DisconnectAll => Ask::DisconnectAll,
         Question::Replace { patient } => Ask::Pair { kind: "patient", patient, replace: true, code: None },
         Question::Discharge { patient } => Ask::Discharge { patient },
@@ -154,6 +166,15 @@ pub(in crate::console) fn wording(question: &Question, state: &State, now: Now) 
         Question::TakeBack { code } => (
             format!("Take the code {code} back? y/N"),
             one("Whoever is typing it now cannot connect with it."),
+        ),
+        Question::Give { device, patient } => {
+            let whom = state.patient(patient).map_or_else(|| patient.clone(), |bed| placed(state, bed));
+            let said = "It watches only the temperature, and sends over an insecure link.";
+            (format!("Give {device} to {whom}? y/N"), one(said))
+        }
+        Question::TakeOff { device, patient } => (
+            format!("Take {device} from {}? y/N", state.names.get(patient)),
+            with_alarm(state, patient, now, &["What it sends is no longer watched or kept."]),
         ),
         Question::DisconnectAll => (
             format!("Disconnect the computers of {}? y/N", sentence::patients(connected)),

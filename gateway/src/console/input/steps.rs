@@ -8,7 +8,7 @@ use protocol::{
     time::Now,
 };
 
-use super::{Act, answer, asked, open, question};
+use super::{Act, answer, asked, legacy, open, question};
 use crate::{
     api::Details,
     cli,
@@ -44,6 +44,7 @@ pub(super) fn within(state: &mut State, step: Screen, key: KeyEvent, now: Now) -
     match step {
         Screen::Menu(menu) => decide(state, menu, key, now),
         Screen::Pick(picker) => choose(state, picker, key, now),
+        Screen::OldDevices { devices, chosen } => legacy::choose(state, devices, chosen, key, now),
         Screen::Form(form) => fill(state, form, key, now),
         Screen::Write { draft, field } if key.code == KeyCode::Tab => {
             state.screens.extend([Screen::Write { draft, field }, Screen::Menu(Menu::Whom)]);
@@ -109,7 +110,9 @@ pub(in crate::console) fn choices(menu: &Menu, state: &State) -> Vec<(char, Stri
                 .last()
                 .map(|offered| ('o', format!("show the open code {}", offered.offer.code)));
             let new = [('p', "a new patient"), ('c', "a computer or device for a patient who is here")];
-            new.into_iter().map(|(key, said)| (key, said.to_owned())).chain(open).collect()
+            let old =
+                state.nobodys().first().map(|_| ('g', "an old device that sends, and is nobody's".into()));
+            new.into_iter().map(|(key, said)| (key, said.to_owned())).chain(old).chain(open).collect()
         }
         Menu::Connect { .. } => vec![
             ('c', "their computer: it shows messages and says when they are read".into()),
@@ -144,6 +147,7 @@ fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> Act {
         }
         (Menu::Whom, _) => state.screens.push(pick(state, Purpose::Write)),
         (Menu::New, 'p') => state.screens.push(Screen::Form(form(About::Newcomer, Details::default()))),
+        (Menu::New, 'g') => legacy::open(state, now),
         (Menu::New, 'o') => {
             if let Some(code) = state.offered.last().map(|offered| offered.offer.code.clone()) {
                 state.over(Screen::Offered { code });
@@ -203,13 +207,17 @@ fn choose(state: &mut State, mut picker: Picker, key: KeyEvent, now: Now) -> Act
     let ids = |found: Vec<&PatientView>| found.iter().map(|patient| patient.id.clone()).collect::<Vec<_>>();
     let found = ids(matching(state, picker.field.text()));
     let at = found.iter().position(|patient| Some(patient) == picker.chosen.as_ref());
-    match (key.code, picker.purpose, picker.chosen.clone().filter(|_| at.is_some())) {
+    match (key.code, picker.purpose.clone(), picker.chosen.clone().filter(|_| at.is_some())) {
         (KeyCode::Enter, Purpose::Find, Some(patient)) => {
             open(state, &patient);
             return Act::Nothing;
         }
         (KeyCode::Enter, Purpose::Connect, Some(patient)) => {
             state.screens.extend([Screen::Pick(picker), Screen::Menu(Menu::Connect { patient })]);
+            return Act::Nothing;
+        }
+        (KeyCode::Enter, Purpose::Give { device }, Some(patient)) => {
+            state.screens.extend([Screen::Pick(picker), Screen::ask(Question::Give { device, patient })]);
             return Act::Nothing;
         }
         (KeyCode::Enter, Purpose::Write, _) if !picker.marked.is_empty() => {
@@ -221,6 +229,9 @@ fn choose(state: &mut State, mut picker: Picker, key: KeyEvent, now: Now) -> Act
         }
         (KeyCode::Enter, _, None) if found.is_empty() => {
             state.say(Tone::Plain, "Nobody here has this name, room or id.", now);
+        }
+        (KeyCode::Enter, Purpose::Give { .. }, None) => {
+            state.say(Tone::Plain, "Type the name of who wears it, or choose with Up and Down.", now);
         }
         (KeyCode::Enter, _, None) => {
             picker.chosen = found.first().cloned();

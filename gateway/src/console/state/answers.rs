@@ -99,6 +99,11 @@ impl State {
                 self.forget(&code);
                 self.say(Tone::Plain, format!("The code {code} no longer works."), now);
             }
+            Answer::Given { device, patient } => {
+                let said = format!("{} wears {device} now.", self.names.get(&patient));
+                self.say(Tone::Good, said, now);
+            }
+            Answer::TakenOff => self.say(Tone::Good, "The device is nobody's now.", now),
             Answer::Admitted(person) => {
                 let name = person.name.clone().unwrap_or_else(|| person.id.clone());
                 let said = format!("{name} is admitted as {}.", person.id);

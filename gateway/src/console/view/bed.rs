@@ -10,19 +10,20 @@ use ratatui::{
 };
 
 use super::{
-    below::{draw_happened, past, titled},
+    below::{draw_happened, past, past_signs, titled},
     chart,
     fit::{Row, cut, pad, shorten},
-    glyphs,
+    glyphs, legacy,
     palette::{Palette, strong},
 };
 use crate::{
     console::{
-        bed::{Bed, Sign, Word},
+        bed::{Bed, ONLY_TEMPERATURE, Sign, Word},
         screen,
         state::State,
         when,
     },
+    sentence,
     ward::{
         event::rfc3339,
         news2::Part,
@@ -52,13 +53,16 @@ pub(super) fn draw(
     let spare = area.height.saturating_sub(20);
     let height = if spare >= 10 { 2 } else { 1 };
     let (ecg, pulse) = if area.height < 16 { (0, 0) } else { (4 + spare / 4, 2 + spare / 6) };
+    // Lines that the past does not need are the signal's.
+    let lines = u16::try_from(past_signs(state, patient, span).len()).unwrap_or(4) * height;
+    let ecg = if ecg > 0 { ecg + 4 * height - lines } else { 0 };
     let width = if state.is_wide { area.width / 2 - 1 } else { area.width };
     let mut known = details(state, view, now, usize::from(width));
     // How to reach somebody matters more than the last of the four lines of the past.
     let needed = u16::try_from(known.len()).unwrap_or(u16::MAX).min(4) + HAPPENED;
-    let left = area.height.saturating_sub(NUMBERS + ecg + pulse + 1 + 4 * height);
+    let left = area.height.saturating_sub(NUMBERS + ecg + pulse + 1 + lines);
     let is_tight = !state.is_wide && needed > left;
-    let trend = 1 + if is_tight { 3 } else { 4 * height };
+    let trend = 1 + if is_tight { lines.min(3) } else { lines };
     let ecg = if is_tight && needed > left + 1 { ecg.saturating_sub(1) } else { ecg };
     let [words, numbers, ecg, pulse, trend, rest] = Layout::vertical([
         Constraint::Length(1),
@@ -71,8 +75,7 @@ pub(super) fn draw(
     .areas(area);
     draw_words(frame, words, &bed, palette, now);
     draw_numbers(frame, numbers, &bed, palette);
-    chart::wave(frame, ecg, "ECG", &state.waves.ecg, palette);
-    chart::wave(frame, pulse, "pulse", &state.waves.pulse, palette);
+    draw_signals(frame, [ecg, pulse], state, &bed, palette);
     let length = u64::try_from(span.length().as_millis()).unwrap_or(u64::MAX);
     let begin = rfc3339(UnixMillis(now.wall.0.saturating_sub(length)));
     let begin = when::shortly(&begin, now.wall);
@@ -97,9 +100,39 @@ pub(super) fn draw(
     }
 }
 
+/// ECG and pulse; an old device has their place, or half of it beside another wearable.
+fn draw_signals(
+    frame: &mut Frame<'_>,
+    [ecg, pulse]: [Rect; 2],
+    state: &State,
+    bed: &Bed<'_>,
+    palette: Palette,
+) {
+    let mut width = ecg.width;
+    if let Some(old) = state.old_device() {
+        let is_alone = state.wearables_of(&bed.patient.id).all(|wearable| wearable.origin.is_some());
+        width = if is_alone { 0 } else { width / 2 };
+        let area = Rect::new(ecg.x + width, ecg.y, ecg.width - width, ecg.height + pulse.height);
+        legacy::sent(frame, area, state, (bed, old), palette);
+        width = width.saturating_sub(1);
+    }
+    if width > 0 {
+        chart::wave(frame, Rect { width, ..ecg }, "ECG", &state.waves.ecg, palette);
+        chart::wave(frame, Rect { width, ..pulse }, "pulse", &state.waves.pulse, palette);
+    }
+}
+
 fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palette, now: Now) {
     let style = bed.priority().map_or_else(Style::new, |priority| palette.priority(priority));
     let words = bed.words(now.wall).iter().map(Word::whole).collect::<Vec<_>>().join("; ");
+    let words = match bed.origin().filter(|_| words.is_empty() && bed.has_only_temperature()) {
+        // There is no room for the signal, whose title says it.
+        Some(origin) if usize::from(area.width) < ONLY_TEMPERATURE.len() + 3 => {
+            format!("only TEMP; {origin}")
+        }
+        Some(_) => sentence::begin(ONLY_TEMPERATURE) + ".",
+        None => words,
+    };
     frame.render_widget(
         Line::styled(format!("  {}", cut(&words, usize::from(area.width).saturating_sub(2))), style),
         area,
@@ -112,6 +145,12 @@ fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palet
         let number = bed.number(sign);
         let label = match (number.is_pulse, number.is_plausible) {
             (_, false) => "cannot be right".into(),
+            _ if number.is_insecure => {
+                let mark = if area.width >= 20 { " insecure link" } else { "~" };
+                let unit =
+                    if (20..23).contains(&area.width) { String::new() } else { format!(" {}", sign.unit()) };
+                format!("{}{unit}{mark}", sign.label())
+            }
             (true, true) => "pulse /min".into(),
             (false, true) => format!("{} {}", sign.label(), sign.unit()),
         };
@@ -122,6 +161,9 @@ fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palet
                 Line::styled("  --", strong()),
                 Line::styled(format!("  {why}"), palette.warning()),
             ]);
+        } else if number.value.is_none() && bed.has_only_temperature() {
+            let said = if area.width >= 14 { "  not measured" } else { "  none" };
+            lines.extend([Line::default(), Line::raw(said)]);
         } else {
             lines.extend(
                 glyphs::number(shown).into_iter().map(|row| Line::styled(format!("  {row}"), strong())),
@@ -181,8 +223,13 @@ pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: u
             if status.and_then(|status| status.charging) == Some(true) { ", charging" } else { "" };
         let battery = status.and_then(|status| status.battery);
         let battery = battery.map_or_else(String::new, |percent| format!(", battery {percent} %{charging}"));
+        let origin = wearable.origin.as_ref().map_or_else(String::new, |origin| format!(", {origin}"));
         let is_on = if wearable.connected { "on" } else { "OFF" };
-        lines.extend(said("device", &format!("{name} {is_on}{}{battery}", since(&wearable.since)), width));
+        lines.extend(said(
+            "device",
+            &format!("{name} {is_on}{}{battery}{origin}", since(&wearable.since)),
+            width,
+        ));
     }
     let computer = match (patient.connected, patient.has_computer) {
         (true, _) => format!("on{}", since(&patient.since)),

@@ -1,5 +1,7 @@
 //! Below the beds: the past hour of the chosen one, messages and who has not read them, what happened, and what is wrong with the gateway.
 
+use std::time::Duration;
+
 use host::text::columns;
 use protocol::time::Now;
 use ratatui::{
@@ -18,14 +20,14 @@ use super::{
 };
 use crate::{
     console::{
-        bed::Sign,
+        bed::{Bed, Sign},
         names, screen,
         state::State,
         trends::{middles, points, usual},
         when,
     },
     store::StoreHealth,
-    ward::view::PatientView,
+    ward::view::{LegacyStatus, PatientView},
 };
 
 /// Lines that what is wrong may take.
@@ -84,12 +86,27 @@ fn worries(state: &State, palette: Palette, width: usize) -> Vec<Line<'static>> 
     status.left_unrecorded = status.left_unrecorded.filter(|_| status.uptime_ms < LOSS_SHOWN_MS);
     let is_severe = status.storage != StoreHealth::Ok || status.replaced_since.is_some();
     let style = if is_severe { palette.severe() } else { palette.warning() };
+    let old = status.legacy.as_mut().map(for_nurses).unwrap_or_default();
     let mut said = status.all_worries();
+    let at = if is_severe { said.len() } else { 0 };
+    said.splice(at..at, old);
     said.extend(state.trouble.as_ref().map(|trouble| format!("messages may be old: {trouble}")));
     let worry = |worry| Row::after(vec![Span::styled(" ! ", style)], worry, style).lines(width);
     let mut lines: Vec<Line<'_>> = said.into_iter().flat_map(worry).collect();
     shorten(&mut lines, WORRIES, "all: gateway status", width);
     lines
+}
+
+/// Takes out what would be said with addresses and commands, and says it with the keys of this screen.
+fn for_nurses(legacy: &mut LegacyStatus) -> Vec<String> {
+    let waiting = match std::mem::take(&mut legacy.waiting).as_slice() {
+        [] => None,
+        [name] => Some(format!("device {name} sends, and is nobody's: g gives it to a patient")),
+        all => Some(format!("{} devices send, and are nobody's: g gives them to patients", all.len())),
+    };
+    let is_refused = !std::mem::take(&mut legacy.refused).is_empty();
+    let refused = is_refused.then(|| "an old device was refused: tell a technician; f says why".into());
+    waiting.into_iter().chain(refused).collect()
 }
 
 fn draw_chosen(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette, now: Now) {
@@ -113,7 +130,18 @@ fn draw_chosen(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palett
     frame.render_widget(Paragraph::new(lines), inner);
 }
 
-/// The four signs over a time, with what is usual; `height`: lines for each.
+/// The signs whose past is drawn. Where only the temperature is watched it is the first, and of the others only what was measured.
+pub(super) fn past_signs(state: &State, patient: &str, span: screen::Span) -> Vec<Sign> {
+    if !state.patient(patient).is_some_and(|bed| Bed::new(bed, Duration::ZERO).has_only_temperature()) {
+        return Sign::ALL.into();
+    }
+    let trend = state.trends.get(patient, span);
+    let was_measured = |sign: &Sign| trend.is_some_and(|trend| !points(trend, sign.quantity()).is_empty());
+    let others = [Sign::Heart, Sign::Oxygen, Sign::Respiration].into_iter().filter(was_measured);
+    [Sign::Temperature].into_iter().chain(others).collect()
+}
+
+/// The signs over a time, with what is usual; `height`: lines for each.
 pub(super) fn past(
     state: &State,
     patient: &str,
@@ -128,17 +156,20 @@ pub(super) fn past(
     };
     let width = usize::from(area.width).saturating_sub(7 + USUAL);
     let mut lines = Vec::new();
-    for sign in Sign::ALL {
+    for sign in past_signs(state, patient, span) {
         let points = points(trend, sign.quantity());
         let middles = middles(points);
         let said = |value: f32| sign.said(value.into());
         // The last point still grows: two screens would have it differently.
         let whole = middles.split_last().map_or(&[][..], |(_, whole)| whole);
         let usual = usual(whole).or_else(|| usual(&middles)).map(|(low, high)| (said(low), said(high)));
+        let is_insecure =
+            trend.signs.iter().any(|drawn| drawn.name == sign.quantity() && drawn.origin.is_some());
+        let mark = if is_insecure { "~" } else { "" };
         let usual = match usual {
             None => "not measured".into(),
-            Some((low, high)) if low == high => format!("usual {low}"),
-            Some((low, high)) => format!("usual {low} to {high}"),
+            Some((low, high)) if low == high => format!("usual {low}{mark}"),
+            Some((low, high)) => format!("usual {low} to {high}{mark}"),
         };
         let bars = match height {
             1 => vec![chart::bars(&middles, sign, width)],

@@ -112,7 +112,8 @@ pub(super) fn bars(points: &[Option<f32>], sign: Sign, width: usize) -> String {
 
 /// A signal, the newest on the right.
 pub(super) fn wave(frame: &mut Frame<'_>, area: Rect, name: &str, wave: &Wave, palette: Palette) {
-    let [label, area] = Layout::horizontal([Constraint::Length(8), Constraint::Fill(1)]).areas(area);
+    let indent = if name.is_empty() { 2 } else { 8 };
+    let [label, area] = Layout::horizontal([Constraint::Length(indent), Constraint::Fill(1)]).areas(area);
     frame.render_widget(Line::styled(format!("  {name}"), palette.faint()), first_line(label));
     let seconds = f64::from(area.width) / f64::from(SECOND);
     let shown = (seconds * wave.rate_hz).max(2.0);

@@ -132,6 +132,10 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
             [("Up Down", "scroll")].into_iter().chain(call_off).chain([back]).collect()
         }
         Some(Screen::Ask { .. }) => vec![("y", "yes"), ("Up Down", "read on"), ("any other key", "no")],
+        Some(Screen::OldDevices { devices, chosen }) => {
+            let is_worn = devices.get(*chosen).is_some_and(|device| device.patient.is_some());
+            vec![("Up Down", "choose"), ("Enter", if is_worn { "take it back" } else { "give it" }), back]
+        }
         Some(Screen::Menu(_)) => vec![back],
         Some(Screen::Pick(Picker { purpose: Purpose::Write, .. })) => {
             vec![("Up Down", "choose"), ("Space", "mark"), ("Enter", "go on"), back]

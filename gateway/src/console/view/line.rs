@@ -89,15 +89,17 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     let with = with.filter(|_| !is_taken).map_or_else(String::new, |with| format!(", {with}"));
     let (room, name) = state.whereto(alarm);
     let who = room.as_ref().map_or_else(|| name.clone(), |room| format!("{room}, {name}"));
+    let whence = &word.whence;
     let ways = [
-        format!(": {}{with}{long}", word.with(" for")),
-        format!(": {}{with}{short}", word.with("")),
+        format!(": {}{whence}{with}{long}", word.with(" for")),
+        format!(": {}{whence}{with}{short}", word.with("")),
+        format!(": {}{whence}{with}{short}", word.text),
         format!(": {}{with}{short}", word.text),
         format!(": {}{short}", word.with("")),
         format!(": {}{short}", word.text),
     ];
     let left = |what: &String| width.saturating_sub(columns(&before) + columns(what));
-    let what = ways.iter().find(|what| left(what) >= columns(&who).min(WHO)).unwrap_or(&ways[4]);
+    let what = ways.iter().find(|what| left(what) >= columns(&who).min(WHO)).unwrap_or(&ways[5]);
     let left = left(what);
     let who = match room {
         _ if columns(&who) <= left => who,

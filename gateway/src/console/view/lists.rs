@@ -26,6 +26,7 @@ const KEYS: [&[(&str, &str)]; 2] = [
         ("m", "message to patients"),
         ("e", "EMERGENCY to all"),
         ("n", "new patient or device"),
+        ("g", "give an old device"),
         ("/", "find a patient"),
         ("l", "messages: who has read"),
         ("f", "what was refused"),

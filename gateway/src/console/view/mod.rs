@@ -7,6 +7,7 @@ mod chart;
 mod fit;
 mod foot;
 mod glyphs;
+mod legacy;
 mod line;
 mod lists;
 mod over;

@@ -6,7 +6,7 @@ use ratatui::{Frame, style::Style, text::Span};
 use super::{
     fit::{Row, pad},
     foot::left,
-    glyphs, lists,
+    glyphs, legacy, lists,
     palette::{Palette, marked, strong},
     window::{Room, dialog},
 };
@@ -75,6 +75,7 @@ pub(super) fn draw(
             let rows: Vec<Row> = choices(menu, state).into_iter().map(choice).collect();
             dialog(frame, room, &title, &rows, 0)
         }
+        Screen::OldDevices { devices, chosen } => legacy::list(frame, room, state, devices, *chosen),
         Screen::Pick(picker) => draw_picker(frame, room, picker, state, palette),
         Screen::Form(form) => draw_form(frame, room, form, state),
         Screen::Until { patient, field } => {
@@ -126,9 +127,10 @@ fn draw_picker(frame: &mut Frame<'_>, room: Room, picker: &Picker, state: &State
     let most = room.lines().saturating_sub(6).clamp(1, 16);
     let first = chosen.unwrap_or_default() / most * most;
     let is_several = picker.purpose == Purpose::Write;
-    let title = match picker.purpose {
+    let title = match &picker.purpose {
         Purpose::Find => "Find a patient".into(),
         Purpose::Connect => "Who gets a computer or device?".into(),
+        Purpose::Give { device } => format!("Who wears {device}?"),
         Purpose::Write => format!("To whom? Space marks: {}", picker.marked.len()),
     };
     let mut rows = vec![Row::typed("name, room or id: ".into(), &picker.field, true), Row::default()];

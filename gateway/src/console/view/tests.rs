@@ -1,5 +1,7 @@
 //! Screens as text: what must be readable on them, whatever their size.
 
+mod legacy;
+
 use protocol::reading::Reason;
 use ratatui::{Terminal, backend::TestBackend, buffer::Buffer, style::Color};
 

@@ -31,10 +31,11 @@ use crate::{
 const TREND: usize = 20;
 /// Columns of a number, with its mark.
 const SIGN: usize = 5;
-/// Explains a mark.
+/// These explain marks.
 const PULSE: &str = "  * pulse";
-/// Stands behind what a simulated bed needs, where others are real.
-const SIMULATED: &str = "  SIMULATED";
+const INSECURE: &str = "  ~ insecure link";
+/// Stands above the words.
+const NEEDS: &str = "WHAT NEEDS YOU";
 /// Columns that words have before names and rooms do: `NO HEARTBEAT; battery 9 %`; up to the second number if some bed needs them for
 /// what is most urgent there.
 const WORDS: (usize, usize) = (26, 34);
@@ -50,6 +51,8 @@ struct Columns {
     has_score: bool,
     /// Whether simulated numbers stand beside real ones.
     is_mixed: bool,
+    /// Whether somebody wears an old device.
+    has_old: bool,
 }
 
 impl Columns {
@@ -64,10 +67,12 @@ impl Columns {
             has_trend: state.is_wide,
             has_score: !is_narrow && state.patients.iter().any(|patient| patient.news2.is_some()),
             is_mixed: state.is_partly_simulated(),
+            has_old: !is_narrow && state.wearables.iter().any(|wearable| wearable.origin.is_some()),
         };
         // How long something has been so must move no column.
         let first = state.patients.iter().filter_map(|patient| patient.needs.first());
         let words = first.map(|need| columns(&need.text)).max().unwrap_or_default().clamp(WORDS.0, WORDS.1);
+        let words = if found.has_old { words.max(NEEDS.len() + INSECURE.len()) } else { words };
         let left = usize::from(width).saturating_sub(found.used() + words);
         let rooms = state.patients.iter().filter_map(|patient| patient.room.as_deref());
         let room = rooms.map(columns).max().filter(|_| !is_narrow);
@@ -179,9 +184,15 @@ fn title(columns: &Columns, has_pulse: bool, width: u16) -> Line<'static> {
     if columns.has_trend {
         said += &format!("{} BATTERY  ", pad("HR, LAST HOUR", TREND));
     }
-    said += "WHAT NEEDS YOU";
+    said += NEEDS;
     let room = usize::from(width).saturating_sub(said.len());
-    let explained = if has_pulse && room >= PULSE.len() { PULSE } else { "" };
+    let ways: &[&str] = match (has_pulse, columns.has_old) {
+        (true, true) => &["  * pulse  ~ insecure link", " *pulse ~insecure", PULSE],
+        (true, false) => &[PULSE],
+        (false, true) => &[INSECURE],
+        (false, false) => &[],
+    };
+    let explained = ways.iter().find(|way| way.len() <= room).unwrap_or(&"");
     Line::from(format!("{said}{explained:>room$}"))
 }
 
@@ -244,12 +255,17 @@ fn line(
         (words, style) = (bed.gaps(), palette.faint());
     }
     let room = usize::from(width).saturating_sub(used);
-    // It never hides what needs somebody.
-    let beside = room.saturating_sub(SIMULATED.len());
-    let is_said = columns.is_mixed && bed.is_simulated();
-    let is_said = is_said && words.first().is_none_or(|word| host::text::columns(&word.text) <= beside);
-    spans.push(Span::styled(fitting(&words, if is_said { beside } else { room }), style));
-    spans.extend(is_said.then(|| Span::raw(SIMULATED)));
+    // What stands behind the words never hides what needs somebody.
+    let first = words.first().map_or(0, |word| host::text::columns(&word.text));
+    let simulated = (columns.is_mixed && bed.is_simulated()).then_some("SIMULATED");
+    let mut behind = String::new();
+    for said in simulated.into_iter().chain(bed.origin()) {
+        if first + behind.len() + 2 + said.len() <= room {
+            behind += &format!("  {said}");
+        }
+    }
+    spans.push(Span::styled(fitting(&words, room - behind.len()), style));
+    spans.push(Span::raw(behind));
     Line::from(spans)
 }
 

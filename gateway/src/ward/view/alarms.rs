@@ -46,6 +46,9 @@ pub struct AlarmView {
     pub call: Option<Standing>,
     /// What people are told, without how long it has been so: `NO HEARTBEAT`, `HR 132 > 120`.
     pub text: String,
+    /// `insecure link`: it rests on a value of an old device.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
     /// The worst value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worst: Option<f64>,
@@ -195,6 +198,7 @@ impl AlarmView {
             owner: alarm.call.owner().map(str::to_owned),
             call,
             text: text(alarm, device, without),
+            origin: None,
             worst: alarm.worst.map(Level::to_f64),
             ended: None,
         }
@@ -203,10 +207,17 @@ impl AlarmView {
     /// What people are told, `later` after the gateway said it.
     #[must_use]
     pub fn sentence(&self, later: Duration) -> String {
-        match self.lasts(later) {
+        let said = match self.lasts(later) {
             Some(lasts) => format!("{} for {}", self.text, Readable(lasts)),
             None => self.text.clone(),
-        }
+        };
+        said + &self.whence()
+    }
+
+    /// ` (insecure link)`, or nothing.
+    #[must_use]
+    pub fn whence(&self) -> String {
+        self.origin.as_ref().map_or_else(String::new, |origin| format!(" ({origin})"))
     }
 
     /// For how long it has been so, where that matters: how a device's battery came to be empty tells nobody anything.

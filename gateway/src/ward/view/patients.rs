@@ -187,6 +187,9 @@ pub struct SignTrend {
     pub name: String,
     /// UCUM unit.
     pub unit: String,
+    /// `insecure link`: some of its values are those of an old device.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
     /// The least and the greatest value of each point; null: nothing was measured then.
     pub points: Vec<Option<(f32, f32)>>,
 }

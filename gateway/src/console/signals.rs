@@ -1,0 +1,86 @@
+//! The connection on which a device's signals come while its bed is open.
+
+use std::time::Duration;
+
+use protocol::waveform::Signal;
+use tokio::{
+    sync::{mpsc, watch},
+    time::{Instant, timeout_at},
+};
+
+use crate::{
+    control::{
+        Request,
+        client::{Client, Target, Watch},
+    },
+    ward::{event::WardEvent, view::WaveformAsked},
+};
+
+/// What a wearable is asked for, and what an old device: a patient may wear both.
+pub(super) const SIGNALS: [&[Signal]; 2] = [&[Signal::ECG, Signal::PPG_INFRARED], &[Signal::PULSE]];
+/// For how long a device is asked for its signals: if this program dies, it goes on for no longer.
+const ASKED_FOR: u16 = 120;
+/// When it is asked again. Each time is written down in the journal.
+const ASK_AGAIN: Duration = Duration::from_secs(100);
+/// A device that sends nothing was not there, or has come back since.
+const NOTHING_CAME: Duration = Duration::from_secs(10);
+
+/// Asks the device that is looked at for its signals, again and again, and tells it when nobody looks any more.
+pub(super) async fn watch_signals(
+    target: Target,
+    signals: &[Signal],
+    mut devices: watch::Receiver<Option<String>>,
+    samples: mpsc::Sender<WardEvent>,
+) {
+    loop {
+        let device = devices.borrow_and_update().clone();
+        if let Some(device) = device
+            && let (Ok(watcher), Ok(mut client)) = (target.connect().await, target.connect().await)
+            && let Ok(events) = watcher.watch_signals(&device).await
+        {
+            tokio::select! {
+                () = keep_signals(&device, signals, &mut client, events, &samples) => {}
+                _ = devices.changed() => {}
+            }
+            // What is under way on the old connection would be taken for the answer.
+            if let Ok(mut client) = target.connect().await {
+                ask_signals(&mut client, &device, signals, 0).await;
+            }
+            if devices.has_changed().is_ok() && devices.borrow().as_ref() != Some(&device) {
+                continue;
+            }
+        }
+        if devices.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn keep_signals(
+    device: &str,
+    signals: &[Signal],
+    client: &mut Client,
+    mut events: Watch,
+    samples: &mpsc::Sender<WardEvent>,
+) {
+    loop {
+        ask_signals(client, device, signals, ASKED_FOR).await;
+        let again = Instant::now() + ASK_AGAIN;
+        let mut came = Instant::now();
+        while let Ok(event) = timeout_at(again.min(came + NOTHING_CAME), events.next()).await {
+            let Some(event) = event else { return };
+            came = Instant::now();
+            if samples.send(event).await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+async fn ask_signals(client: &mut Client, device: &str, signals: &[Signal], seconds: u16) {
+    for signal in signals {
+        let request = Request::Waveform { name: device.to_owned(), signal: signal.to_string(), seconds };
+        // A device that is not there is asked again later.
+        client.request::<WaveformAsked>(&request).await.ok();
+    }
+}
