@@ -106,6 +106,9 @@ pub(super) fn device(screen: &Screen, now: Now) -> Option<(String, String)> {
         value("temperature", &[KnownQuantity::BODY_TEMPERATURE, KnownQuantity::SKIN_TEMPERATURE], 1, ""),
     ];
     let mut values: Vec<_> = values.into_iter().flatten().filter(|_| is_measuring).collect();
+    let methods = vitals.quantities.iter().filter_map(|quantity| Some(quantity.reading.ok()?.method));
+    let origin = methods.filter(|method| method.is_insecure() && !values.is_empty()).max();
+    values.extend(origin.map(|origin| format!("({origin})").replace(' ', "\u{a0}")));
     if vitals.simulated && !values.is_empty() {
         values.push("SIMULATED".to_owned());
     }

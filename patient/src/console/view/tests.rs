@@ -103,6 +103,14 @@ fn the_patients_own_device_is_told_in_words() {
 }
 
 #[test]
+fn a_value_of_an_old_device_says_how_it_came() {
+    let (mut screen, mut measured) = (connected(), KnownQuantity::BODY_TEMPERATURE.measured(36_600, -3));
+    measured.reading.as_mut().unwrap().method = protocol::reading::Method::INSECURE_LINK;
+    screen.see(&vitals(vec![measured]), NOW);
+    assert_shows(&words(&mut screen, SIZE, NOW), &["temperature 36.6 (insecure link)"]);
+}
+
+#[test]
 fn what_was_measured_before_a_sleep_or_a_silence_is_not_shown_as_what_is_so_now() {
     let mut screen = connected();
     screen.see(&vitals(vec![KnownQuantity::HEART_RATE.measured(96, 0)]), NOW);
