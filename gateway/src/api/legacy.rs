@@ -3,12 +3,18 @@
 use std::collections::BTreeMap;
 
 use host::exit::{Exit, Stop};
+use protocol::id::DeviceId;
 use zeroize::Zeroizing;
 
 use super::{Api, By, people};
 use crate::ward::{legacy::LegacyError, view::ImportView};
 
 impl Api {
+    /// Whether this is the UUID of an old device.
+    pub(crate) fn is_old_device(&self, id: &str) -> bool {
+        id.parse::<DeviceId>().is_ok_and(|id| self.ward.watch_legacy().borrow().contains_key(&id))
+    }
+
     pub(super) async fn import_legacy(&self, file: String, by: &By) -> Result<ImportView, LegacyError> {
         let keys = pico::key::parse_file(&Zeroizing::new(file))?;
         self.ward.import_legacy(keys, BTreeMap::new(), by).await

@@ -21,7 +21,10 @@ use plotters::{
 };
 use serde::Deserialize;
 
-use super::ask::{Refusal, Visitor};
+use super::{
+    ask::{Refusal, Visitor},
+    handover::translated,
+};
 use crate::{
     api::{Api, Request},
     ward::{
@@ -88,6 +91,8 @@ pub(super) struct Wanted {
     /// For a light page.
     #[serde(default)]
     light: bool,
+    #[serde(default)]
+    german: bool,
 }
 
 pub(super) async fn chart(
@@ -95,7 +100,7 @@ pub(super) async fn chart(
     mut visitor: Visitor,
     Query(wanted): Query<Wanted>,
 ) -> Result<Response, Refusal> {
-    let Wanted { patient, since, until, width, height, light } = wanted;
+    let Wanted { patient, since, until, width, height, light, german } = wanted;
     let wrong = |said: &str| Stop::new(Exit::Usage, said).coded("usage");
     if since >= until || !(200..=4_000).contains(&width) || !(80..=4_000).contains(&height) {
         return Err(wrong("a chart has a time, and a size of 200 x 80 to 4000 x 4000").into());
@@ -107,7 +112,7 @@ pub(super) async fn chart(
     let alarms = Request::Alarms { past: Some(ALARMS), patient: Some(patient) };
     let alarms = api.carry_out_for(alarms, &mut visitor.session, source).await?;
     let broken = |error: serde_json::Error| Stop::new(Exit::Failed, error.to_string());
-    let trend: TrendView = serde_json::from_value(trend).map_err(broken)?;
+    let trend = translated(serde_json::from_value(trend).map_err(broken)?, german);
     let alarms: Vec<AlarmView> = serde_json::from_value(alarms).map_err(broken)?;
     let drawn =
         tokio::task::spawn_blocking(move || draw(&trend, &alarms, since..until, (width, height), light));
@@ -201,7 +206,8 @@ impl Chart<'_> {
             chart.draw_series([Polygon::new(band, colour.mix(0.35))])?;
             chart.draw_series([PathElement::new(middle.collect::<Vec<_>>(), colour.stroke_width(1))])?;
         }
-        panel.draw_text(name, &label, (LABEL, 6))?;
+        let name = sign.origin.as_ref().map_or_else(|| name.into(), |origin| format!("{name} ({origin})"));
+        panel.draw_text(&name, &label, (LABEL, 6))?;
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use protocol::time::{Readable, UnixMillis};
 
 use super::{chart, page::Files};
 use crate::{
-    console::when,
+    console::{self, when},
     store::StoreError,
     ward::{
         Ward,
@@ -69,7 +69,16 @@ impl Says {
         })
     }
 
+    fn origin(self, origin: &str) -> String {
+        self.t(&format!("origin.{origin}")).to_owned()
+    }
+
     fn alarm(self, alarm: &AlarmView) -> String {
+        let origin = alarm.origin.as_ref().map(|origin| format!(" ({})", self.origin(origin)));
+        self.condition(alarm) + &origin.unwrap_or_default()
+    }
+
+    fn condition(self, alarm: &AlarmView) -> String {
         let condition = alarm.condition.to_string();
         let text = alarm.text.strip_prefix("look: ").unwrap_or(&alarm.text);
         let text = text.strip_suffix(", over now").unwrap_or(text);
@@ -84,6 +93,14 @@ impl Says {
         let number = text.split(' ').find(|word| word.parse::<u32>().is_ok());
         self.t(&key).replace("{number}", number.unwrap_or_default())
     }
+}
+
+/// A trend with the words that are drawn into it in somebody's language.
+pub(super) fn translated(mut trend: TrendView, german: bool) -> TrendView {
+    for origin in trend.signs.iter_mut().filter_map(|sign| sign.origin.as_mut()) {
+        *origin = Says { german }.origin(origin);
+    }
+    trend
 }
 
 /// All that is said of one patient.
@@ -127,7 +144,7 @@ pub(crate) async fn page(
     for patient in all.chunks(AT_ONCE).flat_map(|some| ward.beds_of(&paired, some, false)) {
         let Ok(id) = patient.id.parse() else { continue };
         // What cannot be read of one must not keep back what is to be said of the others.
-        let trend = ward.trend(&id, since, until, step).await;
+        let trend = ward.trend(&id, since, until, step).await.map(|trend| translated(trend, german));
         let person = ward.known(&id);
         let admitted = person.as_ref().map_or(since, |person| person.admitted);
         let score = ward.news2(Some(&id)).unwrap_or_default().into_iter().next();
@@ -196,6 +213,7 @@ fn unread(alerts: &[AlertReport], patient: &str) -> Vec<String> {
 
 fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
     let Bed { patient, notes, observed, since, trend, alarms, unread } = bed;
+    let now = console::bed::Bed::new(patient, Duration::ZERO);
     let views: Vec<AlarmView> = alarms.iter().map(|episode| episode.alarm.clone()).collect();
     let drawn = match trend {
         Ok(trend) if trend.signs.is_empty() => html! { p { (says.t("nothing_measured")) } },
@@ -213,6 +231,9 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
     html! {
         section {
             h2 { (patient.name.as_deref().unwrap_or(&patient.id)) @if let Some(room) = &patient.room { ", " (says.t("room").replace("{room}", room)) } }
+            @if let Some(origin) = now.origin() {
+                p { (says.t("old.device")) ": " (says.origin(origin)) ". " @if now.has_only_temperature() { (says.t("only_temperature")) } }
+            }
             @if let Some(score) = &patient.news2 {
                 p { "NEWS2 " (score.short().trim_end()) ": " (says.t(&format!("risk.{}", score.shown_risk))) }
             }

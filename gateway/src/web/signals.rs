@@ -32,8 +32,8 @@ const AGAIN: Duration = Duration::from_secs(45);
 const MOST: usize = 64;
 /// Longest list of them.
 const LONGEST: usize = 4_096;
-/// What is shown: the ECG, and the light that the blood swallows.
-const SHOWN: [Signal; 2] = [Signal::ECG, Signal::PPG_INFRARED];
+/// What is shown: the ECG, the light that the blood swallows, and in their place an old device's pulse signal.
+const SHOWN: [Signal; 3] = [Signal::ECG, Signal::PPG_INFRARED, Signal::PULSE];
 
 pub(super) async fn signals(
     State(api): State<Arc<Api>>,
@@ -66,6 +66,9 @@ async fn show(mut socket: WebSocket, api: &Api, visitor: &Visitor) {
                     return;
                 }
                 for (device, signal) in shown.iter().flat_map(|device| SHOWN.map(|signal| (device, signal))) {
+                    if api.is_old_device(device) != (signal == Signal::PULSE) {
+                        continue;
+                    }
                     let (name, signal) = (device.clone(), signal.to_string());
                     // Who is not connected now is asked again.
                     api.carry_out(Request::Waveform { name, signal, seconds: ASKED_SECONDS }, &by).await.ok();
@@ -94,7 +97,11 @@ fn piece(event: &WardEvent, shown: &[String], list: u16) -> Option<Vec<u8>> {
     let place = u8::try_from(shown.iter().position(|shown| shown == device)?).ok()?;
     let kind = u8::try_from(SHOWN.iter().position(|shown| shown.to_string() == *signal)?).ok()?;
     // More blood swallows more light: upside down it is the pulse as people know it.
-    let worth = if kind == 0 { scale * millivolts(unit) } else { -scale };
+    let worth = match kind {
+        0 => scale * millivolts(unit),
+        1 => -scale,
+        _ => *scale,
+    };
     let taken = time.as_deref().and_then(|time| time.parse::<Timestamp>().ok());
     let mut piece = Vec::with_capacity(24 + samples.len() * 4);
     piece.extend([place, kind]);

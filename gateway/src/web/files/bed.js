@@ -28,7 +28,7 @@ export function current(bed) {
 }
 
 /**
- * A vital sign: its value, or why there is none. A pulse stands in for a heart rate that is not known, but not for a heart that does not beat.
+ * A vital sign: its value and over which insecure link it came, or why there is none. A pulse stands in for a heart rate that is not known, but not for a heart that does not beat.
  * @param {Patient} bed
  * @param {(typeof SIGNS)[number]} sign
  */
@@ -39,11 +39,26 @@ export function number(bed, { quantities, digits }) {
   const isMissing = !first || (first.value === undefined && first.reason !== "no beat");
   const shown = isMissing && second?.value !== undefined ? second : first ?? second;
   if (shown?.value === undefined) {
-    return { text: "--", why: reason(shown?.reason), mark: "" };
+    return { text: "--", why: hasOnlyTemperature(bed) && found.length > 0 ? t("not_measured") : reason(shown?.reason), mark: "" };
   }
   const isPulse = shown === second && quantities[1] === "pulse rate";
-  return { text: shown.value.toFixed(digits), why: "", mark: shown.plausible === false ? "?" : isPulse ? "*" : "" };
+  return { text: shown.value.toFixed(digits), why: link(found.find(({ quantity }) => quantity === shown)?.origin), mark: shown.plausible === false ? "?" : isPulse ? "*" : "" };
 }
+
+/** An origin in words. @param {string | undefined} origin */
+const link = (origin) => (origin ? word(`origin.${origin}`, origin) : "");
+
+/** ` (insecure link)`, or nothing. @param {string | undefined} origin */
+export const whence = (origin) => (origin ? ` (${link(origin)})` : "");
+
+/** The insecure link over which some of a bed's values came; "replayed" goes first. @param {Patient} bed */
+export const originOf = (bed) => link(current(bed).flatMap(({ origin }) => origin ?? []).sort().at(-1));
+
+/** Whether all that came is of old devices, which measure no other vital sign. @param {Patient} bed */
+export const hasOnlyTemperature = ({ readings }) => readings.length > 0 && readings.every(({ origin }) => origin);
+
+/** The wearable that has a bed's ECG and pulse. @param {Patient | undefined} bed */
+export const heartDevice = (bed) => bed?.readings.find(({ quantity, origin }) => !origin && /heart|pulse/.test(quantity.name))?.device;
 
 /** How old the oldest number is that is shown, or the last that there was. @param {Patient} bed @returns {number | null} */
 export function oldest(bed) {
@@ -62,9 +77,11 @@ export function reason(given) {
   return given ? word(`reason.${given}`, given) : "";
 }
 
-/** A value as people read it. @param {import("./types.js").Reading["quantity"]} quantity */
-export function worth({ text, unit, reason: why }) {
+/** A value as people read it. @param {Reading} reading */
+export function worth({ quantity: { text, unit, reason: why }, origin }) {
   if (!text) return reason(why);
+  // Old devices send thousandths of a degree, which no thermometer of theirs knows.
+  if (origin && unit === "Cel") return `${Number(text).toFixed(1)} °C`;
   // Such as {0:still,1:moving}.
   const named = unit.match(/^\{(.+:.+)\}$/)?.[1]?.split(",").find((one) => one.startsWith(`${text}:`));
   if (named) return word(`quantity.${named.split(":")[1]}`, named.split(":")[1] ?? text);
@@ -78,14 +95,14 @@ export const sign = (name) => word(`quantity.${name}`, name);
 const risk = (points) => t(`risk.${points >= 7 ? "high" : points >= 5 ? "medium" : "low_medium"}`);
 
 /** What an alarm says, with its values. Numbers and limits are the same in all languages. @param {Alarm} alarm */
-export function said({ condition, state, text }) {
+export function said({ condition, state, text, origin }) {
   const told = text.replace(/^look: /, "").replace(/, over now$/, "");
   const number = told.match(condition === "news2" ? /NEWS2 (\d+)/ : /(\d+) %/)?.[1] ?? "";
   const isKnownHere = isKnown(`alarm.${condition}`);
   const said = /_implausible$/.test(condition) ? t("alarm.implausible", { sign: told.split(" ")[0] ?? "" })
     : condition === "news2" ? `NEWS2 ${number}: ${risk(Number(number))}`
     : isKnownHere ? t(`alarm.${condition}`, { number }) : told;
-  return state === "latched" ? t("alarm.latched", { text: said }) : said;
+  return (state === "latched" ? t("alarm.latched", { text: said }) : said) + whence(origin);
 }
 
 /** The same of one that is past, with the worst that it was. @param {Alarm} alarm */

@@ -1,11 +1,12 @@
 // A bed: large numbers, signals as they come, how it went, and all that is known of the patient.
 
 import { ask } from "./api.js";
-import { current, needs, number, oldest, sign as signName, SIGNS, toldOf, withWhom, worth } from "./bed.js";
+import { current, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, sign as signName, SIGNS, toldOf, whence, withWhom, worth } from "./bed.js";
 import { chart, table } from "./chart.js";
 import { may, needsList } from "./alarms.js";
 import { attempt, request, show } from "./dialog.js";
 import { fill, h, refill, say } from "./dom.js";
+import { pulseSignal } from "./legacy.js";
 import * as live from "./live.js";
 import { write } from "./messages.js";
 import { editPerson, pairing } from "./people.js";
@@ -63,9 +64,11 @@ export function bedPage(main, id) {
     return { sign, value, why, element: h("div", { class: sign.sign }, h("dt", {}, `${sign.label} ${sign.unit}`), h("dd", {}, value, why)) };
   });
   const canvas = h("canvas", { class: "signals", role: "img", "aria-label": t("signals") });
+  const [signal, caption, only] = [h("canvas", { class: "signals", role: "img", "aria-label": t("pulse_signal") }), h("figcaption", { class: "quiet" }), h("p", {}, t("only_temperature"))];
+  const [figure, showSignal] = [h("figure", {}, caption, signal), pulseSignal(signal)];
   const [score, limits, alarms, person, values] = ["news2", "limits", "alarms", "person", "values"].map((part) => h("section", { class: "card", "aria-label": t(part) }));
   const trend = chart(id);
-  fill(main, h("div", { class: "title" }, name, place), need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element)), canvas, trend.element,
+  fill(main, h("div", { class: "title" }, name, place), only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element)), canvas, figure, trend.element,
     h("div", { class: "cards" }, score ?? null, limits ?? null, alarms ?? null, person ?? null, values ?? null));
   /** @type {{device: string, end: () => void} | null} */
   let shown = null;
@@ -75,8 +78,18 @@ export function bedPage(main, id) {
 
   /** @param {import("./types.js").Patient} bed */
   const showValues = (bed) => {
-    const rows = current(bed).map(({ quantity, device: from }) => [signName(quantity.name), worth(quantity), live.wearables.find(({ id: other }) => other === from)?.name ?? from]);
+    const rows = current(bed).map((reading) => [signName(reading.quantity.name), worth(reading),
+      (live.wearables.find((worn) => worn.id === reading.device)?.name ?? reading.device) + whence(reading.origin)]);
     if (values) refill(values, rows, () => [h("h2", {}, t("values")), table([t("what"), t("value"), t("device")], rows)]);
+  };
+
+  /** What there is of an old device. @param {import("./types.js").Patient | undefined} bed */
+  const showOld = (bed) => {
+    const origin = bed && originOf(bed);
+    figure.hidden = !showSignal(bed);
+    say(caption, [t("pulse_signal"), origin].filter(Boolean).join(" · "));
+    canvas.hidden = !figure.hidden && !heartDevice(bed);
+    only.hidden = !(bed && origin && hasOnlyTemperature(bed));
   };
 
   /** Asks for what does not come by itself, if it may be another now. @param {import("./types.js").Patient} bed */
@@ -105,7 +118,8 @@ export function bedPage(main, id) {
       say(why, [now.why, bed?.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
     }
     if (bed) showValues(bed);
-    const device = bed?.readings.find(({ quantity }) => /heart|pulse/.test(quantity.name))?.device;
+    showOld(bed);
+    const device = heartDevice(bed);
     if (device !== shown?.device) {
       shown?.end();
       shown = device ? { device, end: sweep(device, canvas) } : null;
@@ -216,6 +230,7 @@ export function bedPage(main, id) {
     end();
     trend.end();
     clearInterval(again);
+    showSignal(undefined);
     shown?.end();
   };
 }

@@ -1,10 +1,11 @@
 // A patient's vital signs over a time: drawn by the gateway, read by pointing, enlarged by dragging over a part of it.
 
 import { ask } from "./api.js";
+import { whence } from "./bed.js";
 import { fill, h, say } from "./dom.js";
-import { moment, t } from "./words.js";
+import { language, moment, t } from "./words.js";
 
-/** @typedef {{since_ms: number, step_ms: number, damaged?: boolean, signs: {name: string, unit: string, points: ([number, number] | null)[]}[]}} Trend */
+/** @typedef {{since_ms: number, step_ms: number, damaged?: boolean, signs: {name: string, unit: string, origin?: string, points: ([number, number] | null)[]}[]}} Trend */
 
 const HOUR = 3_600_000;
 /** What can be seen at once. */
@@ -40,7 +41,7 @@ export function chart(patient) {
     since = Math.round(until - Math.max(60_000, ends - begins));
     const width = Math.max(200, Math.min(4_000, Math.round(area.clientWidth)));
     const wanted = { patient, since, until, width, height: Math.round(Math.max(360, innerHeight * 0.5)) };
-    const query = new URLSearchParams(Object.entries({ ...wanted, light: isLight }).map(([key, value]) => [key, String(value)]));
+    const query = new URLSearchParams(Object.entries({ ...wanted, light: isLight, german: language === "de" }).map(([key, value]) => [key, String(value)]));
     spans.forEach((button, at) => button.setAttribute("aria-pressed", String(Math.abs((SPANS[at] ?? 0) - (until - since)) < 1_000)));
     if (later) later.disabled = isLive;
     csv.href = `/vitals.csv?${new URLSearchParams({ patient, since: String(since), until: String(until) })}`;
@@ -54,6 +55,7 @@ export function chart(patient) {
       trend = found;
       say(said, trend?.signs.length ? `${moment(since)} – ${moment(until)}` : t("chart.nothing", { since: moment(since), until: moment(until) }));
       if (trend?.damaged) say(said, `${said.textContent} ${t("chart.damaged")}`);
+      picture.alt = t("chart.alt") + whence(trend?.signs.find(({ origin }) => origin)?.origin);
       picture.hidden = !trend?.signs.length;
     } catch (error) {
       say(said, error instanceof Error ? error.message : String(error));
@@ -72,10 +74,10 @@ export function chart(patient) {
     const place = pointed(event);
     const at = since + place * (until - since);
     line.style.left = `${pixels(place)}px`;
-    const values = (trend?.signs ?? []).map(({ name, points }) => {
+    const values = (trend?.signs ?? []).map(({ name, points, origin }) => {
       const found = points[Math.floor((at - (trend?.since_ms ?? 0)) / (trend?.step_ms ?? 1))];
       const [low, high] = (found ?? []).map((value) => value.toFixed(name.includes("temperature") ? 1 : 0));
-      return `${LABELS[name] ?? name} ${found ? (low === high ? low : `${low}–${high}`) : "--"}`;
+      return `${LABELS[name] ?? name} ${found ? (low === high ? low : `${low}–${high}`) + whence(origin) : "--"}`;
     });
     if (values.length > 0) say(said, `${moment(at)}   ${values.join("   ")}`);
     if (from !== null) {

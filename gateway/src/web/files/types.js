@@ -20,6 +20,7 @@
  * @property {boolean} current
  * @property {number | null} limit_ms
  * @property {boolean} simulated
+ * @property {string} [origin] the insecure link that it came over
  */
 
 /**
@@ -37,6 +38,7 @@
  * @property {{with: "taken" | "asked" | "everybody" | "unanswered", by?: string, who?: string} | null} call
  * @property {string} text
  * @property {number} [worst]
+ * @property {string} [origin] of the value that it rests on
  * @property {string} [ended]
  */
 
@@ -81,6 +83,7 @@
  * @property {boolean} connected
  * @property {string | null} since
  * @property {boolean} overdue
+ * @property {string} [origin] only of an old device
  * @property {{sample_ms: number, upload_ms: number, battery: number | null, charging: boolean | null, waiting: number, lost: number, firmware: string, firmware_version: number, hardware: string} | null} status
  */
 

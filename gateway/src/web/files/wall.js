@@ -1,7 +1,8 @@
 // The wall: a tile for each bed, always in the same place.
 
-import { needs, number, oldest, rank, score, SIGNS } from "./bed.js";
+import { hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, rank, score, SIGNS } from "./bed.js";
 import { fill, h, say } from "./dom.js";
+import { pulseSignal, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
 import { sweep } from "./waves.js";
 import { duration, t } from "./words.js";
@@ -20,11 +21,13 @@ const chosen = () => JSON.parse(localStorage.getItem("waves") ?? "[]");
 export function wall(main) {
   const list = h("ul", { class: "wall" });
   const empty = h("p", { class: "empty" }, t("wall.empty"), " ", h("a", { href: "/patients" }, t("patients")));
-  fill(main, h("h1", { class: "unseen" }, t("wall")), empty, list);
+  const waiting = h("p", { class: "waiting" });
+  fill(main, h("h1", { class: "unseen" }, t("wall")), waiting, empty, list);
   /** @type {Map<string, ReturnType<typeof tile>>} */
   const tiles = new Map();
   let places = "";
   const draw = () => {
+    showWaiting(waiting);
     const ids = [...live.patients.keys()];
     empty.hidden = ids.length > 0 || live.status === null;
     if (ids.join(" ") !== places) {
@@ -52,7 +55,7 @@ export function wall(main) {
   };
   const end = live.watch(draw);
   const above = new ResizeObserver(fit);
-  for (const part of document.querySelectorAll(".above")) above.observe(part);
+  for (const part of [waiting, ...document.querySelectorAll(".above")]) above.observe(part);
   addEventListener("resize", fit);
   return () => {
     end();
@@ -72,9 +75,11 @@ function tile(id) {
     return { value, mark, off, element: h("div", { class: sign }, h("dt", {}, label, " ", off), h("dd", {}, value, mark)) };
   });
   const canvas = h("canvas", { "aria-hidden": "true" });
+  const [signal, origin] = [h("canvas", { "aria-hidden": "true" }), h("p", { class: "origin" })];
+  const showSignal = pulseSignal(signal);
   const waves = h("button", { class: "waves", type: "button", "aria-pressed": "false", onclick: toggle }, t("waves"));
   const element = h("li", { class: "bed" },
-    h("h2", {}, name, room, points, age), h("dl", {}, numbers.map((number) => number.element)), canvas, need, waves);
+    h("h2", {}, name, room, points, age), h("dl", {}, numbers.map((number) => number.element)), canvas, signal, origin, need, waves);
   /** @type {{device: string, end: () => void} | null} */
   let shown = null;
 
@@ -107,12 +112,15 @@ function tile(id) {
     say(need, all.map(({ text }) => text).join(" · "));
     need.title = need.textContent ?? "";
     say(age, old === null ? "" : duration(old));
-    const device = chosen().includes(id) ? bed.readings.find(({ quantity }) => /heart|pulse/.test(quantity.name))?.device : undefined;
+    signal.hidden = !showSignal(chosen().includes(id) ? bed : undefined);
+    const link = originOf(bed);
+    say(origin, link && [hasOnlyTemperature(bed) ? t("only_temperature.short") : "TEMP", !signal.hidden && t("pulse_signal"), link].filter(Boolean).join(" · "));
+    const device = chosen().includes(id) ? heartDevice(bed) : undefined;
     waves.setAttribute("aria-pressed", String(chosen().includes(id)));
     canvas.hidden = device === undefined;
     if (device === shown?.device) return;
     shown?.end();
     shown = device === undefined ? null : { device, end: sweep(device, canvas) };
   }
-  return { element, draw, end: () => shown?.end() };
+  return { element, draw, end: () => [shown?.end(), showSignal(undefined)] };
 }

@@ -9,11 +9,20 @@ const BAR = 14;
 const SPARE = [2.5, 0.3];
 /** Longest that a line lags behind. */
 const LATEST = 6;
-/** Slower changes are no heartbeat: the line would leave the picture. */
-const SLOWEST_HZ = 0.5;
-/** What fills the height at least: the noise of a heart that stands still must not look like a wild one. */
-const LEAST = [1, 0.01];
-const COLOURS = ["--hr", "--spo2"];
+/**
+ * How each signal is drawn, by its number: ECG, light, and the pulse signal of an old device.
+ * - `slowest`: slower changes, in Hz, are no heartbeat: the line would leave the picture.
+ * - `least`: what fills the height at least: the noise of a heart that stands still must not look like a wild one.
+ * - `forgets`: which part of its height the picture forgets in a second.
+ * - `slack`: by how many seconds a piece may miss the end of the last, and `pull`: how much of that it makes up. An old device has no clock.
+ */
+const KINDS = [
+  { colour: "--hr", slowest: 0.5, least: 1, forgets: 0.2, slack: 0.2, pull: 0 },
+  { colour: "--spo2", slowest: 0.5, least: 0.01, forgets: 0.2, slack: 0.2, pull: 0 },
+  { colour: "--temp", slowest: 0.02, least: 0.5, forgets: 0.01, slack: 1, pull: 0.3 },
+];
+/** The number of that last one. It has so few samples that it is swept half as fast. */
+const OLD = 2;
 
 /** A piece of a signal: when its first sample is drawn, and how many are. @typedef {{at: number, rate: number, samples: number[], drawn: number, joins: boolean}} Piece */
 
@@ -30,28 +39,37 @@ class Trace {
   pen = null;
   range = [0, 0];
 
+  /** @param {(typeof KINDS)[number]} kind */
+  constructor(kind) {
+    this.kind = kind;
+  }
+
   /** @param {number} rate @param {number} first @param {Float32Array} samples @param {number} at when the first is to be drawn */
   take(rate, first, samples, at) {
     const isNext = first === this.number;
     // Across a gap no line is drawn that nobody measured.
-    const joins = isNext && Math.abs(this.end - at) < 0.2;
+    const joins = isNext && Math.abs(this.end - at) < this.kind.slack;
     const begins = joins ? this.end : at;
     if (!isNext) this.last = [samples[0] ?? 0, 0];
-    const kept = 1 / (1 + (2 * Math.PI * SLOWEST_HZ) / rate);
+    const kept = 1 / (1 + (2 * Math.PI * this.kind.slowest) / rate);
     const filtered = Array.from(samples, (sample) => {
       this.last = [sample, kept * (this.last[1] + sample - this.last[0])];
       return this.last[1];
     });
-    this.waiting.push({ at: begins, rate, samples: filtered, drawn: 0, joins });
-    [this.number, this.end] = [first + samples.length, begins + samples.length / rate];
+    // After a pause the rate of an old device is told too low: its pieces must not lie over one another.
+    const room = Math.max(0.01, at + this.kind.slack - begins);
+    const pace = this.kind.pull ? Math.max(rate * (1 + (begins - at) * this.kind.pull), samples.length / room) : rate;
+    this.waiting.push({ at: begins, rate: pace, samples: filtered, drawn: 0, joins });
+    [this.number, this.end] = [first + samples.length, begins + samples.length / pace];
   }
 
   /**
    * Draws what is due.
    * @param {CanvasRenderingContext2D} to
-   * @param {{top: number, height: number, width: number, least: number, now: number}} place
+   * @param {{top: number, height: number, width: number, speed: number, now: number}} place
    */
-  draw(to, { top, height, width, least, now }) {
+  draw(to, { top, height, width, speed, now }) {
+    const { least, forgets, pull } = this.kind;
     const span = least < 0.1 ? Math.max(Math.abs(this.last[0]), 10_000) * least : least;
     to.beginPath();
     if (this.pen) to.moveTo(this.pen.x, this.pen.y);
@@ -61,13 +79,15 @@ class Trace {
       if (piece.drawn === 0) {
         if (!piece.joins) this.pen = null;
         // The picture has room for what is highest and lowest in the whole piece, and forgets it slowly.
-        const kept = Math.max(0, 1 - 0.2 * (piece.samples.length / piece.rate));
-        this.range = [Math.min((this.range[0] ?? 0) * kept, ...piece.samples), Math.max((this.range[1] ?? 0) * kept, ...piece.samples)];
+        const kept = Math.max(0, 1 - forgets * (piece.samples.length / piece.rate));
+        // Those of an old device are shorter than a beat: all that wait count.
+        const ahead = pull ? this.waiting.flatMap(({ samples }) => samples) : piece.samples;
+        this.range = [Math.min((this.range[0] ?? 0) * kept, ...ahead), Math.max((this.range[1] ?? 0) * kept, ...ahead)];
       }
       const [low = 0, high = 0] = this.range;
       for (; piece.drawn < due; piece.drawn += 1) {
         const sample = piece.samples[piece.drawn] ?? 0;
-        const x = ((piece.at + piece.drawn / piece.rate) * SPEED) % width;
+        const x = ((piece.at + piece.drawn / piece.rate) * speed) % width;
         const y = top + height / 2 - ((sample - (low + high) / 2) / Math.max(span, high - low)) * height * 0.86;
         if (!this.pen || x < this.pen.x) to.moveTo(x, y);
         else to.lineTo(x, y);
@@ -79,7 +99,7 @@ class Trace {
   }
 }
 
-/** @typedef {{canvas: HTMLCanvasElement, traces: Trace[], lag: number | null, wiped: number, colours: string[]}} Strip */
+/** @typedef {{canvas: HTMLCanvasElement, traces: Trace[], speed: number, lag: number | null, wiped: number, colours: string[]}} Strip */
 
 /** By the device that is shown. @type {Map<string, Strip>} */
 const strips = new Map();
@@ -124,14 +144,15 @@ function take(piece) {
   // By the time of what is measured, both lines lag equally: what stands below each other happened together.
   const least = now - taken;
   if (strip.lag === null || strip.lag < least || strip.lag > least + LATEST) strip.lag = least + (SPARE[strip.lag === null ? 0 : 1] ?? 0);
-  strip.traces[view.getUint8(1)]?.take(rate, view.getFloat64(8, true), samples, taken + strip.lag);
+  strip.traces.find(({ kind }) => kind === KINDS[view.getUint8(1)])?.take(rate, view.getFloat64(8, true), samples, taken + strip.lag);
 }
 
-/** Shows a device's signals on a canvas; gives what ends that. @param {string} device @param {HTMLCanvasElement} canvas */
-export function sweep(device, canvas) {
+/** Shows a device's signals on a canvas; gives what ends that. @param {string} device @param {HTMLCanvasElement} canvas @param {boolean} [isOld] */
+export function sweep(device, canvas, isOld = false) {
   const style = getComputedStyle(canvas);
-  const colours = COLOURS.map((name) => style.getPropertyValue(name));
-  strips.set(device, { canvas, traces: [new Trace(), new Trace()], lag: null, wiped: performance.now() / 1000, colours });
+  const kinds = isOld ? KINDS.slice(OLD) : KINDS.slice(0, OLD);
+  const colours = kinds.map(({ colour }) => style.getPropertyValue(colour));
+  strips.set(device, { canvas, traces: kinds.map((kind) => new Trace(kind)), speed: isOld ? SPEED / 2 : SPEED, lag: null, wiped: performance.now() / 1000, colours });
   if (socket) tell();
   else connect();
   if (!isRunning) {
@@ -163,7 +184,7 @@ function draw() {
 
 /** @param {Strip} strip @param {number} now */
 function drawStrip(strip, now) {
-  const { canvas, traces, colours } = strip;
+  const { canvas, traces, speed, colours } = strip;
   const [width, height, scale] = [canvas.clientWidth, canvas.clientHeight, devicePixelRatio];
   const to = canvas.getContext("2d");
   if (!to || width === 0) return;
@@ -174,8 +195,8 @@ function drawStrip(strip, now) {
   }
   to.setTransform(scale, 0, 0, scale, 0, 0);
   // From where it was wiped last up to the bar.
-  const length = Math.min((now - strip.wiped) * SPEED, width);
-  const from = (strip.wiped * SPEED + BAR) % width;
+  const length = Math.min((now - strip.wiped) * speed, width);
+  const from = (strip.wiped * speed + BAR) % width;
   to.clearRect(from, 0, length + 1, height);
   if (from + length > width) to.clearRect(0, 0, from + length - width, height);
   strip.wiped = now;
@@ -183,6 +204,6 @@ function drawStrip(strip, now) {
     to.strokeStyle = colours[at] ?? "";
     to.lineWidth = 1.5;
     to.lineJoin = "round";
-    trace.draw(to, { top: (at * height) / 2, height: height / 2, width, least: LEAST[at] ?? 1, now });
+    trace.draw(to, { top: (at * height) / traces.length, height: height / traces.length, width, speed, now });
   });
 }

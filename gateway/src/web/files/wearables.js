@@ -2,9 +2,11 @@
 
 import { may } from "./alarms.js";
 import { ask } from "./api.js";
+import { whence } from "./bed.js";
 import { table } from "./chart.js";
 import { attempt, request } from "./dialog.js";
 import { fill, h } from "./dom.js";
+import { showRefused, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
 import { moment, t } from "./words.js";
 
@@ -12,21 +14,25 @@ import { moment, t } from "./words.js";
 
 /** @param {HTMLElement} main */
 export function devices(main) {
-  const [list, images] = [h("div"), h("div")];
-  fill(main, h("h1", {}, t("part.devices")), list, h("h2", {}, t("firmware")), images,
+  const [list, images, refused, waiting] = [h("div"), h("div"), h("div"), h("p", { class: "waiting" })];
+  fill(main, h("h1", {}, t("part.devices")), waiting, list, refused, h("h2", {}, t("firmware")), images,
     may("equip") && h("div", { class: "buttons" }, h("button", { onclick: publish }, t("firmware.publish"))));
   let drawn = "";
 
   const draw = () => {
+    showWaiting(waiting);
+    showRefused(refused);
     const now = JSON.stringify(live.wearables.map((device) => [device.id, device.connected, device.status?.battery, device.patient, device.status?.sample_ms, device.status?.upload_ms, device.status?.waiting, device.status?.firmware_version, live.nameOf(device.patient)]));
     if (now === drawn) return;
     drawn = now;
     fill(list, table([t("name"), t("patient"), t("state"), t("battery"), t("measures"), t("waits"), t("firmware"), ""], live.wearables.map((device) => {
-      const { status, name, id } = device;
+      const { status, name, id, origin } = device;
       const seconds = (/** @type {number | undefined} */ ms) => (ms === undefined ? "--" : `${ms / 1000} s`);
-      return [name ?? id, h("a", { href: `/bed/${device.patient}` }, live.nameOf(device.patient)), device.connected ? t("on") : t("off_since", { time: moment(device.since) }),
-        typeof status?.battery === "number" ? `${status.battery} %` : "--", `${seconds(status?.sample_ms)} / ${seconds(status?.upload_ms)}`, status?.waiting ?? "--", status ? `${status.firmware} ${status.firmware_version}` : "--",
-        h("div", { class: "buttons" }, may("equip") && h("button", { onclick: () => set(device) }, t("intervals")), may("pair") && h("button", { onclick: () => revoke(device) }, t("revoke")))];
+      const first = [(name ?? id) + whence(origin), h("a", { href: `/bed/${device.patient}` }, live.nameOf(device.patient)), device.connected ? t("on") : t("off_since", { time: moment(device.since) })];
+      // An old device tells nothing of itself, and can be told nothing.
+      if (origin) return [...first, null, null, null, null, may("pair") && h("button", { onclick: () => revoke(device, "old.take") }, t("old.take"))];
+      return [...first, typeof status?.battery === "number" ? `${status.battery} %` : "--", `${seconds(status?.sample_ms)} / ${seconds(status?.upload_ms)}`, status?.waiting ?? "--", status ? `${status.firmware} ${status.firmware_version}` : "--",
+        h("div", { class: "buttons" }, may("equip") && h("button", { onclick: () => set(device) }, t("intervals")), may("pair") && h("button", { onclick: () => revoke(device, "revoke") }, t("revoke")))];
     })));
   };
 
@@ -38,10 +44,10 @@ export function devices(main) {
     await ask("settings", { name: id, sample_ms: Number(values["sample"]) * 1000, upload_ms: Number(values["upload"]) * 1000 });
   }, t("intervals.hint"));
 
-  /** @param {Wearable} device */
-  const revoke = ({ name, id, patient }) => request(t("revoke.sure", { name: name ?? id, who: live.nameOf(patient) }), [], t("revoke"), async () => {
+  /** @param {Wearable} device @param {string} key of its words */
+  const revoke = ({ name, id, patient }, key) => request(t(`${key}.sure`, { name: name ?? id, who: live.nameOf(patient) }), [], t(key), async () => {
     await ask("revoke", { kind: "wearable", name: id });
-  }, t("revoke.hint"));
+  }, t(`${key}.hint`));
 
   async function drawImages() {
     const all = await ask("firmware", {});
