@@ -1,7 +1,7 @@
 //! Samples as readers get them, wherever they lie: the latest in the table `recent`, then in files, and those of earlier versions that are
 //! in no file yet. All have a cursor; each is in one of these places.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use protocol::{
     id::{DeviceId, PatientId},
@@ -240,7 +240,7 @@ impl View<'_> {
             else {
                 break;
             };
-            let mut of_run = self.of_run(patient, next, |_| true)?;
+            let mut of_run = self.of_run(patient, next)?;
             of_run.retain(|stored| stored.cursor < cursor);
             newest_first(&mut of_run, n - found.len());
             found.append(&mut of_run);
@@ -252,20 +252,21 @@ impl View<'_> {
         Ok(found)
     }
 
-    /// Samples of a patient that lie in the file of a run.
-    fn of_run(
-        &self,
-        patient: &PatientId,
-        run: u64,
-        is_wanted: impl Fn(Head) -> bool,
-    ) -> Result<Vec<StoredSample>, StoreError> {
-        let sql = "SELECT * FROM places WHERE patient = ?1 AND run = ?2";
+    /// A patient's blocks in the file of a run.
+    fn blocks_of(&self, patient: &PatientId, run: u64) -> Result<Vec<Block>, StoreError> {
+        self.all(
+            "SELECT * FROM places WHERE patient = ?1 AND run = ?2",
+            params![Text(patient), integer(run)],
+            block,
+        )
+    }
+
+    /// Their samples.
+    fn of_run(&self, patient: &PatientId, run: u64) -> Result<Vec<StoredSample>, StoreError> {
         let mut found = Vec::new();
-        for block in self.all(sql, params![Text(patient), integer(run)], block)? {
+        for block in self.blocks_of(patient, run)? {
             for piece in self.open_block(&block)?.encoded() {
-                if is_wanted(Head::of(piece)?) {
-                    found.extend(Piece::decode(piece)?.into_stored());
-                }
+                found.extend(Piece::decode(piece)?.into_stored());
             }
         }
         Ok(found)
@@ -286,42 +287,29 @@ impl View<'_> {
         if let Some(back_to) = self.former_newest()?.filter(|newest| *newest >= since) {
             return Err(StoreError::BeingMoved { back_to });
         }
-        let place = |stored: &StoredSample| (stored.taken(), stored.cursor);
-        let is_wanted = |stored: &StoredSample| stored.taken() >= since && place(stored) < until;
-        let past = UnixMillis(until.0.0.saturating_add(1));
-        let mut found = Vec::new();
+        let mut page = Page { patient, since, until, limit: limit as usize, found: Vec::new() };
         for device in self.wearables_of(patient)? {
-            self.recent_of(self.sender(device)?.piece, |head, piece| {
-                if head.is_of(since, past) {
-                    let piece = Some(Piece::decode(piece)?).filter(|piece| piece.patient == *patient);
-                    found.extend(piece.into_iter().flat_map(Piece::into_stored).filter(is_wanted));
-                }
-                Ok(true)
+            self.recent_of(self.sender(device)?.piece, |_, piece| {
+                page.take(piece, 0..u64::MAX).map(|()| true)
             })?;
         }
         let mut before = until.0.0 / HOUR + 1;
         loop {
+            page.trim();
             let sql = "SELECT hour FROM hours WHERE patient = ?1 AND hour < ?2 ORDER BY hour DESC LIMIT 1";
             let hour =
                 self.first(sql, params![Text(patient), integer(before)], |row| unsigned(row, "hour"))?;
-            let Some(hour) = hour.filter(|hour| *hour >= since.0 / HOUR) else { break };
-            let sql = "SELECT run FROM hours WHERE patient = ?1 AND hour = ?2";
+            let Some(hour) = hour.filter(|hour| *hour >= page.since.0 / HOUR) else { return Ok(page.found) };
+            let sql = "SELECT run FROM hours WHERE patient = ?1 AND hour = ?2 ORDER BY run DESC";
             for run in self.all(sql, params![Text(patient), integer(hour)], |row| unsigned(row, "run"))? {
-                let [from, to] = [hour, hour + 1].map(|hour| UnixMillis(hour.saturating_mul(HOUR)));
-                let of_run = self.of_run(patient, run, |head| head.is_of(since.max(from), past.min(to)))?;
-                found.extend(
-                    of_run.into_iter().filter(|stored| stored.taken().0 / HOUR == hour && is_wanted(stored)),
-                );
-            }
-            // What is in earlier hours comes after these.
-            if found.iter().filter(|stored| stored.taken().0 / HOUR >= hour).count() >= limit as usize {
-                break;
+                for block in self.blocks_of(patient, run)? {
+                    for piece in self.open_block(&block)?.encoded().collect::<Vec<_>>().into_iter().rev() {
+                        page.take(piece, hour * HOUR..(hour + 1).saturating_mul(HOUR))?;
+                    }
+                }
             }
             before = hour;
         }
-        found.sort_unstable_by_key(|stored| std::cmp::Reverse(place(stored)));
-        found.truncate(limit as usize);
-        Ok(found)
     }
 
     /// A cursor after which all samples of a patient came that were taken since a time.
@@ -352,8 +340,7 @@ impl View<'_> {
         let sql = "SELECT run FROM blocks WHERE patient = ?1 AND run > ?2 ORDER BY run LIMIT 1";
         let next = self.first(sql, params![Text(patient), integer(after)], |row| unsigned(row, "run"))?;
         if let Some(run) = next {
-            let sql = "SELECT * FROM places WHERE patient = ?1 AND run = ?2";
-            let blocks: Vec<Block> = self.all(sql, params![Text(patient), integer(run)], block)?;
+            let blocks = self.blocks_of(patient, run)?;
             let blocks = blocks.iter().map(|block| self.sealed(block)).collect::<Result<_, _>>()?;
             return Ok(Stretch { until: Some(run), blocks, recent: Vec::new() });
         }
@@ -404,6 +391,41 @@ impl View<'_> {
         }
         found.truncate(limit);
         Ok(found)
+    }
+}
+
+/// The newest samples of a time. Once it is full, older pieces are not decoded: an hour of an old device is 140 pages.
+struct Page<'a> {
+    patient: &'a PatientId,
+    since: UnixMillis,
+    until: (UnixMillis, u64),
+    limit: usize,
+    found: Vec<StoredSample>,
+}
+
+impl Page<'_> {
+    /// Takes those of a piece's samples that were taken `within` these milliseconds.
+    fn take(&mut self, piece: &[u8], within: Range<u64>) -> Result<(), StoreError> {
+        let within = within.start.max(self.since.0)..within.end.min(self.until.0.0.saturating_add(1));
+        if Head::of(piece)?.is_of(UnixMillis(within.start), UnixMillis(within.end)) {
+            self.found.extend(Piece::decode(piece)?.into_stored().filter(|stored| {
+                stored.patient == *self.patient
+                    && within.contains(&stored.taken().0)
+                    && (stored.taken(), stored.cursor) < self.until
+            }));
+            if self.found.len() / 2 >= self.limit {
+                self.trim();
+            }
+        }
+        Ok(())
+    }
+
+    fn trim(&mut self) {
+        self.found.sort_unstable_by_key(|stored| std::cmp::Reverse((stored.taken(), stored.cursor)));
+        self.found.truncate(self.limit);
+        if self.found.len() == self.limit {
+            self.since = self.found.last().map_or(self.until.0, StoredSample::taken);
+        }
     }
 }
 
