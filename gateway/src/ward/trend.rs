@@ -21,6 +21,8 @@ use crate::store::{StoreError, drawn::Undrawn, vitals::StoredSample};
 pub(super) const MOST: u64 = 2_000;
 /// What is read at once, and what the store keeps how it went.
 const HOUR: u64 = 3_600_000;
+/// Samples that are read at once: an hour of an old device has 69 000.
+const PAGE: u32 = 25_000;
 /// Longest time that is drawn, in points of at least as much as the store keeps one for; and in shorter ones, for which samples are read: a
 /// day of one wearable takes about half a second of a processor.
 const LONGEST: Duration = Duration::from_secs(400 * 86_400);
@@ -119,16 +121,20 @@ impl Ward {
         to: UnixMillis,
         mut take: impl FnMut(u64, usize, Measurement),
     ) -> Result<(), StoreError> {
-        let id = patient.clone();
-        let read = self.store.list(move |view| view.vitals_between(&id, from, (to, 0), u32::MAX)).await?;
-        // What nobody knows the time of has no place.
-        let dated = |stored: &&StoredSample| stored.sample.taken.wall.or(stored.dated).is_some();
-        for stored in read.iter().filter(dated) {
-            for (at, sign) in SIGNS.iter().enumerate() {
-                if let Some(value) = value(&stored.sample, sign) {
-                    take(stored.taken().0, at, value);
+        let mut next = Some((to, 0));
+        while let Some(until) = next {
+            let id = patient.clone();
+            let read = self.store.list(move |view| view.vitals_between(&id, from, until, PAGE)).await?;
+            // What nobody knows the time of has no place.
+            let dated = |stored: &&StoredSample| stored.sample.taken.wall.or(stored.dated).is_some();
+            for stored in read.iter().filter(dated) {
+                for (at, sign) in SIGNS.iter().enumerate() {
+                    if let Some(value) = value(&stored.sample, sign) {
+                        take(stored.taken().0, at, value);
+                    }
                 }
             }
+            next = read.get(PAGE as usize - 1).map(|last| (last.taken(), last.cursor));
         }
         Ok(())
     }

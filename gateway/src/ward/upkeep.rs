@@ -26,6 +26,8 @@ const CLOCK_IS_SEEN: Duration = Duration::from_secs(3_600);
 const PART: Duration = Duration::from_secs(1);
 /// Most files that go in a day: some weeks of a clinic's. A clock that is years ahead for a while must not empty the record.
 const MOST_A_DAY: usize = 500;
+/// And more for each old device: it fills 17 a day, which are thinned once and deleted once.
+const MORE_FOR_LEGACY: usize = 40;
 
 impl Ward {
     /// Never returns.
@@ -74,7 +76,8 @@ impl Ward {
     async fn prune_store(&self, now: UnixMillis) -> Result<(), StoreError> {
         self.store.sweep().await?;
         let mut samples = 0;
-        for _ in 0..MOST_A_DAY {
+        let most = MOST_A_DAY + MORE_FOR_LEGACY * self.watch_legacy().borrow().len();
+        for _ in 0..most {
             let Some(gone) = self.store.prune(now).await? else { break };
             samples += gone;
             tokio::task::yield_now().await;

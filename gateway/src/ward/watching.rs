@@ -20,6 +20,7 @@ use super::{
     State, Ward,
     alarms::{
         Alarm, Alarms, Change, Condition, Finding, Heard, Level, Moment, Priority, Side, Step, Times, Watch,
+        is_replayed,
     },
     beds,
     ecg::{self, Recordings},
@@ -39,6 +40,8 @@ use crate::{
 const BATTERY_LOW: (u8, u8) = (20, 23);
 /// So much later than its samples are due, a device that is out of reach is missed.
 const MISSED: Duration = Duration::from_secs(3);
+/// So long after it was given to a patient, an old device that never sent is missed.
+const EXPECTED: Duration = Duration::from_secs(300);
 /// For so long it is said that samples were lost.
 const GAP: Duration = Duration::from_secs(600);
 
@@ -47,7 +50,7 @@ const GAP: Duration = Duration::from_secs(600);
 pub(super) struct Worn {
     pub(super) device: DeviceId,
     pub(super) name: Option<String>,
-    /// Whether it has ever been in session.
+    /// Whether it has ever been in session, or should have been.
     was_here: bool,
 }
 
@@ -111,7 +114,9 @@ impl State {
         }
         // An old device cannot feel a body: where nothing else is worn, that it sends is all that can be known.
         let cannot_feel = self.worn_by(patient).iter().all(|worn| self.legacy.has(worn.device));
-        let is_felt = cannot_feel && sample.insecure_origin().is_some();
+        // Else it only starts the time within which another device has to: it must not hide that one is missing.
+        let is_felt = sample.insecure_origin().is_some()
+            && (cannot_feel && !is_replayed(sample) || !self.watching.felt.contains_key(patient));
         let Watching { watches, alarms, felt, .. } = &mut self.watching;
         let heard = Heard { patient, device, sample, taken: sample.taken.wall.or(dated), limit };
         let at = watches.get_mut(patient).and_then(|watch| alarms.hear(watch, &heard, now));
@@ -508,7 +513,8 @@ impl Ward {
                 let worn = Worn {
                     device,
                     name: client.name.as_ref().map(ToString::to_string),
-                    was_here: client.last_seen.is_some(),
+                    was_here: client.last_seen.is_some()
+                        || client.is_legacy() && now.wall.since(client.paired_at) > EXPECTED,
                 };
                 state.watching.worn.entry(client.patient.clone()).or_default().push(worn);
             }

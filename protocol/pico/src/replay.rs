@@ -47,6 +47,10 @@ impl Replays {
                 && cycles.iter().any(|cycle| (self.count - before).is_multiple_of(*cycle));
             if !(is_cycle && encoding == Encoding::Simulator) {
                 self.found_until = self.count + 2 * RUN;
+                if encoding == Encoding::Simulator {
+                    // One that was started again is in its own cycle after one round.
+                    self.known.insert(self.run, self.count);
+                }
             }
         }
         let is_due = (self.count - self.connected).is_multiple_of(RUN);

@@ -142,6 +142,9 @@ fn a_simulator_s_own_cycle_is_no_replay_and_a_box_has_none() {
         assert_eq!(is_found, encoding == Encoding::Device);
         replays.connect();
         assert!((0..64).any(|n| replays.hear(&record(n), encoding)), "on another connection it is one");
+        replays.connect();
+        let later = (0..2_000).filter(|n| replays.hear(&record(n % cycle), encoding) && *n > 500).count();
+        assert_eq!(later > 0, encoding == Encoding::Device, "for one round");
     }
 }
 

@@ -38,7 +38,7 @@ fn happenings(lines: &[Value]) -> Vec<Value> {
 #[test]
 fn a_reader_that_was_away_for_a_week_and_a_full_disk_gets_everything_once() {
     let clock = SetClock::new();
-    let Some(ward) = on_a_small_disk(Spot::new().with(&clock)) else {
+    let Some(ward) = on_a_small_disk(Spot::new().with(&clock), &[]) else {
         return skipped("the story of the reader that was away");
     };
     let first = news(&ward, "journal");

@@ -10,6 +10,7 @@ use std::{
 
 use serde_json::{Value, json};
 
+use crate::storage::{fill, on_a_small_disk, skipped};
 use crate::support::{
     Spot, Ward, fits,
     legacy::{PicoBox, captured, keys, record},
@@ -209,7 +210,9 @@ fn after_the_first_start_the_database_counts_and_numbers_go_on() {
     before.send(0..5);
     ward.has_stored("P001", 5);
     let after = ward.pico(1);
-    after.send(5..10);
+    after.send(5..7);
+    ward.has_stored("P001", 7);
+    after.send(7..10);
     after.send_json("{}");
     is_refused(&ward, "a record of box1");
     // They are read, and not due for the disk yet.
@@ -226,6 +229,30 @@ fn after_the_first_start_the_database_counts_and_numbers_go_on() {
     ward.has_stored("P001", 5);
     assert_eq!(pulses(&ward, "P001"), (0..15).collect::<Vec<_>>());
     assert!(stored(&ward, "P001").iter().zip(1..).all(|(sample, seq)| sample["seq"] == seq));
+}
+
+#[test]
+fn what_comes_while_the_disk_is_full_is_shown_and_stored_when_there_is_room() {
+    let spot = Spot::new();
+    let settings = spot.legacy_settings(&keys(1..2), ONE);
+    let Some(ward) = on_a_small_disk(spot, &["--config", &settings]) else {
+        return skipped("an old device and a full disk");
+    };
+    let on = sending(ward.pico(1), "36.600");
+    ward.has_stored("P001", 1);
+    let make_room = fill(&ward);
+    drop(on);
+    ward.gateway().wait(&json!({"event": "disconnected"}));
+    ward.pico(1).send_json(&record("37.700", 99_999));
+    ward.gateway().wait(&json!({"event": "disconnected"}));
+    assert_eq!(ward.ask(&["patients"])[0]["readings"][0]["quantity"]["text"], "37.700");
+    make_room();
+    let sent = ward.ask(&["legacy", "list"])["devices"][0]["records"].as_u64().unwrap();
+    ward.has_stored("P001", sent);
+    assert_eq!(
+        pulses(&ward, "P001"),
+        (0..u32::try_from(sent).unwrap() - 1).chain([99_999]).collect::<Vec<_>>()
+    );
 }
 
 #[test]

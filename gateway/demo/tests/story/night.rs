@@ -42,7 +42,7 @@ fn everybody_reads(ward: &Ward, text: &str) {
 #[test]
 fn the_disk_fills_in_an_emergency_the_clock_jumps_the_machine_sleeps_and_all_is_recorded_once() {
     let clock = SetClock::new();
-    let Some(mut ward) = on_a_small_disk(Spot::new().with(&clock)) else {
+    let Some(mut ward) = on_a_small_disk(Spot::new().with(&clock), &[]) else {
         return skipped("the story of the bad night");
     };
     let patients = BEDS.map(|id| ward.pair(id, &["--acknowledge"]));

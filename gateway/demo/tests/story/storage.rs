@@ -230,12 +230,12 @@ fn a_patient_on_a_read_only_disk_sees_alerts_and_is_told_that_nothing_is_kept() 
 }
 
 /// A gateway whose folder is a disk of its own, if this machine lets us mount one.
-pub(crate) fn on_a_small_disk(spot: Spot) -> Option<Ward> {
+pub(crate) fn on_a_small_disk(spot: Spot, options: &[&str]) -> Option<Ward> {
     let folder = spot.path().join("gateway-D001");
     fs::create_dir(&folder).unwrap();
     let mount = format!("mount -t tmpfs -o size=12m,mode=700 story {} && exec \"$@\"", folder.display());
     let launcher = [namespace()?, &["sh", "-c", &mount, "sh"]].concat();
-    let mut ward = Ward::launched(spot, &launcher, &[]);
+    let mut ward = Ward::launched(spot, &launcher, options);
     ward.look_inside();
     Some(ward)
 }
@@ -255,7 +255,7 @@ pub(crate) fn fill(ward: &Ward) -> impl FnOnce() + use<> {
 
 #[test]
 fn a_full_disk_is_said_loudly_loses_nothing_acknowledged_and_is_over_when_there_is_space() {
-    let Some(ward) = on_a_small_disk(Spot::new()) else { return skipped("the story of the full disk") };
+    let Some(ward) = on_a_small_disk(Spot::new(), &[]) else { return skipped("the story of the full disk") };
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "100"]);
     more_acknowledgements(&wearable, 5);

@@ -4,10 +4,12 @@
 use std::{
     future::pending,
     net::SocketAddr,
+    num::NonZeroU32,
     sync::{Arc, Weak},
     time::Duration,
 };
 
+use governor::{Quota, RateLimiter};
 use pico::{Decoder, Replays, record::BadRecord};
 use protocol::{
     id::{DeviceId, Seq, WearableName},
@@ -44,6 +46,9 @@ const GIVES_WAY: Duration = Duration::from_secs(2);
 const BESIDE: Duration = Duration::from_secs(5);
 /// A connection without a good record for so long is over.
 const SILENCE: Duration = Duration::from_secs(600);
+/// Connections of one device: each stays in the journal for good, and one recorded block is enough to make them.
+const CONNECTIONS: Quota = Quota::per_minute(NonZeroU32::new(6).expect("6 is not zero"))
+    .allow_burst(NonZeroU32::new(300).expect("300 is not zero"));
 
 struct Device {
     ward: Arc<Ward>,
@@ -103,7 +108,9 @@ pub(super) async fn serve(
 
 impl Device {
     async fn run(mut self, free: &Semaphore) {
+        let pace = RateLimiter::direct(CONNECTIONS);
         loop {
+            pace.until_ready().await;
             let next = match self.second.take() {
                 Some((second, _)) => Some(second),
                 None => self.connections.recv().await,

@@ -24,7 +24,7 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-pub(super) use self::watch::feels_body;
+pub(super) use self::watch::{feels_body, is_replayed};
 pub use self::{
     call::{Call, Moment, Standing, Times},
     condition::{Condition, Priority},

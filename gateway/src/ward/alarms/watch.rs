@@ -1,11 +1,14 @@
 //! Samples against limits. One bad value is no alarm: a sign has to stay beyond its limit for a while, in at least two samples, and just
 //! so to be back. Each device is followed by itself; the worst of them counts.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
 use protocol::{
     id::DeviceId,
-    reading::Reason,
+    reading::{Method, Reason},
     time::Monotonic,
     vitals::{KnownQuantity, Quantity, Sample},
 };
@@ -21,6 +24,8 @@ pub const BACK: Duration = Duration::from_secs(5);
 pub const IMPLAUSIBLE: Duration = Duration::from_secs(60);
 /// Values that are farther apart say nothing of the time between: a device measures at least every 5 minutes.
 const APART: Duration = Duration::from_secs(660);
+/// Old devices send raw readings, 19 a second. The median of so many is judged, or noise would never let a fever last.
+const RAW: usize = 19;
 
 /// Something that has to be so for a while.
 #[derive(Debug, Clone, Copy, Default)]
@@ -103,6 +108,8 @@ struct Worn {
     courses: [Course; Sign::ALL.len()],
     /// How old its values may grow and still be what is so now.
     limit: Duration,
+    /// Its last temperatures, if it is an old device.
+    raw: VecDeque<f64>,
 }
 
 impl Worn {
@@ -185,11 +192,20 @@ impl Watch {
                 continue;
             }
             let before = (course.alarm, course.is_implausible);
-            course.last = Some(at);
+            if course.last.replace(at).is_none_or(|last| at.since(last) > limit) {
+                worn.raw.clear();
+            }
             let is_true = quantity.is_plausible();
             course.is_implausible = course.untrue.hear(!is_true, at) >= IMPLAUSIBLE;
             if is_true {
-                course.hear(Level::of(measured.value.to_f64()), rule, witness, at);
+                let mut value = measured.value.to_f64();
+                if measured.method.is_insecure() && sign == Sign::Temperature {
+                    value = median(&mut worn.raw, value);
+                }
+                if is_replayed(sample) {
+                    course.back = Held::default();
+                }
+                course.hear(Level::of(value), rule, witness, at);
             }
             if before != (None, false) || (course.alarm, course.is_implausible) != (None, false) {
                 notable.push(sign);
@@ -231,6 +247,18 @@ impl Watch {
     pub fn forget(&mut self, device: DeviceId) {
         self.devices.remove(&device);
     }
+}
+
+/// Of the last values with this next one.
+fn median(last: &mut VecDeque<f64>, next: f64) -> f64 {
+    last.push_front(next);
+    last.truncate(RAW);
+    *Vec::from(last.clone()).select_nth_unstable_by(last.len() / 2, f64::total_cmp).1
+}
+
+/// Whether a real device has sent it before. It may raise an alarm, since that finding can be wrong, but it reassures nobody.
+pub(in crate::ward) fn is_replayed(sample: &Sample) -> bool {
+    !sample.simulated && sample.insecure_origin() == Some(Method::REPLAYED)
 }
 
 fn has(sample: &Sample, known: KnownQuantity) -> bool {

@@ -259,6 +259,11 @@ impl Ward {
         by: &By,
     ) -> Result<LegacyDeviceView, LegacyError> {
         let device = self.find_legacy(name)?;
+        // The disk may not know yet that it was taken from somebody.
+        let revocations = self.state().unwritten.revocations();
+        for revoked in revocations {
+            self.write_revocation(revoked).await?;
+        }
         let (given, to, by, now) = (device.clone(), patient.clone(), by.clone(), self.now().wall);
         let assigned = self.store.write(move |ledger| {
             let wearer = ledger.client(&ClientId::Wearable(given.id))?.map(|client| client.patient);

@@ -3,6 +3,7 @@
 mod alarms;
 mod alerts;
 mod help;
+mod legacy;
 mod lives;
 mod logins;
 mod observing;

@@ -52,7 +52,7 @@ impl Sensors {
     /// The next record, with so many thousandths of noise on its pulse signal.
     pub(crate) fn record(&self, noise: i32) -> Record {
         let [body, mcu, mpu, x, y, z] = self.levels.map(|level| level.at(self.second()));
-        let pulse = self.cycle().next().unwrap_or_default() + RAISED + noise;
+        let pulse = self.coming_ecg().next().unwrap_or_default() + RAISED + noise;
         Record(
             [body * 10, mcu * 10, pulse, x, y, z, mpu * 10]
                 .map(|mantissa| Decimal { mantissa, exponent: -3 }),
@@ -60,7 +60,7 @@ impl Sensors {
     }
 
     /// The ECG from the next sample round to the last one sent.
-    pub(crate) fn cycle(&self) -> impl Iterator<Item = i32> {
+    pub(crate) fn coming_ecg(&self) -> impl Iterator<Item = i32> {
         let (sent, coming) =
             self.ecg.split_at(usize::try_from(self.sent % SIMULATOR_CYCLE).unwrap_or_default());
         coming.iter().chain(sent).copied()
@@ -82,6 +82,6 @@ mod tests {
         };
         let recorded = peaks(Recording::shipped_ecg().unwrap().values().take(2_000).collect());
         assert!(recorded.len() >= 8, "{recorded:?}");
-        assert_eq!(peaks(Sensors::new().unwrap().cycle().collect()), recorded);
+        assert_eq!(peaks(Sensors::new().unwrap().coming_ecg().collect()), recorded);
     }
 }

@@ -176,7 +176,10 @@ fn draw(frame: &mut Frame<'_>, state: &State, message: &str, typed: &Typed) {
     frame.render_widget(Text::from_iter(numbers(state)), left);
     frame.render_widget(Text::from_iter(options(state)), right);
     if state.slide == Slide::Working && curve.height >= LEAST_CURVE {
-        frame.render_widget(trace(&state.sensors.cycle().collect::<Vec<_>>(), colour(Color::Green)), curve);
+        frame.render_widget(
+            trace(&state.sensors.coming_ecg().collect::<Vec<_>>(), colour(Color::Green)),
+            curve,
+        );
     }
     frame.render_widget(foot, bottom);
 }

@@ -33,15 +33,23 @@ pub(crate) fn record(temperature: &str, n: u32) -> String {
     )
 }
 
+impl Spot {
+    /// Writes keys and settings; the path of these.
+    pub(crate) fn legacy_settings(&self, keys: &str, settings: &str) -> String {
+        let file = self.path().join("gateway.toml");
+        fs::write(self.path().join("DEVICES_KEYS.txt"), keys).unwrap();
+        fs::write(&file, format!("[legacy]\nlisten = '127.0.0.1:0'\nkeys = 'DEVICES_KEYS.txt'\n{settings}"))
+            .unwrap();
+        file.display().to_string()
+    }
+}
+
 impl Ward {
     /// With this file of keys; `settings` goes on in `[legacy]`.
     pub(crate) fn with_legacy(keys: &str, settings: &str) -> Self {
         let spot = Spot::new();
-        let file = spot.path().join("gateway.toml");
-        fs::write(spot.path().join("DEVICES_KEYS.txt"), keys).unwrap();
-        fs::write(&file, format!("[legacy]\nlisten = '127.0.0.1:0'\nkeys = 'DEVICES_KEYS.txt'\n{settings}"))
-            .unwrap();
-        Self::launched(spot, &[], &["--config", file.to_str().unwrap()])
+        let file = spot.legacy_settings(keys, settings);
+        Self::launched(spot, &[], &["--config", &file])
     }
 
     /// Where old devices send, since the last start.
