@@ -16,11 +16,16 @@ use host::{
     nearby::{self, Announced},
 };
 use protocol::{credential::ClientKind, replay::ReplayCache, time::UnixMillis};
-use tokio::{net::TcpListener, sync::watch, task::JoinSet};
+use tokio::{
+    net::TcpListener,
+    sync::{broadcast, watch},
+    task::JoinSet,
+};
 
 use crate::{
     api::{Api, By},
     backup::Backup,
+    bridge::mqtt::{Bridge, settings::Broker},
     config::{Config, Profile},
     control,
     happening::Happening,
@@ -62,6 +67,9 @@ pub struct Gateway {
     /// Where browsers of this machine find the ward.
     web: Option<String>,
     legacy: Option<SocketAddr>,
+    bridges: Vec<Arc<Bridge>>,
+    /// What bridges tell before anybody can have subscribed.
+    first_events: Option<broadcast::Receiver<WardEvent>>,
     /// Lets clients of the network find it.
     _announced: Option<Announced>,
     data_dir: DataDir,
@@ -132,6 +140,7 @@ impl Gateway {
     /// A [`Stop`] with the exit code where the cause is the user's to mend.
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
         Box::pin(async move {
+            let brokers = Broker::all(&config.mqtt)?;
             let descriptors = raise_descriptor_limit();
             let legacy_places = config.legacy.places(descriptors);
             let limits = Limits::new(descriptors - legacy_places * SOCKETS_EACH);
@@ -175,6 +184,12 @@ impl Gateway {
                 require_post_quantum: config.require_post_quantum,
             });
 
+            // Before any port: a new bridge begins with the first sample of this start.
+            let mut bridges = Vec::new();
+            for broker in brokers {
+                bridges.push(Bridge::open(&ward, broker).await?);
+            }
+
             tables.await?;
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
@@ -215,6 +230,7 @@ impl Gateway {
             } else {
                 None
             };
+            let first_events = (!bridges.is_empty()).then(|| ward.subscribe());
             let mut gateway = Self {
                 ward,
                 store,
@@ -227,6 +243,8 @@ impl Gateway {
                 stopping: api.stopping(),
                 web: api.served().borrow().url(),
                 legacy: legacy.as_ref().map(|port| port.address),
+                bridges: bridges.clone(),
+                first_events,
                 _announced: announced,
                 data_dir,
             };
@@ -234,6 +252,9 @@ impl Gateway {
             gateway.keep("the wearables' port", wearables.serve(context, closed));
             if let Some(legacy) = legacy {
                 gateway.keep("the old devices' port", legacy.serve());
+            }
+            for bridge in bridges {
+                gateway.keep("an MQTT bridge", bridge.run());
             }
             gateway.keep("the control socket", control.serve());
             if let Some(pages) = pages {
@@ -294,6 +315,11 @@ impl Gateway {
         &self.ward
     }
 
+    /// What happens from now on; the first who asks also hears how the first calls of brokers went.
+    pub fn events(&mut self) -> broadcast::Receiver<WardEvent> {
+        self.first_events.take().unwrap_or_else(|| self.ward.subscribe())
+    }
+
     /// Addresses and folder.
     #[must_use]
     pub const fn facts(&self) -> &Facts {
@@ -338,6 +364,8 @@ impl Gateway {
             // Late or refused, what is left says so.
             let late = async { tokio::join!(self.ward.write_late(), self.ward.write_journal()) };
             tokio::time::timeout(FAREWELL_LIMIT, late).await.ok();
+            let bridges = self.bridges.drain(..).map(|bridge| async move { bridge.stop().await });
+            bridges.collect::<JoinSet<()>>().join_all().await;
             self.tasks.shutdown().await;
             self.backup.stop().await;
             let left = self.ward.unrecorded();

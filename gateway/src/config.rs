@@ -18,7 +18,9 @@ use protocol::id::DoctorId;
 use provision::device::{CODE_LIFETIME, parse_lifetime};
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
-use crate::{net::legacy::settings::LegacySettings, store::retention::Keep};
+use crate::{
+    bridge::mqtt::settings::MqttSettings, net::legacy::settings::LegacySettings, store::retention::Keep,
+};
 
 /// Default port for patients.
 pub const PATIENTS_PORT: u16 = 7300;
@@ -64,6 +66,8 @@ pub struct Config {
     pub profile: Profile,
     /// Old devices.
     pub legacy: LegacySettings,
+    /// MQTT brokers.
+    pub mqtt: Vec<MqttSettings>,
     /// Whether verbs find it wherever its data folder is. Not a demo's: nobody's alert shall go there.
     pub announced: bool,
 }
@@ -89,6 +93,7 @@ impl Config {
             code_lifetime: CODE_LIFETIME,
             profile: Profile::Production,
             legacy: LegacySettings::default(),
+            mqtt: Vec::new(),
             announced: false,
         }
     }
@@ -132,6 +137,8 @@ pub struct ConfigFile {
     pub profile: Option<Profile>,
     /// `[legacy]`, which has no flags.
     pub legacy: Option<LegacySettings>,
+    /// `[[mqtt]]`, likewise.
+    pub mqtt: Option<Vec<MqttSettings>>,
 }
 
 /// What a gateway is run for.
@@ -229,7 +236,8 @@ impl ConfigFile {
         let text = file::read_text(path, MAX_FILE).map_err(|error| wrong(error.to_string()))?;
         let mut read: Self = toml::from_str(&text).map_err(|error| wrong(error.to_string()))?;
         // A service starts in another folder than whoever wrote this.
-        for named in read.legacy.iter_mut().flat_map(|legacy| &mut legacy.keys) {
+        let keys = read.legacy.iter_mut().flat_map(|legacy| &mut legacy.keys);
+        for named in keys.chain(read.mqtt.iter_mut().flatten().flat_map(MqttSettings::files)) {
             *named = path.with_file_name("").join(&named);
         }
         Ok(read)
@@ -267,6 +275,9 @@ impl ConfigFile {
         config.profile = self.profile.unwrap_or(config.profile);
         if let Some(legacy) = &self.legacy {
             config.legacy.clone_from(legacy);
+        }
+        if let Some(mqtt) = &self.mqtt {
+            config.mqtt.clone_from(mqtt);
         }
         Ok(())
     }

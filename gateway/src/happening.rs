@@ -462,6 +462,17 @@ pub enum Happening {
         #[serde(flatten)]
         step: BackupStep,
     },
+    /// An MQTT broker takes messages, or does not.
+    Mqtt {
+        /// Its address.
+        broker: String,
+        /// Which tree it gets.
+        topics: String,
+        /// Whether it does.
+        connected: bool,
+        /// What is wrong.
+        trouble: Option<String>,
+    },
     /// The database was encrypted anew.
     KeyRotated {},
     /// So much happened while the disk took nothing that this is not in the journal.

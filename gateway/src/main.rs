@@ -59,11 +59,11 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
     if args.background {
         background::leave_terminal().context("cannot leave the terminal")?;
     }
-    let gateway = Gateway::start(&config, Clock::start()).await?;
+    let mut gateway = Gateway::start(&config, Clock::start()).await?;
     let facts = gateway.facts();
     start.keep(gateway.data_dir(), facts.patients, facts.wearables);
     let lines = EventLines::to_stdout();
-    let mut events = gateway.ward().subscribe();
+    let mut events = gateway.events();
     let appliance = Appliance::start(&config, &lines);
     let log = args.background.then(|| background::tell_ready(&config.data_dir)).transpose()?;
     let ended = serve(&gateway, &lines, &mut events, log.as_ref()).await;

@@ -45,6 +45,7 @@ pub(super) fn status(status: &Status) -> String {
         let age = Readable(Duration::from_millis(backup.age_ms?));
         Some(format!("\nbackup      {age} old, in {}", backup.folder.as_deref()?))
     });
+    let brokers = status.mqtt.iter().map(|broker| format!("\nMQTT        {}", broker.said()));
     let taking_over = (status.to_take_over > 0).then(|| {
         format!(
             "\ntaking over the record of the earlier version: {} left; the ward goes on meanwhile",
@@ -91,7 +92,7 @@ pub(super) fn status(status: &Status) -> String {
         status.key_protection,
         status.epoch,
         status.refused,
-        backup.unwrap_or_default(),
+        backup.into_iter().chain(brokers).collect::<String>(),
         checking.unwrap_or_default(),
         taking_over.unwrap_or_default(),
         worries

@@ -341,6 +341,7 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
         to_take_over: 0,
         refused: 0,
         gateway_clock_ahead_ms: None,
+        mqtt: Vec::new(),
         replaced_since: None,
         left_unrecorded: None,
         last_backup: None,

@@ -131,6 +131,12 @@ fn all() -> Vec<Happening> {
         Happening::Storage { health: StoreHealth::Failing, damaged: Some("samples".into()) },
         Happening::Replaced { since: "2026-01-01T00:00:00.000Z".into() },
         Happening::TookOver { by: By::program("a test") },
+        Happening::Mqtt {
+            broker: "mqtt://a:1".into(),
+            topics: "ward".into(),
+            connected: true,
+            trouble: None,
+        },
         Happening::KeyRotated {},
         Happening::Provisioning(Provisioning::new(
             ProvisioningStep::ProvisioningModeEntered,

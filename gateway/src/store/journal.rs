@@ -136,12 +136,34 @@ impl View<'_> {
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn reader(&self, reader: &str, stream: Stream) -> Result<u64, StoreError> {
-        let cursor = self.first(
+        Ok(self.known_reader(reader, stream)?.unwrap_or_default())
+    }
+
+    fn known_reader(&self, reader: &str, stream: Stream) -> Result<Option<u64>, StoreError> {
+        self.first(
             "SELECT cursor FROM readers WHERE doctor = ?1 AND reader = ?2 AND stream = ?3",
             params![Text(self.doctor), reader, stream.name()],
             |row| unsigned(row, "cursor"),
-        )?;
-        Ok(cursor.unwrap_or_default())
+        )
+    }
+
+    /// The highest number that a stream has given.
+    pub(crate) fn end_of(&self, stream: Stream) -> Result<u64, StoreError> {
+        Ok(match stream {
+            Stream::Journal => {
+                let sql = "SELECT max(coalesce((SELECT max(n) FROM journal), 0), coalesce((SELECT max(n) FROM audit), 0)) AS n";
+                self.first(sql, [], |row| unsigned(row, "n"))?.unwrap_or_default()
+            }
+            Stream::Samples => self.last_cursor()?,
+        })
+    }
+
+    /// About how many samples were stored after a cursor. The numbers that the last restore skipped are not counted.
+    pub(crate) fn waiting_after(&self, cursor: u64) -> Result<u64, StoreError> {
+        let sql = "SELECT max(0, given - max(?1, coalesce((SELECT run FROM files WHERE run <= given ORDER BY run DESC LIMIT 1), 0),
+                              coalesce((SELECT max(cursor) FROM recent WHERE cursor <= given), 0))) AS skipped FROM in_files";
+        let skipped = self.first(sql, [integer(cursor)], |row| unsigned(row, "skipped"))?.unwrap_or_default();
+        Ok(self.last_cursor()?.saturating_sub(cursor + skipped))
     }
 }
 
@@ -204,18 +226,20 @@ impl Ledger<'_> {
         if last.is_some_and(|last| last.happening == *happening) { Ok(()) } else { self.note(happening, now) }
     }
 
+    /// How far a reader has come; a new one begins at the stream's end.
+    pub(crate) fn join(&self, reader: &str, stream: Stream) -> Result<u64, StoreError> {
+        let end = self.end_of(stream)?;
+        let cursor = self.known_reader(reader, stream)?.map_or(end, |known| known.min(end));
+        self.advance(reader, stream, cursor)?;
+        Ok(cursor)
+    }
+
     /// A reader has dealt with all up to this number.
     ///
     /// # Errors
     /// [`StoreError::NoSuchRow`] if there was none yet: the reader would miss all until then.
     pub fn advance(&self, reader: &str, stream: Stream, cursor: u64) -> Result<(), StoreError> {
-        let last = match stream {
-            Stream::Journal => {
-                let sql = "SELECT max(coalesce((SELECT max(n) FROM journal), 0), coalesce((SELECT max(n) FROM audit), 0)) AS n";
-                self.first(sql, [], |row| unsigned(row, "n"))?.unwrap_or_default()
-            }
-            Stream::Samples => self.last_cursor()?,
-        };
+        let last = self.end_of(stream)?;
         if cursor > last {
             return Err(StoreError::NoSuchRow { cursor, last });
         }

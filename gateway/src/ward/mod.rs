@@ -11,6 +11,7 @@
 //! - a device that shows a code is taken: `provisioning`; then its `certificates`, and its connection and reset: `devices`
 //! - old devices, which have no login: `legacy`
 //! - who works here, and who is on duty: [`staff`]
+//! - how bridges stand with their MQTT `brokers`
 //! - the store's housekeeping: `upkeep`
 //! - how everything stands: `picture`, from `beds`
 //! - what needs somebody, and who takes it: `watching` and [`answering`], with [`alarms`], `heart` and `help`
@@ -23,6 +24,7 @@ pub mod alarms;
 pub mod alerts;
 pub mod answering;
 mod beds;
+mod brokers;
 mod certificates;
 mod chart;
 pub(crate) mod clocks;
@@ -100,7 +102,7 @@ use self::{
     roster::Roster,
     staff::Staff,
     unwritten::Unwritten,
-    view::{ClinicView, RefusalView},
+    view::{ClinicView, MqttStatus, RefusalView},
     watching::Watching,
 };
 use crate::{
@@ -141,6 +143,7 @@ struct State {
     links: BTreeMap<ClientId, Link>,
     certificates: Certificates,
     legacy: Legacy,
+    brokers: Vec<MqttStatus>,
     clocks: Clocks,
     lives: Lives,
     /// Those whose upload is overdue, and was told to be.
@@ -203,6 +206,7 @@ impl Ward {
             links: BTreeMap::new(),
             certificates: Certificates::default(),
             legacy: Legacy::default(),
+            brokers: Vec::new(),
             clocks: Clocks::default(),
             lives: Lives::FIRST,
             overdue: BTreeSet::new(),

@@ -250,6 +250,7 @@ impl Ward {
             worries: Vec::new(),
             certificates_ending: state.certificates.ending,
             legacy: state.legacy_status(paired, now.mono),
+            mqtt: state.brokers.clone(),
             web: None,
             web_trouble: None,
             pid: 0,

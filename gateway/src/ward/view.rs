@@ -3,6 +3,7 @@
 mod alarms;
 mod backup;
 mod legacy;
+mod mqtt;
 mod news2;
 mod pages;
 mod patients;
@@ -24,6 +25,7 @@ pub use self::{
     alarms::{AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView},
     backup::{BackupView, CopyProgress, RecoveryKeyView},
     legacy::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus},
+    mqtt::MqttStatus,
     news2::{News2View, ObservedView, PartView, Trend},
     pages::PagesView,
     patients::{ClinicView, PatientView, PersonView, Reading, SignTrend, TrendView, Without},
@@ -424,6 +426,9 @@ pub struct Status {
     /// The port for old devices; absent: there is none, and no patient has such a device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub legacy: Option<LegacyStatus>,
+    /// The MQTT brokers of the settings.
+    #[serde(default)]
+    pub mqtt: Vec<MqttStatus>,
     /// Where browsers of this machine find the ward; null: they are not served.
     #[serde(default)]
     pub web: Option<String>,
@@ -522,6 +527,7 @@ impl Status {
             .chain(self.load.worries())
             .chain(self.legacy.iter().flat_map(LegacyStatus::worries))
             .chain(backup)
+            .chain(self.mqtt.iter().filter_map(MqttStatus::worry))
             .chain(self.web_trouble.clone())
             .chain(certificates)
             .collect()

@@ -51,7 +51,7 @@ fn is_hung_up_on(mut stream: &TcpStream) {
 }
 
 /// The box sends at its own pace until this is dropped.
-fn sending(pico: PicoBox, temperature: &'static str) -> mpsc::Sender<()> {
+pub(crate) fn sending(pico: PicoBox, temperature: &'static str) -> mpsc::Sender<()> {
     let (on, off) = mpsc::channel();
     thread::spawn(move || {
         let due = (0..).take_while(|_| off.recv_timeout(pico::PERIOD) == Err(RecvTimeoutError::Timeout));

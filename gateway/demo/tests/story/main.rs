@@ -27,6 +27,7 @@ mod hostile;
 mod journal;
 mod legacy;
 mod lives;
+mod mqtt;
 mod night;
 mod pairing;
 mod pico;

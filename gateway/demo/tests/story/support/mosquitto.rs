@@ -1,0 +1,153 @@
+//! A real broker behind a door. The door keeps its port while the broker is dead, lets subscribers in before the gateway, and can
+//! break in the middle of a message.
+
+use std::{
+    fs,
+    io::{self, Read},
+    net::{Shutdown, TcpListener},
+    os::unix::net::UnixStream,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    thread,
+};
+
+use serde_json::Value;
+
+use super::{Program, Spot};
+
+pub(crate) struct Mosquitto {
+    process: Option<Program>,
+    pub(crate) spot: Spot,
+    pub(crate) port: u16,
+    program: PathBuf,
+    /// Bytes after which a new connection breaks.
+    lets_through: Arc<AtomicU64>,
+}
+
+impl Mosquitto {
+    /// One that takes everybody, if it is installed. Its door is shut.
+    #[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+    pub(crate) fn new() -> Option<Self> {
+        let folders = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin";
+        let find =
+            |name| std::env::split_paths(&folders).map(|folder| folder.join(name)).find(|file| file.exists());
+        let Some((program, _)) = find("mosquitto").zip(find("mosquitto_sub")) else {
+            eprintln!("SKIP: mosquitto and mosquitto-clients are not installed");
+            return None;
+        };
+        let (spot, door) = (Spot::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+        let (port, inside) = (door.local_addr().unwrap().port(), spot.path().join("gateways"));
+        let lets_through = Arc::new(AtomicU64::new(0));
+        let limit = Arc::clone(&lets_through);
+        thread::spawn(move || {
+            for client in door.incoming().map_while(Result::ok) {
+                let limit @ 1.. = limit.load(Ordering::SeqCst) else { continue };
+                let Ok(broker) = UnixStream::connect(&inside) else { continue };
+                let (from, mut to) = (client.try_clone().unwrap(), broker.try_clone().unwrap());
+                thread::spawn(move || {
+                    carry(&mut (&from).take(limit), &mut to);
+                    to.shutdown(Shutdown::Write).ok();
+                    // A socket that is closed unread would take the broker's last word with it.
+                    carry(&mut &from, &mut io::sink());
+                });
+                thread::spawn(move || {
+                    carry(&mut &broker, &mut &client);
+                    client.shutdown(Shutdown::Write).ok();
+                });
+            }
+        });
+        let mut broker = Self { process: None, spot, port, program, lets_through };
+        broker.start("allow_anonymous true");
+        Some(broker)
+    }
+
+    /// Starts it anew with nothing remembered and its door shut; `settings` are those of the listener behind the door.
+    pub(crate) fn start(&mut self, settings: &str) {
+        self.kill();
+        let all = format!(
+            "user root\nper_listener_settings true\nmax_queued_messages 100000\nlog_type error\nlog_type information\n\
+             log_type subscribe\nlistener 0 subscribers\nallow_anonymous true\nlistener 0 gateways\n{settings}\n"
+        );
+        fs::write(self.spot.path().join("settings"), all).unwrap();
+        let process =
+            self.here("sh", &["-c", "exec \"$0\" -c settings 2>&1", self.program.to_str().unwrap()]);
+        process.wait_for("that it runs", |line| text(line).ends_with(" running"));
+        self.process = Some(process);
+    }
+
+    pub(crate) fn kill(&mut self) {
+        self.open_for(0);
+        self.process = None;
+    }
+
+    /// Starts a program in its folder.
+    pub(crate) fn here(&self, program: &str, arguments: &[&str]) -> Program {
+        let mut command = self.spot.command(program, arguments);
+        command.current_dir(self.spot.path());
+        Program::start(command, None)
+    }
+
+    pub(crate) fn open(&self) {
+        self.open_for(u64::MAX);
+    }
+
+    pub(crate) fn open_for(&self, bytes: u64) {
+        self.lets_through.store(bytes, Ordering::SeqCst);
+    }
+
+    /// Its `[[mqtt]]`.
+    pub(crate) fn settings(&self, topics: &str) -> String {
+        format!(
+            "\n[[mqtt]]\nbroker = 'mqtt://127.0.0.1:{}'\nallow_plain = true\ntopics = '{topics}'\n",
+            self.port
+        )
+    }
+
+    pub(crate) fn subscribe(&self, filter: &str) -> Subscriber {
+        let line = format!("--unix subscribers -V 5 --retain-as-published -q 1 -F %t|%p|q%q|r%r -t {filter}");
+        let subscriber = self.here("mosquitto_sub", &line.split(' ').collect::<Vec<_>>());
+        self.process.as_ref().unwrap().wait_for(filter, |line| text(line).ends_with(&format!(" 1 {filter}")));
+        Subscriber(subscriber)
+    }
+}
+
+/// Until either end is gone.
+fn carry(from: &mut dyn Read, to: &mut dyn io::Write) {
+    io::copy(from, to).ok();
+}
+
+/// Its lines are `topic|payload|q0|r0`, as they were published.
+pub(crate) struct Subscriber(Program);
+
+impl Subscriber {
+    /// Waits for a further line that has this in it; gives all lines so far.
+    #[track_caller]
+    pub(crate) fn until(&self, part: &str) -> Vec<String> {
+        self.0.wait_for(part, |line| text(line).contains(part));
+        self.lines(0)
+    }
+
+    /// All lines, once there are so many.
+    #[track_caller]
+    pub(crate) fn lines(&self, count: usize) -> Vec<String> {
+        self.0.wait_until(&format!("{count} lines"), |lines| {
+            (lines.len() >= count).then(|| lines.iter().map(|line| text(line).to_owned()).collect())
+        })
+    }
+
+    /// Waits for a further message under this topic that has all that `wanted` has.
+    #[track_caller]
+    pub(crate) fn json(&self, topic: &str, wanted: &Value) -> Value {
+        let payload =
+            |line: &Value| serde_json::from_str(text(line).strip_prefix(topic)?.split('|').nth(1)?).ok();
+        let is_it = |line: &Value| payload(line).is_some_and(|payload| super::fits(&payload, wanted));
+        payload(&self.0.wait_for(&format!("{topic} {wanted}"), is_it)).unwrap()
+    }
+}
+
+fn text(line: &Value) -> &str {
+    line.as_str().unwrap_or_default()
+}

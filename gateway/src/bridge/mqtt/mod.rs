@@ -1,0 +1,196 @@
+//! The bridge to an MQTT broker. The store is its only queue: a cursor moves over what the broker has confirmed.
+//!
+//! Here: the cursor, calling again, and how it stands. `session` says what goes out when, `link` how, and `pico`, `tree` and
+//! `discovery` under which topics.
+
+mod discovery;
+mod link;
+mod pico;
+mod session;
+pub mod settings;
+mod tree;
+mod trouble;
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use tokio::{
+    sync::{Mutex, watch},
+    time::{Instant, sleep, timeout},
+};
+
+use self::{
+    link::Link,
+    session::Session,
+    settings::{Broker, Topics},
+    tree::Tree,
+    trouble::Trouble,
+};
+use crate::{
+    store::{StoreError, journal::Stream},
+    ward::Ward,
+};
+
+/// Between two calls of a broker; it doubles up to the longest.
+const FIRST_PAUSE: Duration = Duration::from_millis(500);
+const LONGEST_PAUSE: Duration = Duration::from_secs(8);
+/// After a connection that held so long, pauses are short again.
+const STEADY: Duration = Duration::from_secs(60);
+/// How often at most the cursor is written. What was confirmed since comes again after a crash.
+const KEPT_EVERY: Duration = Duration::from_secs(1);
+/// How long a gateway that stops waits for the broker, and then for the disk.
+const FAREWELL: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Cursors {
+    samples: u64,
+    journal: u64,
+}
+
+/// One `[[mqtt]]`.
+#[derive(Debug)]
+pub(crate) struct Bridge {
+    ward: Arc<Ward>,
+    broker: Broker,
+    /// Its name among the store's readers.
+    reader: String,
+    /// Its place in the ward's status.
+    place: usize,
+    confirmed: watch::Sender<Cursors>,
+    stopping: AtomicBool,
+    /// Held while the broker is connected.
+    in_session: Mutex<()>,
+}
+
+impl Bridge {
+    /// Finds where it was, or writes down that it begins now. The broker is not called yet.
+    pub(crate) async fn open(ward: &Arc<Ward>, broker: Broker) -> Result<Arc<Self>, StoreError> {
+        // `gateway follow` takes no name with a tab.
+        let reader = format!("mqtt\t{}\t{}", broker.url, broker.topics.name());
+        let name = reader.clone();
+        let cursors = ward.store().write(move |ledger| {
+            Ok(Cursors {
+                samples: ledger.join(&name, Stream::Samples)?,
+                journal: ledger.join(&name, Stream::Journal)?,
+            })
+        });
+        let bridge = Self {
+            confirmed: watch::Sender::new(cursors.await?),
+            ward: Arc::clone(ward),
+            place: ward.add_broker(&broker.url, broker.topics.name()),
+            broker,
+            reader,
+            stopping: AtomicBool::new(false),
+            in_session: Mutex::default(),
+        };
+        bridge.count_behind().await;
+        Ok(Arc::new(bridge))
+    }
+
+    /// Never returns.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let kept = *self.confirmed.borrow();
+        tokio::join!(self.keep_books(kept), Box::pin(self.keep_calling()));
+    }
+
+    /// Lets the stretch that is on its way be confirmed, says goodbye, and writes the cursor.
+    pub(crate) async fn stop(&self) {
+        self.stopping.store(true, Ordering::SeqCst);
+        let ended = timeout(FAREWELL, self.in_session.lock()).await;
+        let kept = timeout(FAREWELL, self.keep_cursors()).await;
+        if ended.is_err() || !matches!(kept, Ok(Ok(_))) {
+            tracing::warn!("{} may get its last messages again after the next start", self.broker.url);
+        }
+    }
+
+    async fn keep_calling(&self) {
+        let mut tree = Tree::new(self.broker.topics, self.ward.identity());
+        let mut pause = FIRST_PAUSE;
+        while !self.is_stopping() {
+            let began = Instant::now();
+            if let Err(trouble) = self.call(tree.as_mut()).await {
+                self.tell(false, Some(trouble.to_string()));
+            }
+            if began.elapsed() >= STEADY {
+                pause = FIRST_PAUSE;
+            }
+            sleep(pause).await;
+            pause = LONGEST_PAUSE.min(2 * pause);
+        }
+    }
+
+    async fn call(&self, mut tree: Option<&mut Tree>) -> Result<(), Trouble> {
+        self.refuse_if_replaced()?;
+        // Always the same, so that the broker ends a connection that was left behind before its will can undo `online`.
+        let hash =
+            crypto::sha256("mqtt client", &[self.ward.identity().gateway.as_bytes(), self.reader.as_bytes()]);
+        // Every broker must take 23 letters and digits.
+        let id = format!("vitalward{:.14}", hex::encode(hash));
+        let link = Link::open(&self.broker, &id, tree.as_deref_mut().map(Tree::begin)).await?;
+        let _in_session = self.in_session.lock().await;
+        Session::new(self, link, tree).run().await
+    }
+
+    /// Beside the session, which so never waits for a commit.
+    async fn keep_books(&self, mut kept: Cursors) {
+        let (mut commits, mut confirmed) = (self.ward.store().commits(), self.confirmed.subscribe());
+        loop {
+            if *confirmed.borrow_and_update() != kept {
+                match self.keep_cursors().await {
+                    Ok(written) => kept = written,
+                    // The store tells people of its disk.
+                    Err(_) => confirmed.mark_changed(),
+                }
+            }
+            commits.mark_unchanged();
+            self.count_behind().await;
+            sleep(KEPT_EVERY).await;
+            tokio::select! {
+                Ok(()) = commits.changed() => {}
+                _ = confirmed.changed() => {}
+            }
+        }
+    }
+
+    async fn keep_cursors(&self) -> Result<Cursors, StoreError> {
+        let (reader, confirmed) = (self.reader.clone(), self.confirmed.subscribe());
+        let kept = self.ward.store().write(move |ledger| {
+            let cursors = *confirmed.borrow();
+            ledger.advance(&reader, Stream::Samples, cursors.samples)?;
+            ledger.advance(&reader, Stream::Journal, cursors.journal)?;
+            Ok(cursors)
+        });
+        kept.await
+    }
+
+    async fn count_behind(&self) {
+        let done = self.confirmed.borrow().samples;
+        if self.follows_samples()
+            && let Ok(behind) = self.ward.store().read(move |view| view.waiting_after(done)).await
+        {
+            self.ward.broker_is_behind(self.place, behind);
+        }
+    }
+
+    /// Home Assistant dates by arrival, so it gets no past.
+    fn follows_samples(&self) -> bool {
+        self.broker.topics != Topics::HomeAssistant
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::SeqCst)
+    }
+
+    fn refuse_if_replaced(&self) -> Result<(), Trouble> {
+        if self.ward.replaced_since().is_some() { Err(Trouble::Replaced) } else { Ok(()) }
+    }
+
+    fn tell(&self, connected: bool, trouble: Option<String>) {
+        self.ward.broker_stands(self.place, connected, trouble);
+    }
+}
