@@ -131,9 +131,10 @@ test("a bed's past is read by pointing, enlarged by dragging, and a table; the h
   const hour = await shown();
   await area.scrollIntoViewIfNeeded();
   const { x, y, width } = await area.boundingBox();
+  // A pixel is 3 s, and the ward may be only a few of them old.
+  let tries = 0;
   await until("values where somebody points", async () => {
-    await page.mouse.move(x + width - 12, y + 40);
-    await page.mouse.move(x + width - 10, y + 40);
+    await page.mouse.move(x + width - 5 - (tries++ % 8), y + 40);
     return /HR \d+/.test(await said.textContent());
   });
   await page.mouse.move(x + width / 2, y + 40);
