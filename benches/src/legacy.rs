@@ -1,6 +1,8 @@
 //! Old devices against a real gateway in this process, and against a bare loop. This thread is the devices; the time of all others is
 //! the server's.
 
+#![expect(clippy::disallowed_methods, reason = "devices keep their pace on a thread that has no runtime")]
+
 use std::{
     fs,
     io::{BufRead, BufReader, Write},

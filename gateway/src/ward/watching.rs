@@ -416,7 +416,9 @@ impl State {
             .map_or(&[][..], |patient| self.worn_by(patient))
             .iter()
             .map(|worn| worn.device);
-        let here = |device: &DeviceId| self.roster.session(&ClientId::Wearable(*device)).is_some();
+        let here = |device: &DeviceId| {
+            !self.legacy.has(*device) && self.roster.session(&ClientId::Wearable(*device)).is_some()
+        };
         let Some(device) = alarm.device.into_iter().chain(worn).find(here) else { return };
         let request = WaveformRequest { signal: Signal::ECG, seconds: ecg::SECONDS };
         let by = By::program(&format!("alarm {}", alarm.number));

@@ -65,7 +65,8 @@ impl Key {
     /// Whether it is one that boxes come with, or like them one character throughout: everybody knows it.
     #[must_use]
     pub fn is_sample(&self) -> bool {
-        *self.secret == *b"1234567890123456" || *self.secret == [self.secret[0]; 16]
+        let [first, ..] = *self.secret;
+        [*b"1234567890123456", [first; 16]].contains(&self.secret)
     }
 
     /// Whether a record that begins with this block is under this key.

@@ -14,6 +14,7 @@ use pico::{Decoder, Replays, record::BadRecord};
 use protocol::{
     id::{DeviceId, Seq, WearableName},
     message::{Farewell, Instruction},
+    reading::Method,
     time::Monotonic,
     vitals::{MAX_SAMPLES, Sample, SampleTime},
 };
@@ -254,7 +255,7 @@ impl Device {
             if let Outbound::Instruction(Instruction::Waveform(request)) = order
                 && let Some(none) = session.wave.ask(request, now)
             {
-                self.ward.tell_waveform(self.id, &none, None);
+                self.ward.tell_waveform(self.id, &none, Some(Method::INSECURE_LINK));
             }
         }
         let admitted = &session.admitted;

@@ -14,6 +14,8 @@ use super::saving::Received;
 
 /// Over so long it is measured how fast a device sends: none says it.
 const MEASURED_MS: u64 = 5_000;
+/// A longer pause is the network's, not the device's pace.
+const PAUSE_MS: u64 = 1_500;
 
 /// The wave of one session.
 #[derive(Debug)]
@@ -23,6 +25,8 @@ pub(super) struct Wave {
     rate_millihertz: u32,
     /// Time and number of the record since which the rate is being measured.
     since: Option<(u64, u64)>,
+    /// When the last record came.
+    last: u64,
 }
 
 impl Wave {
@@ -32,6 +36,7 @@ impl Wave {
             wanted_until: Monotonic(0),
             rate_millihertz: 1_000_000_000 / PERIOD.subsec_micros(),
             since: None,
+            last: 0,
         }
     }
 
@@ -50,6 +55,9 @@ impl Wave {
     /// Takes the next records; their piece of the wave, if somebody waits for it.
     pub(super) fn hear(&mut self, records: &[Received], now: Monotonic) -> Option<Waveform> {
         let (at, seq) = records.last().map(|last| (last.at.since_boot_ms, last.seq.0))?;
+        if at - std::mem::replace(&mut self.last, at) > PAUSE_MS {
+            self.since = None;
+        }
         let (since, first) = *self.since.get_or_insert((at, seq));
         if at - since >= MEASURED_MS {
             let measured = u32::try_from((seq - first) * 1_000_000 / (at - since)).unwrap_or(u32::MAX).max(1);

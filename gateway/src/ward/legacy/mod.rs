@@ -283,7 +283,7 @@ impl Ward {
         });
         if let Some(assigned) = assigned.await?? {
             self.with_alarms(|state, now| {
-                state.put_on(patient, device.id, Some(device.name.to_string()), now)
+                state.put_on(patient, device.id, Some(device.name.to_string()), now);
             });
             self.publish(assigned);
             self.state().legacy.known.send_modify(|_| ());
