@@ -9,7 +9,7 @@ use tokio::{
     net::TcpStream,
     time::{Instant, sleep_until, timeout},
 };
-use tokio_rustls::TlsConnector;
+use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use super::{settings::Broker, trouble::Trouble};
 
@@ -24,8 +24,23 @@ const ENOUGH: usize = 128 << 10;
 /// Longest packet that is read; a broker has only confirmations to send.
 const MAX_ANSWER: usize = 16;
 
-trait Wire: AsyncRead + AsyncWrite + Unpin + Send {}
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Wire for T {}
+trait Wire: AsyncRead + AsyncWrite + Unpin + Send {
+    /// A broker may hold its further PUBACKs back until TCP has acknowledged the first, which would take 40 ms for each stretch.
+    fn acknowledge(&self);
+}
+
+impl Wire for TcpStream {
+    fn acknowledge(&self) {
+        #[cfg(target_os = "linux")]
+        self.set_quickack(true).ok();
+    }
+}
+
+impl Wire for TlsStream<TcpStream> {
+    fn acknowledge(&self) {
+        self.get_ref().0.acknowledge();
+    }
+}
 
 /// How a message is published.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -176,6 +191,7 @@ impl Link {
             if self.wire.read_buf(&mut self.unread).await? == 0 {
                 return Err(Trouble::HungUp);
             }
+            self.wire.acknowledge();
         }
     }
 }
