@@ -234,7 +234,17 @@ impl ConfigFile {
     pub fn read(path: &Path) -> Result<Self, Stop> {
         let wrong = |why: String| Stop::new(Exit::Configuration, format!("{}: {why}", path.display()));
         let text = file::read_text(path, MAX_FILE).map_err(|error| wrong(error.to_string()))?;
-        let mut read: Self = toml::from_str(&text).map_err(|error| wrong(error.to_string()))?;
+        let mut read: Self = toml::from_str(&text).map_err(|error| {
+            // Somebody may have written a broker's password into the line, and this goes to a log.
+            match error
+                .span()
+                .and_then(|span| text.get(..span.start))
+                .filter(|before| before.contains("mqtt"))
+            {
+                Some(before) => wrong(format!("line {}: {}", before.split('\n').count(), error.message())),
+                None => wrong(error.to_string()),
+            }
+        })?;
         // A service starts in another folder than whoever wrote this.
         let keys = read.legacy.iter_mut().flat_map(|legacy| &mut legacy.keys);
         for named in keys.chain(read.mqtt.iter_mut().flatten().flat_map(MqttSettings::files)) {

@@ -282,7 +282,8 @@ impl Ward {
         for Observed { patient, at, by, observation, score } in observed.into_iter().flatten() {
             // Devices may have measured these since, and nobody knows what.
             let is_old = |part: &Part| matches!(part, Part::Respiration | Part::SpO2 | Part::Pulse);
-            let old = Part::ALL.into_iter().filter(is_old).filter(|_| !state.worn_by(&patient).is_empty());
+            let is_measured = state.worn_by(&patient).iter().any(|worn| !state.legacy.has(worn.device));
+            let old = Part::ALL.into_iter().filter(is_old).filter(|_| is_measured);
             let Ok(signs) = observation.signs() else { continue };
             let signs = old.fold(signs, |signs, part| signs.with(part, None));
             let chart = state.charts.entry(patient).or_default();

@@ -350,6 +350,10 @@ impl State {
             }
         }
         let worn = self.watching.worn.entry(patient.clone()).or_default();
+        if worn.is_empty() && self.legacy.has(device) {
+            // If it never sends, it is missing since now.
+            self.watching.rested.insert(patient.clone(), now.mono);
+        }
         if !worn.iter().any(|worn| worn.device == device) {
             worn.push(Worn { device, name, was_here: false });
         }

@@ -11,6 +11,7 @@ use std::{
 use protocol::{
     credential::GatewayIdentity,
     id::PatientId,
+    reading::Method,
     time::UnixMillis,
     vitals::{Code, KnownQuantity},
 };
@@ -133,7 +134,12 @@ impl Tree {
 
 fn state(bed: &PatientView, now: UnixMillis) -> Value {
     let known = |one: &Reading| Some((KEYS.get(&one.quantity.code)?, reading(one, now)));
-    let alarm = |AlarmView { alarm, condition, priority, state, since, .. }: &AlarmView| json!({"alarm": alarm, "condition": condition, "priority": priority, "state": state, "since": since});
+    let alarm = |AlarmView { alarm, condition, priority, state, since, origin, .. }: &AlarmView| {
+        json!({
+            "alarm": alarm, "condition": condition, "priority": priority,
+            "state": state, "since": since, "origin": origin,
+        })
+    };
     json!({
         "patient": bed.id,
         "time": rfc3339(now),
@@ -148,6 +154,9 @@ fn state(bed: &PatientView, now: UnixMillis) -> Value {
 fn reading(reading: &Reading, now: UnixMillis) -> Value {
     let measured = match reading.quantity.measured() {
         _ if !reading.current => Err(Some("stale")),
+        _ if !reading.simulated && reading.origin == Some(Method::REPLAYED.to_string()) => {
+            Err(Some("replayed"))
+        }
         Some(measured) if measured.plausible => Ok(measured),
         Some(_) => Err(Some("implausible")),
         None => Err(reading.quantity.reason()),

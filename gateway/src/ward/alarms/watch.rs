@@ -166,6 +166,10 @@ impl Watch {
 
     /// Takes in what a device measured then; `limit`: for how long that is so. The signs of which there is, or was, something to be said.
     pub fn hear(&mut self, device: DeviceId, sample: &Sample, at: Monotonic, limit: Duration) -> Vec<Sign> {
+        let mut courses = self.devices.values().filter_map(|worn| worn.course(Sign::Temperature));
+        if is_replayed(sample) && courses.any(|course| course.alarm.is_some() || course.is_implausible) {
+            return Vec::new();
+        }
         let is_on_body = feels_body(sample) != Some(false);
         let mut notable = Vec::new();
         let has = |known: KnownQuantity| has(sample, known);
@@ -201,9 +205,6 @@ impl Watch {
                 let mut value = measured.value.to_f64();
                 if measured.method.is_insecure() && sign == Sign::Temperature {
                     value = median(&mut worn.raw, value);
-                }
-                if is_replayed(sample) {
-                    course.back = Held::default();
                 }
                 course.hear(Level::of(value), rule, witness, at);
             }

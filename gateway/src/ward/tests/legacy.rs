@@ -38,6 +38,7 @@ async fn hear(bed: &mut Bed, patient: &str, seconds: u32, tenths: i32, is_replay
 async fn noise_hides_no_fever_and_a_replay_ends_none_and_is_no_monitoring() {
     let mut bed = with_box("P002").await;
     assert_eq!(hear(&mut bed, "P002", 400, 395, false).await, [FEVER]);
+    assert!(hear(&mut bed, "P002", 100, 300, true).await.contains(&FEVER), "nor by the other limit");
     let replayed = hear(&mut bed, "P002", 400, 370, true).await;
     assert!(replayed.contains(&FEVER) && replayed.contains(&Condition::NoData), "{replayed:?}");
     assert_eq!(hear(&mut bed, "P002", 10, 370, false).await, []);
