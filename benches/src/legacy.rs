@@ -35,8 +35,8 @@ use tokio::{io::AsyncReadExt, net::TcpListener, runtime::Runtime};
 use crate::{clinic::Clinic, table};
 
 /// Of the table whose rows [`measure`] gives.
-pub const HEAD: &str = "| devices | records a second | stored | at the broker | all there after | CPU per record | bare TCP and AES | ratio | cores |\n\
-                        |---|---|---|---|---|---|---|---|---|";
+pub const HEAD: &str = "| devices | records a second | stored | at the broker | all there after | CPU per record | bare TCP and AES | ratio | cores | in files |\n\
+                        |---|---|---|---|---|---|---|---|---|---|";
 /// Longest wait for what is on its way.
 const PATIENCE: Duration = Duration::from_secs(120);
 const IV: &str = "0123456789abcdef";
@@ -190,14 +190,17 @@ pub fn measure(devices: u32, seconds: u32, has_bridge: bool) -> String {
     // Each record is moved into a file once, and that is part of what it costs.
     while !runtime.block_on(gateway.ward().compact()).unwrap().done {}
     let cpu = Clinic::cpu_time().saturating_sub(before);
+    let files = fs::read_dir(config.data_dir.join("samples")).unwrap();
+    let bytes: u64 = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();
     runtime.block_on(gateway.stop());
     format!(
-        "| {devices} | {:.0} | all {records} | {} | {:.1} s | {:.1?} | {bare:.1?} | {:.1} | {:.2} |",
+        "| {devices} | {:.0} | all {records} | {} | {:.1} s | {:.1?} | {bare:.1?} | {:.1} | {:.2} | {} B |",
         f64::from(records) / took.as_secs_f64(),
         if has_bridge { format!("all {messages} messages") } else { "no bridge".into() },
         after.as_secs_f64(),
         cpu / records,
         (cpu / records).div_duration_f64(bare),
         cpu.div_duration_f64(took),
+        bytes / u64::from(records),
     )
 }

@@ -56,7 +56,7 @@ function current(id, column) {
 exports.rows = () => [...devices.keys()].sort().map((id) =>
   Object.fromEntries([["Device", id], ...[...COLUMNS.values()].map((column) => [column, current(id, column) ?? "--"])]));
 
-/** The pulse signal by the number of its records: they come in bursts, and say no time. */
+/** The pulse signal by the number of its records: a backlog comes at once, and says no time. */
 exports.wave = () => (current(chosen, "Pulse V") ? wave.map((y, x) => ({ x, y })) : []);
 
 /** Which device the charts show. */

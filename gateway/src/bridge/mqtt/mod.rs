@@ -1,10 +1,11 @@
 //! The bridge to an MQTT broker. The store is its only queue: a cursor moves over what the broker has confirmed.
 //!
-//! Here: the cursor, calling again, and how it stands. `session` says what goes out when, `link` how, and `pico`, `tree` and
+//! Here: the cursor, calling again, and how it stands. `session` and `outbox` say what goes out when, `link` how, and `pico`, `tree` and
 //! `discovery` under which topics.
 
 mod discovery;
 mod link;
+mod outbox;
 mod pico;
 mod session;
 pub mod settings;
@@ -26,6 +27,7 @@ use tokio::{
 
 use self::{
     link::Link,
+    outbox::Outbox,
     session::Session,
     settings::{Broker, Topics},
     tree::Tree,
@@ -62,6 +64,8 @@ pub(crate) struct Bridge {
     /// Its place in the ward's status.
     place: usize,
     confirmed: watch::Sender<Cursors>,
+    /// The cursor of the last sample before this start.
+    started: u64,
     stopping: AtomicBool,
     /// Held while the broker is connected.
     in_session: Mutex<()>,
@@ -83,6 +87,7 @@ impl Bridge {
             confirmed: watch::Sender::new(cursors.await?),
             ward: Arc::clone(ward),
             place: ward.add_broker(&broker.url, broker.topics.name()),
+            started: ward.store().read(|view| view.end_of(Stream::Samples)).await?,
             broker,
             reader,
             stopping: AtomicBool::new(false),
@@ -110,10 +115,11 @@ impl Bridge {
 
     async fn keep_calling(&self) {
         let mut tree = Tree::new(self.broker.topics, self.ward.identity());
+        let mut outbox = Outbox::new(self.confirmed.borrow().samples, self.started);
         let mut pause = FIRST_PAUSE;
         while !self.is_stopping() {
             let began = Instant::now();
-            if let Err(trouble) = self.call(tree.as_mut()).await {
+            if let Err(trouble) = self.call(tree.as_mut(), &mut outbox).await {
                 self.tell(false, Some(trouble.to_string()));
             }
             if began.elapsed() >= STEADY {
@@ -124,7 +130,7 @@ impl Bridge {
         }
     }
 
-    async fn call(&self, mut tree: Option<&mut Tree>) -> Result<(), Trouble> {
+    async fn call(&self, mut tree: Option<&mut Tree>, outbox: &mut Outbox) -> Result<(), Trouble> {
         self.refuse_if_replaced()?;
         // Always the same, so that the broker ends a connection that was left behind before its will can undo `online`.
         let hash =
@@ -133,7 +139,7 @@ impl Bridge {
         let id = format!("vitalward{:.14}", hex::encode(hash));
         let link = Link::open(&self.broker, &id, tree.as_deref_mut().map(Tree::begin)).await?;
         let _in_session = self.in_session.lock().await;
-        Session::new(self, link, tree).run().await
+        Session::new(self, link, tree, outbox).run().await
     }
 
     /// Beside the session, which so never waits for a commit.

@@ -1,17 +1,15 @@
 //! The topics of the old boxes' own server: one for each value, whose payload is the bare number.
 
-use std::collections::{HashMap, hash_map::Entry};
-
 use protocol::{
-    id::{BootId, DeviceId, WearableName},
-    vitals::KnownQuantity,
+    id::WearableName,
+    vitals::{KnownQuantity, Sample},
 };
 
 use super::{
     link::{Delivery, Link},
     settings::Broker,
 };
-use crate::store::{StoreError, View, legacy::LegacyConnection, vitals::StoredSample};
+use crate::store::legacy::LegacyConnection;
 
 /// In the order in which they are published. Those with a slash in front have it only in the `//` form.
 const VALUES: [(&str, KnownQuantity); 7] = [
@@ -26,45 +24,24 @@ const VALUES: [(&str, KnownQuantity); 7] = [
 /// Addresses follow the first record of a connection, and then one of so many.
 const ADDRESSES_EVERY: u64 = 50;
 
-/// The connections on which some samples came; `None`: no old device's.
-#[derive(Debug, Default)]
-pub(super) struct Sources(HashMap<(DeviceId, BootId), Option<(WearableName, LegacyConnection)>>);
+/// An old device, and the connection on which a record came.
+pub(super) type Source = (WearableName, LegacyConnection);
 
-impl Sources {
-    pub(super) fn of(view: &View<'_>, samples: &[StoredSample]) -> Result<Self, StoreError> {
-        let mut sources = HashMap::new();
-        for StoredSample { device, sample, .. } in samples {
-            if let Entry::Vacant(unknown) = sources.entry((*device, sample.boot)) {
-                unknown.insert(view.legacy_connection(*device, sample.boot)?);
-            }
+pub(super) fn publish(link: &mut Link, broker: &Broker, (name, connection): &Source, sample: &Sample) {
+    let mut publish = |leaf: &str, payload: String| {
+        let leaf = if broker.double_slash { leaf } else { leaf.trim_start_matches('/') };
+        link.publish(["Pico/", name.as_str(), "/", leaf].concat(), payload, Delivery::Passing);
+    };
+    for (leaf, known) in &VALUES {
+        let quantity = sample.quantities.iter().find(|quantity| quantity.code == known.code);
+        if let Some(measured) = quantity.and_then(|quantity| quantity.reading.ok()) {
+            publish(leaf, measured.value.to_string());
         }
-        Ok(Self(sources))
     }
-
-    /// Publishes one of these samples, if it is an old device's.
-    pub(super) fn publish(
-        &self,
-        link: &mut Link,
-        broker: &Broker,
-        StoredSample { device, sample, .. }: &StoredSample,
-    ) {
-        let Some(Some((name, connection))) = self.0.get(&(*device, sample.boot)) else { return };
-        let mut publish = |leaf: &str, payload: String| {
-            let leaf = if broker.double_slash { leaf } else { leaf.trim_start_matches('/') };
-            link.publish(["Pico/", name.as_str(), "/", leaf].concat(), payload, Delivery::Passing);
-        };
-        for (leaf, known) in &VALUES {
-            let quantity = sample.quantities.iter().find(|quantity| quantity.code == known.code);
-            if let Some(measured) = quantity.and_then(|quantity| quantity.reading.ok()) {
-                publish(leaf, measured.value.to_string());
-            }
-        }
-        if broker.addresses && sample.seq.0.saturating_sub(connection.first.0).is_multiple_of(ADDRESSES_EVERY)
-        {
-            publish("Ip_address", connection.source.ip().to_canonical().to_string());
-            publish("Port_address", connection.source.port().to_string());
-            publish("Internal_Server/Ip_address", connection.server.ip().to_canonical().to_string());
-            publish("Internal_Server/Port_address", connection.server.port().to_string());
-        }
+    if broker.addresses && sample.seq.0.saturating_sub(connection.first.0).is_multiple_of(ADDRESSES_EVERY) {
+        publish("Ip_address", connection.source.ip().to_canonical().to_string());
+        publish("Port_address", connection.source.port().to_string());
+        publish("Internal_Server/Ip_address", connection.server.ip().to_canonical().to_string());
+        publish("Internal_Server/Port_address", connection.server.port().to_string());
     }
 }

@@ -1,8 +1,8 @@
 //! What a broker gets while it is connected. Journal, beds and samples take turns, so that no alarm waits behind a week of samples.
 
-use std::{collections::VecDeque, time::Duration};
+use std::time::Duration;
 
-use protocol::id::PatientId;
+use protocol::{id::PatientId, time::Monotonic};
 use tokio::{
     sync::{broadcast, watch},
     time::{Instant, sleep},
@@ -11,23 +11,19 @@ use tokio::{
 use super::{
     Bridge,
     link::Link,
-    pico::Sources,
-    settings::Topics,
+    outbox::{Outbox, Page},
+    pico,
     tree::{OFFLINE, ONLINE, Tree},
     trouble::Trouble,
 };
-use crate::{
-    happening::Happening,
-    store::{StoreError, View, journal::Stream, vitals::StoredSample},
-    ward::picture::AT_ONCE,
-};
+use crate::{happening::Happening, store::StoreError, ward::picture::AT_ONCE};
 
-/// Samples that are read at once, about a kilobyte each. A file of 100 000 is opened anew for each page, and other lists wait.
-const PAGE: u32 = 20_000;
 /// Samples or rows of the journal that are confirmed at once at most, and so may come twice after a cut.
 const STRETCH: u16 = 250;
 /// How often a bridge that has caught up looks for news; what is committed meanwhile shares a write.
 const REST: Duration = Duration::from_millis(100);
+/// The same while records wait for their moment: less than lies between two of a box.
+const SHORT_REST: Duration = Duration::from_millis(20);
 /// How often beds are told.
 const BEDS_EVERY: Duration = Duration::from_secs(5);
 /// How often at most, while alarms change.
@@ -35,34 +31,11 @@ const BEDS_SOON: Duration = Duration::from_secs(1);
 /// How soon samples that cannot be read are tried again.
 const AGAIN: Duration = Duration::from_secs(10);
 
-/// Samples that are read and not sent yet.
-#[derive(Default)]
-struct Page {
-    samples: VecDeque<StoredSample>,
-    sources: Sources,
-    /// The cursor after all of them; not every number has a sample.
-    end: u64,
-    has_more: bool,
-}
-
-impl Page {
-    fn read(view: &View<'_>, after: u64, limit: u32, topics: Topics) -> Result<Self, StoreError> {
-        let samples = view.outbox_after(after, limit)?;
-        let has_more = samples.len() >= limit as usize;
-        let end = match samples.last() {
-            Some(last) if has_more => last.cursor,
-            _ => view.end_of(Stream::Samples)?,
-        };
-        let sources = if topics == Topics::Pico { Sources::of(view, &samples)? } else { Sources::default() };
-        Ok(Self { samples: samples.into(), sources, end, has_more })
-    }
-}
-
 pub(super) struct Session<'a> {
     bridge: &'a Bridge,
     link: Link,
     tree: Option<&'a mut Tree>,
-    page: Page,
+    outbox: &'a mut Outbox,
     /// Each has changed when its stream may have more.
     new_samples: watch::Receiver<()>,
     new_rows: watch::Receiver<()>,
@@ -75,14 +48,19 @@ pub(super) struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    pub(super) fn new(bridge: &'a Bridge, link: Link, tree: Option<&'a mut Tree>) -> Self {
+    pub(super) fn new(
+        bridge: &'a Bridge,
+        link: Link,
+        tree: Option<&'a mut Tree>,
+        outbox: &'a mut Outbox,
+    ) -> Self {
         let mut commits = bridge.ward.store().commits();
         commits.mark_changed();
         Self {
             bridge,
             link,
             tree,
-            page: Page::default(),
+            outbox,
             new_samples: commits.clone(),
             new_rows: commits,
             happenings: bridge.ward.happenings(),
@@ -106,9 +84,10 @@ impl<'a> Session<'a> {
             // Not at the login: a broker may hang up on each first message.
             self.bridge.tell(true, self.unreadable.as_ref().map(|(error, _)| error.to_string()));
             if !more_rows && !more_samples {
-                self.link.during(sleep(REST)).await?;
+                self.link.during(sleep(if self.outbox.is_empty() { REST } else { SHORT_REST })).await?;
             }
         }
+        while self.outbox.has_holes() && self.samples().await? {}
         if let Some(tree) = self.tree {
             tree.status(&mut self.link, OFFLINE);
         }
@@ -187,34 +166,34 @@ impl<'a> Session<'a> {
         if !self.bridge.follows_samples() {
             return Ok(false);
         }
-        if self.page.samples.is_empty() {
-            if self.unreadable.is_some() || !(take_news(&mut self.new_samples) || self.page.has_more) {
-                return Ok(false);
+        let now = if self.bridge.is_stopping() { Monotonic(u64::MAX) } else { ward.now().mono };
+        if self.outbox.has_room(now)
+            && self.unreadable.is_none()
+            && (take_news(&mut self.new_samples) || self.outbox.has_more)
+        {
+            let (after, topics) = (self.outbox.end, broker.topics);
+            let read =
+                self.link.during(ward.store().list(move |view| Page::read(view, after, topics))).await?;
+            if let Some(page) = self.readable(read) {
+                self.outbox.take(page);
             }
-            // Little is read for a broker that has not taken anything yet.
-            let limit = if self.page.end == 0 { STRETCH.into() } else { PAGE };
-            let (after, topics) = (confirmed.borrow().samples, broker.topics);
-            let read = self
-                .link
-                .during(ward.store().list(move |view| Page::read(view, after, limit, topics)))
-                .await?;
-            let Some(page) = self.readable(read) else { return Ok(false) };
-            self.page = page;
         }
-        for _ in 0..STRETCH {
-            let Some(stored) = self.page.samples.pop_front() else { break };
-            match &self.tree {
-                Some(tree) => tree.sample(&mut self.link, &stored),
-                None => self.page.sources.publish(&mut self.link, broker, &stored),
+        let mut last = None;
+        for (stored, source) in self.outbox.due(now).take(STRETCH.into()) {
+            match (&self.tree, source) {
+                (Some(tree), _) => tree.sample(&mut self.link, stored),
+                (None, Some(source)) => pico::publish(&mut self.link, broker, source, &stored.sample),
+                (None, None) => {}
             }
+            last = Some(stored.cursor);
             if self.link.is_full() {
                 break;
             }
         }
         self.link.confirm().await?;
-        let done = self.page.samples.front().map_or(self.page.end, |next| next.cursor - 1);
+        let done = self.outbox.confirm(last, now);
         confirmed.send_if_modified(|cursors| std::mem::replace(&mut cursors.samples, done) != done);
-        Ok(self.page.has_more || !self.page.samples.is_empty())
+        Ok(self.outbox.due(now).next().is_some() || (last.is_some() && self.outbox.has_more))
     }
 }
 
