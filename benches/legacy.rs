@@ -7,14 +7,18 @@
 
 #![expect(clippy::print_stdout, reason = "the table is what this program is for")]
 
-use benches::legacy;
+use benches::{legacy, table};
 
 fn main() {
     let is_smoke = std::env::args().any(|argument| argument == "--test");
-    println!("{}", legacy::HEAD);
+    let mut table = format!("{}\n", legacy::HEAD);
     for (devices, has_bridge) in [(1_000, false), (100, true)] {
         // Long enough for samples to be moved into files, which begins each minute.
         let (devices, seconds) = if is_smoke { (devices / 100, 1) } else { (devices, 150) };
-        println!("{}", legacy::measure(devices, seconds, has_bridge));
+        table += &(legacy::measure(devices, seconds, has_bridge) + "\n");
+    }
+    print!("{table}");
+    if !is_smoke {
+        table::save("legacy", &table);
     }
 }

@@ -25,6 +25,7 @@ fn document(table: &Table) -> String {
         &cost_by_past(),
         &years_of_samples(),
         &alarms(),
+        &old_devices(),
         TABLES,
         &table.markdown(),
         &instructions(),
@@ -104,6 +105,16 @@ fn years_of_samples() -> String {
 what an old record costs whoever uses it.
 ";
     format!("{HEAD}\n{}", table::saved("years"))
+}
+
+fn old_devices() -> String {
+    const HEAD: &str = "\
+## Old devices
+
+`cargo bench -p benches --bench legacy`: [boxes](devices.md) send 19.3 records a second each for 150 s, on the same two cores as the gateway and mosquitto. CPU is the gateway's, moving the samples into
+files included; the bare loop reads and decrypts. No screen is open, and no backup runs.
+";
+    format!("{HEAD}\n{}", table::saved("legacy"))
 }
 
 fn alarms() -> String {
