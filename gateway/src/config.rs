@@ -235,6 +235,9 @@ impl ConfigFile {
         let wrong = |why: String| Stop::new(Exit::Configuration, format!("{}: {why}", path.display()));
         let text = file::read_text(path, MAX_FILE).map_err(|error| wrong(error.to_string()))?;
         let mut read: Self = toml::from_str(&text).map_err(|error| {
+            if text.lines().any(|line| line.trim() == "[mqtt]") {
+                return wrong("write [[mqtt]], with two brackets, once for each broker".into());
+            }
             // Somebody may have written a broker's password into the line, and this goes to a log.
             match error
                 .span()

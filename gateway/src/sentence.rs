@@ -311,8 +311,8 @@ impl Happening {
                 format!("thinned out or deleted, as is set: {}", several(*samples, "old sample")),
             ),
             Self::Mqtt { broker, topics, trouble, .. } => match trouble {
-                Some(why) => (Tone::Warning, format!("MQTT broker {broker} ({topics}): {why}")),
-                None => (Tone::Good, format!("MQTT broker {broker} ({topics}) is connected")),
+                Some(why) => (Tone::Warning, format!("trouble with MQTT broker {broker} ({topics}): {why}")),
+                None => (Tone::Good, format!("connected to MQTT broker {broker} ({topics})")),
             },
             Self::Replaced { since } => (Tone::Severe, replaced(since)),
             Self::TookOver { by } => (Tone::Warning, format!("this copy of the gateway took over, by {by}")),

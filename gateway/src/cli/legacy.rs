@@ -116,7 +116,7 @@ fn list(LegacyList { status, devices }: &LegacyList, called: &Called) -> String 
         "no keys yet; add some with: gateway legacy import DEVICES_KEYS.txt".into()
     } else {
         table(
-            ["DEVICE", "PATIENT", "CONNECTED", "RECORDS", "REPLAYED", "REFUSED", "KEY"],
+            ["DEVICE", "PATIENT", "CONNECTED", "RECORDS", "REPLAYED", "UNREADABLE", "KEY"],
             devices.iter().map(row),
         )
     };

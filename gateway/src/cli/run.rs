@@ -299,7 +299,7 @@ impl Start {
         let mut config = Config::new(self.id.clone(), self.data_dir.clone());
         if let Some(path) = &self.settings.config {
             let read = ConfigFile::read(path).and_then(|file| file.apply(&mut config));
-            read.map_err(|error| match self.is_changed {
+            read.map_err(|error| match self.is_changed || !self.data_dir.join(LAST_START).exists() {
                 true => error,
                 false => Stop::new(
                     Stop::exit_of(&error),

@@ -21,6 +21,7 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::legacy::SAMPLE_KEY_ADVICE;
 pub use self::{
     alarms::{AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView},
     backup::{BackupView, CopyProgress, RecoveryKeyView},

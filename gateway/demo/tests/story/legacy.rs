@@ -151,6 +151,8 @@ fn a_bad_record_is_counted_and_the_connection_goes_on() {
     let counted = json!({"records": 3, "refused": 2, "last_refusal": "Acel_z is missing"});
     assert!(fits(&ward.ask(&["legacy", "list"])["devices"][0], &counted));
     assert_eq!(ward.gateway().all(&json!({"event": "refused"})).len(), 1, "the journal is not flooded");
+    (0..20).for_each(|n| pico.send_json(&record("", n)));
+    assert!((0..500).any(|_| ward.ask(&["status"])["legacy"]["unreadable"] == json!(["box1"])));
 }
 
 #[test]
@@ -165,6 +167,10 @@ fn sample_keys_clear_text_and_a_device_too_many_are_refused_and_silent_strangers
         connect(0).write_all(sent.as_bytes()).unwrap();
         is_refused(&ward, words);
     }
+    ward.ask(&["legacy", "assign", "sample", "P001"]);
+    assert!(
+        ward.ask(&["status"])["worries"].to_string().contains("sample has a sample key and is not let in")
+    );
     let _silent: Vec<_> = (0..50).map(connect).collect();
     let pico = ward.pico(1);
     pico.send(0..1);

@@ -61,7 +61,12 @@ impl LegacyPort {
         places: usize,
         ward: &Arc<Ward>,
     ) -> Result<Option<Self>, Stop> {
-        let Some(wanted) = settings.listen else { return Ok(None) };
+        let Some(wanted) = settings.listen else {
+            if settings.keys.is_some() {
+                tracing::warn!("[legacy] has no listen, so no old device gets in");
+            }
+            return Ok(None);
+        };
         let refused = |error: std::io::Error| {
             let said = format!(
                 "[legacy] cannot listen on {wanted}: {error}; is that this machine's address, and is the old server stopped?"

@@ -32,13 +32,16 @@ use super::{
 use crate::{
     api::By,
     happening::{Happening, LegacyStep, Stay},
-    store::{Ledger, StoreError, legacy::LegacyDevice},
+    store::{Ledger, StoreError, clients::EnrolledClient, legacy::LegacyDevice},
 };
 
 /// For so long a refused connection is shown.
 const REFUSAL_SHOWN: Duration = Duration::from_secs(600);
 /// For so long a replay is an alarm.
 const REPLAY_SHOWN: Duration = Duration::from_secs(60);
+
+/// After so many bad records in a row it is no accident.
+const UNREADABLE: u64 = 20;
 
 /// All old devices, as the disk said last.
 pub(crate) type Known = Arc<BTreeMap<DeviceId, LegacyDevice>>;
@@ -60,6 +63,8 @@ pub(super) struct Legacy {
 struct Heard {
     source: Option<SocketAddr>,
     counts: Counts,
+    /// How many were refused when the last good record came.
+    refused_before_good: u64,
     replayed_at: Option<Monotonic>,
     /// When the journal last heard of a bad record, and that the device is nobody's.
     bad_told: Option<Monotonic>,
@@ -136,13 +141,23 @@ impl State {
             heard.source.is_some() && !given.contains(&ClientId::Wearable(**id))
         };
         let waiting = self.legacy.heard.iter().filter(waits).filter_map(|(id, _)| Some(&known.get(id)?.name));
-        let unheard = worn().filter(|client| {
+        let has_sample_key = |client: &&EnrolledClient| {
+            let ClientId::Wearable(id) = &client.id else { return false };
+            !self.legacy.allows_sample_keys
+                && known.get(id).and_then(|device| device.key.as_ref()).is_some_and(Key::is_sample)
+        };
+        let unreadable = self.legacy.heard.iter().filter(|(_, heard)| {
+            heard.source.is_some() && heard.counts.refused >= heard.refused_before_good + UNREADABLE
+        });
+        let unheard = worn().filter(|client| !has_sample_key(client)).filter(|client| {
             now > COMING_BACK && client.last_seen.is_none() && self.roster.session(&client.id).is_none()
         });
         let refused = self.legacy.refused.iter().rev().filter(|(at, ..)| now.since(*at) < REFUSAL_SHOWN);
         Some(LegacyStatus {
             listen: self.legacy.listen.map(|listen| listen.to_string()),
             waiting: waiting.collect::<BTreeSet<_>>().iter().map(ToString::to_string).collect(),
+            sample_keys: worn().filter(has_sample_key).map(name_of).collect(),
+            unreadable: unreadable.filter_map(|(id, _)| Some(known.get(id)?.name.to_string())).collect(),
             unheard: unheard.map(name_of).collect(),
             refused: refused.map(|(.., view)| view.clone()).collect(),
         })

@@ -21,7 +21,7 @@ use crate::{
         event::rfc3339,
         local,
         roster::{QUEUE, SessionHandle},
-        view::RefusalView,
+        view::{RefusalView, SAMPLE_KEY_ADVICE},
     },
 };
 
@@ -39,9 +39,7 @@ pub(crate) enum Refusal {
     Format,
     #[error("its key is unknown; put its line into a file of keys, then: gateway legacy import FILE")]
     UnknownKey,
-    #[error(
-        "{0} has a sample key, which everybody knows; give it its own and import that, or set allow_sample_keys = true"
-    )]
+    #[error("{0} has a sample key, which everybody knows; {SAMPLE_KEY_ADVICE}")]
     SampleKey(WearableName),
     #[error("{0} is sending from {1} already: a second device has its key, or somebody replays its records")]
     Second(WearableName, SocketAddr),
@@ -135,6 +133,9 @@ impl Ward {
                 legacy
                     .refused
                     .retain(|(_, from, why, _)| *from != source.ip() || matches!(why, Refusal::Second(..)));
+            }
+            if counts.records > heard.counts.records {
+                heard.refused_before_good = counts.refused;
             }
             if counts.replayed > heard.counts.replayed {
                 heard.replayed_at = Some(now);

@@ -4,6 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::RefusalView;
 
+/// What to do about a key that everybody knows.
+pub(crate) const SAMPLE_KEY_ADVICE: &str =
+    "give it its own and import that; or set allow_sample_keys = true, then `gateway stop` and start again";
+
 /// How the port for old devices stands.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct LegacyStatus {
@@ -13,6 +17,10 @@ pub struct LegacyStatus {
     pub waiting: Vec<String>,
     /// Devices that have sent nothing since they were given to their patient.
     pub unheard: Vec<String>,
+    /// Patients' devices that are not let in, because everybody knows their keys.
+    pub sample_keys: Vec<String>,
+    /// Devices that send nothing but records that cannot be read.
+    pub unreadable: Vec<String>,
     /// Connections that were refused in the last ten minutes, the newest first; each cause once for an address.
     pub refused: Vec<RefusalView>,
 }
@@ -40,9 +48,18 @@ impl LegacyStatus {
             )
         });
         let refused = self.refused.first().map(|RefusalView { source, reason, .. }| {
-            format!("an old device at {source}{} was refused: {reason}", more(self.refused.len()))
+            let others = if self.refused.len() > 1 { ". Others: gateway legacy list" } else { "" };
+            format!("an old device at {source} was refused: {reason}{others}")
         });
-        waiting.into_iter().chain(refused).chain(unheard).collect()
+        let sample = self.sample_keys.first().map(|name| {
+            let more = more(self.sample_keys.len());
+            format!("{name}{more} has a sample key and is not let in: {SAMPLE_KEY_ADVICE}")
+        });
+        let unreadable = self.unreadable.first().map(|name| {
+            let more = more(self.unreadable.len());
+            format!("no record of {name}{more} can be read: is a sensor broken, or its iv mistyped? See: gateway legacy list")
+        });
+        [waiting, sample, unreadable, refused, unheard].into_iter().flatten().collect()
     }
 }
 
