@@ -33,6 +33,7 @@ fn a_patient_who_calls_for_help_is_answered_by_a_named_person() {
     let alarm =
         json!({"event": "alarm", "condition": "help", "priority": "high", "with": "asked", "who": "Ann"});
     let number = ward.gateway().wait(&alarm)["alarm"].to_string();
+    ward.has_recorded(&alarm);
     ward.crash_and_restart();
     assert_eq!(ward.ask(&["alarms"])[0]["text"], "CALLS FOR HELP");
     ward.ask(&["alarm", "accept", &number, "--as", "Ann"]);

@@ -157,6 +157,12 @@ impl Ward {
         self.gateway.take().expect("the gateway runs")
     }
 
+    /// Waits until the journal has it: an alarm is told before the disk takes it.
+    #[track_caller]
+    pub(crate) fn has_recorded(&self, wanted: &Value) {
+        self.spot.start("gateway", &["follow", "--reader", "story", "--after", "0"]).wait(wanted);
+    }
+
     /// kill -9, and at once another.
     pub(crate) fn crash_and_restart(&mut self) {
         self.take_gateway().kill();
