@@ -248,7 +248,7 @@ impl Ward {
                     Ok(entries.map(EntryView::new).map(Row::Happened).collect::<Vec<_>>())
                 }
                 Stream::Samples => {
-                    Ok(view.outbox_after(after, limit.min(PAGE))?.iter().map(sample).collect())
+                    Ok(view.outbox_after(after, limit.min(PAGE))?.iter().map(Row::from).collect())
                 }
             });
             let rows = rows.await?;
@@ -259,8 +259,10 @@ impl Ward {
     }
 }
 
-fn sample(stored: &StoredSample) -> Row {
-    let StoredSample { cursor, patient, device, received, dated, sample } = stored;
-    let sample = SampleView::new(&device.to_string(), *received, sample, *dated);
-    Row::Sample { n: *cursor, patient: patient.to_string(), sample }
+impl From<&StoredSample> for Row {
+    fn from(stored: &StoredSample) -> Self {
+        let StoredSample { cursor, patient, device, received, dated, sample } = stored;
+        let sample = SampleView::new(&device.to_string(), *received, sample, *dated);
+        Self::Sample { n: *cursor, patient: patient.to_string(), sample }
+    }
 }

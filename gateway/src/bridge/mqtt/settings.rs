@@ -36,7 +36,7 @@ pub struct MqttSettings {
     ca: Option<PathBuf>,
     user: Option<String>,
     password_file: Option<PathBuf>,
-    /// Known only to be refused: the parser would print the line of an unknown key.
+    /// Known only to be refused with what to do instead.
     #[serde(default, rename = "password", deserialize_with = "is_there", skip_serializing)]
     has_password: bool,
     certificate: Option<PathBuf>,

@@ -27,7 +27,7 @@ use crate::{
     happening::{Happening, Stay},
     store::{journal::Entry, vitals::StoredSample},
     ward::{
-        event::{SampleView, rfc3339},
+        event::rfc3339,
         view::{AlarmView, PatientView, Reading, Row},
     },
 };
@@ -89,11 +89,8 @@ impl Tree {
 
     /// As `gateway follow` prints it.
     pub(super) fn sample(&self, link: &mut Link, stored: &StoredSample) {
-        let StoredSample { cursor, patient, device, received, dated, sample } = stored;
-        let sample = SampleView::new(&device.to_string(), *received, sample, *dated);
-        let row = Row::Sample { n: *cursor, patient: patient.to_string(), sample };
-        let topic = format!("{}/beds/{patient}/samples", self.root);
-        link.publish(topic, serde_json::to_vec(&row).unwrap_or_default(), Delivery::Queued);
+        let topic = format!("{}/beds/{}/samples", self.root, stored.patient);
+        link.publish(topic, serde_json::to_vec(&Row::from(stored)).unwrap_or_default(), Delivery::Queued);
     }
 
     pub(super) fn happened(&mut self, link: &mut Link, Entry { n, time, happening }: &Entry) {
