@@ -46,6 +46,8 @@ open_set! {
     INSECURE_LINK = 10, "insecure link";
     /// The same, and that device has sent these very values before.
     REPLAYED = 11, "insecure link, replayed";
+    /// Calculated by the gateway from other values of its sample.
+    CALCULATED = 12, "calculated";
 }
 
 impl Method {
@@ -77,6 +79,8 @@ open_set! {
     NO_BEAT = 7, "no beat";
     /// No samples.
     NO_SIGNAL = 8, "no signal";
+    /// A score lacks one of its inputs.
+    NO_SCORE = 9, "no score";
 }
 
 #[cfg(test)]
@@ -92,8 +96,8 @@ mod tests {
             ("ECG beats".into(), "method 200".into())
         );
         assert_eq!(
-            (Reason::FINGER_OFF.to_string(), Reason(9).to_string()),
-            ("finger off".into(), "reason 9".into())
+            (Reason::FINGER_OFF.to_string(), Reason(99).to_string()),
+            ("finger off".into(), "reason 99".into())
         );
     }
 

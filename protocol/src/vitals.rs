@@ -175,6 +175,24 @@ known! {
     RAW_PULSE = Mdc MDC_PRIVATE + 6, "raw pulse", "1", None;
     /// The wearer called for help on the device; only in the sample that was taken for it.
     CALL_FOR_HELP = Mdc MDC_PRIVATE + 11, "call for help", "1", None;
+    /// Upper blood pressure (MDC_PRESS_BLD_NONINV_SYS).
+    SYSTOLIC = Mdc 150_021, "systolic pressure", "mm[Hg]", None;
+    /// Lower blood pressure (MDC_PRESS_BLD_NONINV_DIA).
+    DIASTOLIC = Mdc 150_022, "diastolic pressure", "mm[Hg]", None;
+    /// Mean blood pressure (MDC_PRESS_BLD_NONINV_MEAN).
+    MEAN_PRESSURE = Mdc 150_023, "mean pressure", "mm[Hg]", None;
+    /// Carbon dioxide at the end of a breath (MDC_CONC_AWAY_CO2_ET).
+    ETCO2 = Mdc 151_708, "EtCO2", "mm[Hg]", None;
+    /// Oxygen in the air that is breathed in.
+    FIO2 = Loinc "3150-0", "FiO2", "%", Some((15.0, 100.0));
+    /// Leukocytes in the blood.
+    WHITE_CELLS = Loinc "6690-2", "white cells", "10*3/uL", None;
+    /// Lactate in serum or plasma.
+    LACTATE = Loinc "2524-7", "lactate", "mmol/L", None;
+    /// Glucose in the blood.
+    GLUCOSE = Loinc "2339-0", "glucose", "mg/dL", None;
+    /// How unusual a sample's values are together, 0 to 1. The gateway calculates it; no alarm goes by it.
+    ANOMALY_SCORE = Mdc MDC_PRIVATE + 12, "anomaly score", "1", Some((0.0, 1.0));
 }
 
 impl KnownQuantity {
@@ -415,9 +433,9 @@ mod tests {
     fn what_is_unknown_is_carried() {
         let value = Decimal { mantissa: 11, exponent: -1 };
         let measured = Measurement { value, quality: Some(0), method: Method(255), calibration: u16::MAX };
-        let lactate =
-            |reading| Quantity { code: Code::Loinc("2524-7".into()), unit: "mmol/L".into(), reading };
-        for unknown in [lactate(Ok(measured)), lactate(Err(Reason(255)))] {
+        let potassium =
+            |reading| Quantity { code: Code::Loinc("2823-3".into()), unit: "mmol/L".into(), reading };
+        for unknown in [potassium(Ok(measured)), potassium(Err(Reason(255)))] {
             assert!(unknown.is_plausible());
             let batch = received(vec![Sample { quantities: vec![unknown.clone()], ..sample(1) }]).unwrap();
             assert_eq!(batch.samples[0].quantities, [unknown]);

@@ -274,16 +274,11 @@ impl DataDir {
     /// [`DataDirError::Io`].
     pub fn write(&self, name: &str, bytes: &[u8]) -> Result<(), DataDirError> {
         let path = self.path.join(name);
-        let draft = self.path.join(format!("{name}.new"));
-        let written = (|| {
-            let mut file =
-                OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&draft)?;
-            file.write_all(bytes)?;
-            file.sync_all()?;
-            fs::rename(&draft, &path)?;
-            File::open(&self.path)?.sync_all()
-        })();
-        written.map_err(|source| DataDirError::Io { action: "write", path, source })
+        crate::file::write_private(&path, bytes).map_err(|source| DataDirError::Io {
+            action: "write",
+            path,
+            source,
+        })
     }
 }
 

@@ -3,7 +3,8 @@
 
 use std::{
     fs::File,
-    io::{self, BufRead, ErrorKind, Read},
+    io::{self, BufRead, ErrorKind, Read, Write},
+    os::unix::fs::OpenOptionsExt,
     path::Path,
 };
 
@@ -102,6 +103,25 @@ fn with_plain_ends(chars: impl Iterator<Item = char>, room: usize) -> String {
 fn not_text(line: usize) -> io::Error {
     let said = format!("line {line} is not UTF-8 text; save the file as UTF-8");
     io::Error::new(ErrorKind::InvalidData, said)
+}
+
+/// Writes a private file (0600) whole or not at all: a new file, synced, renamed over the old one.
+///
+/// # Errors
+/// The disk's; if something else than a file has that name.
+pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let path = path.canonicalize().or_else(|_| std::path::absolute(path))?;
+    if path.exists() && !path.is_file() {
+        return Err(io::Error::other("that is no file"));
+    }
+    let draft = path.with_added_extension("new");
+    // One that was left behind may be open to others.
+    std::fs::remove_file(&draft).ok();
+    let mut file = File::options().create_new(true).write(true).mode(0o600).open(&draft)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    std::fs::rename(&draft, &path)?;
+    File::open(path.with_file_name(""))?.sync_all()
 }
 
 #[cfg(test)]

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use mqtt::{Delivery, Link};
 use protocol::id::DoctorId;
 use serde_json::{Value, json};
 
-use super::{
-    link::{Delivery, Link},
-    tree::{KEYS, VALID_SECONDS},
-};
+use super::tree::{KEYS, VALID_SECONDS};
 use crate::ward::view::{PatientView, Reading};
 
 const ALARM: &str = "alarm";

@@ -1,16 +1,14 @@
 //! The bridge to an MQTT broker. The store is its only queue: a cursor moves over what the broker has confirmed.
 //!
-//! Here: the cursor, calling again, and how it stands. `session` and `outbox` say what goes out when, `link` how, and `pico`, `tree` and
+//! Here: the cursor, calling again, and how it stands. `session` and `outbox` say what goes out when, and `pico`, `tree` and
 //! `discovery` under which topics.
 
 mod discovery;
-mod link;
 mod outbox;
 mod pico;
 mod session;
 pub mod settings;
 mod tree;
-mod trouble;
 
 use std::{
     sync::{
@@ -20,18 +18,17 @@ use std::{
     time::Duration,
 };
 
+use mqtt::{Link, Trouble};
 use tokio::{
     sync::{Mutex, watch},
     time::{Instant, sleep, timeout},
 };
 
 use self::{
-    link::Link,
     outbox::Outbox,
     session::Session,
     settings::{Broker, Topics},
     tree::Tree,
-    trouble::Trouble,
 };
 use crate::{
     store::{StoreError, journal::Stream},
@@ -137,7 +134,7 @@ impl Bridge {
             crypto::sha256("mqtt client", &[self.ward.identity().gateway.as_bytes(), self.reader.as_bytes()]);
         // Every broker must take 23 letters and digits.
         let id = format!("vitalward{:.14}", hex::encode(hash));
-        let link = Link::open(&self.broker, &id, tree.as_deref_mut().map(Tree::begin)).await?;
+        let link = Link::open(&self.broker.login, &id, tree.as_deref_mut().map(Tree::begin)).await?;
         let _in_session = self.in_session.lock().await;
         Session::new(self, link, tree, outbox).run().await
     }
@@ -193,7 +190,11 @@ impl Bridge {
     }
 
     fn refuse_if_replaced(&self) -> Result<(), Trouble> {
-        if self.ward.replaced_since().is_some() { Err(Trouble::Replaced) } else { Ok(()) }
+        if self.ward.replaced_since().is_some() {
+            Err(Trouble::Local("this gateway is an old copy, and publishes nothing".into()))
+        } else {
+            Ok(())
+        }
     }
 
     fn tell(&self, connected: bool, trouble: Option<String>) {

@@ -1,14 +1,12 @@
 //! The topics of the old boxes' own server: one for each value, whose payload is the bare number.
 
+use mqtt::{Delivery, Link};
 use protocol::{
     id::WearableName,
     vitals::{KnownQuantity, Sample},
 };
 
-use super::{
-    link::{Delivery, Link},
-    settings::Broker,
-};
+use super::settings::Broker;
 use crate::store::legacy::LegacyConnection;
 
 /// In the order in which they are published. Those with a slash in front have it only in the `//` form.

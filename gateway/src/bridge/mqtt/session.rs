@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use mqtt::{Link, Trouble};
 use protocol::{id::PatientId, time::Monotonic};
 use tokio::{
     sync::{broadcast, watch},
@@ -10,11 +11,9 @@ use tokio::{
 
 use super::{
     Bridge,
-    link::Link,
     outbox::{Outbox, Page},
     pico,
     tree::{OFFLINE, ONLINE, Tree},
-    trouble::Trouble,
 };
 use crate::{happening::Happening, store::StoreError, ward::picture::AT_ONCE};
 

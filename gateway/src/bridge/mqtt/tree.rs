@@ -8,6 +8,7 @@ use std::{
     sync::LazyLock,
 };
 
+use mqtt::{Delivery, LastWill, Link, QoS};
 use protocol::{
     credential::GatewayIdentity,
     id::PatientId,
@@ -15,14 +16,9 @@ use protocol::{
     time::UnixMillis,
     vitals::{Code, KnownQuantity},
 };
-use rumqttc::{LastWill, QoS};
 use serde_json::{Value, json};
 
-use super::{
-    discovery::Discovery,
-    link::{Delivery, Link},
-    settings::Topics,
-};
+use super::{discovery::Discovery, settings::Topics};
 use crate::{
     happening::{Happening, Stay},
     store::{journal::Entry, vitals::StoredSample},

@@ -1,12 +1,13 @@
-//! Why a broker gets nothing, in words that somebody can act on.
+//! Why nothing passes a broker, in words that somebody can act on.
 
 use std::io::{self, ErrorKind};
 
 use rustls::{AlertDescription as Alert, CertificateError, Error as Tls};
 use thiserror::Error;
 
+/// Each speaks of the broker as "it".
 #[derive(Debug, Error)]
-pub(super) enum Trouble {
+pub enum Trouble {
     #[error("it cannot be reached ({0}); does it run, and are its name and port right?")]
     Unreachable(io::Error),
     #[error("it does not answer; see to the broker and the network")]
@@ -19,7 +20,7 @@ pub(super) enum Trouble {
     NoWelcome,
     #[error("what answers there is not as expected; check the port, and mqtt:// or mqtts://")]
     NoMqtt,
-    #[error("it refuses the login; mend user and password_file, then start the gateway again")]
+    #[error("it refuses the login; mend user and password_file")]
     Login,
     #[error("it refuses this client of MQTT 3.1.1 ({0:?}); its log says why")]
     Refused(rumqttc::ConnectReturnCode),
@@ -31,10 +32,15 @@ pub(super) enum Trouble {
     ItsCertificate(CertificateError),
     #[error("it wants a client certificate that it trusts; see to certificate and certificate_key")]
     OwnCertificate,
-    #[error("TLS fails ({0}); the gateway speaks TLS 1.3 only, so allow that at the broker")]
+    #[error("TLS fails ({0}); allow TLS 1.2 or 1.3 at the broker")]
     Tls(Tls),
-    #[error("this gateway is an old copy, and publishes nothing")]
-    Replaced,
+    #[error(
+        "it refuses the subscription, or its quality of service; let this client read these topics with QoS 1"
+    )]
+    Subscription,
+    /// The cause is on this side.
+    #[error("{0}")]
+    Local(String),
 }
 
 impl From<io::Error> for Trouble {

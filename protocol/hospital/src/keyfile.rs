@@ -1,0 +1,133 @@
+//! `device_keys.json` and `backend_keys.json`, which have one form: `{ID: {key, created_at, status, rotated_at?, revoked_at?}}`.
+
+use std::{collections::BTreeMap, fmt};
+
+use protocol::{id::WearableName, time::UnixMillis};
+use serde::{
+    Deserialize, Deserializer, Serialize,
+    de::{MapAccess, Visitor},
+};
+use thiserror::Error;
+use zeroize::Zeroizing;
+
+use crate::{Key, json};
+
+/// Longest file, in bytes: some 18 000 devices.
+pub const MAX_FILE: usize = 3 << 20;
+
+/// What a file says of a device.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry {
+    pub key: Key,
+    /// Whether its key may be used.
+    pub is_active: bool,
+    pub created: Option<UnixMillis>,
+    pub rotated: Option<UnixMillis>,
+    pub revoked: Option<UnixMillis>,
+}
+
+impl Entry {
+    /// Of a key that is made now.
+    #[must_use]
+    pub const fn new(key: Key, now: UnixMillis) -> Self {
+        Self { key, is_active: true, created: Some(now), rotated: None, revoked: None }
+    }
+}
+
+/// A whole file.
+pub type Keys = BTreeMap<WearableName, Entry>;
+
+/// Why a file is not taken. It never quotes a key.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum BadKeys {
+    #[error(
+        r#"line {0} is not as in {{"hospital_1_patient_1": {{"key": "32 HEX DIGITS", "status": "active"}}}}"#
+    )]
+    Form(usize),
+    #[error("the id of entry {0} must have 1 to 32 characters of A-Z a-z 0-9 - _ .")]
+    Id(usize),
+    #[error("{0} is there twice")]
+    Twice(WearableName),
+    #[error("the key of {0} must have 32 hex digits")]
+    Key(WearableName),
+    #[error(r#"the status of {0} must be "active" or "revoked""#)]
+    Status(WearableName),
+}
+
+#[derive(Serialize, Deserialize)]
+struct Written {
+    key: Zeroizing<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    created_at: Option<String>,
+    status: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rotated_at: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revoked_at: Option<String>,
+    /// Only of `ID_old`, the key before a rotation.
+    #[serde(skip_serializing)]
+    archived_at: Option<String>,
+}
+
+/// A map would let the second of two entries for a device win without a word.
+struct InOrder;
+
+impl<'de> Visitor<'de> for InOrder {
+    type Value = Vec<(String, Written)>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("keys by device")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| map.next_entry().transpose()).collect()
+    }
+}
+
+/// Reads a file. Archived keys are left out.
+///
+/// # Errors
+/// Its first mistake.
+pub fn parse(text: &str) -> Result<Keys, BadKeys> {
+    let mut reader = serde_json::Deserializer::from_str(text.trim_start_matches('\u{feff}'));
+    let all = reader.deserialize_map(InOrder).and_then(|all| reader.end().map(|()| all));
+    let mut keys = Keys::new();
+    for (number, (name, written)) in (1..).zip(all.map_err(|error| BadKeys::Form(error.line()))?) {
+        if written.archived_at.is_some() {
+            continue;
+        }
+        let name: WearableName = name.trim().parse().map_err(|_| BadKeys::Id(number))?;
+        let mut key = Zeroizing::new([0; 16]);
+        hex::decode_to_slice(written.key.trim(), &mut *key).map_err(|_| BadKeys::Key(name.clone()))?;
+        let is_active = match written.status.map(|status| status.trim().to_lowercase()).as_deref() {
+            None => written.revoked_at.is_none(),
+            Some("active") => true,
+            Some("revoked") => false,
+            Some(_) => return Err(BadKeys::Status(name)),
+        };
+        let [created, rotated, revoked] =
+            [written.created_at, written.rotated_at, written.revoked_at].map(|text| json::time(&text?));
+        if keys
+            .insert(name.clone(), Entry { key: Key::new(*key), is_active, created, rotated, revoked })
+            .is_some()
+        {
+            return Err(BadKeys::Twice(name));
+        }
+    }
+    Ok(keys)
+}
+
+/// The text of a file.
+#[must_use]
+pub fn write(keys: &Keys) -> Zeroizing<String> {
+    let written = |entry: &Entry| Written {
+        key: hex::encode(entry.key.expose()).into(),
+        created_at: entry.created.map(json::time_text),
+        status: Some(if entry.is_active { "active" } else { "revoked" }.into()),
+        rotated_at: entry.rotated.map(json::time_text),
+        revoked_at: entry.revoked.map(json::time_text),
+        archived_at: None,
+    };
+    let all: BTreeMap<_, _> = keys.iter().map(|(name, entry)| (name, written(entry))).collect();
+    (serde_json::to_string_pretty(&all).unwrap_or_default() + "\n").into()
+}

@@ -1,0 +1,203 @@
+//! Where a broker is and how to get in: as somebody wrote it, and once that is checked and its files are read.
+
+use std::{
+    fmt,
+    num::NonZeroU16,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use host::file;
+use rustls::{
+    ClientConfig, RootCertStore,
+    crypto::aws_lc_rs,
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
+    version::{TLS12, TLS13},
+};
+use zeroize::Zeroizing;
+
+/// Longest file of certificates, in bytes: several times a system's whole bundle.
+const MAX_PEM: usize = 1 << 20;
+/// Longest user or password, in bytes: what MQTT can carry.
+const MAX_TEXT: usize = 65_535;
+
+/// What somebody wrote about a broker.
+#[derive(Debug, Clone, Default)]
+pub struct Login {
+    /// `mqtts://HOST[:PORT]` or `mqtt://HOST[:PORT]`.
+    pub broker: String,
+    /// Who signed its certificate; `None`: an authority of the system.
+    pub ca: Option<PathBuf>,
+    pub user: Option<String>,
+    pub password_file: Option<PathBuf>,
+    /// The client's own.
+    pub certificate: Option<PathBuf>,
+    pub certificate_key: Option<PathBuf>,
+}
+
+/// A broker that can be called.
+pub struct Access {
+    /// In small letters and with its port, however it was written.
+    pub url: String,
+    pub(crate) host: ServerName<'static>,
+    pub(crate) port: u16,
+    pub(crate) tls: Option<Arc<ClientConfig>>,
+    pub(crate) user: Option<String>,
+    pub password: Option<Zeroizing<String>>,
+}
+
+impl fmt::Debug for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Access({}, secrets hidden)", self.url)
+    }
+}
+
+impl Access {
+    /// Whether it is called without TLS.
+    #[must_use]
+    pub const fn is_plain(&self) -> bool {
+        self.tls.is_none()
+    }
+}
+
+impl Login {
+    /// Checks it, and reads its files as they are now.
+    ///
+    /// # Errors
+    /// What to mend.
+    pub fn read(&self) -> Result<Access, String> {
+        let Url { whole, is_plain, host, port } = Url::parse(&self.broker)
+            .ok_or("broker is written like \"mqtts://broker.clinic:8883\" or \"mqtt://127.0.0.1:1883\"")?;
+        let is_no_name = |user: &String| user.len() > MAX_TEXT || user.contains(char::is_control);
+        let mistakes = [
+            (
+                is_plain && (self.ca.is_some() || self.certificate.is_some()),
+                "ca and certificate protect nothing over mqtt://; write mqtts://, or leave them out",
+            ),
+            (
+                self.certificate.is_some() != self.certificate_key.is_some(),
+                "certificate and certificate_key go together; set both",
+            ),
+            (self.password_file.is_some() && self.user.is_none(), "password_file needs a user; set it"),
+            (self.user.as_ref().is_some_and(is_no_name), "user is a name on one line"),
+        ];
+        if let Some((_, mend)) = mistakes.into_iter().find(|(is_made, _)| *is_made) {
+            return Err(mend.into());
+        }
+        Ok(Access {
+            url: whole,
+            host,
+            port,
+            password: self.password_file.as_deref().map(password).transpose()?,
+            tls: if is_plain { None } else { Some(Arc::new(self.tls()?)) },
+            user: self.user.clone(),
+        })
+    }
+
+    fn tls(&self) -> Result<ClientConfig, String> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(match &self.ca {
+            Some(path) => certificates("ca", path)?,
+            None => rustls_native_certs::load_native_certs().certs,
+        });
+        if roots.is_empty() {
+            return Err("no authority is known; set ca to the certificate of who signed the broker's".into());
+        }
+        let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+            .with_protocol_versions(&[&TLS13, &TLS12])
+            .map_err(|error| error.to_string())?
+            .with_root_certificates(roots);
+        let Some((chain, path)) = self.certificate.as_ref().zip(self.certificate_key.as_ref()) else {
+            return Ok(builder.with_no_client_auth());
+        };
+        let key = PrivateKeyDer::from_pem_slice(read("certificate_key", path, MAX_PEM)?.as_bytes()).map_err(
+            |_| {
+                format!(
+                    "certificate_key: {} must be a private key in PEM, without a passphrase",
+                    path.display()
+                )
+            },
+        )?;
+        builder.with_client_auth_cert(certificates("certificate", chain)?, key).map_err(|error| {
+            format!("certificate must be X.509 version 3, and certificate_key its key ({error})")
+        })
+    }
+}
+
+struct Url {
+    whole: String,
+    is_plain: bool,
+    host: ServerName<'static>,
+    port: u16,
+}
+
+impl Url {
+    fn parse(typed: &str) -> Option<Self> {
+        let typed = typed.trim().trim_end_matches('/').to_ascii_lowercase();
+        let (scheme, rest) = typed.split_once("://")?;
+        let (is_plain, usual) = match scheme {
+            "mqtt" => (true, 1883),
+            "mqtts" => (false, 8883),
+            _ => return None,
+        };
+        let (host, port) = match rest.rsplit_once(':').filter(|_| !rest.ends_with(']')) {
+            Some((host, port)) => (host, port.parse::<NonZeroU16>().ok()?.get()),
+            None => (rest, usual),
+        };
+        let bare = match host.strip_prefix('[') {
+            Some(inside) => inside.strip_suffix(']')?,
+            None if host.contains(':') => return None,
+            None => host,
+        };
+        Some(Self {
+            whole: format!("{scheme}://{host}:{port}"),
+            is_plain,
+            host: bare.to_owned().try_into().ok()?,
+            port,
+        })
+    }
+}
+
+fn read(setting: &str, path: &Path, limit: usize) -> Result<Zeroizing<String>, String> {
+    file::read_text(path, limit)
+        .map(Zeroizing::new)
+        .map_err(|error| format!("{setting}: {}: {error}", path.display()))
+}
+
+fn password(path: &Path) -> Result<Zeroizing<String>, String> {
+    let text = read("password_file", path, MAX_TEXT)?;
+    let line = text.trim_end_matches(['\r', '\n']);
+    if line.is_empty() || line.contains('\n') {
+        return Err(format!("password_file: {} must have one line, the password", path.display()));
+    }
+    Ok(Zeroizing::new(line.to_owned()))
+}
+
+fn certificates(setting: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let text = read(setting, path, MAX_PEM)?;
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
+    all.ok().filter(|all| !all.is_empty()).ok_or_else(|| {
+        format!("{setting}: {} must be a certificate in PEM (-----BEGIN CERTIFICATE-----)", path.display())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_broker_is_the_same_however_it_is_written() {
+        for (typed, means) in [
+            ("MQTTS://Broker.Clinic/", "mqtts://broker.clinic:8883"),
+            ("mqtt://[::1]", "mqtt://[::1]:1883"),
+            ("mqtt://[::1]:7", "mqtt://[::1]:7"),
+        ] {
+            assert_eq!(Url::parse(typed).unwrap().whole, means);
+        }
+        for bad in
+            ["", "broker", "ws://a", "mqtt://", "mqtt://a:0", "mqtt://a/b", "mqtt://::1:7", "mqtt://[::1"]
+        {
+            assert!(Url::parse(bad).is_none(), "{bad}");
+        }
+    }
+}
