@@ -25,7 +25,7 @@ use tokio::{
 use crate::{
     api::{Api, By},
     backup::Backup,
-    bridge::mqtt::{Bridge, settings::Broker},
+    bridge::mqtt::{Bridge, Subscriber, settings::Brokers},
     config::{Config, Profile},
     control,
     happening::Happening,
@@ -112,7 +112,7 @@ pub struct Facts {
     /// Whether multicast DNS may leave this machine.
     pub mdns: bool,
     /// What it is run for.
-    pub profile: Profile,
+    pub profile: Option<Profile>,
 }
 
 impl Facts {
@@ -140,7 +140,7 @@ impl Gateway {
     /// A [`Stop`] with the exit code where the cause is the user's to mend.
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
         Box::pin(async move {
-            let brokers = Broker::all(&config.mqtt)?;
+            let brokers = Brokers::of(&config.mqtt)?;
             let descriptors = raise_descriptor_limit();
             let legacy_places = config.legacy.places(descriptors);
             let limits = Limits::new(descriptors - legacy_places * SOCKETS_EACH);
@@ -168,6 +168,7 @@ impl Gateway {
             let now = clock.now().wall;
             let identity = identity(&store, config, left_unrecorded, now).await?;
             let ward = Ward::new(Arc::new(identity.keys), store.clone(), clock);
+            config.profile.into_iter().for_each(|profile| ward.run_for(profile));
             ward.take_over(&left).await?;
             ward.learn_authority().await?;
             let tls = tls::server_config(
@@ -185,8 +186,11 @@ impl Gateway {
             });
 
             // Before any port: a new bridge begins with the first sample of this start.
+            brokers.import_keys(&ward).await?;
+            let subscriber = |subscription| Subscriber::new(&ward, subscription, &identity.tls_key);
+            let subscribers: Vec<_> = brokers.subscriptions.into_iter().map(subscriber).collect();
             let mut bridges = Vec::new();
-            for broker in brokers {
+            for broker in brokers.publishing {
                 bridges.push(Bridge::open(&ward, broker).await?);
             }
 
@@ -230,7 +234,7 @@ impl Gateway {
             } else {
                 None
             };
-            let first_events = (!bridges.is_empty()).then(|| ward.subscribe());
+            let first_events = (!config.mqtt.is_empty()).then(|| ward.subscribe());
             let mut gateway = Self {
                 ward,
                 store,
@@ -255,6 +259,12 @@ impl Gateway {
             }
             for bridge in bridges {
                 gateway.keep("an MQTT bridge", bridge.run());
+            }
+            if !subscribers.is_empty() {
+                gateway.keep("the care of the hospital's devices", Arc::clone(&gateway.ward).keep_hospital());
+            }
+            for subscriber in subscribers {
+                gateway.keep("an MQTT subscriber", subscriber.run());
             }
             gateway.keep("the control socket", control.serve());
             if let Some(pages) = pages {
@@ -410,7 +420,7 @@ impl Shown {
             is_only_shown: true,
             code_lifetime: provision::device::CODE_LIFETIME,
             mdns: false,
-            profile: Profile::Production,
+            profile: None,
         };
         let backup = Backup::open(Arc::clone(&ward), data_dir.path()).await?;
         let api = Api::new(ward, facts, Limits::new(raise_descriptor_limit()), backup);

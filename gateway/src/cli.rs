@@ -11,6 +11,7 @@ mod carry_out;
 mod help;
 mod invite;
 mod journal;
+mod keys;
 mod legacy;
 mod login;
 mod moment;

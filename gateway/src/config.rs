@@ -32,7 +32,7 @@ pub const WEB_PORT: u16 = 8443;
 pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
 
 /// Longest configuration file, in bytes.
-const MAX_FILE: usize = 64 * 1_024;
+pub(crate) const MAX_FILE: usize = 64 * 1_024;
 
 /// What a gateway runs with.
 #[derive(Debug, Clone)]
@@ -63,7 +63,7 @@ pub struct Config {
     /// For how long a device's code is taken.
     pub code_lifetime: Duration,
     /// What it is run for.
-    pub profile: Profile,
+    pub profile: Option<Profile>,
     /// Old devices.
     pub legacy: LegacySettings,
     /// MQTT brokers.
@@ -91,7 +91,7 @@ impl Config {
             address: None,
             mdns: true,
             code_lifetime: CODE_LIFETIME,
-            profile: Profile::Production,
+            profile: None,
             legacy: LegacySettings::default(),
             mqtt: Vec::new(),
             announced: false,
@@ -145,9 +145,9 @@ pub struct ConfigFile {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub enum Profile {
-    /// For patients.
+    /// For patients: what is unfit for them is refused.
     Production,
-    /// To try things: provisioning can be simulated.
+    /// To try things: provisioning can be simulated, and plain payloads are taken.
     Development,
 }
 
@@ -196,7 +196,7 @@ pub(crate) fn address<'de, D: Deserializer<'de>, const PORT: u16>(
 }
 
 /// A number has no unit, and is refused like a text without one: with an example.
-fn length<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+pub(crate) fn length<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
     enum Typed {
@@ -285,7 +285,7 @@ impl ConfigFile {
             config.code_lifetime = parse_lifetime(text)
                 .map_err(|why| Stop::new(Exit::Configuration, format!("code_lifetime: {why}")))?;
         }
-        config.profile = self.profile.unwrap_or(config.profile);
+        config.profile = self.profile.or(config.profile);
         if let Some(legacy) = &self.legacy {
             config.legacy.clone_from(legacy);
         }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     provisioning::{Provisioning, ProvisioningStep},
-    steps::{BackupStep, Heart, LegacyStep, StaffStep, Stay, Step},
+    steps::{BackupStep, Heart, KeyStep, LegacyStep, StaffStep, Stay, Step},
 };
 use crate::{
     api::By,
@@ -135,6 +135,25 @@ pub enum Happening {
         step: LegacyStep,
         /// Its id in the file of keys.
         name: WearableName,
+    },
+    /// Something became of the key of a hospital's device.
+    Key {
+        /// What.
+        #[serde(flatten)]
+        step: KeyStep,
+        /// Its id in a file of keys.
+        device: WearableName,
+        /// By whom.
+        by: By,
+    },
+    /// Messages from a broker were dropped.
+    Dropped {
+        /// Why.
+        reason: hospital::Refusal,
+        /// How many, since this was told last.
+        count: u64,
+        /// Under whose topics; at most 20.
+        devices: Vec<WearableName>,
     },
     /// A patient comes, goes, or is entered differently. What the clinic calls them stays out of it.
     Patient {

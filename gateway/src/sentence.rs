@@ -12,8 +12,8 @@ use ratatui::text::Span;
 
 use crate::{
     happening::{
-        BackupStep, Client, Happening, Heart, LegacyStep, Provisioning, ProvisioningStep, StaffStep, Stay,
-        Step,
+        BackupStep, Client, Happening, Heart, KeyStep, LegacyStep, Provisioning, ProvisioningStep, StaffStep,
+        Stay, Step,
     },
     store::StoreHealth,
     ward::{
@@ -142,6 +142,24 @@ impl Happening {
                     (Tone::Plain, format!("the key of {name} was removed, by {by}"))
                 }
             },
+            Self::Key { step, device, by } => {
+                let was = |tone, what: &str| (tone, format!("the key of {device} was {what}, by {by}"));
+                match step {
+                    KeyStep::Provisioned {} => was(Tone::Plain, "made"),
+                    KeyStep::Imported {} => was(Tone::Plain, "imported"),
+                    KeyStep::Rotated { .. } => was(Tone::Plain, "rotated"),
+                    KeyStep::Revoked {} => was(Tone::Warning, "revoked"),
+                    KeyStep::Exported {} => was(Tone::Plain, "exported"),
+                    KeyStep::Assigned { patient } => {
+                        (Tone::Good, format!("{device} was given to {patient}, by {by}"))
+                    }
+                }
+            }
+            Self::Dropped { reason, count, devices } => {
+                let others = if devices.len() > 1 { " and others" } else { "" };
+                let whose = devices.first().map(|device| format!(" of {device}{others}")).unwrap_or_default();
+                (Tone::Warning, format!("{}{whose} dropped: {reason}", several(*count, "message")))
+            }
             Self::Patient { step, patient, by } => {
                 let said = match step {
                     Stay::Admitted {} => "was admitted".into(),

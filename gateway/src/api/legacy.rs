@@ -26,7 +26,6 @@ pub(super) fn legacy(error: LegacyError) -> Stop {
         LegacyError::People(error) => return people(error),
         LegacyError::Keys(_) | LegacyError::SameKey(..) => (Exit::Usage, "usage"),
         LegacyError::Unknown(_) => (Exit::Failed, "unknown"),
-        LegacyError::Worn(..) => (Exit::Failed, "already_paired"),
     };
     Stop::new(exit, error.to_string()).coded(code)
 }

@@ -3,6 +3,7 @@
 
 mod browser;
 mod by;
+mod keys;
 mod legacy;
 mod login;
 mod needs;
@@ -32,6 +33,7 @@ pub(crate) use self::by::token_name;
 pub(crate) use self::picture::Values;
 use self::{
     browser::Browsers,
+    keys::keys,
     legacy::legacy,
     login::Tries,
     picture::Pictures,
@@ -320,6 +322,16 @@ impl Api {
                 value(&ward.assign_legacy(&name, &patient, by).await.map_err(legacy)?)
             }
             Request::LegacyRemove { name } => value(&ward.remove_legacy(&name, by).await.map_err(legacy)?),
+            Request::Keys { device } => value(&ward.keys(device.as_deref()).await.map_err(keys)?),
+            Request::KeysProvision { devices } => self.provision_keys(&devices, by).await,
+            Request::KeysRotate { devices, grace_ms } => self.rotate_keys(&devices, grace_ms, by).await,
+            Request::KeysRevoke { devices } => value(&self.revoke_keys(&devices, by).await?),
+            Request::KeysImport { keys } => value(&self.import_keys(keys, by).await?),
+            Request::KeysExport { devices } => self.export_keys(&devices, by).await,
+            Request::KeysAssign { device, patient } => {
+                let patient = ward.named(&patient).await.map_err(people)?;
+                value(&ward.assign_device(&device, &patient, by).await.map_err(keys)?)
+            }
             Request::Certificates {} => value(&ward.certificates().await.map_err(store)?),
             Request::RotateCertificate { device } => {
                 value(&ward.rotate_certificate(&device, by).await.map_err(provisioning)?)
@@ -522,7 +534,7 @@ pub(crate) mod tests {
             is_only_shown: false,
             code_lifetime: provision::device::CODE_LIFETIME,
             mdns: false,
-            profile: crate::config::Profile::Production,
+            profile: None,
         };
         let ward = ward(folder);
         let backup = Backup::open(Arc::clone(&ward), folder).await.unwrap();

@@ -27,6 +27,7 @@ impl Request {
             | Self::Firmware {}
             | Self::Devices {}
             | Self::Legacy {}
+            | Self::Keys { .. }
             | Self::Provisioning {}
             | Self::Certificates {}
             | Self::Waveform { .. }
@@ -56,6 +57,7 @@ impl Request {
             | Self::CancelOffer { .. }
             | Self::Revoke { .. }
             | Self::LegacyAssign { .. }
+            | Self::KeysAssign { .. }
             | Self::DisconnectAll {} => Right::Pair,
             Self::Settings { .. }
             | Self::SetClock { .. }
@@ -74,6 +76,11 @@ impl Request {
             | Self::LegacyImport { .. }
             | Self::LegacyRemove { .. }
             | Self::RotateCertificate { .. } => Right::Equip,
+            Self::KeysProvision { .. }
+            | Self::KeysRotate { .. }
+            | Self::KeysRevoke { .. }
+            | Self::KeysImport { .. }
+            | Self::KeysExport { .. } => Right::Keys,
             Self::FactoryReset { .. } => Right::Erase,
             Self::Compact {} | Self::Holds {} | Self::Hold { .. } | Self::TakeOver {} | Self::Stop {} => {
                 Right::Maintain
@@ -141,6 +148,7 @@ impl Request {
             | Self::Trend { patient, .. }
             | Self::Pair { patient, .. }
             | Self::LegacyAssign { patient, .. }
+            | Self::KeysAssign { patient, .. }
             | Self::Vitals { patient, .. }
             | Self::Limits { patient, .. }
             | Self::Observe { patient, .. }

@@ -78,7 +78,7 @@ impl Api {
     }
 
     pub(super) async fn simulate(&self, by: &By) -> Result<JobView, Stop> {
-        if self.facts.profile != Profile::Development {
+        if self.facts.profile != Some(Profile::Development) {
             let said =
                 "provisioning is simulated only by a gateway that was started with --profile development";
             return Err(Stop::new(Exit::Failed, said).coded("not_development"));

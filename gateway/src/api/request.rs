@@ -371,6 +371,20 @@ pub enum Request {
         /// Which.
         name: String,
     },
+    /// List of [`KeyView`](crate::ward::view::KeyView): of all devices, or of one.
+    Keys { device: Option<String> },
+    /// New keys for devices that have none, as a `device_keys.json`.
+    KeysProvision { devices: Vec<String> },
+    /// New keys, likewise. The old ones are taken for `grace_ms`; without it, for ten minutes.
+    KeysRotate { devices: Vec<String>, grace_ms: Option<u64> },
+    /// List of [`KeyView`](crate::ward::view::KeyView): those that open nothing any more.
+    KeysRevoke { devices: Vec<String> },
+    /// [`KeyImportView`](crate::ward::view::KeyImportView). `keys` is the text of a `device_keys.json`.
+    KeysImport { keys: String },
+    /// The keys of these devices, as a `device_keys.json`; of none: all.
+    KeysExport { devices: Vec<String> },
+    /// List of [`KeyView`](crate::ward::view::KeyView): the device that was nobody's, and is this patient's now.
+    KeysAssign { device: String, patient: String },
     /// List of [`CertificateView`](crate::ward::view::CertificateView).
     Certificates {},
     /// [`CertificateView`](crate::ward::view::CertificateView) that the device has now.

@@ -4,8 +4,8 @@ use host::exit::{Exit, Stop};
 use serde::Serialize;
 
 use self::Right::{
-    Admit, Alarms, Alert, Backup, Duty, Equip, Erase, Export, Limits, Maintain, Observe, Open, Order, Pair,
-    See, Staff, Unwatch,
+    Admit, Alarms, Alert, Backup, Duty, Equip, Erase, Export, Keys, Limits, Maintain, Observe, Open, Order,
+    Pair, See, Staff, Unwatch,
 };
 use super::{Api, By, Request, Role, people};
 
@@ -35,6 +35,8 @@ pub(crate) enum Right {
     Pair,
     /// To provision devices, and to change what wearables do.
     Equip,
+    /// To make, have and end the keys of a hospital's devices.
+    Keys,
     /// To erase a device, with what it has not sent.
     Erase,
     /// To look after the gateway itself: its disk, what is kept, which of two copies it is.
@@ -59,8 +61,8 @@ pub(crate) enum Whose {
 }
 
 impl Right {
-    const ALL: [Self; 17] = [
-        See, Alert, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Erase, Maintain,
+    const ALL: [Self; 18] = [
+        See, Alert, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Keys, Erase, Maintain,
         Staff, Export, Backup, Open,
     ];
 
@@ -68,7 +70,7 @@ impl Right {
     pub(super) const fn is_lost_in_an_old_copy(self) -> bool {
         match self {
             Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip | Erase
-            | Staff => true,
+            | Keys | Staff => true,
             See | Maintain | Export | Backup | Open => false,
         }
     }
@@ -85,25 +87,25 @@ impl Role {
         match self {
             Self::Owner => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip
-                | Erase | Maintain | Staff | Export | Backup | Open => true,
+                | Keys | Erase | Maintain | Staff | Export | Backup | Open => true,
             },
             Self::Doctor => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair
                 | Maintain => true,
-                Erase | Equip | Staff | Export | Backup | Open => false,
+                Erase | Equip | Keys | Staff | Export | Backup | Open => false,
             },
             Self::Nurse => match right {
                 See | Alert | Alarms | Observe | Admit => true,
                 Limits | Unwatch | Duty | Pair => matches!(whose, Whose::Own),
-                Order | Equip | Erase | Maintain | Staff | Export | Backup | Open => false,
+                Order | Equip | Keys | Erase | Maintain | Staff | Export | Backup | Open => false,
             },
             Self::Technician => match right {
-                See | Pair | Equip | Maintain => true,
+                See | Pair | Equip | Keys | Maintain => true,
                 Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Erase | Staff
                 | Export | Backup | Open => false,
             },
             Self::Administrator => match right {
-                See | Duty | Pair | Erase | Maintain | Staff | Export | Backup => true,
+                See | Duty | Pair | Keys | Erase | Maintain | Staff | Export | Backup => true,
                 Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Equip | Open => false,
             },
             Self::Stranger => false,
@@ -165,6 +167,7 @@ mod tests {
         Duty       +     +      o       -            +
         Pair       +     +      o       +            +
         Equip      +     -      -       +            -
+        Keys       +     -      -       +            +
         Erase      +     -      -       -            +
         Maintain   +     +      -       +            +
         Staff      +     -      -       -            +
@@ -175,8 +178,8 @@ mod tests {
     #[test]
     fn everybody_may_do_what_the_table_says_and_nothing_else() {
         let rights = [
-            See, Alert, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Erase, Maintain,
-            Staff, Export, Backup, Open,
+            See, Alert, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Keys, Erase,
+            Maintain, Staff, Export, Backup, Open,
         ];
         let roles = [Role::Owner, Role::Doctor, Role::Nurse, Role::Technician, Role::Administrator];
         let mut lines = TABLE.lines().skip(1);

@@ -114,6 +114,7 @@ impl Verb {
                     pair(&common, wearable, patient, replace, code, network, count).await.map(done)
                 }
                 Self::Provision(verb) => provision::provision(verb).await,
+                Self::Keys(verb) => verb.carry_out().await,
                 Self::Legacy(verb) => verb.carry_out().await,
                 Self::Cert(verb) => provision::cert(verb).await,
                 Self::Invite { common, patient, replace, print, valid } => {

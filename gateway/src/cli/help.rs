@@ -30,6 +30,7 @@ const GROUPS: [(&str, &[&str], &str); 6] = [
             "invite",
             "revoke",
             "wearables",
+            "keys",
             "legacy",
             "settings",
             "set-clock",

@@ -62,10 +62,17 @@ pub(super) fn status(status: &Status) -> String {
     let legacy = status.legacy.as_ref().and_then(|legacy| legacy.listen.as_ref());
     let legacy =
         legacy.map_or_else(String::new, |listen| format!("\nold devices port {listen}, insecure link"));
+    let hospital = status
+        .hospital
+        .as_ref()
+        .map_or_else(String::new, |hospital| format!("\nhospital    {}", hospital.said()));
+    let profile = status
+        .profile
+        .map_or_else(String::new, |profile| format!("\nprofile     {profile:?}").to_lowercase());
     let said = format!(
-        "gateway of {}   {} (version {}, up {uptime}, process {})\n\
+        "gateway of {}   {} (version {}, up {uptime}, process {}){profile}\n\
          patients    {} of {} connected   port {}{reach}{}\n\
-         wearables   {} of {} connected   port {}{legacy}{}\n\
+         wearables   {} of {} connected   port {}{legacy}{hospital}{}\n\
          storage     {}, {} in {}{left}; {} since start   {}\n\
          key         {}{alert_key}\n\
          group epoch {}, {} refused since start{}{}{}{}",

@@ -77,7 +77,7 @@ pub struct SettingArgs {
     /// For how long the code that a device shows is taken [default: 10m].
     #[arg(long, value_name = "TIME", value_parser = provision::device::parse_lifetime)]
     pub code_lifetime: Option<Duration>,
-    /// With development, provisioning can be simulated [default: production].
+    /// production refuses what is unfit for patients; development takes plain payloads and simulates provisioning [default: neither].
     #[arg(long, value_name = "production|development", hide_possible_values = true)]
     pub profile: Option<crate::config::Profile>,
     /// Be a box whose button opens a hotspot, where a phone tells it its network; `--appliance=no` ends that.
@@ -312,6 +312,9 @@ impl Start {
             let said =
                 "old devices cannot meet require_post_quantum; leave out either that or [legacy] listen";
             return Err(Stop::new(Exit::Configuration, said));
+        }
+        if let Some(path) = &self.settings.config {
+            crate::production::check(&config, path)?;
         }
         config.announced = true;
         Ok(config)

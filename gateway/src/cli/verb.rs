@@ -13,6 +13,7 @@ use super::{
     Common,
     alarms::{AlarmVerb, TypedLimits},
     appliance::HotspotVerb,
+    keys::KeysVerb,
     legacy::LegacyVerb,
     moment::{Moment, parse_moment},
     news2::Typed,
@@ -245,6 +246,9 @@ pub enum Verb {
     /// List, rotate or revoke devices' certificates.
     #[command(subcommand)]
     Cert(CertVerb),
+    /// Keys of devices: list, provision, rotate, revoke, import, export.
+    #[command(subcommand)]
+    Keys(KeysVerb),
     /// Old Pico boxes: list them, import their keys, give them to patients.
     #[command(subcommand)]
     Legacy(LegacyVerb),

@@ -11,7 +11,7 @@ use protocol::{
 
 use super::{state::State, when};
 use crate::{
-    happening::{Client, Happening, LegacyStep, Step},
+    happening::{Client, Happening, KeyStep, LegacyStep, Step},
     sentence::{self, Tone},
 };
 
@@ -96,6 +96,8 @@ impl Entry {
                 | H::CertificateRenewed { .. }
                 | H::ManifestImported { .. }
                 | H::Legacy { step: LegacyStep::Imported { .. }, .. }
+                | H::Key { step: KeyStep::Provisioned {} | KeyStep::Imported {} | KeyStep::Exported {}, .. }
+                | H::Dropped { .. }
                 | H::Audited { .. }
                 | H::Receipt { stage: Stage::Decrypted, .. }
         )
@@ -180,6 +182,7 @@ impl Entry {
             | H::LateSamples { patient, .. }
             | H::Receipt { patient, .. }
             | H::Limits { patient, .. }
+            | H::Key { step: KeyStep::Assigned { patient }, .. }
             | H::Legacy { step: LegacyStep::Assigned { patient, .. }, .. }
             | H::Hold { patient, .. } => Some(patient),
             H::Alarm { patient, .. } => patient.as_ref(),

@@ -341,6 +341,8 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
         to_take_over: 0,
         refused: 0,
         gateway_clock_ahead_ms: None,
+        hospital: None,
+        profile: None,
         mqtt: Vec::new(),
         replaced_since: None,
         left_unrecorded: None,

@@ -168,3 +168,27 @@ pub enum LegacyStep {
         by: By,
     },
 }
+
+/// What became of the key of a hospital's device.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "step", rename_all = "snake_case")]
+pub enum KeyStep {
+    /// It was made here.
+    Provisioned {},
+    /// It was taken from a file.
+    Imported {},
+    /// It is another one.
+    Rotated {
+        /// For how many seconds the one before is taken.
+        grace_s: u64,
+    },
+    /// It opens nothing any more.
+    Revoked {},
+    /// Somebody was given it.
+    Exported {},
+    /// What it opens is a patient's.
+    Assigned {
+        /// Whose.
+        patient: PatientId,
+    },
+}

@@ -150,6 +150,16 @@ fn all() -> Vec<Happening> {
             verified: true,
             by: By::program("a test"),
         },
+        Happening::Key {
+            step: KeyStep::Rotated { grace_s: 600 },
+            device: "h_p".parse().unwrap(),
+            by: By::program("a test"),
+        },
+        Happening::Dropped {
+            reason: hospital::Refusal::AuthFailed,
+            count: 3,
+            devices: vec!["h_p".parse().unwrap()],
+        },
         Happening::Legacy {
             step: LegacyStep::Assigned { patient: "P001".parse().unwrap(), by: By::program("a test") },
             name: "box".parse().unwrap(),

@@ -33,6 +33,7 @@ use super::{
     login::{self, Entry, Refused},
     tls::Agreed,
 };
+use crate::production;
 use crate::{
     store::offers::Offer,
     ward::{Admitted, Arrival, End, LeavingSession, Outbound, SessionEnd},
@@ -294,6 +295,10 @@ impl Connection {
     /// Begins what comes next, unless the ward is still at something.
     fn go_on(&mut self) {
         while let Some(event) = self.endpoint.poll_event() {
+            if self.context.ward.is_production() && production::is_simulated(&event) {
+                self.endpoint.refuse(production::SIMULATED, self.context.ward.now());
+                continue;
+            }
             match &event {
                 Event::Disconnected(farewell) => self.end = Some(SessionEnd::ByClient(*farewell)),
                 Event::Closed(fault) if self.end.is_none() => {

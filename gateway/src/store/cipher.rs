@@ -35,6 +35,7 @@ const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0018-drawn.sql")),
     M::up(include_str!("migrations/0019-provisioning.sql")),
     M::up(include_str!("migrations/0020-legacy.sql")),
+    M::up(include_str!("migrations/0021-hospital.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

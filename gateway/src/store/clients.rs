@@ -71,9 +71,9 @@ pub struct Computer {
 }
 
 impl EnrolledClient {
-    /// Whether it is an old device, which has no login and can be told nothing.
+    /// Whether it is an old device or a hospital's, which has no login and can be told nothing.
     #[must_use]
-    pub const fn is_legacy(&self) -> bool {
+    pub const fn only_sends(&self) -> bool {
         self.login_key.is_empty()
     }
 

@@ -103,6 +103,8 @@ const TABLES: &[Table] = &[
     few("certificates", "n"),
     few("manifests", "serial"),
     few("legacy_devices", "device"),
+    few("hospital_devices", "device"),
+    few("hospital_marks", "time, key, nonce"),
     Table {
         name: "patients",
         key: "patient",
@@ -187,6 +189,7 @@ const TABLES: &[Table] = &[
     growing("journal", "n"),
     growing("observations", "n"),
     growing("legacy_connections", "n"),
+    growing("hospital_keys", "n"),
     growing("recent", "cursor"),
     of_files(
         "hours",

@@ -3,14 +3,11 @@
 use std::net::SocketAddr;
 
 use pico::Key;
-use protocol::{
-    id::{BootId, ClientId, DeviceId, KeyId, PatientId, Seq, WearableName},
-    time::UnixMillis,
-};
+use protocol::id::{BootId, DeviceId, Seq, WearableName};
 use rusqlite::params;
 
 use super::{
-    column::{Millis, Text, integer, text, unsigned},
+    column::{Text, integer, text, unsigned},
     error::StoreError,
     ledger::{Ledger, View},
 };
@@ -77,29 +74,6 @@ impl Ledger<'_> {
         self.execute(
             "INSERT INTO legacy_devices VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO UPDATE SET key = excluded.key, iv = excluded.iv",
             params![Text(device.id), Text(&device.name), key, iv],
-        )?;
-        Ok(())
-    }
-
-    /// Makes it a patient's wearable, and nobody else's; `binding` tells this time from others, as a login key would.
-    pub(crate) fn assign_legacy_device(
-        &self,
-        device: &LegacyDevice,
-        binding: KeyId,
-        patient: &PatientId,
-        now: UnixMillis,
-    ) -> Result<(), StoreError> {
-        self.replace_binding(&ClientId::Wearable(device.id), now)?;
-        // Every binding comes of an offer; this one was never open.
-        let offer = self.insert(
-            "INSERT INTO offers (doctor, selector, kind, patient, replaces, created, expires, tries_left, outcome, closed_at)
-             VALUES (?1, '', 'wearable', ?2, 0, ?3, ?3, 0, 'used', ?3)",
-            params![Text(self.doctor), Text(patient), Millis(now)],
-        )?;
-        self.execute(
-            "INSERT INTO bindings (doctor, kind, client, state, key_id, login_key, name, patient, offer, paired_at)
-             VALUES (?1, 'wearable', ?2, 'active', ?3, x'', ?4, ?5, ?6, ?7)",
-            params![Text(self.doctor), Text(device.id), Text(binding), Text(&device.name), Text(patient), offer, Millis(now)],
         )?;
         Ok(())
     }

@@ -15,6 +15,7 @@
 //! | who the gateway is, and whether another copy is it now | [`identity`], [`lives`] |
 //! | who may log in, and how they came | [`clients`], [`offers`], [`tokens`], [`certificates`] |
 //! | old devices: their keys and connections | [`legacy`] |
+//! | a hospital's devices: their keys, and marks against replays | [`hospital`] |
 //! | who works here, on duty for whom, and tokens for other programs | [`staff`] |
 //! | samples: taking them in, and whose they are | [`vitals`], `wearers` |
 //! | samples: reading them, wherever they lie | [`history`] |
@@ -45,6 +46,7 @@ mod error;
 mod former;
 pub mod history;
 mod holes;
+pub mod hospital;
 pub mod identity;
 pub mod journal;
 mod lane;

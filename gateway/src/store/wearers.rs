@@ -1,15 +1,15 @@
 //! Whose a sample is when a wearable has changed hands.
 
 use protocol::{
-    id::{DeviceId, PatientId},
+    id::{ClientId, DeviceId, KeyId, PatientId, WearableName},
     time::UnixMillis,
 };
 use rusqlite::params;
 
 use super::{
-    column::{Text, text, time},
+    column::{Millis, Text, text, time},
     error::StoreError,
-    ledger::View,
+    ledger::{Ledger, View},
 };
 
 /// Who wears a device, or did.
@@ -33,6 +33,32 @@ pub(super) fn worn_by(
     let taken = taken?;
     let worn = wearers.iter().rev().find(|worn| worn.since <= taken || worn.since > received);
     worn.or_else(|| wearers.first()).map(|worn| &worn.patient)
+}
+
+impl Ledger<'_> {
+    /// Makes a device without a login a patient's wearable, and nobody else's; `binding` tells this time from others, as a login key would.
+    pub(crate) fn bind_sender(
+        &self,
+        device: DeviceId,
+        name: &WearableName,
+        binding: KeyId,
+        patient: &PatientId,
+        now: UnixMillis,
+    ) -> Result<(), StoreError> {
+        self.replace_binding(&ClientId::Wearable(device), now)?;
+        // Every binding comes of an offer; this one was never open.
+        let offer = self.insert(
+            "INSERT INTO offers (doctor, selector, kind, patient, replaces, created, expires, tries_left, outcome, closed_at)
+             VALUES (?1, '', 'wearable', ?2, 0, ?3, ?3, 0, 'used', ?3)",
+            params![Text(self.doctor), Text(patient), Millis(now)],
+        )?;
+        self.execute(
+            "INSERT INTO bindings (doctor, kind, client, state, key_id, login_key, name, patient, offer, paired_at)
+             VALUES (?1, 'wearable', ?2, 'active', ?3, x'', ?4, ?5, ?6, ?7)",
+            params![Text(self.doctor), Text(device), Text(binding), Text(name), Text(patient), offer, Millis(now)],
+        )?;
+        Ok(())
+    }
 }
 
 impl View<'_> {

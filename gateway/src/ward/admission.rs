@@ -119,7 +119,7 @@ impl Ward {
             let pending = view.pending_client(&id)?.filter(|client| client.key_id == key);
             Ok(match pending {
                 Some(pending) => Some(pending),
-                None => view.client(&id)?.filter(|client| !client.is_legacy()),
+                None => view.client(&id)?.filter(|client| !client.only_sends()),
             })
         });
         read.await.map_err(|error| local(&error))
@@ -163,7 +163,7 @@ impl Ward {
             Some(ClientId::Wearable(device)) => ClientId::Wearable(*device),
             _ => ClientId::Patient(offer.patient.clone()),
         };
-        if matches!(id, ClientId::Wearable(device) if self.state().legacy.has(device)) {
+        if matches!(id, ClientId::Wearable(device) if self.state().only_sends(device)) {
             return Err(Fault::DeniedUnknown);
         }
         let pinned = enrolment.binding(id.clone())?;

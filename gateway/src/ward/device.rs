@@ -29,6 +29,8 @@ struct Told {
 #[derive(Debug)]
 pub(super) struct Device {
     told: Option<Told>,
+    /// Its cadence until it tells one.
+    pub(super) expected: Cadence,
     /// When its last samples came; before the first of a session, when that began.
     uploaded: Monotonic,
     /// Whether it can be told to take this gateway's time, whatever it heard before.
@@ -46,6 +48,7 @@ impl Device {
     pub(super) fn new(now: Monotonic) -> Self {
         Self {
             told: None,
+            expected: Cadence::UNTOLD,
             uploaded: now,
             takes_clock: false,
             uptime: Uptime::new(),
@@ -84,7 +87,7 @@ impl Device {
 
     /// How often it measures and sends.
     pub(super) fn cadence(&self) -> Cadence {
-        self.told.as_ref().map_or(Cadence::UNTOLD, |told| told.status.cadence)
+        self.told.as_ref().map_or(self.expected, |told| told.status.cadence)
     }
 
     /// How much charge it has, if it told.

@@ -79,7 +79,7 @@ impl Ward {
         for kind in [ClientKind::Patient, ClientKind::Wearable] {
             match self.find(kind, name).await {
                 Err(PeopleError::NoSuchClient { .. }) => {}
-                Ok(found) if found.is_legacy() => return Err(PeopleError::Legacy(name_of(&found)).into()),
+                Ok(found) if found.only_sends() => return Err(PeopleError::OnlySends(name_of(&found)).into()),
                 found => return Ok(found?),
             }
         }
@@ -169,7 +169,7 @@ impl Ward {
         let (mut clients, issued, offers, manifests) = read.await?;
         let newest: BTreeMap<_, _> =
             issued.iter().map(|issued| ((&issued.client, issued.login), issued)).collect();
-        clients.retain(|client| !client.is_legacy());
+        clients.retain(|client| !client.only_sends());
         // Of a client's bindings the one that works tells how it stands.
         clients.sort_by_cached_key(|client| {
             (client.id.clone(), client.standing != Standing::Active, client.standing != Standing::Pending)

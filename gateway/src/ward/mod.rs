@@ -9,7 +9,7 @@
 //! - two devices have the same keys: `copies`; two gateways have: `lives`
 //! - people: who is a patient here: [`people`]; pairing, revoking: [`pairing`]
 //! - a device that shows a code is taken: `provisioning`; then its `certificates`, and its connection and reset: `devices`
-//! - old devices, which have no login: `legacy`
+//! - wearables without a login (`senders`): old devices, in `legacy`, and those behind a broker, in `hospital`
 //! - who works here, and who is on duty: [`staff`]
 //! - how bridges stand with their MQTT `brokers`
 //! - the store's housekeeping: `upkeep`
@@ -37,6 +37,7 @@ mod ending;
 pub mod event;
 mod heart;
 mod help;
+pub(crate) mod hospital;
 mod journal;
 pub(crate) mod legacy;
 pub(crate) mod lives;
@@ -52,6 +53,7 @@ mod reach;
 mod refusals;
 pub mod rehearsal;
 mod roster;
+pub(crate) mod senders;
 mod shifts;
 pub mod staff;
 mod trend;
@@ -67,7 +69,7 @@ pub mod wearables;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
 
@@ -95,6 +97,7 @@ use self::{
     device::Device,
     devices::Link,
     event::WardEvent,
+    hospital::Hospital,
     journal::{Unnoted, Wake},
     legacy::Legacy,
     reach::Reach,
@@ -106,6 +109,7 @@ use self::{
     watching::Watching,
 };
 use crate::{
+    config::Profile,
     happening::Happening,
     person::Person,
     store::{Integrity, Store, StoreError, StoreHealth, lives::Lives, upkeep::Figures},
@@ -130,6 +134,10 @@ pub struct Ward {
     /// Held while what is known of people is brought up to date with the disk.
     refreshing: tokio::sync::Mutex<()>,
     wake: Wake,
+    profile: OnceLock<Profile>,
+    hospital: Mutex<Hospital>,
+    /// Held from numbering a hospital's readings until they are stored.
+    taking: tokio::sync::Mutex<()>,
     state: Mutex<State>,
 }
 
@@ -143,6 +151,8 @@ struct State {
     links: BTreeMap<ClientId, Link>,
     certificates: Certificates,
     legacy: Legacy,
+    /// A hospital's devices.
+    brokered: BTreeSet<DeviceId>,
     brokers: Vec<MqttStatus>,
     clocks: Clocks,
     lives: Lives,
@@ -206,6 +216,7 @@ impl Ward {
             links: BTreeMap::new(),
             certificates: Certificates::default(),
             legacy: Legacy::default(),
+            brokered: BTreeSet::new(),
             brokers: Vec::new(),
             clocks: Clocks::default(),
             lives: Lives::FIRST,
@@ -240,6 +251,9 @@ impl Ward {
             setting: tokio::sync::Mutex::default(),
             refreshing: tokio::sync::Mutex::default(),
             wake: Wake::default(),
+            profile: OnceLock::new(),
+            hospital: Mutex::default(),
+            taking: tokio::sync::Mutex::default(),
             state: Mutex::new(state),
         })
     }
@@ -248,6 +262,23 @@ impl Ward {
     #[must_use]
     pub fn identity(&self) -> &GatewayIdentity {
         &self.identity
+    }
+
+    /// Before anybody is heard.
+    pub(crate) fn run_for(&self, profile: Profile) {
+        self.profile.set(profile).ok();
+    }
+
+    pub(crate) fn profile(&self) -> Option<Profile> {
+        self.profile.get().copied()
+    }
+
+    pub(crate) fn is_production(&self) -> bool {
+        self.profile() == Some(Profile::Production)
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.state().stopping
     }
 
     pub(crate) const fn store(&self) -> &Store {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use host::entropy::system_rng;
 use protocol::{
     credential::ClientKind,
-    id::{ClientId, PatientId},
+    id::{ClientId, PatientId, WearableName},
     message::Farewell,
     pairing::{
         code::{PairingCode, Selector},
@@ -117,8 +117,11 @@ pub enum PeopleError {
         name: String,
     },
     /// It only sends.
-    #[error("{0} is an old device, which can be told nothing; see: gateway legacy --help")]
-    Legacy(String),
+    #[error("{0} only sends, and can be told nothing; see: gateway keys list")]
+    OnlySends(String),
+    /// It is somebody else's.
+    #[error("{0} is {1}'s. Take it from them first: gateway revoke --wearable {0}")]
+    Worn(WearableName, PatientId),
     /// More than one wearable fits.
     #[error("{name} fits more than one wearable; give more of its UUID: {}", .found.join(", "))]
     Ambiguous {
@@ -160,10 +163,10 @@ impl PeopleError {
     /// The cause in a word, for programs.
     pub(crate) const fn code(&self) -> &'static str {
         match self {
-            Self::AlreadyPaired { .. } => "already_paired",
+            Self::AlreadyPaired { .. } | Self::Worn(..) => "already_paired",
             Self::SelectorTaken => "code_taken",
             Self::NoPatient(_) | Self::NoSuchClient { .. } => "unknown",
-            Self::Legacy(_) => "not_supported",
+            Self::OnlySends(_) => "not_supported",
             Self::NotDrawn => "not_yet",
             Self::Id(_)
             | Self::Trend
@@ -326,6 +329,7 @@ impl Ward {
         self.learn_people().await?;
         self.learn_staff().await?;
         self.learn_legacy().await?;
+        self.learn_hospital().await?;
         self.learn_paired().await;
         // With whom they are depends on who is here.
         self.learn_observed().await?;
@@ -408,9 +412,9 @@ impl Ward {
     /// Ends all sessions because this program ends; clients reconnect by themselves.
     pub(crate) fn shut_down(&self, by: Option<By>) -> usize {
         self.happened(Happening::Stopping { by });
-        let mut state = self.state();
-        state.stopping = true;
-        state.roster.end_all(Farewell::Shutdown, |_| true)
+        self.state().stopping = true;
+        self.tell_drops();
+        self.state().roster.end_all(Farewell::Shutdown, |_| true)
     }
 
     /// Whether everybody has gone and was told what had to be told.

@@ -218,7 +218,7 @@ impl Ward {
                 set: paired.settings.get(&id).map(|set| (set.cadence().sample_ms, set.cadence().upload_ms)),
                 suite: client.suite.map(Suite::number),
                 post_quantum: client.suite.map(Suite::is_post_quantum),
-                origin: client.is_legacy().then(|| Method::INSECURE_LINK.to_string()),
+                origin: state.legacy.has(id).then(|| Method::INSECURE_LINK.to_string()),
                 copied: device.is_some_and(|device| device.copies.are_known(now)),
                 has_no_time: device.is_some_and(|device| device.uptime.has_no_time()),
                 takes_clock: device.is_some_and(|device| device.takes_clock),
@@ -230,6 +230,7 @@ impl Ward {
     /// The gateway as a whole; the caller adds what the ward does not know (addresses, folder, key protection).
     pub(crate) fn status_of(&self, paired: &Paired) -> Status {
         let now = self.now();
+        let hospital = self.hospital_status(now.mono);
         let (storage, storage_damaged) = self.storage();
         let storage_checking = match &*self.store.integrity().borrow() {
             Integrity::Checking(table) => Some(table.clone()),
@@ -250,6 +251,8 @@ impl Ward {
             worries: Vec::new(),
             certificates_ending: state.certificates.ending,
             legacy: state.legacy_status(paired, now.mono),
+            hospital,
+            profile: self.profile(),
             mqtt: state.brokers.clone(),
             web: None,
             web_trouble: None,

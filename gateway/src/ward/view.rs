@@ -2,6 +2,7 @@
 
 mod alarms;
 mod backup;
+mod hospital;
 mod legacy;
 mod mqtt;
 mod news2;
@@ -25,6 +26,7 @@ pub(crate) use self::legacy::SAMPLE_KEY_ADVICE;
 pub use self::{
     alarms::{AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView},
     backup::{BackupView, CopyProgress, RecoveryKeyView},
+    hospital::{DroppedView, HospitalStatus, KeyImportView, KeyView},
     legacy::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus},
     mqtt::MqttStatus,
     news2::{News2View, ObservedView, PartView, Trend},
@@ -427,6 +429,12 @@ pub struct Status {
     /// The port for old devices; absent: there is none, and no patient has such a device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub legacy: Option<LegacyStatus>,
+    /// Devices behind a broker; absent: there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hospital: Option<HospitalStatus>,
+    /// What it is run for; absent: nobody said.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub profile: Option<crate::config::Profile>,
     /// The MQTT brokers of the settings.
     #[serde(default)]
     pub mqtt: Vec<MqttStatus>,
@@ -527,8 +535,9 @@ impl Status {
         worries
             .chain(self.load.worries())
             .chain(self.legacy.iter().flat_map(LegacyStatus::worries))
-            .chain(backup)
             .chain(self.mqtt.iter().filter_map(MqttStatus::worry))
+            .chain(self.hospital.iter().flat_map(HospitalStatus::worries))
+            .chain(backup)
             .chain(self.web_trouble.clone())
             .chain(certificates)
             .collect()

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     happening::Happening,
-    store::{StoreError, vitals::Appended},
+    store::{Ledger, StoreError, vitals::Appended},
 };
 
 /// How long samples may wait for others to share their commit: it is most of what is written for them. Nobody misses the
@@ -85,6 +85,17 @@ impl Ward {
         device: DeviceId,
         batches: Arc<Vec<VitalsBatch>>,
     ) -> Result<Option<Seq>, Fault> {
+        self.store_vitals(device, batches, PATIENCE, |_| Ok(())).await
+    }
+
+    /// The same, and something else that is written with them or not at all.
+    pub(super) async fn store_vitals(
+        &self,
+        device: DeviceId,
+        batches: Arc<Vec<VitalsBatch>>,
+        patience: Duration,
+        with_them: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
+    ) -> Result<Option<Seq>, Fault> {
         let now = self.now();
         let switched_on = {
             let mut state = self.state();
@@ -92,8 +103,9 @@ impl Ward {
             sender.late_from.get_or_insert(now.mono + SLOW);
             sender.uptime.switched_on(now)
         };
-        let appended = self.store.write_within(PATIENCE, move |ledger| {
+        let appended = self.store.write_within(patience, move |ledger| {
             ledger.leave_reserve()?;
+            with_them(ledger)?;
             let append = |batch: &VitalsBatch| {
                 let appended = ledger.append_vitals(device, batch, switched_on, now.wall)?;
                 let remarks = if appended.is_new { remarks(device, &appended) } else { Vec::new() };

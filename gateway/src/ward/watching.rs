@@ -40,7 +40,7 @@ use crate::{
 const BATTERY_LOW: (u8, u8) = (20, 23);
 /// So much later than its samples are due, a device that is out of reach is missed.
 const MISSED: Duration = Duration::from_secs(3);
-/// So long after it was given to a patient, an old device that never sent is missed.
+/// So long after it was given to a patient, a device without a login that never sent is missed.
 const EXPECTED: Duration = Duration::from_secs(300);
 /// For so long it is said that samples were lost.
 const GAP: Duration = Duration::from_secs(600);
@@ -349,11 +349,11 @@ impl State {
                 self.take_off(&other, device, now);
             }
         }
-        let worn = self.watching.worn.entry(patient.clone()).or_default();
-        if worn.is_empty() && self.legacy.has(device) {
+        if self.worn_by(patient).is_empty() && self.only_sends(device) {
             // If it never sends, it is missing since now.
             self.watching.rested.insert(patient.clone(), now.mono);
         }
+        let worn = self.watching.worn.entry(patient.clone()).or_default();
         if !worn.iter().any(|worn| worn.device == device) {
             worn.push(Worn { device, name, was_here: false });
         }
@@ -421,7 +421,7 @@ impl State {
             .iter()
             .map(|worn| worn.device);
         let here = |device: &DeviceId| {
-            !self.legacy.has(*device) && self.roster.session(&ClientId::Wearable(*device)).is_some()
+            !self.only_sends(*device) && self.roster.session(&ClientId::Wearable(*device)).is_some()
         };
         let Some(device) = alarm.device.into_iter().chain(worn).find(here) else { return };
         let request = WaveformRequest { signal: Signal::ECG, seconds: ecg::SECONDS };
@@ -520,7 +520,7 @@ impl Ward {
                     device,
                     name: client.name.as_ref().map(ToString::to_string),
                     was_here: client.last_seen.is_some()
-                        || client.is_legacy() && now.wall.since(client.paired_at) > EXPECTED,
+                        || client.only_sends() && now.wall.since(client.paired_at) > EXPECTED,
                 };
                 state.watching.worn.entry(client.patient.clone()).or_default().push(worn);
             }

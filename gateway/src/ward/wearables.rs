@@ -228,8 +228,8 @@ impl Ward {
     /// [`WearableError::People`].
     pub async fn set(&self, name: &str, settings: Settings, by: &By) -> Result<SettingsView, WearableError> {
         let device = self.wearable(name).await?;
-        if self.state().legacy.has(device) {
-            return Err(PeopleError::Legacy(name.to_owned()).into());
+        if self.state().only_sends(device) {
+            return Err(PeopleError::OnlySends(name.to_owned()).into());
         }
         let now = self.now().wall;
         let Cadence { sample_ms, upload_ms } = settings.cadence();
@@ -267,7 +267,9 @@ impl Ward {
             };
             let takes_clock = |id: &ClientId| device(id).is_some_and(|device| device.takes_clock);
             let told = match chosen {
-                Some((name, client)) if client.is_legacy() => return Err(PeopleError::Legacy(name).into()),
+                Some((name, client)) if client.only_sends() => {
+                    return Err(PeopleError::OnlySends(name).into());
+                }
                 Some((name, client)) if state.roster.session(&client.id).is_none() => {
                     return Err(WearableError::NotConnected(name));
                 }
@@ -308,6 +310,9 @@ impl Ward {
         by: &By,
     ) -> Result<WaveformAsked, WearableError> {
         let device = self.wearable(name).await?;
+        if self.state().brokered.contains(&device) {
+            return Err(PeopleError::OnlySends(name.to_owned()).into());
+        }
         let mut goes_on = false;
         let asked = {
             let now = self.now().mono;

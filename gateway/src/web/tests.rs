@@ -144,7 +144,9 @@ fn fields(verb: &str) -> Value {
         "reprovision" | "provision_reset" | "factory_reset" | "rotate_certificate" => {
             json!({ "device": "W" })
         }
-        "legacy_import" => json!({ "keys": "" }),
+        "keys_provision" | "keys_rotate" | "keys_revoke" | "keys_export" => json!({ "devices": ["h_p"] }),
+        "keys_assign" => json!({ "device": "h_p", "patient": "P001" }),
+        "legacy_import" | "keys_import" => json!({ "keys": "" }),
         "legacy_assign" => json!({ "name": "W", "patient": "P001" }),
         "legacy_remove" => json!({ "name": "W" }),
         "import_manifest" => json!({ "manifest": "" }),

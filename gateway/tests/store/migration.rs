@@ -13,6 +13,9 @@ const WITHOUT_OBSERVATIONS: &str = "
     ALTER TABLE patients DROP COLUMN low_oxygen;
     DROP TABLE observations;";
 
+const WITHOUT_HOSPITAL: &str = "
+    DROP VIEW hospital_devices_with_keys;
+    DROP TABLE hospital_devices; DROP TABLE hospital_keys; DROP TABLE hospital_marks;";
 const WITHOUT_LEGACY: &str = "DROP TABLE legacy_devices; DROP TABLE legacy_connections;";
 
 const WITHOUT_PROVISIONING: &str = "
@@ -114,6 +117,7 @@ pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
     let db = folder.by_hand();
     db.execute_batch(
         &[
+            WITHOUT_HOSPITAL,
             WITHOUT_LEGACY,
             WITHOUT_PROVISIONING,
             WITHOUT_PAGES,

@@ -9,7 +9,7 @@ use rusqlite::Connection;
 use crate::support::*;
 
 /// What grows with every sample, login, pairing or alert.
-const GROWING: [&str; 19] = [
+const GROWING: [&str; 20] = [
     "alarms",
     "alerts",
     "audit",
@@ -20,6 +20,7 @@ const GROWING: [&str; 19] = [
     "drills",
     "files",
     "gaps",
+    "hospital_keys",
     "hours",
     "journal",
     "legacy_connections",

@@ -51,6 +51,8 @@ pub enum Refusal {
     Simulated,
     #[error("the device is no patient's")]
     NoPatient,
+    #[error("it was shown, but the store failed")]
+    NotStored,
 }
 
 impl Refusal {

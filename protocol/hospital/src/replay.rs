@@ -1,7 +1,7 @@
 //! What tells a replay. Nonces are random, and nobody can remember all of them. But a time is sealed with each: the latest are remembered,
 //! and what is dated before all of these is refused.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
 use protocol::time::UnixMillis;
 
@@ -44,6 +44,20 @@ impl Window {
         let past = self.0.partition_point(|(time, _)| *time < latest);
         let spare = past.saturating_sub(REMEMBERED).max(self.0.len().saturating_sub(MOST));
         self.0.drain(..spare).collect()
+    }
+
+    /// Forgets those of this age but the last of them, and gives them.
+    pub fn forget_older(&mut self, age: Duration, now: UnixMillis) -> Vec<Mark> {
+        let old = self.0.partition_point(|(time, _)| now.since(*time) > age);
+        let forgotten = self.0.drain(..old.saturating_sub(1)).collect();
+        self.0.shrink_to_fit();
+        forgotten
+    }
+
+    /// All that it remembers.
+    #[must_use]
+    pub fn into_marks(self) -> Vec<Mark> {
+        self.0.into()
     }
 }
 

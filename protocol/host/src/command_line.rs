@@ -194,7 +194,9 @@ pub fn log_to_stderr(has_screen: bool) {
 pub fn start_log(usual: LevelFilter) {
     let asked = std::env::var("VITALWARD_LOG").ok().and_then(|asked| asked.parse::<Targets>().ok());
     let lines = fmt::layer().with_writer(io::stderr).with_ansi(io::stderr().is_terminal());
-    let filter = asked.unwrap_or_else(|| Targets::new().with_default(usual));
+    // Whoever sets up a hospital's pipeline looks for its lines.
+    let filter = asked
+        .unwrap_or_else(|| Targets::new().with_default(usual).with_target("hospital", LevelFilter::INFO));
     tracing_subscriber::registry().with(lines.with_filter(filter)).init();
 }
 

@@ -42,6 +42,9 @@ pub enum BadRecord {
     /// It has no end.
     #[error("it is cut off")]
     CutOff,
+    /// Its reader takes none of a simulator.
+    #[error("it is SIMULATED, which the profile production refuses")]
+    Simulated,
     /// It cannot be decrypted.
     #[error("it is garbled, or under another key")]
     Garbled,

@@ -59,7 +59,10 @@ fn a_few_samples_of_heap_are_enough() {
     let (mut taking, mut sending, mut releasing) = (0, 0, 0);
     for seq in 1..=3_000 {
         // Its thermometer is on the skin.
-        let measured = KnownQuantity::ALL.iter().filter(|known| **known != KnownQuantity::BODY_TEMPERATURE);
+        let measured = KnownQuantity::ALL
+            .iter()
+            .take_while(|known| **known != KnownQuantity::SYSTOLIC)
+            .filter(|known| **known != KnownQuantity::BODY_TEMPERATURE);
         let quantities = measured.map(|known| known.measured(720, -1)).collect();
         let taken = SampleTime { since_boot_ms: seq * 1_000, wall: None };
         let sample = Sample { seq: Seq(seq), boot: BootId(7), taken, simulated: true, quantities };

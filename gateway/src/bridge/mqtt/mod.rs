@@ -1,13 +1,15 @@
 //! The bridge to an MQTT broker. The store is its only queue: a cursor moves over what the broker has confirmed.
 //!
 //! Here: the cursor, calling again, and how it stands. `session` and `outbox` say what goes out when, and `pico`, `tree` and
-//! `discovery` under which topics.
+//! `discovery` under which topics. What comes in is the `subscriber`'s.
 
+mod calling;
 mod discovery;
 mod outbox;
 mod pico;
 mod session;
 pub mod settings;
+mod subscriber;
 mod tree;
 
 use std::{
@@ -21,10 +23,12 @@ use std::{
 use mqtt::{Link, Trouble};
 use tokio::{
     sync::{Mutex, watch},
-    time::{Instant, sleep, timeout},
+    time::{sleep, timeout},
 };
 
+pub(crate) use self::subscriber::Subscriber;
 use self::{
+    calling::{Pause, client_id, refuse_if_replaced},
     outbox::Outbox,
     session::Session,
     settings::{Broker, Topics},
@@ -35,11 +39,6 @@ use crate::{
     ward::Ward,
 };
 
-/// Between two calls of a broker; it doubles up to the longest.
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-const LONGEST_PAUSE: Duration = Duration::from_secs(8);
-/// After a connection that held so long, pauses are short again.
-const STEADY: Duration = Duration::from_secs(60);
 /// How often at most the cursor is written. What was confirmed since comes again after a crash.
 const KEPT_EVERY: Duration = Duration::from_secs(1);
 /// How long a gateway that stops waits for the broker, and then for the disk.
@@ -113,27 +112,19 @@ impl Bridge {
     async fn keep_calling(&self) {
         let mut tree = Tree::new(self.broker.topics, self.ward.identity());
         let mut outbox = Outbox::new(self.confirmed.borrow().samples, self.started);
-        let mut pause = FIRST_PAUSE;
+        let mut pause = Pause::new();
         while !self.is_stopping() {
-            let began = Instant::now();
             if let Err(trouble) = self.call(tree.as_mut(), &mut outbox).await {
                 self.tell(false, Some(trouble.to_string()));
             }
-            if began.elapsed() >= STEADY {
-                pause = FIRST_PAUSE;
-            }
-            sleep(pause).await;
-            pause = LONGEST_PAUSE.min(2 * pause);
+            pause.wait().await;
         }
     }
 
     async fn call(&self, mut tree: Option<&mut Tree>, outbox: &mut Outbox) -> Result<(), Trouble> {
-        self.refuse_if_replaced()?;
-        // Always the same, so that the broker ends a connection that was left behind before its will can undo `online`.
-        let hash =
-            crypto::sha256("mqtt client", &[self.ward.identity().gateway.as_bytes(), self.reader.as_bytes()]);
-        // Every broker must take 23 letters and digits.
-        let id = format!("vitalward{:.14}", hex::encode(hash));
+        refuse_if_replaced(&self.ward)?;
+        // The broker ends a connection that was left behind before its will can undo `online`.
+        let id = client_id(self.ward.identity().gateway.as_bytes(), &self.reader);
         let link = Link::open(&self.broker.login, &id, tree.as_deref_mut().map(Tree::begin)).await?;
         let _in_session = self.in_session.lock().await;
         Session::new(self, link, tree, outbox).run().await
@@ -187,14 +178,6 @@ impl Bridge {
 
     fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::SeqCst)
-    }
-
-    fn refuse_if_replaced(&self) -> Result<(), Trouble> {
-        if self.ward.replaced_since().is_some() {
-            Err(Trouble::Local("this gateway is an old copy, and publishes nothing".into()))
-        } else {
-            Ok(())
-        }
     }
 
     fn tell(&self, connected: bool, trouble: Option<String>) {

@@ -11,6 +11,7 @@ use tokio::{
 
 use super::{
     Bridge,
+    calling::refuse_if_replaced,
     outbox::{Outbox, Page},
     pico,
     tree::{OFFLINE, ONLINE, Tree},
@@ -72,7 +73,7 @@ impl<'a> Session<'a> {
     /// Publishes until the gateway stops, which it does between two stretches.
     pub(super) async fn run(mut self) -> Result<(), Trouble> {
         while !self.bridge.is_stopping() {
-            self.bridge.refuse_if_replaced()?;
+            refuse_if_replaced(&self.bridge.ward)?;
             if self.unreadable.take_if(|(_, since)| since.elapsed() >= AGAIN).is_some() {
                 self.new_samples.mark_changed();
                 self.new_rows.mark_changed();

@@ -10,7 +10,7 @@ use std::{
 };
 
 use governor::{Quota, RateLimiter};
-use pico::{Decoder, Replays, record::BadRecord};
+use pico::{Decoder, Encoding, Replays, record::BadRecord};
 use protocol::{
     id::{DeviceId, Seq, WearableName},
     message::{Farewell, Instruction},
@@ -31,7 +31,8 @@ use super::{
 };
 use crate::ward::{
     End, Outbound, SessionEnd, Ward,
-    legacy::{Counts, Known, LegacySession, Orders, Refusal},
+    legacy::{Counts, Known, LegacySession, Refusal},
+    senders::Orders,
 };
 
 /// For so long records are gathered before they are shown and judged.
@@ -182,6 +183,10 @@ impl Device {
         let now = self.ward.now();
         for decoded in decoder.read(bytes) {
             let Ok((record, encoding)) = decoded.map_err(|why| self.refuse(why)) else { continue };
+            if encoding == Encoding::Simulator && self.ward.is_production() {
+                self.refuse(BadRecord::Simulated);
+                continue;
+            }
             let is_replayed = self.replays.hear(&record, encoding);
             self.heard = now.mono;
             self.counts.records += 1;
@@ -262,7 +267,7 @@ impl Device {
         for new in session.unsaved.get(session.shown..).unwrap_or_default().chunks(MAX_SAMPLES) {
             let samples: Vec<Sample> =
                 new.iter().map(|received| received.sample(admitted.connection.boot)).collect();
-            self.ward.show_vitals(self.id, admitted.patient(), admitted.worn, &samples, true);
+            self.ward.show_vitals(self.id, admitted.seated.patient(), admitted.seated.worn, &samples, true);
             if let Some(piece) = session.wave.hear(new, now) {
                 self.ward.tell_waveform(self.id, &piece, samples.last().and_then(Sample::insecure_origin));
             }
@@ -284,7 +289,7 @@ impl Device {
         }
         // It waits for the disk, and the next connection does not.
         let ward = Arc::clone(&self.ward);
-        tokio::spawn(async move { ward.leave(&session.admitted.leaving(), &end).await });
+        tokio::spawn(async move { ward.leave(&session.admitted.seated.leaving(), &end).await });
     }
 }
 

@@ -111,7 +111,7 @@ impl Station {
     }
 
     fn view_of(&self, job: &Job) -> JobView {
-        job.view(self.ward.now().mono, self.facts.profile == Profile::Development)
+        job.view(self.ward.now().mono, self.facts.profile == Some(Profile::Development))
     }
 
     /// How this person's provisioning stands.

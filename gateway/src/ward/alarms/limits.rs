@@ -130,6 +130,10 @@ impl Sign {
         const BREATHS: u32 = mdc(KnownQuantity::RESPIRATION);
         const BODY: u32 = mdc(KnownQuantity::BODY_TEMPERATURE);
         const SKIN: u32 = mdc(KnownQuantity::SKIN_TEMPERATURE);
+        const UPPER: u32 = mdc(KnownQuantity::SYSTOLIC);
+        const LOWER: u32 = mdc(KnownQuantity::DIASTOLIC);
+        const MEAN: u32 = mdc(KnownQuantity::MEAN_PRESSURE);
+        const CO2: u32 = mdc(KnownQuantity::ETCO2);
         let Code::Mdc(code) = code else { return None };
         Some(match *code {
             HEART => (Self::HeartRate, Witness::Own),
@@ -138,10 +142,10 @@ impl Sign {
             OXYGEN => (Self::SpO2, Witness::Own),
             BREATHS => (Self::Respiration, Witness::Own),
             BODY => (Self::Temperature, Witness::Own),
-            150_021 => (Self::Systolic, Witness::Own),
-            150_022 => (Self::Diastolic, Witness::Own),
-            150_023 => (Self::MeanPressure, Witness::Own),
-            151_708 => (Self::EndTidalCo2, Witness::Own),
+            UPPER => (Self::Systolic, Witness::Own),
+            LOWER => (Self::Diastolic, Witness::Own),
+            MEAN => (Self::MeanPressure, Witness::Own),
+            CO2 => (Self::EndTidalCo2, Witness::Own),
             _ => return None,
         })
     }

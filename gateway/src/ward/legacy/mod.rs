@@ -10,29 +10,28 @@ use std::{
     time::Duration,
 };
 
-use host::entropy::system_rng;
 use pico::{Key, key::BadKeys, record::BadRecord};
 use protocol::{
     id::{ClientId, DeviceId, KeyId, PatientId, WearableName},
-    time::{Monotonic, UnixMillis},
+    time::Monotonic,
 };
-use rand_core::Rng;
 use thiserror::Error;
 use tokio::sync::watch;
 
-pub(crate) use self::session::{LegacySession, Orders, Refusal};
+pub(crate) use self::session::{LegacySession, Refusal};
 use super::{
     State, Ward,
     devices::name_of,
     pairing::PeopleError,
     people::StayError,
     picture::{COMING_BACK, Paired},
+    senders::{give, random},
     view::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus, RefusalView},
 };
 use crate::{
     api::By,
     happening::{Happening, LegacyStep, Stay},
-    store::{Ledger, StoreError, clients::EnrolledClient, legacy::LegacyDevice},
+    store::{StoreError, clients::EnrolledClient, legacy::LegacyDevice},
 };
 
 /// For so long a refused connection is shown.
@@ -119,8 +118,6 @@ pub(crate) enum LegacyError {
         "there is no key for an old device {0:?}; `gateway legacy list` lists them, `gateway legacy import FILE` adds some"
     )]
     Unknown(String),
-    #[error("{0} is {1}'s. Take it from them first: gateway revoke --wearable {0}")]
-    Worn(WearableName, PatientId),
 }
 
 impl From<StoreError> for LegacyError {
@@ -131,7 +128,10 @@ impl From<StoreError> for LegacyError {
 
 impl State {
     pub(super) fn legacy_status(&self, paired: &Paired, now: Monotonic) -> Option<LegacyStatus> {
-        let worn = || self.valid(paired).filter(|client| client.is_legacy());
+        let worn = || {
+            self.valid(paired)
+                .filter(|client| matches!(client.id, ClientId::Wearable(id) if self.legacy.has(id)))
+        };
         if self.legacy.listen.is_none() && worn().next().is_none() {
             return None;
         }
@@ -249,7 +249,8 @@ impl Ward {
                         by: by.clone(),
                     });
                 }
-                happened.push(assign(ledger, &device, patient, &by, now)?);
+                ledger.bind_sender(device.id, &device.name, KeyId::from_bytes(random()), patient, now)?;
+                happened.push(assigned(&device, patient, &by));
             }
             happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
             Ok(Ok((view, happened)))
@@ -274,29 +275,10 @@ impl Ward {
         by: &By,
     ) -> Result<LegacyDeviceView, LegacyError> {
         let device = self.find_legacy(name)?;
-        // The disk may not know yet that it was taken from somebody.
-        let revocations = self.state().unwritten.revocations();
-        for revoked in revocations {
-            self.write_revocation(revoked).await?;
-        }
-        let (given, to, by, now) = (device.clone(), patient.clone(), by.clone(), self.now().wall);
-        let assigned = self.store.write(move |ledger| {
-            let wearer = ledger.client(&ClientId::Wearable(given.id))?.map(|client| client.patient);
-            Ok(match (ledger.person(&to)?, wearer) {
-                (None, _) => Err(PeopleError::NoPatient(to).into()),
-                (Some(person), _) if person.discharged.is_some() => {
-                    Err(PeopleError::from(StayError::Gone { id: to }).into())
-                }
-                (_, Some(wearer)) if wearer == to => Ok(None),
-                (_, Some(wearer)) => Err(LegacyError::Worn(given.name, wearer)),
-                (_, None) => {
-                    let assigned = assign(ledger, &given, &to, &by, now)?;
-                    ledger.note(&assigned, now)?;
-                    Ok(Some(assigned))
-                }
-            })
-        });
-        if let Some(assigned) = assigned.await?? {
+        self.write_revocations().await?;
+        let assigned = assigned(&device, patient, by);
+        let (given, to, told, now) = (device.clone(), patient.clone(), assigned.clone(), self.now().wall);
+        if self.store.write(move |ledger| give(ledger, given.id, &given.name, to, &told, now)).await?? {
             self.with_alarms(|state, now| {
                 state.put_on(patient, device.id, Some(device.name.to_string()), now);
             });
@@ -313,7 +295,7 @@ impl Ward {
         let removed = Happening::Legacy { step: LegacyStep::Removed { by: by.clone() }, name: name.clone() };
         let written = self.store.write(move |ledger| {
             if let Some(worn) = ledger.client(&client)? {
-                return Ok(Err(LegacyError::Worn(device.name, worn.patient)));
+                return Ok(Err(PeopleError::Worn(device.name, worn.patient)));
             }
             ledger.keep_legacy_device(&device)?;
             ledger.note(&removed, now)?;
@@ -338,20 +320,7 @@ impl Ward {
     }
 }
 
-fn assign(
-    ledger: &Ledger<'_>,
-    device: &LegacyDevice,
-    patient: &PatientId,
-    by: &By,
-    now: UnixMillis,
-) -> Result<Happening, StoreError> {
-    ledger.assign_legacy_device(device, KeyId::from_bytes(random()), patient, now)?;
+fn assigned(device: &LegacyDevice, patient: &PatientId, by: &By) -> Happening {
     let step = LegacyStep::Assigned { patient: patient.clone(), by: by.clone() };
-    Ok(Happening::Legacy { step, name: device.name.clone() })
-}
-
-fn random<const N: usize>() -> [u8; N] {
-    let mut bytes = [0; N];
-    system_rng().fill_bytes(&mut bytes);
-    bytes
+    Happening::Legacy { step, name: device.name.clone() }
 }

@@ -5,22 +5,19 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use pico::{Block, Key};
 use protocol::{
     error::Fault,
-    id::{BootId, ClientId, DeviceId, PatientId, Seq, SessionId, WearableName},
-    time::{Monotonic, UnixMillis},
+    id::{BootId, ClientId, DeviceId, Seq, WearableName},
+    time::Monotonic,
 };
 use thiserror::Error;
-use tokio::sync::{mpsc, watch};
 
-use super::{Counts, random};
+use super::Counts;
 use crate::{
-    happening::{Client, Happening, LegacyStep},
+    happening::{Happening, LegacyStep},
     store::{StoreError, legacy::LegacyConnection},
     ward::{
-        End, LeavingSession, Outbound, Ward,
-        admission::Seat,
+        Ward,
         event::rfc3339,
-        local,
-        roster::{QUEUE, SessionHandle},
+        senders::{Orders, Seated, random},
         view::{RefusalView, SAMPLE_KEY_ADVICE},
     },
 };
@@ -47,31 +44,11 @@ pub(crate) enum Refusal {
     TooMany(WearableName),
 }
 
-/// A device's connection while it is one patient's. A gateway that stops waits until this is dropped.
+/// A device's connection while it is one patient's.
 #[derive(Debug)]
 pub(crate) struct LegacySession {
     pub(crate) connection: LegacyConnection,
-    /// Since when the patient wears it.
-    pub(crate) worn: UnixMillis,
-    seat: Seat,
-}
-
-/// What the ward wants of a session.
-#[derive(Debug)]
-pub(crate) struct Orders {
-    pub(crate) queue: mpsc::Receiver<Outbound>,
-    pub(crate) end: watch::Receiver<Option<End>>,
-}
-
-impl LegacySession {
-    pub(crate) const fn patient(&self) -> &PatientId {
-        &self.seat.patient
-    }
-
-    pub(crate) fn leaving(&self) -> LeavingSession {
-        let Seat { client, patient, session, .. } = &self.seat;
-        LeavingSession { client: client.clone(), patient: patient.clone(), session: *session }
-    }
+    pub(crate) seated: Seated,
 }
 
 impl Ward {
@@ -157,7 +134,7 @@ impl Ward {
     }
 
     /// Begins the session of a device that is connected; `None`: it is nobody's. Its samples are numbered from `next`, or after those
-    /// that are stored. Nothing is written: a disk that takes nothing keeps no values off the screens.
+    /// that are stored.
     pub(crate) async fn admit_legacy(
         self: &Arc<Self>,
         device: DeviceId,
@@ -165,63 +142,18 @@ impl Ward {
         (source, server): (SocketAddr, SocketAddr),
         next: Option<Seq>,
     ) -> Result<Option<(LegacySession, Orders)>, Fault> {
-        let read = self
-            .store
-            .read(move |view| Ok((view.client(&ClientId::Wearable(device))?, view.next_seq(device)?)));
-        let (enrolled, stored) = read.await.map_err(|error| local(&error))?;
-        let (client, now) = (ClientId::Wearable(device), self.now());
-        let enrolled = enrolled.filter(|enrolled| {
-            enrolled.is_legacy() && !self.state().unwritten.is_revoked(&client, enrolled.key_id)
-        });
-        let Some(enrolled) = enrolled else {
-            if is_due(&mut self.state().legacy.heard.entry(device).or_default().waiting_told, now.mono) {
+        let Some((seated, orders)) = self.seat_sender(device, &source.to_string()).await? else {
+            if is_due(&mut self.state().legacy.heard.entry(device).or_default().waiting_told, self.now().mono)
+            {
                 let step = LegacyStep::Waiting { source: source.to_string() };
                 self.happened(Happening::Legacy { step, name: name.clone() });
             }
             return Ok(None);
         };
-        let ((queue, inbox), (end, ended)) = (mpsc::channel(QUEUE), watch::channel(None));
-        let session = SessionId::from_bytes(random());
-        let handle = SessionHandle {
-            session,
-            since: now.wall,
-            order: (enrolled.paired_at, now.mono),
-            source: source.to_string(),
-            post_quantum: false,
-            takes_probes: false,
-            queue,
-            end,
-        };
-        let seat = {
-            let mut state = self.state();
-            if state.stopping || state.is_off() {
-                return Err(Fault::DeniedBusy);
-            }
-            state.roster.seat(client.clone(), handle)?;
-            state.device(device, now.mono).enter(false, now.mono);
-            state.legacy.heard.entry(device).or_default().waiting_told = None;
-            state.conversations += 1;
-            Seat {
-                ward: Arc::clone(self),
-                client: client.clone(),
-                patient: enrolled.patient.clone(),
-                session,
-            }
-        };
-        self.refuse_if_ended_meanwhile(&client, enrolled.key_id).await?;
-        self.happened(Happening::Session {
-            client: Client { id: client, patient: enrolled.patient },
-            session,
-            resumed: false,
-            post_quantum: false,
-            source: source.to_string(),
-        });
-        let (boot, first) = (BootId(u64::from_le_bytes(random())), next.unwrap_or(stored));
+        self.state().legacy.heard.entry(device).or_default().waiting_told = None;
+        let (boot, first) = (BootId(u64::from_le_bytes(random())), next.unwrap_or(seated.next));
         let connection = LegacyConnection { device, boot, first, source, server };
-        Ok(Some((
-            LegacySession { connection, worn: enrolled.paired_at, seat },
-            Orders { queue: inbox, end: ended },
-        )))
+        Ok(Some((LegacySession { connection, seated }, orders)))
     }
 
     /// Keeps where samples come from, before the first of them.

@@ -12,9 +12,9 @@ const FAR_BEHIND: u64 = 50_000;
 pub struct MqttStatus {
     /// Its address, such as `mqtts://broker.clinic:8883`.
     pub broker: String,
-    /// `pico`, `ward` or `home-assistant`.
+    /// `pico`, `ward` or `home-assistant`; of a subscription, its filter.
     pub topics: String,
-    /// Whether it takes messages.
+    /// Whether messages pass.
     pub connected: bool,
     /// About how many stored samples the bridge has yet to go through; counted once a second.
     pub behind: u64,

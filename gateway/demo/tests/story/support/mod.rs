@@ -1,6 +1,7 @@
 //! What every story needs: the programs, a ward of them, and a wire to tamper with.
 
 pub(crate) mod clock;
+pub(crate) mod hospital;
 pub(crate) mod legacy;
 pub(crate) mod mosquitto;
 pub(crate) mod program;

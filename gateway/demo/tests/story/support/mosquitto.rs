@@ -72,8 +72,10 @@ impl Mosquitto {
              log_type subscribe\nlistener 0 subscribers\nallow_anonymous true\nlistener 0 gateways\n{settings}\n"
         );
         fs::write(self.spot.path().join("settings"), all).unwrap();
-        let process =
-            self.here("sh", &["-c", "exec \"$0\" -c settings 2>&1", self.program.to_str().unwrap()]);
+        let process = self.here(
+            "sh",
+            &["-c", "OPENSSL_CONF=openssl.cnf exec \"$0\" -c settings 2>&1", self.program.to_str().unwrap()],
+        );
         process.wait_for("that it runs", |line| text(line).ends_with(" running"));
         self.process = Some(process);
     }

@@ -13,7 +13,10 @@ const ONLINE: Limits = Limits { in_flight: 4, samples_per_batch: 64, batch_bytes
 fn whole_sample(seq: Seq) -> Sample {
     // Its thermometer is on the skin, and calls for help are rare.
     let not_measured = [KnownQuantity::BODY_TEMPERATURE, KnownQuantity::CALL_FOR_HELP];
-    let measured = KnownQuantity::ALL.iter().filter(|known| !not_measured.contains(known));
+    let measured = KnownQuantity::ALL
+        .iter()
+        .take_while(|known| **known != KnownQuantity::SYSTOLIC)
+        .filter(|known| !not_measured.contains(known));
     let quantities = measured.map(|known| {
         let value = Decimal { mantissa: 720, exponent: -1 };
         let measured = Measurement { value, quality: Some(90), method: Method::DIRECT, calibration: 1 };

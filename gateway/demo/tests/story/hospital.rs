@@ -1,0 +1,176 @@
+//! A hospital's devices send through a real broker.
+
+use hospital::{Bed, Vitals, envelope::Content};
+use protocol::time::UnixMillis;
+use serde_json::{Value, json};
+
+use crate::support::{
+    Ward,
+    hospital::{Device, Hospital, now, vitals},
+};
+
+fn value<'a>(sample: &'a Value, name: &str) -> &'a Value {
+    sample["quantities"].as_array().unwrap().iter().find(|quantity| quantity["name"] == name).unwrap()
+}
+
+/// Of all stored samples, the oldest first.
+fn heart_rates(ward: &Ward, patient: &str) -> Vec<f64> {
+    let mut stored = ward.ask(&["vitals", patient, "--last", "5000"]).as_array().unwrap().clone();
+    stored.sort_by_key(|sample| sample["seq"].as_u64());
+    stored.iter().map(|sample| value(sample, "heart rate")["value"].as_f64().unwrap()).collect()
+}
+
+fn worries(ward: &Ward) -> String {
+    ward.ask(&["status"])["worries"].to_string()
+}
+
+#[test]
+fn a_patient_whom_nobody_has_entered_appears_with_all_values_and_the_broker_reads_none() {
+    let device = Device::new(1);
+    let Some(mut hospital) = Hospital::open(&[&device], "", &[]) else { return };
+    let capture = hospital.broker.subscribe("#");
+    hospital.stores("patient_1", device.sealed(&vitals(72)));
+    let sample = &hospital.ward.ask(&["vitals", "patient_1"])[0];
+    let names = ["systolic pressure", "mean pressure", "EtCO2", "FiO2", "white cells", "lactate", "glucose"];
+    assert_eq!(
+        names.map(|name| value(sample, name)["text"].clone()),
+        ["120", "92", "38", "21", "7.2", "1.1", "95"]
+    );
+    let bed = &hospital.ward.ask(&["patients"])[0];
+    assert_eq!(
+        (&bed["name"], &bed["vitals_current"], &sample["origin"]),
+        (&Value::Null, &json!(true), &Value::Null)
+    );
+    assert!(!capture.until("ciphertext").concat().contains("heart_rate"));
+
+    let mut lacking = vitals(73);
+    lacking.values[9] = None;
+    let stored = hospital.stores("patient_1", device.sealed(&lacking));
+    assert_eq!(value(&stored["sample"], "anomaly score")["reason"], "no score");
+    hospital.ward.ask(&["patient", "add", "NAME", "--patient", "patient_1"]);
+
+    hospital.ward.gateway().signal("TERM");
+    let lines = [
+        "Decrypted vitals from hospital_1_patient_1 | Patient: patient_1",
+        "encrypted | hospital_1_patient_1 | Score: ",
+    ];
+    hospital.ward.take_gateway().end().ended(0, &lines);
+}
+
+#[test]
+fn wrong_messages_are_dropped_counted_and_audited_and_hold_up_no_good_one() {
+    let (device, other) = (Device::new(1), Device::new(2));
+    let Some(hospital) = Hospital::open(&[&device, &other], "", &[]) else { return };
+    let good = device.sealed(&vitals(70));
+    hospital.stores("patient_1", good.clone());
+    let wrong = [
+        ("malformed", (good.0.clone(), "x".repeat(3 << 20))),
+        ("unknown_device", Device::new(3).sealed(&vitals(1))),
+        ("mismatch", (other.bed.topic(), good.1.clone())),
+        ("auth_failed", Device::new(1).sealed(&vitals(1))),
+        ("replay", good.clone()),
+        ("no_vitals", device.sealed(&Vitals::default())),
+        ("plain", device.message(Content::Plain(vitals(1)))),
+    ];
+    for (reason, message) in &wrong {
+        assert_eq!(hospital.drops(reason, message.clone())["count"], 1);
+    }
+    hospital.publish([(good.0, "x".repeat(70_000))]);
+    hospital.publish(wrong[1..].iter().cycle().take(6_000).map(|(_, message)| message.clone()));
+    hospital.stores("patient_1", device.sealed(&vitals(71)));
+
+    let ward = &hospital.ward;
+    assert_eq!(heart_rates(ward, "patient_1"), [70.0, 71.0]);
+    let status = ward.ask(&["status"]);
+    let counts: Vec<_> =
+        status["hospital"]["dropped"].as_array().unwrap().iter().map(|one| one["count"].clone()).collect();
+    assert_eq!(counts, [2, 1_001, 1_001, 1_001, 1_001, 1_001, 1_001]);
+    assert_eq!(ward.ask(&["patient", "list"]).as_array().unwrap().len(), 1, "no wrong message makes a bed");
+    ward.has_recorded(
+        &json!({"event": "dropped", "reason": "unknown_device", "devices": ["hospital_1_patient_3"]}),
+    );
+    assert!(
+        ward.gateway().all(&json!({"event": "dropped"})).len() <= 2 * wrong.len(),
+        "a flood fills no journal"
+    );
+    assert_eq!(ward.gateway().all(&json!({"event": "mqtt"})).len(), 1, "and ends no connection");
+}
+
+#[test]
+fn over_crashes_every_message_is_stored_once_and_none_can_be_replayed() {
+    let (device, last) = (Device::new(1), Device::new(2));
+    let Some(mut hospital) = Hospital::open(&[&device, &last], "", &[]) else { return };
+    let began = now().0 - 3_600_000;
+    let reading =
+        |n: u32| device.sealed(&Vitals { time: Some(UnixMillis(began + u64::from(n) * 1_000)), ..vitals(n) });
+    let messages: Vec<_> = (0..1_200).map(reading).collect();
+    for some in messages.chunks(400) {
+        hospital.ward.take_gateway().kill();
+        hospital.publish(some.to_vec());
+        hospital.ward.start();
+        hospital.ward.has_stored("patient_1", 1);
+    }
+    hospital.stores("patient_2", last.sealed(&vitals(70)));
+    assert!(worries(&hospital.ward).contains("hospital_1_patient_1 come too old"));
+    assert_eq!(
+        hospital.ward.ask(&["patients"])[0]["vitals_current"],
+        false,
+        "what waited is not what is so now"
+    );
+    hospital.ward.crash_and_restart();
+    hospital.publish(messages);
+    hospital.stores("patient_2", last.sealed(&vitals(71)));
+    assert_eq!(heart_rates(&hospital.ward, "patient_1"), (0..1_200).map(f64::from).collect::<Vec<_>>());
+    assert_eq!(hospital.ward.ask(&["keys", "list", device.name()])[0]["dropped"], json!({"replay": 1_200}));
+}
+
+#[test]
+fn a_blood_pressure_that_falls_raises_an_alarm_with_the_usual_limits() {
+    let device = Device::new(1);
+    let Some(hospital) = Hospital::open(&[&device], "", &[]) else { return };
+    let alarm = json!({"event": "alarm", "patient": "patient_1", "condition": "mean_pressure_low"});
+    let is_raised = |_| {
+        let mut shock = vitals(90);
+        shock.values[2..4].copy_from_slice(&[Some(62.0), Some(35.0)]);
+        hospital.stores("patient_1", device.sealed(&shock));
+        !hospital.ward.gateway().all(&alarm).is_empty()
+    };
+    assert!((0..400).any(is_raised));
+}
+
+#[test]
+fn two_hospitals_may_use_one_id_and_a_device_that_is_left_on_admits_nobody_again() {
+    let (one, entered) = (Device::new(1), Device::new(2));
+    let namesake = Device { bed: Bed::new("hospital_2", "ward_1", "patient_1").unwrap(), ..Device::new(1) };
+    let Some(hospital) = Hospital::open(&[&one, &namesake, &entered], "", &[]) else { return };
+    hospital.stores("hospital_1_patient_1", one.sealed(&vitals(70)));
+    hospital.stores("hospital_2_patient_1", namesake.sealed(&vitals(80)));
+
+    let ward = &hospital.ward;
+    ward.ask(&["patient", "add", "NAME", "--patient", "Patient_2"]);
+    hospital.stores("Patient_2", entered.sealed(&vitals(60)));
+    ward.ask(&["patient", "discharge", "Patient_2"]);
+    hospital.drops("no_patient", entered.sealed(&vitals(61)));
+    assert!(worries(ward).contains("gateway keys assign hospital_1_patient_2 PATIENT"));
+    ward.ask(&["patient", "add", "NEXT", "--patient", "P007"]);
+    ward.ask(&["keys", "assign", entered.name(), "P007"]);
+    hospital.stores("P007", entered.sealed(&vitals(62)));
+    assert_eq!([heart_rates(ward, "Patient_2"), heart_rates(ward, "P007")], [[60.0], [62.0]]);
+    ward.verb(&["keys", "assign", one.name(), "P007"]).ended(1, &["Take it from them first"]);
+}
+
+#[test]
+fn a_clock_that_runs_ahead_keeps_nobody_off_the_ward_and_is_told() {
+    let device = Device::new(1);
+    let Some(hospital) = Hospital::open(&[&device], "", &[]) else { return };
+    let ahead = |minutes: u64| {
+        device.sealed(&Vitals { time: Some(UnixMillis(now().0 + minutes * 60_000)), ..vitals(70) })
+    };
+    hospital.publish((1..=150).chain(1..=10).map(ahead));
+    hospital.ward.has_stored("patient_1", 160);
+    assert_eq!(hospital.ward.ask(&["patients"])[0]["vitals_current"], true);
+    assert!(worries(&hospital.ward).contains("set the device's clock"));
+    hospital.publish([device.sealed(&vitals(71))]);
+    hospital.ward.has_stored("patient_1", 161);
+    assert!(!worries(&hospital.ward).contains("set the device's clock"));
+}

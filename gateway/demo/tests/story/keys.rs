@@ -1,0 +1,97 @@
+//! The life of a device's key.
+
+use std::{fs, os::unix::fs::PermissionsExt};
+
+use hospital::{Bed, keyfile};
+use serde_json::json;
+
+use crate::support::{
+    Ward,
+    hospital::{Device, Hospital, key_file, vitals},
+};
+
+/// The device with the key that a verb prints.
+fn rekeyed(ward: &Ward, device: &Device, verb: &[&str]) -> Device {
+    let keys = keyfile::parse(&ward.ask(&[&["keys"], verb, &[device.name()]].concat()).to_string()).unwrap();
+    Device { key: keys[&device.bed.device].key.clone(), ..device.clone() }
+}
+
+#[test]
+fn a_stolen_key_opens_one_device_until_it_is_revoked_and_never_again() {
+    let (robbed, other) = (Device::new(1), Device::new(2));
+    let Some(mut hospital) = Hospital::open(&[&robbed, &other], "", &[]) else { return };
+    hospital.stores("patient_1", robbed.sealed(&vitals(70)));
+    let thief = |bed: Bed| Device { bed, key: robbed.key.clone() }.sealed(&vitals(40));
+    hospital.drops("auth_failed", thief(other.bed.clone()));
+    hospital.drops("mismatch", thief(Bed::new("hospital_1_patient", "ward_1", "1").unwrap()));
+
+    assert_eq!(hospital.ward.ask(&["keys", "revoke", robbed.name()])[0]["status"], "revoked");
+    hospital.drops("revoked", robbed.sealed(&vitals(40)));
+    hospital.ward.has_recorded(&json!({"event": "key", "step": "revoked", "device": robbed.name()}));
+    hospital.stores("patient_2", other.sealed(&vitals(70)));
+
+    // The settings still name the file in which it is active.
+    hospital.ward.crash_and_restart();
+    let file = hospital.broker.spot.path().join("device_keys.json");
+    assert_eq!(
+        hospital.ward.ask(&["keys", "import", file.to_str().unwrap()])["outdated"],
+        json!([robbed.name()])
+    );
+    hospital.drops("revoked", robbed.sealed(&vitals(40)));
+    let mended = rekeyed(&hospital.ward, &robbed, &["provision"]);
+    hospital.drops("auth_failed", robbed.sealed(&vitals(40)));
+    hospital.stores("patient_1", mended.sealed(&vitals(71)));
+}
+
+#[test]
+fn after_a_rotation_the_old_key_is_taken_for_its_grace_and_no_longer() {
+    let first = Device::new(1);
+    let Some(mut hospital) = Hospital::open(&[&first], "", &[]) else { return };
+    let before = first.sealed(&vitals(70));
+    hospital.stores("patient_1", before.clone());
+    let second = rekeyed(&hospital.ward, &first, &["rotate"]);
+    hospital.ward.crash_and_restart();
+    hospital.stores("patient_1", first.sealed(&vitals(71)));
+    hospital.drops("replay", before);
+    assert!(hospital.ward.verb(&["keys", "list"]).text().contains("has not used its new key; old key until"));
+    hospital.stores("patient_1", second.sealed(&vitals(72)));
+
+    let third = rekeyed(&hospital.ward, &first, &["rotate", "--grace", "1ms"]);
+    hospital.stores("patient_1", third.sealed(&vitals(73)));
+    hospital.drops("expired_key", second.sealed(&vitals(40)));
+    hospital.drops("auth_failed", first.sealed(&vitals(40)));
+    hospital.ward.verb(&["keys", "rotate", first.name(), "--grace", "25h"]).ended(64, &["at most"]);
+}
+
+#[test]
+fn keys_go_into_a_private_file_and_from_there_to_another_gateway() {
+    let (ward, other) = (Ward::open(), Ward::open());
+    let path = ward.spot.path().join("backend_keys.json");
+    let file = path.to_str().unwrap();
+    ward.verb(&["keys", "provision", "h_1", "--out", "/nowhere/keys.json"]).ended(64, &["/nowhere"]);
+    ward.ask(&["keys", "provision", "h_1", "h_2", "--out", file]);
+    ward.verb(&["keys", "provision", "h_3", "h_2"]).ended(1, &["h_2 has a key already"]);
+    ward.ask(&["keys", "provision", "h_3", "--out", file]);
+    assert_eq!(fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
+    assert_eq!(other.ask(&["keys", "import", file])["added"], json!(["h_1", "h_2", "h_3"]));
+    let all = ward.ask(&["keys", "export"]);
+    assert_eq!(other.ask(&["keys", "export"]), all);
+    ward.has_recorded(&json!({"event": "key", "step": "exported", "device": "h_1"}));
+    for verb in [&["keys", "list"][..], &["journal"], &["status"]] {
+        assert!(!ward.ask(verb).to_string().contains(all["h_1"]["key"].as_str().unwrap()));
+    }
+
+    ward.ask(&["keys", "revoke", "h_1"]);
+    ward.ask(&["keys", "rotate", "h_2"]);
+    ward.ask(&["keys", "export", "--out", file]);
+    let again = other.ask(&["keys", "import", file]);
+    assert_eq!(json!([again["revoked"], again["rotated"], again["unchanged"]]), json!([["h_1"], ["h_2"], 1]));
+
+    let twin = Device {
+        key: keyfile::parse(&all.to_string()).unwrap().pop_first().unwrap().1.key,
+        ..Device::new(2)
+    };
+    fs::write(file, key_file(&[&Device::new(1), &twin])).unwrap();
+    other.verb(&["keys", "import", file]).ended(64, &["would get a key of h_1"]);
+    assert_eq!(other.ask(&["keys", "list"]).as_array().unwrap().len(), 3, "all or none");
+}

@@ -1,0 +1,250 @@
+//! `gateway keys`: the keys of devices.
+
+use std::{
+    io::ErrorKind,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use clap::{Args, Subcommand};
+use hospital::keyfile::{self, Keys};
+use host::{
+    exit::{Exit, Stop},
+    file,
+};
+use protocol::{id::WearableName, time::Readable};
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+use super::{
+    Common, answered,
+    ask::{Called, agreed},
+    done, json,
+    legacy::LegacyVerb,
+    line,
+    print::table,
+};
+use crate::{
+    config::parse_duration,
+    console::when,
+    control::Request,
+    sentence::several,
+    ward::{
+        hospital::GRACE,
+        view::{KeyImportView, KeyView},
+    },
+};
+
+/// What is done with keys. A device is called HOSPITAL_PATIENT, as in its topic.
+#[derive(Debug, Clone, Subcommand)]
+pub enum KeysVerb {
+    /// Whose they are, and what came with them; no secrets.
+    List {
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// Only this one.
+        device: Option<String>,
+    },
+    /// Make keys for new devices, or for revoked ones.
+    Provision {
+        /// Where the keys go.
+        #[command(flatten)]
+        output: Output,
+        /// HOSPITAL_PATIENT as in its topic, such as hospital_1_patient_1.
+        #[arg(required = true, value_name = "DEVICE")]
+        devices: Vec<String>,
+    },
+    /// Make new keys; the old ones are still taken for a while.
+    Rotate {
+        /// Where the keys go.
+        #[command(flatten)]
+        output: Output,
+        /// Such as hospital_1_patient_1.
+        #[arg(required = true, value_name = "DEVICE")]
+        devices: Vec<String>,
+        /// For how long the old key is taken: 0s to 24h [default: 10m].
+        #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+        grace: Option<Duration>,
+    },
+    /// End keys at once and for good; their patients' beds then say NO VITALS.
+    Revoke {
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// Such as hospital_1_patient_1.
+        #[arg(required = true, value_name = "DEVICE")]
+        devices: Vec<String>,
+        /// Do not ask.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Take new, changed and revoked keys from a file; other devices stay.
+    Import {
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// A device_keys.json or backend_keys.json; for Pico boxes a DEVICES_KEYS.txt.
+        file: PathBuf,
+    },
+    /// Give out secrets, as a device_keys.json; the journal notes it.
+    Export {
+        /// Where the keys go.
+        #[command(flatten)]
+        output: Output,
+        /// Without one: all.
+        #[arg(value_name = "DEVICE")]
+        devices: Vec<String>,
+    },
+    /// Give a device to a patient, whatever its topic says; `gateway revoke DEVICE` takes it back.
+    Assign {
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// Such as hospital_1_patient_1.
+        device: String,
+        /// Who wears it, such as P001.
+        patient: String,
+    },
+}
+
+/// Where secrets go.
+#[derive(Debug, Clone, Args)]
+pub struct Output {
+    #[command(flatten)]
+    common: Common,
+    /// Put them into this file, such as device_keys.json, instead of printing them; its other devices stay.
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+}
+
+impl KeysVerb {
+    pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
+        match self {
+            Self::List { common, device } => list(&common, &Request::Keys { device }).await,
+            Self::Provision { output, devices } => output.give(&Request::KeysProvision { devices }, "").await,
+            Self::Rotate { output, devices, grace } => {
+                let grace_ms = grace.map(|grace| u64::try_from(grace.as_millis()).unwrap_or(u64::MAX));
+                let more = match grace.unwrap_or(GRACE) {
+                    Duration::ZERO => "; the old is refused from now on".into(),
+                    grace => format!("; the old is taken for {}", Readable(grace)),
+                };
+                output.give(&Request::KeysRotate { devices, grace_ms }, &more).await
+            }
+            Self::Revoke { common, devices, yes } => {
+                agreed(yes, || format!("Take no more vitals from {}?", devices.join(", ")))?;
+                list(&common, &Request::KeysRevoke { devices }).await
+            }
+            Self::Import { common, file } => {
+                let keys =
+                    file::read_text(&file, keyfile::MAX_FILE).map_err(|error| of_file(&file, &error))?;
+                if pico::key::parse_file(&keys).is_ok_and(|boxes| !boxes.is_empty()) {
+                    return LegacyVerb::Import { common, file }.carry_out().await;
+                }
+                common.print(&Request::KeysImport { keys }, imported).await.map(done)
+            }
+            Self::Export { output, devices } => output.give(&Request::KeysExport { devices }, "").await,
+            Self::Assign { common, device, patient } => {
+                list(&common, &Request::KeysAssign { device, patient }).await
+            }
+        }
+    }
+}
+
+fn of_file(path: &Path, why: &dyn std::fmt::Display) -> Stop {
+    Stop::new(Exit::Usage, format!("{}: {why}", path.display()))
+}
+
+impl Output {
+    async fn give(&self, request: &Request, more: &str) -> Result<Exit, Stop> {
+        // First, so that no key is rotated for a file that cannot take it.
+        let file = self.out.as_deref().map(|path| keys_in(path).map(|keys| (path, keys))).transpose()?;
+        let answer: Value = self.common.ask(request).await?;
+        let new = keyfile::parse(&Zeroizing::new(answer.to_string()))
+            .map_err(|error| Stop::new(Exit::InPart, error.to_string()))?;
+        let Some((path, mut all)) = file else {
+            return if self.common.json { json(&answer) } else { answered(keyfile::write(&new).trim_end()) }
+                .map(done);
+        };
+        all.extend(new.clone());
+        file::write_private(path, keyfile::write(&all).as_bytes()).map_err(|error| {
+            Stop::new(
+                Exit::InPart,
+                format!("{}: {error}. The gateway has the keys: gateway keys export", path.display()),
+            )
+        })?;
+        if self.common.json {
+            return json(
+                &json!({ "file": path.to_string_lossy(), "devices": new.keys().collect::<Vec<_>>() }),
+            )
+            .map(done);
+        }
+        line(&format!(
+            "{} written to {}, which only you can read{more}",
+            several(new.len() as u64, "key"),
+            path.display()
+        ))
+        .map(done)
+    }
+}
+
+/// What a file has that keys are to go into.
+fn keys_in(path: &Path) -> Result<Keys, Stop> {
+    let folder = std::path::absolute(path).map(|path| path.with_file_name(""));
+    folder
+        .and_then(tempfile::tempfile_in)
+        .map_err(|_| of_file(path, &"its folder is missing, or cannot be written"))?;
+    match file::read_text(path, keyfile::MAX_FILE).map(Zeroizing::new) {
+        Ok(text) if text.trim().is_empty() => Ok(Keys::new()),
+        Ok(text) => keyfile::parse(&text)
+            .map_err(|error| of_file(path, &format_args!("it is left alone, since {error}"))),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Keys::new()),
+        Err(error) => Err(of_file(path, &error)),
+    }
+}
+
+async fn list(common: &Common, request: &Request) -> Result<Exit, Stop> {
+    let called = Called::ask(common).await;
+    let row = |key: &KeyView| {
+        let notes = [
+            key.sample_key.then(|| "SAMPLE key".to_owned()),
+            (key.uses_old_key && key.revoked_at.is_none()).then(|| "has not used its new key".into()),
+            key.grace_until.as_ref().map(|until| format!("old key until {}", when::exactly(until))),
+        ];
+        let dropped = key.dropped.iter().map(|(why, count)| format!("{count} dropped: {}", why.name()));
+        [
+            key.device.clone(),
+            key.kind.clone(),
+            key.status.clone(),
+            key.patient.as_ref().map_or_else(|| "nobody".into(), |patient| called.of(patient)),
+            key.taken.to_string(),
+            notes.into_iter().flatten().chain(dropped).collect::<Vec<_>>().join("; "),
+        ]
+    };
+    let said = |all: &Vec<KeyView>| match all.as_slice() {
+        [] => "no keys yet: gateway keys import FILE, or gateway keys provision DEVICE".into(),
+        all => table(["DEVICE", "KIND", "KEY", "PATIENT", "MESSAGES", "NOTES"], all.iter().map(row)),
+    };
+    common.print(request, said).await.map(done)
+}
+
+fn imported(
+    KeyImportView { added, rotated, revoked, outdated, unchanged, sample_keys }: &KeyImportView,
+) -> String {
+    let counts = format!(
+        "{} added, {} rotated, {} revoked, {unchanged} known already",
+        several(added.len() as u64, "key"),
+        rotated.len(),
+        revoked.len()
+    );
+    let naming = |what: &str, names: &[WearableName]| {
+        let names: Vec<&str> = names.iter().map(WearableName::as_str).collect();
+        (!names.is_empty()).then(|| format!("\n{what}: {}", names.join(", ")))
+    };
+    let more = [
+        naming(&format!("the key before is taken for {}", Readable(GRACE)), rotated),
+        naming("NOT taken, because these keys were rotated or revoked here", outdated),
+        naming("everybody can guess these keys, so rotate them", sample_keys),
+    ];
+    std::iter::once(counts).chain(more.into_iter().flatten()).collect()
+}

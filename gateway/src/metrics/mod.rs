@@ -1,0 +1,5 @@
+//! The ward for Prometheus.
+
+mod latencies;
+
+pub(crate) use self::latencies::Latencies;

@@ -1,0 +1,87 @@
+//! What the profile `production` refuses in the settings, and which line to change. And what it refuses of paired wearables.
+
+use std::path::Path;
+
+use host::{
+    exit::{Exit, Stop},
+    file,
+};
+use protocol::{endpoint::gateway::Event, error::Fault};
+use toml::de::DeTable;
+
+use crate::config::{Config, MAX_FILE, Profile};
+
+/// Words of secrets that nobody has chosen.
+const DEFAULTS: [&str; 12] = [
+    "admin",
+    "change",
+    "default",
+    "example",
+    "hospital",
+    "mosquitto",
+    "passw",
+    "public",
+    "secret",
+    "test",
+    "vitalward",
+    "12345",
+];
+
+/// Somebody has paired the wearable, so its patient is real.
+pub(crate) const SIMULATED: Fault = Fault::PeerLimit(
+    "no SIMULATED samples under the profile production; revoke the device, or leave out `profile`",
+);
+
+pub(crate) fn is_simulated(event: &Event) -> bool {
+    match event {
+        Event::Vitals(batch) => batch.samples.iter().any(|sample| sample.simulated),
+        Event::LiveSample(sample) => sample.simulated,
+        _ => false,
+    }
+}
+
+/// The key of a setting that is not fit for patients, and what to do.
+pub(crate) type Unfit = (&'static str, &'static str);
+
+/// Whether a password or secret is short, or from somebody's example.
+pub(crate) fn is_default_secret(secret: &str) -> bool {
+    let small = secret.to_lowercase();
+    let mut words = small.split(|c: char| !c.is_alphanumeric());
+    secret.chars().collect::<std::collections::BTreeSet<_>>().len() < 8
+        || secret.len() < 12
+        || words.any(|word| DEFAULTS.iter().any(|default| word.starts_with(default)))
+}
+
+/// Names all at once that is unfit in the settings file at `path`.
+pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
+    if config.profile != Some(Profile::Production) {
+        return Ok(());
+    }
+    let samples =
+        ("allow_sample_keys", "everybody knows sample keys; give each box its own, and delete this line");
+    let mut unfit = Vec::from_iter(config.legacy.allow_sample_keys.then_some(("legacy", 0, samples)));
+    for (number, broker) in config.mqtt.iter().enumerate() {
+        unfit.extend(broker.unfit().map(|unfit| ("mqtt", number, unfit)));
+    }
+    if unfit.is_empty() {
+        return Ok(());
+    }
+    let text = file::read_text(path, MAX_FILE).unwrap_or_default();
+    let lines = unfit.into_iter().map(|(table, number, (key, mend))| {
+        let line =
+            line_of(&text, table, number, key).map(|line| format!(", line {line}")).unwrap_or_default();
+        format!("\n  {}{line}: {key}: {mend}", path.display())
+    });
+    Err(Stop::new(
+        Exit::Configuration,
+        format!("the profile production refuses:{}", lines.collect::<String>()),
+    ))
+}
+
+/// `number`: which of several tables of that name.
+fn line_of(text: &str, table: &str, number: usize, key: &str) -> Option<usize> {
+    let document = DeTable::parse(text).ok()?;
+    let table = document.get_ref().get(table)?;
+    let value = table.get_ref().get(number).unwrap_or(table).get_ref().get(key)?;
+    Some(text.get(..value.span().start)?.split('\n').count())
+}
