@@ -5,7 +5,7 @@
 
 use std::{
     fs,
-    io::{BufRead, BufReader, Write},
+    io::Write,
     net::{SocketAddr, TcpStream},
     path::Path,
     process::{Child, Command, Stdio},
@@ -32,7 +32,7 @@ use rand_chacha::{
 };
 use tokio::{io::AsyncReadExt, net::TcpListener, runtime::Runtime};
 
-use crate::{clinic::Clinic, table};
+use crate::{clinic::Clinic, mosquitto::Mosquitto, table};
 
 /// Of the table whose rows [`measure`] gives.
 pub const HEAD: &str = "| devices | records a second | stored | at the broker | all there after | CPU per record | bare TCP and AES | ratio | cores | in files |\n\
@@ -101,31 +101,18 @@ fn bare(runtime: &Runtime, devices: u32, rounds: u32, clock: Clock) -> Duration 
 /// mosquitto, and a subscriber that ends after so many messages.
 struct Broker {
     port: String,
-    server: Child,
+    _server: Mosquitto,
     subscriber: Child,
 }
 
 impl Broker {
     fn start(folder: &Path, messages: u32) -> Option<Self> {
-        let port =
-            std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port().to_string();
-        let file = folder.join("mosquitto.conf");
-        let logs = "log_type information\nlog_type subscribe";
-        fs::write(
-            &file,
-            format!("listener {port} 127.0.0.1\nallow_anonymous true\nmax_queued_messages 0\n{logs}\n"),
-        )
-        .unwrap();
-        Command::new("mosquitto_sub").arg("--help").output().ok()?;
-        let start =
-            |program: &&str| Command::new(program).arg("-c").arg(&file).stderr(Stdio::piped()).spawn().ok();
-        let mut server = ["mosquitto", "/usr/sbin/mosquitto"].iter().find_map(start)?;
-        let mut log = BufReader::new(server.stderr.as_mut()?).lines().map_while(Result::ok);
-        log.find(|line| line.ends_with("running")).unwrap();
+        let mut server = Mosquitto::start(folder, "")?;
+        let port = server.port.to_string();
         let wanted = ["-h", "127.0.0.1", "-p", &port, "-t", "Pico/#", "-C", &messages.to_string()];
-        let subscriber = Command::new("mosquitto_sub").args(wanted).stdout(Stdio::null()).spawn().unwrap();
-        log.find(|line| line.ends_with("Pico/#")).unwrap();
-        Some(Self { port, server, subscriber })
+        let subscriber = Command::new("mosquitto_sub").args(wanted).stdout(Stdio::null()).spawn().ok()?;
+        server.says("Pico/#");
+        Some(Self { port, _server: server, subscriber })
     }
 
     fn has_all(&mut self) -> bool {
@@ -135,9 +122,7 @@ impl Broker {
 
 impl Drop for Broker {
     fn drop(&mut self) {
-        for child in [&mut self.subscriber, &mut self.server] {
-            child.kill().and_then(|()| child.wait()).ok();
-        }
+        self.subscriber.kill().and_then(|()| self.subscriber.wait()).ok();
     }
 }
 

@@ -26,6 +26,7 @@ fn document(table: &Table) -> String {
         &years_of_samples(),
         &alarms(),
         &old_devices(),
+        &hospital(),
         TABLES,
         &table.markdown(),
         &instructions(),
@@ -115,6 +116,16 @@ fn old_devices() -> String {
 files included; the bare loop reads and decrypts. No screen is open, and no backup runs.
 ";
     format!("{HEAD}\n{}", table::saved("legacy"))
+}
+
+fn hospital() -> String {
+    const HEAD: &str = "\
+## A hospital's devices
+
+`cargo bench -p benches --bench hospital`: [devices](hospital.md) send a reading a second for 90 s over TLS, on the same two cores as the gateway and mosquitto. CPU is all of the gateway's: making the
+beds, scores, alarms, wrong messages, moving samples into files. The bare loop decrypts, and inserts into SQLCipher, a hundred to a commit. No screen is open, and no backup runs.
+";
+    format!("{HEAD}\n{}", table::saved("hospital"))
 }
 
 fn alarms() -> String {

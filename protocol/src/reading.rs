@@ -48,6 +48,8 @@ open_set! {
     REPLAYED = 11, "insecure link, replayed";
     /// Calculated by the gateway from other values of its sample.
     CALCULATED = 12, "calculated";
+    /// Told by a hospital's monitor.
+    MONITOR = 13, "monitor";
 }
 
 impl Method {

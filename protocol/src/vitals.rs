@@ -220,9 +220,18 @@ impl Quantity {
     /// Whether the value can be true. An unknown quantity is believed; without a value there is nothing to doubt.
     #[must_use]
     pub fn is_plausible(&self) -> bool {
-        let value = self.reading.map(|measured| measured.value.to_f64());
         let range = KnownQuantity::of(&self.code).and_then(|known| known.plausible);
-        value.ok().zip(range).is_none_or(|(value, (low, high))| (low..=high).contains(&value))
+        self.reading.ok().zip(range).is_none_or(|(Measurement { value, method, .. }, (low, high))| {
+            // The format of a monitor has nothing but the number to say that a heart is failing, or that breathing has stopped.
+            let range = match method {
+                Method::MONITOR | Method::INSECURE_LINK if self.unit == "/min" => 0.0..=f64::MAX,
+                Method::MONITOR | Method::INSECURE_LINK if self.code == KnownQuantity::SPO2.code => {
+                    0.0..=high
+                }
+                _ => low..=high,
+            };
+            range.contains(&value.to_f64())
+        })
     }
 }
 

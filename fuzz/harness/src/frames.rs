@@ -1,8 +1,14 @@
 //! Cutting a stream into frames: however it arrives, the same frames come out.
 
 use arbitrary::Unstructured;
+use hospital::{Bed, Envelope, envelope::Content, keyfile, score};
 use pico::{Decoder, Encoding, Key, Record, stream::encode};
-use protocol::frame::{self, Frame, FrameError, FrameReader, HEADER_LEN, MAX_BODY, MAX_BODY_BEFORE_LOGIN};
+use protocol::{
+    frame::{self, Frame, FrameError, FrameReader, HEADER_LEN, MAX_BODY, MAX_BODY_BEFORE_LOGIN},
+    id::{BootId, Seq},
+    reading::Method,
+    vitals::{Sample, SampleTime, UnverifiedBatch},
+};
 use wearable::pico_box::form::Conf;
 
 /// The stream in one piece, and in pieces whose lengths the input chooses: the same frames, the same end, and never more
@@ -19,6 +25,7 @@ pub fn frames(data: &[u8]) {
     let stream = input.take_rest();
 
     pico(stream, cuts.first().map_or(1, |length| usize::from(*length) + 1));
+    hospital(stream);
     let (whole, end, left) = cut(limit, [stream]);
     let again: Vec<u8> = whole.iter().flat_map(|f| frame::encode(f.opcode, &f.body)).collect();
     assert_eq!(again, stream[..again.len()], "frames are the bytes they were cut from");
@@ -36,6 +43,29 @@ pub fn frames(data: &[u8]) {
     pieces.push(rest);
     let (cut_whole, cut_end, _) = cut(limit, pieces);
     assert_eq!((cut_whole, cut_end), (whole, end), "cut in other pieces");
+}
+
+/// The same bytes from a broker, whole and in the place of each part: what is taken makes a sample within the limits.
+fn hospital(bytes: &[u8]) {
+    let (text, bed) = (String::from_utf8_lossy(bytes), Bed::new("h", "w", "p").unwrap());
+    if let Ok(keys) = keyfile::parse(&text) {
+        assert_eq!(keyfile::parse(&keyfile::write(&keys)), Ok(keys));
+    }
+    let topic = format!("hospital/{text}/ward/{text}/patient/{text}");
+    assert!(Bed::of(topic.as_bytes()).is_none_or(|bed| bed.topic() == topic));
+    let good =
+        r#"{"device_id":"h_p","timestamp_us":1,"vitals":{"bp_systolic":3,"bp_diastolic":4,"timestamp":"5"}}"#;
+    for part in [good, "1", "3", "5"] {
+        if let Ok(Envelope { content: Content::Plain(vitals), .. }) =
+            Envelope::read(good.replace(part, &text).as_bytes(), &bed)
+        {
+            let quantities = vitals.quantities(Method::DIRECT, score::of(&vitals.values));
+            let taken = SampleTime { since_boot_ms: 0, wall: vitals.time };
+            UnverifiedBatch::of(Sample { seq: Seq(1), boot: BootId(1), taken, simulated: false, quantities })
+                .verify()
+                .unwrap();
+        }
+    }
 }
 
 /// The same bytes at the port for old devices, as they are and encrypted: the cuts change nothing, and the record after them is read.

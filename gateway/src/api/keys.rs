@@ -60,6 +60,7 @@ pub(super) fn keys(error: KeyError) -> Stop {
         E::Unknown(_) => (Exit::Failed, "unknown"),
         E::Pico(_) => (Exit::Failed, "not_supported"),
         E::Exists(_) => (Exit::Failed, "has_key"),
+        E::InGrace(_) => (Exit::Failed, "in_grace"),
         E::Revoked(_) => (Exit::Failed, "revoked"),
     };
     Stop::new(exit, error.to_string()).coded(code)

@@ -569,6 +569,7 @@ const fn matters_at_once(happening: &Happening) -> bool {
         happening,
         Happening::Pairing { step: Step::Enrolled { .. } | Step::Revoked { .. }, .. }
             | Happening::Alert { .. }
+            | Happening::Key { .. }
             | Happening::Settings { .. }
             | Happening::Hold { .. }
             | Happening::FirmwarePublished { .. }

@@ -243,7 +243,7 @@ fn imported(
     };
     let more = [
         naming(&format!("the key before is taken for {}", Readable(GRACE)), rotated),
-        naming("NOT taken, because these keys were rotated or revoked here", outdated),
+        naming("NOT taken, because the gateway has a later key, or has revoked this one", outdated),
         naming("everybody can guess these keys, so rotate them", sample_keys),
     ];
     std::iter::once(counts).chain(more.into_iter().flatten()).collect()

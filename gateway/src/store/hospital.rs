@@ -93,9 +93,9 @@ impl View<'_> {
         Ok(marks.into_iter().map(|(key, marks)| (key, Window::of(marks))).collect())
     }
 
-    /// How often a device was given to somebody.
-    pub(crate) fn times_worn(&self, device: DeviceId) -> Result<usize, StoreError> {
-        Ok(self.wearers(device)?.len())
+    /// Whether a device was ever given to somebody.
+    pub(crate) fn was_worn(&self, device: DeviceId) -> Result<bool, StoreError> {
+        Ok(!self.wearers(device)?.is_empty())
     }
 }
 

@@ -138,6 +138,8 @@ pub struct Ward {
     hospital: Mutex<Hospital>,
     /// Held from numbering a hospital's readings until they are stored.
     taking: tokio::sync::Mutex<()>,
+    /// Held while its devices are given sessions.
+    seating: tokio::sync::Mutex<()>,
     state: Mutex<State>,
 }
 
@@ -254,6 +256,7 @@ impl Ward {
             profile: OnceLock::new(),
             hospital: Mutex::default(),
             taking: tokio::sync::Mutex::default(),
+            seating: tokio::sync::Mutex::default(),
             state: Mutex::new(state),
         })
     }

@@ -342,13 +342,12 @@ impl State {
 
     /// A device is a patient's from now on, and nobody else's.
     pub(super) fn put_on(&mut self, patient: &PatientId, device: DeviceId, name: Option<String>, now: Now) {
+        let wears_it = |(other, worn): &(&PatientId, &Vec<Worn>)| {
+            worn.iter().any(|worn| worn.device == device) && *other != patient
+        };
         let others: Vec<PatientId> =
-            self.watching.worn.keys().filter(|other| *other != patient).cloned().collect();
-        for other in others {
-            if self.worn_by(&other).iter().any(|worn| worn.device == device) {
-                self.take_off(&other, device, now);
-            }
-        }
+            self.watching.worn.iter().filter(wears_it).map(|(other, _)| other.clone()).collect();
+        others.iter().for_each(|other| self.take_off(other, device, now));
         if self.worn_by(patient).is_empty() && self.only_sends(device) {
             // If it never sends, it is missing since now.
             self.watching.rested.insert(patient.clone(), now.mono);

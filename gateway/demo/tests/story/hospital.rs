@@ -4,8 +4,9 @@ use hospital::{Bed, Vitals, envelope::Content};
 use protocol::time::UnixMillis;
 use serde_json::{Value, json};
 
+use crate::storage::{fill_while, namespace, on_a_small_disk, skipped};
 use crate::support::{
-    Ward,
+    Spot, Ward,
     hospital::{Device, Hospital, now, vitals},
 };
 
@@ -125,15 +126,16 @@ fn over_crashes_every_message_is_stored_once_and_none_can_be_replayed() {
 }
 
 #[test]
-fn a_blood_pressure_that_falls_raises_an_alarm_with_the_usual_limits() {
+fn a_falling_pressure_a_failing_heart_and_no_breath_raise_alarms_with_the_usual_limits() {
     let device = Device::new(1);
     let Some(hospital) = Hospital::open(&[&device], "", &[]) else { return };
-    let alarm = json!({"event": "alarm", "patient": "patient_1", "condition": "mean_pressure_low"});
+    let alarms = ["mean_pressure_low", "heart_rate_low", "respiration_low"]
+        .map(|condition| json!({"condition": condition, "priority": "high"}));
     let is_raised = |_| {
-        let mut shock = vitals(90);
-        shock.values[2..4].copy_from_slice(&[Some(62.0), Some(35.0)]);
+        let mut shock = vitals(20);
+        shock.values[2..5].copy_from_slice(&[Some(62.0), Some(35.0), Some(0.0)]);
         hospital.stores("patient_1", device.sealed(&shock));
-        !hospital.ward.gateway().all(&alarm).is_empty()
+        alarms.iter().all(|alarm| !hospital.ward.gateway().all(alarm).is_empty())
     };
     assert!((0..400).any(is_raised));
 }
@@ -173,4 +175,50 @@ fn a_clock_that_runs_ahead_keeps_nobody_off_the_ward_and_is_told() {
     hospital.publish([device.sealed(&vitals(71))]);
     hospital.ward.has_stored("patient_1", 161);
     assert!(!worries(&hospital.ward).contains("set the device's clock"));
+}
+
+#[test]
+fn while_the_disk_is_full_the_broker_keeps_all_and_the_bed_shows_what_is_so_now() {
+    if namespace().is_none() {
+        return skipped("a hospital's device and a full disk");
+    }
+    let device = Device::new(1);
+    let Some(hospital) = Hospital::with(&[&device], "", |options| on_a_small_disk(Spot::new(), options))
+    else {
+        return;
+    };
+    let ward = &hospital.ward;
+    hospital.stores("patient_1", device.sealed(&vitals(60)));
+    // More than the broker gives without an acknowledgement.
+    let make_room = fill_while(ward, || hospital.publish((0..50).map(|_| device.sealed(&vitals(70)))));
+    let is_shown = |_| {
+        hospital.publish([device.sealed(&vitals(80))]);
+        ward.ask(&["patients"])[0]["readings"][0]["quantity"]["value"] == 80.0
+    };
+    let later = 1 + (0..1_000).position(is_shown).unwrap();
+    make_room();
+    ward.has_stored("patient_1", 51 + later as u64);
+    assert_eq!(heart_rates(ward, "patient_1"), [vec![60.0], vec![70.0; 50], vec![80.0; later]].concat());
+}
+
+#[test]
+fn tls_1_2_is_for_brokers_alone() {
+    let device = Device::new(1);
+    let Some(Hospital { ward, broker, .. }) = Hospital::open(&[&device], "", &["--web", "127.0.0.1:0"])
+    else {
+        return;
+    };
+    let speaks = |address: &str| {
+        ["-tls1_2", "-tls1_3"].map(|version| {
+            ward.spot
+                .run("openssl", &["s_client", "-connect", address, version])
+                .text()
+                .contains("New, TLSv1")
+        })
+    };
+    assert_eq!(speaks(&format!("127.0.0.1:{}", broker.port)), [true, false]);
+    for own in [&ward.patients, ward.ask(&["status"])["web"].as_str().unwrap().trim_start_matches("https://")]
+    {
+        assert_eq!(speaks(own), [false, true], "{own}");
+    }
 }

@@ -54,12 +54,17 @@ fn after_a_rotation_the_old_key_is_taken_for_its_grace_and_no_longer() {
     hospital.stores("patient_1", first.sealed(&vitals(71)));
     hospital.drops("replay", before);
     assert!(hospital.ward.verb(&["keys", "list"]).text().contains("has not used its new key; old key until"));
+    hospital.ward.verb(&["keys", "rotate", first.name()]).ended(1, &["still sends with the key before"]);
     hospital.stores("patient_1", second.sealed(&vitals(72)));
+    let [waited, overtaken] = [72, 40].map(|rate| second.sealed(&vitals(rate)));
 
     let third = rekeyed(&hospital.ward, &first, &["rotate", "--grace", "1ms"]);
-    hospital.stores("patient_1", third.sealed(&vitals(73)));
+    hospital.stores("patient_1", waited);
     hospital.drops("expired_key", second.sealed(&vitals(40)));
+    hospital.stores("patient_1", third.sealed(&vitals(73)));
+    hospital.publish([overtaken]);
     hospital.drops("auth_failed", first.sealed(&vitals(40)));
+    assert_eq!(hospital.ward.ask(&["keys", "list"])[0]["dropped"]["expired_key"], 2);
     hospital.ward.verb(&["keys", "rotate", first.name(), "--grace", "25h"]).ended(64, &["at most"]);
 }
 
@@ -86,6 +91,14 @@ fn keys_go_into_a_private_file_and_from_there_to_another_gateway() {
     ward.ask(&["keys", "export", "--out", file]);
     let again = other.ask(&["keys", "import", file]);
     assert_eq!(json!([again["revoked"], again["rotated"], again["unchanged"]]), json!([["h_1"], ["h_2"], 1]));
+
+    fs::write(
+        file,
+        json!({"h_3": {"key": "5d1e9b40c7f2a8036e4bd9215fa07c83", "created_at": "2020-01-01T00:00:00Z"}})
+            .to_string(),
+    )
+    .unwrap();
+    assert_eq!(other.ask(&["keys", "import", file])["outdated"], json!(["h_3"]));
 
     let twin = Device {
         key: keyfile::parse(&all.to_string()).unwrap().pop_first().unwrap().1.key,

@@ -196,7 +196,7 @@ fn a_box_that_sends_has_a_wave_and_alarms_and_is_not_displaced_by_a_second_with_
     let piece = wave.wait(&json!({"signal": "pulse", "unit": "V", "origin": "insecure link"}));
     assert_eq!(piece["samples"][0].as_u64().unwrap() + 1, piece["first"]);
     ward.verb(&["settings", "--wearable", "box1", "--sample", "30s", "--upload", "30s"])
-        .ended(1, &["old device"]);
+        .ended(1, &["can be told nothing"]);
 
     let second = ward.pico(1);
     second.send(9_000..9_010);

@@ -34,6 +34,7 @@ mod night;
 mod pairing;
 mod pico;
 mod plain;
+mod profiles;
 mod proof;
 mod provision;
 mod provision_patient;

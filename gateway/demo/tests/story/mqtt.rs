@@ -225,7 +225,7 @@ fn a_mistake_in_the_settings_ends_the_start_and_says_what_to_mend() {
     );
     let with = |more: &str| good.clone() + more;
     for (settings, words) in [
-        (good.replace("mqtts:", "mqtt:"), "allow_plain = true"),
+        (good.replace("mqtts:", "mqtt:").replace("ca = ", "#"), "allow_plain = true"),
         (good.replace("mqtts://", ""), "broker is written like"),
         (good.replace("//", "//ward:sesame@"), "password_file"),
         (good.replace("'ward'", "'all'"), "home-assistant"),

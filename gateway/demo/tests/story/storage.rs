@@ -242,11 +242,17 @@ pub(crate) fn on_a_small_disk(spot: Spot, options: &[&str]) -> Option<Ward> {
 
 /// Leaves no room on that disk, and waits until the gateway says so; gives what makes room again.
 pub(crate) fn fill(ward: &Ward) -> impl FnOnce() + use<> {
+    fill_while(ward, || ())
+}
+
+/// The same where nothing is written unless something is `sent`.
+pub(crate) fn fill_while<F: FnOnce()>(ward: &Ward, sent: F) -> impl FnOnce() + use<F> {
     let inside = ward.seen_folder().join("filler");
     let mut filler = OpenOptions::new().create(true).append(true).open(&inside).unwrap();
     for block in [65_536, 4_096, 1] {
         while filler.write_all(&vec![7; block]).is_ok() {}
     }
+    sent();
     let full = ward.gateway().wait(&json!({"event": "storage"}));
     assert_eq!(full["health"], "full");
     ward.gateway().wait(&json!({"event": "alarm", "condition": "storage", "step": "began"}));

@@ -27,7 +27,7 @@ const GATHERED: Duration = Duration::from_millis(100);
 /// Brokers let as few as so many be unacknowledged. From then on a short silence may mean that it waits.
 const SMALLEST_WINDOW: usize = 10;
 const SILENCE: Duration = Duration::from_millis(5);
-/// The queue stands if a commit takes so long, and is long if a reading is so old.
+/// The queue stands if a commit takes so long, and is long if most readings are so old.
 const STANDS: Duration = Duration::from_secs(1);
 const LONG: Duration = Duration::from_secs(3);
 /// For so long after that, the second connection stays.
@@ -91,6 +91,7 @@ impl Subscriber {
 
     async fn read(&self) -> Result<(), Trouble> {
         let mut link = self.call(Delivery::Queued).await?;
+        let mut is_first = true;
         loop {
             let (batch, is_granted) = self.gather(&mut link).await?;
             refuse_if_replaced(&self.ward)?;
@@ -109,11 +110,12 @@ impl Subscriber {
                     alive = link.keep_alive().await;
                 }
             };
-            let oldest =
-                taken.map_err(|fault| Trouble::Local(format!("its messages wait there: {fault}")))?;
-            if oldest >= LONG {
+            // What comes before the subscription is granted has waited, whatever its clock says.
+            if !taken.as_ref().is_ok_and(|age| *age < LONG) || is_first && !batch.is_empty() {
                 self.behind.notify_one();
             }
+            taken.map_err(|fault| Trouble::Local(format!("its messages wait there: {fault}")))?;
+            is_first = false;
             alive?;
             link.acknowledge(batch.iter().map(|(message, _)| message)).await?;
         }

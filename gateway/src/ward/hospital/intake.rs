@@ -43,7 +43,7 @@ type ByDevice = BTreeMap<(DeviceId, WearableName), Unsaved>;
 
 impl Ward {
     /// When this returns, each is on the disk or counted as dropped, and may be acknowledged. It waits for as long as the disk takes
-    /// nothing, and must not be given up. Gives the age of the oldest reading.
+    /// nothing, and must not be given up. Gives the median age of the readings, which one slow clock does not move.
     ///
     /// # Errors
     /// None may be acknowledged: the gateway stops, or the store fails.
@@ -54,7 +54,9 @@ impl Ward {
     ) -> Result<Duration, Fault> {
         let opened: Vec<Opened> =
             messages.iter().filter_map(|message| self.open_and_count(message)).collect();
-        let Some(oldest) = opened.iter().map(Opened::age).max() else { return Ok(Duration::ZERO) };
+        let mut ages: Vec<Duration> = opened.iter().map(Opened::age).collect();
+        ages.sort_unstable();
+        let Some(&median) = ages.get(ages.len() / 2) else { return Ok(Duration::ZERO) };
         let _alone = self.taking.lock().await;
         while let Err(error) = self.greet(&opened).await {
             if !error.is_of_the_disk() {
@@ -62,7 +64,7 @@ impl Ward {
             }
             sleep(AGAIN).await;
         }
-        let nobodys = self.seat_devices(&opened, source).await?;
+        self.seat_devices(&opened, source).await?;
         let mut unsaved = ByDevice::new();
         let mut is_whole = true;
         for opened in opened {
@@ -71,13 +73,17 @@ impl Ward {
                 Ok(()) => {}
                 Err(Refusal::Replay) if opened.is_repeat => {}
                 // Its session ended just now; the broker gives it again.
-                Err(Refusal::NoPatient) if !nobodys.contains(&opened.bed.device) => is_whole = false,
+                Err(Refusal::NoPatient)
+                    if hospital.devices.get(&opened.bed.device).is_some_and(|device| !device.is_nobodys) =>
+                {
+                    is_whole = false
+                }
                 Err(why) => hospital.drop_message(Some(opened.bed.device), why, self.now().mono),
             }
         }
         join_all(unsaved.into_iter().map(|((id, name), unsaved)| self.save_readings(id, name, unsaved)))
             .await;
-        if is_whole { Ok(oldest) } else { Err(Fault::DeniedBusy) }
+        if is_whole { Ok(median) } else { Err(Fault::DeniedBusy) }
     }
 
     /// Shows and judges what waits behind others at the broker. Nothing is stored or counted: that comes with its turn.
@@ -91,9 +97,10 @@ impl Ward {
         for opened in &opened {
             let hospital = &mut *self.hospital();
             let Ok((device, session)) = self.session_for(hospital, opened) else { continue };
-            let time = Some(opened.vitals.time.unwrap_or(opened.arrived));
-            if time > session.previewed {
-                session.previewed = time;
+            let time = opened.vitals.time.unwrap_or(opened.arrived);
+            let was_set_right = |last| last > opened.arrived && opened.dated().is_some();
+            if session.previewed.is_none_or(|(last, _)| time > last || was_set_right(last)) {
+                session.previewed = Some((time, opened.arrived));
                 let sample = self.sample(device, session, opened, score::of(&opened.vitals.values));
                 self.show_reading(device, session, opened, &sample);
             }
@@ -172,11 +179,14 @@ impl Ward {
     }
 
     fn sample(&self, device: &Device, session: &Session, opened: &Opened, score: Option<Score>) -> Sample {
-        let method = if opened.is_protected() { Method::DIRECT } else { Method::INSECURE_LINK };
+        let method = if opened.is_protected() { Method::MONITOR } else { Method::INSECURE_LINK };
         Sample {
             seq: device.heard.next.unwrap_or(session.seated.next),
             boot: session.boot,
-            taken: SampleTime { since_boot_ms: self.now().mono.0, wall: Some(opened.taken()) },
+            taken: SampleTime {
+                since_boot_ms: self.now().mono.0,
+                wall: Some(opened.taken_beside(session.previewed)),
+            },
             simulated: opened.vitals.simulated,
             quantities: opened.vitals.quantities(method, score),
         }
@@ -189,7 +199,7 @@ impl Ward {
         self.show_vitals(
             device.stored.id,
             session.seated.patient(),
-            session.worn,
+            session.seated.worn,
             std::slice::from_ref(sample),
             false,
         );

@@ -30,7 +30,7 @@ use crate::{
 
 /// For how long the old key is taken after a rotation, unless somebody says otherwise; and at most.
 pub(crate) const GRACE: Duration = Duration::from_secs(600);
-const LONGEST_GRACE: Duration = Duration::from_secs(24 * 3_600);
+pub(super) const LONGEST_GRACE: Duration = Duration::from_secs(24 * 3_600);
 /// Devices in one request.
 const MOST: usize = 10_000;
 
@@ -73,6 +73,10 @@ pub(crate) enum KeyError {
     Exists(WearableName),
     #[error("the key of {0} is revoked. For a new one: gateway keys provision {0}")]
     Revoked(WearableName),
+    #[error(
+        "{0} still sends with the key before its last rotation, which this would end. For its new key: gateway keys export {0}. To rotate all the same: --grace 0s"
+    )]
+    InGrace(WearableName),
 }
 
 impl From<StoreError> for KeyError {
@@ -111,6 +115,16 @@ impl Ward {
         let name = |typed: &String| match change {
             KeyChange::Provision => new_name(typed),
             KeyChange::Rotate { grace } if grace > LONGEST_GRACE => Err(KeyError::Grace),
+            KeyChange::Rotate { grace } if !grace.is_zero() => {
+                let name = self.keyed_device(typed)?.name;
+                let view =
+                    self.hospital().devices.get(&name).map(|device| device.view(None, self.now().wall));
+                if view.is_some_and(|key| key.uses_old_key && key.grace_until.is_some()) {
+                    Err(KeyError::InGrace(name))
+                } else {
+                    Ok(name)
+                }
+            }
             _ => self.keyed_device(typed).map(|device| device.name),
         };
         let names: Vec<WearableName> = typed.iter().map(name).collect::<Result<_, _>>()?;
@@ -287,7 +301,18 @@ impl Edit<'_> {
                 self.revoke(device)?;
             }
             Some(_) if is_known => view.outdated.push(name),
-            Some(device) if device.revoked.is_none() && entry.is_active => {
+            // A stale file must not end the key that is in use.
+            Some(device)
+                if device.revoked.is_none()
+                    && (!entry.is_active
+                        || entry
+                            .rotated
+                            .or(entry.created)
+                            .is_some_and(|made| made < device.rotated.unwrap_or(device.created))) =>
+            {
+                view.outdated.push(name)
+            }
+            Some(device) if device.revoked.is_none() => {
                 view.rotated.push(name);
                 self.rotate(device, entry.key, GRACE)?;
             }
@@ -306,7 +331,7 @@ impl Edit<'_> {
 
 impl Device {
     fn view(&self, patient: Option<&PatientId>, now: UnixMillis) -> KeyView {
-        let Self { stored, heard } = self;
+        let Self { stored, heard, .. } = self;
         KeyView {
             device: stored.name.to_string(),
             kind: "ascon-128".into(),

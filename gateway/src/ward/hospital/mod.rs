@@ -28,7 +28,7 @@ use super::{Ward, view::HospitalStatus};
 use crate::{
     metrics::Latencies,
     store::{
-        StoreError,
+        StoreError, StoreHealth,
         hospital::{HospitalDevice, KeyNumber, Marks},
     },
 };
@@ -74,6 +74,8 @@ pub(crate) struct Hospital {
 pub(crate) struct Device {
     pub(crate) stored: HospitalDevice,
     pub(crate) heard: Heard,
+    /// Whether it has sent, and the store has said that it is no patient's.
+    is_nobodys: bool,
 }
 
 /// What came from a device since the start.
@@ -94,7 +96,7 @@ pub(crate) struct Heard {
 impl Hospital {
     fn learn(&mut self, stored: HospitalDevice) {
         let heard = self.devices.remove(&stored.name).map(|known| known.heard).unwrap_or_default();
-        self.devices.insert(stored.name.clone(), Device { stored, heard });
+        self.devices.insert(stored.name.clone(), Device { stored, heard, is_nobodys: false });
     }
 
     /// What need not be remembered any more: all of a key that opens nothing, and most of a device that is gone.
@@ -127,7 +129,7 @@ impl Ward {
 
     /// After a change; of two at once the later one stays.
     async fn learn_devices(&self, names: Vec<WearableName>) -> Result<Vec<HospitalDevice>, StoreError> {
-        let _alone = self.refreshing.lock().await;
+        let _alone = self.seating.lock().await;
         let read = self.store.read(move |view| {
             names.iter().filter_map(|name| view.hospital_device(name).transpose()).collect()
         });
@@ -178,6 +180,7 @@ impl Ward {
     /// `None`: the gateway has nothing to do with any.
     pub(super) fn hospital_status(&self, now: Monotonic) -> Option<HospitalStatus> {
         let hospital = self.hospital();
+        let is_storing = *self.store.health().borrow() == StoreHealth::Ok;
         let keys = hospital.devices.values().filter(|device| device.stored.revoked.is_none()).count();
         let those = |is_so: fn(&Session) -> bool| {
             hospital
@@ -193,6 +196,12 @@ impl Ward {
             sending: hospital.sessions.len(),
             late: those(|session| session.is_late),
             undated: those(|session| session.is_undated),
+            without_bed: hospital
+                .devices
+                .values()
+                .filter(|device| device.is_nobodys && device.stored.hospital.is_none() && !is_storing)
+                .map(|device| device.stored.name.clone())
+                .collect(),
             dropped: hospital.drops.view(now),
         })
     }

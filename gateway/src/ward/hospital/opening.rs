@@ -9,10 +9,10 @@ use hospital::{
 };
 use protocol::time::UnixMillis;
 
-use super::{Hospital, Message};
+use super::{Device, Hospital, Message, keys::LONGEST_GRACE};
 use crate::{
     config::{CLOCK_TOLERANCE, Profile},
-    store::hospital::{HospitalDevice, KeyNumber},
+    store::hospital::KeyNumber,
 };
 
 /// A reading of a known device.
@@ -36,6 +36,20 @@ impl Opened {
     /// When it was taken, as well as that is known.
     pub(super) fn taken(&self) -> UnixMillis {
         self.dated().or(self.sent).map_or(self.arrived, |time| time.min(self.arrived))
+    }
+
+    /// The same where a later reading was just `previewed`, which tells by how much a fast clock is ahead.
+    pub(super) fn taken_beside(&self, previewed: Option<(UnixMillis, UnixMillis)>) -> UnixMillis {
+        let is_fast =
+            self.dated().is_none() && self.sent.is_none_or(|sent| sent.since(self.arrived) > CLOCK_TOLERANCE);
+        match self.vitals.time.zip(previewed) {
+            Some((time, (later, came)))
+                if is_fast && time < later && self.arrived.since(came) <= CLOCK_TOLERANCE =>
+            {
+                UnixMillis(came.0.saturating_sub(later.0 - time.0))
+            }
+            _ => self.taken(),
+        }
     }
 
     /// How old it was when it came.
@@ -69,7 +83,7 @@ impl Hospital {
         Envelope { content, sent }: Envelope,
         profile: Option<Profile>,
     ) -> Result<Opened, Refusal> {
-        let device = &self.devices.get(&bed.device).ok_or(Refusal::UnknownDevice)?.stored;
+        let device = self.devices.get(&bed.device).ok_or(Refusal::UnknownDevice)?;
         let (vitals, mark) = match content {
             Content::Plain(vitals) if profile == Some(Profile::Development) => (vitals, None),
             Content::Plain(_) => return Err(Refusal::Plain),
@@ -92,17 +106,26 @@ impl Hospital {
 }
 
 fn unseal(
-    device: &HospitalDevice,
+    Device { stored: device, heard, .. }: &Device,
     sealed: &Sealed,
     bed: &Bed,
     now: UnixMillis,
     is_production: bool,
 ) -> Result<(KeyNumber, Vitals), Refusal> {
-    let tried = [&device.key].into_iter().chain(&device.old).map(|key| (key, sealed.open(&key.1, bed)));
+    let mut tried = [&device.key].into_iter().chain(&device.old).map(|key| (key, sealed.open(&key.1, bed)));
     let ((number, key), vitals) =
-        { tried }.find(|(_, opened)| *opened != Err(Refusal::AuthFailed)).ok_or(Refusal::AuthFailed)?;
-    match vitals? {
-        _ if *number != device.key.0 && device.grace_until <= Some(now) => Err(Refusal::ExpiredKey),
+        tried.find(|(_, opened)| *opened != Err(Refusal::AuthFailed)).ok_or(Refusal::AuthFailed)?;
+    let vitals = vitals?;
+    // What was sealed in time may have waited at the broker, but not behind a message with the new key.
+    let has_waited = |end| {
+        vitals.time.is_some_and(|time| time < end)
+            && now.since(end) < LONGEST_GRACE
+            && heard.key != Some(device.key.0)
+    };
+    let is_valid =
+        *number == device.key.0 || device.grace_until.is_some_and(|end| now < end || has_waited(end));
+    match vitals {
+        _ if !is_valid => Err(Refusal::ExpiredKey),
         _ if is_production && key.is_sample() => Err(Refusal::SampleKey),
         Vitals { time: None, .. } if is_production => Err(Refusal::NoTime),
         vitals => Ok((*number, vitals)),

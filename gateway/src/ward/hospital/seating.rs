@@ -1,11 +1,7 @@
 //! Whose a hospital's device is, and its session, which lasts while it sends. Its first message gives it the patient of its topic; after
 //! that only a person gives it one, so that nobody who was discharged comes back by a device that was left on.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use protocol::{
     error::Fault,
@@ -19,7 +15,7 @@ use crate::{
     happening::{Happening, KeyStep, Stay},
     store::{Ledger, StoreError, hospital::HospitalDevice},
     ward::{
-        End, SessionEnd, Ward, local,
+        End, SessionEnd, Ward,
         senders::{Orders, Seated, give, random},
         view::KeyView,
     },
@@ -33,16 +29,14 @@ pub(super) struct Session {
     pub(super) seated: Seated,
     orders: Orders,
     pub(super) boot: BootId,
-    /// What was taken before may be another patient's.
-    pub(super) worn: UnixMillis,
     /// When its last message came, and how old its values may grow.
     pub(super) heard: Monotonic,
     pub(super) limit: Duration,
     /// Whether that was too old to be shown, or had no time that can be believed.
     pub(super) is_late: bool,
     pub(super) is_undated: bool,
-    /// The sealed time of the last that was shown ahead of its turn.
-    pub(super) previewed: Option<UnixMillis>,
+    /// The sealed time of the last that was shown ahead of its turn, and when that came.
+    pub(super) previewed: Option<(UnixMillis, UnixMillis)>,
     /// Whether none is stored yet.
     pub(super) is_new: bool,
 }
@@ -58,10 +52,11 @@ struct Greeting {
     hospital: String,
     patient: Option<PatientId>,
     is_simulated: bool,
+    taken: UnixMillis,
 }
 
 impl Hospital {
-    fn greeting(&self, Opened { bed, vitals, .. }: &Opened) -> Option<(WearableName, Greeting)> {
+    fn greeting(&self, opened @ Opened { bed, vitals, .. }: &Opened) -> Option<(WearableName, Greeting)> {
         let stored = &self.devices.get(&bed.device)?.stored;
         if stored.hospital.is_some() && (vitals.simulated || !stored.is_made_up) {
             return None;
@@ -76,7 +71,12 @@ impl Hospital {
         let patient = if is_alone { Some(bed.patient.clone()) } else { bed.device.as_str().parse().ok() };
         Some((
             bed.device.clone(),
-            Greeting { hospital: bed.hospital.clone(), patient, is_simulated: vitals.simulated },
+            Greeting {
+                hospital: bed.hospital.clone(),
+                patient,
+                is_simulated: vitals.simulated,
+                taken: opened.taken(),
+            },
         ))
     }
 }
@@ -92,12 +92,13 @@ impl Greeting {
     ) -> Result<Vec<Happening>, StoreError> {
         let (by, mut happened) = (By::program("the device's first message"), Vec::new());
         (device.hospital, device.is_made_up) = (Some(self.hospital), false);
-        if let Some(named) =
-            self.patient.filter(|_| ledger.times_worn(device.id).is_ok_and(|times| times == 0))
-        {
+        if let (Some(named), false) = (self.patient, ledger.was_worn(device.id)?) {
             let alike = ledger.alike(&named)?;
             let patient = alike.first().filter(|_| !alike.contains(&named)).cloned().unwrap_or(named);
             let person = ledger.person(&patient)?;
+            if person.is_some() && is_production && self.is_simulated {
+                return Ok(happened);
+            }
             if person.is_none() {
                 ledger.admit(&patient, now)?;
                 device.is_made_up = self.is_simulated;
@@ -107,10 +108,14 @@ impl Greeting {
                     by: by.clone(),
                 });
             }
-            if person
-                .is_none_or(|person| person.discharged.is_none() && !(is_production && self.is_simulated))
-            {
-                ledger.bind_sender(device.id, &device.name, KeyId::from_bytes(random()), &patient, now)?;
+            if person.is_none_or(|person| person.discharged.is_none()) {
+                ledger.bind_sender(
+                    device.id,
+                    &device.name,
+                    KeyId::from_bytes(random()),
+                    &patient,
+                    self.taken,
+                )?;
                 happened.push(Happening::Key {
                     step: KeyStep::Assigned { patient },
                     device: device.name.clone(),
@@ -187,39 +192,43 @@ impl Ward {
         self.keys(Some(name.as_str())).await
     }
 
-    /// Begins their sessions, and gives those that are no patient's. Nothing is written.
+    /// Begins the sessions of those that are a patient's, as many as can be. Nothing is written.
     pub(super) async fn seat_devices(
         self: &Arc<Self>,
         opened: &[Opened],
         source: &Source,
-    ) -> Result<BTreeSet<WearableName>, Fault> {
+    ) -> Result<(), Fault> {
+        let _alone = self.seating.lock().await;
         let absent: BTreeMap<_, _> = {
             let hospital = self.hospital();
             let names = opened.iter().map(|opened| &opened.bed.device);
             let absent = names.filter(|name| !hospital.sessions.get(name).is_some_and(Session::is_open));
-            absent.filter_map(|name| Some((name, hospital.devices.get(name)?.stored.id))).collect()
+            let absent = absent.filter_map(|name| Some((name, hospital.devices.get(name)?)));
+            absent
+                .filter(|(_, device)| !device.is_nobodys)
+                .map(|(name, device)| (name, device.stored.id))
+                .collect()
         };
         if !absent.is_empty() {
             self.end_hospital_sessions();
         }
-        let mut nobodys = BTreeSet::new();
+        let mut all = Ok(());
         for (name, id) in absent {
-            let times =
-                self.store.read(move |view| view.times_worn(id)).await.map_err(|error| local(&error))?;
             let (seated, orders) = match self.seat_sender(id, &source.url).await {
                 Ok(Some(session)) => session,
                 Ok(None) | Err(Fault::DeniedUnknown) => {
-                    nobodys.insert(name.clone());
+                    self.hospital().devices.entry(name.clone()).and_modify(|device| device.is_nobodys = true);
                     continue;
                 }
-                Err(fault) => return Err(fault),
+                Err(fault) => {
+                    all = Err(fault);
+                    continue;
+                }
             };
             let now = self.now().mono;
             self.state().device(id, now).expected = source.cadence;
             let session = Session {
                 boot: BootId(u64::from_le_bytes(random())),
-                // A first message is older than the binding that it brings about.
-                worn: if times > 1 { seated.worn } else { UnixMillis(0) },
                 seated,
                 orders,
                 heard: now,
@@ -231,7 +240,7 @@ impl Ward {
             };
             self.hospital().sessions.insert(name.clone(), session);
         }
-        Ok(nobodys)
+        all
     }
 
     /// Those that the ward has ended, and those of devices that have fallen silent.

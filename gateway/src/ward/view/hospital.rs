@@ -22,6 +22,8 @@ pub struct HospitalStatus {
     pub late: Vec<WearableName>,
     /// Those whose last reading had no sealed time, or one in the future.
     pub undated: Vec<WearableName>,
+    /// New devices for which no bed can be made while the disk takes nothing.
+    pub without_bed: Vec<WearableName>,
     /// Since the start.
     pub dropped: Vec<DroppedView>,
 }
@@ -60,6 +62,7 @@ impl HospitalStatus {
         let own = [
             (!self.subscribed).then(|| "devices have keys, but nothing of theirs is read: the settings have no [[mqtt]] subscribe".into()),
             (self.keys == 0).then(|| "no device of the broker has a key yet: gateway keys import FILE, or gateway keys provision DEVICE".into()),
+some(&self.without_bed).map(|who| format!("NOBODY WATCHES {who}: a new device gets its bed only when the disk works")),
             some(&self.late).map(|who| {
                 format!("readings of {who} come too old to be shown or judged: they waited at the broker, or a clock is behind (a time without a zone is UTC)")
             }),
@@ -145,7 +148,7 @@ pub struct KeyImportView {
     pub rotated: Vec<WearableName>,
     /// Devices that are revoked, because the file says so.
     pub revoked: Vec<WearableName>,
-    /// Devices that stay as they are, because the file has a key that has ended here.
+    /// Devices that stay as they are, because the file has an earlier key, or one that has ended here.
     pub outdated: Vec<WearableName>,
     /// How many were known as they are.
     pub unchanged: usize,

@@ -12,7 +12,7 @@ use mqtt::{Delivery, Link, Login};
 use protocol::time::UnixMillis;
 use serde_json::{Value, json};
 
-use super::{Spot, Ward, mosquitto::Mosquitto};
+use super::{Ward, mosquitto::Mosquitto};
 
 /// Topic and payload.
 pub(crate) type Message = (String, String);
@@ -77,15 +77,14 @@ pub(crate) struct Hospital {
 impl Hospital {
     /// Subscribed over TLS 1.2, with the keys of these devices; `settings` go on in `[[mqtt]]`. `None`: there is no mosquitto.
     pub(crate) fn open(devices: &[&Device], settings: &str, options: &[&str]) -> Option<Self> {
-        Self::launched(Spot::new(), &[], devices, settings, options)
+        Self::with(devices, settings, |config| Some(Ward::open_with(&[config, options].concat())))
     }
 
-    pub(crate) fn launched(
-        spot: Spot,
-        launcher: &[&str],
+    /// The same with a gateway that is started otherwise, with these options.
+    pub(crate) fn with(
         devices: &[&Device],
         settings: &str,
-        options: &[&str],
+        start: impl FnOnce(&[&str]) -> Option<Ward>,
     ) -> Option<Self> {
         let mut broker = Mosquitto::new()?;
         let certified = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
@@ -107,7 +106,7 @@ impl Hospital {
         broker.start("allow_anonymous true\ncertfile ca.crt\nkeyfile server.key");
         broker.open();
         let file = folder.join("gateway.toml");
-        let ward = Ward::launched(spot, launcher, &[&["--config", file.to_str().unwrap()], options].concat());
+        let ward = start(&["--config", file.to_str().unwrap()])?;
         ward.gateway().wait(&json!({"event": "mqtt", "connected": true}));
         Some(Self {
             ward,

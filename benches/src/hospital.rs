@@ -1,0 +1,156 @@
+//! A hospital's devices against mosquitto and a real gateway in this process, and against a bare loop. This thread is the devices; the time
+//! of all others is the gateway's.
+
+use std::{fs, path::Path, time::Duration};
+
+use gateway::{
+    app::Gateway,
+    config::{Config, ConfigFile},
+    control::{Request, client::Client},
+    ward::view::Status,
+};
+use hospital::{
+    Bed, Envelope, Key, Vitals,
+    envelope::{ALL_TOPICS, Content, Sealed},
+    keyfile::{self, Entry},
+};
+use host::Clock;
+use mqtt::{Delivery, Link, Login};
+use rand_chacha::{
+    ChaCha8Rng,
+    rand_core::{Rng, SeedableRng},
+};
+use tokio::{
+    runtime::{Builder, Runtime},
+    time::{interval, sleep},
+};
+
+use crate::{clinic::Clinic, mosquitto::Mosquitto, table};
+
+/// Of the table whose rows [`measure`] gives.
+pub const HEAD: &str = "| devices | readings a second | wrong tags a second | stored | all there after | CPU per reading | bare Ascon and insert | ratio | cores |\n\
+                        |---|---|---|---|---|---|---|---|---|";
+/// Longest wait for what is on its way.
+const PATIENCE: Duration = Duration::from_secs(180);
+/// Writes to the broker in a second.
+const TURNS: u32 = 100;
+
+fn vitals(rng: &mut ChaCha8Rng, clock: Clock) -> Vitals {
+    let usual = [72.0, 97.0, 120.0, 78.0, 16.0, 38.0, 21.0, 36.5, 7.2, 1.1, 95.0];
+    let values = usual.map(|value| Some(value + f64::from(rng.next_u32() % 10) / 10.0));
+    Vitals { values, time: Some(clock.now().wall), patient: None, simulated: true }
+}
+
+/// CPU time to decrypt a reading and insert it into an encrypted table, a hundred to a commit.
+fn bare(runtime: &Runtime, folder: &Path, commits: u32, clock: Clock) -> Duration {
+    let mut db = rusqlite::Connection::open(folder.join("bare.db")).unwrap();
+    let table = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; CREATE TABLE readings (json BLOB)";
+    db.execute_batch(&format!("PRAGMA key = \"x'{}'\"; {table}", "07".repeat(32))).unwrap();
+    let (key, reading) = (Key::new([7; 16]), vitals(&mut ChaCha8Rng::seed_from_u64(1), clock));
+    let sealed = key.seal(&[1; 16], reading.write().to_string().as_bytes());
+    let before = Clinic::cpu_time();
+    let inserting = runtime.spawn_blocking(move || {
+        for _ in 0..commits {
+            let commit = db.transaction().unwrap();
+            for _ in 0..100 {
+                let clear = key.open(&[1; 16], &sealed).unwrap();
+                commit.prepare_cached("INSERT INTO readings VALUES (?1)").unwrap().execute([clear]).unwrap();
+            }
+            commit.commit().unwrap();
+        }
+    });
+    runtime.block_on(inserting).unwrap();
+    Clinic::cpu_time().saturating_sub(before) / (commits * 100)
+}
+
+/// A reading of each device in each second, and `wrong` ones of the dearest kind: all is right but the key.
+async fn send(login: &Login, devices: &[(Bed, Key)], wrong: u32, seconds: u32, clock: Clock) {
+    let (mut link, mut rng) =
+        (Link::open(login, "devices", None).await.unwrap(), ChaCha8Rng::seed_from_u64(2));
+    let mut payload = |bed: &Bed, key: &Key| {
+        let sealed = Sealed::new(&vitals(&mut rng, clock), key, *Key::random(&mut rng).expose());
+        Envelope { content: Content::Sealed(sealed), sent: Some(clock.now().wall) }.write(bed, Duration::ZERO)
+    };
+    let (forged, mut turns) =
+        (payload(&devices[0].0, &Key::new([0; 16])), interval(Duration::from_secs(1) / TURNS));
+    for some in (0..seconds).flat_map(|_| devices.chunks(devices.len() / TURNS as usize)) {
+        turns.tick().await;
+        some.iter().for_each(|(bed, key)| link.publish(bed.topic(), payload(bed, key), Delivery::Queued));
+        (0..wrong / TURNS).for_each(|_| link.publish(devices[0].0.topic(), &*forged, Delivery::Queued));
+        link.confirm().await.unwrap();
+    }
+}
+
+fn config(folder: &Path, devices: &[(Bed, Key)], broker: &str, clock: Clock) -> Config {
+    let entry = |(bed, key): &(Bed, Key)| (bed.device.clone(), Entry::new(key.clone(), clock.now().wall));
+    fs::write(folder.join("keys.json"), keyfile::write(&devices.iter().map(entry).collect())).unwrap();
+    let settings = format!(
+        "listen = '127.0.0.1:0'\nwearable_listen = '127.0.0.1:0'\nweb = 'off'\n\
+         [[mqtt]]\nbroker = '{broker}'\nca = 'ca.crt'\nsubscribe = '{ALL_TOPICS}'\nkeys = 'keys.json'"
+    );
+    fs::write(folder.join("gateway.toml"), settings).unwrap();
+    let mut config = Config::new("D001".parse().unwrap(), folder.join("gateway-D001"));
+    ConfigFile::read(&folder.join("gateway.toml")).unwrap().apply(&mut config).unwrap();
+    config
+}
+
+/// A row of the table. It stops if a reading is not stored, or a wrong message not counted.
+#[must_use]
+pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
+    // Not in memory, where commits cost nothing.
+    let place = tempfile::tempdir_in(table::target()).unwrap();
+    let (folder, runtime, clock) = (place.path(), Runtime::new().unwrap(), Clock::start());
+    let certified = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    fs::write(folder.join("ca.crt"), certified.cert.pem()).unwrap();
+    fs::write(folder.join("server.key"), certified.signing_key.serialize_pem()).unwrap();
+    let Some(mut broker) =
+        Mosquitto::start(folder, "certfile ca.crt\nkeyfile server.key\nmax_inflight_messages 4000")
+    else {
+        return "SKIP: nothing is measured: apt-get install mosquitto".into();
+    };
+    let mut rng = ChaCha8Rng::seed_from_u64(3);
+    let device =
+        |n| (Bed::new("hospital_1", "ward_1", &format!("patient_{n}")).unwrap(), Key::random(&mut rng));
+    let (devices, readings): (Vec<_>, _) = ((0..count).map(device).collect(), count * seconds);
+    let login = Login {
+        broker: format!("mqtts://127.0.0.1:{}", broker.port),
+        ca: Some(folder.join("ca.crt")),
+        ..Login::default()
+    };
+    let bare = bare(&runtime, folder, seconds * 10, clock);
+    let config = config(folder, &devices, &login.broker, clock);
+    let gateway = runtime.block_on(Gateway::start(&config, clock)).unwrap();
+    broker.says(ALL_TOPICS);
+
+    let (before, began) = (Clinic::cpu_time(), clock.elapsed());
+    let (took, after) = Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+        send(&login, &devices, wrong, seconds, clock).await;
+        let (sent, mut control) = (clock.elapsed(), Client::connect(&config.data_dir).await.unwrap());
+        loop {
+            let status: Status = control.ask(&Request::Status {}).await.unwrap();
+            let dropped: u64 = status.hospital.unwrap().dropped.iter().map(|dropped| dropped.count).sum();
+            if (status.samples, dropped) == (readings.into(), (wrong * seconds).into()) {
+                return (sent - began, clock.elapsed() - sent);
+            }
+            assert!(
+                clock.elapsed() - sent < PATIENCE,
+                "{} of {readings} are stored, {dropped} dropped",
+                status.samples
+            );
+            sleep(Duration::from_millis(200)).await;
+        }
+    });
+    // Each sample is moved into a file once, and that is part of what it costs.
+    while !runtime.block_on(gateway.ward().compact()).unwrap().done {}
+    let cpu = Clinic::cpu_time().saturating_sub(before);
+    runtime.block_on(gateway.stop());
+    format!(
+        "| {count} | {:.0} | {:.0} | all {readings} | {:.1} s | {:.1?} | {bare:.1?} | {:.1} | {:.2} |",
+        f64::from(readings) / took.as_secs_f64(),
+        f64::from(wrong * seconds) / took.as_secs_f64(),
+        after.as_secs_f64(),
+        cpu / readings,
+        (cpu / readings).div_duration_f64(bare),
+        cpu.div_duration_f64(took + after),
+    )
+}

@@ -1,0 +1,48 @@
+//! A real broker on a free port, for as long as it is kept.
+
+use std::{
+    fs,
+    io::{BufRead, BufReader},
+    net::TcpListener,
+    path::Path,
+    process::{Child, ChildStderr, Command, Stdio},
+};
+
+pub(crate) struct Mosquitto {
+    pub(crate) port: u16,
+    process: Child,
+    log: BufReader<ChildStderr>,
+}
+
+impl Mosquitto {
+    /// `None`: it is not installed.
+    pub(crate) fn start(folder: &Path, settings: &str) -> Option<Self> {
+        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let usual = "user root\nallow_anonymous true\nmax_queued_messages 0\nlog_type information\nlog_type subscribe";
+        fs::write(folder.join("mosquitto.conf"), format!("{usual}\nlistener {port} 127.0.0.1\n{settings}\n"))
+            .unwrap();
+        let start = |program| {
+            Command::new(program)
+                .args(["-c", "mosquitto.conf"])
+                .current_dir(folder)
+                .stderr(Stdio::piped())
+                .spawn()
+                .ok()
+        };
+        let mut process = ["mosquitto", "/usr/sbin/mosquitto"].into_iter().find_map(start)?;
+        let mut broker = Self { port, log: BufReader::new(process.stderr.take()?), process };
+        broker.says("running");
+        Some(broker)
+    }
+
+    /// Waits for a line of its log that ends so; that of a subscription ends with the filter.
+    pub(crate) fn says(&mut self, end: &str) {
+        (&mut self.log).lines().map_while(Result::ok).find(|line| line.ends_with(end)).unwrap();
+    }
+}
+
+impl Drop for Mosquitto {
+    fn drop(&mut self) {
+        self.process.kill().and_then(|()| self.process.wait()).ok();
+    }
+}

@@ -1,0 +1,90 @@
+//! What `--profile` refuses and allows.
+
+use std::{fs, io::Write, net::TcpStream};
+
+use hospital::{Key, Vitals, envelope::Content};
+use serde_json::json;
+
+use crate::support::{
+    Spot, Ward,
+    hospital::{Device, Hospital, key_file, vitals},
+    legacy,
+};
+
+const PRODUCTION: &[&str] = &["--profile", "production"];
+
+#[test]
+fn production_names_every_line_that_it_refuses_and_without_a_profile_the_same_starts() {
+    let spot = Spot::new();
+    let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let settings = format!(
+        "allow_sample_keys = true\n[[mqtt]]\nbroker = 'mqtt://{0}'\nallow_plain = true\ntopics = 'ward'\n\
+         [[mqtt]]\nsubscribe = 'hospital/#'\nbroker = 'mqtt://{0}'\nallow_plain = true\nuser = 'a'\npassword_file = 'word'\nkeys = 'keys.json'",
+        nobody.local_addr().unwrap()
+    );
+    let file = spot.legacy_settings(&legacy::keys(1..2), &settings);
+    fs::write(spot.path().join("word"), "please-change-me-soon").unwrap();
+    fs::write(
+        spot.path().join("keys.json"),
+        key_file(&[&Device { key: Key::new([0; 16]), ..Device::new(1) }]),
+    )
+    .unwrap();
+    let lines = [
+        "line 4: allow_sample_keys",
+        "line 6: broker",
+        "line 8: topics",
+        "line 11: broker",
+        "line 14: password_file",
+        "line 15: keys",
+    ];
+    spot.run("gateway", &[&["--id", "D001", "--headless", "--config", &file], PRODUCTION].concat())
+        .ended(78, &lines);
+    assert_eq!(Ward::launched(spot, &[], &["--config", &file]).ask(&["keys", "list"])[0]["sample_key"], true);
+}
+
+#[test]
+fn production_keeps_a_simulator_to_beds_that_it_has_brought_about_itself() {
+    let (trial, real) = (Device::new(1), Device::new(2));
+    let Some(mut hospital) = Hospital::open(&[&trial, &real], "", PRODUCTION) else { return };
+    let simulated = || Vitals { simulated: true, ..vitals(70) };
+    hospital.ward.ask(&["patient", "add", "NAME", "--patient", "patient_2"]);
+    hospital.drops("simulated", real.sealed(&simulated()));
+    hospital.stores("patient_2", real.sealed(&vitals(70)));
+    hospital.drops("plain", real.message(Content::Plain(vitals(70))));
+    hospital.drops("no_time", real.sealed(&Vitals { time: None, ..vitals(70) }));
+    hospital.stores("patient_1", trial.sealed(&simulated()));
+    hospital.ward.ask(&["patient", "add", "OTHER", "--patient", "patient_1"]);
+    hospital.ward.crash_and_restart();
+    hospital.drops("simulated", trial.sealed(&simulated()));
+}
+
+#[test]
+fn production_takes_nothing_of_a_simulated_wearable_or_box() {
+    let spot = Spot::new();
+    let file = spot.legacy_settings(&legacy::keys(1..2), "patients = { box1 = 'P001' }");
+    let ward = Ward::launched(spot, &[], &[&["--config", &file], PRODUCTION].concat());
+    let _wearable = ward.pair_wearable("W1", "P001", &[]);
+    let key = pico::key::parse_file(&legacy::keys(1..2)).unwrap().pop_first().unwrap().1;
+    let record = pico::stream::encode(&legacy::record("36.600", 1), &key, pico::Encoding::Simulator);
+    let mut simulator = TcpStream::connect(ward.legacy()).unwrap();
+    simulator.write_all(record.repeat(2).as_bytes()).unwrap();
+    for words in ["no SIMULATED samples", "it is SIMULATED"] {
+        ward.gateway().wait_for(words, |line| line["event"] == "refused" && line.to_string().contains(words));
+    }
+    assert_eq!(
+        (ward.ask(&["vitals", "P001"]), &ward.ask(&["patients"])[0]["readings"]),
+        (json!([]), &json!([]))
+    );
+}
+
+#[test]
+fn development_takes_what_anybody_could_write_or_replay_and_marks_it() {
+    let device = Device::new(1);
+    let Some(hospital) = Hospital::open(&[&device], "", &["--profile", "development"]) else { return };
+    for message in
+        [device.message(Content::Plain(vitals(70))), device.sealed(&Vitals { time: None, ..vitals(70) })]
+    {
+        assert_eq!(hospital.stores("patient_1", message)["sample"]["origin"], "insecure link");
+    }
+    hospital.drops("unknown_device", Device::new(2).message(Content::Plain(vitals(70))));
+}
