@@ -1,0 +1,29 @@
+//! Numbers that follow from a seed, the same on every machine and with every release of any library. Not for secrets.
+
+/// SplitMix64 (Steele, Lea and Flood, 2014).
+pub(super) struct Dice(pub(super) u64);
+
+impl Dice {
+    pub(super) const fn roll(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    }
+
+    /// Evenly from `low` up to `high`.
+    pub(super) fn between(&mut self, low: f64, high: f64) -> f64 {
+        low + (high - low) * ((self.roll() >> 11) as f64 / (1_u64 << 53) as f64)
+    }
+
+    /// Nearly normal. A sum, since logarithms and cosines differ between machines in their last bit.
+    pub(super) fn around(&mut self, mean: f64, deviation: f64) -> f64 {
+        mean + deviation * (0..12).map(|_| self.between(-0.5, 0.5)).sum::<f64>()
+    }
+
+    /// Takes one out, if there is any.
+    pub(super) fn draw<T>(&mut self, from: &mut Vec<T>) -> Option<T> {
+        let place = usize::try_from(self.roll().checked_rem(from.len() as u64)?).ok()?;
+        Some(from.swap_remove(place))
+    }
+}

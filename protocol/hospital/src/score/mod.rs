@@ -1,0 +1,120 @@
+//! How unusual a reading is, by an isolation forest that is grown from SIMULATED readings at its first use. The card: docs/score.md.
+
+mod dice;
+mod forest;
+mod set;
+
+use std::sync::LazyLock;
+
+pub use self::set::simulated;
+use self::{dice::Dice, forest::Forest};
+
+/// Of the model. It is stored with each score, and goes up with whatever changes one.
+pub const VERSION: u16 = 1;
+/// What the training set and the trees follow from.
+pub const SEED: u64 = 42;
+/// What goes with a score.
+pub const NOTICE: &str =
+    "The score replaces neither NEWS2 nor an alarm. Trained on SIMULATED data; not a medical device.";
+
+/// One in so many rows of the training set lies beyond the border: scikit-learn's `contamination` of 0.2.
+const UNUSUAL: usize = 5;
+
+/// Values in the order of [`INPUTS`](crate::INPUTS).
+pub type Row = [f64; 11];
+
+/// The higher, the more unusual.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Score {
+    /// 1 less what scikit-learn calls `decision_function`: above 1 is unusual.
+    pub original: f64,
+    /// The same from 0 to 1: above 0.5 is unusual.
+    pub normalized: f64,
+}
+
+struct Model {
+    forest: Forest,
+    /// The isolation of the most ordinary row of the set.
+    floor: f64,
+    /// The isolation above which a row is unusual.
+    border: f64,
+}
+
+static MODEL: LazyLock<Model> = LazyLock::new(|| {
+    let set = simulated(SEED);
+    let forest = Forest::grow(&set, &mut Dice(SEED + 1));
+    let mut all: Vec<f64> = set.iter().map(|row| forest.isolation(row)).collect();
+    all.sort_by(f64::total_cmp);
+    let at = |rank: usize| all.get(rank).copied().unwrap_or_default();
+    Model { forest, floor: at(0), border: at(all.len() - all.len() / UNUSUAL) }
+});
+
+/// Of values in the order of [`INPUTS`](crate::INPUTS); `None` if one is missing or not finite.
+#[must_use]
+pub fn of(values: &[Option<f64>; 11]) -> Option<Score> {
+    let mut row = Row::default();
+    for (place, value) in row.iter_mut().zip(values) {
+        *place = value.filter(|value| value.is_finite())?;
+    }
+    let Model { forest, floor, border } = &*MODEL;
+    let isolation = forest.isolation(&row);
+    // Isolations lie close together. This spreads them without a ceiling at which the ill would all look alike.
+    let distance = ((isolation - floor) / (border - floor)).max(0.0);
+    Some(Score { original: 1.0 + isolation - border, normalized: 1.0 - (-distance).exp2() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WELL: Row = [72.0, 98.0, 120.0, 80.0, 16.0, 38.0, 21.0, 37.0, 7.0, 1.0, 95.0];
+    const RESTLESS: Row = [88.0, 96.0, 130.0, 85.0, 18.0, 41.0, 21.0, 37.2, 9.0, 1.5, 110.0];
+    const SEPTIC: Row = [135.0, 86.0, 80.0, 45.0, 30.0, 26.0, 50.0, 39.5, 19.0, 5.0, 190.0];
+
+    fn well_but(input: usize, value: Option<f64>) -> Option<f64> {
+        let mut values = WELL.map(Some);
+        values[input] = value;
+        of(&values).map(|score| score.normalized)
+    }
+
+    #[test]
+    fn the_well_score_low_and_the_ill_high_and_no_score_changes_without_the_version() {
+        let scores = [WELL, RESTLESS, SEPTIC].map(|row| of(&row.map(Some)).unwrap());
+        let scores = scores.map(|score| format!("{:.6} {:.4}", score.original, score.normalized)).join(", ");
+        assert_eq!((VERSION, scores.as_str()), (1, "0.934437 0.0040, 0.989553 0.4420, 1.391764 0.9919"));
+    }
+
+    #[test]
+    fn one_value_far_out_raises_the_score_but_not_always_beyond_the_border() {
+        let beyond = [
+            (0, 180.0),
+            (1, 70.0),
+            (2, 220.0),
+            (3, 130.0),
+            (4, 40.0),
+            (5, 15.0),
+            (6, 100.0),
+            (7, 41.0),
+            (8, 30.0),
+            (9, 10.0),
+            (10, 400.0),
+        ];
+        for (input, value) in beyond {
+            assert!(well_but(input, Some(value)).unwrap() > 0.5, "{input}: {value}");
+        }
+        // The card warns of these.
+        for (input, value) in [(0, 30.0), (0, 0.0), (2, 60.0), (4, 4.0), (10, 30.0)] {
+            assert!((0.35..0.5).contains(&well_but(input, Some(value)).unwrap()), "{input}: {value}");
+        }
+    }
+
+    #[test]
+    fn there_is_no_score_unless_all_inputs_are_numbers() {
+        for input in 0..11 {
+            for lacking in [None, Some(f64::NAN), Some(f64::INFINITY)] {
+                assert_eq!(well_but(input, lacking), None);
+            }
+            assert!((0.0..1.0).contains(&well_but(input, Some(f64::MAX)).unwrap()));
+        }
+    }
+}
