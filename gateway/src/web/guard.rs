@@ -1,18 +1,21 @@
 //! Who may speak to the port: pages of this gateway alone. A page from elsewhere that a browser on this network has open, also one whose
 //! name was made to mean this machine, is refused before anything is looked at.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{
+    body::{Body, to_bytes},
     extract::{Request, State},
     http::{
-        HeaderMap, HeaderName, HeaderValue, Method, StatusCode,
+        HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version,
         header::{self, HOST, ORIGIN, UPGRADE},
     },
     middleware::Next,
     response::{IntoResponse, Response},
 };
+use futures_util::{StreamExt, stream};
 use host::command_line::parse_address;
+use tokio::{sync::Mutex, time::timeout};
 
 use super::Ends;
 use crate::api::Api;
@@ -30,14 +33,40 @@ const HEADERS: [(HeaderName, &str); 6] = [
     (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
 ];
 
+/// For how long, and for how many bytes, a stranger's body may still come before the refusal goes out.
+const LINGER: Duration = Duration::from_secs(1);
+const DISCARDED: usize = 16 << 10;
+
 pub(super) async fn guard(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
     let mut response = match refusal(&api, &request) {
         Some(refusal) => refusal.into_response(),
+        None if request.version() == Version::HTTP_2 && request.method() == Method::POST => {
+            hear_out(request, next).await
+        }
         None => next.run(request).await,
     };
     let headers = response.headers_mut();
     headers.extend(HEADERS.map(|(name, value)| (name, HeaderValue::from_static(value))));
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+    response
+}
+
+/// Throws the body of a request away that was refused unread. HTTP/2 resets a stream that is answered before its end, and curl 7.88 then
+/// shows that instead of the 401.
+async fn hear_out(request: Request, next: Next) -> Response {
+    let (parts, body) = request.into_parts();
+    let body = Arc::new(Mutex::new(body.into_data_stream().fuse()));
+    let rest = || {
+        let pieces = stream::unfold(Arc::clone(&body), |body| async move {
+            let piece = body.lock().await.next().await?;
+            Some((piece, body))
+        });
+        Body::from_stream(pieces.fuse())
+    };
+    let response = next.run(Request::from_parts(parts, rest())).await;
+    if response.status() == StatusCode::UNAUTHORIZED {
+        timeout(LINGER, to_bytes(rest(), DISCARDED)).await.ok();
+    }
     response
 }
 
