@@ -211,7 +211,8 @@ impl Gateway {
                 profile: config.profile,
             };
             let backup = Backup::open(Arc::clone(&ward), data_dir.path()).await?;
-            let api = Arc::new(Api::new(Arc::clone(&ward), facts.clone(), limits, Arc::clone(&backup)));
+            let api = Api::new(Arc::clone(&ward), facts.clone(), limits, Arc::clone(&backup));
+            let api = Arc::new(api.with_old_peer(config.score.as_ref())?);
             let mut control = control::server::Server::bind(data_dir.path(), Arc::clone(&api))?;
             if config.announced {
                 control.announce(&config.id);

@@ -19,7 +19,8 @@ use provision::device::{CODE_LIFETIME, parse_lifetime};
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
 use crate::{
-    bridge::mqtt::settings::MqttSettings, net::legacy::settings::LegacySettings, store::retention::Keep,
+    api::scorers::ScoreSettings, bridge::mqtt::settings::MqttSettings, net::legacy::settings::LegacySettings,
+    store::retention::Keep,
 };
 
 /// Default port for patients.
@@ -64,6 +65,8 @@ pub struct Config {
     pub code_lifetime: Duration,
     /// What it is run for.
     pub profile: Option<Profile>,
+    /// An old peer that asks for scores.
+    pub score: Option<ScoreSettings>,
     /// Old devices.
     pub legacy: LegacySettings,
     /// MQTT brokers.
@@ -92,6 +95,7 @@ impl Config {
             mdns: true,
             code_lifetime: CODE_LIFETIME,
             profile: None,
+            score: None,
             legacy: LegacySettings::default(),
             mqtt: Vec::new(),
             announced: false,
@@ -137,6 +141,8 @@ pub struct ConfigFile {
     pub profile: Option<Profile>,
     /// `[legacy]`, which has no flags.
     pub legacy: Option<LegacySettings>,
+    /// `[score]`, likewise.
+    pub score: Option<ScoreSettings>,
     /// `[[mqtt]]`, likewise.
     pub mqtt: Option<Vec<MqttSettings>>,
 }
@@ -242,7 +248,7 @@ impl ConfigFile {
             match error
                 .span()
                 .and_then(|span| text.get(..span.start))
-                .filter(|before| before.contains("mqtt"))
+                .filter(|before| before.contains("mqtt") || before.contains("[score]"))
             {
                 Some(before) => wrong(format!("line {}: {}", before.split('\n').count(), error.message())),
                 None => wrong(error.to_string()),
@@ -250,6 +256,7 @@ impl ConfigFile {
         })?;
         // A service starts in another folder than whoever wrote this.
         let keys = read.legacy.iter_mut().flat_map(|legacy| &mut legacy.keys);
+        let keys = keys.chain(read.score.iter_mut().map(|score| &mut score.hs256_secret_file));
         for named in keys.chain(read.mqtt.iter_mut().flatten().flat_map(MqttSettings::files)) {
             *named = path.with_file_name("").join(&named);
         }
@@ -286,6 +293,7 @@ impl ConfigFile {
                 .map_err(|why| Stop::new(Exit::Configuration, format!("code_lifetime: {why}")))?;
         }
         config.profile = self.profile.or(config.profile);
+        config.score = self.score.clone().or_else(|| config.score.take());
         if let Some(legacy) = &self.legacy {
             config.legacy.clone_from(legacy);
         }

@@ -63,6 +63,7 @@ pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
     for (number, broker) in config.mqtt.iter().enumerate() {
         unfit.extend(broker.unfit().map(|unfit| ("mqtt", number, unfit)));
     }
+    unfit.extend(config.score.iter().filter_map(|score| Some(("score", 0, score.unfit()?))));
     if unfit.is_empty() {
         return Ok(());
     }

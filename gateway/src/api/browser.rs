@@ -31,7 +31,7 @@ use tokio::{
 use zeroize::Zeroizing;
 
 use super::{
-    Api, By, Request, Via,
+    Api, By, Request, Right, Via,
     login::{Source, refused},
     people,
 };
@@ -92,6 +92,9 @@ pub(crate) struct Session {
     seen: u64,
     /// When somebody showed who they are or changed something.
     acted: u64,
+    /// Whether the token itself came with this request: a screen keeps only its hash.
+    #[serde(skip)]
+    is_program: bool,
 }
 
 /// Where browsers are served.
@@ -213,7 +216,15 @@ impl Api {
         };
         let (mut number, now) = ([0; 16], self.ward.now().wall.0);
         system_rng().fill_bytes(&mut number);
-        Ok(Session { number, who, seen: now, acted: now })
+        Ok(Session { number, who, seen: now, acted: now, is_program: false })
+    }
+
+    /// A program shows its token, for one request.
+    ///
+    /// # Errors
+    /// Coded `token_expired`.
+    pub(crate) async fn enter_once(&self, token: &str, source: IpAddr) -> Result<Session, Stop> {
+        Ok(Session { is_program: true, ..self.enter(&Entry::Token { token: token.into() }, source).await? })
     }
 
     /// Whose session a browser's text is, if it still is one.
@@ -244,6 +255,9 @@ impl Api {
 
     /// What a browser keeps from now on: its page is open.
     pub(crate) fn remember(&self, session: &Session) -> Option<String> {
+        if session.is_program {
+            return None;
+        }
         self.browsers.sign(&Session { seen: self.ward.now().wall.0, ..session.clone() })
     }
 
@@ -276,7 +290,13 @@ impl Api {
         let is_alone = matches!(session.who, Who::Owner(_)) && self.ward.staff().is_empty();
         let is_attended =
             now.since(UnixMillis(session.acted)) < ATTENDED && !matches!(session.who, Who::Token(_));
-        if is_change && !is_attended && !is_alone {
+        // Keys are rotated with nobody there. No more than that: tokens that were made for walls must not come to change a ward.
+        if is_change && session.is_program && request.right() != Right::Keys {
+            let said =
+                "over HTTPS a token reads, and looks after keys; for this add a login with name and pin";
+            return Err(refused("show_again", said));
+        }
+        if is_change && !is_attended && !is_alone && !session.is_program {
             return Err(refused("show_again", "this screen was left alone for a while: who are you?"));
         }
         // Who is called says so by name, whoever signed in there; and who stands there now may be somebody else.

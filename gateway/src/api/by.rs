@@ -22,6 +22,8 @@ pub enum Role {
     Technician,
     /// Says who works here, and where everything is kept.
     Administrator,
+    /// A program that may have its own values scored, and sees nothing of the ward. Only a token is one.
+    Scorer,
     /// Has not shown who they are, and may do nothing.
     Stranger,
 }
@@ -30,12 +32,20 @@ impl Role {
     /// What members of the staff can be.
     pub const OF_STAFF: [Self; 4] = [Self::Nurse, Self::Doctor, Self::Technician, Self::Administrator];
 
+    /// Reads what a token can be.
+    pub(crate) fn of_token(typed: &str) -> Result<Self, String> {
+        if typed.trim().eq_ignore_ascii_case("scorer") {
+            return Ok(Self::Scorer);
+        }
+        typed.parse().map_err(|error| format!("{error}; for POST /predict it is scorer"))
+    }
+
     /// Whether they treat patients, and so can be asked to come to one.
     #[must_use]
     pub const fn is_clinical(self) -> bool {
         match self {
             Self::Doctor | Self::Nurse => true,
-            Self::Owner | Self::Technician | Self::Administrator | Self::Stranger => false,
+            Self::Owner | Self::Technician | Self::Administrator | Self::Scorer | Self::Stranger => false,
         }
     }
 }
@@ -48,6 +58,7 @@ impl fmt::Display for Role {
             Self::Nurse => "nurse",
             Self::Technician => "technician",
             Self::Administrator => "administrator",
+            Self::Scorer => "scorer",
             Self::Stranger => "stranger",
         })
     }

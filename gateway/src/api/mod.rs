@@ -3,6 +3,7 @@
 
 mod browser;
 mod by;
+mod jwt;
 mod keys;
 mod legacy;
 mod login;
@@ -11,6 +12,7 @@ mod picture;
 mod provisioning;
 mod request;
 mod rights;
+pub mod scorers;
 mod staff;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -83,6 +85,7 @@ pub struct Api {
     pictures: Pictures,
     tries: tokio::sync::Mutex<Tries>,
     browsers: Browsers,
+    jwt: jwt::Keys,
     station: Arc<Station>,
     /// Who asked the gateway to stop.
     stopping: watch::Sender<Option<By>>,
@@ -94,6 +97,7 @@ impl Api {
         let browsers = Browsers::new(&ward.identity().alerts);
         let station = Station::new(Arc::clone(&ward), facts.clone());
         Self {
+            jwt: jwt::Keys::new(&ward.identity().alerts),
             ward,
             facts,
             station,

@@ -112,7 +112,7 @@ pub enum Request {
     Tokens {},
     /// [`TokenView`](crate::ward::view::TokenView) with the token, which nobody can see again.
     CreateToken {
-        /// What it may do: as in `AddStaff`.
+        /// What it may do: as in `AddStaff`, or `scorer` for `POST /predict` alone.
         role: String,
         /// For how long it works, in milliseconds.
         valid_ms: u64,

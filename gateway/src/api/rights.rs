@@ -108,7 +108,7 @@ impl Role {
                 See | Duty | Pair | Keys | Erase | Maintain | Staff | Export | Backup => true,
                 Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Equip | Open => false,
             },
-            Self::Stranger => false,
+            Self::Scorer | Self::Stranger => false,
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use host::exit::{Exit, Stop};
 use tokio::task::spawn_blocking;
 
-use super::{Api, By, login::new_token, usage};
+use super::{Api, By, Role, login::new_token, usage};
 use crate::{
     pin::{Hash, Pin},
     ward::{
@@ -48,8 +48,8 @@ impl Api {
         label: Option<String>,
         by: &By,
     ) -> Result<TokenView, Stop> {
-        let (role, valid) = (role.parse().map_err(usage)?, Duration::from_millis(valid_ms));
-        let (token, hash) = new_token();
+        let (role, valid) = (Role::of_token(role).map_err(usage)?, Duration::from_millis(valid_ms));
+        let (token, hash) = if role == Role::Scorer { self.new_scorer(valid)? } else { new_token() };
         let view = self.ward.create_token(hash, role, valid, label, by).await.map_err(staff)?;
         Ok(TokenView { token: Some(token), ..view })
     }

@@ -93,8 +93,8 @@ pub enum TokenVerb {
         /// Which gateway.
         #[command(flatten)]
         common: Common,
-        /// What it may do: what a nurse, doctor, technician or administrator may.
-        #[arg(long)]
+        /// What it may do: what a nurse, doctor, technician or administrator may; scorer: POST /predict alone.
+        #[arg(long, value_parser = Role::of_token)]
         role: Role,
         /// For how long it works, at most 366d.
         #[arg(long, value_parser = parse_duration)]
@@ -222,9 +222,13 @@ pub(super) async fn token(verb: TokenVerb) -> Result<(), Stop> {
         TokenVerb::Create { common, role, expires, label } => {
             let valid_ms = u64::try_from(expires.as_millis())
                 .map_err(|_| Stop::new(Exit::Usage, "a token works for at most 366d"))?;
+            let place = match role {
+                Role::Scorer => "at POST /predict as Authorization: Bearer TOKEN",
+                _ => "in the environment of a verb as VITALWARD_TOKEN",
+            };
             let said = |created: &TokenView| {
                 format!(
-                    "{}\nnobody can see it again. It works until {}, in the environment of a verb as VITALWARD_TOKEN. To take it back: gateway token revoke {}",
+                    "{}\nnobody can see it again. It works until {}, {place}. To take it back: gateway token revoke {}",
                     created.token.as_deref().unwrap_or_default(),
                     when::exactly(&created.expires),
                     created.number

@@ -202,5 +202,5 @@ fn member(row: &Row<'_>) -> rusqlite::Result<Member> {
 }
 
 fn role(row: &Row<'_>) -> rusqlite::Result<Role> {
-    row.get_ref("role")?.as_str()?.parse().map_err(|error| FromSqlError::other(error).into())
+    Role::of_token(row.get_ref("role")?.as_str()?).map_err(|error| FromSqlError::Other(error.into()).into())
 }

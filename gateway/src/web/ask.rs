@@ -8,7 +8,7 @@ use axum::{
     extract::{FromRequestParts, Path, State},
     http::{
         StatusCode,
-        header::{COOKIE, SET_COOKIE},
+        header::{AUTHORIZATION, COOKIE, SET_COOKIE},
         request::Parts,
     },
     response::{AppendHeaders, IntoResponse, Response},
@@ -58,12 +58,21 @@ impl FromRequestParts<Arc<Api>> for Visitor {
         let mut cookies = cookies.flat_map(|cookies| cookies.split(';'));
         let name = cookie_name(api);
         let kept = cookies.find_map(|cookie| cookie.trim().strip_prefix(&name)?.strip_prefix('='));
-        let session = kept.and_then(|kept| api.session(kept)).ok_or_else(signed_out)?;
+        let session = match kept.and_then(|kept| api.session(kept)) {
+            Some(session) => session,
+            None => api.enter_once(bearer(parts).ok_or_else(signed_out)?, ends.source).await?,
+        };
         let visitor = Self { session, ends };
         visitor.by(api).ok_or_else(signed_out)?;
         visitor.ends.is_known.store(true, Ordering::Relaxed);
         Ok(visitor)
     }
+}
+
+/// The token of `Authorization: Bearer`.
+pub(super) fn bearer(parts: &Parts) -> Option<&str> {
+    let (scheme, token) = parts.headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    (scheme.eq_ignore_ascii_case("bearer") && token.len() <= LONGEST_ENTRY).then(|| token.trim())
 }
 
 /// Why something was not done.

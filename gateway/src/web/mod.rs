@@ -8,6 +8,7 @@
 //! | what can be asked, for other programs | `openapi` |
 //! | how everything stands, as it changes | `live` |
 //! | the QR code that a phone sees | `camera` |
+//! | the anomaly score of a program's own values | `predict` |
 //! | signals | `signals` |
 //! | charts, and tables for spreadsheets | `chart`, `table` |
 //! | what the next shift has to know, on paper | [`handover`] |
@@ -22,6 +23,7 @@ pub(crate) mod handover;
 mod live;
 mod openapi;
 mod page;
+mod predict;
 mod signals;
 mod table;
 
@@ -294,6 +296,8 @@ fn routes(api: Arc<Api>) -> Router {
         .route("/me", get(ask::me))
         .route("/api/{verb}", post(ask::ask))
         .route(ask::PAIR, post(ask::pair))
+        .route("/predict", post(predict::predict))
+        .route("/predict/training.csv", get(predict::training))
         .route("/camera", camera::route())
         .route("/openapi.json", get(openapi::document))
         .route("/live", get(live::live))

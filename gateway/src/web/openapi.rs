@@ -34,21 +34,26 @@ fn openapi() -> Value {
         .filter_map(|(name, schema)| Some((name, serde_json::to_value(schema).ok()?)))
         .collect();
     let paths = requests.get("oneOf").and_then(Value::as_array).into_iter().flatten().filter_map(path);
-    let paths = paths.chain([(PAIR.to_owned(), pair())]);
+    let paths =
+        paths.chain([(PAIR.to_owned(), pair()), ("/predict".to_owned(), super::predict::described())]);
     json!({
         "openapi": "3.1.0",
         "info": {
             "title": "Vitalward gateway",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "What the pages ask. It needs the cookie of somebody who is signed in. Each answer is that of the verb with --json.",
+            "description": "What the pages ask. It needs the cookie of somebody who is signed in, or a token. Each answer is that of the verb with --json.",
             "license": { "name": "MIT OR Apache-2.0" },
         },
         "paths": paths.collect::<Map<String, Value>>(),
         "components": {
             "schemas": parts,
-            "securitySchemes": { "session": { "type": "apiKey", "in": "cookie", "name": "__Host-vitalward-GATEWAY" } },
+            "securitySchemes": {
+                "session": { "type": "apiKey", "in": "cookie", "name": "__Host-vitalward-GATEWAY" },
+                "token": { "type": "http", "scheme": "bearer" },
+                "scorer": { "type": "http", "scheme": "bearer", "bearerFormat": "JWT" },
+            },
         },
-        "security": [{ "session": [] }],
+        "security": [{ "session": [] }, { "token": [] }],
     })
 }
 

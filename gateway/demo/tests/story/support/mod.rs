@@ -2,6 +2,7 @@
 
 pub(crate) mod clock;
 pub(crate) mod hospital;
+pub(crate) mod https;
 pub(crate) mod legacy;
 pub(crate) mod mosquitto;
 pub(crate) mod program;

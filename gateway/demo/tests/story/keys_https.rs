@@ -1,0 +1,50 @@
+//! Programs look after keys over HTTPS, each with the token of a role.
+
+use serde_json::json;
+
+use crate::support::{
+    Ward,
+    hospital::{Device, key_file},
+    https::{Https, WEB, token},
+};
+
+#[test]
+fn technicians_and_administrators_look_after_keys_and_doctors_and_nurses_only_list_them() {
+    let ward = Ward::open_with(&WEB);
+    let https = Https::to(&ward);
+    for (n, role) in ["technician", "administrator", "doctor", "nurse"].into_iter().enumerate() {
+        let (token, may) = (token(&ward, role, "1h"), n < 2);
+        let (made, brought) = (Device::new(n), Device::new(10 + n));
+        let ask = |verb: &str, fields| {
+            let (status, said) = https.post(&format!("/api/keys_{verb}"), &token, fields);
+            assert_eq!(status, if may { 200 } else { 403 }, "{role} {verb}: {said}");
+            said
+        };
+        let (named, file) = (json!({"devices": [made.name()]}), json!({"keys": key_file(&[&brought])}));
+        let [first, second, exported] =
+            ["provision", "rotate", "export"].map(|verb| ask(verb, &named)[made.name()]["key"].clone());
+        let revoked = ask("revoke", &named);
+        ask("import", &file);
+        let (status, listed) = https.post("/api/keys", &token, &json!({}));
+        assert_eq!((status, listed.as_array().unwrap().len()), (200, if n == 0 { 2 } else { 4 }));
+        assert!(!listed.to_string().contains(&hex::encode(brought.key.expose())));
+        if may {
+            assert!(first != second && second == exported && revoked[0]["status"] == "revoked");
+            ward.has_recorded(&json!({"event": "key", "step": "revoked", "device": made.name()}));
+        }
+    }
+}
+
+#[test]
+fn a_bearer_changes_nothing_but_keys_and_a_screen_with_the_same_token_not_even_those() {
+    let ward = Ward::open_with(&WEB);
+    let (https, token) = (Https::to(&ward), token(&ward, "administrator", "1h"));
+    let (_, said) = https.post("/api/add_staff", &token, &json!({"name": "A", "role": "nurse"}));
+    assert_eq!(said["code"], "show_again");
+    assert_eq!(https.post("/api/keys", &token, &json!({})).0, 200);
+    assert_eq!(https.post("/api/keys", "", &json!({})).0, 401, "a bearer is given no cookie");
+    assert_eq!(https.post("/enter", "", &json!({"token": token})).0, 200);
+    assert_eq!(https.post("/api/keys_export", "", &json!({"devices": []})).1["code"], "show_again");
+    ward.ask(&["token", "revoke", "1"]);
+    assert_eq!(https.post("/api/keys", &token, &json!({})).0, 401);
+}

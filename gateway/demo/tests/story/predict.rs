@@ -1,0 +1,191 @@
+//! Another program has its values scored.
+
+use std::{fs, io::Write};
+
+use hospital::{INPUTS, score};
+use serde_json::{Value, json};
+
+use crate::support::{
+    Spot, Ward,
+    hospital::{Device, Hospital, vitals},
+    https::{Https, WEB, token},
+};
+
+const SECRET: &str = "7Qm2xK9vLp4Rz8Tn1Wc6Yb3Hd5Fg0JsA";
+
+/// The JSON that a script prints; `None` if a package is missing.
+fn python(spot: &Spot, packages: &str, script: &str, arguments: &[&str]) -> Option<Value> {
+    let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
+    let ran =
+        spot.command(&python, &["-c", script]).args(arguments).current_dir(spot.path()).output().unwrap();
+    let err = String::from_utf8_lossy(&ran.stderr);
+    if let Some(cause) = err.lines().find(|line| line.starts_with("ModuleNotFoundError")) {
+        writeln!(std::io::stderr(), "SKIP: {cause}; run: {python} -m pip install {packages}").unwrap();
+        return None;
+    }
+    assert!(ran.status.success(), "{err}");
+    Some(serde_json::from_slice(&ran.stdout).unwrap())
+}
+
+/// The settings file of a gateway with an old peer.
+fn old_peer(spot: &Spot, secret: &str) -> String {
+    let settings = spot.path().join("gateway.toml");
+    fs::write(spot.path().join("peer"), format!("{secret}\n")).unwrap();
+    fs::write(
+        &settings,
+        "web = '127.0.0.1:0'\nprofile = 'production'\n[score]\nhs256_secret_file = 'peer'\n",
+    )
+    .unwrap();
+    settings.to_str().unwrap().to_owned()
+}
+
+#[track_caller]
+fn refuses(https: &Https<'_>, token: &str, why: &str) {
+    // The body never comes whole: who waited for it would not answer.
+    let (status, said) = https.curl("/predict", token, &["--http1.1", "-H", "content-length: 99", "-d", "{"]);
+    assert!(status == 401 && said.contains(why) && said.contains("NEWS2"), "{why}: {status} {said}");
+}
+
+#[test]
+fn a_stored_reading_has_the_score_that_predict_gives() {
+    let device = Device::new(1);
+    let Some(hospital) = Hospital::open(&[&device], "", &WEB) else { return };
+    let (https, token) = (Https::to(&hospital.ward), token(&hospital.ward, "scorer", "1h"));
+    for (heart_rate, expected) in [(72, 0.0..0.1), (180, 0.5..1.0)] {
+        let reading = vitals(heart_rate);
+        hospital.stores("patient_1", device.sealed(&reading));
+        let stored = hospital.ward.ask(&["vitals", "patient_1", "--last", "1"]);
+        let mut quantities = stored[0]["quantities"].as_array().unwrap().iter();
+        let stored = quantities.find(|quantity| quantity["name"] == "anomaly score").unwrap();
+        let (_, said) = https.post("/predict", &token, &reading.write());
+        let score = said["normalized_score"].as_f64().unwrap();
+        assert_eq!(stored["text"], format!("{score:.2}"));
+        assert!(expected.contains(&score) && said["inference_time_ms"].is_number(), "{said}");
+        assert_eq!(said["original_score"].as_f64().unwrap() > 1.0, score > 0.5);
+        assert!(said["notice"].as_str().unwrap().contains("neither NEWS2 nor an alarm"));
+    }
+}
+
+#[test]
+fn what_lacks_an_input_has_no_score_and_is_told_which() {
+    let ward = Ward::open_with(&WEB);
+    let (https, token) = (Https::to(&ward), token(&ward, "scorer", "1h"));
+    let mut reading = vitals(72).write();
+    reading.as_object_mut().unwrap().remove("spo2");
+    (reading["etco2"], reading["lactate"]) = (Value::Null, "NaN".into());
+    let (status, said) = https.post("/predict", &token, &reading);
+    let told = ["status", "missing", "original_score", "normalized_score"].map(|field| &said[field]);
+    assert_eq!((status, json!(told)), (200, json!(["no score", ["spo2", "etco2", "lactate"], null, null])));
+    for wrong in [json!([72]), json!({"note": "x".repeat(17_000)})] {
+        assert_eq!(https.post("/predict", &token, &wrong).0, 400);
+    }
+    let document: Value = serde_json::from_str(&https.curl("/openapi.json", "", &[]).1).unwrap();
+    let described = &document["paths"]["/predict"]["post"]["responses"]["200"]["content"]["application/json"];
+    assert!(
+        described["schema"]["properties"].as_object().unwrap().keys().eq(said.as_object().unwrap().keys())
+    );
+}
+
+#[test]
+fn a_scorers_token_opens_the_score_alone_and_outlives_a_restart_until_it_is_taken_back() {
+    let mut ward = Ward::open_with(&WEB);
+    let good = token(&ward, "scorer", "1h");
+    ward.crash_and_restart();
+    ward.has_recorded(&json!({"event": "staff", "who": "token 1", "role": "scorer"}));
+    let https = Https::to(&ward);
+    assert_eq!(https.post("/predict", &good, &vitals(72).write()).1["status"], "scored");
+    assert_eq!(https.post("/api/patients", &good, &json!({})).0, 401);
+    assert_eq!(https.post("/enter", "", &json!({"token": good})).0, 401);
+    refuses(&https, "", "no Authorization");
+    refuses(&https, &token(&ward, "scorer", "1ms"), "expired");
+    refuses(&https, &token(&ward, "doctor", "1h"), "no JWT");
+    refuses(&https, &token(&Ward::open_with(&WEB), "scorer", "1h"), "no JWT");
+    ward.ask(&["token", "revoke", "1"]);
+    refuses(&https, &good, "taken back");
+    ward.verb(&["token", "create", "--role", "scorer", "--expires", "367d"]).ended(64, &["at most"]);
+    ward.verb(&["staff", "add", "A", "--role", "scorer"]).ended(64, &["a role is"]);
+}
+
+#[test]
+fn a_refusal_is_not_lost_in_a_reset_of_http_2() {
+    let ward = Ward::open_with(&WEB);
+    let https = Https::to(&ward);
+    for path in ["/predict", "/api/keys"].repeat(8) {
+        assert_eq!(https.curl(path, "", &["--http2", "-d", "{}"]).0, 401, "{path}");
+    }
+}
+
+#[test]
+fn of_the_tokens_that_pyjwt_makes_only_the_old_peers_is_taken_and_only_where_it_is_named() {
+    const SCRIPT: &str = "
+import json, sys, time, jwt
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+ours, secret = sys.argv[1:]
+claims, now = jwt.decode(ours, options={'verify_signature': False}), int(time.time())
+assert jwt.get_unverified_header(ours)['alg'] == 'EdDSA'
+assert (claims['aud'], claims['exp'] - claims['iat']) == ('vitalward/predict', 3600)
+def old(key=secret, alg='HS256', **other):
+    said = {'service': 'backend', 'iat': now, 'exp': now + 86400, **other}
+    return jwt.encode({name: value for name, value in said.items() if value}, key, alg)
+print(json.dumps({'good': old(), 'bad': {
+    'no JWT': [jwt.encode(claims, None, 'none'), jwt.encode(claims, Ed25519PrivateKey.generate(), 'EdDSA'),
+               old(None, 'none'), old(secret[::-1]), old(alg='HS512'), ours.rsplit('.', 1)[0] + '.'],
+    'expired': [old(exp=now - 1)],
+    'another audience': [old(aud='billing')],
+    'names its service': [old(service=None), old(exp=None), old(iat=now + 3600), old(nbf=now + 3600), old(exp=2 * now)],
+}}))";
+    let spot = Spot::new();
+    let ward = Ward::open_with(&["--config", &old_peer(&spot, SECRET)]);
+    let (https, ours) = (Https::to(&ward), token(&ward, "scorer", "1h"));
+    let Some(made) = python(&spot, "pyjwt cryptography", SCRIPT, &[&ours, SECRET]) else { return };
+    let theirs = made["good"].as_str().unwrap();
+    for good in [theirs, &ours] {
+        assert_eq!(https.post("/predict", good, &vitals(72).write()).1["status"], "scored");
+    }
+    for (why, tokens) in made["bad"].as_object().unwrap() {
+        for bad in tokens.as_array().unwrap() {
+            refuses(&https, bad.as_str().unwrap(), why);
+        }
+    }
+    refuses(&Https::to(&Ward::open_with(&WEB)), theirs, "hs256_secret_file");
+}
+
+#[test]
+fn production_refuses_a_default_or_short_secret_with_its_line_and_no_profile_takes_an_empty_one() {
+    let spot = Spot::new();
+    for (secret, profile, why) in [
+        ("dev-secret-change-in-production-and-longer", "production", "line 4: hs256_secret_file"),
+        (&SECRET[1..], "production", "line 4: hs256_secret_file"),
+        ("", "development", "it is empty"),
+    ] {
+        let ports = ["--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
+        let start =
+            ["--id", "D001", "--headless", "--profile", profile, "--config", &old_peer(&spot, secret)];
+        let said = spot.run("gateway", &[&start[..], &ports].concat());
+        said.ended(78, &[why]);
+    }
+}
+
+#[test]
+fn scikit_learn_trained_on_the_same_set_ranks_new_readings_alike() {
+    const SCRIPT: &str = "
+import json, numpy
+from scipy.stats import spearmanr
+from sklearn.ensemble import IsolationForest
+known = numpy.loadtxt('training.csv', delimiter=',', skiprows=1, usecols=range(11))
+new, ours = json.load(open('new.json'))
+theirs = 1 - IsolationForest(n_estimators=200, contamination=0.2, random_state=42).fit(known).decision_function(new)
+print(json.dumps([spearmanr(ours, theirs)[0], abs(theirs - ours).mean()]))";
+    let ward = Ward::open_with(&WEB);
+    let (_, set) = Https::to(&ward).curl("/predict/training.csv", &token(&ward, "scorer", "1h"), &[]);
+    assert!(set.starts_with(INPUTS[0].0) && set.matches("SIMULATED").count() == 4_096);
+    let new = score::simulated(7);
+    let ours: Vec<f64> = new.iter().map(|row| score::of(&row.map(Some)).unwrap().original).collect();
+    fs::write(ward.spot.path().join("training.csv"), set).unwrap();
+    fs::write(ward.spot.path().join("new.json"), json!([new, ours]).to_string()).unwrap();
+    let Some(said) = python(&ward.spot, "scikit-learn", SCRIPT, &[]) else { return };
+    let [rank, apart]: [f64; 2] = serde_json::from_value(said).unwrap();
+    let said = format!("rank correlation with scikit-learn {rank:.3}, mean difference {apart:.3}");
+    writeln!(std::io::stderr(), "{said}").unwrap();
+    assert!(rank >= 0.95 && apart < 0.01, "{said}");
+}

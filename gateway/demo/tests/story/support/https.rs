@@ -1,0 +1,43 @@
+//! Another program at the web's port: curl.
+
+use serde_json::Value;
+
+use super::Ward;
+
+/// Options of a gateway that takes a free port for it.
+pub(crate) const WEB: [&str; 2] = ["--web", "127.0.0.1:0"];
+
+pub(crate) struct Https<'a> {
+    ward: &'a Ward,
+    url: String,
+}
+
+impl<'a> Https<'a> {
+    pub(crate) fn to(ward: &'a Ward) -> Self {
+        Self { ward, url: ward.ask(&["web"])["url"].as_str().unwrap().to_owned() }
+    }
+
+    /// Status and body. Cookies are kept, as a browser would.
+    pub(crate) fn curl(&self, path: &str, token: &str, more: &[&str]) -> (u16, String) {
+        let mut curl =
+            self.ward.spot.command("curl", &["-sk", "--noproxy", "*", "-m", "15", "-w", "\n%{http_code}"]);
+        curl.current_dir(self.ward.spot.path()).args(["-b", "cookies", "-c", "cookies"]);
+        if !token.is_empty() {
+            curl.args(["-H", &format!("Authorization: Bearer {token}")]);
+        }
+        let said = curl.args(more).arg(self.url.clone() + path).output().expect("curl is installed");
+        let said = String::from_utf8(said.stdout).unwrap();
+        let (body, status) = said.rsplit_once('\n').unwrap();
+        (status.parse().unwrap(), body.to_owned())
+    }
+
+    pub(crate) fn post(&self, path: &str, token: &str, body: &Value) -> (u16, Value) {
+        let (status, said) =
+            self.curl(path, token, &["-H", "content-type: application/json", "-d", &body.to_string()]);
+        (status, serde_json::from_str(&said).unwrap_or_else(|_| said.into()))
+    }
+}
+
+pub(crate) fn token(ward: &Ward, role: &str, expires: &str) -> String {
+    ward.ask(&["token", "create", "--role", role, "--expires", expires])["token"].as_str().unwrap().to_owned()
+}
