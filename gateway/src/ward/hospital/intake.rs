@@ -76,7 +76,7 @@ impl Ward {
                 Err(Refusal::NoPatient)
                     if hospital.devices.get(&opened.bed.device).is_some_and(|device| !device.is_nobodys) =>
                 {
-                    is_whole = false
+                    is_whole = false;
                 }
                 Err(why) => hospital.drop_message(Some(opened.bed.device), why, self.now().mono),
             }
@@ -119,7 +119,7 @@ impl Ward {
         });
         match opened {
             Ok(Opened { mark: Some(_), .. }) => {
-                hospital.latencies.decryption.observe(self.clock.elapsed() - began)
+                hospital.latencies.decryption.observe(self.clock.elapsed() - began);
             }
             Ok(_) => {}
             Err(Refusal::Replay) if message.is_repeat => {}
@@ -229,7 +229,7 @@ impl Ward {
         let (now, mut hospital) = (self.now(), self.hospital());
         match stored {
             Ok(_) => {
-                sent.iter().for_each(|sent| hospital.latencies.end_to_end.observe(now.wall.since(*sent)))
+                sent.iter().for_each(|sent| hospital.latencies.end_to_end.observe(now.wall.since(*sent)));
             }
             Err(Fault::DeniedUnknown) => {
                 // It was taken from its patient meanwhile. The next one shall not be told that these are missing.

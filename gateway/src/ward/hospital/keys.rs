@@ -294,7 +294,7 @@ impl Edit<'_> {
         let is_known = self.ledger.holder_of(&entry.key)?.is_some();
         match self.ledger.hospital_device(&name)? {
             Some(device) if device.key.1 == entry.key && device.revoked.is_none() == entry.is_active => {
-                view.unchanged += 1
+                view.unchanged += 1;
             }
             Some(device) if device.key.1 == entry.key && !entry.is_active => {
                 view.revoked.push(name);
@@ -310,7 +310,7 @@ impl Edit<'_> {
                             .or(entry.created)
                             .is_some_and(|made| made < device.rotated.unwrap_or(device.created))) =>
             {
-                view.outdated.push(name)
+                view.outdated.push(name);
             }
             Some(device) if device.revoked.is_none() => {
                 view.rotated.push(name);

@@ -151,7 +151,7 @@ impl Ward {
             match &happening {
                 Happening::Patient { patient, .. } => drop(self.refresh(patient).await),
                 Happening::Key { step: KeyStep::Assigned { patient }, device, .. } => {
-                    self.hand_over(device, patient)
+                    self.hand_over(device, patient);
                 }
                 _ => {}
             }
