@@ -30,6 +30,7 @@ use crate::{
     control,
     happening::Happening,
     keyfile,
+    metrics::MetricsPort,
     net::{
         connection::Context,
         legacy::{LegacyPort, settings::SOCKETS_EACH},
@@ -98,6 +99,8 @@ pub struct Facts {
     pub patients: SocketAddr,
     /// The wearables' port.
     pub wearables: SocketAddr,
+    /// The port for Prometheus.
+    pub metrics: Option<SocketAddr>,
     /// Under which name or address others reach this machine, if it was said.
     pub address: Option<String>,
     pub data_dir: PathBuf,
@@ -141,7 +144,7 @@ impl Gateway {
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
         Box::pin(async move {
             let brokers = Brokers::of(&config.mqtt)?;
-            let descriptors = raise_descriptor_limit();
+            let descriptors = raise_descriptor_limit().saturating_sub(config.metrics.sockets());
             let legacy_places = config.legacy.places(descriptors);
             let limits = Limits::new(descriptors - legacy_places * SOCKETS_EACH);
             let data_dir = DataDir::open(&config.data_dir).map_err(Stop::from)?;
@@ -198,9 +201,11 @@ impl Gateway {
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
             let legacy = LegacyPort::open(&config.legacy, legacy_places, &ward).await?;
+            let metrics = MetricsPort::open(&config.metrics, &ward).await?;
             let facts = Facts {
                 patients: patients_address,
                 wearables: wearables_address,
+                metrics: metrics.as_ref().map(|port| port.address),
                 address: config.address.clone(),
                 data_dir: data_dir.path().to_owned(),
                 key_protection: protection,
@@ -257,6 +262,9 @@ impl Gateway {
             gateway.keep("the wearables' port", wearables.serve(context, closed));
             if let Some(legacy) = legacy {
                 gateway.keep("the old devices' port", legacy.serve());
+            }
+            if let Some(metrics) = metrics {
+                gateway.keep("the port for metrics", metrics.serve());
             }
             for bridge in bridges {
                 gateway.keep("an MQTT bridge", bridge.run());
@@ -355,6 +363,7 @@ impl Gateway {
             data_dir: self.facts.data_dir.display().to_string(),
             web: self.web.clone(),
             legacy: self.legacy.map(|address| address.to_string()),
+            metrics: self.facts.metrics.map(|address| address.to_string()),
         }
     }
 
@@ -414,6 +423,7 @@ impl Shown {
         let facts = Facts {
             patients: nowhere,
             wearables: nowhere,
+            metrics: None,
             address: None,
             data_dir: data_dir.path().to_owned(),
             key_protection: "a copy for looking at",

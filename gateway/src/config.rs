@@ -18,6 +18,7 @@ use protocol::id::DoctorId;
 use provision::device::{CODE_LIFETIME, parse_lifetime};
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
+pub use crate::metrics::MetricsSettings;
 use crate::{
     api::scorers::ScoreSettings, bridge::mqtt::settings::MqttSettings, net::legacy::settings::LegacySettings,
     store::retention::Keep,
@@ -69,6 +70,8 @@ pub struct Config {
     pub score: Option<ScoreSettings>,
     /// Old devices.
     pub legacy: LegacySettings,
+    /// The port for Prometheus.
+    pub metrics: MetricsSettings,
     /// MQTT brokers.
     pub mqtt: Vec<MqttSettings>,
     /// Whether verbs find it wherever its data folder is. Not a demo's: nobody's alert shall go there.
@@ -97,6 +100,7 @@ impl Config {
             profile: None,
             score: None,
             legacy: LegacySettings::default(),
+            metrics: MetricsSettings::default(),
             mqtt: Vec::new(),
             announced: false,
         }
@@ -143,6 +147,8 @@ pub struct ConfigFile {
     pub legacy: Option<LegacySettings>,
     /// `[score]`, likewise.
     pub score: Option<ScoreSettings>,
+    /// `[metrics]`, likewise.
+    pub metrics: Option<MetricsSettings>,
     /// `[[mqtt]]`, likewise.
     pub mqtt: Option<Vec<MqttSettings>>,
 }
@@ -257,6 +263,7 @@ impl ConfigFile {
         // A service starts in another folder than whoever wrote this.
         let keys = read.legacy.iter_mut().flat_map(|legacy| &mut legacy.keys);
         let keys = keys.chain(read.score.iter_mut().map(|score| &mut score.hs256_secret_file));
+        let keys = keys.chain(read.metrics.iter_mut().flat_map(|metrics| &mut metrics.token_file));
         for named in keys.chain(read.mqtt.iter_mut().flatten().flat_map(MqttSettings::files)) {
             *named = path.with_file_name("").join(&named);
         }
@@ -296,6 +303,9 @@ impl ConfigFile {
         config.score = self.score.clone().or_else(|| config.score.take());
         if let Some(legacy) = &self.legacy {
             config.legacy.clone_from(legacy);
+        }
+        if let Some(metrics) = &self.metrics {
+            config.metrics.clone_from(metrics);
         }
         if let Some(mqtt) = &self.mqtt {
             config.mqtt.clone_from(mqtt);

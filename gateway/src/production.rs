@@ -60,6 +60,7 @@ pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
     let samples =
         ("allow_sample_keys", "everybody knows sample keys; give each box its own, and delete this line");
     let mut unfit = Vec::from_iter(config.legacy.allow_sample_keys.then_some(("legacy", 0, samples)));
+    unfit.extend(config.metrics.unfit().map(|unfit| ("metrics", 0, unfit)));
     for (number, broker) in config.mqtt.iter().enumerate() {
         unfit.extend(broker.unfit().map(|unfit| ("mqtt", number, unfit)));
     }

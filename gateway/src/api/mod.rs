@@ -531,6 +531,7 @@ pub(crate) mod tests {
         let facts = Facts {
             patients: "127.0.0.1:1".parse().unwrap(),
             wearables: "127.0.0.1:2".parse().unwrap(),
+            metrics: None,
             address: None,
             data_dir: folder.to_owned(),
             key_protection: "",

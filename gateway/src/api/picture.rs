@@ -182,6 +182,7 @@ impl Api {
         status.patients_address = self.facts.reached_at(self.facts.patients, true);
         status.wearables_address = self.facts.reached_at(self.facts.wearables, false);
         status.web = self.served().borrow().url();
+        status.metrics = self.facts.metrics.map(|address| address.to_string());
         status.pid = std::process::id();
         status.data_dir = self.facts.data_dir.display().to_string();
         status.key_protection = self.facts.key_protection.into();

@@ -66,13 +66,15 @@ pub(super) fn status(status: &Status) -> String {
         .hospital
         .as_ref()
         .map_or_else(String::new, |hospital| format!("\nhospital    {}", hospital.said()));
+    let metrics =
+        status.metrics.as_ref().map_or_else(String::new, |at| format!("\nmetrics     http://{at}/metrics"));
     let profile = status
         .profile
         .map_or_else(String::new, |profile| format!("\nprofile     {profile:?}").to_lowercase());
     let said = format!(
         "gateway of {}   {} (version {}, up {uptime}, process {}){profile}\n\
          patients    {} of {} connected   port {}{reach}{}\n\
-         wearables   {} of {} connected   port {}{legacy}{hospital}{}\n\
+         wearables   {} of {} connected   port {}{legacy}{hospital}{}{metrics}\n\
          storage     {}, {} in {}{left}; {} since start   {}\n\
          key         {}{alert_key}\n\
          group epoch {}, {} refused since start{}{}{}{}",

@@ -317,6 +317,7 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
         worries: Vec::new(),
         web: None,
         web_trouble: None,
+        metrics: None,
         certificates_ending: 0,
         legacy: None,
         data_dir: "/tmp/gateway-D001".into(),

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use prometheus::{Histogram, HistogramOpts};
+use prometheus::{Histogram, HistogramOpts, TextEncoder, core::Collector};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Latencies {
@@ -28,6 +28,14 @@ impl Latency {
 
     pub(crate) fn observe(&self, time: Duration) {
         self.0.observe(time.as_secs_f64() * 1e3);
+    }
+}
+
+impl Latencies {
+    pub(super) fn text(&self) -> String {
+        let all = [&self.receive, &self.decryption, &self.processing, &self.end_to_end];
+        let families: Vec<_> = all.into_iter().flat_map(|latency| latency.0.collect()).collect();
+        TextEncoder::new().encode_to_string(&families).unwrap_or_default()
     }
 }
 

@@ -36,6 +36,9 @@ pub enum WardEvent {
         /// Address of the old devices' port, if there is one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         legacy: Option<String>,
+        /// Address of the port for `/metrics` and `/health`, if there is one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        metrics: Option<String>,
     },
     /// Samples of a patient are stored.
     Vitals {

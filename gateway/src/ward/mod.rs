@@ -13,7 +13,7 @@
 //! - who works here, and who is on duty: [`staff`]
 //! - how bridges stand with their MQTT `brokers`
 //! - the store's housekeeping: `upkeep`
-//! - how everything stands: `picture`, from `beds`
+//! - how everything stands: `picture`, from `beds`; in numbers: `census`
 //! - what needs somebody, and who takes it: `watching` and [`answering`], with [`alarms`], `heart` and `help`
 //! - what people observe, and the score that comes of all: [`observing`], with [`news2`]
 //! - what other limits would have changed: [`rehearsal`]; how often alarms call somebody: `shifts`
@@ -25,6 +25,7 @@ pub mod alerts;
 pub mod answering;
 mod beds;
 mod brokers;
+pub(crate) mod census;
 mod certificates;
 mod chart;
 pub(crate) mod clocks;

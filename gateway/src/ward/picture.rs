@@ -256,6 +256,7 @@ impl Ward {
             mqtt: state.brokers.clone(),
             web: None,
             web_trouble: None,
+            metrics: None,
             pid: 0,
             data_dir: String::new(),
             uptime_ms: elapsed_ms(now.mono, Monotonic(0)),

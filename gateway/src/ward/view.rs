@@ -444,6 +444,9 @@ pub struct Status {
     /// Why they are not served where they should be.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web_trouble: Option<String>,
+    /// Address of the port for `/metrics` and `/health`, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metrics: Option<String>,
     /// The data folder.
     pub data_dir: String,
     /// Its process.
