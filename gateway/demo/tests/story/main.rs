@@ -30,6 +30,7 @@ mod keys;
 mod keys_https;
 mod legacy;
 mod lives;
+mod metrics;
 mod mqtt;
 mod night;
 mod pairing;

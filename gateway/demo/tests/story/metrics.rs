@@ -1,0 +1,215 @@
+//! `/metrics` and `/health` of a real gateway. Who may ask is in `port`; rules and dashboard are in `prometheus`.
+
+mod port;
+mod prometheus;
+
+use std::{
+    io::{Read, Write},
+    net::TcpStream,
+};
+
+use hospital::{Bed, Vitals, envelope::Content};
+use protocol::time::UnixMillis;
+use serde_json::{Value, json};
+
+use crate::{
+    storage,
+    support::{
+        SetClock, Spot, Ward,
+        hospital::{Device, Hospital, now, vitals},
+        program::PATIENCE,
+    },
+};
+
+const SETTINGS: &str = "[metrics]\nlisten = '127.0.0.1:0'\n";
+/// In the order of a reading's values.
+const GAUGES: [&str; 11] = [
+    "heart_rate_bpm",
+    "spo2_percent",
+    "bp_systolic",
+    "bp_diastolic",
+    "respiratory_rate",
+    "etco2",
+    "fio2_percent",
+    "temperature_celsius",
+    "wbc_count",
+    "lactate",
+    "blood_glucose",
+];
+const BED: &str = r#"hospital="hospital_1",department="dept_1",ward="ward_1",patient="patient_1""#;
+
+fn address(ward: &Ward) -> String {
+    ward.gateway().all(&json!({"event": "listening"}))[0]["metrics"].as_str().unwrap().into()
+}
+
+fn connect(address: &str) -> TcpStream {
+    let stream = TcpStream::connect(address).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream
+}
+
+/// Status and body.
+fn ask(address: &str, request: &str, headers: &str) -> (u16, String) {
+    let (mut stream, mut answer) = (connect(address), String::new());
+    stream.write_all(format!("{request} HTTP/1.0\r\n{headers}\r\n\r\n").as_bytes()).unwrap();
+    // A request that was not read to its end is followed by a reset.
+    stream.read_to_string(&mut answer).ok();
+    (answer[9..12].parse().unwrap(), answer.split_once("\r\n\r\n").unwrap().1.into())
+}
+
+fn get(address: &str, path: &str) -> (u16, String) {
+    ask(address, &format!("GET {path}"), &format!("Host: {address}"))
+}
+
+fn health(ward: &Ward) -> (u16, Value) {
+    let (status, body) = get(&address(ward), "/health");
+    (status, serde_json::from_str(&body).unwrap())
+}
+
+struct Page(String);
+
+impl Page {
+    fn of(ward: &Ward) -> Self {
+        let (status, body) = get(&address(ward), "/metrics");
+        assert_eq!(status, 200, "{body}");
+        Self(body)
+    }
+
+    #[track_caller]
+    fn has(&self, line: &str) -> &Self {
+        let line = line.replace("BED", BED);
+        assert!(self.0.lines().any(|found| found == line), "{line} is not in\n{}", self.0);
+        self
+    }
+
+    fn series(&self, name: &str) -> usize {
+        self.0.lines().filter(|line| line.split(['{', ' ']).next() == Some(name)).count()
+    }
+}
+
+/// With clocks that can be set, and values that are current for 130 s: they outlast a busy machine.
+fn open(devices: &[&Device], more: &str) -> Option<(Hospital, SetClock)> {
+    let (clock, settings) = (SetClock::new(), format!("interval = '30s'\n{SETTINGS}{more}"));
+    Some((Hospital::launched(Spot::new().with(&clock), &[], devices, &settings, &[])?, clock))
+}
+
+/// For a gateway that has slept for so many seconds.
+fn later(seconds: u64, vitals: Vitals) -> Vitals {
+    Vitals { time: Some(UnixMillis(now().0 + seconds * 1_000)), ..vitals }
+}
+
+#[test]
+fn a_value_has_a_series_while_it_is_current_and_no_person_is_named() {
+    let device = Device::new(1);
+    let Some((hospital, clock)) = open(&[&device], "") else { return };
+    let ward = &hospital.ward;
+    ward.ask(&["patient", "add", "Quokka", "--room", "Zanzibar", "--patient", "patient_1"]);
+    hospital.stores("patient_1", device.sealed(&vitals(72)));
+    let page = Page::of(ward);
+    for (name, value) in GAUGES.iter().zip(vitals(72).values) {
+        page.has(&format!("{name}{{BED}} {}", value.unwrap()));
+    }
+    assert_eq!(["anomaly_score", "vitalward_value_implausible"].map(|name| page.series(name)), [1, 0]);
+    assert!(!["Quokka", "Zanzibar", "SIMULATED"].iter().any(|word| page.0.contains(word)), "{}", page.0);
+
+    clock.set(0, 200);
+    let page = Page::of(ward);
+    page.has(r#"vitalward_bed{BED,state="lost"} 1"#);
+    assert_eq!(GAUGES.map(|name| page.series(name)), [0; 11]);
+
+    let mut lacking = later(200, vitals(25));
+    lacking.values[1] = None;
+    hospital.stores("patient_1", device.sealed(&lacking));
+    let page = Page::of(ward);
+    page.has("heart_rate_bpm{BED} 25")
+        .has(r#"vitalward_value_implausible{BED,metric="heart_rate_bpm"} 1"#)
+        .has(r#"vitalward_value_missing{BED,metric="spo2_percent"} 1"#);
+    assert_eq!(["spo2_percent", "anomaly_score"].map(|name| page.series(name)), [0, 0]);
+
+    ward.ask(&["patient", "standby", "patient_1", "--until", "2h"]);
+    assert_eq!(Page::of(ward).has(r#"vitalward_bed{BED,state="standby"} 1"#).series("heart_rate_bpm"), 0);
+    ward.ask(&["patient", "discharge", "patient_1", "--yes"]);
+    assert!(!Page::of(ward).0.contains("patient="));
+}
+
+#[test]
+fn a_paired_wearable_has_series_too_and_they_say_that_it_is_simulated() {
+    let ward = port::open(SETTINGS, &[]);
+    let _patient = ward.pair("P001", &[]);
+    let _wearable = ward.pair_wearable("Quokka", "P001", &["--speed", "20"]);
+    let series = r#"heart_rate_bpm{hospital="unknown",department="unknown",ward="unknown",patient="P001",simulated="SIMULATED"} "#;
+    let mut pages = (0..100).map(|_| {
+        ward.gateway().wait(&json!({"event": "vitals"}));
+        Page::of(&ward)
+    });
+    assert!(!pages.find(|page| page.0.contains(series)).unwrap().0.contains("Quokka"));
+    assert_eq!(health(&ward).0, 200, "it needs no broker");
+}
+
+#[test]
+fn counters_move_by_reason_and_neither_strangers_nor_topics_multiply_series() {
+    let device = Device::new(1);
+    let Some((hospital, clock)) = open(&[&device], "") else { return };
+    let good = device.sealed(&vitals(70));
+    hospital.stores("patient_1", good.clone());
+    Page::of(&hospital.ward).has("vitalward_messages_dropped_total 0");
+    hospital.publish([
+        good.clone(),
+        good,
+        Device::new(1).sealed(&vitals(1)),
+        device.message(Content::Plain(vitals(1))),
+    ]);
+    hospital.publish((100..200).map(|n| Device::new(n).sealed(&vitals(1))));
+    let moved = Device { bed: Bed::new("hospital_1", "Süd 2", "patient_1").unwrap(), ..device };
+    hospital.stores("patient_1", moved.sealed(&vitals(71)));
+
+    let page = Page::of(&hospital.ward);
+    let own = moved.name();
+    for (device, reason, count) in
+        [(own, "replay", 2), (own, "auth_failed", 1), (own, "plain", 1), ("unknown", "unknown_device", 100)]
+    {
+        page.has(&format!(r#"decryption_failure_total{{device_id="{device}",reason="{reason}"}} {count}"#));
+    }
+    assert_eq!(page.series("decryption_failure_total"), 4);
+    page.has(r#"decryption_success_total{device_id="hospital_1_patient_1"} 2"#)
+        .has("encrypted_messages_total 5")
+        .has("plain_messages_total 1")
+        .has("vitalward_messages_dropped_total 104")
+        .has("processing_latency_ms_count 2")
+        .has("heart_rate_bpm{BED} 71");
+    clock.set(0, 600);
+    assert!(Page::of(&hospital.ward).0.contains(r#"ward="Süd 2""#), "a move is followed later");
+}
+
+#[test]
+fn every_bed_is_counted_once_and_health_fails_with_its_cause_when_the_broker_is_gone() {
+    let devices: Vec<_> = (1..=60).map(Device::new).collect();
+    let Some((mut hospital, _clock)) = open(&Vec::from_iter(&devices), "") else { return };
+    hospital.publish(devices.iter().map(|device| device.sealed(&vitals(70))));
+    for _ in &devices {
+        hospital.ward.gateway().wait(&json!({"event": "vitals"}));
+    }
+    let page = Page::of(&hospital.ward);
+    assert_eq!(["lactate", "decryption_success_total"].map(|name| page.series(name)), [60, 60]);
+    let said = |status: &str, causes: &[&str]| json!({"status": status, "causes": causes, "mqtt_connected": causes.is_empty(), "crypto_available": true, "active_patients": 60});
+    assert_eq!(health(&hospital.ward), (200, said("healthy", &[])));
+    hospital.broker.kill();
+    hospital.ward.gateway().wait(&json!({"event": "mqtt", "connected": false}));
+    assert_eq!(health(&hospital.ward), (503, said("unhealthy", &["broker_disconnected"])));
+}
+
+#[test]
+fn health_says_that_the_disk_is_full() {
+    let spot = Spot::new();
+    let file = port::write(&spot, SETTINGS, "");
+    let Some(ward) = storage::on_a_small_disk(spot, &["--config", &file]) else {
+        return storage::skipped("the story of health on a full disk");
+    };
+    let _patient = ward.pair("P001", &[]);
+    let _wearable = ward.pair_wearable("W1", "P001", &["--speed", "100"]);
+    let _make_room = storage::fill(&ward);
+    // What still fits into the database's log makes it well for a moment.
+    while health(&ward).1["causes"] != json!(["storage_full"]) {
+        ward.gateway().wait(&json!({"event": "storage", "health": "full"}));
+    }
+}

@@ -1,0 +1,89 @@
+//! Who may ask for metrics, and which settings are refused.
+
+use std::{fs, io::Read, net::TcpListener};
+
+use super::{SETTINGS, address, ask, connect, get};
+use crate::support::{Spot, Ward};
+
+pub(super) const TOKEN: &str = "9f3c71e0b5d8246a07ce";
+
+/// Gives the path of the settings.
+pub(super) fn write(spot: &Spot, settings: &str, token: &str) -> String {
+    let file = spot.path().join("gateway.toml");
+    fs::write(&file, settings).unwrap();
+    fs::write(spot.path().join("token"), format!("{token}\n")).unwrap();
+    file.display().to_string()
+}
+
+pub(super) fn open(settings: &str, options: &[&str]) -> Ward {
+    let spot = Spot::new();
+    let file = write(&spot, settings, TOKEN);
+    Ward::launched(spot, &[], &[&["--config", &file], options].concat())
+}
+
+#[test]
+fn the_port_is_off_unless_set_and_answers_only_get_under_this_machines_name() {
+    assert!(Ward::open().ask(&["status"]).get("metrics").is_none());
+    let ward = open(SETTINGS, &[]);
+    let address = address(&ward);
+    assert!(ward.verb(&["status"]).text().contains(&format!("http://{address}/metrics")));
+    let long = format!("Host: localhost\r\nCookie: {}", "x".repeat(40_000));
+    for (request, headers, status) in [
+        ("GET /metrics", "Host: localhost:8000", 200),
+        ("GET /health?x", "Host: [::1]:8000", 200),
+        ("GET /metrics", "Host: localhost.rebound.example:8000", 421),
+        ("GET /metrics", "Accept: */*", 421),
+        ("POST /metrics", "Host: localhost", 405),
+        ("GET /", "Host: localhost", 404),
+        ("GET /metrics", &long, 431),
+    ] {
+        assert_eq!(ask(&address, request, headers).0, status, "{request} {headers:.40}");
+    }
+}
+
+#[test]
+fn silent_connections_keep_nobody_out_and_are_ended() {
+    let ward = open(SETTINGS, &[]);
+    let address = address(&ward);
+    let silent: Vec<_> = (0..100).map(|_| connect(&address)).collect();
+    assert_eq!(get(&address, "/metrics").0, 200);
+    for (n, mut stream) in silent.into_iter().enumerate() {
+        // Most have given way already; the last ones run out of time.
+        stream.set_nonblocking(n < 80).unwrap();
+        stream.read_to_end(&mut Vec::new()).unwrap();
+    }
+}
+
+#[test]
+fn with_a_token_nothing_is_told_without_it() {
+    let ward = open(&format!("{SETTINGS}token_file = 'token'"), &["--profile", "production"]);
+    let address = address(&ward);
+    for path in ["/metrics", "/health"] {
+        let with = |token| {
+            ask(
+                &address,
+                &format!("GET {path}"),
+                &format!("Host: ward.example\r\nAuthorization: Bearer {token}"),
+            )
+            .0
+        };
+        assert_eq!([get(&address, path).0, with(""), with(&TOKEN[1..]), with(TOKEN)], [401, 401, 401, 200]);
+    }
+}
+
+#[test]
+fn settings_that_would_show_vitals_to_strangers_or_to_nobody_are_refused_with_what_to_change() {
+    let (spot, taken) = (Spot::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let run = |profile, listen: &str, more: &str, token| {
+        let file = write(&spot, &format!("[metrics]\nlisten = '{listen}'\n{more}"), token);
+        let line = "--id D001 --headless --listen 127.0.0.1:0 --wearable-listen 127.0.0.1:0 --profile";
+        spot.run("gateway", &Vec::from_iter(line.split(' ').chain([profile, "--config", &file])))
+    };
+    run("development", "0.0.0.0:0", "", "").ended(78, &["or set token_file"]);
+    run("development", "127.0.0.1:0", "token_file = 'token'", "short").ended(78, &["16 ASCII characters"]);
+    run("development", "127.0.0.1:0", "token_file = 'none'", "").ended(78, &["none: ", "openssl rand"]);
+    run("development", &taken.local_addr().unwrap().to_string(), "", "")
+        .ended(69, &["another [metrics] listen"]);
+    run("production", "0.0.0.0:0", "token_file = 'token'", "change-me-before-use")
+        .ended(78, &["line 2: listen", "line 3: token_file"]);
+}

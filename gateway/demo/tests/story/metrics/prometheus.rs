@@ -1,0 +1,186 @@
+//! The files of `deploy/` with the real promtool and a real Prometheus.
+
+use std::{fs, process::Command, time::Duration};
+
+use hospital::Vitals;
+use serde_json::Value;
+
+use super::{Page, address, get, later, open, port::TOKEN};
+use crate::support::{
+    Program, Spot,
+    hospital::{Device, vitals},
+    program::PATIENCE,
+};
+
+const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");
+const POLL: Duration = Duration::from_millis(100);
+
+#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+fn is_installed() -> bool {
+    let is_there =
+        ["prometheus", "promtool"].iter().all(|name| Command::new(name).arg("--version").output().is_ok());
+    if !is_there {
+        eprintln!("SKIP: prometheus and promtool are not installed: apt-get install prometheus");
+    }
+    is_there
+}
+
+fn shipped(file: &str) -> String {
+    fs::read_to_string(format!("{DEPLOY}/{file}")).unwrap()
+}
+
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+struct Prometheus {
+    _process: Program,
+    address: String,
+}
+
+impl Prometheus {
+    /// With the shipped files, only faster and with the token.
+    fn start(spot: &Spot, gateway: &str) -> Self {
+        let settings = shipped("prometheus/prometheus.yml")
+            .replace("127.0.0.1:8000", gateway)
+            .replace(": 5s", ": 500ms")
+            .replace("# authorization", "authorization");
+        fs::write(spot.path().join("prometheus.yml"), settings).unwrap();
+        fs::write(spot.path().join("alert.rules.yml"), shipped("prometheus/alert.rules.yml")).unwrap();
+        let line = "exec prometheus --config.file=prometheus.yml --storage.tsdb.path=data --web.listen-address=127.0.0.1:0 --log.format=json 2>&1";
+        let mut command = spot.command("sh", &["-c", line]);
+        command.current_dir(spot.path());
+        let process = Program::start(command, None);
+        let said = |start| {
+            process.wait_for(start, |line| line["msg"].as_str().is_some_and(|said| said.starts_with(start)))
+        };
+        let address = said("Listening on")["address"].as_str().unwrap().into();
+        said("Server is ready");
+        Self { _process: process, address }
+    }
+
+    fn api(&self, path: &str) -> Value {
+        let (status, body) = get(&self.address, &format!("/api/v1/{path}"));
+        assert_eq!(status, 200, "{body}");
+        serde_json::from_str::<Value>(&body).unwrap()["data"].take()
+    }
+
+    /// Waits until a query gives a number.
+    #[track_caller]
+    #[expect(clippy::disallowed_methods, reason = "Prometheus tells nobody of a scrape")]
+    fn finds(&self, query: &str) {
+        let escaped = query.bytes().map(|byte| format!("%{byte:02x}")).collect::<Vec<_>>().concat();
+        for _ in 0..PATIENCE.as_millis() / POLL.as_millis() {
+            if list(&self.api(&format!("query?query={escaped}"))["result"])
+                .any(|one| one["value"][1] != "NaN")
+            {
+                return;
+            }
+            std::thread::sleep(POLL);
+        }
+        panic!("{query} finds nothing; {}", self.api("targets"));
+    }
+}
+
+/// Those of panels and variables, with "All" chosen.
+fn dashboard_queries() -> Vec<String> {
+    let dashboard: Value = serde_json::from_str(&shipped("grafana/vitalward.json")).unwrap();
+    let variables = || list(&dashboard["templating"]["list"]).filter(|variable| variable["type"] == "query");
+    let text = |value: &Value| value.as_str().unwrap().to_owned();
+    let choices = variables().map(|variable| {
+        let query = text(&variable["query"]);
+        let (series, label) =
+            query.strip_prefix("label_values(").unwrap().trim_end_matches(')').rsplit_once(", ").unwrap();
+        format!("{series} and {{{label}!=\"\"}}")
+    });
+    let panels = list(&dashboard["panels"])
+        .flat_map(|panel| list(&panel["targets"]))
+        .map(|target| text(&target["expr"]));
+    let fill = |query: String, variable: &Value| {
+        query.replace(&format!("${}", text(&variable["name"])), &text(&variable["allValue"]))
+    };
+    panels
+        .chain(choices)
+        .map(|query| variables().fold(query.replace("$__rate_interval", "5m"), fill))
+        .collect()
+}
+
+#[test]
+fn promtool_takes_the_settings_and_every_rule_passes_its_tests() {
+    if !is_installed() {
+        return;
+    }
+    for [verb, what, file] in [
+        ["check", "config", "prometheus.yml"],
+        ["check", "rules", "alert.rules.yml"],
+        ["test", "rules", "alert.rules.test.yml"],
+    ] {
+        Spot::new().run("promtool", &[verb, what, &format!("{DEPLOY}/prometheus/{file}")]).ended(0, &[]);
+    }
+    let tests = shipped("prometheus/alert.rules.test.yml");
+    for name in
+        shipped("prometheus/alert.rules.yml").lines().filter_map(|line| line.trim().strip_prefix("- alert: "))
+    {
+        assert!(tests.contains(&format!("alertname: {name}\n")), "{name} has no test");
+    }
+}
+
+#[test]
+fn promtool_finds_fault_only_with_the_names_that_hospitals_know() {
+    let device = Device::new(1);
+    let Some((hospital, _clock)) = is_installed().then(|| open(&[&device], "")).flatten() else { return };
+    hospital.drops("auth_failed", Device::new(1).sealed(&vitals(1)));
+    hospital.stores("patient_1", device.sealed(&vitals(25)));
+    let check = hospital.ward.spot.command("promtool", &["check", "metrics"]);
+    let said = Program::start(check, Some(&Page::of(&hospital.ward).0)).end();
+    let units = ["decryption", "end_to_end", "mqtt_receive", "processing"]
+        .map(|name| format!("{name}_latency_ms metric names should not contain abbreviated units\n"));
+    assert_eq!(
+        said.err,
+        units.concat()
+            + "wbc_count non-histogram and non-summary metrics should not have \"_count\" suffix\n"
+    );
+}
+
+#[test]
+fn in_a_real_prometheus_every_rule_is_set_off_and_every_query_of_the_dashboard_finds_data() {
+    let (spot, devices) = (Spot::new(), [1, 2, 3].map(Device::new));
+    let token = spot.path().join("metrics-token.txt");
+    fs::write(&token, TOKEN).unwrap();
+    let opened =
+        is_installed().then(|| open(&devices.each_ref(), &format!("token_file = '{}'", token.display())));
+    let Some((mut hospital, clock)) = opened.flatten() else { return };
+    let prometheus = Prometheus::start(&spot, &address(&hospital.ward));
+    for device in &devices {
+        hospital.stores(device.bed.patient.as_str(), device.sealed(&vitals(70)));
+    }
+    prometheus.finds("count(heart_rate_bpm == 70) == 3");
+    prometheus.finds("absent(ALERTS)");
+
+    // One has too little of everything, one too much and no oximeter, and one falls silent.
+    clock.set(0, 300);
+    let (mut low, mut high) = (later(300, Vitals { simulated: true, ..vitals(25) }), later(300, vitals(130)));
+    low.values[1..6].copy_from_slice(&[85.0, 80.0, 50.0, 8.0, 25.0].map(Some));
+    high.values[1..6].copy_from_slice(&[None, Some(150.0), Some(100.0), Some(30.0), Some(50.0)]);
+    hospital.stores("patient_1", devices[0].sealed(&low));
+    hospital.stores("patient_2", devices[1].sealed(&high));
+    hospital.drops("auth_failed", Device::new(1).sealed(&vitals(1)));
+    hospital.broker.kill();
+    prometheus.finds(r#"heart_rate_bpm == 25 and on () absent(heart_rate_bpm{patient="patient_3"})"#);
+    prometheus.finds(r#"ALERTS{alertname="AnomalousHeartRate",patient="patient_1",simulated="SIMULATED"}"#);
+    prometheus.finds(r#"count(ALERTS{alertname=~"Anomalous.*"}) == 8"#);
+
+    let queries = dashboard_queries();
+    assert!(queries.len() > 30, "{queries:?}");
+    for query in &queries {
+        // A count falls back to 0, which would hide a wrong name before it.
+        query.split(" or ").chain([query.as_str()]).for_each(|part| prometheus.finds(part));
+    }
+    let groups = prometheus.api("rules");
+    let mut rules: Vec<_> =
+        list(&groups["groups"]).flat_map(|group| list(&group["rules"])).map(|rule| &rule["name"]).collect();
+    assert_eq!(rules.pop().unwrap(), "GatewayDown");
+    rules.iter().for_each(|name| prometheus.finds(&format!("ALERTS{{alertname={name}}}")));
+    hospital.ward.take_gateway().kill();
+    prometheus.finds(r#"ALERTS{alertname="GatewayDown"} and on () absent(heart_rate_bpm)"#);
+}
