@@ -7,6 +7,7 @@ mod appliance;
 mod ask;
 mod backup;
 mod batch;
+mod broker;
 mod carry_out;
 mod help;
 mod invite;

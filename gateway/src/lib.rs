@@ -10,6 +10,7 @@ pub mod app;
 pub mod background;
 pub mod backup;
 pub mod bridge;
+mod broker;
 pub mod cli;
 pub mod config;
 pub mod console;

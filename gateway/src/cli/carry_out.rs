@@ -115,6 +115,7 @@ impl Verb {
                 }
                 Self::Provision(verb) => provision::provision(verb).await,
                 Self::Keys(verb) => verb.carry_out().await,
+                Self::Broker(verb) => verb.carry_out(),
                 Self::Legacy(verb) => verb.carry_out().await,
                 Self::Cert(verb) => provision::cert(verb).await,
                 Self::Invite { common, patient, replace, print, valid } => {

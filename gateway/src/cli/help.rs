@@ -31,6 +31,7 @@ const GROUPS: [(&str, &[&str], &str); 6] = [
             "revoke",
             "wearables",
             "keys",
+            "broker",
             "legacy",
             "settings",
             "set-clock",

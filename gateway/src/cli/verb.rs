@@ -13,6 +13,7 @@ use super::{
     Common,
     alarms::{AlarmVerb, TypedLimits},
     appliance::HotspotVerb,
+    broker::BrokerVerb,
     keys::KeysVerb,
     legacy::LegacyVerb,
     moment::{Moment, parse_moment},
@@ -249,6 +250,9 @@ pub enum Verb {
     /// Keys of devices: list, provision, rotate, revoke, import, export.
     #[command(subcommand)]
     Keys(KeysVerb),
+    /// Set up mosquitto for a hospital's devices.
+    #[command(subcommand)]
+    Broker(BrokerVerb),
     /// Old Pico boxes: list them, import their keys, give them to patients.
     #[command(subcommand)]
     Legacy(LegacyVerb),

@@ -1,0 +1,200 @@
+//! `gateway broker`: the folder of a mosquitto, and what to type next.
+
+use std::{
+    net::{IpAddr, SocketAddr},
+    path::{Path, PathBuf},
+};
+
+use clap::{Args, Subcommand, value_parser};
+use hospital::Bed;
+use host::{
+    Clock,
+    exit::{Exit, Stop},
+};
+use rustls::pki_types::ServerName;
+
+use super::{done, json, line, print::table};
+use crate::broker::{CLIENT, CONFIGURATION, Held, Outcome, PID, SERVER, SETTINGS, Setup};
+
+/// What is done with the folder of a broker. No gateway has to run.
+#[derive(Debug, Clone, Subcommand)]
+pub enum BrokerVerb {
+    /// Write certificates, configuration and access list for mosquitto. Run again, it keeps them and renews what ends soon.
+    Setup {
+        /// Which broker.
+        #[command(flatten)]
+        place: Place,
+        /// Its port on this machine [default: as before; at first 8883].
+        #[arg(long, value_parser = value_parser!(u16).range(1..))]
+        port: Option<u16>,
+        /// Also listen at this address, for devices with a certificate [default: as before; at first off].
+        #[arg(long, value_name = "ADDRESS[:PORT]|off", value_parser = parse_network)]
+        network: Option<Network>,
+        /// What else devices call this machine; may be given several times [default: as before].
+        #[arg(long = "name", value_name = "HOST", value_parser = parse_name)]
+        names: Vec<String>,
+    },
+    /// Give devices a certificate with which each may write its own topic and nothing else.
+    Allow {
+        /// Which broker.
+        #[command(flatten)]
+        place: Place,
+        /// Such as hospital/hospital_1/ward/ward_1/patient/patient_1.
+        #[arg(required = true, value_name = "TOPIC", value_parser = parse_topic)]
+        beds: Vec<Bed>,
+    },
+    /// Make new certificates of the same authority; who is connected stays so.
+    Renew {
+        /// Which broker.
+        #[command(flatten)]
+        place: Place,
+        /// server, client, or a device such as hospital_1_patient_1.
+        #[arg(value_name = "NAME", default_values = [SERVER, CLIENT])]
+        holders: Vec<String>,
+    },
+    /// Shut devices out of the broker, with every certificate that they had.
+    Revoke {
+        /// Which broker.
+        #[command(flatten)]
+        place: Place,
+        /// A device such as hospital_1_patient_1; or client, which gets a new key.
+        #[arg(required = true, value_name = "NAME")]
+        holders: Vec<String>,
+    },
+}
+
+/// Which broker, and how to print.
+#[derive(Debug, Clone, Args)]
+pub struct Place {
+    /// The broker's folder, such as config/mosquitto.
+    dir: PathBuf,
+    /// Print JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+/// Where a broker listens besides loopback, if anywhere.
+#[derive(Debug, Clone, Copy)]
+pub struct Network(Option<(IpAddr, Option<u16>)>);
+
+fn parse_network(text: &str) -> Result<Network, &'static str> {
+    match (text.parse::<SocketAddr>(), text.parse()) {
+        _ if text == "off" => Ok(Network(None)),
+        (Ok(whole), _) if whole.port() > 0 => Ok(Network(Some((whole.ip(), Some(whole.port()))))),
+        (_, Ok(address)) => Ok(Network(Some((address, None)))),
+        _ => Err(
+            "write an address of this machine, such as 192.168.1.5 or 0.0.0.0:8884; a name goes in --name",
+        ),
+    }
+}
+
+fn parse_name(text: &str) -> Result<String, &'static str> {
+    let name = text.trim_end_matches('.');
+    ServerName::try_from(name)
+        .map(|_| name.into())
+        .map_err(|_| "write a name like broker.clinic, or an address")
+}
+
+fn parse_topic(text: &str) -> Result<Bed, &'static str> {
+    Bed::of(text.as_bytes())
+        .ok_or("write the device's whole topic, such as hospital/hospital_1/ward/ward_1/patient/patient_1")
+}
+
+impl BrokerVerb {
+    pub(super) fn carry_out(&self) -> Result<Exit, Stop> {
+        let (Self::Setup { place, .. }
+        | Self::Allow { place, .. }
+        | Self::Renew { place, .. }
+        | Self::Revoke { place, .. }) = self;
+        let outcome = self
+            .change(&place.dir)
+            .map_err(|why| Stop::new(Exit::Configuration, format!("{}: {why:#}", place.dir.display())))?;
+        if place.json { json(&outcome) } else { line(&self.said(&place.dir, &outcome)) }.map(done)
+    }
+
+    fn change(&self, dir: &Path) -> anyhow::Result<Outcome> {
+        let mut setup =
+            if matches!(self, Self::Setup { .. }) { Setup::begin(dir) } else { Setup::open(dir) }?;
+        let plan = &mut setup.plan;
+        match self.clone() {
+            Self::Setup { port, network, names, .. } => {
+                plan.port = port.unwrap_or(plan.port);
+                if let Some(Network(network)) = network {
+                    plan.network = network.map(|(address, port)| (address, port.unwrap_or(plan.port)).into());
+                }
+                if !names.is_empty() {
+                    plan.names = names;
+                }
+            }
+            Self::Allow { beds, .. } => {
+                plan.devices.extend(beds.iter().map(|bed| (bed.device.clone(), bed.topic())));
+            }
+            Self::Renew { holders, .. } => holders.into_iter().try_for_each(|one| setup.renew(one))?,
+            Self::Revoke { holders, .. } => holders.into_iter().try_for_each(|one| setup.revoke(one))?,
+        }
+        setup.write(Clock::start().now().wall)
+    }
+
+    fn said(&self, dir: &Path, outcome: &Outcome) -> String {
+        let is_setup = matches!(self, Self::Setup { .. });
+        let row = |held: &Held| {
+            let until = format!("{:.10}{}", held.expires, if held.is_new { " (new)" } else { "" });
+            [held.name.clone(), until, held.file.clone()]
+        };
+        let rows: Vec<_> =
+            outcome.certificates.iter().filter(|held| is_setup || held.is_new).map(row).collect();
+        let what = match (self, outcome.network) {
+            (Self::Setup { .. }, None) => format!("Set up for {}, on this machine only.", outcome.broker),
+            (Self::Setup { .. }, Some(network)) => {
+                format!("Set up for {}, and with a certificate for mqtts://{network}.", outcome.broker)
+            }
+            (Self::Allow { .. }, Some(network)) => {
+                format!("Give each device certs/ca.crt, its .crt and its .key; the broker is at {network}.")
+            }
+            (Self::Allow { .. }, None) => {
+                format!("No device gets in before: gateway broker setup {} --network ADDRESS", typed(dir))
+            }
+            (Self::Renew { .. }, _) => "Renewed. Keys and certs/ca.crt are as before.".into(),
+            (Self::Revoke { holders, .. }, _) => format!("Revoked: {}.", holders.join(", ")),
+        };
+        let running = if outcome.needs_restart {
+            "If mosquitto runs, end it and start it again: its settings have changed.".into()
+        } else {
+            format!("A mosquitto that runs knows of it after:\n  kill -HUP $(cat {})", typed(&dir.join(PID)))
+        };
+        let parts = [
+            Some(what),
+            (!rows.is_empty()).then(|| table(["CERTIFICATE", "GOOD UNTIL", "FILE"], rows.into_iter()).trim_end().into()),
+            (is_setup && outcome.user.as_deref() == Some("root")).then(|| {
+                "mosquitto will stay root: no user mosquitto reaches this folder. For a ward, set it up as another user."
+                    .into()
+            }),
+            (!is_setup || dir.join(PID).exists()).then_some(running),
+            is_setup.then(|| next_commands(dir)),
+        ];
+        parts.into_iter().flatten().collect::<Vec<_>>().join("\n\n")
+    }
+}
+
+fn next_commands(dir: &Path) -> String {
+    let elsewhere = (dir != Path::new("config/mosquitto")).then(|| format!(" --broker-dir {}", typed(dir)));
+    format!(
+        "Next, in this order and each in a terminal of its own (the patients are SIMULATED):
+  mosquitto -c {}
+  wearable --protocol ascon --patients 15{}
+  gateway --id D001 --config {}",
+        typed(&dir.join(CONFIGURATION)),
+        elsewhere.unwrap_or_default(),
+        typed(&dir.join(SETTINGS))
+    )
+}
+
+/// As one word of a shell.
+fn typed(path: &Path) -> String {
+    let path = path.to_string_lossy();
+    if path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) {
+        path.into_owned()
+    } else {
+        format!("'{}'", path.replace('\'', r"'\''"))
+    }
+}
