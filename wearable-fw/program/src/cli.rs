@@ -17,6 +17,7 @@ use protocol::{
 };
 use wearable::{
     agent::{DEFAULT_GATEWAY, DeviceConfig, Pairing, Speed},
+    bedside::BedsideFlags,
     ctl::{CtlArgs, PressArgs},
     fleet::FleetArgs,
     identity::last_gateway,
@@ -46,7 +47,7 @@ pub(crate) struct Args {
     #[command(subcommand)]
     pub(crate) verb: Option<Verb>,
 
-    /// What it speaks: pico makes it an old Pico box
+    /// What it speaks: pico makes it an old Pico box, ascon a hospital's devices on MQTT
     #[arg(long, value_name = "NAME", default_value = "vitalward")]
     pub(crate) protocol: Protocol,
 
@@ -119,6 +120,10 @@ pub(crate) struct Args {
     /// Of a Pico box.
     #[command(flatten)]
     pub(crate) pico: PicoFlags,
+
+    /// Of a hospital's devices.
+    #[command(flatten)]
+    pub(crate) bedside: BedsideFlags,
 }
 
 /// Which kind of device it is.
@@ -126,6 +131,7 @@ pub(crate) struct Args {
 pub(crate) enum Protocol {
     Vitalward,
     Pico,
+    Ascon,
 }
 
 /// What the program does when it is not to be a device.
@@ -167,11 +173,28 @@ impl Args {
     /// # Errors
     /// [`Stop`] with [`Exit::Usage`]: a flag of another protocol, or no address.
     pub(crate) fn checked(mut self) -> Result<Self, Stop> {
-        use Protocol::{Pico, Vitalward};
+        use Protocol::{Ascon, Pico, Vitalward};
         // What the environment says is for all programs, and no mistake.
         let listens = self.provisioning.provision_listen.is_some()
             && std::env::var_os("VITALWARD_PROVISION_LISTEN").is_none();
+        let is_ascon = self.protocol == Ascon;
+        let shared = [
+            ("keys", Vitalward, self.pico.keys.is_some()),
+            ("name", Ascon, self.name.is_some()),
+            ("gateway", Ascon, self.gateway.is_some()),
+            ("data-dir", Ascon, self.flags.data_dir.is_some()),
+            ("create", Ascon, self.flags.create),
+        ];
+        if let Some((flag, ..)) =
+            shared.iter().find(|(_, not_of, is_given)| *is_given && *not_of == self.protocol)
+        {
+            let of = if is_ascon { "vitalward or pico" } else { "pico or ascon" };
+            let said = format!("--{flag} is for --protocol {of} only; leave it out, or choose one of these");
+            return Err(Stop::new(Exit::Usage, said));
+        }
+        let bedside = self.bedside.given();
         let flags = [
+            (bedside.unwrap_or_default(), Ascon, bedside.is_some()),
             ("pair", Vitalward, self.pair.is_some()),
             ("show-code", Vitalward, self.show_code),
             ("provision", Vitalward, self.provisioning.provision),
@@ -183,7 +206,6 @@ impl Args {
             ("suites", Vitalward, !self.suites.is_empty()),
             ("button", Vitalward, self.button),
             ("radio", Vitalward, self.radio.is_some()),
-            ("keys", Pico, self.pico.keys.is_some()),
             ("slide", Pico, self.pico.slide.is_some()),
             ("allow-old-form", Pico, self.pico.allow_old_form),
         ];

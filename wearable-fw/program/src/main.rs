@@ -20,7 +20,8 @@ use host::{
 use maker::{factory, firmware};
 use wearable::{
     act::Act,
-    agent::{self, Device, DeviceError, Ended, Pairing},
+    agent::{self, Device, DeviceError, Ended, Pairing, Speed},
+    bedside,
     ctl::{self, CtlArgs},
     fleet::{self, FleetArgs},
     headless, pico_box,
@@ -89,17 +90,28 @@ fn run_fleet(args: FleetArgs) -> anyhow::Result<Exit> {
 fn run(args: Args) -> anyhow::Result<()> {
     let args = args.checked()?;
     let form = args.flags.form();
-    log_to_stderr(form == Form::Screen);
+    log_to_stderr(form == Form::Screen && args.protocol != Protocol::Ascon);
     match args.protocol {
         Protocol::Vitalward => run_wearable(args, form),
         Protocol::Pico => run_pico(args.into_pico()?, form),
+        Protocol::Ascon => run_bedside(args, form),
     }
 }
 
+fn run_bedside(args: Args, form: Form) -> anyhow::Result<()> {
+    let config = args.bedside.into_config(args.pico.keys, args.speed.unwrap_or(Speed::REAL), args.samples)?;
+    let lines = if form == Form::Json { EventLines::to_stdout() } else { EventLines::silent() };
+    on_this_thread(bedside::run(&config, &lines))
+}
+
 fn run_pico(config: pico_box::Config, form: Form) -> anyhow::Result<()> {
+    on_this_thread(async { screen::pico_box::show(pico_box::start(config)?, form).await })
+}
+
+fn on_this_thread(device: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start")?;
-    let ended = runtime.block_on(async { screen::pico_box::show(pico_box::start(config)?, form).await });
+    let ended = runtime.block_on(device);
     // A name that is being looked up is not waited for.
     runtime.shutdown_background();
     ended

@@ -11,10 +11,12 @@
 //! Start a device with [`agent::start`]; [`headless`] and [`screen`] show it. [`fleet`] is many of them at once. The program
 //! `wearable` is a package of its own, so that the demo does not wait for its verbs.
 //!
-//! [`pico_box`] is another device with the same acts: an old box that speaks its own protocol.
+//! [`pico_box`] is another device with the same acts: an old box that speaks its own protocol. [`bedside`] is a hospital's devices,
+//! which publish on MQTT.
 
 pub mod act;
 pub mod agent;
+pub mod bedside;
 mod cable;
 pub mod chips;
 pub mod control;

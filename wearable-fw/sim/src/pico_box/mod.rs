@@ -44,7 +44,8 @@ pub enum Slide {
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "With --protocol pico")]
 pub struct PicoFlags {
-    /// A DEVICES_KEYS.txt with a line for --name [default: the key in PKEYS_CLIENT_MOD.txt in its folder]
+    /// A DEVICES_KEYS.txt with a line for --name [default: the key in PKEYS_CLIENT_MOD.txt in its folder]; with
+    /// --protocol ascon a device_keys.json [default: that in --broker-dir]
     #[arg(long, value_name = "FILE")]
     pub keys: Option<PathBuf>,
 

@@ -1,0 +1,181 @@
+//! What only a hospital's devices are asked on the command line, and what the folder of a broker says in its place.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use clap::{Args, value_parser};
+use hospital::Bed;
+use host::{
+    exit::{Exit, Stop},
+    file,
+};
+use mqtt::Login;
+
+use crate::agent::Speed;
+
+/// Longest `gateway.toml`, in bytes.
+const MAX_SETTINGS: usize = 1 << 20;
+
+/// Which patients, and where their readings go.
+#[derive(Debug, Clone, Args)]
+#[command(next_help_heading = "With --protocol ascon (also --keys, --samples, --speed)")]
+pub struct BedsideFlags {
+    /// How many patients, each with a device: up to 10000 [default: 1]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=10_000))]
+    patients: Option<u32>,
+
+    /// The number of the first [default: 1]
+    #[arg(long, value_name = "N")]
+    first_patient: Option<u16>,
+
+    /// So many of them fall into shock within a minute, recover, and fall again
+    #[arg(long, value_name = "N")]
+    deteriorate: Option<u32>,
+
+    /// Send values that the broker can read; only a gateway with --profile development takes them
+    #[arg(long)]
+    unencrypted: bool,
+
+    /// In topics and device ids [default: hospital_1]
+    #[arg(long, value_name = "ID")]
+    hospital: Option<String>,
+
+    /// In topics [default: ward_1]
+    #[arg(long, value_name = "ID")]
+    ward: Option<String>,
+
+    /// The folder of `gateway broker setup`, with address, login and keys [default: config/mosquitto]
+    #[arg(long, value_name = "DIR", conflicts_with = "broker")]
+    broker_dir: Option<PathBuf>,
+
+    /// Another broker; nothing is taken from that folder then
+    #[arg(long, value_name = "mqtts://HOST[:PORT]", requires = "keys")]
+    broker: Option<String>,
+
+    /// Who signed its certificate [default: an authority of the system]
+    #[arg(long, value_name = "FILE", requires = "broker")]
+    ca: Option<PathBuf>,
+
+    /// The login there
+    #[arg(long, value_name = "NAME", requires = "broker")]
+    user: Option<String>,
+
+    /// Has the password of --user
+    #[arg(long, value_name = "FILE", requires = "user")]
+    password_file: Option<PathBuf>,
+
+    /// A client certificate, for mutual TLS
+    #[arg(long, value_name = "FILE", requires_all = ["broker", "certificate_key"])]
+    certificate: Option<PathBuf>,
+
+    /// Its private key
+    #[arg(long, value_name = "FILE", requires = "certificate")]
+    certificate_key: Option<PathBuf>,
+}
+
+/// What the devices are started with.
+#[derive(Debug)]
+pub struct Config {
+    pub(super) patients: Vec<Patient>,
+    pub(super) login: Login,
+    pub(super) keys: PathBuf,
+    pub(super) is_encrypted: bool,
+    pub(super) interval: Duration,
+    /// It ends after so many readings of each.
+    pub(super) samples: Option<u64>,
+}
+
+#[derive(Debug)]
+pub(super) struct Patient {
+    pub(super) number: u32,
+    pub(super) bed: Bed,
+    pub(super) deteriorates: bool,
+    /// Whether each reading gets a line: nobody reads thousands a second.
+    pub(super) is_logged: bool,
+}
+
+/// So many patients are logged.
+pub(super) const LOGGED: u32 = 50;
+
+impl BedsideFlags {
+    /// The name of one that was typed.
+    #[must_use]
+    pub fn given(&self) -> Option<&'static str> {
+        // The others need --broker.
+        let flags = [
+            ("patients", self.patients.is_some()),
+            ("first-patient", self.first_patient.is_some()),
+            ("deteriorate", self.deteriorate.is_some()),
+            ("unencrypted", self.unencrypted),
+            ("hospital", self.hospital.is_some()),
+            ("ward", self.ward.is_some()),
+            ("broker-dir", self.broker_dir.is_some()),
+            ("broker", self.broker.is_some()),
+        ];
+        flags.into_iter().find_map(|(name, is_given)| is_given.then_some(name))
+    }
+
+    /// Together with the flags that other protocols have too.
+    ///
+    /// # Errors
+    /// A [`Stop`] that says which flag or file to mend.
+    pub fn into_config(
+        self,
+        keys: Option<PathBuf>,
+        speed: Speed,
+        samples: Option<u64>,
+    ) -> Result<Config, Stop> {
+        let usage = |said: &str| Stop::new(Exit::Usage, said);
+        let interval =
+            speed.interval().ok_or_else(|| usage("with --protocol ascon, --speed is 0.1 to 1000"))?;
+        let (count, ill) = (self.patients.unwrap_or(1), self.deteriorate.unwrap_or(0));
+        if ill > count {
+            return Err(usage("--deteriorate counts patients, so it is at most --patients"));
+        }
+        let patient = |place| {
+            let number = place + u32::from(self.first_patient.unwrap_or(1));
+            let hospital = self.hospital.as_deref().unwrap_or("hospital_1");
+            let bed =
+                Bed::new(hospital, self.ward.as_deref().unwrap_or("ward_1"), &format!("patient_{number}"))?;
+            Some(Patient { number, bed, deteriorates: place < ill, is_logged: place < LOGGED })
+        };
+        let patients = (0..count).map(patient).collect::<Option<_>>().ok_or_else(|| {
+            usage("--hospital and --ward are ids of A-Z a-z 0-9 - _ . and HOSPITAL_patient_N has at most 32 of these")
+        })?;
+        let Self { broker, broker_dir, ca, user, password_file, certificate, certificate_key, .. } = self;
+        let folder = broker_dir.unwrap_or_else(|| "config/mosquitto".into());
+        let login = match broker {
+            Some(broker) => Login { broker, ca, user, password_file, certificate, certificate_key },
+            None if ca.is_some() || user.is_some() || certificate.is_some() => {
+                return Err(usage("--broker-dir has its own login; for another one say --broker"));
+            }
+            None => login_of(&folder)?,
+        };
+        login.read().map_err(|why| Stop::new(Exit::Configuration, why))?;
+        let keys = keys.unwrap_or_else(|| folder.join("device_keys.json"));
+        Ok(Config { patients, login, keys, is_encrypted: !self.unencrypted, interval, samples })
+    }
+}
+
+fn login_of(folder: &Path) -> Result<Login, Stop> {
+    let path = folder.join("gateway.toml");
+    let stop = |why: &str| {
+        let mend =
+            format!("first: gateway broker setup {}; or say --broker-dir or --broker", folder.display());
+        Stop::new(Exit::Configuration, format!("{}: {why}; {mend}", path.display()))
+    };
+    let text = file::read_text(&path, MAX_SETTINGS).map_err(|error| stop(&error.to_string()))?;
+    let broker = text.parse::<toml::Table>().ok().and_then(|settings| {
+        let read = settings.get("mqtt")?.as_array()?.iter().find(|table| table.get("subscribe").is_some())?;
+        Some(read.get("broker")?.as_str()?.to_owned())
+    });
+    Ok(Login {
+        broker: broker.ok_or_else(|| stop("it has no [[mqtt]] with broker and subscribe"))?,
+        ca: Some(folder.join("certs/ca.crt")),
+        user: Some("simulator".into()),
+        password_file: Some(folder.join("simulator.password")),
+        ..Login::default()
+    })
+}

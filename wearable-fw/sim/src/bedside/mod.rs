@@ -1,0 +1,271 @@
+//! A hospital's bedside devices, SIMULATED: each takes a reading a second, seals it with its own key, and publishes it. They share one
+//! connection to the broker, and one backlog while that is away.
+
+mod course;
+mod flags;
+mod keys;
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::VecDeque,
+    pin::pin,
+    time::Duration,
+};
+
+use hospital::{
+    Envelope, Key, Vitals,
+    envelope::{Content, Sealed},
+    score,
+};
+use host::{
+    BoxedHere, Clock,
+    entropy::system_rng,
+    events::EventLines,
+    exit::{Exit, Stop},
+    signals::Signals,
+};
+use mqtt::{Delivery, Link, Trouble};
+use protocol::time::UnixMillis;
+use rand_core::Rng;
+use serde_json::{Value, json};
+use tokio::{
+    sync::Notify,
+    time::{MissedTickBehavior, interval, sleep, timeout},
+};
+
+pub use self::flags::{BedsideFlags, Config};
+use self::{
+    flags::{LOGGED, Patient},
+    keys::KeyFile,
+};
+
+/// Readings of each patient that wait for the broker; then the oldest go.
+const BACKLOG: usize = 300;
+/// Readings that the broker confirms together.
+const TOGETHER: usize = 200;
+/// Between two calls of the broker.
+const PAUSE: Duration = Duration::from_secs(1);
+/// For so long after Ctrl-C, what waits may still go out.
+const FAREWELL: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy)]
+struct Reading<'a> {
+    patient: &'a Patient,
+    second: u32,
+    time: UnixMillis,
+}
+
+impl Reading<'_> {
+    fn vitals(self) -> Vitals {
+        Vitals {
+            values: course::values(self.patient.number, self.second, self.patient.deteriorates),
+            time: Some(self.time),
+            patient: Some(self.patient.bed.patient.to_string()),
+            simulated: true,
+        }
+    }
+}
+
+/// Readings with their payloads. After a break they go out again as they were: under another nonce they would be stored twice.
+type Unconfirmed<'a> = Vec<(Reading<'a>, String)>;
+
+struct Devices<'a> {
+    config: &'a Config,
+    lines: &'a EventLines,
+    clock: Clock,
+    keys: RefCell<KeyFile<'a>>,
+    backlog: RefCell<VecDeque<Reading<'a>>>,
+    news: Notify,
+    is_over: Cell<bool>,
+    taken: Cell<usize>,
+    sent: Cell<usize>,
+}
+
+/// Runs them until their samples are at the broker, or a signal comes.
+///
+/// # Errors
+/// A [`Stop`] if the keys cannot be used, or the first login is refused on either side.
+#[must_use]
+pub fn run<'a>(config: &'a Config, lines: &'a EventLines) -> BoxedHere<'a, anyhow::Result<()>> {
+    Box::pin(async move {
+        let mut signals = Signals::listen(false)?;
+        let devices = Devices::start(config, lines)?;
+        let mut sending = pin!(devices.keep_sending());
+        tokio::select! {
+            sent = &mut sending => sent?,
+            () = devices.keep_measuring() => {}
+            () = signals.next() => {
+                devices.finish();
+                timeout(FAREWELL, sending).await.unwrap_or(Ok(()))?;
+            }
+        }
+        let (sent, lost) = (devices.sent.get(), devices.taken.get() - devices.sent.get());
+        let said = format!("SIMULATED readings: {sent} confirmed by the broker, {lost} not");
+        devices.tell(&json!({"event": "ended", "sent": sent, "lost": lost}), &said);
+        Ok(())
+    })
+}
+
+impl<'a> Devices<'a> {
+    fn start(config: &'a Config, lines: &'a EventLines) -> Result<Self, Stop> {
+        let (clock, count, path) = (Clock::start(), config.patients.len(), config.keys.display());
+        let (keys, made) = KeyFile::open(config, clock.now().wall)
+            .map_err(|why| Stop::new(Exit::Configuration, format!("{path}: {why}")))?;
+        let (backlog, news, is_over, taken, sent) = Default::default();
+        let devices =
+            Self { config, lines, clock, keys: RefCell::new(keys), backlog, news, is_over, taken, sent };
+        let notes = [
+            Some(format!("SIMULATED patients: {count}. Not a medical device. Ctrl-C ends it.")),
+            (count > LOGGED as usize).then(|| format!("The first {LOGGED} are logged.")),
+            (!config.is_encrypted)
+                .then(|| "NOT encrypted: only a gateway with --profile development takes this.".into()),
+            (config.login.user.is_none() && config.login.certificate.is_none())
+                .then(|| "Without a login, a broker may confirm readings and throw them away.".into()),
+        ];
+        let said = notes.into_iter().flatten().collect::<Vec<_>>().join(" ");
+        devices.tell(&json!({"event": "started", "patients": count, "simulated": true}), &said);
+        devices.tell_keys(made);
+        Ok(devices)
+    }
+
+    fn tell(&self, event: &Value, sentence: &str) {
+        tracing::info!(target: "hospital", "{sentence}");
+        self.lines.emit(event);
+    }
+
+    fn tell_keys(&self, made: usize) {
+        let (keys, path) = (self.keys.borrow(), self.config.keys.display());
+        let revoked = self.config.patients.iter().filter(|patient| keys.of(&patient.bed).is_none()).count();
+        let mut said = format!("Keys are read from {path}.");
+        if revoked > 0 {
+            said += &format!(" Revoked there, and so silent: {revoked}.");
+        }
+        if made > 0 {
+            said += &format!(
+                " Newly made: {made}. A gateway without keys takes its `keys` file when it starts; any other: gateway keys import {path}"
+            );
+        }
+        self.tell(&json!({"event": "keys", "made": made, "revoked": revoked}), &said);
+    }
+
+    fn finish(&self) {
+        self.is_over.set(true);
+        self.news.notify_one();
+    }
+
+    /// Never returns.
+    async fn keep_measuring(&self) {
+        let Config { patients, samples, .. } = self.config;
+        let mut ticks = interval(self.config.interval);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let mut was_full = false;
+        for second in (0..=u32::MAX).take_while(|second| samples.is_none_or(|most| u64::from(*second) < most))
+        {
+            ticks.tick().await;
+            let (time, mut backlog) = (self.clock.now().wall, self.backlog.borrow_mut());
+            let spare = backlog.len().saturating_sub((BACKLOG - 1) * patients.len());
+            if spare > 0 && !was_full {
+                let said =
+                    format!("{BACKLOG} readings of each patient wait; from now on the oldest are lost.");
+                self.tell(&json!({"event": "backlog_full"}), &said);
+            }
+            was_full = spare > 0 || was_full && !backlog.is_empty();
+            backlog.drain(..spare);
+            backlog.extend(patients.iter().map(|patient| Reading { patient, second, time }));
+            self.taken.update(|taken| taken + patients.len());
+            self.news.notify_one();
+        }
+        self.finish();
+        std::future::pending::<()>().await;
+    }
+
+    /// Until it is over and nothing waits.
+    async fn keep_sending(&self) -> Result<(), Stop> {
+        let (login, broker) = (&self.config.login, &self.config.login.broker);
+        let id = format!("bedside{:016x}", system_rng().next_u64());
+        let (mut unconfirmed, mut was_in, mut told) = (Unconfirmed::new(), false, String::new());
+        loop {
+            let trouble = match Box::pin(Link::open(login, &id, None)).await {
+                Ok(link) => {
+                    was_in = true;
+                    told.clear();
+                    self.tell(&json!({"event": "mqtt", "connected": true}), &format!("{broker}: connected"));
+                    let Err(trouble) = self.send(link, &mut unconfirmed).await else { return Ok(()) };
+                    trouble
+                }
+                Err(trouble @ (Trouble::Unreachable(_) | Trouble::Silent | Trouble::NoWelcome)) => trouble,
+                Err(trouble) if was_in => trouble,
+                Err(trouble) => return Err(Stop::new(Exit::Configuration, format!("{broker}: {trouble}"))),
+            };
+            let trouble = trouble.to_string();
+            if trouble != told {
+                let event = json!({"event": "mqtt", "connected": false, "trouble": trouble});
+                self.tell(&event, &format!("Readings wait for {broker}: {trouble}"));
+                told = trouble;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn send(&self, mut link: Link, unconfirmed: &mut Unconfirmed<'a>) -> Result<(), Trouble> {
+        loop {
+            for (reading, payload) in &*unconfirmed {
+                link.publish(reading.patient.bed.topic(), payload.as_str(), Delivery::Queued);
+            }
+            link.confirm().await?;
+            self.sent.update(|sent| sent + unconfirmed.len());
+            for (reading, _) in unconfirmed.drain(..).filter(|(reading, _)| reading.patient.is_logged) {
+                self.log(reading);
+            }
+            while self.backlog.borrow().is_empty() {
+                if self.is_over.get() {
+                    link.close().await.ok();
+                    return Ok(());
+                }
+                link.during(self.news.notified()).await?;
+            }
+            *unconfirmed = self.seal_next();
+        }
+    }
+
+    /// Only now, so that what has waited goes under a key that is still good.
+    fn seal_next(&self) -> Unconfirmed<'a> {
+        let refreshed = self.keys.borrow_mut().refresh();
+        match refreshed {
+            Ok(false) => {}
+            Ok(true) => self.tell_keys(0),
+            Err(why) => {
+                let said = format!("The keys stay as they were: {}: {why}", self.config.keys.display());
+                self.tell(&json!({"event": "keys_unread", "trouble": why.to_string()}), &said);
+            }
+        }
+        let (keys, mut backlog) = (self.keys.borrow(), self.backlog.borrow_mut());
+        let seal =
+            |reading: Reading<'a>| Some((reading, self.payload(reading, keys.of(&reading.patient.bed)?)));
+        std::iter::from_fn(|| backlog.pop_front()).filter_map(seal).take(TOGETHER).collect()
+    }
+
+    fn payload(&self, reading: Reading<'_>, key: &Key) -> String {
+        let (vitals, began) = (reading.vitals(), self.clock.elapsed());
+        let content = if self.config.is_encrypted {
+            let mut nonce = [0; 16];
+            system_rng().fill_bytes(&mut nonce);
+            Content::Sealed(Sealed::new(&vitals, key, nonce))
+        } else {
+            Content::Plain(vitals)
+        };
+        let sealing = self.clock.elapsed().saturating_sub(began);
+        Envelope { content, sent: Some(self.clock.now().wall) }.write(&reading.patient.bed, sealing)
+    }
+
+    fn log(&self, reading: Reading<'_>) {
+        let (device, is_encrypted) = (&reading.patient.bed.device, self.config.is_encrypted);
+        let score = score::of(&reading.vitals().values).map(|score| score.normalized);
+        let shown = score.map_or_else(|| "no score".into(), |score| format!("{score:.2}"));
+        let form = if is_encrypted { "encrypted" } else { "plain" };
+        self.tell(
+            &json!({"event": "sent", "device": device, "encrypted": is_encrypted, "score": score}),
+            &format!("{form} | {device} | Score: {shown} | SIMULATED"),
+        );
+    }
+}
