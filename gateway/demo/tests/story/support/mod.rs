@@ -7,6 +7,7 @@ pub(crate) mod legacy;
 pub(crate) mod mosquitto;
 pub(crate) mod program;
 pub(crate) mod proxy;
+pub(crate) mod site;
 pub(crate) mod ward;
 
 pub(crate) use self::{

@@ -27,17 +27,23 @@ pub(crate) struct Mosquitto {
     lets_through: Arc<AtomicU64>,
 }
 
+/// The program, if it and its clients are there.
+#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+pub(crate) fn installed() -> Option<PathBuf> {
+    let folders = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin";
+    let find =
+        |name| std::env::split_paths(&folders).map(|folder| folder.join(name)).find(|file| file.exists());
+    let Some((program, _)) = find("mosquitto").zip(find("mosquitto_sub")) else {
+        eprintln!("SKIP: mosquitto and mosquitto-clients are not installed");
+        return None;
+    };
+    Some(program)
+}
+
 impl Mosquitto {
     /// One that takes everybody, if it is installed. Its door is shut.
-    #[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
     pub(crate) fn new() -> Option<Self> {
-        let folders = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin";
-        let find =
-            |name| std::env::split_paths(&folders).map(|folder| folder.join(name)).find(|file| file.exists());
-        let Some((program, _)) = find("mosquitto").zip(find("mosquitto_sub")) else {
-            eprintln!("SKIP: mosquitto and mosquitto-clients are not installed");
-            return None;
-        };
+        let program = installed()?;
         let (spot, door) = (Spot::new(), TcpListener::bind("127.0.0.1:0").unwrap());
         let (port, inside) = (door.local_addr().unwrap().port(), spot.path().join("gateways"));
         let lets_through = Arc::new(AtomicU64::new(0));

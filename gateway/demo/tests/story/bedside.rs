@@ -1,0 +1,183 @@
+//! `wearable --protocol ascon`, and a hospital's programs in Python, with a real broker and gateway.
+
+use std::{fs, process::Command};
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use hospital::{Bed, Envelope, INPUTS, envelope::Content};
+use serde_json::{Value, json};
+
+use crate::support::{Program, Ward, mosquitto::installed, site::Site};
+
+const CAPTURE: &str = "mosquitto_sub -h localhost -p PORT --cafile DIR/certs/ca.crt -t hospital/#";
+
+fn names(object: &Value) -> String {
+    let mut names: Vec<&str> = object.as_object().unwrap().keys().map(String::as_str).collect();
+    names.sort_unstable();
+    names.join(" ")
+}
+
+/// Of the newest sample.
+fn values(ward: &Ward, patient: &str) -> Vec<f64> {
+    let samples = ward.ask(&["vitals", patient, "--last", "1"]);
+    samples[0]["quantities"].as_array().unwrap().iter().filter_map(|one| one["value"].as_f64()).collect()
+}
+
+#[test]
+fn with_the_printed_commands_fifteen_patients_are_on_the_ward_and_the_broker_sees_only_ciphertext() {
+    let Some(site) = Site::open("") else { return };
+    let line = "wearable --protocol ascon --patients 15";
+    assert!(site.does("gateway broker setup DIR").text().contains(&format!("  {line}\n")));
+    let capture = site.start(&format!("{CAPTURE} -v -C 30"));
+    let devices = site.start(line);
+    devices.wait(&json!({"event": "keys", "made": 15}));
+    let ward = site.ward(&[]);
+    for n in 1..=15 {
+        ward.gateway().wait(
+            &json!({"event": "vitals", "patient": format!("patient_{n}"), "sample": {"simulated": true}}),
+        );
+    }
+    let beds = ward.ask(&["patients"]);
+    assert_eq!(beds.as_array().unwrap().iter().filter(|bed| bed["vitals_current"] == true).count(), 15);
+    let is_scored = devices.wait(&json!({"event": "sent"}))["score"].is_number();
+    assert_eq!(
+        values(&ward, "patient_15").len(),
+        INPUTS.len() + 1 + usize::from(is_scored),
+        "with the mean pressure"
+    );
+
+    let captured = capture.end().text();
+    assert_eq!(captured.lines().count(), 30);
+    for (topic, payload) in captured.lines().map(|line| line.split_once(' ').unwrap()) {
+        let envelope = Envelope::read(payload.as_bytes(), &Bed::of(topic.as_bytes()).unwrap()).unwrap();
+        assert!(matches!(envelope.content, Content::Sealed(_)));
+        let fields: Value = serde_json::from_str(payload).unwrap();
+        let inside = BASE64_STANDARD.decode(fields["ciphertext"].as_str().unwrap()).unwrap();
+        let seen = String::from_utf8_lossy(&inside) + payload;
+        assert!(INPUTS.iter().all(|(name, _)| !seen.contains(&format!("\"{name}\""))), "{seen}");
+    }
+    devices.signal("INT");
+    devices
+        .end()
+        .ended(0, &["encrypted | hospital_1_patient_1 | Score: ", "SIMULATED", "gateway keys import"]);
+}
+
+#[test]
+fn unencrypted_readings_are_taken_under_the_profile_development_only() {
+    let Some(site) = Site::open("") else { return };
+    let devices = site.start("wearable --protocol ascon --unencrypted --speed 5");
+    devices.wait(&json!({"event": "sent", "encrypted": false}));
+    site.ward(&["--profile", "development"]).has_stored("patient_1", 1);
+    for options in [&[][..], &["--profile", "production"]] {
+        let ward = site.ward(options);
+        ward.gateway().wait(&json!({"event": "dropped", "reason": "plain"}));
+        assert_eq!(ward.ask(&["patients"]), json!([]));
+    }
+}
+
+#[test]
+fn a_simulated_patient_who_deteriorates_leaves_the_usual_limits_and_the_next_stays_within() {
+    let Some(site) = Site::open("") else { return };
+    let line = "wearable --protocol ascon --patients 2 --deteriorate 1 --speed 200 --samples";
+    site.does(&format!("{line} 0"));
+    let ward = site.ward(&[]);
+    site.does(&format!("{line} 70"));
+    for (patient, is_ill) in [("patient_1", true), ("patient_2", false)] {
+        ward.has_stored(patient, 70);
+        let now = values(&ward, patient);
+        assert_eq!([now[0] > 120.0, now[1] < 90.0, now[2] < 90.0], [is_ill; 3], "{now:?}");
+    }
+}
+
+#[test]
+fn a_simulated_device_takes_its_rotated_key_and_loses_nothing_while_the_broker_is_away() {
+    let Some(mut site) = Site::open("") else { return };
+    let ward = site.ward(&[]);
+    site.key(&ward, "provision");
+    let device = site.start("wearable --protocol ascon --speed 5");
+    ward.has_stored("patient_1", 1);
+    site.stop_broker();
+    device.wait(&json!({"event": "mqtt", "connected": false}));
+    site.key(&ward, "rotate");
+    site.start_broker();
+    for _ in ["at the start", "after the rotation"] {
+        device.wait(&json!({"event": "keys", "made": 0}));
+    }
+    fs::write(site.file("device_keys.json"), "{").unwrap();
+    device.wait(&json!({"event": "keys_unread"}));
+    device.signal("INT");
+    ward.has_stored(
+        "patient_1",
+        device.wait(&json!({"event": "ended", "lost": 0}))["sent"].as_u64().unwrap(),
+    );
+    assert_ne!(ward.ask(&["keys", "list"])[0]["uses_old_key"], true);
+    assert!(device.all(&json!({"encrypted": false})).is_empty());
+    site.run("wearable --protocol ascon").ended(78, &["device_keys.json: line 1"]);
+}
+
+#[test]
+fn the_backlog_of_simulated_devices_is_bounded_and_ten_thousand_are_carried() {
+    let Some(mut site) = installed().map(|_| Site::set_up("")) else { return };
+    let devices = site.start("wearable --protocol ascon --patients 2 --speed 1000 --samples 301");
+    devices.wait(&json!({"event": "backlog_full"}));
+    site.start_broker();
+    devices.wait(&json!({"event": "ended", "sent": 600, "lost": 2}));
+    site.start("wearable --protocol ascon --patients 10000 --samples 1")
+        .wait(&json!({"event": "ended", "sent": 10_000}));
+}
+
+/// `peer.py` in a role, if Python has its packages.
+#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+fn peer(site: &Site, role: &str) -> Option<Program> {
+    let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
+    let imports = Command::new(&python).args(["-c", "import ascon, paho.mqtt.enums"]).output();
+    if !imports.is_ok_and(|said| said.status.success()) {
+        eprintln!(
+            "SKIP: {python} cannot import ascon and paho-mqtt 2: pip install ascon==0.0.9 paho-mqtt==2.2.0"
+        );
+        return None;
+    }
+    let mut command = Command::new(python);
+    command
+        .args(["-uc", include_str!("support/peer.py"), role, &site.port.to_string()])
+        .current_dir(site.file(""));
+    Some(Program::start(command, None))
+}
+
+#[test]
+fn what_python_seals_and_publishes_over_tls_1_2_is_stored() {
+    let Some(site) = Site::open("") else { return };
+    let ward = site.ward(&[]);
+    site.key(&ward, "provision");
+    let Some(device) = peer(&site, "device") else { return };
+    device.end().ended(0, &[]);
+    ward.has_stored("patient_1", 3);
+    assert_eq!(
+        values(&ward, "patient_1")[..11],
+        [73.0, 97.0, 118.0, 79.0, 15.0, 37.0, 21.0, 36.9, 6.4, 1.2, 101.0]
+    );
+}
+
+#[test]
+fn python_opens_what_the_simulator_publishes_and_finds_the_exact_envelope() {
+    let Some(site) = Site::open("") else { return };
+    let Some(backend) = peer(&site, "backend") else { return };
+    backend.wait(&json!({"subscribed": "TLSv1.2"}));
+    site.does("wearable --protocol ascon --patients 3 --samples 1");
+    for patient in ["patient_1", "patient_2", "patient_3"] {
+        let got = backend.wait(&json!({
+            "topic": format!("hospital/hospital_1/ward/ward_1/patient/{patient}"),
+            "qos": 1,
+            "envelope": {"device_id": format!("hospital_1_{patient}"), "hospital": "hospital_1", "ward": "ward_1", "encrypted": true},
+            "vitals": {"patient_id": patient, "simulated": true, "fio2": 21},
+        }));
+        assert_eq!(
+            names(&got["envelope"]),
+            "ciphertext device_id encrypted hospital latency_encrypt_ms nonce timestamp timestamp_us ward"
+        );
+        assert_eq!(
+            names(&got["vitals"]),
+            "blood_glucose bp_diastolic bp_systolic etco2 fio2 heart_rate lactate patient_id respiratory_rate simulated \
+             spo2 temperature timestamp wbc_count"
+        );
+    }
+}

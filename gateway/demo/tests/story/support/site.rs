@@ -1,0 +1,125 @@
+//! A folder in which somebody has typed `gateway broker setup config/mosquitto`, and mosquitto as that has set it up.
+
+use std::{
+    fs::{self, Permissions},
+    net::TcpListener,
+    os::unix::fs::PermissionsExt,
+    path::PathBuf,
+    sync::atomic::{AtomicU16, Ordering},
+};
+
+use serde_json::{Value, json};
+
+use super::{Program, Said, Spot, Ward, mosquitto::installed};
+
+/// Below those that the system hands out, so that it is still free after a restart.
+fn free_port() -> u16 {
+    static NEXT: AtomicU16 = AtomicU16::new(0);
+    let first = 12_000 + u16::try_from(std::process::id() % 300).unwrap() * 60;
+    let mut ports = std::iter::repeat_with(|| first + NEXT.fetch_add(1, Ordering::SeqCst));
+    ports.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).unwrap()
+}
+
+pub(crate) struct Site {
+    broker: Option<Program>,
+    pub(crate) spot: Spot,
+    pub(crate) port: u16,
+}
+
+impl Site {
+    /// With a broker that runs; `None`: there is no mosquitto.
+    pub(crate) fn open(flags: &str) -> Option<Self> {
+        installed()?;
+        let mut site = Self::set_up(flags);
+        site.start_broker();
+        Some(site)
+    }
+
+    pub(crate) fn set_up(flags: &str) -> Self {
+        let site = Self { broker: None, spot: Spot::new(), port: free_port() };
+        // So that a mosquitto that root starts becomes another user.
+        fs::set_permissions(site.spot.path(), Permissions::from_mode(0o755)).unwrap();
+        site.does(&format!("gateway broker setup DIR --port PORT {flags}"));
+        site
+    }
+
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
+        self.spot.path().join("config/mosquitto").join(name)
+    }
+
+    pub(crate) fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.file(name)).unwrap()
+    }
+
+    /// Starts a command line in the folder; `DIR` and `PORT` are the broker's.
+    pub(crate) fn start(&self, line: &str) -> Program {
+        let line = line.replace("DIR", "config/mosquitto").replace("PORT", &self.port.to_string());
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let mut command = self.spot.command(words[0], &words[1..]);
+        command.current_dir(self.spot.path());
+        Program::start(command, None)
+    }
+
+    #[track_caller]
+    pub(crate) fn run(&self, line: &str) -> Said {
+        self.start(line).end()
+    }
+
+    /// The same for one that must end well.
+    #[track_caller]
+    pub(crate) fn does(&self, line: &str) -> Said {
+        let said = self.run(line);
+        said.ended(0, &[]);
+        said
+    }
+
+    /// From another folder.
+    pub(crate) fn start_broker(&mut self) {
+        let mut command = self.spot.command("sh", &["-c", "exec \"$0\" -c \"$1\" 2>&1"]);
+        command.args([installed().unwrap(), self.file("mosquitto.conf")]);
+        self.broker = Some(Program::start(command, None));
+        self.logs(" running");
+    }
+
+    /// Only once it has served somebody: it may miss a signal just after its start.
+    pub(crate) fn stop_broker(&mut self) {
+        let broker = self.broker.take().unwrap();
+        broker.signal("TERM");
+        broker.end().ended(0, &[]);
+    }
+
+    /// As the verbs say to.
+    pub(crate) fn reload(&self) {
+        let broker = self.broker.as_ref().unwrap();
+        assert_eq!(self.read("data/mosquitto.pid").trim(), broker.id().to_string());
+        broker.signal("HUP");
+        self.logs("Reloading config");
+    }
+
+    /// Waits for a further line of the broker that ends so, but for punctuation.
+    #[track_caller]
+    pub(crate) fn logs(&self, end: &str) {
+        let is_it =
+            |line: &Value| line.as_str().is_some_and(|line| line.trim_end_matches([')', '.']).ends_with(end));
+        self.broker.as_ref().unwrap().wait_for(end, is_it);
+    }
+
+    /// A new gateway that has subscribed.
+    pub(crate) fn ward(&self, options: &[&str]) -> Ward {
+        let settings = self.file("gateway.toml");
+        let ward = Ward::open_with(&[&["--config", settings.to_str().unwrap()], options].concat());
+        ward.gateway().wait(&json!({"event": "mqtt", "connected": true}));
+        ward
+    }
+
+    /// Lets a gateway make a key for `hospital_1_patient_1`; `verb` is `provision` or `rotate`.
+    pub(crate) fn key(&self, ward: &Ward, verb: &str) {
+        ward.ask(&[
+            "keys",
+            verb,
+            "hospital_1_patient_1",
+            "--out",
+            self.file("device_keys.json").to_str().unwrap(),
+        ]);
+    }
+}
