@@ -29,6 +29,9 @@ use crate::{
     store::{StoreError, observations::Observed},
 };
 
+/// From this share of oxygen on, in percent, it is more than the 21 of air.
+const ENRICHED: f64 = 21.5;
+
 /// What somebody observed; what they did not is absent.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -124,18 +127,23 @@ impl Observation {
 impl State {
     /// What devices measure now. Their thermometers feel the skin, whatever they call it.
     fn measured(&self, patient: &PatientId, now: Monotonic) -> Signs {
-        let mut signs = Signs::default();
+        let value = |known| {
+            let quantity = self.beds.current(patient, known, now)?.quantity;
+            Some(quantity.reading.ok().filter(|_| quantity.is_plausible())?.value.to_f64())
+        };
+        // Only a person can say "air": a device does not know of a tube in the nose.
+        let has_oxygen = value(KnownQuantity::FIO2).is_some_and(|percent| percent >= ENRICHED);
+        let mut signs = Signs::default().with(Part::Oxygen, has_oxygen.then_some(1));
         for (part, known) in [
             (Part::Respiration, KnownQuantity::RESPIRATION),
             (Part::SpO2, KnownQuantity::SPO2),
+            (Part::Systolic, KnownQuantity::SYSTOLIC),
             (Part::Pulse, KnownQuantity::PULSE_RATE),
             (Part::Pulse, KnownQuantity::HEART_RATE),
         ] {
-            let reading = self.beds.current(patient, known, now);
-            let quantity = reading.map(|reading| reading.quantity).filter(|quantity| quantity.is_plausible());
-            if let Some(measured) = quantity.and_then(|quantity| quantity.reading.ok()) {
+            if let Some(value) = value(known) {
                 // What cannot be true is not known.
-                signs.set(part, measured.value.to_f64()).ok();
+                signs.set(part, value).ok();
             }
         }
         signs

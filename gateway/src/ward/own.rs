@@ -39,7 +39,7 @@ impl Ward {
 
 impl State {
     /// What a patient's devices sent, if they ever did since the start.
-    fn own_vitals(&self, patient: &PatientId, now: Now) -> Option<OwnVitals> {
+    pub(super) fn own_vitals(&self, patient: &PatientId, now: Now) -> Option<OwnVitals> {
         let newest = self.beds.newest(patient, now.mono)?;
         let readings = self.beds.readings(patient, now.mono);
         let current = readings.iter().filter(|reading| {

@@ -131,3 +131,41 @@ async fn the_second_oxygen_scale_is_an_order_with_a_name() {
     assert_eq!(said, ["P001's oxygen is judged by scale 2 of NEWS2, by order of Doctor B"]);
     assert_eq!(oxygen(bed.ward.order_scale(&patient, false, &by).await.unwrap()).0, 1);
 }
+
+/// The whole score and what is shown, of somebody who is well but for this.
+async fn scored(bed: &mut Bed, known: KnownQuantity, value: i32) -> (Option<u8>, u8) {
+    let score = bed.hear(BODY, &[&WELL[..], &[(known, Ok(value))]].concat()).await.news2.unwrap();
+    (score.total, score.shown)
+}
+
+#[tokio::test]
+async fn a_measured_pressure_counts_while_it_is_current_unless_a_person_found_a_worse_one() {
+    let mut bed = Bed::new().await;
+    observe(&bed.ward, at_the_bed()).await;
+    assert_eq!(scored(&mut bed, KnownQuantity::SYSTOLIC, 120).await, (Some(1), 1));
+    assert_eq!(scored(&mut bed, KnownQuantity::SYSTOLIC, 88).await, (Some(3), 3));
+    bed.wait(20);
+    let score = bed.hear(BODY, &WELL).await.news2.unwrap();
+    assert_eq!((score.total, score.shown, score.missing), (None, 3, vec![Part::Systolic]));
+}
+
+#[tokio::test]
+async fn a_device_can_say_that_oxygen_is_given_and_only_a_person_that_it_is_not() {
+    let mut bed = Bed::new().await;
+    observe(&bed.ward, at_the_bed()).await;
+    assert_eq!(scored(&mut bed, KnownQuantity::FIO2, 21).await, (Some(1), 1));
+    assert_eq!(scored(&mut bed, KnownQuantity::FIO2, 28).await, (Some(3), 3));
+    assert_eq!(scored(&mut bed, KnownQuantity::FIO2, 21).await, (None, 3));
+    assert_eq!(observe(&bed.ward, at_the_bed()).await.total, Some(1));
+}
+
+#[tokio::test]
+async fn the_anomaly_score_reaches_neither_news2_nor_an_alarm_nor_the_patient() {
+    let (mut bed, anomaly) = (Bed::new().await, KnownQuantity::ANOMALY_SCORE);
+    observe(&bed.ward, at_the_bed()).await;
+    assert_eq!(scored(&mut bed, anomaly, 1).await, (Some(1), 1));
+    assert!(!crate::ward::alarms::is_judged(&anomaly.code.into()));
+    let now = bed.ward.now();
+    let own = bed.ward.state().own_vitals(&id("P001"), now).unwrap().quantities;
+    assert!(!own.is_empty() && own.iter().all(|quantity| quantity.code != anomaly.code));
+}
