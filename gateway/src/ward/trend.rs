@@ -37,12 +37,13 @@ const BEHIND: usize = 800;
 const AT_ONCE: usize = 50;
 const ALL: usize = 10_000;
 
-/// What is drawn, each with what stands in its place where it is missing.
-const SIGNS: [(KnownQuantity, Option<KnownQuantity>); 4] = [
+/// What is drawn, each with what stands in its place where it is missing. The store keeps them by their places: a new one goes last.
+const SIGNS: [(KnownQuantity, Option<KnownQuantity>); 5] = [
     (KnownQuantity::HEART_RATE, Some(KnownQuantity::PULSE_RATE)),
     (KnownQuantity::SPO2, None),
     (KnownQuantity::RESPIRATION, None),
     (KnownQuantity::BODY_TEMPERATURE, Some(KnownQuantity::SKIN_TEMPERATURE)),
+    (KnownQuantity::SYSTOLIC, None),
 ];
 
 impl Ward {
@@ -251,6 +252,13 @@ fn value(sample: &Sample, (sign, stand_in): &(KnownQuantity, Option<KnownQuantit
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_hour_that_was_kept_with_four_signs_is_read_without_a_pressure() {
+        let mut read = Drawn::new(0, KEPT_MS, 6);
+        read.take_kept(0, &[37_f32.to_le_bytes().repeat(4 * 6 * 2), vec![0b1000]].concat());
+        assert_eq!((read.signs[3][5], read.signs[4][0], read.insecure), (Some((37.0, 37.0)), None, 0b1000));
+    }
 
     #[test]
     fn an_hour_that_is_kept_remembers_an_insecure_link() {

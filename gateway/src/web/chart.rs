@@ -52,7 +52,7 @@ struct Look {
     colours: [RGBColor; 2],
 }
 
-const LOOKS: [Look; 4] = [
+const LOOKS: [Look; 5] = [
     Look {
         sign: "heart rate",
         label: "HR /min",
@@ -76,6 +76,12 @@ const LOOKS: [Look; 4] = [
         label: "TEMP °C",
         span: 2.0,
         colours: [RGBColor(230, 230, 235), RGBColor(70, 70, 80)],
+    },
+    Look {
+        sign: "systolic pressure",
+        label: "SYS mmHg",
+        span: 40.0,
+        colours: [RGBColor(255, 255, 255), RGBColor(28, 33, 40)],
     },
 ];
 

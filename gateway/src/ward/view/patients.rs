@@ -176,7 +176,7 @@ pub struct TrendView {
     /// Whether some of it cannot be read, since a file is damaged.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub damaged: bool,
-    /// Heart rate (or the pulse in its place), SpO2, respiration, body temperature; one that was not measured is left out.
+    /// Heart rate (or the pulse in its place), SpO2, respiration, body temperature, systolic pressure; one that was not measured is left out.
     pub signs: Vec<SignTrend>,
 }
 

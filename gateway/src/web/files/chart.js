@@ -12,7 +12,7 @@ const HOUR = 3_600_000;
 const SPANS = [1, 8, 24, 72, 168, 720, 8760].map((hours) => hours * HOUR);
 /** What stands beside the drawing, in its pixels. */
 const [LEFT, RIGHT] = [44, 4];
-const LABELS = /** @type {Record<string, string>} */ ({ "heart rate": "HR", SpO2: "SpO₂", respiration: "RESP", "body temperature": "TEMP" });
+const LABELS = /** @type {Record<string, string>} */ ({ "heart rate": "HR", SpO2: "SpO₂", respiration: "RESP", "body temperature": "TEMP", "systolic pressure": "SYS" });
 
 /** @param {string} patient */
 export function chart(patient) {
