@@ -56,6 +56,10 @@ impl Happening {
                     None => (Tone::Plain, format!("the gateway started (version {version}){new}")),
                 }
             }
+            // A hospital's device has no login.
+            Self::Session { client, source, .. } if source.starts_with("mqtt") => {
+                (Tone::Good, format!("{}'s device sends through the broker", client.patient))
+            }
             Self::Session { client, resumed, post_quantum, .. } => {
                 let how = if *resumed { "is back, session resumed" } else { "logged in" };
                 let quantum = if *post_quantum { "" } else { " (NOT post-quantum)" };
@@ -143,7 +147,8 @@ impl Happening {
                 }
             },
             Self::Key { step, device, by } => {
-                let was = |tone, what: &str| (tone, format!("the key of {device} was {what}, by {by}"));
+                // In quotes, since its id may be a patient's too, which screens replace with a name.
+                let was = |tone, what: &str| (tone, format!("the key of \"{device}\" was {what}, by {by}"));
                 match step {
                     KeyStep::Provisioned {} => was(Tone::Plain, "made"),
                     KeyStep::Imported {} => was(Tone::Plain, "imported"),
@@ -151,14 +156,16 @@ impl Happening {
                     KeyStep::Revoked {} => was(Tone::Warning, "revoked"),
                     KeyStep::Exported {} => was(Tone::Plain, "exported"),
                     KeyStep::Assigned { patient } => {
-                        (Tone::Good, format!("{device} was given to {patient}, by {by}"))
+                        (Tone::Good, format!("{patient} was given \"{device}\", by {by}"))
                     }
                 }
             }
             Self::Dropped { reason, count, devices } => {
                 let others = if devices.len() > 1 { " and others" } else { "" };
-                let whose = devices.first().map(|device| format!(" of {device}{others}")).unwrap_or_default();
-                (Tone::Warning, format!("{}{whose} dropped: {reason}", several(*count, "message")))
+                let whose =
+                    devices.first().map(|device| format!(" of \"{device}\"{others}")).unwrap_or_default();
+                let each = if *count == 1 { "was dropped" } else { "were dropped, each" };
+                (Tone::Warning, format!("{}{whose} {each} because {reason}", several(*count, "message")))
             }
             Self::Patient { step, patient, by } => {
                 let said = match step {

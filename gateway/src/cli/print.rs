@@ -221,7 +221,7 @@ fn laid_out<const N: usize>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::console::fixtures::{old_bed, old_device, old_sample};
+    use crate::console::fixtures::{hospital_bed, hospital_device, old_bed, old_device, old_sample};
 
     #[test]
     fn every_list_says_what_came_over_an_insecure_link() {
@@ -232,13 +232,35 @@ mod tests {
             (patients(&beds, true), "body temperature 36.6 °C (insecure link)"),
             (vitals(&samples, true), "36.6~  insecure link, replayed"),
             (every_quantity(&samples, &mut None), "insecure link, replayed: body temperature 36.6 °C"),
-            (csv(&samples, true), ",origin\n"),
-            (csv(&samples, false), ",\"insecure link, replayed\"\n"),
+            (csv(&samples, true), ",origin,"),
+            (csv(&samples, false), ",\"insecure link, replayed\","),
             (devices(false), "insecure link"),
             (devices(true), "  insecure link\n"),
         ] {
             assert!(said.contains(part) && !said.contains('?'), "{part} in {said}");
         }
+    }
+
+    #[test]
+    fn lists_have_what_a_hospitals_device_sends_and_no_column_of_a_spreadsheet_moves() {
+        let beds = ["p_10", "p_2"].map(|id| hospital_bed(id, protocol::reading::Method::DIRECT, Some(0.4)));
+        let samples = [beds[0].last_vitals.clone().unwrap()];
+        let devices = ["p_10", "p_2"].map(hospital_device);
+        for (said, part) in [
+            (patients(&beds, false), "121/78"),
+            (patients(&beds, false), "0.40  connected\np_10"),
+            (patients(&beds, false), "gateway patient edit p_2 --name"),
+            (vitals(&samples, true), "BP 121/78; anomaly 0.40"),
+            (every_quantity(&samples, &mut None), "EtCO2 38 mmHg"),
+            (csv(&samples, false), ",,120.6,78,92,38,21,7.2,1.1,95,0.40\n"),
+            (wearables(&devices, &beds, protocol::time::UnixMillis(0), true), "through a broker\nh_p_10"),
+        ] {
+            assert!(
+                said.contains(part) && !said.contains('?') && !said.contains("insecure"),
+                "{part} in {said}"
+            );
+        }
+        assert_eq!(csv(&[], true).split(',').position(|title| title == "origin"), Some(23));
     }
 
     #[test]

@@ -188,7 +188,7 @@ impl Offered {
     fn of(image: &ImageView, wearables: &[WearableView]) -> Self {
         let mut offered = Self::default();
         // Old devices take no firmware.
-        for wearable in wearables.iter().filter(|wearable| wearable.origin.is_none()) {
+        for wearable in wearables.iter().filter(|wearable| !wearable.only_sends()) {
             match &wearable.status {
                 None => offered.unknown += 1,
                 Some(is) if is.hardware != image.hardware => {

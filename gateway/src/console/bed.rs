@@ -139,7 +139,7 @@ pub(crate) struct Word {
 }
 
 impl Word {
-    fn new(text: &str, lasts: Option<Duration>) -> Self {
+    pub(super) fn new(text: &str, lasts: Option<Duration>) -> Self {
         Self { text: harmless(text), lasts, owner: None, whence: String::new() }
     }
 
@@ -281,7 +281,9 @@ impl<'a> Bed<'a> {
     /// Whether all that came is of old devices, which measure no other vital sign.
     pub(crate) fn has_only_temperature(&self) -> bool {
         let readings = &self.patient.readings;
-        !readings.is_empty() && readings.iter().all(|reading| reading.origin.is_some())
+        !readings.is_empty()
+            && readings.iter().all(|reading| reading.origin.is_some())
+            && !self.is_of_hospital()
     }
 
     /// The device whose heart rate or pulse is shown, by UUID: it is the one on the body.
@@ -293,10 +295,13 @@ impl<'a> Bed<'a> {
         self.patient.readings.iter().find(is_heart).map(|reading| reading.device.as_str())
     }
 
+    /// By its name, if it is current.
+    pub(super) fn quantity(&self, name: &str) -> Option<&'a QuantityView> {
+        self.current().map(|reading| &reading.quantity).find(|found| found.name == name)
+    }
+
     pub(crate) fn number(&self, sign: Sign) -> Number {
-        let of =
-            |name: &str| self.current().map(|reading| &reading.quantity).find(|found| found.name == name);
-        let number = Number::of(sign, of);
+        let number = Number::of(sign, |name| self.quantity(name));
         if number.value.is_some() || number.why_not.is_some() {
             return number;
         }
@@ -319,13 +324,13 @@ fn stands_in(pulse: &QuantityView, heart: Option<&QuantityView>) -> bool {
 
 /// A piece of a text as people sort: `2` comes before `10`.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Piece {
+pub(crate) enum Piece {
     /// How many digits, and which.
     Digits(usize, String),
     Letters(String),
 }
 
-fn pieces(text: &str) -> Vec<Piece> {
+pub(crate) fn pieces(text: &str) -> Vec<Piece> {
     let characters: Vec<char> = text.to_lowercase().chars().collect();
     let runs = characters.chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
     let piece = |run: &[char]| {

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, sync::Arc, time::Duration};
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use protocol::{
     id::{BootId, DeviceId, Seq},
-    reading::Reason,
+    reading::{Method, Reason},
     time::{Monotonic, Now, UnixMillis},
     vitals::{Decimal, Sample, SampleTime},
 };
@@ -34,6 +34,7 @@ use crate::{
 pub(super) const WORN: DeviceId = DeviceId::from_bytes([1; 16]);
 /// An old device of P001.
 pub(super) const OLD: &str = "02020202-0202-0202-0202-020202020202";
+const BROKERED: &str = "03030303-0303-0303-0303-030303030303";
 pub(super) const START: Now = Now { wall: UnixMillis(1_795_232_000_000), mono: Monotonic(100_000) };
 
 pub(super) fn after(seconds: u64) -> Now {
@@ -214,6 +215,7 @@ pub(super) fn wearable(patient: &str) -> WearableView {
         copied: false,
         has_no_time: false,
         takes_clock: true,
+        brokered: false,
         origin: None,
     }
 }
@@ -243,6 +245,21 @@ pub(crate) fn old_sample(is_replayed: bool) -> SampleView {
 /// P001 with nothing but that device.
 pub(crate) fn old_bed() -> PatientView {
     measured(named("P001", "Name with many letters", "1"), old_sample(false))
+}
+
+pub(crate) fn hospital_device(patient: &str) -> WearableView {
+    let (id, name) = (BROKERED.into(), Some(format!("h_{patient}")));
+    WearableView { id, name, patient: patient.into(), origin: None, brokered: true, ..old_device() }
+}
+
+/// A bed without a name, with all that such a device sends.
+pub(crate) fn hospital_bed(id: &str, method: Method, score: Option<f64>) -> PatientView {
+    let values = [72.0, 98.0, 120.6, 78.0, 16.0, 38.0, 21.0, 36.8, 7.2, 1.1, 95.0].map(Some);
+    let score = score.map(|normalized| hospital::score::Score { original: 0.0, normalized });
+    let quantities = hospital::Vitals { values, ..hospital::Vitals::default() }.quantities(method, score);
+    let taken = SampleTime { since_boot_ms: 0, wall: Some(START.wall) };
+    let sample = Sample { seq: Seq(1), boot: BootId(1), taken, simulated: false, quantities };
+    measured(patient(id), SampleView::new(BROKERED, START.wall, &sample, None))
 }
 
 /// What a wearable told that measures and sends every so many milliseconds.

@@ -10,6 +10,7 @@ mod events;
 mod field;
 #[cfg(test)]
 pub(crate) mod fixtures;
+pub(crate) mod hospital;
 mod input;
 mod link;
 mod lists;

@@ -12,6 +12,7 @@ use super::{
     bed::{Bed, ONLY_TEMPERATURE, Rank, Sign, Word},
     events::Entry,
     field::Field,
+    hospital::ABOUT_ANOMALY,
     input::{self, Act, placed, wording},
     screen::Screen,
     state::State,
@@ -196,6 +197,13 @@ impl Plain {
                 if state.is_partly_simulated() && bed.is_simulated() { " (SIMULATED)" } else { "" };
             print(&format!("{}{simulated}: {}.", placed(state, patient), said_of(&bed, now)))?;
         }
+        let beds = || state.patients.iter().map(|patient| state.bed(patient, now));
+        if beds().any(|bed| bed.is_of_hospital()) {
+            print(&format!("The anomaly score says {ABOUT_ANOMALY}"))?;
+        }
+        if let Some(bed) = beds().find(Bed::wants_name) {
+            print(&format!("To name a bed: gateway patient edit {} --name NAME", bed.patient.id))?;
+        }
         if state.is_simulated() && !state.is_partly_simulated() {
             print("All of these numbers are SIMULATED.")?;
         }
@@ -289,6 +297,8 @@ fn said_of(bed: &Bed<'_>, now: Now) -> String {
         Some(format!("{name} {}{origin}{doubt}", number.value?))
     };
     let mut numbers: Vec<String> = Sign::ALL.into_iter().filter_map(number).collect();
+    numbers.extend(bed.pressure().value.map(|both| format!("blood pressure {both}")));
+    numbers.extend(bed.anomaly().map(|score| format!("anomaly score {score}")));
     if !numbers.is_empty() {
         numbers.extend(bed.age().map(|age| format!("{} ago", Readable(age))));
     }
@@ -304,5 +314,5 @@ fn said_of(bed: &Bed<'_>, now: Now) -> String {
     let words = words.iter().map(Word::whole).collect::<Vec<_>>().join("; ");
     let parts =
         [numbers.join(", "), words, only.unwrap_or_default()].into_iter().filter(|part| !part.is_empty());
-    parts.collect::<Vec<_>>().join(". ")
+    parts.chain(bed.wants_name().then(|| "No name yet".into())).collect::<Vec<_>>().join(". ")
 }

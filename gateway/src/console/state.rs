@@ -310,8 +310,12 @@ impl State {
     pub(super) fn looked_at(&self) -> Option<&str> {
         let patient = self.patient(self.open_bed()?.0)?;
         let connected =
-            self.wearables_of(&patient.id).find(|wearable| wearable.connected && wearable.origin.is_none());
-        Bed::new(patient, Duration::ZERO).device().or_else(|| connected.map(|wearable| wearable.id.as_str()))
+            self.wearables_of(&patient.id).find(|wearable| wearable.connected && !wearable.only_sends());
+        let has_signals = |id: &&str| !self.wearables.iter().any(|worn| worn.brokered && worn.id == *id);
+        Bed::new(patient, Duration::ZERO)
+            .device()
+            .filter(has_signals)
+            .or_else(|| connected.map(|wearable| wearable.id.as_str()))
     }
 
     /// The old device of the opened bed; of several, the one whose values are shown.

@@ -442,13 +442,22 @@ impl QuantityView {
         if self.unit == "Cel" && self.is_insecure() {
             return format!("{name} {:.1} °C{doubt}", measured.value);
         }
-        let unit = match self.unit.as_str() {
-            "Cel" => " °C".into(),
+        let unit = match readable(&self.unit) {
             // A mere number.
             "1" => String::new(),
             unit => format!(" {unit}"),
         };
         format!("{name} {}{unit}{doubt}", measured.text)
+    }
+}
+
+/// A UCUM unit as people write it.
+pub(crate) fn readable(unit: &str) -> &str {
+    match unit {
+        "Cel" => "°C",
+        "mm[Hg]" => "mmHg",
+        "10*3/uL" => "10^9/L",
+        unit => unit,
     }
 }
 

@@ -219,6 +219,7 @@ impl Ward {
                 suite: client.suite.map(Suite::number),
                 post_quantum: client.suite.map(Suite::is_post_quantum),
                 origin: state.legacy.has(id).then(|| Method::INSECURE_LINK.to_string()),
+                brokered: state.brokered.contains(&id),
                 copied: device.is_some_and(|device| device.copies.are_known(now)),
                 has_no_time: device.is_some_and(|device| device.uptime.has_no_time()),
                 takes_clock: device.is_some_and(|device| device.takes_clock),

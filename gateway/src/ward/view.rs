@@ -86,6 +86,16 @@ pub struct WearableView {
     /// `insecure link`: it is an old device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
+    /// Whether it is a hospital's device, which sends through a broker.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub brokered: bool,
+}
+
+impl WearableView {
+    /// Whether it tells nothing of itself, and can be told nothing.
+    pub(crate) const fn only_sends(&self) -> bool {
+        self.brokered || self.origin.is_some()
+    }
 }
 
 /// What a wearable told of itself.

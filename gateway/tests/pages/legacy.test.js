@@ -87,7 +87,7 @@ test("its bed has all seven values and the pulse signal, and its past keeps the 
   }), 60_000);
   await isForEverybody(page, "bed");
   const time = `patient=P002&since=${Date.now() - 600_000}&until=${Date.now()}`;
-  await until("it is stored", async () => (await fetched(`/vitals.csv?${time}`)).endsWith(',"insecure link"\n'));
+  await until("it is stored", async () => (await fetched(`/vitals.csv?${time}`)).includes(',"insecure link",'));
   assert.match(await fetched(`/chart.svg?${time}&width=400&height=200`), /TEMP °C \(insecure link\)/);
 });
 

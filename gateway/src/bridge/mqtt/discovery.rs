@@ -7,7 +7,10 @@ use protocol::id::DoctorId;
 use serde_json::{Value, json};
 
 use super::tree::{KEYS, VALID_SECONDS};
-use crate::ward::view::{PatientView, Reading};
+use crate::ward::{
+    event::readable,
+    view::{PatientView, Reading},
+};
 
 const ALARM: &str = "alarm";
 
@@ -110,9 +113,23 @@ fn marked(name: &str, readings: &[Reading]) -> String {
 /// A UCUM unit as people write it.
 fn unit(ucum: &str) -> Option<String> {
     match ucum {
-        "Cel" => Some("°C".into()),
         "[g]" => Some("g".into()),
         _ if ucum == "1" || ucum.starts_with('{') => None,
-        _ => Some(ucum.into()),
+        _ => Some(readable(ucum).into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::vitals::KnownQuantity;
+
+    use super::*;
+
+    #[test]
+    fn no_sensor_has_a_unit_that_only_machines_read() {
+        let mut all = KnownQuantity::ALL.iter().filter_map(|known| unit(known.unit));
+        assert_eq!(all.find(|unit| unit.contains(['[', '{', '*'])), None);
+        assert_eq!(unit(KnownQuantity::SYSTOLIC.unit).unwrap(), "mmHg");
+        assert_eq!(unit(KnownQuantity::ANOMALY_SCORE.unit), None);
     }
 }

@@ -8,7 +8,8 @@ use protocol::{time::Readable, vitals::KnownQuantity};
 use super::{table, vitals::with_quality, wide_table};
 use crate::{
     console::{
-        bed::{Bed, ONLY_TEMPERATURE, Sign, Word},
+        bed::{Bed, ONLY_TEMPERATURE, Sign, Word, pieces},
+        hospital::ABOUT_ANOMALY,
         when,
     },
     ward::{
@@ -19,13 +20,16 @@ use crate::{
 };
 
 /// What a line about a patient has room for.
-const SIGNS: [KnownQuantity; 6] = [
+const SIGNS: [KnownQuantity; 9] = [
     KnownQuantity::HEART_RATE,
     KnownQuantity::PULSE_RATE,
     KnownQuantity::SPO2,
     KnownQuantity::RESPIRATION,
     KnownQuantity::BODY_TEMPERATURE,
     KnownQuantity::SKIN_TEMPERATURE,
+    KnownQuantity::SYSTOLIC,
+    KnownQuantity::DIASTOLIC,
+    KnownQuantity::ANOMALY_SCORE,
 ];
 
 /// The beds: their numbers, and below them in words what needs somebody.
@@ -33,6 +37,9 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
     if patients.is_empty() {
         return "no patient has a computer or a wearable yet; invite one with: gateway pair P001".into();
     }
+    let mut sorted = patients.to_vec();
+    sorted.sort_by_cached_key(|patient| pieces(&patient.id));
+    let patients = sorted.as_slice();
     if is_wide {
         return wide(patients);
     }
@@ -54,7 +61,21 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
     let [heart, oxygen, respiration, temperature] = Sign::ALL.map(Sign::label);
     let head = ["PATIENT", "NAME", "ROOM", heart, oxygen, respiration, temperature, "AGE", "COMPUTER"];
     let below = below(patients);
-    table(head, rows) + &if below.is_empty() { below } else { format!("\n{}\n", below) }
+    let table = if patients.iter().map(bed).any(|bed| bed.has_pressure() || bed.is_of_hospital()) {
+        let rows = rows.zip(patients.iter().map(bed)).map(|(row, bed)| {
+            widened(row, bed.pressure().short(), bed.anomaly().unwrap_or_else(|| "--".into()))
+        });
+        // A hospital's ids differ at their ends, so none is cut.
+        wide_table(widened(head, "BP", "ANOM"), rows)
+    } else {
+        table(head, rows)
+    };
+    table + &if below.is_empty() { below } else { format!("\n{}\n", below) }
+}
+
+fn widened<T>(row: [T; 9], pressure: T, anomaly: T) -> [T; 11] {
+    let [id, name, room, heart, oxygen, respiration, temperature, age, computer] = row;
+    [id, name, room, heart, oxygen, respiration, temperature, pressure, age, anomaly, computer]
 }
 
 /// What needs somebody, and what the marks in the table mean.
@@ -77,6 +98,12 @@ fn below(patients: &[PatientView]) -> String {
     }
     if patients.iter().any(|patient| bed(patient).number(Sign::Heart).is_pulse) {
         lines.push("* is the pulse, where there is no heart rate".into());
+    }
+    if patients.iter().any(|patient| bed(patient).is_of_hospital()) {
+        lines.push(super::behind("ANOM: ", ABOUT_ANOMALY));
+    }
+    if let Some(patient) = patients.iter().find(|patient| bed(patient).wants_name()) {
+        lines.push(format!("To name a bed: gateway patient edit {} --name NAME", patient.id));
     }
     let mut origins: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for patient in patients {

@@ -6,6 +6,7 @@ use protocol::vitals::KnownQuantity;
 use crate::{
     console::{
         bed::{Number, Sign},
+        hospital::{anomaly, pressure},
         when,
     },
     ward::event::{QuantityView, SampleView},
@@ -31,8 +32,16 @@ pub(in crate::cli) fn vitals(samples: &[SampleView], is_first: bool) -> String {
         let simulated = sample.simulated.then(|| "SIMULATED".to_owned());
         let reckoned = sample.time_by_gateway.is_some().then(|| "time by the gateway".to_owned());
         let whys = Sign::ALL.into_iter().zip(&numbers).filter_map(why);
-        let notes: Vec<String> =
-            simulated.into_iter().chain(sample.origin.clone()).chain(reckoned).chain(whys).collect();
+        let pressure = pressure(of).value.map(|both| format!("BP {both}"));
+        let anomaly = anomaly(of).map(|score| format!("anomaly {score}"));
+        let notes: Vec<String> = simulated
+            .into_iter()
+            .chain(sample.origin.clone())
+            .chain(reckoned)
+            .chain(whys)
+            .chain(pressure)
+            .chain(anomaly)
+            .collect();
         row(&time(sample), numbers.each_ref().map(Number::short), &notes.join("; "))
     });
     head.into_iter().chain(rows).collect()
@@ -44,28 +53,34 @@ fn time(sample: &SampleView) -> String {
 
 /// Rows for a spreadsheet: a column for each quantity that has a name, empty where there is no value; the first part has the head.
 pub(crate) fn csv(samples: &[SampleView], is_first: bool) -> String {
-    let mut text = String::new();
-    if is_first {
-        text += "time,device,number,simulated";
-        for KnownQuantity { name, unit, .. } in KnownQuantity::ALL {
-            // A unit that lists its values has commas.
-            text += &if unit.starts_with('{') { format!(",{name}") } else { format!(",{name} ({unit})") };
+    // Newer quantities follow `origin`, so that every column is where scripts know it.
+    let row = |first: &str, origin: &str, cell: &dyn Fn(&KnownQuantity) -> String| {
+        let mut row = first.to_owned();
+        for known in KnownQuantity::ALL {
+            if known.code == KnownQuantity::SYSTOLIC.code {
+                row.extend([",", origin]);
+            }
+            row.extend([",", &cell(known)]);
         }
-        // Last, so that the columns before it are where scripts know them.
-        text += ",origin\n";
-    }
-    for sample in samples {
+        row + "\n"
+    };
+    // A unit that lists its values has commas.
+    let title = |KnownQuantity { name, unit, .. }: &KnownQuantity| {
+        if unit.starts_with('{') { (*name).to_owned() } else { format!("{name} ({unit})") }
+    };
+    let head = is_first.then(|| row("time,device,number,simulated", "origin", &title));
+    let rows = samples.iter().map(|sample| {
         let time = sample.taken().map(when::exactly).unwrap_or_default();
         let simulated = if sample.simulated { "yes" } else { "no" };
-        text += &format!("{time},{},{},{simulated}", sample.device, sample.seq);
-        for known in KnownQuantity::ALL {
+        let origin = sample.origin.as_ref().map_or_else(String::new, |origin| format!("\"{origin}\""));
+        row(&format!("{time},{},{},{simulated}", sample.device, sample.seq), &origin, &|known| {
             let quantity = sample.quantities.iter().find(|quantity| quantity.name == known.name);
-            text.push(',');
-            text += quantity.and_then(QuantityView::measured).map_or("", |measured| &measured.text);
-        }
-        text += &sample.origin.as_ref().map_or_else(|| ",\n".into(), |origin| format!(",\"{origin}\"\n"));
-    }
-    text
+            quantity
+                .and_then(QuantityView::measured)
+                .map_or_else(String::new, |measured| measured.text.clone())
+        })
+    });
+    head.into_iter().chain(rows).collect()
 }
 
 /// Every quantity of a part of a patient's samples, as rows below one head, which the first part brings; `number_width` is kept from part to part.

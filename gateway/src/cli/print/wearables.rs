@@ -7,7 +7,7 @@ use protocol::time::{Readable, UnixMillis};
 use super::{table, wide_table};
 use crate::{
     cli::ask::Called,
-    console::when,
+    console::{bed::pieces, when},
     ward::view::{PatientView, StatusView, UpdateView, WearableView},
 };
 
@@ -22,7 +22,7 @@ pub(in crate::cli) fn wearables(
         return "no wearable is paired; invite one with: gateway pair --wearable P001".into();
     }
     let mut sorted: Vec<&WearableView> = wearables.iter().collect();
-    sorted.sort_by(|a, b| (&a.patient, &a.name, &a.id).cmp(&(&b.patient, &b.name, &b.id)));
+    sorted.sort_by_cached_key(|&worn| (pieces(&worn.patient), &worn.name, &worn.id));
     let table = if is_wide { wide(&sorted, now) } else { short(&sorted, patients) };
     let notes: Vec<String> = sorted.iter().flat_map(|wearable| notes(wearable)).collect();
     let any = |is: fn(&WearableView) -> bool| wearables.iter().any(is);
@@ -49,9 +49,9 @@ fn state(wearable: &WearableView) -> &'static str {
     }
 }
 
-/// In the place of what it has not told: an old device never will.
+/// In the place of what it has not told: one that only sends never will.
 fn untold(wearable: &WearableView) -> String {
-    if wearable.origin.is_some() { "-" } else { "?" }.into()
+    if wearable.only_sends() { "-" } else { "?" }.into()
 }
 
 /// What a nurse asks for.
@@ -68,7 +68,13 @@ fn short(wearables: &[&WearableView], patients: &[PatientView]) -> String {
             last.map_or_else(|| "-".into(), |age| format!("{} ago", Readable(Duration::from_millis(age)))),
         ]
     });
-    table(["NAME", "PATIENT", "STATE", "BATTERY", "LAST DATA"], rows)
+    let head = ["NAME", "PATIENT", "STATE", "BATTERY", "LAST DATA"];
+    // A hospital's ids differ at their ends, so none is cut.
+    if wearables.iter().any(|wearable| wearable.brokered) {
+        wide_table(head, rows)
+    } else {
+        table(head, rows)
+    }
 }
 
 /// What people call it, or the beginning of its UUID.
@@ -102,6 +108,7 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
             match (wearable.suite, wearable.post_quantum) {
                 (Some(suite), Some(true)) => format!("{suite} yes"),
                 (Some(suite), Some(false)) => format!("{suite} NO"),
+                _ if wearable.brokered => "through a broker".into(),
                 _ => wearable.origin.clone().unwrap_or_else(|| "-".into()),
             },
         ]
@@ -242,6 +249,7 @@ mod tests {
             copied: true,
             has_no_time: true,
             takes_clock: true,
+            brokered: false,
             origin: None,
         };
         let now = when::parsed("2026-11-21T23:00:00Z").unwrap();

@@ -147,6 +147,10 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
         // It means the same wherever somebody is: who runs to the next screen because of a fire must not have warned one.
         'e' | '2' => write(state, true, None),
         'n' => state.over(Screen::Menu(Menu::New)),
+        'i' if let Some(patient) = state.chosen().filter(|patient| state.bed(patient, now).wants_name()) => {
+            let form = steps::edit(state, &patient.id);
+            state.over(form);
+        }
         'g' => legacy::open(state, now),
         '/' => {
             let pick = steps::pick(state, Purpose::Find);

@@ -19,6 +19,7 @@ use super::{
 use crate::{
     console::{
         bed::{Bed, ONLY_TEMPERATURE, Sign, Word},
+        hospital::ABOUT_ANOMALY,
         screen,
         state::State,
         when,
@@ -27,7 +28,7 @@ use crate::{
     ward::{
         event::rfc3339,
         news2::Part,
-        view::{News2View, PatientView},
+        view::{News2View, PatientView, WearableView},
     },
 };
 
@@ -52,7 +53,12 @@ pub(super) fn draw(
     let bed = state.bed(view, now);
     let spare = area.height.saturating_sub(20);
     let height = if spare >= 10 { 2 } else { 1 };
-    let (ecg, pulse) = if area.height < 16 { (0, 0) } else { (4 + spare / 4, 2 + spare / 6) };
+    let further = further(&bed, area.width.into());
+    let more = u16::try_from(further.len()).unwrap_or(u16::MAX).min(area.height.saturating_sub(NUMBERS));
+    let worn = || state.wearables_of(patient);
+    let has_no_signals = worn().next().is_some() && worn().all(|wearable| wearable.brokered);
+    let (ecg, pulse) =
+        if area.height < 16 || has_no_signals { (0, 0) } else { (4 + spare / 4, 2 + spare / 6) };
     // Lines that the past does not need are the signal's.
     let lines = u16::try_from(past_signs(state, patient, span).len()).unwrap_or(4) * height;
     let ecg = if ecg > 0 { ecg + 4 * height - lines } else { 0 };
@@ -60,13 +66,15 @@ pub(super) fn draw(
     let mut known = details(state, view, now, usize::from(width));
     // How to reach somebody matters more than the last of the four lines of the past.
     let needed = u16::try_from(known.len()).unwrap_or(u16::MAX).min(4) + HAPPENED;
-    let left = area.height.saturating_sub(NUMBERS + ecg + pulse + 1 + lines);
+    let left = area.height.saturating_sub(NUMBERS + more + ecg + pulse + 1 + lines);
     let is_tight = !state.is_wide && needed > left;
     let trend = 1 + if is_tight { lines.min(3) } else { lines };
     let ecg = if is_tight && needed > left + 1 { ecg.saturating_sub(1) } else { ecg };
-    let [words, numbers, ecg, pulse, trend, rest] = Layout::vertical([
+    let trend = trend.min(area.height.saturating_sub(NUMBERS + more + ecg + pulse));
+    let [words, numbers, more, ecg, pulse, trend, rest] = Layout::vertical([
         Constraint::Length(1),
         Constraint::Length(NUMBERS - 1),
+        Constraint::Length(more),
         Constraint::Length(ecg),
         Constraint::Length(pulse),
         Constraint::Length(trend),
@@ -75,6 +83,7 @@ pub(super) fn draw(
     .areas(area);
     draw_words(frame, words, &bed, palette, now);
     draw_numbers(frame, numbers, &bed, palette);
+    frame.render_widget(Paragraph::new(further), more);
     draw_signals(frame, [ecg, pulse], state, &bed, palette);
     let length = u64::try_from(span.length().as_millis()).unwrap_or(u64::MAX);
     let begin = rfc3339(UnixMillis(now.wall.0.saturating_sub(length)));
@@ -100,6 +109,26 @@ pub(super) fn draw(
     }
 }
 
+/// The values that have no large number, none parted from its name or unit; then the anomaly score.
+fn further(bed: &Bed<'_>, width: usize) -> Vec<Line<'static>> {
+    let mut lines: Vec<Line<'_>> = Vec::new();
+    for value in bed.further() {
+        let value = Span::raw(format!("  {value} "));
+        match lines.last_mut().filter(|line| line.width() + value.width() <= width) {
+            Some(line) => line.push_span(value),
+            None => lines.push(value.into()),
+        }
+    }
+    if bed.is_of_hospital() {
+        let score = bed.anomaly().map_or_else(
+            || "no score: it needs all eleven values".into(),
+            |score| format!("{score}: {ABOUT_ANOMALY}"),
+        );
+        lines.extend(said("anomaly", &score, width));
+    }
+    lines
+}
+
 /// ECG and pulse; an old device has their place, or half of it beside another wearable.
 fn draw_signals(
     frame: &mut Frame<'_>,
@@ -110,7 +139,7 @@ fn draw_signals(
 ) {
     let mut width = ecg.width;
     if let Some(old) = state.old_device() {
-        let is_alone = state.wearables_of(&bed.patient.id).all(|wearable| wearable.origin.is_some());
+        let is_alone = state.wearables_of(&bed.patient.id).all(WearableView::only_sends);
         width = if is_alone { 0 } else { width / 2 };
         let area = Rect::new(ecg.x + width, ecg.y, ecg.width - width, ecg.height + pulse.height);
         legacy::sent(frame, area, state, (bed, old), palette);
@@ -131,6 +160,7 @@ fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palette
             format!("only TEMP; {origin}")
         }
         Some(_) => sentence::begin(ONLY_TEMPERATURE) + ".",
+        None if words.is_empty() && bed.wants_name() => "No name yet: press i.".into(),
         None => words,
     };
     frame.render_widget(

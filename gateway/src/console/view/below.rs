@@ -15,7 +15,7 @@ use ratatui::{
 use super::{
     bed::equipment,
     chart,
-    fit::{Row, cut, pad, shorten},
+    fit::{Row, called, cut, pad, shorten},
     palette::{Palette, strong},
 };
 use crate::{
@@ -114,7 +114,7 @@ fn draw_chosen(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palett
     const OPENS: &str = " Enter opens ";
     // The line around it, and what follows the name.
     let room = usize::from(area.width).saturating_sub(OPENS.len() + 16);
-    let title = format!("{}, last hour", cut(state.names.get(&patient.id), room));
+    let title = format!("{}, last hour", called(state.names.get(&patient.id), room));
     let block = titled(&title, palette).title(Line::from(OPENS).right_aligned());
     let inner = block.inner(area);
     frame.render_widget(block, area);
@@ -275,7 +275,7 @@ fn short(name: &str, id: &str, width: usize) -> String {
         Some((bare, _)) if columns(name) > width => {
             format!("{} {id}", cut(bare, width.saturating_sub(id.len() + 1)))
         }
-        _ => cut(name, width),
+        _ => called(name, width),
     }
 }
 

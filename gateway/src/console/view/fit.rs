@@ -25,6 +25,21 @@ pub(super) fn cut(text: &str, width: usize) -> String {
     fitting(cells, width.saturating_sub(1)).concat() + mark
 }
 
+/// A name, cut. An id in its place keeps the numbers that tell it from others: `hospital_2_patient_12` becomes `h_2_p_12`.
+pub(super) fn called(name: &str, width: usize) -> String {
+    if columns(name) <= width
+        || name.contains(' ')
+        || !name.contains('_')
+        || !name.ends_with(char::is_numeric)
+    {
+        return cut(name, width);
+    }
+    let words = name
+        .split('_')
+        .map(|word| word.get(..1).filter(|_| !word.contains(char::is_numeric)).unwrap_or(word));
+    ends(&words.collect::<Vec<_>>().join("_"), width)
+}
+
 /// Both ends of a text, with a mark where it was cut: `Intensive 12` and `Intensive 13` part at the end, `3 window` and `4 window` before.
 pub(super) fn ends(text: &str, width: usize) -> String {
     let text = harmless(text);

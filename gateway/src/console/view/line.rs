@@ -10,7 +10,7 @@ use ratatui::{
 };
 
 use super::{
-    fit::{cut, ends},
+    fit::{called, cut, ends},
     palette::{Palette, mark, strong},
 };
 use crate::{
@@ -68,7 +68,7 @@ fn elsewhere(state: &State, shown: Option<&AlarmView>) -> String {
         state.calls.untaken().next().filter(|alarm| Some(alarm.priority) > shown.map(|shown| shown.priority));
     worse.map_or_else(String::new, |alarm| {
         let (room, name) = state.whereto(alarm);
-        format!(" {} {} (Tab) ", mark(alarm.priority), cut(&room.unwrap_or(name), WHO))
+        format!(" {} {} (Tab) ", mark(alarm.priority), called(&room.unwrap_or(name), WHO))
     })
 }
 
@@ -105,8 +105,8 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
         _ if columns(&who) <= left => who,
         // Two letters of a name tell nobody anything.
         Some(room) if columns(&room) + 5 > left => ends(&room, left),
-        Some(room) => format!("{room}, {}", cut(&name, left - columns(&room) - 2)),
-        None => cut(&name, left),
+        Some(room) => format!("{room}, {}", called(&name, left - columns(&room) - 2)),
+        None => called(&name, left),
     };
     cut(&format!("{before}{who}{what}"), width)
 }

@@ -1,5 +1,6 @@
 //! Screens as text: what must be readable on them, whatever their size.
 
+mod hospital;
 mod legacy;
 
 use protocol::reading::Reason;

@@ -14,7 +14,7 @@ use ratatui::{
 
 use super::{
     chart,
-    fit::{cut, ends, pad},
+    fit::{called, cut, ends, pad},
     palette::{Palette, mark, marked, strong},
 };
 use crate::{
@@ -39,6 +39,10 @@ const NEEDS: &str = "WHAT NEEDS YOU";
 /// Columns that words have before names and rooms do: `NO HEARTBEAT; battery 9 %`; up to the second number if some bed needs them for
 /// what is most urgent there.
 const WORDS: (usize, usize) = (26, 34);
+/// Columns of a blood pressure, with its mark.
+const PRESSURE: usize = 8;
+/// Columns that words and names keep beside blood pressure and anomaly score: `TEMP 39.5 > 38.5 +1`, `patient_12`.
+const BESIDE: (usize, usize) = (20, 10);
 
 /// Which columns there are, and how wide.
 struct Columns {
@@ -49,16 +53,19 @@ struct Columns {
     has_trend: bool,
     /// Whether somebody observes what the early warning score needs.
     has_score: bool,
+    has_pressure: bool,
+    has_anomaly: bool,
     /// Whether simulated numbers stand beside real ones.
     is_mixed: bool,
-    /// Whether somebody wears an old device.
-    has_old: bool,
+    /// Whether values come over an insecure link.
+    has_insecure: bool,
 }
 
 impl Columns {
     /// `name`: how wide the widest is.
     fn new(width: u16, state: &State, name: usize) -> Self {
         let is_narrow = width < 60;
+        let beds = || state.patients.iter().map(|patient| Bed::new(patient, Duration::ZERO));
         let mut found = Self {
             name: 0,
             room: 0,
@@ -66,19 +73,30 @@ impl Columns {
             has_age: !is_narrow,
             has_trend: state.is_wide,
             has_score: !is_narrow && state.patients.iter().any(|patient| patient.news2.is_some()),
+            has_pressure: false,
+            has_anomaly: false,
             is_mixed: state.is_partly_simulated(),
-            has_old: !is_narrow && state.wearables.iter().any(|wearable| wearable.origin.is_some()),
+            has_insecure: !is_narrow
+                && (state.wearables.iter().any(|wearable| wearable.origin.is_some())
+                    || beds().any(|bed| bed.origin().is_some())),
         };
+        let has_rooms = state.patients.iter().any(|patient| patient.room.is_some());
+        let free = usize::from(width).saturating_sub(BESIDE.0 + BESIDE.1 + if has_rooms { 5 } else { 0 });
+        found.has_pressure =
+            !is_narrow && found.used() + PRESSURE <= free && beds().any(|bed| bed.has_pressure());
+        found.has_anomaly =
+            !is_narrow && found.used() + SIGN <= free && beds().any(|bed| bed.is_of_hospital());
+        let least = if found.has_pressure || found.has_anomaly { BESIDE } else { (WORDS.0, 9) };
         // How long something has been so must move no column.
         let first = state.patients.iter().filter_map(|patient| patient.needs.first());
-        let words = first.map(|need| columns(&need.text)).max().unwrap_or_default().clamp(WORDS.0, WORDS.1);
-        let words = if found.has_old { words.max(NEEDS.len() + INSECURE.len()) } else { words };
+        let words = first.map(|need| columns(&need.text)).max().unwrap_or_default().clamp(least.0, WORDS.1);
+        let words = if found.has_insecure { words.max(NEEDS.len() + INSECURE.len()) } else { words };
         let left = usize::from(width).saturating_sub(found.used() + words);
         let rooms = state.patients.iter().filter_map(|patient| patient.room.as_deref());
         let room = rooms.map(columns).max().filter(|_| !is_narrow);
         found.room = room.map_or(0, |room| room.clamp(4, (left / 3).max(4)));
         let room = if found.room > 0 { found.room + 1 } else { 0 };
-        found.name = name.clamp(7, left.saturating_sub(room).max(9));
+        found.name = name.clamp(7, left.saturating_sub(room).max(least.1));
         found
     }
 
@@ -88,13 +106,15 @@ impl Columns {
         let age = if self.has_age { 5 } else { 0 };
         let trend = if self.has_trend { TREND + 10 } else { 0 };
         let score = if self.has_score { SIGN } else { 0 };
-        5 + self.name + 1 + room + self.signs.len() * SIGN + score + age + trend
+        let pressure = if self.has_pressure { PRESSURE } else { 0 };
+        let anomaly = if self.has_anomaly { SIGN } else { 0 };
+        5 + self.name + 1 + room + self.signs.len() * SIGN + pressure + score + age + anomaly + trend
     }
 }
 
 /// What stands for each bed: its name, cut where it is long; where two would look the same, with the id.
 fn labels(beds: &[&PatientView], width: usize) -> Vec<String> {
-    let shown: Vec<String> = beds.iter().map(|patient| cut(&names::bare(patient), width)).collect();
+    let shown: Vec<String> = beds.iter().map(|patient| called(&names::bare(patient), width)).collect();
     let mut count: HashMap<String, usize> = HashMap::new();
     for name in &shown {
         *count.entry(name.to_lowercase()).or_default() += 1;
@@ -175,21 +195,27 @@ fn title(columns: &Columns, has_pulse: bool, width: u16) -> Line<'static> {
     for sign in columns.signs {
         said += &format!("{:>width$} ", sign.label(), width = SIGN - 1);
     }
+    if columns.has_pressure {
+        said += "     BP ";
+    }
     if columns.has_score {
         said += "NEWS ";
     }
     if columns.has_age {
         said += " AGE ";
     }
+    if columns.has_anomaly {
+        said += "ANOM ";
+    }
     if columns.has_trend {
         said += &format!("{} BATTERY  ", pad("HR, LAST HOUR", TREND));
     }
     said += NEEDS;
     let room = usize::from(width).saturating_sub(said.len());
-    let ways: &[&str] = match (has_pulse, columns.has_old) {
+    let ways: &[&str] = match (has_pulse, columns.has_insecure) {
         (true, true) => &["  * pulse  ~ insecure link", " *pulse ~insecure", PULSE],
         (true, false) => &[PULSE],
-        (false, true) => &[INSECURE],
+        (false, true) => &[INSECURE, " ~insecure"],
         (false, false) => &[],
     };
     let explained = ways.iter().find(|way| way.len() <= room).unwrap_or(&"");
@@ -233,12 +259,18 @@ fn line(
     for sign in columns.signs {
         rest += &format!("{:>width$}", bed.number(*sign).short(), width = SIGN);
     }
+    if columns.has_pressure {
+        rest += &format!("{:>PRESSURE$}", bed.pressure().short());
+    }
     if columns.has_score {
         let score = bed.patient.news2.as_ref().map_or_else(|| "-- ".into(), |score| score.short());
         rest += &format!("{score:>width$}", width = SIGN);
     }
     if columns.has_age {
         rest += &format!("{:>4} ", bed.age().map_or_else(String::new, short));
+    }
+    if columns.has_anomaly {
+        rest += &format!("{:>4} ", bed.anomaly().as_deref().unwrap_or("--"));
     }
     if columns.has_trend {
         let trend = state.trends.get(&bed.patient.id, screen::Span::Hour);
@@ -253,6 +285,8 @@ fn line(
     let (mut words, mut style) = (bed.words(now.wall), style);
     if words.is_empty() {
         (words, style) = (bed.gaps(), palette.faint());
+        let nameless = if is_chosen { "no name yet: press i" } else { "no name yet" };
+        words.extend(bed.wants_name().then(|| Word::new(nameless, None)));
     }
     let room = usize::from(width).saturating_sub(used);
     // What stands behind the words never hides what needs somebody.
