@@ -162,7 +162,7 @@ pub(crate) async fn page(
         let notes = person.and_then(|person| person.details.notes);
         beds.push(Bed { patient, notes, observed, since: since.max(admitted), trend, alarms, unread });
     }
-    beds.sort_by_cached_key(|bed| place(&bed.patient));
+    beds.sort_by_cached_key(|bed| (place(&bed.patient), console::bed::pieces(&bed.patient.id)));
     let says = Says { german };
     let clinic = ward.clinic().name.unwrap_or_else(|| ward.identity().doctor.to_string());
     let time = format!("{} – {}", when::clock(since), when::exactly(&crate::ward::event::rfc3339(until)));
@@ -231,8 +231,9 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
     html! {
         section {
             h2 { (patient.name.as_deref().unwrap_or(&patient.id)) @if let Some(room) = &patient.room { ", " (says.t("room").replace("{room}", room)) } }
+            @if now.wants_name() { p { (says.t("nameless")) } }
             @if let Some(origin) = now.origin() {
-                p { (says.t("old.device")) ": " (says.origin(origin)) ". " @if now.has_only_temperature() { (says.t("only_temperature")) } }
+                p { (says.t(if now.is_of_hospital() { "device" } else { "old.device" })) ": " (says.origin(origin)) ". " @if now.has_only_temperature() { (says.t("only_temperature")) } }
             }
             @if let Some(score) = &patient.news2 {
                 p { "NEWS2 " (score.short().trim_end()) ": " (says.t(&format!("risk.{}", score.shown_risk))) }
@@ -240,6 +241,8 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
             @for need in &patient.needs {
                 p class="urgent" { (says.alarm(need)) @if need.state == State::Latched { " (" (says.t("over")) ")" } }
             }
+            @if let Some(both) = now.pressure().value { p { (says.t("observe.pressure")) " " (both) " mmHg" } }
+            @if let Some(score) = now.anomaly() { p { (says.t("anomaly")) " " (score) ". " (says.t("anomaly.about")) } }
             @if let Some(back) = &patient.standby_until { p { (says.t("away_until").replace("{time}", &when::moment_of(back, until))) } }
             @if let Some(notes) = notes { p { (says.t("notes")) ": " (notes) } }
             @if !observed.is_empty() { p { (says.t("observed")) ": " (observed.iter().map(|part| says.part(part, until)).collect::<Vec<_>>().join("; ")) } }

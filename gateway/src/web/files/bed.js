@@ -1,6 +1,6 @@
 // What a bed's numbers are now, for whoever draws them.
 
-import { now } from "./live.js";
+import { now, wearables } from "./live.js";
 import { duration, isKnown, moment, t } from "./words.js";
 
 /** @import { Alarm, Patient, Priority, Reading } from "./types.js" */
@@ -54,11 +54,21 @@ export const whence = (origin) => (origin ? ` (${link(origin)})` : "");
 /** The insecure link over which some of a bed's values came; "replayed" goes first. @param {Patient} bed */
 export const originOf = (bed) => link(current(bed).flatMap(({ origin }) => origin ?? []).sort().at(-1));
 
+/** Whether a hospital's device sends for it: each of its samples has a score, or says that it has none. @param {Patient} bed */
+export const isOfHospital = ({ readings }) => readings.some(({ quantity }) => quantity.name === "anomaly score");
+
 /** Whether all that came is of old devices, which measure no other vital sign. @param {Patient} bed */
-export const hasOnlyTemperature = ({ readings }) => readings.length > 0 && readings.every(({ origin }) => origin);
+export const hasOnlyTemperature = (bed) => bed.readings.length > 0 && bed.readings.every(({ origin }) => origin) && !isOfHospital(bed);
 
 /** The wearable that has a bed's ECG and pulse. @param {Patient | undefined} bed */
-export const heartDevice = (bed) => bed?.readings.find(({ quantity, origin }) => !origin && /heart|pulse/.test(quantity.name))?.device;
+export const heartDevice = (bed) => bed?.readings.find(({ quantity, origin, device }) =>
+  !origin && /heart|pulse/.test(quantity.name) && !wearables.some(({ id, brokered }) => brokered && id === device))?.device;
+
+/** Whether a patient has only a hospital's devices, which send no signals. @param {string} id */
+export function hasNoSignals(id) {
+  const worn = wearables.filter(({ patient }) => patient === id);
+  return worn.length > 0 && worn.every(({ brokered }) => brokered);
+}
 
 /** How old the oldest number is that is shown, or the last that there was. @param {Patient} bed @returns {number | null} */
 export function oldest(bed) {
@@ -77,6 +87,9 @@ export function reason(given) {
   return given ? word(`reason.${given}`, given) : "";
 }
 
+/** UCUM units as people write them. */
+const UNITS = new Map([["Cel", "°C"], ["[g]", "g"], ["mm[Hg]", "mmHg"], ["10*3/uL", "× 10⁹/L"]]);
+
 /** A value as people read it. @param {Reading} reading */
 export function worth({ quantity: { text, unit, reason: why }, origin }) {
   if (!text) return reason(why);
@@ -85,7 +98,7 @@ export function worth({ quantity: { text, unit, reason: why }, origin }) {
   // Such as {0:still,1:moving}.
   const named = unit.match(/^\{(.+:.+)\}$/)?.[1]?.split(",").find((one) => one.startsWith(`${text}:`));
   if (named) return word(`quantity.${named.split(":")[1]}`, named.split(":")[1] ?? text);
-  return `${text} ${unit === "Cel" ? "°C" : unit === "[g]" ? "g" : /^(1|\{.*\})$/.test(unit) ? "" : unit}`.trim();
+  return `${text} ${/^(1|\{.*\})$/.test(unit) ? "" : UNITS.get(unit) ?? unit}`.trim();
 }
 
 /** What is measured. @param {string} name */

@@ -1,11 +1,12 @@
 // A bed: large numbers, signals as they come, how it went, and all that is known of the patient.
 
 import { ask } from "./api.js";
-import { current, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, sign as signName, SIGNS, toldOf, whence, withWhom, worth } from "./bed.js";
+import { current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, sign as signName, SIGNS, toldOf, whence, withWhom, worth } from "./bed.js";
 import { chart, table } from "./chart.js";
 import { may, needsList } from "./alarms.js";
 import { attempt, request, show } from "./dialog.js";
 import { fill, h, refill, say } from "./dom.js";
+import { anomaly, naming, pressure, wantsName } from "./hospital.js";
 import { pulseSignal } from "./legacy.js";
 import * as live from "./live.js";
 import { write } from "./messages.js";
@@ -67,8 +68,10 @@ export function bedPage(main, id) {
   const [signal, caption, only] = [h("canvas", { class: "signals", role: "img", "aria-label": t("pulse_signal") }), h("figcaption", { class: "quiet" }), h("p", {}, t("only_temperature"))];
   const [figure, showSignal] = [h("figure", {}, caption, signal), pulseSignal(signal)];
   const [score, limits, alarms, person, values] = ["news2", "limits", "alarms", "person", "values"].map((part) => h("section", { class: "card", "aria-label": t(part) }));
+  const [both, unusual, nameless] = [h("span"), h("p", { class: "anomaly" }), naming(id)];
+  const blood = h("div", { class: "pressure" }, h("dt", {}, `${t("pressure.short")} mmHg`), h("dd", {}, both));
   const trend = chart(id);
-  fill(main, h("div", { class: "title" }, name, place), only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element)), canvas, figure, trend.element,
+  fill(main, h("div", { class: "title" }, name, nameless, place), only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), unusual, canvas, figure, trend.element,
     h("div", { class: "cards" }, score ?? null, limits ?? null, alarms ?? null, person ?? null, values ?? null));
   /** @type {{device: string, end: () => void} | null} */
   let shown = null;
@@ -88,7 +91,7 @@ export function bedPage(main, id) {
     const origin = bed && originOf(bed);
     figure.hidden = !showSignal(bed);
     say(caption, [t("pulse_signal"), origin].filter(Boolean).join(" · "));
-    canvas.hidden = !figure.hidden && !heartDevice(bed);
+    canvas.hidden = hasNoSignals(id) || (!figure.hidden && !heartDevice(bed));
     only.hidden = !(bed && origin && hasOnlyTemperature(bed));
   };
 
@@ -119,6 +122,9 @@ export function bedPage(main, id) {
     }
     if (bed) showValues(bed);
     showOld(bed);
+    say(both, pressure(bed));
+    say(unusual, `${anomaly(bed)} · ${t("anomaly.about")}`);
+    [blood.hidden, unusual.hidden, nameless.hidden] = [!pressure(bed), !anomaly(bed), !wantsName(bed)];
     const device = heartDevice(bed);
     if (device !== shown?.device) {
       shown?.end();

@@ -50,7 +50,7 @@ export function pulseSignal(canvas) {
   /** @type {{key: string, end: () => void} | undefined} */
   let shown;
   return (/** @type {import("./types.js").Patient | undefined} */ bed) => {
-    const id = bed?.readings.find(({ origin }) => origin)?.device;
+    const id = bed?.readings.find(({ origin, device }) => origin && live.wearables.some((worn) => worn.origin && worn.id === device))?.device;
     const device = bed && live.wearables.find((worn) => (id ? worn.id === id : worn.origin && worn.patient === bed.id));
     // One that has connected anew is asked anew.
     const key = device && `${device.id} ${device.since}`;

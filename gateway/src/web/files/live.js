@@ -88,7 +88,8 @@ function said(uptime) {
   return now() - (ahead - way.ahead);
 }
 
-const compare = new Intl.Collator(undefined, { numeric: true }).compare;
+/** As people sort: 2 comes before 10. */
+export const compare = new Intl.Collator(undefined, { numeric: true }).compare;
 
 /** Beds stand by room, name and id, and nothing that happens moves one. @param {any[]} beds @param {number} told */
 function place(beds, told) {

@@ -79,6 +79,7 @@ export function people(main) {
   async function draw() {
     /** @type {Person[]} */
     const all = await ask("people", {});
+    all.sort((a, b) => live.compare(a.id, b.id));
     fill(list, table([t("name"), t("person.room"), t("person.phone"), t("computer"), t("part.devices"), ""], all.map((person) => [
       [h("a", { href: `/bed/${encodeURIComponent(person.id)}` }, person.name ?? person.id), h("small", {}, person.id)], person.room ?? "", person.phone ?? "",
       person.has_computer ? t(live.patients.get(person.id)?.connected ? "computer.on" : "computer.off") : t("computer.none"), person.wearables.join(", "),

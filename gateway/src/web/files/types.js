@@ -84,6 +84,7 @@
  * @property {string | null} since
  * @property {boolean} overdue
  * @property {string} [origin] only of an old device
+ * @property {boolean} [brokered] a hospital's device
  * @property {{sample_ms: number, upload_ms: number, battery: number | null, charging: boolean | null, waiting: number, lost: number, firmware: string, firmware_version: number, hardware: string} | null} status
  */
 

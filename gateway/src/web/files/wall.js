@@ -1,7 +1,8 @@
 // The wall: a tile for each bed, always in the same place.
 
-import { hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, rank, score, SIGNS } from "./bed.js";
+import { hasNoSignals, hasOnlyTemperature, heartDevice, isOfHospital, needs, number, oldest, originOf, rank, score, SIGNS } from "./bed.js";
 import { fill, h, say } from "./dom.js";
+import { anomaly, naming, pressure, wantsName } from "./hospital.js";
 import { pulseSignal, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
 import { sweep } from "./waves.js";
@@ -78,8 +79,11 @@ function tile(id) {
   const [signal, origin] = [h("canvas", { "aria-hidden": "true" }), h("p", { class: "origin" })];
   const showSignal = pulseSignal(signal);
   const waves = h("button", { class: "waves", type: "button", "aria-pressed": "false", onclick: toggle }, t("waves"));
+  const [both, unusual, nameless] = [h("b"), h("span", { class: "anomaly", title: t("anomaly.about") }), naming(id)];
+  const blood = h("span", {}, t("pressure.short"), " ", both);
+  const further = h("p", { class: "further" }, blood, unusual);
   const element = h("li", { class: "bed" },
-    h("h2", {}, name, room, points, age), h("dl", {}, numbers.map((number) => number.element)), canvas, signal, origin, need, waves);
+    h("h2", {}, name, room, points, age), h("dl", {}, numbers.map((number) => number.element)), further, canvas, signal, origin, need, nameless, waves);
   /** @type {{device: string, end: () => void} | null} */
   let shown = null;
 
@@ -92,7 +96,19 @@ function tile(id) {
   }
 
   /** @param {Patient} bed */
+  function drawHospital(bed) {
+    say(both, pressure(bed));
+    say(unusual, anomaly(bed));
+    blood.hidden = !both.textContent;
+    further.hidden = blood.hidden && !unusual.textContent;
+    waves.hidden = hasNoSignals(id);
+    // It stands where alarms are read, and gives way to them.
+    nameless.hidden = !wantsName(bed) || needs(bed).length > 0;
+  }
+
+  /** @param {Patient} bed */
   function draw(bed) {
+    drawHospital(bed);
     say(name, live.nameOf(bed.id));
     say(room, bed.room ?? "");
     say(points, score(bed));
@@ -114,7 +130,7 @@ function tile(id) {
     say(age, old === null ? "" : duration(old));
     signal.hidden = !showSignal(chosen().includes(id) ? bed : undefined);
     const link = originOf(bed);
-    say(origin, link && [hasOnlyTemperature(bed) ? t("only_temperature.short") : "TEMP", !signal.hidden && t("pulse_signal"), link].filter(Boolean).join(" · "));
+    say(origin, link && [hasOnlyTemperature(bed) ? t("only_temperature.short") : !isOfHospital(bed) && "TEMP", !signal.hidden && t("pulse_signal"), link].filter(Boolean).join(" · "));
     const device = chosen().includes(id) ? heartDevice(bed) : undefined;
     waves.setAttribute("aria-pressed", String(chosen().includes(id)));
     canvas.hidden = device === undefined;

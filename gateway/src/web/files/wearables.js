@@ -25,12 +25,13 @@ export function devices(main) {
     const now = JSON.stringify(live.wearables.map((device) => [device.id, device.connected, device.status?.battery, device.patient, device.status?.sample_ms, device.status?.upload_ms, device.status?.waiting, device.status?.firmware_version, live.nameOf(device.patient)]));
     if (now === drawn) return;
     drawn = now;
-    fill(list, table([t("name"), t("patient"), t("state"), t("battery"), t("measures"), t("waits"), t("firmware"), ""], live.wearables.map((device) => {
+    const sorted = [...live.wearables].sort((a, b) => live.compare(a.patient, b.patient));
+    fill(list, table([t("name"), t("patient"), t("state"), t("battery"), t("measures"), t("waits"), t("firmware"), ""], sorted.map((device) => {
       const { status, name, id, origin } = device;
       const seconds = (/** @type {number | undefined} */ ms) => (ms === undefined ? "--" : `${ms / 1000} s`);
       const first = [(name ?? id) + whence(origin), h("a", { href: `/bed/${device.patient}` }, live.nameOf(device.patient)), device.connected ? t("on") : t("off_since", { time: moment(device.since) })];
-      // An old device tells nothing of itself, and can be told nothing.
-      if (origin) return [...first, null, null, null, null, may("pair") && h("button", { onclick: () => revoke(device, "old.take") }, t("old.take"))];
+      // An old device or a hospital's tells nothing of itself, and can be told nothing.
+      if (origin || device.brokered) return [...first, null, null, null, null, may("pair") && h("button", { onclick: () => revoke(device, "old.take") }, t("old.take"))];
       return [...first, typeof status?.battery === "number" ? `${status.battery} %` : "--", `${seconds(status?.sample_ms)} / ${seconds(status?.upload_ms)}`, status?.waiting ?? "--", status ? `${status.firmware} ${status.firmware_version}` : "--",
         h("div", { class: "buttons" }, may("equip") && h("button", { onclick: () => set(device) }, t("intervals")), may("pair") && h("button", { onclick: () => revoke(device, "revoke") }, t("revoke")))];
     })));

@@ -1,0 +1,73 @@
+// A hospital's devices on the pages, through a real broker. What they send is SIMULATED, and plain: Node.js has no Ascon.
+import { AxeBuilder } from "@axe-core/playwright";
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { createServer } from "node:net";
+import { join } from "node:path";
+import { test } from "node:test";
+import { browser, look, pictures, until, Ward } from "./support.js";
+
+const env = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` };
+const skip = ["mosquitto", "mosquitto_pub"].some((name) => spawnSync(name, ["--help"], { env }).error) && "SKIP: apt-get install mosquitto mosquitto-clients";
+const WELL = { heart_rate: 72, spo2: 98, bp_systolic: 120.6, bp_diastolic: 78, respiratory_rate: 16, etco2: 38, fio2: 21, temperature: 36.8, wbc_count: 7.2, lactate: 1.1, blood_glucose: 95, simulated: true };
+
+async function freePort() {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address();
+  await once(server.close(), "close");
+  return String(port);
+}
+
+function send(port, patient, vitals) {
+  const envelope = JSON.stringify({ device_id: `h1_${patient}`, encrypted: false, vitals });
+  spawnSync("mosquitto_pub", ["-h", "127.0.0.1", "-p", port, "-t", `hospital/h1/ward/w1/patient/${patient}`, "-m", envelope], { timeout: 5_000 });
+}
+
+async function isForEverybody(page, name) {
+  const { violations } = await new AxeBuilder({ page }).analyze();
+  assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), [], name);
+  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is too wide`);
+  await page.screenshot({ path: join(pictures, `hospital-${name}.png`), fullPage: true });
+}
+
+test("a hospital's beds show pressure and score while they are current, are named on the wall, and offer nothing that their devices cannot do", { skip }, async (t) => {
+  const [ward, port, opened, troubles] = [new Ward(), await freePort(), await browser(), []];
+  const broker = spawn("mosquitto", ["-p", port], { env, stdio: "ignore" });
+  const sending = setInterval(() => [send(port, "patient_10", { ...WELL, lactate: null }), send(port, "patient_2", WELL)], 500);
+  t.after(() => Promise.all([clearInterval(sending), broker.kill(), opened.close(), ward.close()]));
+  const settings = join(ward.home, "gateway.toml");
+  writeFileSync(settings, `[[mqtt]]\nbroker = "mqtt://127.0.0.1:${port}"\nallow_plain = true\nsubscribe = "hospital/+/ward/+/patient/+"\n`);
+  await ward.begin([], "127.0.0.1:0", ["--config", settings, "--profile", "development"]);
+  ward.ask("keys", "provision", "h1_patient_2", "h1_patient_10", "--json");
+  const page = await look(opened, { viewport: { width: 390, height: 800 } }, troubles);
+  page.on("websocket", () => troubles.push("signals were asked for"));
+  await page.goto(JSON.parse(ward.ask("web", "--json")).link);
+  const shows = (text) => until(`the page shows ${text}`, async () => text.test(await page.locator("main").innerText()), 40_000);
+  const visit = (path) => page.goto(new URL(path, page.url()).href);
+
+  await shows(/patient_2.*BP 121\/78\s+Anomaly [01]\.\d\d\s+insecure link.*patient_10.*Anomaly --/s);
+  await page.locator(".waves").first().waitFor({ state: "hidden" });
+  await isForEverybody(page, "wall");
+  await page.getByRole("button", { name: "No name yet" }).first().click();
+  await page.getByLabel("Name").fill("Patient A");
+  await page.getByRole("button", { name: "OK" }).click();
+  await shows(/Patient A/);
+  assert.equal(await page.getByRole("button", { name: "No name yet" }).count(), 1);
+
+  await visit("/devices");
+  await shows(/h1_patient_2.*h1_patient_10/s);
+  assert.deepEqual(await page.locator("td button").allInnerTexts(), ["Take back", "Take back"]);
+  await visit("/handover?hours=1&german=true");
+  await shows(/Noch ohne Namen\s+Gerät: unsichere Verbindung\.\s+Blutdruck 121\/78 mmHg.*Ersetzt nie NEWS2.*SYS mmHg/s);
+
+  await visit("/bed/patient_2");
+  await shows(/121\/78.*never replaces NEWS2 or an alarm.*38 mmHg.*7\.2 × 10⁹\/L/s);
+  assert.equal(await page.locator("canvas:visible").count(), 0);
+  await isForEverybody(page, "bed");
+  clearInterval(sending);
+  await shows(/BP mmHg\s+--\s+Anomaly --/);
+  assert.deepEqual(troubles, []);
+});
