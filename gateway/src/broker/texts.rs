@@ -104,6 +104,9 @@ user = "gateway"
 password_file = "gateway.password"
 subscribe = "{ALL_TOPICS}"
 keys = "device_keys.json"
+
+[metrics]
+listen = "127.0.0.1:8000"
 "#
     )
 }

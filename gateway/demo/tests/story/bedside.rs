@@ -38,12 +38,8 @@ fn with_the_printed_commands_fifteen_patients_are_on_the_ward_and_the_broker_see
     }
     let beds = ward.ask(&["patients"]);
     assert_eq!(beds.as_array().unwrap().iter().filter(|bed| bed["vitals_current"] == true).count(), 15);
-    let is_scored = devices.wait(&json!({"event": "sent"}))["score"].is_number();
-    assert_eq!(
-        values(&ward, "patient_15").len(),
-        INPUTS.len() + 1 + usize::from(is_scored),
-        "with the mean pressure"
-    );
+    assert!(devices.wait(&json!({"event": "sent"}))["score"].is_number());
+    assert_eq!(values(&ward, "patient_15").len(), INPUTS.len() + 2, "with the mean pressure and the score");
 
     let captured = capture.end().text();
     assert_eq!(captured.lines().count(), 30);

@@ -14,13 +14,14 @@ use crate::support::{
 const SECRET: &str = "7Qm2xK9vLp4Rz8Tn1Wc6Yb3Hd5Fg0JsA";
 
 /// The JSON that a script prints; `None` if a package is missing.
+#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
 fn python(spot: &Spot, packages: &str, script: &str, arguments: &[&str]) -> Option<Value> {
     let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
     let ran =
         spot.command(&python, &["-c", script]).args(arguments).current_dir(spot.path()).output().unwrap();
     let err = String::from_utf8_lossy(&ran.stderr);
     if let Some(cause) = err.lines().find(|line| line.starts_with("ModuleNotFoundError")) {
-        writeln!(std::io::stderr(), "SKIP: {cause}; run: {python} -m pip install {packages}").unwrap();
+        eprintln!("SKIP: {cause}; run: {python} -m pip install {packages}");
         return None;
     }
     assert!(ran.status.success(), "{err}");

@@ -81,7 +81,7 @@ impl DroppedView {
         let advice = match self.reason {
             Refusal::UnknownDevice => "If it is yours: gateway keys import FILE".into(),
             Refusal::Revoked => format!("For a new key: gateway keys provision {name}"),
-            Refusal::AuthFailed | Refusal::ExpiredKey => format!("Its key: gateway keys export {name}"),
+            Refusal::AuthFailed | Refusal::ExpiredKey => "Tell a technician".into(),
             Refusal::Replay => format!("If its clock was set back: gateway keys rotate {name}"),
             Refusal::SampleKey => {
                 format!("The profile production wants a new one: gateway keys rotate {name}")
@@ -96,7 +96,7 @@ impl DroppedView {
                 "docs/hospital.md has the format".into()
             }
         };
-        format!("a message of {name} was dropped within the last minute: {}. {advice}", self.reason)
+        format!("dropped a message of {name}: {}. {advice}", self.reason)
     }
 }
 

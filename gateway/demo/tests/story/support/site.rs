@@ -40,6 +40,7 @@ impl Site {
         // So that a mosquitto that root starts becomes another user.
         fs::set_permissions(site.spot.path(), Permissions::from_mode(0o755)).unwrap();
         site.does(&format!("gateway broker setup DIR --port PORT {flags}"));
+        fs::write(site.file("gateway.toml"), site.read("gateway.toml").replace(":8000\"", ":0\"")).unwrap();
         site
     }
 
