@@ -46,7 +46,7 @@ pub(super) fn collect(ward: &Ward, places: &mut Places, page: &mut Vec<Family>) 
             all_dropped += count;
         }
     };
-    let copy = |(name, Device { stored, heard }): (&WearableName, &Device)| {
+    let copy = |(name, Device { stored, heard, .. }): (&WearableName, &Device)| {
         (name.clone(), stored.id, heard.last.clone(), heard.decrypted, heard.dropped.clone())
     };
     let (mut after, now) = (Bound::<WearableName>::Unbounded, ward.now().mono);
