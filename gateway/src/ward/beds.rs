@@ -170,7 +170,7 @@ impl Beds {
             witnesses().find(|newest| newest.heart() == Some(Err(Reason::NO_BEAT)) && !newest.has_pulse());
         let has_pulse = witnesses().any(Newest::has_pulse);
         Heart {
-            beats: said().any(|heart| heart.is_ok()),
+            beats: said().any(is_sign_of_life),
             has_no_beat: said().any(|heart| heart == Err(Reason::NO_BEAT)),
             has_pulse,
             silent: silent.map(|newest| newest.device).filter(|_| has_pulse),
@@ -231,6 +231,11 @@ impl Beds {
     }
 }
 
+/// A monitor says with a 0 that it finds none.
+pub(super) fn is_sign_of_life(reading: Result<Measurement, Reason>) -> bool {
+    reading.is_ok_and(|measured| measured.value.mantissa > 0)
+}
+
 /// Has a current value; is current, worn; how old, where that still matters.
 type Rank = (bool, (bool, bool, Reverse<Duration>));
 
@@ -245,7 +250,7 @@ impl Newest {
     fn has_pulse(&self) -> bool {
         const SIGNS: [KnownQuantity; 3] =
             [KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE, KnownQuantity::SPO2];
-        let mut measured = self.sample.quantities.iter().filter(|said| said.reading.is_ok());
+        let mut measured = self.sample.quantities.iter().filter(|said| is_sign_of_life(said.reading));
         measured.any(|said| SIGNS.iter().any(|sign| said.code == sign.code))
     }
 
@@ -409,6 +414,23 @@ mod tests {
             (name, value, reading.from.is_current(now))
         };
         readings.iter().map(shown).collect()
+    }
+
+    #[test]
+    fn a_rate_of_0_is_no_witness_of_a_beating_heart() {
+        for rate in [0, 20] {
+            let (patient, mut live) = ("P1".parse().unwrap(), Beds::default());
+            live.update(
+                &patient,
+                DEVICE,
+                &with(0, &[("heart rate", Some(rate))]),
+                None,
+                Cadence::UNTOLD,
+                at(0),
+            );
+            let heart = live.heart(&patient, Monotonic(0));
+            assert_eq!([heart.beats, heart.has_pulse], [rate > 0; 2]);
+        }
     }
 
     #[test]

@@ -71,7 +71,7 @@ pub(super) fn hear_heart(state: &mut State, patient: &PatientId, sample: &Sample
     };
     if let (Some(taken), Some(said)) = (sample.taken.wall.filter(|taken| *taken < stopped.noticed.wall), said)
     {
-        stopped.hear(taken, said.is_ok(), now);
+        stopped.hear(taken, super::beds::is_sign_of_life(said), now);
     }
     let is_alarm = state.watching.alarms.get(Some(patient), Condition::NoHeartbeat).is_some();
     if !heart.beats && (heart.has_no_beat || !heart.has_pulse) {

@@ -58,7 +58,7 @@ impl Part {
     }
 
     /// Values that can be true, in its unit.
-    const fn range(self) -> (i16, i16) {
+    pub(super) const fn range(self) -> (i16, i16) {
         match self {
             Self::Respiration => (0, 100),
             Self::SpO2 => (20, 100),

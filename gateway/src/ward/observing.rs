@@ -142,8 +142,9 @@ impl State {
             (Part::Pulse, KnownQuantity::HEART_RATE),
         ] {
             if let Some(value) = value(known) {
-                // What cannot be true is not known.
-                signs.set(part, value).ok();
+                // What would be a slip of the finger is, from a monitor, as bad as it can be.
+                let (least, most) = part.range();
+                signs.set(part, value.clamp(least.into(), most.into())).ok();
             }
         }
         signs
@@ -289,7 +290,14 @@ impl Ward {
         let mut state = self.state();
         for Observed { patient, at, by, observation, score } in observed.into_iter().flatten() {
             // Devices may have measured these since, and nobody knows what.
-            let is_old = |part: &Part| matches!(part, Part::Respiration | Part::SpO2 | Part::Pulse);
+            let has_monitor =
+                state.worn_by(&patient).iter().any(|worn| state.brokered.contains(&worn.device));
+            let is_old = |part: &Part| match part {
+                Part::Respiration | Part::SpO2 | Part::Pulse => true,
+                Part::Systolic => has_monitor,
+                Part::Oxygen => has_monitor && observation.oxygen == Some(false),
+                Part::Consciousness | Part::Temperature => false,
+            };
             let is_measured = state.worn_by(&patient).iter().any(|worn| !state.legacy.has(worn.device));
             let old = Part::ALL.into_iter().filter(is_old).filter(|_| is_measured);
             let Ok(signs) = observation.signs() else { continue };

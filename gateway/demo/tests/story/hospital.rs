@@ -141,6 +141,32 @@ fn a_falling_pressure_a_failing_heart_and_no_breath_raise_alarms_with_the_usual_
 }
 
 #[test]
+fn after_a_restart_news2_does_not_go_back_to_a_pressure_that_a_monitor_has_superseded() {
+    let device = Device::new(1);
+    let Some(mut hospital) = Hospital::open(&[&device], "", &[]) else { return };
+    hospital.stores("patient_1", device.sealed(&vitals(70)));
+    hospital.ward.ask(&[
+        "observe",
+        "patient_1",
+        "--bp",
+        "120/80",
+        "--oxygen",
+        "no",
+        "--acvpu",
+        "A",
+        "--temp",
+        "37",
+    ]);
+    hospital.ward.crash_and_restart();
+    let missing = hospital.ward.ask(&["patients"])[0]["news2"]["missing"].to_string();
+    assert_eq!(
+        ["systolic", "oxygen", "temperature"].map(|part| missing.contains(part)),
+        [true, true, false],
+        "{missing}"
+    );
+}
+
+#[test]
 fn two_hospitals_may_use_one_id_and_a_device_that_is_left_on_admits_nobody_again() {
     let (one, entered) = (Device::new(1), Device::new(2));
     let namesake = Device { bed: Bed::new("hospital_2", "ward_1", "patient_1").unwrap(), ..Device::new(1) };

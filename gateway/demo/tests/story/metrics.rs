@@ -90,7 +90,12 @@ impl Page {
 /// With clocks that can be set, and values that are current for 130 s: they outlast a busy machine.
 fn open(devices: &[&Device], more: &str) -> Option<(Hospital, SetClock)> {
     let (clock, settings) = (SetClock::new(), format!("interval = '30s'\n{SETTINGS}{more}"));
-    Some((Hospital::launched(Spot::new().with(&clock), &[], devices, &settings, &[])?, clock))
+    Some((
+        Hospital::with(devices, &settings, |options| {
+            Some(Ward::launched(Spot::new().with(&clock), &[], options))
+        })?,
+        clock,
+    ))
 }
 
 /// For a gateway that has slept for so many seconds.

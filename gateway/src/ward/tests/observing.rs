@@ -144,6 +144,7 @@ async fn a_measured_pressure_counts_while_it_is_current_unless_a_person_found_a_
     observe(&bed.ward, at_the_bed()).await;
     assert_eq!(scored(&mut bed, KnownQuantity::SYSTOLIC, 120).await, (Some(1), 1));
     assert_eq!(scored(&mut bed, KnownQuantity::SYSTOLIC, 88).await, (Some(3), 3));
+    assert_eq!(scored(&mut bed, KnownQuantity::SYSTOLIC, 25).await, (Some(3), 3));
     bed.wait(20);
     let score = bed.hear(BODY, &WELL).await.news2.unwrap();
     assert_eq!((score.total, score.shown, score.missing), (None, 3, vec![Part::Systolic]));

@@ -43,6 +43,8 @@ impl Prometheus {
     fn start(spot: &Spot, gateway: &str) -> Self {
         let settings = shipped("prometheus/prometheus.yml")
             .replace("127.0.0.1:8000", gateway)
+            // It is also how long a scrape may take.
+            .replace("scrape_interval: 5s", "scrape_interval: 2s")
             .replace(": 5s", ": 500ms")
             .replace("# authorization", "authorization");
         fs::write(spot.path().join("prometheus.yml"), settings).unwrap();
