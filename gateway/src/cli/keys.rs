@@ -38,7 +38,7 @@ use crate::{
 /// What is done with keys. A device is called HOSPITAL_PATIENT, as in its topic.
 #[derive(Debug, Clone, Subcommand)]
 pub enum KeysVerb {
-    /// Whose they are, and what came with them; no secrets.
+    /// Whose they are, and what came with them since the start; no secrets.
     List {
         /// Which gateway.
         #[command(flatten)]
@@ -67,7 +67,7 @@ pub enum KeysVerb {
         #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         grace: Option<Duration>,
     },
-    /// End keys at once and for good; their patients' beds then say NO VITALS.
+    /// End keys at once and for good; their patients' beds then raise "no data".
     Revoke {
         /// Which gateway.
         #[command(flatten)]
@@ -96,7 +96,7 @@ pub enum KeysVerb {
         #[arg(value_name = "DEVICE")]
         devices: Vec<String>,
     },
-    /// Give a device to a patient, whatever its topic says; `gateway revoke DEVICE` takes it back.
+    /// Give a device that is nobody's to a patient, whatever its topic says; `gateway revoke DEVICE` takes it back.
     Assign {
         /// Which gateway.
         #[command(flatten)]

@@ -193,7 +193,11 @@ impl Ward {
         (hospital.is_subscribed || keys > 0).then(|| HospitalStatus {
             subscribed: hospital.is_subscribed,
             keys,
-            sending: hospital.sessions.len(),
+            sending: hospital
+                .sessions
+                .values()
+                .filter(|session| now.since(session.heard) <= session.limit)
+                .count(),
             late: those(|session| session.is_late),
             undated: those(|session| session.is_undated),
             without_bed: hospital

@@ -16,7 +16,7 @@ pub struct HospitalStatus {
     pub subscribed: bool,
     /// Devices whose keys are not revoked.
     pub keys: usize,
-    /// Devices that were heard lately.
+    /// Devices whose next message is not overdue.
     pub sending: usize,
     /// Those whose last reading was too old to be shown when it came.
     pub late: Vec<WearableName>,
@@ -60,7 +60,7 @@ impl HospitalStatus {
             [one, more @ ..] => Some(format!("{one} and {} more", more.len())),
         };
         let own = [
-            (!self.subscribed).then(|| "devices have keys, but nothing of theirs is read: the settings have no [[mqtt]] subscribe".into()),
+            (!self.subscribed).then(|| "devices have keys, but nothing of theirs is read: start with --config and a file that has [[mqtt]] subscribe".into()),
             (self.keys == 0).then(|| "no device of the broker has a key yet: gateway keys import FILE, or gateway keys provision DEVICE".into()),
 some(&self.without_bed).map(|who| format!("NOBODY WATCHES {who}: a new device gets its bed only when the disk works")),
             some(&self.late).map(|who| {
