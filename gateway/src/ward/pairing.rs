@@ -331,10 +331,11 @@ impl Ward {
         self.learn_legacy().await?;
         self.learn_hospital().await?;
         self.learn_paired().await;
-        // With whom they are depends on who is here.
-        self.learn_observed().await?;
-        self.learn_alarms().await?;
+        // What still counts of an observation depends on what the patient wears.
         self.paired().await?;
+        self.learn_observed().await?;
+        // With whom they are depends on who is here.
+        self.learn_alarms().await?;
         if let Some(since) = lives.replaced_since() {
             tracing::error!("{}", replaced(&rfc3339(since)));
         }

@@ -39,7 +39,8 @@ fn production_names_every_line_that_it_refuses_and_without_a_profile_the_same_st
     ];
     spot.run("gateway", &[&["--id", "D001", "--headless", "--config", &file], PRODUCTION].concat())
         .ended(78, &lines);
-    assert_eq!(Ward::launched(spot, &[], &["--config", &file]).ask(&["keys", "list"])[0]["sample_key"], true);
+    let ward = Ward::launched(spot, &[], &["--config", &file]);
+    assert_eq!(ward.ask(&["keys", "list", "hospital_1_patient_1"])[0]["sample_key"], true);
 }
 
 #[test]
