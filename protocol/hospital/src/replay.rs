@@ -30,6 +30,12 @@ impl Window {
         Self(kept.into())
     }
 
+    /// Whether any message came under its key.
+    #[must_use]
+    pub fn is_used(&self) -> bool {
+        self.0.back().is_some_and(|last| *last != Self::BEGINNING)
+    }
+
     /// Whether this message cannot have come before.
     #[must_use]
     pub fn is_new(&self, mark: &Mark) -> bool {

@@ -123,6 +123,10 @@ fn certificates_are_renewed_while_devices_and_gateway_stay_connected() {
     for device in &devices {
         device.wait(&json!({"event": "sent"}));
     }
+    // As from another machine, where the broker wants a certificate.
+    let remote_gateway = "[[mqtt]]\nbroker = 'mqtts://127.0.0.2:PORT'\nca = 'certs/ca.crt'\nsubscribe = 'hospital/#'\n\
+                          keys = 'device_keys.json'\ncertificate = 'certs/client.crt'\ncertificate_key = 'certs/client.key'";
+    fs::write(site.file("gateway.toml"), remote_gateway.replace("PORT", &site.port.to_string())).unwrap();
     let ward = site.ward(&[]);
     let files = || {
         ["certs/ca.crt", "certs/server.crt", "devices/hospital_1_patient_1.crt"].map(|name| site.read(name))

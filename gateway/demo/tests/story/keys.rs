@@ -62,9 +62,9 @@ fn after_a_rotation_the_old_key_is_taken_for_its_grace_and_no_longer() {
     hospital.stores("patient_1", waited);
     hospital.drops("expired_key", second.sealed(&vitals(40)));
     hospital.stores("patient_1", third.sealed(&vitals(73)));
-    hospital.publish([overtaken]);
+    hospital.ward.crash_and_restart();
+    hospital.drops("expired_key", overtaken);
     hospital.drops("auth_failed", first.sealed(&vitals(40)));
-    assert_eq!(hospital.ward.ask(&["keys", "list"])[0]["dropped"]["expired_key"], 2);
     hospital.ward.verb(&["keys", "rotate", first.name(), "--grace", "25h"]).ended(64, &["at most"]);
 }
 

@@ -64,7 +64,7 @@ impl Ward {
             }
             sleep(AGAIN).await;
         }
-        self.seat_devices(&opened, source).await?;
+        let damaged = self.seat_devices(&opened, source).await?;
         let mut unsaved = ByDevice::new();
         let mut is_whole = true;
         for opened in opened {
@@ -72,6 +72,9 @@ impl Ward {
             match self.take_reading(hospital, &opened, &mut unsaved) {
                 Ok(()) => {}
                 Err(Refusal::Replay) if opened.is_repeat => {}
+                Err(Refusal::NoPatient) if damaged.contains(&opened.bed.device) => {
+                    hospital.drop_message(Some(opened.bed.device), Refusal::NotStored, self.now().mono);
+                }
                 // Its session ended just now; the broker gives it again.
                 Err(Refusal::NoPatient)
                     if hospital.devices.get(&opened.bed.device).is_some_and(|device| !device.is_nobodys) =>
@@ -81,8 +84,11 @@ impl Ward {
                 Err(why) => hospital.drop_message(Some(opened.bed.device), why, self.now().mono),
             }
         }
-        join_all(unsaved.into_iter().map(|((id, name), unsaved)| self.save_readings(id, name, unsaved)))
-            .await;
+        let saved = unsaved.into_iter().map(|((id, name), unsaved)| self.save_readings(id, name, unsaved));
+        if join_all(saved).await.contains(&false) {
+            // What failed because the whole store has ended is not one device's fault.
+            self.store.write(|_| Ok(())).await.map_err(|error| local(&error))?;
+        }
         if is_whole { Ok(median) } else { Err(Fault::DeniedBusy) }
     }
 
@@ -205,12 +211,13 @@ impl Ward {
         );
     }
 
+    /// Whether they are stored.
     async fn save_readings(
         &self,
         id: DeviceId,
         name: WearableName,
         Unsaved { samples, marks, sent, begins_session }: Unsaved,
-    ) {
+    ) -> bool {
         // A chain would only prove what this gateway says itself.
         let batch = |samples: &[Sample]| VitalsBatch { previous: [0; 32], samples: samples.to_vec() };
         let (batches, now) = (Arc::new(samples.chunks(MAX_SAMPLES).map(batch).collect()), self.now().wall);
@@ -227,7 +234,7 @@ impl Ward {
             }
         };
         let (now, mut hospital) = (self.now(), self.hospital());
-        match stored {
+        match &stored {
             Ok(_) => {
                 sent.iter().for_each(|sent| hospital.latencies.end_to_end.observe(now.wall.since(*sent)));
             }
@@ -243,6 +250,7 @@ impl Ward {
                 .iter()
                 .for_each(|_| hospital.drop_message(Some(name.clone()), Refusal::NotStored, now.mono)),
         }
+        stored.is_ok()
     }
 }
 

@@ -5,14 +5,14 @@ use std::time::Duration;
 use hospital::{
     Bed, Envelope, Refusal, Vitals,
     envelope::{Content, Sealed},
-    replay::Mark,
+    replay::{Mark, Window},
 };
 use protocol::time::UnixMillis;
 
-use super::{Device, Hospital, Message, keys::LONGEST_GRACE};
+use super::{Hospital, Message, keys::LONGEST_GRACE};
 use crate::{
     config::{CLOCK_TOLERANCE, Profile},
-    store::hospital::KeyNumber,
+    store::hospital::{HospitalDevice, KeyNumber},
 };
 
 /// A reading of a known device.
@@ -88,8 +88,10 @@ impl Hospital {
             Content::Plain(vitals) if profile == Some(Profile::Development) => (vitals, None),
             Content::Plain(_) => return Err(Refusal::Plain),
             Content::Sealed(sealed) => {
+                let has_new_key = self.windows.get(&device.stored.key.0).is_some_and(Window::is_used);
+                let is_production = profile == Some(Profile::Production);
                 let (key, vitals) =
-                    unseal(device, &sealed, bed, arrived, profile == Some(Profile::Production))?;
+                    unseal(&device.stored, has_new_key, &sealed, bed, arrived, is_production)?;
                 let mark = (vitals.time.unwrap_or(arrived), sealed.nonce);
                 (vitals, Some((key, mark)))
             }
@@ -106,7 +108,8 @@ impl Hospital {
 }
 
 fn unseal(
-    Device { stored: device, heard, .. }: &Device,
+    device: &HospitalDevice,
+    has_new_key: bool,
     sealed: &Sealed,
     bed: &Bed,
     now: UnixMillis,
@@ -117,11 +120,8 @@ fn unseal(
         tried.find(|(_, opened)| *opened != Err(Refusal::AuthFailed)).ok_or(Refusal::AuthFailed)?;
     let vitals = vitals?;
     // What was sealed in time may have waited at the broker, but not behind a message with the new key.
-    let has_waited = |end| {
-        vitals.time.is_some_and(|time| time < end)
-            && now.since(end) < LONGEST_GRACE
-            && heard.key != Some(device.key.0)
-    };
+    let has_waited =
+        |end| vitals.time.is_some_and(|time| time < end) && now.since(end) < LONGEST_GRACE && !has_new_key;
     let is_valid =
         *number == device.key.0 || device.grace_until.is_some_and(|end| now < end || has_waited(end));
     match vitals {

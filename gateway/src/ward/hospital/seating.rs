@@ -192,12 +192,13 @@ impl Ward {
         self.keys(Some(name.as_str())).await
     }
 
-    /// Begins the sessions of those that are a patient's, as many as can be. Nothing is written.
+    /// Begins the sessions of those that are a patient's, as many as can be. Nothing is written. Gives those whose rows are damaged:
+    /// waiting for them would hold up all others.
     pub(super) async fn seat_devices(
         self: &Arc<Self>,
         opened: &[Opened],
         source: &Source,
-    ) -> Result<(), Fault> {
+    ) -> Result<Vec<WearableName>, Fault> {
         let _alone = self.seating.lock().await;
         let absent: BTreeMap<_, _> = {
             let hospital = self.hospital();
@@ -212,7 +213,7 @@ impl Ward {
         if !absent.is_empty() {
             self.end_hospital_sessions();
         }
-        let mut all = Ok(());
+        let (mut all, mut damaged) = (Ok(()), Vec::new());
         for (name, id) in absent {
             let (seated, orders) = match self.seat_sender(id, &source.url).await {
                 Ok(Some(session)) => session,
@@ -221,7 +222,10 @@ impl Ward {
                     continue;
                 }
                 Err(fault) => {
-                    all = Err(fault);
+                    match self.store.read(move |view| view.next_seq(id)).await {
+                        Err(StoreError::Damaged(_)) => damaged.push(name.clone()),
+                        _ => all = Err(fault),
+                    }
                     continue;
                 }
             };
@@ -240,7 +244,7 @@ impl Ward {
             };
             self.hospital().sessions.insert(name.clone(), session);
         }
-        all
+        all.map(|()| damaged)
     }
 
     /// Those that the ward has ended, and those of devices that have fallen silent.

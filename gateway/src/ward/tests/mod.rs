@@ -3,6 +3,7 @@
 mod alarms;
 mod alerts;
 mod help;
+mod hospital;
 mod legacy;
 mod lives;
 mod logins;
