@@ -1,6 +1,7 @@
 //! What happened, as values. The journal keeps them, event lines are made of them, and `sentence` says them to people; nothing
 //! is read back from a text.
 
+mod consultation;
 mod provisioning;
 mod steps;
 mod text;
@@ -13,6 +14,7 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    consultation::{AccessStep, ConsultationStep},
     provisioning::{Provisioning, ProvisioningStep},
     steps::{BackupStep, Heart, KeyStep, LegacyStep, StaffStep, Stay, Step},
 };
@@ -248,6 +250,26 @@ pub enum Happening {
         /// For whom alone; absent: for the whole ward, and if they do no more, for nobody.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         patient: Option<PatientId>,
+        /// By whom.
+        by: By,
+    },
+    /// Something became of the conversation with a patient. What is said stays out of it.
+    Consultation {
+        /// With whom.
+        patient: PatientId,
+        /// What.
+        #[serde(flatten)]
+        step: ConsultationStep,
+        /// By whom; null: by the patient, or their computer.
+        by: Option<By>,
+    },
+    /// Who may see a patient has changed, or somebody may not.
+    Access {
+        /// Which patient.
+        patient: PatientId,
+        /// What.
+        #[serde(flatten)]
+        step: AccessStep,
         /// By whom.
         by: By,
     },

@@ -232,6 +232,8 @@ impl Happening {
                 let state = if *on { "is on duty" } else { "is off duty" };
                 (Tone::Plain, format!("{who} {state}{whose}, by {by}"))
             }
+            Self::Consultation { patient, step, by } => step.sentence(patient, by.as_ref()),
+            Self::Access { patient, step, by } => step.sentence(patient, by),
             Self::ClinicNamed { by } => {
                 (Tone::Plain, format!("the clinic has another name or number, by {by}"))
             }

@@ -422,7 +422,7 @@ impl Agent {
                     self.obey(member, &mut link, &mut renewal, &order).await?;
                 }
                 // A patient's client sends no vitals, and its endpoint takes no other instructions.
-                Event::VitalsAcked(_) | Event::Instruction(_) => {}
+                Event::VitalsAcked(_) | Event::Instruction(_) | Event::Consult(_) => {}
                 Event::Disconnected(said) => return self.disconnected(member, said).await,
                 Event::Closed(fault) => {
                     if !was_in && matches!(fault, Fault::PeerSlow | Fault::PeerSilent(_)) {

@@ -26,6 +26,7 @@ impl Abilities {
                 Opcode::OwnVitals,
                 Opcode::Probe,
                 Opcode::HelpState,
+                Opcode::Consult,
             ],
             ClientKind::Wearable => &[Opcode::Abilities, Opcode::Clock, Opcode::Life],
         };
@@ -35,7 +36,7 @@ impl Abilities {
     /// What this build's gateway takes.
     pub(crate) fn of_gateway(kind: ClientKind) -> Self {
         let taken: &[Opcode] = match kind {
-            ClientKind::Patient => &[Opcode::NoReceipt, Opcode::Life, Opcode::Help],
+            ClientKind::Patient => &[Opcode::NoReceipt, Opcode::Life, Opcode::Help, Opcode::Consult],
             ClientKind::Wearable => &[Opcode::LiveSample, Opcode::Life],
         };
         taken.iter().copied().collect()

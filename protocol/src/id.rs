@@ -139,6 +139,10 @@ byte_id! {
     AlertId
 }
 byte_id! {
+    /// One entry of a conversation: random, and chosen by who writes it.
+    MessageId
+}
+byte_id! {
     /// The fingerprint of a public key: the first 16 bytes of its hash.
     KeyId
 }

@@ -5,6 +5,7 @@
 //! - what is on the wire: [`opcode`], [`frame`], [`message`]; byte by byte in `docs/protocol.md`
 //! - how a session begins: [`pairing`] once, then [`handshake`] (full login) or [`handshake::resume`]
 //! - what a session does: [`session`] (records), [`vitals`] and their [`reading`]s, [`alert`] (alerts and receipts), [`group`] (broadcast key)
+//! - what a patient and the clinic write to each other: [`consult`]
 //! - what goes only to those who know it: [`ability`]
 //! - what else a wearable hears and says: [`status`], [`cadence`], [`waveform`], [`firmware`]
 //! - one connection put together: [`endpoint`]
@@ -22,6 +23,7 @@ pub mod alert;
 pub mod backoff;
 pub mod cadence;
 pub mod codec;
+pub mod consult;
 pub mod credential;
 pub mod endpoint;
 pub mod error;

@@ -11,6 +11,7 @@ use crate::{
     alert::{Alert, NoReceipt, Receipt, UnverifiedAlert, UnverifiedReceipt},
     cadence::Settings,
     codec,
+    consult::{Private, Reply, Request},
     error::{Fault, Refusal},
     firmware::{FirmwareChunk, FirmwareOffer, FirmwareRequest, FirmwareStatus},
     group::WrappedKey,
@@ -85,6 +86,8 @@ pub enum ToGateway {
     NoReceipt(AlertId, NoReceipt),
     /// HELP.
     Help(Help),
+    /// CONSULT.
+    Consult(Request),
     /// LIVE_SAMPLE, as a batch of one.
     LiveSample(UnverifiedBatch),
     /// LIFE.
@@ -110,6 +113,7 @@ impl ToGateway {
             Opcode::DecMsg => UnverifiedReceipt::decode(body).map(Self::Receipt),
             Opcode::NoReceipt => codec::read(opcode, body).map(|(alert, why)| Self::NoReceipt(alert, why)),
             Opcode::Help => codec::read(opcode, body).map(Self::Help),
+            Opcode::Consult => codec::read(opcode, body).map(Self::Consult),
             Opcode::LiveSample => codec::read(opcode, body).map(UnverifiedBatch::of).map(Self::LiveSample),
             Opcode::Life => Life::decode(body).map(Self::Life).map_err(|_| Fault::PeerMalformed(opcode)),
             Opcode::Provision => Ok(Self::Provision(body.to_vec())),
@@ -143,6 +147,8 @@ pub enum FromClient<'a> {
     NoReceipt(AlertId, NoReceipt),
     /// HELP.
     Help(Help),
+    /// CONSULT.
+    Consult(&'a Request),
     /// LIVE_SAMPLE.
     LiveSample(&'a Sample),
     /// LIFE: the latest that it knows, to a gateway that lives an earlier one.
@@ -166,6 +172,7 @@ impl FromClient<'_> {
             Self::Receipt(receipt) => (Opcode::DecMsg, of_patients(|| receipt.encode())),
             Self::NoReceipt(alert, why) => (Opcode::NoReceipt, of_patients(|| codec::encode(&(alert, why)))),
             Self::Help(help) => (Opcode::Help, of_patients(|| codec::encode(help))),
+            Self::Consult(request) => (Opcode::Consult, of_patients(|| codec::encode(request))),
             Self::LiveSample(sample) => (Opcode::LiveSample, codec::encode(sample)),
             Self::Life(life) => (Opcode::Life, life.as_bytes().to_vec()),
             Self::Provision(body) => (Opcode::Provision, body.to_vec()),
@@ -247,6 +254,7 @@ pub(crate) enum ToClient {
     Names(Names),
     OwnVitals(OwnVitals),
     HelpState(HelpState),
+    Consult(Private),
     GroupKey(WrappedKey),
     DirectMsg(UnverifiedAlert),
     VitalsAck(Seq),
@@ -275,6 +283,7 @@ impl ToClient {
             Opcode::HelpState if PATIENTS => {
                 codec::decode::<HelpState>(body).map_err(malformed)?.check().map(Self::HelpState)
             }
+            Opcode::Consult if PATIENTS => Ok(Self::Consult(Private(body.to_vec()))),
             Opcode::GroupKey if PATIENTS => codec::decode(body).map(Self::GroupKey).map_err(malformed),
             Opcode::DirectMsg if PATIENTS => {
                 UnverifiedAlert::decode(body).map(Self::DirectMsg).map_err(malformed)
@@ -304,6 +313,8 @@ pub enum FromGateway<'a> {
     OwnVitals(&'a OwnVitals),
     /// HELP_STATE.
     HelpState(&'a HelpState),
+    /// CONSULT.
+    Consult(&'a Reply),
     /// GROUP_KEY.
     GroupKey(&'a WrappedKey),
     /// DIRECT_MSG.
@@ -337,6 +348,7 @@ impl FromGateway<'_> {
             Self::Names(names) => (Opcode::Names, codec::encode(names)),
             Self::OwnVitals(vitals) => (Opcode::OwnVitals, codec::encode(vitals)),
             Self::HelpState(state) => (Opcode::HelpState, codec::encode(state)),
+            Self::Consult(reply) => (Opcode::Consult, codec::encode(reply)),
             Self::GroupKey(key) => (Opcode::GroupKey, codec::encode(key)),
             Self::DirectMsg(alert) => (Opcode::DirectMsg, alert.encode()),
             Self::VitalsAck(seq) => (Opcode::VitalsAck, codec::encode(seq)),

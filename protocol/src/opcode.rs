@@ -77,6 +77,8 @@ opcodes! {
     Help = 52,
     /// HELP_STATE, gateway to patient, record: whether the call was heard, and who comes.
     HelpState = 53,
+    /// CONSULT, both ways between patient and gateway, record: their conversation, and its files.
+    Consult = 54,
     /// DISCONNECT, both ways, record: the end, with a reason.
     Disconnect = 60,
     /// VITALS, client to gateway, record: a batch of samples.
@@ -125,6 +127,7 @@ impl Opcode {
                 | Self::NoReceipt
                 | Self::Help
                 | Self::HelpState
+                | Self::Consult
                 | Self::LiveSample
                 | Self::Clock
         )
@@ -138,8 +141,8 @@ mod tests {
     #[test]
     fn numbers_are_pinned() {
         let pinned = [
-            1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 20, 21, 22, 23, 24, 25, 26, 30, 40, 41, 42, 50, 51, 52, 53, 60,
-            70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 90,
+            1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 20, 21, 22, 23, 24, 25, 26, 30, 40, 41, 42, 50, 51, 52, 53, 54,
+            60, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 90,
         ]
         .map(Opcode::from_number);
         assert_eq!(pinned.map(Option::unwrap).as_slice(), Opcode::ALL);

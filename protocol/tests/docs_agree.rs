@@ -241,6 +241,9 @@ fn every_label_of_the_key_schedule_is_documented_and_used() {
         "alert content",
         "receipt",
         "life",
+        "consultation",
+        "consultation chain",
+        "attachment",
         "batch",
     ];
     let document = document();

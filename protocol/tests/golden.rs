@@ -33,6 +33,7 @@ use vitalward_protocol::{
     ability::Abilities,
     alert::{Audience, Draft, NoReceipt, Priority, Receipt, Stage},
     cadence::{Cadence, Interval, Settings},
+    consult,
     credential::{ClientIdentity, ClientKind, GatewayIdentity, LoginKey, PinnedClient, Suite},
     endpoint::{
         client::{ClientEndpoint, Event},
@@ -49,6 +50,7 @@ use vitalward_protocol::{
         resume::{ResumeRecord, TOKEN_LIFETIME, Ticket, token_hash},
     },
     help::{Help, HelpStage, HelpState},
+    id::MessageId,
     id::{AlertId, ClientId, GatewayId, KeyId, PatientId, Seq, SessionId},
     image::Refusal,
     life::Life,
@@ -976,6 +978,23 @@ fn play() -> Recording {
             let state = HelpState { stage: HelpStage::COMING, by: "Ann".into() };
             let events = studio.gateway_says(&mut session, &FromGateway::HelpState(&state));
             assert!(matches!(&events[..], [Event::HelpState(got)] if *got == state));
+            studio.gateway_says(
+                &mut session,
+                &gateway_takes(&[Opcode::NoReceipt, Opcode::Help, Opcode::Consult]),
+            );
+            let body = consult::Body::Text { text: "Hello".into(), attachment: None };
+            let (id, author) = (MessageId::from_bytes([0x4d; 16]), consult::Author::Patient);
+            let entry = consult::Content { id, time: START.wall, author, body }.sign(
+                &gateway_identity().alerts.verifying_key(),
+                &"P001".parse().unwrap(),
+                &receipt_key(),
+            );
+            let post = consult::Request::Post((&entry.unwrap()).into());
+            let events = studio.client_says(&mut session, &FromClient::Consult(&post));
+            assert!(matches!(&events[..], [gateway::Event::Consult(got)] if *got == post));
+            let events =
+                studio.gateway_says(&mut session, &FromGateway::Consult(&consult::Reply::Posted(id, 1)));
+            assert!(matches!(&events[..], [Event::Consult(_)]));
         } else {
             studio.gateway_says(&mut session, &gateway_takes(&[Opcode::LiveSample, Opcode::Life]));
             studio.gateway_says(&mut session, &FromGateway::Life(Life::default()));

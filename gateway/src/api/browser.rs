@@ -302,9 +302,12 @@ impl Api {
         // Who is called says so by name, whoever signed in there; and who stands there now may be somebody else.
         let names_another = matches!(&request, Request::TakeAlarm { name: Some(name), .. } | Request::PassAlarm { name: Some(name), .. } if *name != by.to_string());
         let is_somebody = is_attended || is_alone || matches!(session.who, Who::Token(_));
-        let by = if names_another || !is_somebody { By::screen(by.role(), source) } else { by };
+        // What is shown there stays what its person may see.
+        let is_nameless = (names_another || !is_somebody) && request.right() != Right::See;
+        let is_by_hand = request.is_by_hand();
+        let by = if is_nameless { By::screen(by.role(), source) } else { by };
         let done = self.carry_out(request, &by).await?;
-        if is_change {
+        if is_by_hand {
             session.acted = now.0;
         }
         Ok(done)
@@ -327,7 +330,8 @@ impl Api {
             self.ward.now().wall.0.saturating_sub(u64::try_from(time.as_millis()).unwrap_or_default()),
         );
         self.allow(&Request::Handover { since_ms: since.0, german }, &by).await?;
-        handover::page(&self.ward, since, german, handover::Style::Linked).await.map_err(people)
+        let sees = |patient: &str| self.sees(&by, patient);
+        handover::page(&self.ward, sees, since, german, handover::Style::Linked).await.map_err(people)
     }
 
     /// Whose gateway it is.
@@ -341,8 +345,10 @@ impl Api {
     }
 
     /// What happened last, the newest first: whoever may see it happen may see that it did.
-    pub(crate) async fn lately(&self, count: u32) -> Option<Value> {
-        serde_json::to_value(self.ward.journal(count).await.ok()?).ok()
+    pub(crate) async fn lately(&self, count: u32, by: &By) -> Option<Value> {
+        let mut entries = self.ward.journal(count).await.ok()?;
+        entries.retain(|entry| self.sees_happening(by, &entry.happening));
+        serde_json::to_value(entries).ok()
     }
 
     pub(crate) fn now(&self) -> Now {

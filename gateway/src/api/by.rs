@@ -147,6 +147,11 @@ impl By {
         self.person == other.person
     }
 
+    /// Whether it is a member of the staff: neither the owner, nor a token, nor just whoever stands at a screen.
+    pub(crate) fn is_member(&self) -> bool {
+        self.role != Role::Owner && !Self::is_taken(&self.person)
+    }
+
     /// What they are.
     #[must_use]
     pub const fn role(&self) -> Role {

@@ -1,8 +1,10 @@
 //! The only door to the ward for people and scripts: a [`Request`], the right that it needs, and [`By`] whom it is done. A new
 //! request is named in `request`, carried out here, and done in the ward.
 
+mod access;
 mod browser;
 mod by;
+mod consultation;
 mod jwt;
 mod keys;
 mod legacy;
@@ -14,6 +16,7 @@ mod request;
 mod rights;
 pub mod scorers;
 mod staff;
+mod viewer;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -21,6 +24,7 @@ use crypto::identity::VerifyingKey;
 use host::exit::{Exit, Stop};
 use protocol::{
     cadence::{Interval, Settings},
+    id::PatientId,
     pairing::{code::PairingCode, network::NetworkCredentials},
     time::UnixMillis,
     waveform::{MAX_SECONDS, Signal},
@@ -33,8 +37,10 @@ use tokio::sync::watch;
 pub(crate) use self::browser::{Entry, Served, Session};
 pub(crate) use self::by::token_name;
 pub(crate) use self::picture::Values;
+pub(crate) use self::viewer::Viewer;
 use self::{
     browser::Browsers,
+    consultation::{message_id, piece},
     keys::keys,
     legacy::legacy,
     login::Tries,
@@ -62,7 +68,7 @@ use crate::{
         event::rfc3339,
         lives::replaced,
         pairing::{Invitation, LONGEST_OFFER, OFFER_LIFETIME, PeopleError},
-        view::{AlertKind, LimitsView},
+        view::{AlertKind, LimitsView, ShiftsView},
         wearables::WearableError,
     },
     web::handover,
@@ -115,6 +121,10 @@ impl Api {
         self.stopping.subscribe()
     }
 
+    async fn named(&self, typed: &str) -> Result<PatientId, Stop> {
+        self.ward.named(typed).await.map_err(people)
+    }
+
     /// Does what was asked, if whoever asks may.
     ///
     /// # Errors
@@ -145,29 +155,33 @@ impl Api {
                 ward.measure_store().await;
                 value(&self.status(&ward.paired().await.map_err(store)?))
             }
-            Request::Patients {} => value(&ward.patients().await.map_err(store)?),
-            Request::People { all } => value(&ward.people(all).await.map_err(store)?),
+            Request::Patients {} => {
+                value(&self.seen(by, ward.patients().await.map_err(store)?, |bed| Some(&bed.id)))
+            }
+            Request::People { all } => {
+                value(&self.seen(by, ward.people(all).await.map_err(store)?, |person| Some(&person.id)))
+            }
             Request::Person { patient } => {
-                let patient = ward.named(&patient).await.map_err(people)?;
+                let patient = self.named(&patient).await?;
                 value(&ward.refresh(&patient).await.map_err(people)?)
             }
             Request::Admit { patient, person } => {
                 let patient = match patient {
-                    Some(patient) => Some(ward.named(&patient).await.map_err(people)?),
+                    Some(patient) => Some(self.named(&patient).await?),
                     None => None,
                 };
                 value(&ward.admit_person(patient, person, by).await.map_err(people)?)
             }
             Request::EditPatient { patient, person } => {
-                let patient = ward.named(&patient).await.map_err(people)?;
+                let patient = self.named(&patient).await?;
                 value(&ward.edit_person(&patient, person, by).await.map_err(people)?)
             }
             Request::Standby { patient, until_ms } => {
-                let patient = ward.named(&patient).await.map_err(people)?;
+                let patient = self.named(&patient).await?;
                 value(&ward.standby(&patient, until_ms.map(UnixMillis), by).await.map_err(people)?)
             }
             Request::Discharge { patient } => {
-                let patient = ward.named(&patient).await.map_err(people)?;
+                let patient = self.named(&patient).await?;
                 value(&ward.discharge(&patient, by).await.map_err(people)?)
             }
             Request::Clinic { name: None, phone: None } => value(&ward.clinic()),
@@ -182,7 +196,7 @@ impl Api {
             Request::ChangePin { name, pin } => value(&self.change_pin(&name, pin, by).await?),
             Request::Duty { name, on, patient } => {
                 let patient = match patient {
-                    Some(patient) => Some(ward.named(&patient).await.map_err(people)?),
+                    Some(patient) => Some(self.named(&patient).await?),
                     None => None,
                 };
                 value(&ward.set_duty(&name, on, patient, by).await.map_err(staff)?)
@@ -193,7 +207,7 @@ impl Api {
             }
             Request::RevokeToken { number } => value(&ward.revoke_token(number, by).await.map_err(staff)?),
             Request::Trend { patient, since_ms, until_ms, step_ms } => {
-                let patient = ward.named(&patient).await.map_err(people)?;
+                let patient = self.named(&patient).await?;
                 let (since, until) = (UnixMillis(since_ms), UnixMillis(until_ms));
                 let step = Duration::from_millis(step_ms);
                 value(&ward.trend(&patient, since, until, step).await.map_err(people)?)
@@ -201,17 +215,22 @@ impl Api {
             Request::Wearables {} => value(&ward.wearables().await.map_err(store)?),
             Request::Alarms { past: None, patient: None } => {
                 ward.watch_over();
-                value(&ward.alarms())
+                value(&self.seen(by, ward.alarms(), |alarm| alarm.patient.as_deref()))
             }
             Request::Alarms { past, patient } => {
                 let patient = match patient {
-                    Some(patient) => Some(ward.named(&patient).await.map_err(people)?),
+                    Some(patient) => Some(self.named(&patient).await?),
                     None => None,
                 };
                 let past = past.unwrap_or(MOST_ROWS).min(MOST_ROWS);
-                value(&ward.past_alarms(patient, past).await.map_err(store)?)
+                let past = ward.past_alarms(patient, past).await.map_err(store)?;
+                value(&self.seen(by, past, |alarm| alarm.patient.as_deref()))
             }
-            Request::Alarm { alarm } => value(&ward.alarm(alarm).await.map_err(alarms)?),
+            Request::Alarm { alarm } => {
+                let episode = ward.alarm(alarm).await.map_err(alarms)?;
+                episode.alarm.patient.iter().try_for_each(|patient| self.must_see(by, patient))?;
+                value(&episode)
+            }
             Request::TakeAlarm { alarm, name } => {
                 value(&ward.take_alarm(alarm, by, name.as_deref()).await.map_err(alarms)?)
             }
@@ -223,27 +242,27 @@ impl Api {
                 value(&u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
             }
             Request::Limits { patient, profile, own } => {
-                let patient = ward.named(&patient).await.map_err(people)?;
+                let patient = self.named(&patient).await?;
                 let own = own.unwrap_or_default();
                 value(&LimitsView::new(&ward.limit(&patient, profile, own, by).await.map_err(alarms)?))
             }
             Request::News2 { patient } => {
                 let patient = match patient {
-                    Some(patient) => Some(ward.named(&patient).await.map_err(people)?),
+                    Some(patient) => Some(self.named(&patient).await?),
                     None => None,
                 };
                 let mut scores = ward.news2(patient.as_ref()).map_err(people)?;
                 if let (Some(patient), [score]) = (&patient, &mut scores[..]) {
                     score.observed = ward.observed(patient).await.map_err(people)?;
                 }
-                value(&scores)
+                value(&self.seen(by, scores, |score| Some(&score.patient)))
             }
             Request::Observe { patient, observation } => {
-                let patient = ward.named(&patient).await.map_err(people)?;
+                let patient = self.named(&patient).await?;
                 value(&ward.observe(&patient, observation, by).await.map_err(people)?)
             }
             Request::OxygenScale { patient, scale } => {
-                let patient = ward.named(&patient).await.map_err(people)?;
+                let patient = self.named(&patient).await?;
                 if !matches!(scale, 1 | 2) {
                     return Err(usage("NEWS2 has the oxygen scales 1 and 2"));
                 }
@@ -252,11 +271,17 @@ impl Api {
             Request::Rehearse { patients, since_ms, profile, own } => {
                 let mut whose = Vec::with_capacity(patients.len());
                 for patient in patients {
-                    whose.push(ward.named(&patient).await.map_err(people)?);
+                    let patient = self.named(&patient).await?;
+                    self.must_see(by, patient.as_str())?;
+                    whose.push(patient);
                 }
-                value(&ward.rehearse(whose, UnixMillis(since_ms), profile, &own).await.map_err(alarms)?)
+                let all = ward.rehearse(whose, UnixMillis(since_ms), profile, &own).await.map_err(alarms)?;
+                value(&self.seen(by, all, |one| Some(&one.patient)))
             }
-            Request::Shifts {} => value(&ward.shifts().await.map_err(store)?),
+            Request::Shifts {} => {
+                let shifts = ward.shifts().await.map_err(store)?;
+                value(&ShiftsView { beds: self.seen(by, shifts.beds, |bed| Some(&bed.patient)), ..shifts })
+            }
             Request::AlarmTimes { times: None } => value(&ward.alarm_times()),
             Request::AlarmTimes { times: Some(times) } => {
                 value(&ward.set_alarm_times(times, by).await.map_err(alarms)?)
@@ -279,7 +304,7 @@ impl Api {
                     network.map(|(ssid, passphrase)| NetworkCredentials::new(ssid, passphrase.into()));
                 let invitation = Invitation {
                     kind: kind.parse().map_err(usage)?,
-                    patient: ward.named(&patient).await.map_err(people)?,
+                    patient: self.named(&patient).await?,
                     replaces: replace,
                     code: code.map(|code| code.parse::<PairingCode>()).transpose().map_err(usage)?,
                     network: network.transpose().map_err(usage)?,
@@ -322,7 +347,7 @@ impl Api {
             Request::Legacy {} => value(&ward.legacy_devices().await.map_err(store)?),
             Request::LegacyImport { keys } => value(&self.import_legacy(keys, by).await.map_err(legacy)?),
             Request::LegacyAssign { name, patient } => {
-                let patient = ward.named(&patient).await.map_err(people)?;
+                let patient = self.named(&patient).await?;
                 value(&ward.assign_legacy(&name, &patient, by).await.map_err(legacy)?)
             }
             Request::LegacyRemove { name } => value(&ward.remove_legacy(&name, by).await.map_err(legacy)?),
@@ -333,7 +358,7 @@ impl Api {
             Request::KeysImport { keys } => value(&self.import_keys(keys, by).await?),
             Request::KeysExport { devices } => self.export_keys(&devices, by).await,
             Request::KeysAssign { device, patient } => {
-                let patient = ward.named(&patient).await.map_err(people)?;
+                let patient = self.named(&patient).await?;
                 value(&ward.assign_device(&device, &patient, by).await.map_err(keys)?)
             }
             Request::Certificates {} => value(&ward.certificates().await.map_err(store)?),
@@ -394,21 +419,57 @@ impl Api {
                     Stop::new(Exit::InPart, said)
                 })?)
             }
+            Request::Conversations {} => value(&self.conversations(by).await?),
+            Request::Messages { patient, last, before } => {
+                value(&ward.messages(&self.named(&patient).await?, last, before, by).await?)
+            }
+            Request::Message { patient, text, id, attachment, wait_ms } => {
+                let (patient, wait) =
+                    (self.named(&patient).await?, Duration::from_millis(wait_ms).min(LONGEST_WAIT));
+                let sent = ward.send_message(&patient, message_id(&id)?, &text, attachment, by).await?;
+                value(&ward.await_delivery(&patient, sent, wait).await?)
+            }
+            Request::Attach { patient, id, size, offset, data } => {
+                let patient = self.named(&patient).await?;
+                value(&ward.attach(&patient, message_id(&id)?, size, offset, piece(&data)?).await?)
+            }
+            Request::Attachment { patient, message, offset } => {
+                value(&ward.attachment(&self.named(&patient).await?, message, offset, by).await?)
+            }
+            Request::Withdraw { patient, message } => {
+                value(&ward.withdraw(&self.named(&patient).await?, message, by).await?)
+            }
+            Request::NeedsNoAnswer { patient } => {
+                value(&ward.needs_no_answer(&self.named(&patient).await?, by).await?)
+            }
+            Request::Access {} => value(&self.access_list(by)),
+            Request::GrantAccess { name, patient } => {
+                value(&ward.grant(&name, &self.named(&patient).await?, true, by).await.map_err(staff)?)
+            }
+            Request::RevokeAccess { name, patient } => {
+                value(&ward.grant(&name, &self.named(&patient).await?, false, by).await.map_err(staff)?)
+            }
+            Request::OpenAccess { patient } => {
+                value(&ward.open_access(&self.named(&patient).await?, by).await.map_err(staff)?)
+            }
+            Request::EmergencyAccess { patient, reason } => {
+                value(&ward.take_emergency_access(&self.named(&patient).await?, &reason, by).await?)
+            }
             Request::Vitals { patient, last, before, since_ms: None, until_ms: None } => {
-                let patient = ward.named(&patient).await.map_err(people)?;
+                let patient = self.named(&patient).await?;
                 value(&ward.vitals(&patient, before, last).await.map_err(people)?)
             }
             Request::Vitals { patient, last, before, since_ms, until_ms } => {
-                let patient = ward.named(&patient).await.map_err(people)?;
+                let patient = self.named(&patient).await?;
                 let since = UnixMillis(since_ms.unwrap_or_default());
                 let until = (UnixMillis(until_ms.unwrap_or(u64::MAX)), before.unwrap_or_default());
                 value(&ward.vitals_between(&patient, since, until, last).await.map_err(people)?)
             }
             Request::Compact {} => value(&ward.compact().await.map_err(store)?),
             Request::Holds {} => value(&ward.holds().await.map_err(store)?),
-            Request::Hold { patient, held } => value(
-                &ward.hold(&ward.named(&patient).await.map_err(people)?, held, by).await.map_err(people)?,
-            ),
+            Request::Hold { patient, held } => {
+                value(&ward.hold(&self.named(&patient).await?, held, by).await.map_err(people)?)
+            }
             Request::Revoke { kind, name } => value(
                 &ward.revoke(kind.parse().map_err(usage)?, &name, by).await.map_err(people)?.to_string(),
             ),
@@ -445,7 +506,8 @@ impl Api {
             }
             Request::RecoveryKey { new } => value(&self.backup.recovery_key(new, by).await.map_err(backup)?),
             Request::Handover { since_ms, german } => {
-                let page = handover::page(ward, UnixMillis(since_ms), german, handover::Style::Within);
+                let sees = |patient: &str| self.sees(by, patient);
+                let page = handover::page(ward, sees, UnixMillis(since_ms), german, handover::Style::Within);
                 value(&page.await.map_err(people)?)
             }
             Request::Web { link, network } => value(&self.open_pages(link, network, by).await?),

@@ -33,6 +33,7 @@ impl Request {
             | Self::Waveform { .. }
             | Self::Backup { .. }
             | Self::Web { link: false, network: None }
+            | Self::Access {}
             | Self::Watch { .. } => Right::See,
             Self::Web { .. } => Right::Open,
             Self::Limits { profile: None, own: None, .. } => Right::See,
@@ -81,6 +82,15 @@ impl Request {
             | Self::KeysRevoke { .. }
             | Self::KeysImport { .. }
             | Self::KeysExport { .. } => Right::Keys,
+            Self::Conversations {}
+            | Self::Messages { .. }
+            | Self::Message { .. }
+            | Self::Attach { .. }
+            | Self::Attachment { .. }
+            | Self::Withdraw { .. }
+            | Self::NeedsNoAnswer { .. }
+            | Self::EmergencyAccess { .. } => Right::Consult,
+            Self::GrantAccess { .. } | Self::RevokeAccess { .. } | Self::OpenAccess { .. } => Right::Give,
             Self::FactoryReset { .. } => Right::Erase,
             Self::Compact {} | Self::Holds {} | Self::Hold { .. } | Self::TakeOver {} | Self::Stop {} => {
                 Right::Maintain
@@ -138,6 +148,12 @@ impl Request {
         ) || matches!(self.right(), Right::See)
     }
 
+    /// Whether it shows that somebody is at the screen: an open conversation is read again by itself.
+    pub(super) const fn is_by_hand(&self) -> bool {
+        !self.is_for_any_time()
+            && !matches!(self, Self::Conversations {} | Self::Messages { .. } | Self::Attachment { .. })
+    }
+
     /// Whose patient it is about, as somebody typed it; `None`: about the ward.
     pub(super) fn patient(&self) -> Option<&str> {
         match self {
@@ -153,6 +169,16 @@ impl Request {
             | Self::Limits { patient, .. }
             | Self::Observe { patient, .. }
             | Self::OxygenScale { patient, .. }
+            | Self::Messages { patient, .. }
+            | Self::Message { patient, .. }
+            | Self::Attach { patient, .. }
+            | Self::Attachment { patient, .. }
+            | Self::Withdraw { patient, .. }
+            | Self::GrantAccess { patient, .. }
+            | Self::RevokeAccess { patient, .. }
+            | Self::EmergencyAccess { patient, .. }
+            | Self::NeedsNoAnswer { patient }
+            | Self::OpenAccess { patient }
             | Self::Hold { patient, .. } => Some(patient),
             Self::Alarms { patient, .. }
             | Self::News2 { patient }

@@ -450,6 +450,96 @@ pub enum Request {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         message: bool,
     },
+    /// List of [`ConversationView`](crate::ward::view::ConversationView) without messages: those that who asks may read, waiting ones first.
+    Conversations {},
+    /// [`ConversationView`](crate::ward::view::ConversationView). Who asks has read these messages, and the journal says so.
+    Messages {
+        /// Whose.
+        patient: String,
+        /// How many at most, up to 200: the last ones.
+        last: u32,
+        /// Only those before this number.
+        #[serde(default)]
+        before: Option<u64>,
+    },
+    /// [`MessageView`](crate::ward::view::MessageView) after the wait.
+    Message {
+        /// To whom.
+        patient: String,
+        /// What they will read.
+        text: String,
+        /// A UUID that who asks has drawn: asked again with it, nothing is sent twice.
+        id: String,
+        /// The name of the file that `Attach` has brought under this id.
+        #[serde(default)]
+        attachment: Option<String>,
+        /// Longest wait until it is on the patient's computer.
+        #[serde(default)]
+        wait_ms: u64,
+    },
+    /// How many bytes are there of the file for a message that is yet to be sent: go on from there.
+    Attach {
+        /// To whom.
+        patient: String,
+        /// As in `Message`.
+        id: String,
+        /// Bytes of the whole file.
+        size: u64,
+        /// Where this piece begins.
+        offset: u32,
+        /// The piece in base64: a multiple of 32 KiB or the last, up to 1 MiB.
+        data: String,
+    },
+    /// [`PieceView`](crate::ward::view::PieceView): up to 1 MiB of the file of a message.
+    Attachment {
+        /// Whose.
+        patient: String,
+        /// The message's number.
+        message: u64,
+        /// From where.
+        #[serde(default)]
+        offset: u32,
+    },
+    /// [`MessageView`](crate::ward::view::MessageView): its author takes a message back.
+    Withdraw {
+        /// Whose conversation.
+        patient: String,
+        /// The message's number.
+        message: u64,
+    },
+    /// How many messages of a patient, which somebody has read, need no answer.
+    NeedsNoAnswer {
+        /// Whose.
+        patient: String,
+    },
+    /// List of [`AccessView`](crate::ward::view::AccessView): who was given which patient.
+    Access {},
+    /// [`AccessView`](crate::ward::view::AccessView) after it. From the first grant on, only those who were given the patient see them.
+    GrantAccess {
+        /// A member of the staff, or `token 3`.
+        name: String,
+        /// Which patient.
+        patient: String,
+    },
+    /// [`AccessView`](crate::ward::view::AccessView) after it.
+    RevokeAccess {
+        /// As in `GrantAccess`.
+        name: String,
+        /// Which patient.
+        patient: String,
+    },
+    /// [`AccessView`](crate::ward::view::AccessView) after it: the patient is the whole ward's again.
+    OpenAccess {
+        /// Which patient.
+        patient: String,
+    },
+    /// [`AccessView`](crate::ward::view::AccessView) after it: who asks has access for an hour. The patient is told.
+    EmergencyAccess {
+        /// Which patient.
+        patient: String,
+        /// Why, for the patient and the journal.
+        reason: String,
+    },
     /// List of [`SampleView`](crate::ward::event::SampleView), newest first.
     Vitals {
         /// Whose.

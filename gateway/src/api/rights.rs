@@ -1,11 +1,12 @@
 //! Who may do what: one table. What it does not allow is not allowed, and a new right or role does not compile before it stands here.
 
 use host::exit::{Exit, Stop};
+use protocol::credential::ClientKind;
 use serde::Serialize;
 
 use self::Right::{
-    Admit, Alarms, Alert, Backup, Duty, Equip, Erase, Export, Keys, Limits, Maintain, Observe, Open, Order,
-    Pair, See, Staff, Unwatch,
+    Admit, Alarms, Alert, Backup, Consult, Duty, Equip, Erase, Export, Give, Keys, Limits, Maintain, Observe,
+    Open, Order, Pair, See, Staff, Unwatch,
 };
 use super::{Api, By, Request, Role, people};
 
@@ -17,6 +18,10 @@ pub(crate) enum Right {
     See,
     /// To send alerts and messages.
     Alert,
+    /// To read and write conversations with patients, as far as `access` says whose.
+    Consult,
+    /// To say who sees a patient, as far as `access` says whom.
+    Give,
     /// To take an alarm, pass it on, or silence it.
     Alarms,
     /// To write down what was observed of a patient.
@@ -61,16 +66,16 @@ pub(crate) enum Whose {
 }
 
 impl Right {
-    const ALL: [Self; 18] = [
-        See, Alert, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Keys, Erase, Maintain,
-        Staff, Export, Backup, Open,
+    const ALL: [Self; 20] = [
+        See, Alert, Consult, Give, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Keys,
+        Erase, Maintain, Staff, Export, Backup, Open,
     ];
 
     /// Whether it is about what only the gateway that all follow can do or remember.
     pub(super) const fn is_lost_in_an_old_copy(self) -> bool {
         match self {
             Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip | Erase
-            | Keys | Staff => true,
+            | Keys | Staff | Consult | Give => true,
             See | Maintain | Export | Backup | Open => false,
         }
     }
@@ -87,26 +92,26 @@ impl Role {
         match self {
             Self::Owner => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip
-                | Keys | Erase | Maintain | Staff | Export | Backup | Open => true,
+                | Keys | Erase | Maintain | Staff | Export | Backup | Open | Consult | Give => true,
             },
             Self::Doctor => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair
-                | Maintain => true,
+                | Maintain | Consult | Give => true,
                 Erase | Equip | Keys | Staff | Export | Backup | Open => false,
             },
             Self::Nurse => match right {
-                See | Alert | Alarms | Observe | Admit => true,
+                See | Alert | Alarms | Observe | Admit | Consult => true,
                 Limits | Unwatch | Duty | Pair => matches!(whose, Whose::Own),
-                Order | Equip | Keys | Erase | Maintain | Staff | Export | Backup | Open => false,
+                Order | Equip | Keys | Erase | Maintain | Staff | Export | Backup | Open | Give => false,
             },
             Self::Technician => match right {
                 See | Pair | Equip | Keys | Maintain => true,
                 Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Erase | Staff
-                | Export | Backup | Open => false,
+                | Export | Backup | Open | Consult | Give => false,
             },
             Self::Administrator => match right {
-                See | Duty | Pair | Keys | Erase | Maintain | Staff | Export | Backup => true,
-                Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Equip | Open => false,
+                See | Duty | Pair | Keys | Erase | Maintain | Staff | Export | Backup | Give => true,
+                Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Equip | Open | Consult => false,
             },
             Self::Scorer | Self::Stranger => false,
         }
@@ -117,10 +122,10 @@ impl Api {
     /// Looks into the table whether they may.
     ///
     /// # Errors
-    /// A [`Stop`] coded `not_allowed` that says who may.
+    /// A [`Stop`] coded `not_allowed` that says who may; `no_access` if the patient is somebody else's.
     pub(super) async fn allow(&self, request: &Request, by: &By) -> Result<(), Stop> {
         let (role, right) = (by.role(), request.right());
-        if role.may(right, Whose::Other) {
+        if role == Role::Owner {
             return Ok(());
         }
         if !role.may(right, Whose::Own) {
@@ -134,10 +139,15 @@ impl Api {
                 Ok(kind) => self.ward.owner_of(kind, name).await,
                 Err(_) => None,
             },
+            (Request::Waveform { name, .. }, _) => self.ward.owner_of(ClientKind::Wearable, name).await,
+            (Request::TakeAlarm { alarm, .. } | Request::PassAlarm { alarm, .. }, _) => {
+                self.ward.whose_alarm(*alarm)
+            }
             (_, Some(patient)) => Some(self.ward.named(patient).await.map_err(people)?),
             _ => None,
         };
-        if self.ward.is_on_duty(&by.to_string(), patient.as_ref()) {
+        patient.iter().try_for_each(|patient| self.allow_for(patient, request, by))?;
+        if role.may(right, Whose::Other) || self.ward.is_on_duty(&by.to_string(), patient.as_ref()) {
             return Ok(());
         }
         let whose = patient.as_ref().map_or_else(|| "the ward".into(), ToString::to_string);
@@ -158,6 +168,8 @@ mod tests {
                  owner doctor nurse technician administrator
         See        +     +      +       +            +
         Alert      +     +      +       -            -
+        Consult    +     +      +       -            -
+        Give       +     +      -       -            +
         Alarms     +     +      +       -            -
         Observe    +     +      +       -            -
         Limits     +     +      o       -            -
@@ -178,8 +190,8 @@ mod tests {
     #[test]
     fn everybody_may_do_what_the_table_says_and_nothing_else() {
         let rights = [
-            See, Alert, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Keys, Erase,
-            Maintain, Staff, Export, Backup, Open,
+            See, Alert, Consult, Give, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip,
+            Keys, Erase, Maintain, Staff, Export, Backup, Open,
         ];
         let roles = [Role::Owner, Role::Doctor, Role::Nurse, Role::Technician, Role::Administrator];
         let mut lines = TABLE.lines().skip(1);

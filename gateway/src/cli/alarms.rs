@@ -69,6 +69,9 @@ pub enum AlarmVerb {
         /// A patient without any monitoring for so long is an alarm of high priority.
         #[arg(long, value_parser = parse_duration)]
         no_data: Option<Duration>,
+        /// After so long a patient's message without an answer is an alarm of low priority
+        #[arg(long, value_parser = parse_duration)]
+        question: Option<Duration>,
     },
     /// Somebody meant an alert.
     #[command(external_subcommand)]
@@ -206,7 +209,7 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
             }
             line(if csv { ecg_table(episode.ecg.as_ref())? } else { shown(&episode) }.trim_end())
         }
-        AlarmVerb::Times { common, next, all, nobody, no_data } => {
+        AlarmVerb::Times { common, next, all, nobody, no_data, question } => {
             let mut times: Times = common.ask(&Request::AlarmTimes { times: None }).await?;
             let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
             let mut is_new = false;
@@ -215,6 +218,7 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
                 (&mut times.all_ms, all),
                 (&mut times.nobody_ms, nobody),
                 (&mut times.unwatched_ms, no_data),
+                (&mut times.question_ms, question),
             ] {
                 if let Some(typed) = typed {
                     (*kept, is_new) = (ms(typed), true);
@@ -300,12 +304,13 @@ fn ecg_table(ecg: Option<&EcgView>) -> Result<String, Stop> {
 
 fn said_times(times: &Times) -> String {
     let time = |ms: u64| Readable(Duration::from_millis(ms)).to_string();
-    let Times { next_ms, all_ms, nobody_ms, unwatched_ms } = *times;
+    let Times { next_ms, all_ms, nobody_ms, unwatched_ms, question_ms } = *times;
     let rows = [
         (time(next_ms), "nobody has answered an alarm: the next person is asked".into()),
         (time(all_ms), "everybody is asked".into()),
         (time(nobody_ms), "all screens say that NOBODY ANSWERS".into()),
         (time(unwatched_ms), "a patient is without monitoring: an alarm of high priority".into()),
+        (time(question_ms), "a patient's message has no answer: an alarm of low priority".into()),
         ("10 s".into(), "at most, until a device, computer or gateway that is gone is missed".into()),
         (Readable(BACK).to_string(), "a value is well back within its limits: its alarm is over".into()),
         (Readable(LONGEST_SILENCE).to_string(), "the longest silence".into()),

@@ -139,6 +139,7 @@ pub(crate) fn patient(id: &str) -> PatientView {
         clock_was_set: false,
         clock_ahead_ms: None,
         news2: None,
+        question_since: None,
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use host::{
-    control::{ControlSocket, Desk},
+    control::{ControlSocket, Desk, Filter},
     exit::Stop,
 };
 use protocol::id::DoctorId;
@@ -11,7 +11,10 @@ use serde_json::Value;
 use tokio::{net::unix::UCred, sync::broadcast};
 
 use super::{Asked, Request};
-use crate::{api::Api, ward::event::WardEvent};
+use crate::{
+    api::{Api, Viewer},
+    ward::event::WardEvent,
+};
 
 /// The bound socket and who answers there.
 #[derive(Debug)]
@@ -51,9 +54,9 @@ impl Desk for Api {
         matches!(asked.request, Request::Watch { .. })
     }
 
-    async fn may_watch(&self, asked: &Asked, caller: &UCred) -> Result<(), Stop> {
-        // All who are let in may see.
-        self.who(caller, asked.login.as_ref()).await.map(drop)
+    async fn may_watch(&self, asked: &Asked, caller: &UCred) -> Result<Filter<'_, WardEvent>, Stop> {
+        let mut viewer = Viewer::new(self.who(caller, asked.login.as_ref()).await?);
+        Ok(Box::new(move |event| viewer.event(self, event)))
     }
 
     fn subscribe(&self, asked: &Asked) -> broadcast::Receiver<WardEvent> {

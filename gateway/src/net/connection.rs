@@ -12,6 +12,7 @@ use std::{
 use bytes::{Buf, Bytes};
 use host::entropy::system_rng;
 use protocol::{
+    consult::Reply,
     credential::ClientKind,
     endpoint::gateway::{Event, GatewayEndpoint, Next, Work},
     error::{Fault, Refusal},
@@ -102,6 +103,7 @@ pub(super) enum Done {
     /// The disk does not take them now.
     NotStored(DeviceId, Arc<Vec<VitalsBatch>>),
     Instruct(Instruction),
+    Consult(Reply),
     /// A step of a login: the frame that answers it, and what is waited for then.
     Step(Next, Vec<u8>),
     /// The same, for a guess at the code of an offer.
@@ -251,6 +253,7 @@ impl Connection {
                 .say(&FromGateway::Heartbeat(now.wall), now)
                 .and_then(|()| self.endpoint.say(&FromGateway::OwnVitals(&vitals), now)),
             Outbound::HelpState(state) => self.endpoint.say(&FromGateway::HelpState(&state), now),
+            Outbound::News => self.endpoint.say(&FromGateway::Consult(&Reply::News), now),
             Outbound::Direct(alert) => self.endpoint.say(&FromGateway::DirectMsg(&alert), now),
             Outbound::Broadcast(frame) | Outbound::Probe(frame) => {
                 // Records before it must leave before it.
@@ -404,6 +407,13 @@ impl Connection {
                     Ok(Done::Noted)
                 });
             }
+            (Event::Consult(request), Some(ClientId::Patient(_)), Some(patient)) => {
+                let key = self.admitted.as_ref().and_then(|admitted| admitted.receipt_key.clone());
+                self.start(async move {
+                    let key = key.ok_or(Fault::DeniedProof("no receipt key"))?;
+                    Ok(Done::Consult(Box::pin(ward.consult(patient, key, request)).await?))
+                });
+            }
             (Event::Provision(body), Some(client), _) => {
                 let client = client.clone();
                 self.start(async move {
@@ -467,6 +477,7 @@ impl Connection {
                 Ok(())
             }
             Ok(Done::Instruct(instruction)) => self.instruct(&instruction),
+            Ok(Done::Consult(reply)) => self.endpoint.say(&FromGateway::Consult(&reply), now),
             Ok(Done::Step(next, frame)) => {
                 self.endpoint.proceed(next, frame, now);
                 Ok(())

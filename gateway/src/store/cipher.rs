@@ -36,6 +36,7 @@ const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0019-provisioning.sql")),
     M::up(include_str!("migrations/0020-legacy.sql")),
     M::up(include_str!("migrations/0021-hospital.sql")),
+    M::up(include_str!("migrations/0022-consultations.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

@@ -100,6 +100,7 @@ const TABLES: &[Table] = &[
     few("staff", "member"),
     few("duty", "member, patient"),
     few("access", "access"),
+    few("grants", "patient, holder"),
     few("certificates", "n"),
     few("manifests", "serial"),
     few("legacy_devices", "device"),
@@ -132,6 +133,37 @@ const TABLES: &[Table] = &[
         changes: Changes::In {
             since: "SELECT coalesce(max(n), 0) + 1 FROM drills",
             groups: "SELECT n FROM drills WHERE n >= ?1",
+            of: "n IN (SELECT value FROM json_each(?1))",
+            is_fixed: true,
+        },
+    },
+    Table {
+        name: "messages",
+        key: "n",
+        changes: Changes::In {
+            since: "SELECT coalesce(max(version), 0) FROM messages",
+            groups: "SELECT n FROM messages WHERE version >= ?1",
+            of: "n IN (SELECT value FROM json_each(?1))",
+            is_fixed: false,
+        },
+    },
+    Table {
+        name: "attachments",
+        key: "n",
+        changes: Changes::In {
+            since: "SELECT coalesce(max(version), 0) FROM attachments",
+            groups: "SELECT n FROM attachments WHERE version >= ?1",
+            of: "n IN (SELECT value FROM json_each(?1))",
+            is_fixed: false,
+        },
+    },
+    // Those of a file that was given up leave the copy at night.
+    Table {
+        name: "chunks",
+        key: "n",
+        changes: Changes::In {
+            since: "SELECT coalesce(max(n), 0) + 1 FROM chunks",
+            groups: "SELECT n FROM chunks WHERE n >= ?1",
             of: "n IN (SELECT value FROM json_each(?1))",
             is_fixed: true,
         },
@@ -643,8 +675,11 @@ mod tests {
     /// What a copy asks for each time is found by an index, however much there is: no step walks through a table that grows.
     #[test]
     fn a_copy_costs_the_same_however_long_the_past() {
-        const GROWING: [&str; 12] = [
+        const GROWING: [&str; 15] = [
             "alerts",
+            "attachments",
+            "chunks",
+            "messages",
             "audit",
             "bindings",
             "blocks",

@@ -26,6 +26,7 @@
 //! | alerts and receipts; drills | [`alerts`], [`drills`] |
 //! | alarms, and who took them | [`alarms`] |
 //! | what people observed | [`observations`] |
+//! | conversations with patients, their files, and who was given which patient | [`messages`], [`attachments`], [`grants`] |
 //! | the backup: a second database that is kept equal | [`copy`] |
 //! | what happened, and how far readers outside have come | [`journal`] |
 //!
@@ -33,6 +34,7 @@
 
 pub mod alarms;
 pub mod alerts;
+pub mod attachments;
 mod blocks;
 pub mod certificates;
 mod check;
@@ -44,6 +46,7 @@ pub mod drawn;
 pub mod drills;
 mod error;
 mod former;
+pub mod grants;
 pub mod history;
 mod holes;
 pub mod hospital;
@@ -53,6 +56,7 @@ mod lane;
 mod ledger;
 pub mod legacy;
 pub mod lives;
+pub mod messages;
 pub mod observations;
 pub mod offers;
 mod pace;

@@ -279,6 +279,7 @@ impl Ward {
             state.roster.enter(client.clone(), handle, wrap, now.mono, &mut system_rng())?;
             state.unwritten.came(&client, key);
             state.link(&client).takes_orders = session.peer().takes(Opcode::Provision);
+            state.link(&client).converses = session.peer().takes(Opcode::Consult);
             match &client {
                 ClientId::Patient(_) => {
                     state.away.remove(&patient);
@@ -310,6 +311,7 @@ impl Ward {
         self.publish(came(patient.clone()));
         if let ClientId::Patient(patient) = &client {
             self.catch_up(patient).await?;
+            self.send_notice(patient).await;
             let state = self.state();
             state.tell_names(patient);
             state.tell_caller(patient);

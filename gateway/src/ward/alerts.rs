@@ -371,8 +371,11 @@ impl Ward {
             Ok(outcome) => outcome,
             Err(error) if error.is_of_the_disk() => self.state().unwritten.receive(patient.clone(), received),
             // Somebody who came into the ward between recording and sending, or whom a cancellation reached who had
-            // not been meant by the alert: nothing is expected of it.
-            Err(StoreError::UnknownAlert) => return Ok(()),
+            // not been meant by the alert: nothing is expected of it. Or it was a message of their conversation.
+            Err(StoreError::UnknownAlert) => {
+                self.take_notice_receipt(&patient, alert, stage).await;
+                return Ok(());
+            }
             Err(error) => return Err(local(&error)),
         };
         self.state().deliveries.confirm(alert, &patient, stage, self.now().mono);

@@ -39,6 +39,8 @@ pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(8);
 pub(super) struct Link {
     /// Whether its last session announced PROVISION.
     pub(super) takes_orders: bool,
+    /// The same of CONSULT.
+    pub(super) converses: bool,
     pub(super) bytes: u64,
     pub(super) errors: u64,
     pub(super) renewal: Option<Renewal>,

@@ -11,6 +11,7 @@
 //! - a device that shows a code is taken: `provisioning`; then its `certificates`, and its connection and reset: `devices`
 //! - wearables without a login (`senders`): old devices, in `legacy`, and those behind a broker, in `hospital`
 //! - who works here, and who is on duty: [`staff`]
+//! - conversations with patients: [`consultation`]; who was given which patient: [`access`]
 //! - how bridges stand with their MQTT `brokers`
 //! - the store's housekeeping: `upkeep`
 //! - how everything stands: `picture`, from `beds`; in numbers: `census`
@@ -19,6 +20,7 @@
 //! - what other limits would have changed: [`rehearsal`]; how often alarms call somebody: `shifts`
 //! - what wearables tell of themselves and are told: [`wearables`]
 
+pub mod access;
 mod admission;
 pub mod alarms;
 pub mod alerts;
@@ -29,6 +31,7 @@ pub(crate) mod census;
 mod certificates;
 mod chart;
 pub(crate) mod clocks;
+pub mod consultation;
 mod copies;
 mod delivery;
 mod device;
@@ -84,16 +87,13 @@ use protocol::{
 };
 use tokio::{sync::broadcast, time::MissedTickBehavior};
 
-pub(crate) use self::{
-    admission::{Admitted, Arrival, Welcome},
-    ending::{LeavingSession, SessionEnd},
-    roster::{End, Outbound},
-};
 use self::{
+    access::Grants,
     beds::Beds,
     certificates::Certificates,
     chart::Chart,
     clocks::Clocks,
+    consultation::Consultations,
     delivery::Deliveries,
     device::Device,
     devices::Link,
@@ -108,6 +108,11 @@ use self::{
     unwritten::Unwritten,
     view::{ClinicView, MqttStatus, RefusalView},
     watching::Watching,
+};
+pub(crate) use self::{
+    admission::{Admitted, Arrival, Welcome},
+    ending::{LeavingSession, SessionEnd},
+    roster::{End, Outbound},
 };
 use crate::{
     config::Profile,
@@ -172,6 +177,8 @@ struct State {
     people: BTreeMap<PatientId, Person>,
     clinic: ClinicView,
     staff: Staff,
+    grants: Grants,
+    consultations: Consultations,
     watching: Watching,
     /// Of patients of whom people observe something.
     charts: BTreeMap<PatientId, Chart>,
@@ -231,6 +238,8 @@ impl Ward {
             people: BTreeMap::new(),
             clinic: ClinicView::default(),
             staff: Staff::default(),
+            grants: Grants::default(),
+            consultations: Consultations::default(),
             watching: Watching::default(),
             charts: BTreeMap::new(),
             last_alert: 0,
@@ -419,6 +428,9 @@ impl Ward {
         self.offer_again(now.mono).await;
         if let Err(error) = self.tend_certificates().await {
             tracing::warn!(%error, "certificates could not be looked after");
+        }
+        if let Err(error) = self.store.write(move |ledger| ledger.give_up_drafts(now.wall)).await {
+            tracing::warn!(%error, "files that were never sent could not be deleted");
         }
         let closed = self.store.write(move |ledger| ledger.close_expired_offers(now.wall)).await;
         if let Err(error) = closed {

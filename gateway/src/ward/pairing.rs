@@ -328,6 +328,7 @@ impl Ward {
         let lives = self.store.read(|view| view.lives()).await?;
         self.learn_people().await?;
         self.learn_staff().await?;
+        self.learn_questions().await?;
         self.learn_legacy().await?;
         self.learn_hospital().await?;
         self.learn_paired().await;

@@ -198,6 +198,7 @@ impl Ward {
             clock_was_set,
             waits_for_disk,
             news2: state.score_view(patient, time).map(Box::new),
+            question_since: state.consultations.waits_since(patient).map(rfc3339),
         }
     }
 

@@ -48,6 +48,8 @@ pub(crate) enum Outbound {
     OwnVitals(Arc<OwnVitals>),
     /// To a patient who calls for help.
     HelpState(HelpState),
+    /// To a patient in whose conversation something has changed.
+    News,
 }
 
 /// Why the ward ends a session.
@@ -338,6 +340,7 @@ mod tests {
                     Outbound::Names(_) => "names",
                     Outbound::OwnVitals(_) => "vitals",
                     Outbound::HelpState(_) => "help",
+                    Outbound::News => "news",
                 })
                 .collect()
         }

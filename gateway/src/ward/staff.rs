@@ -145,10 +145,12 @@ impl Ward {
     /// Reads who works here, after every change: of two at once the later one stays.
     pub(super) async fn learn_staff(&self) -> Result<(), StoreError> {
         let _alone = self.refreshing.lock().await;
-        let read = self.store.read(|view| Ok((view.staff()?, view.duties()?, view.access()?)));
-        let (members, duties, access) = read.await?;
+        let read =
+            self.store.read(|view| Ok((view.staff()?, view.duties()?, view.access()?, view.grants()?)));
+        let (members, duties, access, grants) = read.await?;
         let members = members.into_iter().map(|member| (key(&member.name), member)).collect();
-        self.state().staff = Staff { members, duties, access };
+        let mut state = self.state();
+        (state.staff, state.grants) = (Staff { members, duties, access }, grants.into_iter().collect());
         Ok(())
     }
 
@@ -180,7 +182,7 @@ impl Ward {
     }
 
     /// Does a change and tells of it, on the disk in one piece; then memory follows.
-    async fn change_staff<T: Send + 'static>(
+    pub(super) async fn change_staff<T: Send + 'static>(
         &self,
         job: impl FnOnce(&Ledger<'_>, UnixMillis) -> Result<(T, Option<Happening>), StaffError> + Send + 'static,
     ) -> Result<T, StaffError> {
@@ -263,6 +265,7 @@ impl Ward {
             let member = Member { pin: None, removed: Some(now), ..known(ledger, &name)? };
             ledger.keep_member(&member)?;
             ledger.end_duty(&member.name, None)?;
+            ledger.end_grants_of(&key(&member.name))?;
             let who = member.name.clone();
             Ok((member.name, Some(Happening::Staff { step: StaffStep::Removed {}, who, by })))
         });
@@ -361,7 +364,7 @@ impl Ward {
 }
 
 /// Who has this name and works here.
-fn known(ledger: &Ledger<'_>, name: &str) -> Result<Member, StaffError> {
+pub(super) fn known(ledger: &Ledger<'_>, name: &str) -> Result<Member, StaffError> {
     let member = ledger.member(name.trim())?.filter(|member| member.removed.is_none());
     member.ok_or_else(|| StaffError::Unknown(name.to_owned()))
 }

@@ -2,6 +2,7 @@
 
 mod alarms;
 mod backup;
+mod consultation;
 mod hospital;
 mod legacy;
 mod mqtt;
@@ -26,6 +27,10 @@ pub(crate) use self::legacy::SAMPLE_KEY_ADVICE;
 pub use self::{
     alarms::{AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView},
     backup::{BackupView, CopyProgress, RecoveryKeyView},
+    consultation::{
+        AccessView, AttachmentView, Computer, ConversationView, GrantView, MessageKind, MessageState,
+        MessageView, PieceView,
+    },
     hospital::{DroppedView, HospitalStatus, KeyImportView, KeyView},
     legacy::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus},
     mqtt::MqttStatus,

@@ -203,6 +203,7 @@ impl State {
     /// Looks at all that is not in a patient's values: what is missing, loose, empty or wrong. What nobody can tell stays as it was.
     fn look_at(&mut self, patient: &PatientId, time: Now) {
         let now = time.mono;
+        self.look_at_question(patient, time);
         let known = self.people.get(patient);
         if known.is_some_and(|person| person.on_standby(time.wall).is_some()) {
             self.watching.rested.insert(patient.clone(), now);
@@ -373,6 +374,7 @@ impl State {
         self.watching.alarms.dismiss(patient, now);
         if !self.people.contains_key(patient) {
             self.watching.alarms.find(Some(patient), Condition::Help, None, now);
+            self.watching.alarms.find(Some(patient), Condition::Question, None, now);
         }
     }
 

@@ -52,7 +52,6 @@ impl FromRequestParts<Arc<Api>> for Visitor {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, Refusal> {
-        let signed_out = || Refusal(Stop::new(Exit::Failed, "sign in first").coded("signed_out"));
         let ends = parts.extensions.get::<Ends>().ok_or_else(signed_out)?.clone();
         let cookies = parts.headers.get_all(COOKIE).iter().filter_map(|cookies| cookies.to_str().ok());
         let mut cookies = cookies.flat_map(|cookies| cookies.split(';'));
@@ -67,6 +66,10 @@ impl FromRequestParts<Arc<Api>> for Visitor {
         visitor.ends.is_known.store(true, Ordering::Relaxed);
         Ok(visitor)
     }
+}
+
+pub(super) fn signed_out() -> Refusal {
+    Refusal(Stop::new(Exit::Failed, "sign in first").coded("signed_out"))
 }
 
 /// The token of `Authorization: Bearer`.
@@ -101,7 +104,7 @@ impl Refusal {
                 StatusCode::UNAUTHORIZED
             }
             "locked" => StatusCode::TOO_MANY_REQUESTS,
-            "not_allowed" | "not_here" | "only_shown" | "old_copy" => StatusCode::FORBIDDEN,
+            "not_allowed" | "no_access" | "not_here" | "only_shown" | "old_copy" => StatusCode::FORBIDDEN,
             "unknown" | "no_such_staff" => StatusCode::NOT_FOUND,
             "storage" => StatusCode::SERVICE_UNAVAILABLE,
             _ if Stop::exit_of(stop) == Exit::Usage => StatusCode::BAD_REQUEST,

@@ -46,7 +46,10 @@ pub(super) async fn guard(State(api): State<Arc<Api>>, request: Request, next: N
         None => next.run(request).await,
     };
     let headers = response.headers_mut();
-    headers.extend(HEADERS.map(|(name, value)| (name, HeaderValue::from_static(value))));
+    for (name, value) in HEADERS {
+        // Beside a stricter one, both hold.
+        headers.append(name, HeaderValue::from_static(value));
+    }
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     response
 }

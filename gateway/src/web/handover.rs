@@ -131,6 +131,7 @@ pub(crate) enum Style {
 /// The store's; a time that is too long.
 pub(crate) async fn page(
     ward: &Ward,
+    is_seen: impl Fn(&str) -> bool,
     since: UnixMillis,
     german: bool,
     style: Style,
@@ -140,7 +141,8 @@ pub(crate) async fn page(
     let alerts = ward.alerts(PAST).await.unwrap_or_default();
     let mut beds = Vec::new();
     let paired = ward.paired().await?;
-    let all = ward.all_beds(&paired);
+    let mut all = ward.all_beds(&paired);
+    all.retain(|patient| is_seen(patient.as_str()));
     for patient in all.chunks(AT_ONCE).flat_map(|some| ward.beds_of(&paired, some, false)) {
         let Ok(id) = patient.id.parse() else { continue };
         // What cannot be read of one must not keep back what is to be said of the others.
@@ -241,6 +243,7 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
             @for need in &patient.needs {
                 p class="urgent" { (says.alarm(need)) @if need.state == State::Latched { " (" (says.t("over")) ")" } }
             }
+            @if let Some(since) = &patient.question_since { p class="urgent" { (says.t("question.since").replace("{time}", &when::moment_of(since, until))) } }
             @if let Some(both) = now.pressure().value { p { (says.t("observe.pressure")) " " (both) " mmHg" } }
             @if let Some(score) = now.anomaly() { p { (says.t("anomaly")) " " (score) ". " (says.t("anomaly.about")) } }
             @if let Some(back) = &patient.standby_until { p { (says.t("away_until").replace("{time}", &when::moment_of(back, until))) } }

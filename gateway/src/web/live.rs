@@ -13,9 +13,9 @@ use tokio::{
     time::{Instant, Interval, interval_at},
 };
 
-use super::ask::{Visitor, said};
+use super::ask::{Refusal, Visitor, said, signed_out};
 use crate::{
-    api::{Api, Values},
+    api::{Api, Values, Viewer},
     happening::Happening,
     sentence::Tone,
     ward::event::{Latest, WardEvent},
@@ -30,6 +30,7 @@ const LATELY: u32 = 200;
 struct Told {
     api: Arc<Api>,
     visitor: Visitor,
+    viewer: Viewer,
     events: Receiver<WardEvent>,
     values: Receiver<Latest<Values>>,
     looks: Interval,
@@ -38,20 +39,21 @@ struct Told {
 pub(super) async fn live(
     State(api): State<Arc<Api>>,
     visitor: Visitor,
-) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
+) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, Refusal> {
+    let by = visitor.by(&api).ok_or_else(signed_out)?;
     let (events, values) = (api.watch_picture(), api.watch_values());
     // Whoever comes now sees what the others have seen.
-    let past = api.lately(LATELY).await.unwrap_or_default();
+    let past = api.lately(LATELY, &by).await.unwrap_or_default();
     let past = json!({ "event": "past", "entries": said(past) }).to_string();
     let looks = interval_at(Instant::now() + LOOKED, LOOKED);
-    let told = Told { api, visitor, events, values, looks };
-    Sse::new(stream::unfold((Some(past), told), async |(past, mut told)| {
+    let told = Told { api, visitor, viewer: Viewer::new(by), events, values, looks };
+    Ok(Sse::new(stream::unfold((Some(past), told), async |(past, mut told)| {
         let text = match past {
             Some(past) => past,
             None => told.next().await?,
         };
         Some((Ok(Event::default().data(text)), (None, told)))
-    }))
+    })))
 }
 
 impl Told {
@@ -60,13 +62,13 @@ impl Told {
         loop {
             let text = tokio::select! {
                 event = self.events.recv() => match event {
-                    Ok(event) => text(&event),
+                    Ok(event) => self.viewer.event(&self.api, event).as_ref().and_then(text),
                     Err(RecvError::Lagged(count)) => text(&WardEvent::LinesLost { count }),
                     Err(RecvError::Closed) => return None,
                 },
                 values = self.values.recv() => match values {
                     // One that was not read in time is over.
-                    Ok(values) => values.get().map(|values| json!({ "event": "values", "uptime_ms": values.uptime_ms, "patients": values.patients }).to_string()),
+                    Ok(values) => values.get().map(|values| self.viewer.values(&self.api, values)).map(|values| json!({ "event": "values", "uptime_ms": values.uptime_ms, "patients": values.patients }).to_string()),
                     Err(RecvError::Lagged(_)) => None,
                     Err(RecvError::Closed) => return None,
                 },

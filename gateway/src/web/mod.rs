@@ -9,12 +9,14 @@
 //! | how everything stands, as it changes | `live` |
 //! | the QR code that a phone sees | `camera` |
 //! | the anomaly score of a program's own values | `predict` |
+//! | the file of a message | `attachment` |
 //! | signals | `signals` |
 //! | charts, and tables for spreadsheets | `chart`, `table` |
 //! | what the next shift has to know, on paper | [`handover`] |
 //! | the page and its files | `page`, `files/` |
 
 mod ask;
+mod attachment;
 mod camera;
 mod certificate;
 mod chart;
@@ -304,6 +306,7 @@ fn routes(api: Arc<Api>) -> Router {
         .route("/signals", any(signals::signals))
         .route("/chart.svg", get(chart::chart))
         .route("/handover", get(page::handover))
+        .route("/attachment", get(attachment::attachment))
         .route("/vitals.csv", get(table::vitals))
         .route("/authority.crt", get(page::authority))
         .route("/files/{*file}", get(page::file))

@@ -21,7 +21,7 @@ use tokio::{
 
 use super::ask::Visitor;
 use crate::{
-    api::{Api, Request},
+    api::{Api, Request, Viewer},
     ward::event::{WardEvent, millivolts},
 };
 
@@ -77,6 +77,9 @@ async fn show(mut socket: WebSocket, api: &Api, visitor: &Visitor) {
             event = events.recv() => match event {
                 Ok(event) => {
                     let Some(piece) = piece(&event, &shown, list) else { continue };
+                    if visitor.by(api).and_then(|by| Viewer::new(by).event(api, event)).is_none() {
+                        continue;
+                    }
                     if socket.send(Message::Binary(piece.into())).await.is_err() {
                         return;
                     }

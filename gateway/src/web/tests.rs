@@ -21,6 +21,7 @@ use crate::{
 };
 
 const HERE: &str = "127.0.0.1:8443";
+const MESSAGE: &str = "00000000-0000-4000-8000-000000000001";
 
 /// A browser with what it was given to keep.
 struct Browser {
@@ -150,6 +151,13 @@ fn fields(verb: &str) -> Value {
         "legacy_assign" => json!({ "name": "W", "patient": "P001" }),
         "legacy_remove" => json!({ "name": "W" }),
         "import_manifest" => json!({ "manifest": "" }),
+        "messages" => json!({ "patient": "P001", "last": 9 }),
+        "message" => json!({ "patient": "P001", "text": "x", "id": MESSAGE }),
+        "attach" => json!({ "patient": "P001", "id": MESSAGE, "size": 9, "offset": 0, "data": "" }),
+        "attachment" | "withdraw" => json!({ "patient": "P001", "message": 1 }),
+        "needs_no_answer" | "open_access" => json!({ "patient": "P001" }),
+        "grant_access" | "revoke_access" => json!({ "name": "nobody", "patient": "P001" }),
+        "emergency_access" => json!({ "patient": "P001", "reason": "" }),
         _ => json!({}),
     }
 }

@@ -9,13 +9,15 @@ use rusqlite::Connection;
 use crate::support::*;
 
 /// What grows with every sample, login, pairing or alert.
-const GROWING: [&str; 20] = [
+const GROWING: [&str; 23] = [
     "alarms",
     "alerts",
+    "attachments",
     "audit",
     "batches",
     "bindings",
     "blocks",
+    "chunks",
     "drawn",
     "drills",
     "files",
@@ -24,6 +26,7 @@ const GROWING: [&str; 20] = [
     "hours",
     "journal",
     "legacy_connections",
+    "messages",
     "observations",
     "offers",
     "patients",
@@ -36,7 +39,11 @@ const GROWING: [&str; 20] = [
 const OPEN: [&str; 6] = ["doctor", "device", "patient", "kind", "event", "subject"];
 
 /// Indexes that hold only what is so now, or few rows of each: the wearables that a patient ever wore, a patient's own row.
-const PRESENT: [&str; 9] = [
+const PRESENT: [&str; 13] = [
+    "undelivered_messages",
+    "unread_messages",
+    "open_questions",
+    "open_attachments",
     "active_alarms",
     "open_offers",
     "pending_binding",

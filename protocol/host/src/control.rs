@@ -66,6 +66,9 @@ impl fmt::Debug for Reply {
     }
 }
 
+/// What a watcher may know of an event.
+pub type Filter<'a, E> = Box<dyn FnMut(E) -> Option<E> + Send + 'a>;
+
 /// The program behind a socket.
 pub trait Desk: Send + Sync + 'static {
     /// What can be asked.
@@ -78,13 +81,13 @@ pub trait Desk: Send + Sync + 'static {
     /// Whether this asks for every event from now on.
     fn watches(request: &Self::Request) -> bool;
 
-    /// Whether whoever asked so is told events.
+    /// Whether whoever asked so is told events, and how much of each.
     fn may_watch(
         &self,
         _request: &Self::Request,
         _caller: &UCred,
-    ) -> impl Future<Output = Result<(), Stop>> + Send {
-        async { Ok(()) }
+    ) -> impl Future<Output = Result<Filter<'_, Self::Event>, Stop>> + Send {
+        async { Ok(Box::new(Some) as Filter<'_, Self::Event>) }
     }
 
     /// Events from now on, as the request wants them.
@@ -220,9 +223,10 @@ async fn answer<D: Desk>(stream: UnixStream, own_uid: u32, desk: &D) -> io::Resu
         };
         let done = match request {
             Ok(request) if D::watches(&request) => match desk.may_watch(&request, &caller).await {
-                Ok(()) => {
-                    let events = desk.subscribe(&request);
-                    return watch(&mut writer, events, |event| D::tells(&request, event)).await;
+                Ok(mut filter) => {
+                    let told =
+                        |event| Some(event).filter(|event| D::tells(&request, event)).and_then(&mut filter);
+                    return watch(&mut writer, desk.subscribe(&request), told).await;
                 }
                 Err(stop) => Err(stop),
             },
@@ -276,14 +280,13 @@ async fn next_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Optio
 async fn watch<E: Serialize + Clone>(
     writer: &mut OwnedWriteHalf,
     mut events: broadcast::Receiver<E>,
-    is_told: impl Fn(&E) -> bool,
+    mut told: impl FnMut(E) -> Option<E>,
 ) -> io::Result<()> {
     loop {
         match events.recv().await {
-            Ok(event) if !is_told(&event) => {}
             // An event that cannot be written is over by now.
             Ok(event) => {
-                if let Ok(line) = serde_json::to_vec(&event) {
+                if let Some(Ok(line)) = told(event).map(|event| serde_json::to_vec(&event)) {
                     send_line(writer, line).await?;
                 }
             }

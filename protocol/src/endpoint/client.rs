@@ -10,6 +10,7 @@ use super::{LOGIN_LIMIT, Link, SILENCE_LIMIT};
 use crate::{
     alert::{Alert, Audience, UnverifiedAlert},
     codec,
+    consult::Private,
     credential::{ClientIdentity, ClientKind, PinnedGateway, Suite},
     error::{Fault, Refusal},
     frame::{self, Frame},
@@ -76,6 +77,8 @@ pub enum Event {
     OwnVitals(OwnVitals),
     /// What became of the patient's call for help.
     HelpState(HelpState),
+    /// For [`Thread::hear`](crate::consult::Thread::hear).
+    Consult(Private),
     /// The gateway lives a later life than was known: keep it for [`Terms::life`] until a new pairing.
     Life(Life),
     /// The gateway's clock, from a record.
@@ -276,12 +279,14 @@ impl ClientEndpoint {
             ToClient::Names(names) if PATIENTS => Event::Names(names),
             ToClient::OwnVitals(vitals) if PATIENTS => Event::OwnVitals(vitals),
             ToClient::HelpState(state) if PATIENTS => Event::HelpState(state),
+            ToClient::Consult(body) if PATIENTS => Event::Consult(body),
             // A wearable's build reads none of these.
             ToClient::GroupKey(_)
             | ToClient::DirectMsg(_)
             | ToClient::Notice(_)
             | ToClient::Names(_)
             | ToClient::OwnVitals(_)
+            | ToClient::Consult(_)
             | ToClient::HelpState(_) => return Ok(()),
             ToClient::Heartbeat(time) => Event::GatewayTime(time),
             ToClient::Disconnect(farewell) => {

@@ -9,6 +9,7 @@ use crate::{
     ability::Abilities,
     alert::{NoReceipt, UnverifiedReceipt},
     codec,
+    consult::Request,
     credential::ClientKind,
     error::{Fault, Refusal},
     firmware::{FirmwareRequest, FirmwareStatus},
@@ -84,6 +85,8 @@ pub enum Event {
     NoReceipt(AlertId, NoReceipt),
     /// The patient calls for help, or needs none any more.
     Help(Help),
+    /// The patient's program asks something of their conversation, and waits for the answer.
+    Consult(Request),
     /// A wearable's newest sample, to be shown. It comes again to be stored.
     LiveSample(Sample),
     /// The client knows a later life of this gateway, if this verifies.
@@ -241,6 +244,8 @@ impl GatewayEndpoint {
             (ToGateway::NoReceipt(..), _) => return Err(out_of_place(Opcode::NoReceipt)),
             (ToGateway::Help(help), ClientKind::Patient) => Event::Help(help),
             (ToGateway::Help(_), _) => return Err(out_of_place(Opcode::Help)),
+            (ToGateway::Consult(request), ClientKind::Patient) => Event::Consult(request),
+            (ToGateway::Consult(_), _) => return Err(out_of_place(Opcode::Consult)),
             (ToGateway::LiveSample(batch), ClientKind::Wearable) => match batch.verify()?.samples.pop() {
                 Some(sample) => Event::LiveSample(sample),
                 None => return Ok(()),

@@ -7,7 +7,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{
     alert::{Claim, Content},
     cadence::Settings,
-    codec,
+    codec, consult,
     error::Refusal,
     firmware::{FirmwareChunk, FirmwareOffer, FirmwareRequest, FirmwareStatus},
     group::{Header, WrappedKey},
@@ -63,6 +63,9 @@ pub const CODECS: &[(&str, Recode)] = &[
     ("OWN_VITALS", recode::<OwnVitals>),
     ("HELP", recode::<Help>),
     ("HELP_STATE", recode::<HelpState>),
+    ("CONSULT, from a patient", recode::<consult::Request>),
+    ("CONSULT, from a gateway", recode::<consult::Reply>),
+    ("entry of a conversation without its signature", recode::<consult::Content>),
 ];
 
 fn recode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {

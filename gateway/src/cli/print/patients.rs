@@ -241,6 +241,7 @@ mod tests {
             clock_was_set: false,
             clock_ahead_ms: None,
             news2: None,
+            question_since: None,
         };
         assert_eq!(
             newest_vitals(&patient),

@@ -66,6 +66,13 @@ pub struct Times {
     pub nobody_ms: u64,
     /// Without any monitoring for so long, that is an alarm of high priority.
     pub unwatched_ms: u64,
+    /// A patient's message that nobody has answered for so long is an alarm of low priority.
+    #[serde(default = "four_hours")]
+    pub question_ms: u64,
+}
+
+const fn four_hours() -> u64 {
+    4 * 3_600_000
 }
 
 impl Times {
@@ -73,14 +80,23 @@ impl Times {
     #[must_use]
     pub fn are_in_order(&self) -> bool {
         const LONGEST_MS: u64 = 3_600_000;
-        let Self { next_ms, all_ms, nobody_ms, unwatched_ms } = *self;
-        next_ms <= all_ms && all_ms <= nobody_ms && nobody_ms.max(unwatched_ms) <= LONGEST_MS
+        let Self { next_ms, all_ms, nobody_ms, unwatched_ms, question_ms } = *self;
+        next_ms <= all_ms
+            && all_ms <= nobody_ms
+            && nobody_ms.max(unwatched_ms) <= LONGEST_MS
+            && question_ms <= 7 * 24 * LONGEST_MS
     }
 }
 
 impl Default for Times {
     fn default() -> Self {
-        Self { next_ms: 30_000, all_ms: 120_000, nobody_ms: 300_000, unwatched_ms: 120_000 }
+        Self {
+            next_ms: 30_000,
+            all_ms: 120_000,
+            nobody_ms: 300_000,
+            unwatched_ms: 120_000,
+            question_ms: four_hours(),
+        }
     }
 }
 

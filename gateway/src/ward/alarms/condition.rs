@@ -66,6 +66,8 @@ pub enum Condition {
     Score,
     /// What people observe themselves must be observed again.
     ObservationDue,
+    /// The patient has written, and nobody has answered for long.
+    Question,
 }
 
 impl Condition {
@@ -95,6 +97,7 @@ impl Condition {
             Self::Storage,
             Self::Score,
             Self::ObservationDue,
+            Self::Question,
         ];
         others
             .into_iter()
@@ -141,6 +144,7 @@ impl Condition {
             Self::Storage => "the disk takes nothing".into(),
             Self::Score => "NEWS2".into(),
             Self::ObservationDue => "observation due".into(),
+            Self::Question => "question not answered".into(),
         }
     }
 
@@ -161,12 +165,12 @@ impl Condition {
     /// Whether the patient says it: then it has nothing to do with devices, and counts on standby, too.
     #[must_use]
     pub const fn is_said_by_patient(self) -> bool {
-        matches!(self, Self::Help)
+        matches!(self, Self::Help | Self::Question)
     }
 
     /// Whether it is over when a patient has no device any more.
     pub(super) const fn is_said_by_devices(self) -> bool {
-        !matches!(self, Self::Help | Self::Score | Self::ObservationDue)
+        !matches!(self, Self::Help | Self::Score | Self::ObservationDue | Self::Question)
     }
 
     /// The worse of two values.
@@ -201,6 +205,7 @@ impl fmt::Display for Condition {
             Self::Storage => "storage",
             Self::Score => "news2",
             Self::ObservationDue => "observation_due",
+            Self::Question => "question",
         })
     }
 }

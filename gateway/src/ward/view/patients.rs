@@ -72,6 +72,9 @@ pub struct PatientView {
     /// The score, without its parts; absent: nobody has observed anything that it needs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub news2: Option<Box<News2View>>,
+    /// Since when a message of the patient waits for an answer, RFC 3339; absent: none does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub question_since: Option<String>,
 }
 
 /// The newest of a quantity.

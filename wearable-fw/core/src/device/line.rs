@@ -346,6 +346,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             | client::Event::Notice(_)
             | client::Event::Names(_)
             | client::Event::OwnVitals(_)
+            | client::Event::Consult(_)
             | client::Event::HelpState(_) => {}
         }
     }

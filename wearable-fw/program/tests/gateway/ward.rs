@@ -314,6 +314,7 @@ impl Desk {
             | Event::Receipt(_)
             | Event::NoReceipt(..)
             | Event::Help(_)
+            | Event::Consult(_)
             | Event::Provision(_)
             | Event::Life(_) => {}
             Event::Disconnected(_) | Event::Closed(_) => {}

@@ -1,0 +1,137 @@
+//! Who may read whom: one matrix, beside the table of `rights`. Every request about a patient, every list and every stream of events
+//! goes by it.
+
+use host::exit::{Exit, Stop};
+use protocol::id::PatientId;
+
+use super::{Api, By, Request, Role, rights::Right};
+use crate::{
+    happening::{AccessStep, Happening},
+    ward::{access::Tie, view::AccessView},
+};
+
+/// What somebody may have of a patient, as far as their role has the right to it at all.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct May {
+    /// Name, vitals, alarms, observations and all else about the bed.
+    bed: bool,
+    pub(super) conversation: bool,
+    /// To say who else may.
+    give: bool,
+}
+
+impl May {
+    /// The matrix. `is_member`: it is a person with a PIN, whom the journal can name.
+    const fn of(role: Role, is_member: bool, tie: Tie) -> Self {
+        let is_theirs = matches!(tie, Tie::Ward | Tie::Given);
+        let (bed, conversation, give) = match role {
+            Role::Owner => return Self { bed: true, conversation: true, give: true },
+            Role::Doctor => {
+                (!matches!(tie, Tie::None), is_theirs || matches!(tie, Tie::Emergency), is_theirs)
+            }
+            Role::Nurse => (!matches!(tie, Tie::None), is_theirs || matches!(tie, Tie::Emergency), false),
+            Role::Technician => (is_theirs, false, false),
+            Role::Administrator => (is_theirs, false, true),
+            Role::Scorer | Role::Stranger => (false, false, false),
+        };
+        Self { bed, conversation: conversation && is_member, give: give && is_member }
+    }
+}
+
+impl Api {
+    pub(super) fn may(&self, by: &By, patient: &PatientId) -> May {
+        May::of(by.role(), by.is_member(), self.ward.tie(by, patient))
+    }
+
+    /// Whether nothing need be left out for somebody.
+    pub(super) fn sees_all(&self, by: &By) -> bool {
+        by.role() == Role::Owner || !self.ward.is_divided()
+    }
+
+    /// Whether somebody may see the bed of the patient of this id.
+    pub(crate) fn sees(&self, by: &By, patient: &str) -> bool {
+        self.sees_all(by) || patient.parse().is_ok_and(|patient| self.may(by, &patient).bed)
+    }
+
+    /// The same for what happened. It goes by the field's name, so that it also holds for what is added later.
+    pub(super) fn sees_happening(&self, by: &By, happening: &Happening) -> bool {
+        let is_seen = |told: serde_json::Value| {
+            told.get("patient").and_then(|id| id.as_str()).is_none_or(|id| self.sees(by, id))
+        };
+        self.sees_all(by) || serde_json::to_value(happening).is_ok_and(is_seen)
+    }
+
+    /// What somebody may see of a list.
+    pub(super) fn seen<T>(&self, by: &By, mut all: Vec<T>, whose: fn(&T) -> Option<&str>) -> Vec<T> {
+        all.retain(|one| whose(one).is_none_or(|patient| self.sees(by, patient)));
+        all
+    }
+
+    pub(super) fn must_see(&self, by: &By, patient: &str) -> Result<(), Stop> {
+        if self.sees(by, patient) { Ok(()) } else { Err(no_access(by, patient)) }
+    }
+
+    /// Looks into the matrix for a request about a patient.
+    pub(super) fn allow_for(&self, patient: &PatientId, request: &Request, by: &By) -> Result<(), Stop> {
+        let (may, right) = (self.may(by, patient), request.right());
+        let is_allowed = match right {
+            Right::Consult if matches!(request, Request::EmergencyAccess { .. }) => by.is_member(),
+            Right::Consult => may.conversation,
+            Right::Give => may.give,
+            Right::See
+            | Right::Alarms
+            | Right::Observe
+            | Right::Limits
+            | Right::Order
+            | Right::Admit
+            | Right::Unwatch => may.bed,
+            // Who looks after devices needs no more of a patient than the id.
+            Right::Pair => may.bed || !by.role().is_clinical(),
+            Right::Alert
+            | Right::Duty
+            | Right::Equip
+            | Right::Keys
+            | Right::Erase
+            | Right::Maintain
+            | Right::Staff
+            | Right::Export
+            | Right::Backup
+            | Right::Open => true,
+        };
+        if is_allowed {
+            return Ok(());
+        }
+        if right == Right::Consult {
+            self.ward.happened(Happening::Access {
+                patient: patient.clone(),
+                step: AccessStep::Refused {},
+                by: by.clone(),
+            });
+        }
+        if matches!(right, Right::Consult | Right::Give) && !by.is_member() {
+            let said =
+                format!("not done: this needs the name and PIN of a member of the staff, and {by} is none");
+            return Err(Stop::new(Exit::Failed, said).coded("not_allowed"));
+        }
+        Err(no_access(by, patient.as_str()))
+    }
+
+    /// Whom to ask for a patient is no secret among the staff; what the patient is called is.
+    pub(super) fn access_list(&self, by: &By) -> Vec<AccessView> {
+        let told = |one: AccessView| AccessView {
+            name: one.name.clone().filter(|_| self.sees(by, &one.patient)),
+            ..one
+        };
+        self.ward.access_list().into_iter().map(told).collect()
+    }
+}
+
+fn no_access(by: &By, patient: &str) -> Stop {
+    let mut said = format!(
+        "not done: {by} was not given {patient}. `gateway access list` says who was; a doctor among them, or an administrator, can give access"
+    );
+    if by.is_member() && by.role().is_clinical() {
+        said += &format!(". If it cannot wait: gateway access emergency {patient} --reason \"WHY\"");
+    }
+    Stop::new(Exit::Failed, said).coded("no_access")
+}

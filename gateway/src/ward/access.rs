@@ -1,0 +1,220 @@
+//! Who was given which patient. What somebody may then see or do is `api::access`'s.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use protocol::{
+    consult::Body,
+    id::{ClientId, DeviceId, MessageId, PatientId},
+};
+
+use super::{
+    Ward,
+    alarms::Alarm,
+    consultation::ConsultError,
+    event::rfc3339,
+    pairing::PeopleError,
+    senders::random,
+    staff::{StaffError, known},
+    view::{AccessView, GrantView},
+};
+use crate::{
+    api::{By, token_name},
+    happening::{AccessStep, Happening},
+    person,
+    store::{
+        Ledger,
+        grants::{Grant, NOBODY},
+        staff::key,
+    },
+};
+
+/// For how long an access lasts that is taken in an emergency.
+const EMERGENCY: Duration = Duration::from_secs(3_600);
+/// A reason has at least so many characters: more than a key that is pressed to get on.
+const REASON: usize = 8;
+
+/// How somebody stands to a patient.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tie {
+    /// Nobody was given the patient.
+    Ward,
+    /// They were.
+    Given,
+    /// Others were, and they have taken access in an emergency.
+    Emergency,
+    /// Others were, and an alarm calls whoever can come.
+    Alarm,
+    /// Others were.
+    None,
+}
+
+/// By patient and holder, as the disk had them last.
+#[derive(Debug, Default)]
+pub(super) struct Grants(BTreeMap<PatientId, BTreeMap<String, Grant>>);
+
+impl FromIterator<Grant> for Grants {
+    fn from_iter<T: IntoIterator<Item = Grant>>(grants: T) -> Self {
+        let mut all = Self::default();
+        for grant in grants {
+            all.0.entry(grant.patient.clone()).or_default().insert(grant.holder.clone(), grant);
+        }
+        all
+    }
+}
+
+impl Ward {
+    pub(crate) fn tie(&self, by: &By, patient: &PatientId) -> Tie {
+        let (now, state) = (self.now().wall, self.state());
+        let Some(grants) = state.grants.0.get(patient).filter(|grants| grants.contains_key(NOBODY)) else {
+            return Tie::Ward;
+        };
+        match grants.get(&key(&by.to_string())).map(|grant| (grant.since, grant.until)) {
+            Some((_, None)) => Tie::Given,
+            // A clock that is set back makes it no longer.
+            Some((since, Some(until))) if (since..until).contains(&now) => Tie::Emergency,
+            _ if state.watching.alarms.of(patient).any(Alarm::is_called) => Tie::Alarm,
+            _ => Tie::None,
+        }
+    }
+
+    /// Whether anybody was given a patient.
+    pub(crate) fn is_divided(&self) -> bool {
+        !self.state().grants.0.is_empty()
+    }
+
+    /// Whose an alarm is that stands.
+    pub(crate) fn whose_alarm(&self, number: u64) -> Option<PatientId> {
+        self.state().watching.alarms.iter().find(|alarm| alarm.number == number)?.patient.clone()
+    }
+
+    /// Who wears a device that is in session.
+    pub(crate) fn wearer(&self, device: DeviceId) -> Option<PatientId> {
+        let state = self.state();
+        state.roster.session(&ClientId::Wearable(device))?;
+        state
+            .people
+            .keys()
+            .find(|patient| state.worn_by(patient).iter().any(|worn| worn.device == device))
+            .cloned()
+    }
+
+    /// Of all who are here, and of those who have left and are not the whole ward's.
+    pub(crate) fn access_list(&self) -> Vec<AccessView> {
+        let mut all: Vec<PatientId> = {
+            let state = self.state();
+            state.people.keys().chain(state.grants.0.keys()).cloned().collect()
+        };
+        all.sort();
+        all.dedup();
+        all.iter().map(|patient| self.access_view(patient)).collect()
+    }
+
+    fn access_view(&self, patient: &PatientId) -> AccessView {
+        let (now, grants) =
+            (self.now().wall, self.state().grants.0.get(patient).cloned().unwrap_or_default());
+        let holds = |grant: &&Grant| grant.holder != NOBODY && grant.until.is_none_or(|until| now < until);
+        let view = |grant: &Grant| GrantView {
+            name: self.member(&grant.holder).map_or_else(|| grant.holder.clone(), |member| member.name),
+            since: rfc3339(grant.since),
+            by: grant.by.clone(),
+            emergency_until: grant.until.map(rfc3339),
+        };
+        AccessView {
+            patient: patient.to_string(),
+            name: self.known(patient).and_then(|person| person.details.name),
+            whole_ward: !grants.contains_key(NOBODY),
+            grants: grants.values().filter(holds).map(view).collect(),
+        }
+    }
+
+    /// Somebody is given a patient, or has them no more.
+    ///
+    /// # Errors
+    /// [`StaffError`].
+    pub async fn grant(
+        &self,
+        name: &str,
+        patient: &PatientId,
+        is_given: bool,
+        by: &By,
+    ) -> Result<AccessView, StaffError> {
+        let (name, id, by) = (name.to_owned(), patient.clone(), by.clone());
+        let changed = self.change_staff(move |ledger, since| {
+            let who = holder(ledger, &name)?;
+            ledger.person(&id)?.ok_or_else(|| PeopleError::NoPatient(id.clone()))?;
+            let grant =
+                |holder| Grant { patient: id.clone(), holder, since, by: by.to_string(), until: None };
+            let step = if is_given {
+                ledger.keep_grant(&grant(NOBODY.into()))?;
+                ledger.keep_grant(&grant(key(&who)))?.then_some(AccessStep::Granted { who })
+            } else {
+                ledger.end_grant(&id, Some(&key(&who)))?.then_some(AccessStep::Revoked { who })
+            };
+            Ok(((), step.map(|step| Happening::Access { patient: id, step, by })))
+        });
+        changed.await?;
+        Ok(self.access_view(patient))
+    }
+
+    /// A patient is the whole ward's again.
+    ///
+    /// # Errors
+    /// [`StaffError`].
+    pub async fn open_access(&self, patient: &PatientId, by: &By) -> Result<AccessView, StaffError> {
+        let (id, by) = (patient.clone(), by.clone());
+        let changed = self.change_staff(move |ledger, _| {
+            ledger.person(&id)?.ok_or_else(|| PeopleError::NoPatient(id.clone()))?;
+            let was_given = ledger.end_grant(&id, None)?;
+            Ok(((), was_given.then_some(Happening::Access { patient: id, step: AccessStep::Opened {}, by })))
+        });
+        changed.await?;
+        Ok(self.access_view(patient))
+    }
+
+    /// Somebody takes access for an hour. Grant, journal and the word to the patient are one commit.
+    ///
+    /// # Errors
+    /// [`ConsultError`].
+    pub async fn take_emergency_access(
+        &self,
+        patient: &PatientId,
+        reason: &str,
+        by: &By,
+    ) -> Result<AccessView, ConsultError> {
+        let reason = person::name(reason, "reason").ok().filter(|reason| reason.chars().count() >= REASON);
+        let reason = reason.ok_or(ConsultError::Reason)?;
+        if !by.is_member() || matches!(self.tie(by, patient), Tie::Ward | Tie::Given) {
+            return Err(ConsultError::HasAccess(by.to_string(), patient.clone()));
+        }
+        let entry =
+            self.sign(patient, MessageId::from_bytes(random()), Body::EmergencyAccess(reason.clone()), by)?;
+        let since = self.now().wall;
+        let until = since + EMERGENCY;
+        let grant = Grant {
+            patient: patient.clone(),
+            holder: key(&by.to_string()),
+            since,
+            by: by.to_string(),
+            until: Some(until),
+        };
+        let step = AccessStep::Emergency { reason, until: rfc3339(until) };
+        let told = Happening::Access { patient: patient.clone(), step, by: by.clone() };
+        let taken = self.change_conversation(patient, move |ledger, patient, now| {
+            ledger.keep_grant(&grant)?;
+            ledger.add_message(patient, &entry, None, now)?;
+            Ok(((), vec![told]))
+        });
+        taken.await?;
+        self.learn_staff().await?;
+        Ok(self.access_view(patient))
+    }
+}
+
+/// What the journal calls a member of the staff, or the token `token 3`.
+fn holder(ledger: &Ledger<'_>, name: &str) -> Result<String, StaffError> {
+    let number =
+        key(name.trim()).strip_prefix("token ").and_then(|rest| rest.split(' ').next()?.parse().ok());
+    let Some(number) = number else { return Ok(known(ledger, name)?.name) };
+    let token = ledger.access()?.into_iter().find(|access| access.number == number);
+    token.map(|access| token_name(&access)).ok_or(StaffError::NoToken(number))
+}

@@ -1,0 +1,174 @@
+//! Conversations with patients. An entry is on the disk before anybody hears of it, and who is shown one is in the journal.
+//!
+//! - what staff do: `writing`, `reading`
+//! - what a patient's program asks: `sync`; what one of the first release gets instead: `notices`
+//! - here: what all of them share, and questions that wait
+
+mod notices;
+mod reading;
+mod sync;
+mod writing;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use protocol::{
+    consult::{BadFile, MAX_TEXT},
+    id::{ClientId, PatientId},
+    time::{Monotonic, Now, UnixMillis},
+};
+use thiserror::Error;
+
+use super::{
+    State, Ward,
+    alarms::{Condition, Finding, Moment, Priority},
+    pairing::PeopleError,
+    roster::Outbound,
+    view::Computer,
+};
+use crate::{
+    api::By,
+    happening::{ConsultationStep, Happening},
+    store::{Ledger, StoreError},
+};
+
+/// Bytes of a file that staff send or get at once.
+pub(crate) const PIECE: u32 = 1 << 20;
+
+/// Why nothing was done in a conversation.
+#[derive(Debug, Error)]
+pub enum ConsultError {
+    /// There is no such patient, or the store failed.
+    #[error(transparent)]
+    People(#[from] PeopleError),
+    /// The text is blank or too long.
+    #[error("a message has 1 to {MAX_TEXT} bytes; a longer text can be attached as a .txt file")]
+    Text,
+    /// The file cannot be attached.
+    #[error(transparent)]
+    File(#[from] BadFile),
+    /// What has come is not all of the file, or not for this message.
+    #[error("the file has not arrived whole at the gateway; send it again")]
+    Upload,
+    /// The id is that of another message.
+    #[error("another message has this id; draw a new one")]
+    Id,
+    /// There is none of this number.
+    #[error("there is no message {1}; gateway messages {0} lists them")]
+    NoMessage(PatientId, u64),
+    /// It has none, or not yet.
+    #[error("message {1} has no file that is here whole; gateway messages {0} says how far it is")]
+    NoFile(PatientId, u64),
+    /// It is somebody else's.
+    #[error("message {0} can only be withdrawn by who wrote it, and an emergency access by nobody")]
+    NotOwn(u64),
+    /// Nobody has read what waits.
+    #[error("nobody has read all that {0} wrote; read it first: gateway messages {0}")]
+    Unread(PatientId),
+    /// It says nothing.
+    #[error("say in one line why you need it now: the patient and the journal are told")]
+    Reason,
+    /// They need no emergency access.
+    #[error("{0} has access to {1} already")]
+    HasAccess(String, PatientId),
+}
+
+impl From<StoreError> for ConsultError {
+    fn from(error: StoreError) -> Self {
+        Self::People(error.into())
+    }
+}
+
+/// What the ward remembers of conversations.
+#[derive(Debug, Default)]
+pub(super) struct Consultations {
+    /// Since when patients wait for an answer.
+    questions: BTreeMap<PatientId, Moment>,
+    /// What the journal was told of late that somebody was shown.
+    shown: Vec<(Monotonic, Happening)>,
+}
+
+impl Consultations {
+    pub(super) fn waits_since(&self, patient: &PatientId) -> Option<UnixMillis> {
+        self.questions.get(patient).map(|since| since.wall)
+    }
+}
+
+impl State {
+    pub(super) fn look_at_question(&mut self, patient: &PatientId, now: Now) {
+        let waited = self.consultations.questions.get(patient).map(|since| since.elapsed(now.mono));
+        let waited =
+            waited.filter(|waited| *waited >= Duration::from_millis(self.watching.times.question_ms));
+        if waited.is_some() || self.watching.alarms.concern(patient) {
+            let found = waited.map(|since| Finding { since: Some(since), ..Finding::of(Priority::Low) });
+            self.watching.alarms.find(Some(patient), Condition::Question, found, now);
+        }
+    }
+
+    fn computer(&self, patient: &PatientId) -> Computer {
+        let client = ClientId::Patient(patient.clone());
+        match (self.roster.session(&client), self.links.get(&client).map(|link| link.converses)) {
+            (Some(_), Some(true)) => Computer::Connected,
+            (Some(_), _) => Computer::CannotAnswer,
+            (None, _) if self.paired.contains(patient) => Computer::Away,
+            (None, _) => Computer::None,
+        }
+    }
+}
+
+fn told(patient: &PatientId, step: ConsultationStep, by: Option<&By>) -> Happening {
+    Happening::Consultation { patient: patient.clone(), step, by: by.cloned() }
+}
+
+impl Ward {
+    /// At the start.
+    pub(super) async fn learn_questions(&self) -> Result<(), StoreError> {
+        self.learn_questions_of(None).await
+    }
+
+    /// Of two at once the later one stays.
+    async fn learn_questions_of(&self, patient: Option<&PatientId>) -> Result<(), StoreError> {
+        let (_alone, of) = (self.refreshing.lock().await, patient.cloned());
+        let open = self.store.read(move |view| view.open_questions(of.as_ref())).await?;
+        let (now, mut state) = (self.now(), self.state());
+        let questions = &mut state.consultations.questions;
+        let before = patient.and_then(|patient| questions.remove(patient));
+        for (patient, since) in open {
+            let known = before.filter(|before| before.wall == since);
+            questions.insert(patient, known.unwrap_or_else(|| Moment::ago(now, now.wall.since(since))));
+        }
+        Ok(())
+    }
+
+    /// Does a change and journals it in one commit; then the ward and the patient's program hear of it.
+    pub(super) async fn change_conversation<T: Send + 'static>(
+        &self,
+        patient: &PatientId,
+        job: impl FnOnce(&Ledger<'_>, &PatientId, UnixMillis) -> Result<(T, Vec<Happening>), StoreError>
+        + Send
+        + 'static,
+    ) -> Result<T, StoreError> {
+        let (id, now) = (patient.clone(), self.now().wall);
+        let changed = self.store.write(move |ledger| {
+            let (done, happened) = job(ledger, &id, now)?;
+            happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
+            Ok((done, happened))
+        });
+        let (done, happened) = changed.await?;
+        if happened.is_empty() {
+            return Ok(done);
+        }
+        if let Err(error) = self.learn_questions_of(Some(patient)).await {
+            tracing::error!(%error, %patient, "whether a question waits could not be read");
+        }
+        // What the patient's program did itself is no news to it.
+        let is_news =
+            happened.iter().any(|happening| !matches!(happening, Happening::Consultation { by: None, .. }));
+        happened.into_iter().for_each(|happening| self.publish(happening));
+        self.look_after(std::slice::from_ref(patient));
+        if is_news {
+            self.state().roster.send(&ClientId::Patient(patient.clone()), Outbound::News);
+            self.send_notice(patient).await;
+        }
+        Ok(done)
+    }
+}

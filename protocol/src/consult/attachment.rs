@@ -1,0 +1,206 @@
+//! A picture or document beside a message. What it is follows from its bytes, never from its name or its sender's word.
+
+use alloc::{format, string::String};
+
+use crypto::sha256;
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+/// Largest file, in bytes.
+pub const MAX_FILE: u32 = 20 << 20;
+/// Characters of a file's name that are kept.
+const NAME: usize = 50;
+
+/// What can be attached. None of these is a program, an archive or a page.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "formats are known by their names")]
+pub enum FileKind {
+    Jpeg,
+    Png,
+    Webp,
+    Heic,
+    Pdf,
+    Text,
+}
+
+impl FileKind {
+    fn of(bytes: &[u8]) -> Option<Self> {
+        let has = |at: usize, mark: &[u8]| bytes.get(at..).is_some_and(|rest| rest.starts_with(mark));
+        let is_text = |text: &str| !text.contains(|c: char| c.is_control() && !c.is_ascii_whitespace());
+        Some(match () {
+            () if has(0, b"\xff\xd8\xff") => Self::Jpeg,
+            () if has(0, b"\x89PNG\r\n\x1a\n") => Self::Png,
+            () if has(0, b"RIFF") && has(8, b"WEBP") => Self::Webp,
+            () if has(4, b"ftypheic") || has(4, b"ftypheix") => Self::Heic,
+            () if has(0, b"%PDF-") => Self::Pdf,
+            () if str::from_utf8(bytes).is_ok_and(is_text) => Self::Text,
+            () => return None,
+        })
+    }
+
+    /// Its media type.
+    #[must_use]
+    pub const fn media_type(self) -> &'static str {
+        self.facts().1
+    }
+
+    /// Whether browsers draw it.
+    #[must_use]
+    pub const fn is_drawn(self) -> bool {
+        matches!(self, Self::Jpeg | Self::Png | Self::Webp)
+    }
+
+    /// What people call it: `picture` or `document`.
+    #[must_use]
+    pub const fn said(self) -> &'static str {
+        if matches!(self, Self::Pdf | Self::Text) { "document" } else { "picture" }
+    }
+
+    const fn facts(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Jpeg => ("jpg", "image/jpeg"),
+            Self::Png => ("png", "image/png"),
+            Self::Webp => ("webp", "image/webp"),
+            Self::Heic => ("heic", "image/heic"),
+            Self::Pdf => ("pdf", "application/pdf"),
+            Self::Text => ("txt", "text/plain; charset=utf-8"),
+        }
+    }
+}
+
+/// Why a file cannot be attached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum BadFile {
+    /// It has no bytes.
+    #[error("the file is empty")]
+    Empty,
+    /// It has more than [`MAX_FILE`].
+    #[error("the file is larger than 20 MB; make it smaller, or send it in parts")]
+    Large,
+    /// It is of no [`FileKind`].
+    #[error("this is no picture (JPEG, PNG, WebP, HEIC), PDF or .txt file in UTF-8; save it as one of these")]
+    Kind,
+}
+
+/// What a message says of its file. The file itself travels in chunks.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attachment {
+    /// Without an ending, and as its sender says: people get [`Self::file_name`].
+    name: String,
+    kind: FileKind,
+    size: u32,
+    hash: [u8; 32],
+}
+
+// By hand: a file's name may tell what somebody has.
+impl core::fmt::Debug for Attachment {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "Attachment({:?}, {} bytes)", self.kind, self.size)
+    }
+}
+
+impl Attachment {
+    /// Of a file with this name or path, and these bytes.
+    ///
+    /// # Errors
+    /// [`BadFile`].
+    pub fn of(name: &str, bytes: &[u8]) -> Result<Self, BadFile> {
+        let size = Self::size_of(bytes.len() as u64)?;
+        let name = name.rsplit(['/', '\\']).next().unwrap_or_default();
+        let (name, ending) = name.rsplit_once('.').unwrap_or((name, ""));
+        // Scripts and pages are text, too: who sends one does not mean it to be read as such.
+        let is_meant = |kind: &FileKind| *kind != FileKind::Text || ending.eq_ignore_ascii_case("txt");
+        let kind = FileKind::of(bytes).filter(is_meant).ok_or(BadFile::Kind)?;
+        Ok(Self { name: name.chars().take(NAME).collect(), kind, size, hash: sha256("attachment", &[bytes]) })
+    }
+
+    /// The size of a file that is not too large, and not empty.
+    ///
+    /// # Errors
+    /// [`BadFile::Empty`], [`BadFile::Large`].
+    pub fn size_of(bytes: u64) -> Result<u32, BadFile> {
+        let size = u32::try_from(bytes).ok().filter(|size| *size <= MAX_FILE).ok_or(BadFile::Large)?;
+        if size == 0 { Err(BadFile::Empty) } else { Ok(size) }
+    }
+
+    pub(super) fn is_within_limits(&self) -> bool {
+        Self::size_of(self.size.into()).is_ok() && self.name.chars().count() <= NAME
+    }
+
+    /// Whether these are its bytes, and of the kind that was said.
+    #[must_use]
+    pub fn is(&self, bytes: &[u8]) -> bool {
+        bytes.len() as u64 == u64::from(self.size)
+            && sha256("attachment", &[bytes]) == self.hash
+            && FileKind::of(bytes) == Some(self.kind)
+    }
+
+    /// A name under which it is safe to show and to save: letters, digits, `-` and `_`, and the ending of its kind.
+    #[must_use]
+    pub fn file_name(&self) -> String {
+        let safe = |c: char| if c.is_alphanumeric() || c == '-' { c } else { '_' };
+        let name: String = self.name.chars().map(safe).collect();
+        let name = Some(name.trim_matches(['_', '-'])).filter(|name| !name.is_empty());
+        format!("{}.{}", name.unwrap_or_else(|| self.kind.said()), self.kind.facts().0)
+    }
+
+    /// What it is.
+    #[must_use]
+    pub const fn kind(&self) -> FileKind {
+        self.kind
+    }
+
+    /// Its bytes: 1 to [`MAX_FILE`].
+    #[must_use]
+    pub const fn size(&self) -> u32 {
+        self.size
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use super::*;
+
+    const PNG: &[u8] = b"\x89PNG\r\n\x1a\n....";
+
+    #[test]
+    fn a_file_is_named_after_what_it_is_and_its_name_leads_nowhere() {
+        for (name, bytes, saved) in [
+            ("/home/a/Wunde groß.PNG", PNG, "Wunde_groß.png"),
+            ("..\\..\\run.exe.jpg", PNG, "run_exe.png"),
+            ("-rf\u{202e}\"\r\n.sh", b"%PDF-1.7", "rf.pdf"),
+            ("..", b"\xff\xd8\xff\xe0", "picture.jpg"),
+            ("a.TXT", "\u{feff}<script>\r\n".as_bytes(), "a.txt"),
+            ("a", b"RIFF....WEBPVP8 ", "a.webp"),
+            ("a", b"\0\0\0\x18ftypheic", "a.heic"),
+        ] {
+            assert_eq!(Attachment::of(name, bytes).unwrap().file_name(), saved);
+        }
+    }
+
+    #[test]
+    fn programs_archives_and_pages_are_refused_under_any_name() {
+        for (name, bytes) in [
+            ("a.png", &b"\x7fELF\x02\x01"[..]),
+            ("a.txt", b"MZ\x90\0"),
+            ("a.pdf", b"PK\x03\x04"),
+            ("a.svg", b"<svg onload='x()'/>"),
+            ("a.jpg", b"#!/bin/sh\n"),
+            ("a.txt", b"\x1b[2J"),
+        ] {
+            assert_eq!(Attachment::of(name, bytes), Err(BadFile::Kind), "{name}");
+        }
+        assert_eq!(Attachment::of("a.txt", b""), Err(BadFile::Empty));
+        assert_eq!(Attachment::of("a.txt", &vec![b'a'; MAX_FILE as usize + 1]), Err(BadFile::Large));
+    }
+
+    #[test]
+    fn other_bytes_or_another_kind_than_was_said_are_not_the_file() {
+        let picture = Attachment::of("a.png", PNG).unwrap();
+        assert!(picture.is(PNG) && !picture.is(b"\x89PNG\r\n\x1a\n...!"));
+        assert!(!Attachment { kind: FileKind::Pdf, ..picture }.is(PNG));
+    }
+}

@@ -1,0 +1,411 @@
+//! The patient's side of a conversation, as a value. What it knows is made of [`Record`]s: its owner puts each on the disk, and only then
+//! gives it to [`Thread::apply`], so nothing is confirmed that a crash would lose.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec,
+    vec::Vec,
+};
+
+use crypto::identity::SigningKey;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Attachment, Author, Body, Chunk, Content, Cursor, Entry, Page, Parties, Private, Rejection, Reply,
+    Request,
+};
+use crate::{
+    codec,
+    error::{Fault, Malformed},
+    id::MessageId,
+    opcode::Opcode,
+    time::UnixMillis,
+};
+
+/// A change to a [`Thread`], for its owner's disk.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record(Change);
+
+/// The order of these is a format: new ones go to the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+enum Change {
+    Kept(Private),
+    Numbered(MessageId, u64),
+    Reached(Cursor),
+    Rewound,
+    Read(MessageId),
+    ClinicRead(u64),
+    Rejected(MessageId, Rejection),
+}
+
+impl Record {
+    /// As bytes.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        codec::encode(self)
+    }
+
+    /// Reads what [`Self::encode`] wrote on this computer.
+    ///
+    /// # Errors
+    /// [`Malformed`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        codec::decode(bytes)
+    }
+}
+
+/// How far a message has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Status {
+    /// The patient's, and only on this computer so far.
+    Waiting,
+    /// It is with the other side, and nobody has read it.
+    Delivered,
+    /// Somebody there has.
+    Read,
+    /// The gateway does not take it, or its file.
+    Rejected(Rejection),
+    /// Its author took it back.
+    Withdrawn,
+}
+
+/// How far the file of a message has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FileState {
+    /// So many bytes are with the other side.
+    Sending(u32),
+    /// So many bytes are here.
+    Receiving(u32),
+    /// All of it.
+    Whole,
+}
+
+/// What a screen shows of a message.
+#[derive(Debug, Clone, Copy)]
+pub struct Line<'a> {
+    /// The message.
+    pub id: MessageId,
+    /// When it was written, by its author's clock.
+    pub time: UnixMillis,
+    /// Who says it.
+    pub author: &'a Author,
+    /// [`Body::Text`] or [`Body::EmergencyAccess`]; absent: it was withdrawn.
+    pub body: Option<&'a Body>,
+    /// How far it has come.
+    pub status: Status,
+    /// How far its file has.
+    pub file: Option<FileState>,
+}
+
+/// What the owner of a thread does next.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Say this.
+    Say(Request),
+    /// Say [`Request::Put`] with the chunk of this message's file at this offset; if that cannot be read, [`Thread::pause`].
+    Upload(MessageId, u32),
+}
+
+/// What the owner of a thread does with a reply. If the disk does not take it: [`Thread::pause`].
+#[derive(Debug, PartialEq, Eq)]
+pub enum Heard {
+    /// Keep these, all or none, and apply them.
+    Records(Vec<Record>),
+    /// Keep this, and say [`Thread::holds`]; of the last one only if the [`Attachment`] is what came.
+    Chunk(Chunk),
+}
+
+/// The gateway's number, and the order in which those without one came.
+type Place = (u64, u64);
+const UNNUMBERED: u64 = u64::MAX;
+
+/// What holds for one session.
+#[derive(Debug, Default)]
+struct Session {
+    is_asking: bool,
+    is_paused: bool,
+    /// Whether the gateway has told all that it has, and knows how far this side is.
+    is_level: bool,
+    /// Whether it has news that the answer under way may lack.
+    has_news: bool,
+    no_file: BTreeSet<MessageId>,
+}
+
+/// One patient's conversation with one gateway.
+#[derive(Debug)]
+pub struct Thread {
+    parties: Parties,
+    entries: BTreeMap<Place, Entry>,
+    places: BTreeMap<MessageId, Place>,
+    turns: u64,
+    cursor: Cursor,
+    clinic_read: u64,
+    unread: BTreeSet<MessageId>,
+    /// With whether the patient did it.
+    withdrawn: BTreeSet<(MessageId, bool)>,
+    rejected: BTreeMap<MessageId, Rejection>,
+    /// Bytes of each file that are on this computer.
+    held: BTreeMap<MessageId, u32>,
+    /// Bytes that the gateway has of those that it lacks.
+    lacks: BTreeMap<MessageId, u32>,
+    session: Session,
+}
+
+impl Thread {
+    /// An empty one.
+    #[must_use]
+    pub fn new(parties: Parties) -> Self {
+        Self {
+            parties,
+            entries: BTreeMap::new(),
+            places: BTreeMap::new(),
+            turns: 0,
+            cursor: Cursor::default(),
+            clinic_read: 0,
+            unread: BTreeSet::new(),
+            withdrawn: BTreeSet::new(),
+            rejected: BTreeMap::new(),
+            held: BTreeMap::new(),
+            lacks: BTreeMap::new(),
+            session: Session::default(),
+        }
+    }
+
+    /// Takes in what is on the disk.
+    pub fn apply(&mut self, Record(change): Record) {
+        match change {
+            Change::Kept(bytes) => Entry::from_store(&bytes.0).into_iter().for_each(|entry| self.keep(entry)),
+            Change::Numbered(id, number) => {
+                if let Some(entry) = self.places.get(&id).and_then(|place| self.entries.remove(place)) {
+                    self.place(entry, number);
+                }
+            }
+            Change::Reached(cursor) => (self.cursor, self.session.is_level) = (cursor, false),
+            Change::Rewound => {
+                (self.cursor, self.clinic_read) = (Cursor::default(), 0);
+                core::mem::take(&mut self.entries)
+                    .into_values()
+                    .for_each(|entry| self.place(entry, UNNUMBERED));
+            }
+            Change::Read(id) => {
+                self.unread.remove(&id);
+                self.session.has_news = true;
+            }
+            Change::ClinicRead(number) => self.clinic_read = number,
+            Change::Rejected(id, why) => {
+                self.rejected.insert(id, why);
+                self.lacks.remove(&id);
+            }
+        }
+    }
+
+    fn keep(&mut self, entry: Entry) {
+        let content = entry.content();
+        if self.places.contains_key(&content.id) {
+            return;
+        }
+        if let Body::Withdrawal(of) = content.body {
+            self.withdrawn.insert((of, content.is_patients()));
+            if !content.is_patients() {
+                self.unread.remove(&of);
+            }
+        } else if !content.is_patients() && !self.is_withdrawn(content) {
+            self.unread.insert(content.id);
+        }
+        if content.attachment().is_some() {
+            self.held.entry(content.id).or_default();
+        }
+        self.place(entry, UNNUMBERED);
+    }
+
+    fn place(&mut self, entry: Entry, number: u64) {
+        self.turns += 1;
+        self.places.insert(entry.content().id, (number, self.turns));
+        self.entries.insert((number, self.turns), entry);
+    }
+
+    fn get(&self, id: MessageId) -> Option<&Content> {
+        self.entries.get(self.places.get(&id)?).map(Entry::content)
+    }
+
+    fn is_withdrawn(&self, content: &Content) -> bool {
+        self.withdrawn.contains(&(content.id, content.is_patients()))
+    }
+
+    /// What a message says of its file, unless it was withdrawn.
+    #[must_use]
+    pub fn attachment(&self, id: MessageId) -> Option<&Attachment> {
+        self.get(id).filter(|content| !self.is_withdrawn(content))?.attachment()
+    }
+
+    /// So many bytes of a message's file are on this computer.
+    pub fn holds(&mut self, id: MessageId, bytes: u32) {
+        self.held.insert(id, bytes);
+    }
+
+    /// The patient says something. A file must be on the disk before the record is.
+    ///
+    /// # Errors
+    /// [`Fault::PeerLimit`] for a text that is blank or too long.
+    pub fn write(
+        &self,
+        id: MessageId,
+        time: UnixMillis,
+        body: Body,
+        key: &SigningKey,
+    ) -> Result<Record, Fault> {
+        let Parties { gateway, patient, .. } = &self.parties;
+        let entry = Content { id, time, author: Author::Patient, body }.sign(gateway, patient, key)?;
+        Ok(Record(Change::Kept(Private(entry.encode()))))
+    }
+
+    /// The patient has seen a message; nothing if they had before.
+    #[must_use]
+    pub fn read(&self, id: MessageId) -> Option<Record> {
+        self.unread.contains(&id).then_some(Record(Change::Read(id)))
+    }
+
+    /// What the clinic has written and the patient has not seen, in no order.
+    pub fn unread(&self) -> impl ExactSizeIterator<Item = MessageId> {
+        self.unread.iter().copied()
+    }
+
+    /// All messages in the gateway's order; last those that it does not have yet.
+    pub fn lines(&self) -> impl DoubleEndedIterator<Item = Line<'_>> {
+        self.entries.iter().filter_map(|((number, _), entry)| self.line(*number, entry.content()))
+    }
+
+    fn line<'a>(&self, number: u64, content: &'a Content) -> Option<Line<'a>> {
+        let Content { id, time, author, body } = content;
+        let gone = Line { id: *id, time: *time, author, body: None, status: Status::Withdrawn, file: None };
+        match body {
+            Body::Withdrawal(of) => return (!self.places.contains_key(of)).then_some(gone),
+            _ if self.is_withdrawn(content) => return Some(gone),
+            _ => {}
+        }
+        let (is_own, is_there) = (content.is_patients(), number != UNNUMBERED);
+        let is_read = if is_own { number <= self.clinic_read } else { !self.unread.contains(id) };
+        let status = match self.rejected.get(id) {
+            Some(why) if is_own => Status::Rejected(*why),
+            _ if is_own && !is_there => Status::Waiting,
+            _ if is_read => Status::Read,
+            _ => Status::Delivered,
+        };
+        let file = content.attachment().map(|file| match (self.held.get(id), self.lacks.get(id)) {
+            _ if is_own && !is_there => FileState::Sending(0),
+            (_, Some(there)) if is_own => FileState::Sending(*there),
+            (Some(held), _) if !is_own && *held < file.size() => FileState::Receiving(*held),
+            _ => FileState::Whole,
+        });
+        Some(Line { body: Some(body), status, file, ..gone })
+    }
+
+    /// A session has begun with a gateway that takes CONSULT.
+    pub fn begin(&mut self) {
+        self.session = Session::default();
+    }
+
+    /// What was asked or heard last came to nothing: ask no more until [`Self::resume`].
+    pub const fn pause(&mut self) {
+        let session = &mut self.session;
+        (session.is_asking, session.is_paused, session.is_level) = (false, true, false);
+    }
+
+    /// Some seconds have passed.
+    pub const fn resume(&mut self) {
+        self.session.is_paused = false;
+    }
+
+    /// What to ask now, if anything: words go before files.
+    pub fn next_step(&mut self) -> Option<Step> {
+        if self.session.is_asking || self.session.is_paused {
+            return None;
+        }
+        let step = self.sync().or_else(|| self.post()).or_else(|| self.upload()).or_else(|| self.download());
+        self.session.is_asking = step.is_some();
+        step
+    }
+
+    fn sync(&mut self) -> Option<Step> {
+        let has_news = core::mem::take(&mut self.session.has_news);
+        let first_unread = self.unread.iter().filter_map(|id| Some(self.places.get(id)?.0)).min();
+        let read = first_unread.unwrap_or(UNNUMBERED).saturating_sub(1).min(self.cursor.number);
+        (has_news || !self.session.is_level).then_some(Step::Say(Request::Sync { cursor: self.cursor, read }))
+    }
+
+    fn post(&self) -> Option<Step> {
+        let mut unnumbered = self.entries.range((UNNUMBERED, 0)..).map(|(_, entry)| entry);
+        let entry = unnumbered.find(|entry| !self.rejected.contains_key(&entry.content().id))?;
+        Some(Step::Say(Request::Post(entry.into())))
+    }
+
+    /// The size of a file that may travel.
+    fn wanted(&self, id: MessageId) -> Option<u32> {
+        self.attachment(id).filter(|_| !self.session.no_file.contains(&id)).map(Attachment::size)
+    }
+
+    fn upload(&self) -> Option<Step> {
+        let is_here = |id| self.wanted(id).is_some_and(|size| self.held.get(&id) == Some(&size));
+        self.lacks.iter().find(|(id, _)| is_here(**id)).map(|(id, there)| Step::Upload(*id, *there))
+    }
+
+    fn download(&self) -> Option<Step> {
+        let is_due =
+            |id, held| self.wanted(id).is_some_and(|size| held < size) && !self.lacks.contains_key(&id);
+        let (id, held) = self.held.iter().find(|(id, held)| is_due(**id, **held))?;
+        Some(Step::Say(Request::Get(*id, *held)))
+    }
+
+    /// Takes the body of a CONSULT.
+    ///
+    /// # Errors
+    /// What ends the session: it is malformed, or not signed for this conversation.
+    pub fn hear(&mut self, body: &Private) -> Result<Heard, Fault> {
+        let reply = codec::decode(&body.0).map_err(|_| Fault::PeerMalformed(Opcode::Consult))?;
+        self.session.is_asking &= reply == Reply::News;
+        let mut changes = Vec::new();
+        match reply {
+            // A number counts only below a cursor, which tells when the gateway has lost it.
+            Reply::Posted(id, number) if number <= self.cursor.number => {
+                changes.push(Change::Numbered(id, number));
+            }
+            Reply::News | Reply::Posted(..) => self.session.has_news = true,
+            Reply::Page(page) => changes = self.hear_page(page)?,
+            Reply::Stored(id, there) if self.attachment(id).is_some_and(|file| there < file.size()) => {
+                self.lacks.insert(id, there);
+            }
+            // The gateway names only some that it lacks.
+            Reply::Stored(..) => self.session.has_news = true,
+            Reply::Chunk(chunk) if self.is_next(&chunk) => return Ok(Heard::Chunk(chunk)),
+            Reply::Chunk(Chunk { message: id, .. }) | Reply::NoFile(id) => {
+                self.session.no_file.extend(self.places.contains_key(&id).then_some(id));
+            }
+            Reply::Rejected(id, why) => changes.push(Change::Rejected(id, why)),
+            Reply::Busy => self.pause(),
+        }
+        Ok(Heard::Records(changes.into_iter().map(Record).collect()))
+    }
+
+    fn is_next(&self, Chunk { message, offset, bytes }: &Chunk) -> bool {
+        let rest = self.attachment(*message).and_then(|file| file.size().checked_sub(*offset));
+        self.held.get(message) == Some(offset)
+            && rest.is_some_and(|rest| (1..=rest as usize).contains(&bytes.0.len()))
+    }
+
+    fn hear_page(&mut self, page: Page) -> Result<Vec<Change>, Fault> {
+        let mut changes = if page.is_rewound { vec![Change::Rewound] } else { Vec::new() };
+        for (number, entry) in &page.entries {
+            let entry = entry.verify(&self.parties)?;
+            let id = entry.content().id;
+            changes.extend((!self.places.contains_key(&id)).then(|| Change::Kept(Private(entry.encode()))));
+            changes.push(Change::Numbered(id, *number));
+        }
+        changes
+            .extend((page.is_rewound || page.cursor != self.cursor).then_some(Change::Reached(page.cursor)));
+        changes.extend(
+            (page.is_rewound || page.read != self.clinic_read).then_some(Change::ClinicRead(page.read)),
+        );
+        (self.lacks, self.session.is_level) = (page.lacks.into_iter().collect(), !page.has_more);
+        Ok(changes)
+    }
+}
