@@ -222,15 +222,12 @@ impl Quantity {
     pub fn is_plausible(&self) -> bool {
         let range = KnownQuantity::of(&self.code).and_then(|known| known.plausible);
         self.reading.ok().zip(range).is_none_or(|(Measurement { value, method, .. }, (low, high))| {
+            let value = value.to_f64();
             // The format of a monitor has nothing but the number to say that a heart is failing, or that breathing has stopped.
-            let range = match method {
-                Method::MONITOR | Method::INSECURE_LINK if self.unit == "/min" => 0.0..=f64::MAX,
-                Method::MONITOR | Method::INSECURE_LINK if self.code == KnownQuantity::SPO2.code => {
-                    0.0..=high
-                }
-                _ => low..=high,
-            };
-            range.contains(&value.to_f64())
+            (low..=high).contains(&value)
+                || matches!(method, Method::MONITOR | Method::INSECURE_LINK)
+                    && value >= 0.0
+                    && (self.unit == "/min" || self.code == KnownQuantity::SPO2.code && value <= high)
         })
     }
 }
