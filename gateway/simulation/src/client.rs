@@ -28,7 +28,7 @@ use protocol::{
 };
 use rand_chacha::{ChaCha20Rng, rand_core::Rng};
 
-use crate::now_at;
+use crate::{conversation::Conversation, now_at};
 
 /// What a patient's computer keeps.
 #[derive(Debug, Default)]
@@ -37,6 +37,8 @@ pub struct PatientMemory {
     pub shown: Vec<AlertId>,
     /// How many alerts were opened under the group key.
     pub by_broadcast: usize,
+    /// With the clinic, from [`SimClient::converse`] on.
+    pub conversation: Option<Conversation>,
     seen: BTreeMap<AlertId, Alert>,
 }
 
@@ -304,10 +306,34 @@ impl SimClient {
             self.handle_event(event, time, rng);
         }
         self.send_vitals(time);
+        self.consult(time);
+    }
+
+    /// A paired patient's program takes part in its conversation from now on.
+    pub fn converse(&mut self) -> &mut Conversation {
+        let (Some(Paired { identity, pinned }), Role::Patient(memory)) = (&self.paired, &mut self.role)
+        else {
+            panic!("no paired patient");
+        };
+        memory.conversation.get_or_insert_with(|| Conversation::new(identity, &pinned.alerts, &self.wearer))
+    }
+
+    pub(crate) fn consult(&mut self, time: u64) {
+        let now = self.now(time);
+        if let (
+            Role::Patient(PatientMemory { conversation: Some(conversation), .. }),
+            Phase::Online(endpoint),
+        ) = (&mut self.role, &mut self.phase)
+        {
+            conversation.go_on(endpoint, now);
+        }
         self.transmit();
     }
 
     fn handle_event(&mut self, event: Event, time: u64, rng: &mut ChaCha20Rng) {
+        if let Role::Patient(PatientMemory { conversation: Some(conversation), .. }) = &mut self.role {
+            conversation.hear(&event);
+        }
         let connection = self.link;
         if let Event::Established { suite, resumed, .. } = &event {
             assert_eq!(*suite, self.suites[0], "the best or the first of those offered");
@@ -473,6 +499,9 @@ impl SimClient {
         if let Role::Wearable(memory) = &mut self.role {
             memory.boot = BootId(rng.next_u64());
             self.ticket = None;
+        }
+        if let Role::Patient(PatientMemory { conversation: Some(conversation), .. }) = &mut self.role {
+            conversation.restart();
         }
         self.events.clear();
         self.connection_lost(time, rng);

@@ -13,6 +13,7 @@
 )]
 
 mod client;
+mod conversation;
 mod network;
 mod node;
 mod trouble;
@@ -53,6 +54,7 @@ use rand_chacha::{
 use self::network::{Connection, End};
 pub use self::{
     client::{PatientMemory, Role, SimClient, WearableMemory},
+    conversation::Conversation,
     node::Node,
     trouble::{Operation, Ward},
 };

@@ -187,6 +187,23 @@ impl Node {
         copy
     }
 
+    /// What a backup of this moment has; the gateway must be down.
+    #[must_use]
+    pub fn backup(&self) -> Vec<u8> {
+        assert!(!self.is_up(), "the disk is in use");
+        fs::read(self.database()).unwrap()
+    }
+
+    /// Starts out of a backup, in a new life; the gateway must be down.
+    pub fn restore(&mut self, backup: &[u8]) {
+        assert!(!self.is_up(), "the disk is in use");
+        self.disk = tempfile::tempdir().unwrap();
+        fs::write(self.database(), backup).unwrap();
+        self.start();
+        let now = self.now().wall;
+        self.write(move |ledger| ledger.begin_life(now));
+    }
+
     fn database(&self) -> PathBuf {
         self.disk.path().join("ward.db")
     }

@@ -1,5 +1,7 @@
 //! What the port answers, to whom.
 
+mod access;
+
 use std::path::Path;
 
 use axum::{

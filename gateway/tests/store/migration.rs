@@ -13,6 +13,8 @@ const WITHOUT_OBSERVATIONS: &str = "
     ALTER TABLE patients DROP COLUMN low_oxygen;
     DROP TABLE observations;";
 
+const WITHOUT_CONSULTATIONS: &str =
+    "DROP TABLE messages; DROP TABLE attachments; DROP TABLE chunks; DROP TABLE grants;";
 const WITHOUT_HOSPITAL: &str = "
     DROP VIEW hospital_devices_with_keys;
     DROP TABLE hospital_devices; DROP TABLE hospital_keys; DROP TABLE hospital_marks;";
@@ -117,6 +119,7 @@ pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
     let db = folder.by_hand();
     db.execute_batch(
         &[
+            WITHOUT_CONSULTATIONS,
             WITHOUT_HOSPITAL,
             WITHOUT_LEGACY,
             WITHOUT_PROVISIONING,

@@ -519,6 +519,12 @@ def check_announced_session(scene, records, client_takes, alert_key):
             assert quantities(rest[1:]) == (MEASURED, b"")
         elif opcode == 51:
             assert said[:16] == ALERT and said[16:] == b"\x00"
+        elif opcode == 54 and who == "client":
+            assert said[:2] == bytes([1, len(said) - 2]) and said[:-64].endswith(b"\x00\x00\x05Hello\x00")
+            signed = key_id(2, alert_key) + b"\x04P001" + said[2:-64]
+            verify(2, value("keys", "patient's receipt key"), "consultation", [signed], said[-64:])
+        elif opcode == 54:
+            assert said == b"\x02" + b"\x4d" * 16 + b"\x01"
         elif opcode == 81:
             assert sample(said) == (MEASURED, b"")
         elif opcode == 82:
@@ -565,8 +571,8 @@ def main():
         check_resumption(resumption, suite, keys["resume"], PLAIN)
 
     for kind, suite, channel, gateway_key, client_key, takes, messages in (
-        ("patient", 1, TLS, patients, key("patient's ElGamal key y"), bytes([21, 22, 23, 24, 25, 42, 53]),
-         [21, 23, 22, 24, 25, 51, 52, 53]),
+        ("patient", 1, TLS, patients, key("patient's ElGamal key y"), bytes([21, 22, 23, 24, 25, 42, 53, 54]),
+         [21, 23, 22, 24, 25, 51, 52, 53, 21, 54, 54]),
         ("wearable", 4, PLAIN, wearables, key("wearable's key"), bytes([21, 82, 23]), [21, 23, 23, 81, 82]),
     ):
         login, session = (f"{kind} {scene}, with abilities" for scene in ("login", "session"))

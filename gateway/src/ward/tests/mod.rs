@@ -2,6 +2,7 @@
 
 mod alarms;
 mod alerts;
+mod consultation;
 mod help;
 mod hospital;
 mod legacy;

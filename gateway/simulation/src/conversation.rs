@@ -1,0 +1,123 @@
+//! A patient's conversation: the [`Thread`] that the program has, on a disk that is memory.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use crypto::identity::VerifyingKey;
+use protocol::{
+    consult::{Attachment, Body, CHUNK, Chunk, Heard, Parties, Private, Record, Request, Step, Thread},
+    credential::ClientIdentity,
+    endpoint::client::{ClientEndpoint, Event},
+    id::{MessageId, PatientId},
+    message::FromClient,
+    opcode::Opcode,
+    time::{Now, UnixMillis},
+};
+
+use crate::{Index, Sim, now_at};
+
+/// What a patient's computer has of it.
+#[derive(Debug)]
+pub struct Conversation {
+    /// As its screen would show it.
+    pub thread: Thread,
+    /// Whole or in part.
+    pub files: BTreeMap<MessageId, Vec<u8>>,
+    /// Chunks that it has sent and got.
+    pub chunks: usize,
+    records: Vec<Vec<u8>>,
+    parties: Parties,
+    identity: Arc<ClientIdentity>,
+}
+
+impl Conversation {
+    pub(crate) fn new(identity: &Arc<ClientIdentity>, gateway: &VerifyingKey, patient: &PatientId) -> Self {
+        let computer = identity.receipts.as_ref().unwrap().verifying_key();
+        let parties = Parties { gateway: gateway.clone(), patient: patient.clone(), computer };
+        let (thread, identity) = (Thread::new(parties.clone()), Arc::clone(identity));
+        Self { thread, files: BTreeMap::new(), chunks: 0, records: Vec::new(), parties, identity }
+    }
+
+    fn keep(&mut self, record: Record) {
+        self.records.push(record.encode());
+        self.thread.apply(record);
+    }
+
+    fn keep_bytes(&mut self, id: MessageId, bytes: &[u8]) {
+        let file = self.files.entry(id).or_default();
+        file.extend_from_slice(bytes);
+        self.thread.holds(id, file.len().try_into().unwrap());
+    }
+
+    fn write(&mut self, id: MessageId, time: UnixMillis, body: Body) {
+        self.keep(self.thread.write(id, time, body, self.identity.receipts.as_ref().unwrap()).unwrap());
+    }
+
+    /// Only what is on the disk is left.
+    pub(crate) fn restart(&mut self) {
+        self.thread = Thread::new(self.parties.clone());
+        self.records.iter().for_each(|record| self.thread.apply(Record::decode(record).unwrap()));
+        self.files.iter().for_each(|(id, file)| self.thread.holds(*id, file.len().try_into().unwrap()));
+    }
+
+    pub(crate) fn hear(&mut self, event: &Event) {
+        match event {
+            Event::Established { .. } => self.thread.begin(),
+            Event::GatewayTime(_) => self.thread.resume(),
+            Event::Consult(body) => match self.thread.hear(body).unwrap() {
+                Heard::Records(records) => records.into_iter().for_each(|record| self.keep(record)),
+                Heard::Chunk(chunk) => {
+                    self.chunks += 1;
+                    self.keep_bytes(chunk.message, &chunk.bytes.0);
+                }
+            },
+            _ => {}
+        }
+    }
+
+    pub(crate) fn go_on(&mut self, endpoint: &mut ClientEndpoint, now: Now) {
+        let request = match endpoint.takes(Opcode::Consult).then(|| self.thread.next_step()).flatten() {
+            Some(Step::Say(request)) => request,
+            Some(Step::Upload(message, offset)) => {
+                self.chunks += 1;
+                let bytes =
+                    self.files[&message].iter().skip(offset as usize).take(CHUNK as usize).copied().collect();
+                Request::Put(Chunk { message, offset, bytes: Private(bytes) })
+            }
+            None => return,
+        };
+        endpoint.say(&FromClient::Consult(&request), now).unwrap();
+    }
+}
+
+impl Sim {
+    /// A patient writes, with a file if there is one.
+    pub fn write(&mut self, client: Index, id: MessageId, text: &str, file: Option<&[u8]>) {
+        let attachment = file.map(|file| Attachment::of("file", file).unwrap());
+        self.at_computer(client, |conversation, time| {
+            file.into_iter().for_each(|file| conversation.keep_bytes(id, file));
+            conversation.write(id, time, Body::Text { text: text.into(), attachment });
+        });
+    }
+
+    /// A patient takes a message back.
+    pub fn withdraw(&mut self, client: Index, id: MessageId, of: MessageId) {
+        self.at_computer(client, |conversation, time| conversation.write(id, time, Body::Withdrawal(of)));
+    }
+
+    /// A patient reads all that has come.
+    pub fn read(&mut self, client: Index) {
+        self.at_computer(client, |conversation, _| {
+            let read: Vec<Record> =
+                conversation.thread.unread().filter_map(|id| conversation.thread.read(id)).collect();
+            read.into_iter().for_each(|record| conversation.keep(record));
+        });
+    }
+
+    fn at_computer(&mut self, client: Index, act: impl FnOnce(&mut Conversation, UnixMillis)) {
+        let (time, client) = (self.time(), &mut self.clients[client]);
+        let wall = now_at(time, client.skew_ms).wall;
+        act(client.converse(), wall);
+        client.consult(time);
+        self.collect();
+    }
+}
