@@ -124,7 +124,6 @@ fn bad_days(seed: u64) -> usize {
             9 => {
                 let at = below(sent.len() + 1);
                 let Some((of, one)) = sent.iter_mut().nth(at) else { continue };
-                one.is_withdrawn = true;
                 if one.is_patients {
                     sim.withdraw(one.client, id(step), *of);
                 } else if let Some(there) =
@@ -133,8 +132,9 @@ fn bad_days(seed: u64) -> usize {
                     let patient = patient(&sim, one.client);
                     sim.node.ask(async |ward| ward.withdraw(&patient, there.number, &by()).await.unwrap());
                 } else {
-                    one.is_withdrawn = false;
+                    continue;
                 }
+                one.is_withdrawn = true;
             }
             10 => sim.read(client),
             11 => drop(staff_read(&mut sim, client)),
