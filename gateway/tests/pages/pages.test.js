@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { browser, look, pictures, until, Ward } from "./support.js";
 
-const PARTS = ["/", "/bed/P002", "/messages", "/patients", "/devices", "/staff", "/events", "/gateway", "/settings"];
+const PARTS = ["/", "/bed/P002", "/messages", "/patients", "/access", "/devices", "/staff", "/events", "/gateway", "/settings"];
 let ward;
 let opened;
 const troubles = [];

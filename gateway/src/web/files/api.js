@@ -62,11 +62,20 @@ export async function call(path, body) {
  * @param {Login} [login] in whose name, for this once
  * @returns {Promise<any>}
  */
-export async function ask(verb, fields = {}, login = undefined) {
+export function ask(verb, fields = {}, login = undefined) {
+  return attended((shown = login) => call(`/api/${verb}`, shown ? { ...fields, login: shown } : fields));
+}
+
+/**
+ * Does something; at a screen that was left alone once more, when somebody has shown who they are.
+ * @param {(login?: Login) => Promise<any>} act gets a login if that is not who is signed in
+ * @returns {Promise<any>}
+ */
+export async function attended(act) {
   try {
-    return await call(`/api/${verb}`, login ? { ...fields, login } : fields);
+    return await act();
   } catch (error) {
     if (!(error instanceof Refused) || error.code !== "show_again") throw error;
-    return whoIsThere((shown) => call(`/api/${verb}`, shown ? { ...fields, login: shown } : fields));
+    return whoIsThere(act);
   }
 }

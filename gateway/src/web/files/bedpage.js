@@ -4,12 +4,12 @@ import { ask } from "./api.js";
 import { current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, sign as signName, SIGNS, toldOf, whence, withWhom, worth } from "./bed.js";
 import { chart, table } from "./chart.js";
 import { may, needsList } from "./alarms.js";
+import { conversation } from "./conversation.js";
 import { attempt, request, show } from "./dialog.js";
 import { fill, h, refill, say } from "./dom.js";
 import { anomaly, naming, pressure, wantsName } from "./hospital.js";
 import { pulseSignal } from "./legacy.js";
 import * as live from "./live.js";
-import { write } from "./messages.js";
 import { editPerson, pairing } from "./people.js";
 import { sweep } from "./waves.js";
 import { duration, moment, t } from "./words.js";
@@ -70,8 +70,8 @@ export function bedPage(main, id) {
   const [score, limits, alarms, person, values] = ["news2", "limits", "alarms", "person", "values"].map((part) => h("section", { class: "card", "aria-label": t(part) }));
   const [both, unusual, nameless] = [h("span"), h("p", { class: "anomaly" }), naming(id)];
   const blood = h("div", { class: "pressure" }, h("dt", {}, `${t("pressure.short")} mmHg`), h("dd", {}, both));
-  const trend = chart(id);
-  fill(main, h("div", { class: "title" }, name, nameless, place), only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), unusual, canvas, figure, trend.element,
+  const [trend, talk] = [chart(id), conversation(id)];
+  fill(main, h("div", { class: "title" }, name, nameless, place), only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), unusual, talk.element, canvas, figure, trend.element,
     h("div", { class: "cards" }, score ?? null, limits ?? null, alarms ?? null, person ?? null, values ?? null));
   /** @type {{device: string, end: () => void} | null} */
   let shown = null;
@@ -212,7 +212,7 @@ export function bedPage(main, id) {
       h("dt", {}, t("part.devices")), h("dd", {}, known.wearables.join(", ") || t("nothing"))),
     unread.length > 0 && h("p", {}, `${t("not_read")}: `, unread.map((/** @type {import("./messages.js").Report} */ { text, created }) => `${moment(created)} "${text}"`).join("; ")),
     h("div", { class: "buttons" },
-      may("alert") && known.has_computer && h("button", { onclick: () => write(false, id) }, t("message")), may("admit") && h("button", { onclick: () => editPerson(id).then(showPerson) }, t("edit")),
+      may("admit") && h("button", { onclick: () => editPerson(id).then(showPerson) }, t("edit")),
       may("pair") && [h("button", { onclick: () => pairing(id, "patient") }, t("pair.computer")), h("button", { onclick: () => pairing(id, "wearable") }, t("pair.wearable"))],
       may("unwatch") && h("button", { onclick: () => standby(known.standby_until !== null) }, t(known.standby_until ? "standby.end" : "standby"))));
   }
@@ -235,6 +235,7 @@ export function bedPage(main, id) {
   return () => {
     end();
     trend.end();
+    talk.end();
     clearInterval(again);
     showSignal(undefined);
     shown?.end();

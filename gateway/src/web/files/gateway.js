@@ -15,9 +15,10 @@ export function gateway(main) {
   ], t("ok"), async (values) => { await ask("clinic", values); }, t("clinic.hint"));
   const times = async () => {
     const now = await ask("alarm_times", {});
-    const names = ["next_ms", "all_ms", "nobody_ms", "unwatched_ms"];
-    await request(t("times"), names.map((name) => ({ name, label: t(`times.${name}`), type: "number", value: String(now[name] / 1000), required: true })), t("ok"), async (values) => {
-      await ask("alarm_times", { times: Object.fromEntries(names.map((name) => [name, Number(values[name]) * 1000])) });
+    const units = Object.entries({ next_ms: 1_000, all_ms: 1_000, nobody_ms: 1_000, unwatched_ms: 1_000, question_ms: 60_000 });
+    const fields = units.map(([name, unit]) => ({ name, label: t(`times.${name}`), type: "number", value: String(now[name] / unit), required: true }));
+    await request(t("times"), fields, t("ok"), async (values) => {
+      await ask("alarm_times", { times: Object.fromEntries(units.map(([name, unit]) => [name, Math.round(Number(values[name]) * unit)])) });
     });
   };
   const backup = () => request(t("backup"), [{ name: "folder", label: t("backup.folder"), value: live.status?.backup?.folder ?? "", required: true }], t("ok"), async (values) => {

@@ -33,6 +33,8 @@ export let called = heard;
 const screens = new Set();
 /** @type {Set<() => void>} */
 const listeners = new Set();
+/** @type {Set<(happened: any) => unknown>} */
+const hearers = new Set();
 let isDrawing = false;
 /** What people call those who are here, or were. @type {Map<string, string>} */
 const names = new Map();
@@ -61,6 +63,15 @@ export function watch(draw) {
 export function listen(hear) {
   listeners.add(hear);
 }
+
+/** Tells each thing that happens, and the event `missed` where some may have been; gives what ends that. @param {(happened: any) => unknown} tell */
+export function hear(tell) {
+  hearers.add(tell);
+  return () => hearers.delete(tell);
+}
+
+/** @param {unknown} happening */
+const pass = (happening) => hearers.forEach((tell) => tell(happening));
 
 function changed() {
   for (const hear of listeners) hear();
@@ -145,12 +156,15 @@ function take(event) {
       called = heard;
       break;
     case "lines_lost":
+      pass({ event: "missed" });
       break;
     case "past":
       happened.splice(0, happened.length, ...event.entries.filter(isForWard).map((/** @type {any} */ entry) => ({ ...entry, at: Date.parse(entry.time) })));
       count += happened.length;
+      pass({ event: "missed" });
       break;
     default:
+      pass(event);
       if (isForWard(event)) note({ at: Date.now(), said: event.said, tone: event.tone, patient: event.patient ?? null });
   }
   changed();

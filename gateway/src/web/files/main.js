@@ -1,10 +1,11 @@
 // The page: who is signed in, what stands above all, and which part of the ward is shown.
 
+import { access } from "./access.js";
 import { alarmLine, counts, may, me } from "./alarms.js";
 import { askWhoIsThere, call, Refused } from "./api.js";
-import { bedPage } from "./bedpage.js";
 import { form, request } from "./dialog.js";
 import { fill, h, say } from "./dom.js";
+import { door } from "./door.js";
 import { events } from "./events.js";
 import { gateway } from "./gateway.js";
 import * as live from "./live.js";
@@ -25,7 +26,7 @@ import { counted, duration, language, loadWords, speak, t } from "./words.js";
 const settings = (place, rest) => (rest === "network/provisioning" || (rest !== "network/status" && may("equip")) ? provisioning : networkStatus)(place);
 
 /** @type {Record<string, Part>} */
-const PARTS = { "": wall, bed: bedPage, messages, patients: people, devices, staff, events, gateway, settings };
+const PARTS = { "": wall, bed: door, messages, patients: people, access, devices, staff, events, gateway, settings };
 
 const main = h("main", { id: "main", tabindex: "-1" });
 const notices = h("div", { id: "notice", role: "status" });
@@ -71,7 +72,7 @@ function header() {
   const out = h("button", { onclick: async () => { await call("/leave", {}); location.reload(); } }, t("sign_out"));
   const other = language === "de" ? ["en", "English"] : ["de", "Deutsch"];
   const tongue = h("button", { lang: other[0], onclick: () => speak(other[0] ?? "en") }, other[1]);
-  const names = ["", "messages", "patients", "devices", "settings", "staff", "events", "gateway"];
+  const names = ["", "messages", "patients", "access", "devices", "settings", "staff", "events", "gateway"];
   const nav = h("nav", { "aria-label": t("parts") }, names.map((name) => h("a", { href: `/${name}` }, t(`part.${name}`))));
   const top = h("header", {}, h("div", { class: "state" }, clinic, beds, urgent, looks, simulated, reach, clock),
     h("div", { class: "who" }, nav, sound, h("details", { class: "menu" }, h("summary", {}, who), h("div", {}, tongue, out))));

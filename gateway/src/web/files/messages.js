@@ -2,8 +2,8 @@
 
 import { may } from "./alarms.js";
 import { ask } from "./api.js";
-import { attempt, request } from "./dialog.js";
-import { fill, h } from "./dom.js";
+import { attempt, notice, request } from "./dialog.js";
+import { fill, h, refill } from "./dom.js";
 import * as live from "./live.js";
 import { counted, isKnown, moment, t } from "./words.js";
 
@@ -14,25 +14,38 @@ import { counted, isKnown, moment, t } from "./words.js";
 
 const HOUR = 3_600_000;
 
-/**
- * Asks for a text and sends it.
- * @param {boolean} isEmergency
- * @param {string} [to] to this patient alone
- */
-export async function write(isEmergency, to) {
-  const beds = [...live.patients.values()].filter(({ id }) => !to || id === to);
+/** Asks for a text and sends it. A message to one patient is confidential, and goes into their conversation. @param {boolean} isEmergency */
+async function write(isEmergency) {
+  const beds = [...live.patients.values()];
   const [with_, without] = [beds.filter((bed) => bed.has_computer), beds.filter((bed) => !bed.has_computer)];
-  const whom = to ? live.whoIs(to) : "";
   /** @type {import("./dialog.js").Field[]} */
-  const fields = [{ name: "text", label: t("text"), type: "textarea", required: true }];
-  if (!to) fields.push({ name: "to", label: t("to"), type: "several", value: counted("everybody", with_.length), options: with_.map(({ id }) => [id, live.whoIs(id)]) });
-  const hints = [isEmergency && t("emergency.hint"), without.length > 0 && t("without_computer", { names: without.map(({ id }) => live.whoIs(id)).join("; ") })];
-  return request(t(isEmergency ? "emergency" : "message") + (whom && `: ${whom}`), fields, t(isEmergency ? "emergency.send" : "message.send"), async (values) => {
-    const chosen = to ? [to] : (values["to"] ?? "").split(" ").filter(Boolean);
-    if (chosen.length === 0) throw new Error(t("to.nobody"));
-    const isAll = !to && chosen.length === with_.length;
-    await ask("alert", { text: values["text"], to: isAll ? null : chosen, wait_ms: 0, expires_ms: (isEmergency ? 24 : 7 * 24) * HOUR, cancels: null, message: !isEmergency });
+  const fields = [{ name: "text", label: t("text"), type: "textarea", required: true, hint: t(isEmergency ? "emergency.public" : "message.public") },
+    { name: "to", label: t("to"), type: "several", value: counted("everybody", with_.length), options: with_.map(({ id }) => [id, live.whoIs(id)]) }];
+  const hasOthers = live.status?.patients_paired > with_.length;
+  const hints = [isEmergency && t("emergency.hint"), isEmergency && hasOthers && t("emergency.others"),
+    without.length > 0 && t("without_computer", { names: without.map(({ id }) => live.whoIs(id)).join("; ") })];
+  const id = crypto.randomUUID();
+  return request(t(isEmergency ? "emergency" : "message"), fields, t(isEmergency ? "emergency.send" : "message.send"), async ({ text, to = "" }) => {
+    const chosen = to.split(" ").filter(Boolean);
+    // A fire concerns other people's patients, too; a message goes to nobody whom its author did not see.
+    const isAll = chosen.length === with_.length && (isEmergency || !hasOthers);
+    if (chosen.length === 0 && !(isAll && hasOthers)) throw new Error(t("to.nobody"));
+    if (chosen.length === 1 && !isEmergency) {
+      await ask("message", { patient: chosen[0], text, id });
+      notice(t("message.private", { who: live.nameOf(chosen[0]) }));
+      return;
+    }
+    await ask("alert", { text, to: isAll ? null : chosen, wait_ms: 0, expires_ms: (isEmergency ? 24 : 7 * 24) * HOUR, cancels: null, message: !isEmergency });
   }, hints.filter(Boolean).join(" "));
+}
+
+/** Who waits for an answer, the longest first. No text is read for it. @param {HTMLElement} place */
+function showQuestions(place) {
+  const all = [...live.patients.values()].flatMap(({ id, question_since: since }) => (since ? [{ id, since, who: live.whoIs(id) }] : []));
+  all.sort((a, b) => Date.parse(a.since) - Date.parse(b.since));
+  place.hidden = all.length === 0;
+  refill(place, all, () => [h("h2", {}, t("questions")), h("ul", { class: "plain" }, all.map(({ id, since, who }) =>
+    h("li", {}, h("time", {}, moment(since)), h("a", { href: `/bed/${encodeURIComponent(id)}` }, who))))]);
 }
 
 /** Why somebody has not read it, such as `computer off since 2026-12-21T22:00:00Z`. @param {string} reason */
@@ -43,10 +56,10 @@ function why(reason) {
 
 /** @param {HTMLElement} main */
 export function messages(main) {
-  const list = h("ul", { class: "plain" });
+  const [list, questions] = [h("ul", { class: "plain" }), h("section", { class: "card", "aria-label": t("questions") })];
   /** @type {Map<string, string>} */
   let phones = new Map();
-  fill(main, h("h1", {}, t("part.messages")), h("div", { class: "buttons" },
+  fill(main, h("h1", {}, t("part.messages")), questions, h("div", { class: "buttons" },
     may("alert") && [h("button", { class: "main", onclick: () => write(false).then(draw) }, t("message")),
       h("button", { class: "danger", onclick: () => write(true).then(draw) }, t("emergency")),
       h("button", { onclick: drill }, t("drill"))]), list);
@@ -89,6 +102,7 @@ export function messages(main) {
 
   let seen = -1;
   return live.watch(() => {
+    showQuestions(questions);
     if (live.count === seen) return;
     seen = live.count;
     attempt(draw);

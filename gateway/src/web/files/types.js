@@ -72,6 +72,7 @@
  * @property {string | null} standby_until
  * @property {number | null} vitals_age_ms
  * @property {News2} [news2]
+ * @property {string | null} [question_since] since when a message of theirs waits for an answer
  * @property {number} told when the gateway said this, by `now()`
  */
 
@@ -127,5 +128,37 @@
  * @property {number} bytes_sent
  * @property {number} errors
  */
+
+/** @typedef {{name: string, kind: string, size: number, received: number | null}} Attachment */
+
+/**
+ * @typedef {object} Message
+ * @property {number} number
+ * @property {string} id
+ * @property {string} time
+ * @property {string | null} written if that was long before
+ * @property {string | null} by empty: the owner; null: the patient
+ * @property {"text" | "emergency_access"} kind
+ * @property {string | null} text null: withdrawn
+ * @property {Attachment | null} attachment
+ * @property {"waiting" | "delivered" | "read" | "withdrawn"} state
+ * @property {string} state_since
+ * @property {string | null} read_by
+ * @property {boolean} as_notice
+ * @property {boolean} waits
+ */
+
+/**
+ * @typedef {object} Conversation
+ * @property {string} patient
+ * @property {string | null} name
+ * @property {"connected" | "cannot_answer" | "away" | "none"} computer
+ * @property {string | null} question_since
+ * @property {Message[]} messages the oldest first
+ * @property {number | null} before what to ask for to get older ones
+ */
+
+/** @typedef {{name: string, since: string, by: string, emergency_until: string | null}} Grant */
+/** @typedef {{patient: string, name: string | null, whole_ward: boolean, grants: Grant[]}} Access */
 
 export {};

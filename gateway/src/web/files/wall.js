@@ -18,6 +18,9 @@ const LEAST = { width: 230, height: 118 };
 /** @returns {string[]} */
 const chosen = () => JSON.parse(localStorage.getItem("waves") ?? "[]");
 
+/** That somebody waits, until an alarm says so. @param {Patient} bed */
+const question = (bed) => (bed.question_since && !bed.needs.some(({ condition }) => condition === "question") ? t("question.waits") : "");
+
 /** @param {HTMLElement} main */
 export function wall(main) {
   const list = h("ul", { class: "wall" });
@@ -103,7 +106,7 @@ function tile(id) {
     further.hidden = blood.hidden && !unusual.textContent;
     waves.hidden = hasNoSignals(id);
     // It stands where alarms are read, and gives way to them.
-    nameless.hidden = !wantsName(bed) || needs(bed).length > 0;
+    nameless.hidden = !wantsName(bed) || needs(bed).length > 0 || question(bed) !== "";
   }
 
   /** @param {Patient} bed */
@@ -125,7 +128,7 @@ function tile(id) {
     const [all, old] = [needs(bed), oldest(bed)];
     element.dataset["rank"] = rank(bed) ?? "";
     element.dataset["priority"] = all[0]?.priority ?? "";
-    say(need, all.map(({ text }) => text).join(" · "));
+    say(need, [...all.map(({ text }) => text), question(bed)].filter(Boolean).join(" · "));
     need.title = need.textContent ?? "";
     say(age, old === null ? "" : duration(old));
     signal.hidden = !showSignal(chosen().includes(id) ? bed : undefined);

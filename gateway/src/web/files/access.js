@@ -1,0 +1,122 @@
+// Who was given which patient, and the way in when it cannot wait. The gateway decides; this only offers what it will do.
+
+import { may, me } from "./alarms.js";
+import { ask } from "./api.js";
+import { table } from "./chart.js";
+import { attempt, notice, request } from "./dialog.js";
+import { fill, h, refill } from "./dom.js";
+import * as live from "./live.js";
+import { moment, t } from "./words.js";
+
+/** @import { Access, Grant } from "./types.js" */
+
+/** An emergency access ends without a word. */
+const AGAIN = 30_000;
+
+/** @param {Access} one */
+const myGrant = ({ grants }) => grants.find(({ name }) => name.toLowerCase() === me.name.toLowerCase());
+
+/** Whether who is signed in has this patient. @param {Access} one */
+export const isMine = (one) => me.role === "owner" || one.whole_ward || myGrant(one) !== undefined;
+
+/** @param {Access} one */
+const mayGive = (one) => may("give") && (me.role !== "doctor" || one.whole_ward || myGrant(one)?.emergency_until === null);
+
+/** @param {Access} one */
+const whose = ({ patient, name }) => (name ? `${name} (${patient})` : patient);
+
+/** Tells the list whenever it may be another one; gives what ends that. @param {(all: Access[]) => void} tell */
+export function watchAccess(tell) {
+  let asked = 0;
+  /** @type {Access[]} */
+  let all = [];
+  /** @type {string | null} */
+  let beds = null;
+  const renew = async () => {
+    const number = ++asked;
+    const now = await ask("access").catch(() => all);
+    if (number === asked) tell(all = now);
+  };
+  // Who loses a patient is not told of it: only the bed goes.
+  const unwatch = live.watch(() => {
+    const now = [...live.patients.keys()].join(" ");
+    if (now !== beds) renew();
+    beds = now;
+  });
+  const unhear = live.hear(({ event }) => (event === "access" || event === "missed") && renew());
+  const again = setInterval(renew, AGAIN);
+  return () => {
+    asked += 1;
+    unwatch();
+    unhear();
+    clearInterval(again);
+  };
+}
+
+/** Who has a patient, in a line. @param {Access} one */
+export function holders({ whole_ward, grants }) {
+  return whole_ward ? t("access.ward") : grants.map(holder).join(", ") || t("access.nobody");
+}
+
+/** @param {Grant} grant */
+const holder = ({ name, emergency_until: until }) => (until ? t("access.for_now", { name, time: moment(until) }) : name);
+
+/** For a nurse or a doctor who lacks a patient. @param {Access} one */
+function emergencyButton(one) {
+  const reason = { name: "reason", label: t("access.reason"), hint: t("access.reason.hint"), required: true };
+  const take = () => request(`${t("access.emergency")}: ${whose(one)}`, [reason], t("access.emergency.take"), async (values) => {
+    await ask("emergency_access", { patient: one.patient, reason: values["reason"] });
+    notice(t("access.emergency.taken"));
+  }, t("access.emergency.hint"));
+  return may("consult") && !isMine(one) && h("button", { onclick: take }, t("access.emergency"));
+}
+
+/** What somebody reads in the place of what is not theirs. @param {Access} one */
+export function refusal(one) {
+  return [h("p", { class: "warning" }, t("access.refused", { patient: one.patient })), h("p", {}, `${t("access.who")}: ${holders(one)}`), h("p", {}, t("access.ask")),
+    h("div", { class: "buttons" }, emergencyButton(one), h("a", { class: "button", href: "/access" }, t("access.list")))];
+}
+
+/** @param {Access} one */
+async function grant(one) {
+  const staff = await ask("staff");
+  const screens = may("staff") ? await ask("tokens") : [];
+  /** @type {[string, string][]} */
+  const all = [["", ""], ...staff.map((/** @type {any} */ { name, role }) => [name, `${name} (${t(`role.${role}`)})`]),
+    ...screens.map((/** @type {any} */ { number, label }) => [`token ${number}`, `${t("token")} ${number} ${label ?? ""}`])];
+  const options = all.filter(([key]) => !one.grants.some(({ name, emergency_until: until }) => name === key && !until));
+  const warning = one.whole_ward ? [t("access.first"), me.role === "doctor" && t("access.first.you")].filter(Boolean).join(" ") : undefined;
+  await request(`${t("access.grant")}: ${whose(one)}`, [{ name: "name", label: t("to"), type: "select", options, required: true }], t("access.grant"), async ({ name }) => {
+    await ask("grant_access", { name, patient: one.patient });
+  }, warning);
+}
+
+/** @param {Access} one @param {string} name */
+function revoke(one, name) {
+  const isLast = !one.grants.some((other) => other.name !== name && !other.emergency_until);
+  return request(t("access.revoke.sure", { name, who: whose(one) }), [], t("revoke"), async () => {
+    await ask("revoke_access", { name, patient: one.patient });
+  }, isLast ? t("access.last") : undefined);
+}
+
+/** @param {Access} one */
+const open = (one) => request(`${t("access.open")}: ${whose(one)}`, [], t("access.open"), async () => {
+  await ask("open_access", { patient: one.patient });
+}, t("access.open.hint"));
+
+/** @param {Access} one */
+function row(one) {
+  const lines = one.grants.map((given) => h("li", {}, h("span", {}, holder(given), h("small", {}, t("access.by", { by: given.by, time: moment(given.since) }))),
+    mayGive(one) && h("button", { "aria-label": `${t("revoke")}: ${given.name}`, onclick: () => revoke(one, given.name) }, t("revoke"))));
+  return [h("a", { href: `/bed/${encodeURIComponent(one.patient)}` }, whose(one)),
+    lines.length > 0 ? h("ul", { class: "grants" }, lines) : h("span", { class: one.whole_ward ? "" : "caution" }, holders(one)),
+    h("div", { class: "buttons" }, emergencyButton(one), mayGive(one) && [h("button", { onclick: () => attempt(() => grant(one)) }, t("access.grant")),
+      !one.whole_ward && h("button", { onclick: () => open(one) }, t("access.open"))])];
+}
+
+/** @param {HTMLElement} main */
+export function access(main) {
+  const list = h("div");
+  fill(main, h("h1", {}, t("access.list")), h("p", { class: "quiet" }, t("access.about")), list);
+  return watchAccess((all) => refill(list, all, () => [table([t("patient"), t("access.who"), ""], all.map(row))]));
+}

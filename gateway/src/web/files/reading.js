@@ -1,0 +1,111 @@
+// A conversation that somebody has opened. Whatever is asked for counts as read by them, so it is asked for only while they can see it.
+
+import { attempt, request } from "./dialog.js";
+import { h, say } from "./dom.js";
+import * as live from "./live.js";
+import { isComing, thread } from "./thread.js";
+import { t } from "./words.js";
+
+/** @import { Conversation, Message } from "./types.js" */
+
+/** Messages that are asked for at once, and at most. */
+export const PAGE = 50;
+const MOST = 200;
+/** Nothing tells how far a file has come. */
+const COMING = 2_000;
+
+/** What staff read changes nothing, and asking again for it would never end. @param {any} happened */
+const isNews = ({ step, by }) => step !== "file_opened" && !(step === "read" && by);
+
+/**
+ * @param {Conversation} view as it was opened
+ * @param {(verb: string, fields: Record<string, unknown>) => Promise<any>} ask about this patient
+ * @param {(messages: Message[]) => void} drawn
+ */
+export function reading(view, ask, drawn) {
+  const messages = thread((message) => request(t("withdraw.sure"), [], t("withdraw"), async () => {
+    await ask("withdraw", { message: message.number });
+  }, t("withdraw.hint")));
+  const older = h("button", { type: "button", onclick: () => attempt(() => inTurn(more)) }, t("conversation.older"));
+  const [empty, computer] = [h("p", { class: "quiet" }, t("conversation.empty")), h("p", { class: "warning", role: "status" })];
+  const log = h("div", { class: "log", role: "log", tabindex: "0", "aria-label": t("part.messages") }, older, empty, messages.element);
+  const settle = h("button", { type: "button", onclick: () => attempt(() => ask("needs_no_answer", {}).then(() => log.focus())) }, t("question.settle"));
+  const element = h("div", {}, log, h("div", { class: "buttons" }, settle, computer));
+  let [isStale, isInSight, isOver] = [false, true, false];
+  /** Answers must not overtake one another. @type {Promise<unknown>} */
+  let turn = Promise.resolve();
+
+  /** @param {() => Promise<void>} act */
+  function inTurn(act) {
+    const done = turn.then(() => (isOver ? undefined : act()));
+    turn = done.catch(() => undefined);
+    return done;
+  }
+
+  function draw() {
+    const isAtEnd = log.scrollHeight - log.scrollTop - log.clientHeight < 40;
+    messages.draw(view);
+    [older.hidden, empty.hidden, settle.hidden] = [view.before === null, view.messages.length > 0, view.question_since === null];
+    say(computer, view.computer === "connected" ? "" : t(`conversation.${view.computer}`));
+    if (isAtEnd) log.scrollTop = log.scrollHeight;
+    drawn(view.messages);
+  }
+
+  /** @param {Conversation} later @param {number} last @returns {Promise<Conversation>} */
+  async function withOlder(later, last) {
+    const earlier = await ask("messages", { last, before: later.before });
+    return { ...earlier, messages: [...earlier.messages, ...later.messages] };
+  }
+
+  async function more() {
+    if (view.before === null) return;
+    view = await withOlder(view, PAGE);
+    const below = log.scrollHeight - log.scrollTop;
+    draw();
+    log.scrollTop = log.scrollHeight - below;
+    if (older.hidden) log.focus();
+  }
+
+  /** All that is shown: an old message may have been withdrawn. */
+  async function renew() {
+    if (!isStale || !isInSight || document.hidden) return;
+    isStale = false;
+    const first = view.before ?? 1;
+    /** @type {Conversation} */
+    let now = await ask("messages", { last: PAGE });
+    while (!isOver && now.before !== null && now.before > first) now = await withOlder(now, Math.min(MOST, now.before - first));
+    view = now;
+    draw();
+  }
+
+  const look = () => inTurn(renew).catch(() => { isStale = true; });
+  const changed = () => {
+    isStale = true;
+    look();
+  };
+  const unhear = live.hear((happened) =>
+    (happened.event === "missed" || (happened.event === "consultation" && happened.patient === view.patient && isNews(happened))) && changed());
+  const link = () => `${live.patients.get(view.patient)?.connected} ${live.patients.get(view.patient)?.has_computer}`;
+  let linked = link();
+  const unwatch = live.watch(() => {
+    if (linked !== link()) changed();
+    linked = link();
+  });
+  const again = setInterval(() => (view.computer === "connected" && view.messages.some(isComing) ? changed : look)(), COMING);
+  const sight = new IntersectionObserver((seen) => {
+    isInSight = seen.at(-1)?.isIntersecting ?? false;
+    look();
+  });
+  sight.observe(log);
+  document.addEventListener("visibilitychange", look);
+
+  function end() {
+    isOver = true;
+    unhear();
+    unwatch();
+    clearInterval(again);
+    sight.disconnect();
+    document.removeEventListener("visibilitychange", look);
+  }
+  return { element, draw, changed, end };
+}
