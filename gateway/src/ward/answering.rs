@@ -39,7 +39,7 @@ pub enum AlarmError {
     NotAsked(String),
     /// Times that make no sense.
     #[error(
-        "the next person is asked first, then all, then it is said that nobody answers; each within an hour"
+        "the next person is asked first, then all, then it is said that nobody answers; each within an hour, and a question waits at most 7 days"
     )]
     Times,
     /// Limits that make no sense.

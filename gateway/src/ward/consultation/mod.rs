@@ -65,7 +65,7 @@ pub enum ConsultError {
     #[error("nobody has read all that {0} wrote; read it first: gateway messages {0}")]
     Unread(PatientId),
     /// It says nothing.
-    #[error("say in one line why you need it now: the patient and the journal are told")]
+    #[error("say in one line of a few words why you need it now: the patient and the journal are told")]
     Reason,
     /// They need no emergency access.
     #[error("{0} has access to {1} already")]
