@@ -1,6 +1,7 @@
 //! The command line: what a person typed, and carrying out a verb. `--json` prints the gateway's reply as it came; how it
 //! is printed for people is in `print`.
 
+mod access;
 mod alarms;
 mod alert;
 mod appliance;
@@ -15,6 +16,8 @@ mod journal;
 mod keys;
 mod legacy;
 mod login;
+mod message;
+mod messages;
 mod moment;
 mod news2;
 mod open;
@@ -50,11 +53,14 @@ use host::{
 use protocol::id::DoctorId;
 use serde::{Serialize, de::DeserializeOwned};
 
-pub(crate) use self::print::{csv, shifts};
+pub(crate) use self::print::{bytes, csv, shifts};
 pub use self::{
+    access::AccessVerb,
     alarms::{AlarmVerb, TypedLimits},
     appliance::{Appliance, HotspotVerb},
     help::{arranged, command},
+    message::MessageArgs,
+    messages::MessagesArgs,
     news2::{Typed, typed},
     open::{open, show},
     pairing::{only_here, short_line},
@@ -256,6 +262,18 @@ mod tests {
             "gateway token list",
             "gateway token revoke 3",
             "gateway message hello --to P001,P002",
+            "gateway message --to P001 --attach wound.jpg --as NAME",
+            "gateway messages --json",
+            "gateway messages P001 --last 50 --before 120",
+            "gateway messages P001 --save 3 --out wound.jpg",
+            "gateway messages P001 --withdraw 3",
+            "gateway messages P001 --done",
+            "gateway access --json",
+            "gateway access grant NAME P001",
+            "gateway access revoke NAME P001",
+            "gateway access open P001",
+            "gateway access emergency P001 --reason WHY --as NAME",
+            "gateway alarm times --question 4h",
             "gateway alerts --last 5 --json",
             "gateway alerts export 0190a3c2 --id D001",
             "gateway alerts verify proof.jsonl --gateway-key 00112233-4455-6677-8899-AABBCCDDEEFF --json",
@@ -298,6 +316,13 @@ mod tests {
             "gateway news2 P001 --scale 3",
             "gateway limits",
             "gateway message",
+            "gateway messages --last 5",
+            "gateway messages --done",
+            "gateway messages P001 --out wound.jpg",
+            "gateway messages P001 --out wound.jpg --done",
+            "gateway messages P001 --save 3 --done",
+            "gateway messages P001 --withdraw 3 --last 5",
+            "gateway access emergency P001",
             "gateway alerts export",
             "gateway alerts verify proof.jsonl --gateway-key 0011",
             "gateway vitals",

@@ -69,7 +69,7 @@ pub enum AlarmVerb {
         /// A patient without any monitoring for so long is an alarm of high priority.
         #[arg(long, value_parser = parse_duration)]
         no_data: Option<Duration>,
-        /// After so long a patient's message without an answer is an alarm of low priority
+        /// After so long a patient's message without an answer is an alarm of low priority; at most 7d.
         #[arg(long, value_parser = parse_duration)]
         question: Option<Duration>,
     },
@@ -144,7 +144,10 @@ impl TypedLimits {
 pub(super) async fn list(common: &Common, past: Option<u32>, patient: Option<String>) -> Result<(), Stop> {
     let is_past = past.is_some() || patient.is_some();
     let said = |list: &Vec<AlarmView>| alarms(list, is_past);
-    common.print(&Request::Alarms { past, patient }, said).await.map(drop)
+    match patient {
+        None => common.print_seen(&Request::Alarms { past, patient }, said).await,
+        Some(_) => common.print(&Request::Alarms { past, patient }, said).await.map(drop),
+    }
 }
 
 /// How often alarms called somebody, shift by shift.

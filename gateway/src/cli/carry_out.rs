@@ -7,7 +7,7 @@ use host::{
 use protocol::credential::ClientKind;
 
 use super::{
-    StaffVerb, Verb, alarms,
+    AccessVerb, StaffVerb, Verb, alarms,
     alert::{Asked, alert},
     appliance,
     ask::{Called, agreed},
@@ -53,7 +53,7 @@ impl Verb {
                 Self::Status { common } => common.print(&Request::Status {}, status).await.map(done),
                 Self::Patients { common, wide } => {
                     let said = |beds: &Vec<PatientView>| patients(beds, wide);
-                    common.print(&Request::Patients {}, said).await.map(done)
+                    common.print_seen(&Request::Patients {}, said).await.map(done)
                 }
                 Self::Wearables { common, wide } => {
                     // Whose they are and when they last sent something, the beds know.
@@ -137,10 +137,10 @@ impl Verb {
                     let asked = Asked { text, is_message: false, to, cancel, wait, expires, yes };
                     alert(&common, asked).await
                 }
-                Self::Message { common, text, to, wait, expires, yes } => {
-                    let text = Some(text);
-                    alert(&common, Asked { text, is_message: true, to, cancel: None, wait, expires, yes })
-                        .await
+                Self::Message(typed) => typed.carry_out().await,
+                Self::Messages(typed) => typed.carry_out().await.map(done),
+                Self::Access { verb, common } => {
+                    verb.unwrap_or(AccessVerb::List { common }).carry_out().await.map(done)
                 }
                 Self::Journal { common, verify: true, .. } => journal::verify(&common).await,
                 Self::Journal { common, last, .. } => journal::journal(&common, last).await.map(done),

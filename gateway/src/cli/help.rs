@@ -11,7 +11,7 @@ use super::Cli;
 const GROUPS: [(&str, &[&str], &str); 6] = [
     (
         "Every day",
-        &["console", "web", "patients", "vitals", "alert", "message", "alerts", "drill"],
+        &["console", "web", "patients", "vitals", "alert", "message", "messages", "alerts", "drill"],
         "gateway alert \"Leave by the west stairs\"",
     ),
     (
@@ -20,7 +20,7 @@ const GROUPS: [(&str, &[&str], &str); 6] = [
         "gateway alarm accept 7",
     ),
     ("Patients", &["patient", "clinic", "hold", "disconnect-all"], "gateway patient add \"NAME\" --room 12"),
-    ("Staff", &["staff", "duty", "token"], "gateway staff add \"NAME\" --role nurse"),
+    ("Staff", &["staff", "duty", "access", "token"], "gateway staff add \"NAME\" --role nurse"),
     (
         "Computers and devices",
         &[

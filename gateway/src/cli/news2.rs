@@ -175,10 +175,9 @@ pub(super) async fn news2(common: &Common, what: Option<String>, scale: Option<u
             let Some(score) = scores.first() else { return Ok(()) };
             if common.json { json(score) } else { line(whole(score).trim_end()) }
         }
-        (None, None) => common
-            .print(&Request::News2 { patient: None }, |scores: &Vec<News2View>| all(scores))
-            .await
-            .map(drop),
+        (None, None) => {
+            common.print_seen(&Request::News2 { patient: None }, |scores: &Vec<News2View>| all(scores)).await
+        }
     }
 }
 

@@ -161,9 +161,8 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
         PatientVerb::Show { common, patient } => return show(&common, &patient).await,
         PatientVerb::List { common } => {
             return common
-                .print(&Request::People { all: true }, |people: &Vec<PersonView>| list(people))
-                .await
-                .map(drop);
+                .print_seen(&Request::People { all: true }, |people: &Vec<PersonView>| list(people))
+                .await;
         }
     };
     let is_new = matches!(request, Request::Admit { .. });

@@ -1,6 +1,7 @@
 //! How verbs print what the gateway answered, for people: lists as tables, alerts as their proof of delivery. Nothing that
 //! is stale looks current. Times are those of this machine's clock.
 
+mod messages;
 mod patients;
 mod receipts;
 mod shifts;
@@ -16,6 +17,7 @@ use host::{
 use protocol::time::Readable;
 
 pub(super) use self::{
+    messages::{conversation, conversations, correspondent},
     patients::patients,
     receipts::{alerts, receipts},
     vitals::{every_quantity, vitals},
@@ -118,7 +120,7 @@ pub(super) fn status(status: &Status) -> String {
 }
 
 /// `3.2 GB`.
-pub(super) fn bytes(count: u64) -> String {
+pub(crate) fn bytes(count: u64) -> String {
     let tenths = |unit: u64| (count / (unit / 10), count / unit);
     let (name, (tenths, whole)) = match count {
         0..1_000_000 => ("kB", tenths(1_000)),

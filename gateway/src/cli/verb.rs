@@ -10,7 +10,7 @@ use protocol::{
 };
 
 use super::{
-    Common,
+    AccessVerb, Common, MessageArgs, MessagesArgs,
     alarms::{AlarmVerb, TypedLimits},
     appliance::HotspotVerb,
     broker::BrokerVerb,
@@ -27,11 +27,7 @@ use super::{
     wearables::{FirmwareVerb, parse_seconds, parse_signal},
     whom::{Which, Whose},
 };
-use crate::{
-    config::parse_duration,
-    store::journal::Stream,
-    ward::alerts::{LIFE_TYPED, MESSAGE_LIFE_TYPED},
-};
+use crate::{config::parse_duration, store::journal::Stream, ward::alerts::LIFE_TYPED};
 
 /// What can be asked of a running gateway, and of this program.
 #[derive(Debug, Subcommand)]
@@ -372,25 +368,22 @@ pub enum Verb {
         #[arg(long)]
         yes: bool,
     },
-    /// Send a message that is no emergency: it waits until somebody looks. Exit codes as for an alert.
-    Message {
+    /// Write to one patient, confidentially, or announce something to several. It is no emergency: it waits until somebody looks.
+    ///
+    /// To one patient it goes into their conversation, and they can answer; exit code 0 when it is stored, also if they are away. To all
+    /// or several it is an announcement, which ALL STAFF CAN READ; exit codes as for an alert.
+    Message(MessageArgs),
+    /// Show who waits for an answer, or read a patient's conversation. The patient sees that it was read, and the journal by whom.
+    Messages(MessagesArgs),
+    /// Say who sees which patient, or take access in an emergency; alone it lists them.
+    #[command(args_conflicts_with_subcommands = true)]
+    Access {
+        /// What to do.
+        #[command(subcommand)]
+        verb: Option<AccessVerb>,
         /// Which gateway.
         #[command(flatten)]
         common: Common,
-        /// What patients will read.
-        text: String,
-        /// Everybody (all), or patients separated by commas.
-        #[arg(long, default_value = "all")]
-        to: String,
-        /// Longest wait until it has arrived.
-        #[arg(long, default_value = "10s", value_parser = parse_duration)]
-        wait: Duration,
-        /// How long absent patients still get it.
-        #[arg(long, default_value = MESSAGE_LIFE_TYPED, value_parser = parse_duration)]
-        expires: Duration,
-        /// Do not ask.
-        #[arg(long)]
-        yes: bool,
     },
     /// Show a patient's vitals, newest first: the last ones, or those of a time.
     Vitals {

@@ -73,7 +73,8 @@ pub(super) async fn client(common: &Common, typed: String) -> Result<(ClientKind
     let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
     let patients: Vec<PatientView> = common.ask(&Request::Patients {}).await?;
     let is_wearable = wearables.iter().any(|wearable| is_called(wearable, &typed));
-    let is_patient = patients.iter().any(|patient| patient.id.eq_ignore_ascii_case(&typed));
+    let mut ids = patients.into_iter().map(|patient| patient.id).chain(common.others_patients().await?);
+    let is_patient = ids.any(|id| id.eq_ignore_ascii_case(&typed));
     match (is_patient, is_wearable) {
         (true, false) => Ok((ClientKind::Patient, typed)),
         (false, true) => Ok((ClientKind::Wearable, typed)),

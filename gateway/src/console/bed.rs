@@ -12,7 +12,7 @@ use protocol::{
 
 use super::{names, when};
 use crate::ward::{
-    alarms::{Priority, State},
+    alarms::{Condition, Priority, State},
     event::{NO_BEAT, QuantityView},
     view::{self, AlarmView, PatientView, Without},
 };
@@ -257,7 +257,18 @@ impl<'a> Bed<'a> {
             };
             words.extend(without.map(|without| Word::new(&said(without), None)));
         }
+        // Behind what is wrong, and before what only explains.
+        let at = if self.priority().is_some() { words.len() } else { 0 };
+        words.splice(at..at, self.question(now));
         words
+    }
+
+    /// That the patient waits for an answer, as long as no alarm says so.
+    fn question(&self, now: UnixMillis) -> Option<Word> {
+        let PatientView { needs, question_since, .. } = self.patient;
+        let is_alarm = needs.iter().any(|need| need.condition == Condition::Question);
+        let since = question_since.as_deref().filter(|_| !is_alarm)?;
+        Some(Word::new("question waits", when::parsed(since).map(|since| now.since(since))))
     }
 
     /// Why numbers are missing, as far as that is known.

@@ -24,8 +24,9 @@ use crate::{
             Latest, MeasurementView, Picture, QuantityView, ReadingView, SampleView, WardEvent, rfc3339,
         },
         view::{
-            AlarmList, AlarmView, AlertKind, AlertReport, BackupView, ClinicView, Missing, OfferView,
-            PatientView, Reading, SignTrend, Status, StatusView, TrendView, WearableView, Without,
+            AlarmList, AlarmView, AlertKind, AlertReport, BackupView, ClinicView, Computer, ConversationView,
+            MessageKind, MessageState, MessageView, Missing, OfferView, PatientView, Reading, SignTrend,
+            Status, StatusView, TrendView, WearableView, Without,
         },
     },
 };
@@ -415,4 +416,38 @@ pub(super) fn keys(state: &mut State, text: &str) -> Act {
         c => KeyCode::Char(c),
     };
     text.chars().fold(Act::Nothing, |_, c| key(state, code(c)))
+}
+
+/// A message of a conversation that has arrived; `by`: who at the clinic wrote it.
+pub(crate) fn written(number: u64, by: Option<&str>, text: &str) -> MessageView {
+    let time = "2026-11-20T14:03:22Z";
+    MessageView {
+        number,
+        id: format!("id {number}"),
+        time: time.into(),
+        written: None,
+        by: by.map(str::to_owned),
+        kind: MessageKind::Text,
+        text: Some(text.into()),
+        attachment: None,
+        state: MessageState::Delivered,
+        state_since: time.into(),
+        read_by: None,
+        as_notice: false,
+        waits: by.is_none(),
+    }
+}
+
+/// The conversation with a patient whose computer is connected.
+pub(crate) fn conversation(patient: &str, messages: Vec<MessageView>) -> ConversationView {
+    ConversationView {
+        patient: patient.into(),
+        name: None,
+        computer: Computer::Connected,
+        last: messages.last().map(|last| last.time.clone()),
+        unread: 0,
+        question_since: messages.iter().find(|message| message.waits).map(|message| message.time.clone()),
+        before: messages.first().map(|first| first.number).filter(|first| *first > 1),
+        messages,
+    }
 }

@@ -17,6 +17,7 @@ mod lists;
 mod messages;
 mod names;
 mod plain;
+pub(crate) mod said;
 mod screen;
 mod signals;
 mod state;

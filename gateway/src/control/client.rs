@@ -201,6 +201,7 @@ impl Client {
     pub async fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Stop> {
         let asked_for = match request {
             Request::Alert { wait_ms, .. }
+            | Request::Message { wait_ms, .. }
             | Request::Follow { wait_ms, .. }
             | Request::Drill { wait_ms }
             | Request::Backup { wait_ms, .. } => Duration::from_millis(*wait_ms),

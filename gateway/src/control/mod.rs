@@ -2,6 +2,7 @@
 //! JSON reply per line back. Only the gateway's own user and root are let in; what they may ask is in [`api`](crate::api).
 
 pub mod client;
+pub(crate) mod files;
 pub mod server;
 
 pub use host::control::Reply;

@@ -96,6 +96,9 @@ fn below(patients: &[PatientView]) -> String {
             lines.push(format!("{alarm}{}{name}: {}", patient.id, words.join("; ")));
         }
     }
+    if let Some(patient) = patients.iter().find(|patient| patient.question_since.is_some()) {
+        lines.push(format!("To read a question: gateway messages {}", patient.id));
+    }
     if patients.iter().any(|patient| bed(patient).number(Sign::Heart).is_pulse) {
         lines.push("* is the pulse, where there is no heart rate".into());
     }
@@ -136,7 +139,8 @@ fn wide(patients: &[PatientView]) -> String {
         };
         let since = patient.since.as_deref().map_or_else(|| "never".into(), when::exactly);
         let clock = patient.clock_ahead_ms.map(|ahead| format!(", clock {}", how_far(ahead)));
-        let state = format!("{state}{}", clock.unwrap_or_default());
+        let question = if patient.question_since.is_some() { ", question waits" } else { "" };
+        let state = format!("{state}{}{question}", clock.unwrap_or_default());
         let name = patient.name.clone().unwrap_or_else(|| "-".into());
         [patient.id.clone(), name, state, since, newest_vitals(patient)]
     });
@@ -185,6 +189,18 @@ mod tests {
             Err(reason) => ReadingView::NoReading { reason: reason.to_string() },
         };
         QuantityView { code: String::new(), name: known.name.into(), unit: known.unit.into(), reading }
+    }
+
+    #[test]
+    fn a_question_is_shown_before_it_is_an_alarm() {
+        let question_since = Some("2026-11-20T14:03:22Z".into());
+        let beds = [PatientView { question_since, ..crate::console::fixtures::patient("P001") }];
+        let said = patients(&beds, false);
+        assert!(
+            said.contains("P001: question waits for") && said.contains("gateway messages P001"),
+            "{said}"
+        );
+        assert!(patients(&beds, true).contains("question waits"));
     }
 
     #[test]

@@ -1,0 +1,198 @@
+//! `gateway message`: to one patient into their conversation, which is confidential; to several an announcement.
+
+use std::{
+    io::{self, IsTerminal, Write},
+    path::PathBuf,
+    time::Duration,
+};
+
+use clap::Args;
+use host::exit::{Exit, Stop};
+
+use super::{
+    Common,
+    alert::{Asked, alert},
+    ask::{Called, agreed, can_ask},
+    json, line,
+};
+use crate::{
+    config::parse_duration,
+    console::said,
+    control::{
+        Request,
+        files::{Outgoing, message_id},
+    },
+    ward::{
+        alerts::{MESSAGE_LIFE, MESSAGE_LIFE_TYPED},
+        view::{Computer, ConversationView, MessageState, MessageView},
+    },
+};
+
+/// What is sent, and to whom.
+#[derive(Debug, Args)]
+pub struct MessageArgs {
+    /// Which gateway.
+    #[command(flatten)]
+    common: Common,
+    /// What patients will read; beside a file it may be left out.
+    #[arg(required_unless_present = "attach")]
+    text: Option<String>,
+    /// One patient: confidential. Everybody (all), or patients separated by commas: an announcement that all staff can read.
+    #[arg(long, default_value = "all")]
+    to: String,
+    /// For one patient: a picture (JPEG, PNG, WebP, HEIC), PDF or .txt file, up to 20 MB.
+    #[arg(long, value_name = "FILE")]
+    attach: Option<PathBuf>,
+    /// Longest wait until it has arrived.
+    #[arg(long, default_value = "10s", value_parser = parse_duration)]
+    wait: Duration,
+    /// For an announcement: how long absent patients still get it.
+    #[arg(long, value_parser = parse_duration, help = format!("For an announcement: how long absent patients still get it [default: {MESSAGE_LIFE_TYPED}]"))]
+    expires: Option<Duration>,
+    /// Do not ask.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl MessageArgs {
+    pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
+        if let Some(patient) = self.only_reader()? {
+            return self.converse(&patient).await.map(|()| Exit::Done);
+        }
+        let Self { common, text, to, wait, expires, yes, .. } = self;
+        let expires = expires.unwrap_or(MESSAGE_LIFE);
+        alert(&common, Asked { text, is_message: true, to, cancel: None, wait, expires, yes }).await
+    }
+
+    /// The patient, if it is for one; a comma too many must not show it to all staff.
+    fn only_reader(&self) -> Result<Option<String>, Stop> {
+        let mut named = self.to.split(',').map(str::trim).filter(|id| self.to != "all" && !id.is_empty());
+        let one = named.next().filter(|first| named.all(|other| other.eq_ignore_ascii_case(first)));
+        let refused = match one {
+            Some(_) if self.expires.is_some() => {
+                "--expires is for announcements: a message to one patient waits until they are back. Leave it out"
+            }
+            None if self.attach.is_some() => {
+                "a file goes to one patient only; say whom, for example: --to P001"
+            }
+            _ => return Ok(one.map(str::to_owned)),
+        };
+        Err(Stop::new(Exit::Usage, format!("NOT SENT: {refused}")))
+    }
+
+    async fn converse(&self, patient: &str) -> Result<(), Stop> {
+        let common = &self.common;
+        let file = self.attach.as_deref().map(Outgoing::read).transpose().map_err(|stop| not_sent(&stop))?;
+        let mut gateway = common.connect().await.map_err(|stop| not_sent(&stop))?;
+        if !self.yes && can_ask() {
+            let whom = Called::ask(common).await.of(patient);
+            agreed(false, || format!("Send to {whom}?"))?;
+        }
+        let (id, mut attachment) = (message_id(), None);
+        if let Some(file) = file {
+            let attached = file.attach(&mut gateway, patient, &id, |done, all| {
+                progress(&format!("{} % of {}", said::percent(done, all), said::size(all)));
+            });
+            let attached = attached.await;
+            progress("");
+            attachment = Some(attached.map_err(|stop| not_sent(&stop))?);
+        }
+        let (text, wait_ms) =
+            (self.text.clone().unwrap_or_default(), u64::try_from(self.wait.as_millis()).unwrap_or(u64::MAX));
+        let request = Request::Message { patient: patient.to_owned(), text, id, attachment, wait_ms };
+        let sent: MessageView = gateway.ask(&request).await.map_err(|stop| match Stop::exit_of(&stop) {
+            Exit::Unavailable => {
+                let said = format!("{stop}. It may have been sent all the same: gateway messages {patient}");
+                Stop::new(Exit::Unavailable, said)
+            }
+            _ => not_sent(&stop),
+        })?;
+        if common.json {
+            return json(&sent);
+        }
+        // Without messages: nothing is read by it.
+        let heading = Request::Messages { patient: patient.to_owned(), last: 0, before: None };
+        let heading: Option<ConversationView> = gateway.ask(&heading).await.ok();
+        let whom = heading.as_ref().map_or_else(|| patient.to_owned(), super::print::correspondent);
+        line(&outcome(&sent, &whom, heading.map(|heading| heading.computer)))
+    }
+}
+
+fn not_sent(stop: &Stop) -> Stop {
+    let said = stop.to_string();
+    Stop::new(Stop::exit_of(stop), format!("NOT SENT: {}", said.trim_start_matches("not done: ")))
+}
+
+/// One line that is written over, for who watches.
+fn progress(said: &str) {
+    let mut out = io::stderr();
+    if out.is_terminal() {
+        // Nobody needs it.
+        write!(out, "\r{said:20}\r").ok();
+    }
+}
+
+/// What became of a message that is stored.
+fn outcome(sent: &MessageView, whom: &str, computer: Option<Computer>) -> String {
+    let number = sent.number;
+    match (sent.state, computer) {
+        _ if sent.as_notice => format!(
+            "message {number} is stored. {whom} has an older program: it gets the text as a notice, no files, and cannot answer"
+        ),
+        (MessageState::Waiting, Some(Computer::Away)) => {
+            format!("message {number} is stored. {whom} is away and gets it when they are back")
+        }
+        (MessageState::Waiting, Some(Computer::None)) => format!(
+            "message {number} is stored, but {whom} has no computer paired: tell them yourself, or pair one with gateway pair"
+        ),
+        (MessageState::Waiting, _) => format!("message {number} is stored, and on its way to {whom}"),
+        _ if sent.attachment.is_some() => {
+            format!("message {number} is on the computer of {whom}; its file follows by itself")
+        }
+        _ => format!("message {number} is on the computer of {whom}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::{
+        cli::{Cli, Verb},
+        console::fixtures::written,
+    };
+
+    fn reader(flags: &str) -> Result<Option<String>, String> {
+        let line = format!("gateway message hello {flags}");
+        let Some(Verb::Message(typed)) = Cli::parse_from(line.split_whitespace()).verb else { panic!() };
+        typed.only_reader().map_err(|stop| stop.to_string())
+    }
+
+    #[test]
+    fn only_what_is_for_one_patient_is_confidential() {
+        for flags in ["--to P001", "--to P001,", "--to P001,p001", "--to P001 --attach a.png"] {
+            assert_eq!(reader(flags), Ok(Some("P001".into())), "{flags}");
+        }
+        for flags in ["", "--to all", "--to P001,P002", "--expires 1h"] {
+            assert_eq!(reader(flags), Ok(None), "{flags}");
+        }
+    }
+
+    #[test]
+    fn no_flag_is_ignored() {
+        assert!(reader("--to P001 --expires 1h").unwrap_err().contains("--expires is for announcements"));
+        assert!(reader("--attach a.png").unwrap_err().contains("one patient only"));
+        assert!(reader("--to P001,P002 --attach a.png").is_err());
+    }
+
+    #[test]
+    fn who_sends_hears_why_a_message_has_not_arrived() {
+        let waiting = MessageView { state: MessageState::Waiting, ..written(3, Some(""), "Hello") };
+        let said = |computer| outcome(&waiting, "P001", Some(computer));
+        assert!(said(Computer::Away).contains("gets it when they are back"));
+        assert!(said(Computer::None).contains("no computer paired"));
+        let notice = MessageView { as_notice: true, ..written(3, Some(""), "Hello") };
+        assert!(outcome(&notice, "P001", None).contains("as a notice, no files, and cannot answer"));
+    }
+}

@@ -1,0 +1,82 @@
+//! `gateway messages`: who waits, a patient's conversation, and what is done with its messages.
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args};
+use host::{
+    Clock,
+    exit::{Exit, Stop},
+};
+use serde_json::json;
+
+use super::{Common, json, line, print};
+use crate::{
+    console::said,
+    control::{Request, files},
+    ward::view::{ConversationView, MessageView},
+};
+
+/// Whose conversation, and what of it.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("instead").requires("patient").conflicts_with_all(["last", "before"])))]
+pub struct MessagesArgs {
+    /// Which gateway.
+    #[command(flatten)]
+    common: Common,
+    /// Whose conversation, for example P001; without it, who has written and who waits.
+    patient: Option<String>,
+    /// How many, up to 200: the last ones.
+    #[arg(long, value_name = "N", default_value_t = 20, requires = "patient", value_parser = clap::value_parser!(u32).range(1..=200))]
+    last: u32,
+    /// Only those before this message.
+    #[arg(long, value_name = "NUMBER", requires = "patient")]
+    before: Option<u64>,
+    /// Save the file of this message, for you alone to read and over nothing that is there.
+    #[arg(long, value_name = "NUMBER", group = "instead")]
+    save: Option<u64>,
+    /// Where to save it: a file or a folder [default: here, under its own name].
+    #[arg(long, value_name = "FILE", requires = "save", conflicts_with_all = ["withdraw", "done", "last", "before"])]
+    out: Option<PathBuf>,
+    /// Take back a message of your own; both sides see that there was one.
+    #[arg(long, value_name = "NUMBER", group = "instead")]
+    withdraw: Option<u64>,
+    /// What the patient wrote, and somebody has read, needs no answer.
+    #[arg(long, group = "instead")]
+    done: bool,
+}
+
+impl MessagesArgs {
+    pub(super) async fn carry_out(self) -> Result<(), Stop> {
+        let Self { common, patient, last, before, save, out, withdraw, done } = self;
+        let now = Clock::start().now().wall;
+        let Some(patient) = patient else {
+            let said = |all: &Vec<ConversationView>| print::conversations(all, now);
+            return common.print_seen(&Request::Conversations {}, said).await;
+        };
+        if let Some(message) = save {
+            let saved = files::save(&mut common.connect().await?, &patient, message, out.as_deref()).await;
+            let (path, size) = saved.map_err(|stop| match stop.code() {
+                Some("exists") => Stop::new(Exit::Failed, format!("{stop} with --out FILE")),
+                _ => stop,
+            })?;
+            if common.json {
+                json(&json!({ "file": path.to_string_lossy(), "size": size }))
+            } else {
+                line(&format!("saved as {}, {}", path.display(), said::size(size)))
+            }
+        } else if let Some(message) = withdraw {
+            let said = |_: &MessageView| {
+                format!(
+                    "message {message} is withdrawn; the patient may have read it, and sees that there was one"
+                )
+            };
+            common.print(&Request::Withdraw { patient, message }, said).await.map(drop)
+        } else if done {
+            let request = Request::NeedsNoAnswer { patient: patient.clone() };
+            common.print(&request, |count: &usize| said::settled(*count, &patient)).await.map(drop)
+        } else {
+            let said = |one: &ConversationView| print::conversation(one, before, now);
+            common.print(&Request::Messages { patient, last, before }, said).await.map(drop)
+        }
+    }
+}

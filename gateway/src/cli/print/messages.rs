@@ -1,0 +1,87 @@
+//! Conversations: who waits, and the messages of one.
+
+use host::{plain, text::wrap};
+use protocol::time::UnixMillis;
+
+use super::{behind, table};
+use crate::{
+    console::{said, when},
+    ward::view::{Computer, ConversationView},
+};
+
+const INDENT: &str = "   ";
+
+/// `Patient C (P003)`, or the id alone.
+pub(in crate::cli) fn correspondent(ConversationView { patient, name, .. }: &ConversationView) -> String {
+    name.as_ref().map_or_else(|| patient.clone(), |name| format!("{name} ({patient})"))
+}
+
+/// Who has written, without a word of it.
+pub(in crate::cli) fn conversations(all: &[ConversationView], now: UnixMillis) -> String {
+    let Some(first) = all.first() else {
+        return "no messages yet; to write one: gateway message \"TEXT\" --to P001".into();
+    };
+    let time =
+        |time: &Option<String>| time.as_ref().map_or_else(|| "-".into(), |at| when::moment_of(at, now));
+    let rows = all.iter().map(|one| {
+        let computer = match one.computer {
+            Computer::Connected => "connected",
+            Computer::CannotAnswer => "cannot answer",
+            Computer::Away => "not connected",
+            Computer::None => "NONE",
+        };
+        let unread = if one.unread == 0 { "-".into() } else { one.unread.to_string() };
+        let name = one.name.clone().unwrap_or_else(|| "-".into());
+        [one.patient.clone(), name, time(&one.question_since), unread, time(&one.last), computer.into()]
+    });
+    let table = table(["PATIENT", "NAME", "WAITS SINCE", "UNREAD", "LAST", "COMPUTER"], rows);
+    format!("{table}\nTo read: gateway messages {}", first.patient)
+}
+
+/// Its messages, the oldest first, and what to type next. `before`: what was asked for.
+pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, now: UnixMillis) -> String {
+    let (id, width) = (&one.patient, plain::width().unwrap_or(usize::MAX));
+    let mut lines = wrap(&format!("{}: {}", correspondent(one), said::computer(one.computer)), width);
+    let earlier =
+        one.before.map(|first| behind("Earlier: ", &format!("gateway messages {id} --before {first}")));
+    lines.extend(earlier.into_iter().chain([String::new()]));
+    for message in &one.messages {
+        let heading = said::heading(message, one.name.as_deref().unwrap_or(id), now);
+        lines.push(wrap(&heading, width - INDENT.len()).join(&format!("\n{INDENT}")));
+        lines.extend(said::body(message, width - INDENT.len()).iter().map(|row| format!("{INDENT}{row}")));
+    }
+    if one.messages.is_empty() {
+        lines.push(before.map_or_else(|| "no messages yet".into(), |first| format!("none before {first}")));
+    }
+    lines.push(String::new());
+    let with_file =
+        one.messages.iter().rfind(|message| message.attachment.as_ref().is_some_and(said::is_here));
+    lines.extend(
+        with_file.map(|message| format!("To save a file: gateway messages {id} --save {}", message.number)),
+    );
+    if let Some(since) = &one.question_since {
+        lines.extend([
+            format!("{id} waits for an answer since {}.", when::moment_of(since, now)),
+            format!("To answer: gateway message \"TEXT\" --to {id}"),
+            format!("If it needs none: gateway messages {id} --done"),
+        ]);
+    }
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::console::fixtures::{self, written};
+
+    #[test]
+    fn the_list_says_who_waits_and_a_conversation_what_to_type_next() {
+        let one = fixtures::conversation("P001", vec![written(21, None, "It hurts")]);
+        let list = conversations(std::slice::from_ref(&one), UnixMillis(0));
+        assert!(list.contains("WAITS SINCE") && list.contains("Nov") && !list.contains("hurts"), "{list}");
+        let said = conversation(&one, None, UnixMillis(0));
+        for part in ["| It hurts", "--before 21", "P001 waits for an answer", "--to P001", "P001 --done"] {
+            assert!(said.contains(part), "{part} in {said}");
+        }
+    }
+}
