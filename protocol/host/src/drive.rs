@@ -9,6 +9,7 @@ use protocol::{
     },
     error::Fault,
     message::{Farewell, FromClient},
+    opcode::Opcode,
     time::{Monotonic, Now},
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
@@ -125,6 +126,12 @@ impl<S: AsyncRead + AsyncWrite> ClientLink<S> {
     #[must_use]
     pub const fn is_established(&self) -> bool {
         self.endpoint.is_established()
+    }
+
+    /// Whether the gateway in session has announced that it takes a message.
+    #[must_use]
+    pub fn takes(&self, opcode: Opcode) -> bool {
+        self.endpoint.takes(opcode)
     }
 
     /// Says goodbye and closes; waits at most two seconds for it to leave.

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Most bytes of a typed line.
-const LONGEST: u64 = 4_096;
+const LONGEST: u64 = 32_768;
 
 /// How a program speaks to whoever started it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
