@@ -17,6 +17,7 @@ mod pairing;
 mod place;
 mod probe;
 mod provisioned;
+mod talk;
 mod trial;
 
 use std::{pin::pin, time::Duration};
@@ -42,10 +43,12 @@ use self::{
     member::{Member, off_thread},
     place::Places,
     provisioned::Renewal,
+    talk::Talk,
     trial::{Passed, Trial},
 };
 use crate::{
     control::Control,
+    conversation::scribe::Order,
     link::{self, Connection, LinkError, LinkSettings},
     provisioning,
     store::{Place, Store},
@@ -107,6 +110,7 @@ pub struct Agent {
     places: Places,
     /// The patient's call for help, until it is over.
     call: Option<OwnCall>,
+    talk: Talk,
     provisioner: Provisioner,
     trial: Trial,
     /// Whether a code is still to be shown because the command line says so.
@@ -183,6 +187,7 @@ impl Agent {
             given_up: None,
             places: Places::default(),
             call: None,
+            talk: Talk::default(),
         };
         (AgentHandle { events, commands }, tokio::spawn(Box::pin(agent.run())), provisioner)
     }
@@ -190,7 +195,11 @@ impl Agent {
     async fn run(mut self) -> Result<(), AgentError> {
         let (mut has_told, mut provisioned) = (false, None);
         loop {
-            let error = match Box::pin(self.live(provisioned.take())).await {
+            let lived = Box::pin(self.live(provisioned.take())).await;
+            for event in tokio::time::timeout(DISK_LIMIT, self.talk.close()).await.unwrap_or_default() {
+                self.tell(event).await;
+            }
+            let error = match lived {
                 Err(Halt::Provisioned(passed)) => {
                     provisioned = Some(passed);
                     continue;
@@ -228,6 +237,7 @@ impl Agent {
         self.tell(AgentEvent::Identified { patient, doctor, kept }).await;
         self.tell(AgentEvent::Names(member.names.clone())).await;
         self.resume_call(&member).await;
+        self.open_talk(&member);
         if let Err(error) = member.store.writable() {
             let reason = format!(
                 "This computer can keep nothing ({error}). Alerts are shown, but the clinic gets no receipt for them."
@@ -242,6 +252,7 @@ impl Agent {
             };
             member.inbox.lost();
             self.lose_call();
+            self.talk.lost();
             let (reason, retry) = match after {
                 After::Again(reason) => {
                     self.trial.again();
@@ -310,7 +321,15 @@ impl Agent {
                     Ok(()) => continue,
                     Err(fault) => return Ok(self.lost(&fault).await),
                 },
+                Some(output) = self.talk.next() => match self.pass_on(output, Some(&mut link)).await {
+                    Ok(()) => continue,
+                    Err(fault) => return Ok(self.lost(&fault).await),
+                },
                 command = self.commands.recv() => match command {
+                    Some(AgentCommand::Talk(wish)) => {
+                        self.wish(wish).await;
+                        continue;
+                    }
                     Some(AgentCommand::Acknowledge(id)) => {
                         self.acknowledge(member, id).await;
                         match self.say_owed(member, &mut link).await {
@@ -340,6 +359,7 @@ impl Agent {
                 Err(error) => return self.broken(member, &error).await,
             };
             member.inbox.heard(self.clock.now().mono);
+            self.begin_talk(&link, matches!(event, Event::GatewayTime(_))).await;
             match event {
                 Event::Established { session, resumed, gateway_time, .. } => {
                     was_in = true;
@@ -421,8 +441,9 @@ impl Agent {
                 Event::Instruction(Instruction::Provision(order)) => {
                     self.obey(member, &mut link, &mut renewal, &order).await?;
                 }
+                Event::Consult(body) => self.talk.hear(Order::Heard(body)),
                 // A patient's client sends no vitals, and its endpoint takes no other instructions.
-                Event::VitalsAcked(_) | Event::Instruction(_) | Event::Consult(_) => {}
+                Event::VitalsAcked(_) | Event::Instruction(_) => {}
                 Event::Disconnected(said) => return self.disconnected(member, said).await,
                 Event::Closed(fault) => {
                     if !was_in && matches!(fault, Fault::PeerSlow | Fault::PeerSilent(_)) {
@@ -466,6 +487,10 @@ impl Agent {
                     self.go_on_calling(member, None).await.ok();
                     continue;
                 }
+                Some(output) = self.talk.next() => {
+                    self.pass_on(output, None).await.ok();
+                    continue;
+                }
                 command = self.commands.recv() => command,
             };
             match command {
@@ -478,6 +503,7 @@ impl Agent {
                 }
                 Some(AgentCommand::Return) => return Ok(Meanwhile::Return),
                 Some(AgentCommand::Leave) => return Ok(Meanwhile::Left),
+                Some(AgentCommand::Talk(wish)) => self.wish(wish).await,
                 Some(AgentCommand::Code(_)) => {}
                 Some(AgentCommand::Stop) | None => return Err(Halt::Asked),
             }

@@ -49,9 +49,9 @@ pub struct Args {
     #[arg(long, value_name = "ID")]
     pub id: Option<PatientId>,
 
-    /// Whose gateway to log in to, and where it is if not at --gateway; needed only to be sure of it when pairing
+    /// Whose gateway to log in to, and where it is if not at --gateway; once for each doctor, where there are several
     #[arg(long = "doctor_id", alias = "doctor-id", value_name = "ID[@HOST:PORT]")]
-    pub doctor: Option<DoctorAddress>,
+    pub doctor: Vec<DoctorAddress>,
 
     /// Where the gateway is [default: where it was last; at first this machine, then the local network]
     #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
@@ -77,7 +77,7 @@ pub struct Args {
     #[arg(long, conflicts_with_all = ["headless", "plain"])]
     pub web: bool,
 
-    /// Acknowledge every alert at once, as if a person had read it (for tests and scripts; needs --headless)
+    /// Acknowledge every alert and message at once, as if a person had read it (for tests and scripts; needs --headless)
     #[arg(long, requires = "headless")]
     pub acknowledge: bool,
 }
@@ -160,7 +160,7 @@ fn parse_invitation(given: &str) -> Result<Invitation, String> {
 }
 
 impl Args {
-    /// What the agent is started with. `code` is the pairing code, read by now; `in_terminal`: a person can be asked.
+    /// What the agent of the first doctor is started with. `code` is the pairing code, read by now; `in_terminal`: a person can be asked.
     ///
     /// # Errors
     /// [`Stop`] with [`Exit::Usage`] if two addresses were given, [`Exit::Configuration`] if nothing says where data
@@ -174,8 +174,12 @@ impl Args {
         let code = code.or_else(|| invited.as_ref().map(|(code, _)| *code));
         let invited = invited.and_then(|(_, place)| place);
         let invited = invited.map(|(id, address)| DoctorAddress { id, address: Some(address) });
-        let (doctor, said) =
-            self.doctor.or(invited).map_or((None, None), |said| (Some(said.id), said.address));
+        let (doctor, said) = self
+            .doctor
+            .into_iter()
+            .next()
+            .or(invited)
+            .map_or((None, None), |said| (Some(said.id), said.address));
         let gateway = match (said, self.gateway) {
             (Some(_), Some(_)) => {
                 return Err(Stop::new(
@@ -200,11 +204,7 @@ impl Args {
             asks_for_code: in_terminal,
             acknowledges: self.acknowledge,
         };
-        let link = match gateway {
-            Some(gateway) => LinkSettings::to(gateway),
-            None => LinkSettings { is_given: false, ..LinkSettings::to(DEFAULT_GATEWAY.to_owned()) },
-        };
-        Ok((config, place, link))
+        Ok((config, place, LinkSettings::at(gateway)))
     }
 }
 
@@ -226,7 +226,7 @@ mod tests {
             parse("patient --id P001 --doctor_id D001 --pair ABC-DEF-GH2 --data-dir /tmp/p --headless");
         let args = args.unwrap();
         assert_eq!(args.id.unwrap().as_str(), "P001");
-        assert_eq!(args.doctor.unwrap().id.as_str(), "D001");
+        assert_eq!(args.doctor[0].id.as_str(), "D001");
         assert_eq!(args.pair, Some(GivenCode::Code("ABC-DEF-GH2".parse().unwrap())));
         assert!(args.flags.headless && !args.flags.create && !args.acknowledge);
         assert_eq!(parse("patient --doctor-id D001 --pair -").unwrap().pair, Some(GivenCode::FromStdin));

@@ -3,14 +3,18 @@
 //! An alert's way through here: [`link`] (TLS to the pinned gateway, [`trust`]) -> the endpoint of `protocol`, which
 //! opens it and checks its signature -> [`agent`], whose inbox says whether it is new -> [`store`] (kept, synced) ->
 //! shown by [`console`] or printed by [`report`] -> receipt. What a person is told when something is refused stands
-//! in [`wording`].
+//! in [`wording`]. What patient and clinic write to each other is kept by [`conversation`].
 
 pub mod agent;
 pub mod cli;
+mod clinics;
 pub mod console;
 pub mod control;
+pub mod conversation;
+mod headless;
 pub mod install;
 pub mod link;
+mod plan;
 pub mod program;
 mod provisioning;
 pub mod report;

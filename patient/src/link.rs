@@ -8,6 +8,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use crate::{
+    cli::DEFAULT_GATEWAY,
     store::{Binding, Certified},
     trust::{self, Secured, Trust},
 };
@@ -35,6 +36,11 @@ impl LinkSettings {
             dial_limit: Duration::from_secs(10),
             patience: Duration::from_secs(60),
         }
+    }
+
+    /// The same where it may not have been said.
+    pub(crate) fn at(gateway: Option<String>) -> Self {
+        gateway.map_or_else(|| Self { is_given: false, ..Self::to(DEFAULT_GATEWAY.to_owned()) }, Self::to)
     }
 }
 

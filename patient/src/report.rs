@@ -1,17 +1,69 @@
 //! Event lines: what scripts read from a headless patient, one JSON object per line.
 
-use protocol::alert::Priority;
+use protocol::{
+    alert::Priority,
+    consult::{FileState, Status as Sent},
+};
 use provision::{certificate::Status, state::State, view::View};
 use serde_json::{Value, json};
 
-use crate::agent::{AgentEvent, Call};
+use crate::{
+    agent::{AgentEvent, Call},
+    conversation::Letter,
+    wording,
+};
+
+/// The lines of an event.
+#[must_use]
+pub fn lines(event: &AgentEvent) -> Vec<Value> {
+    match event {
+        AgentEvent::Conversation(conversation) => conversation.changed.iter().map(message).collect(),
+        event => line(event).into_iter().collect(),
+    }
+}
+
+fn message(letter: &Letter) -> Value {
+    let attachment = letter.file.as_ref().map(|file| {
+        json!({
+            "name": file.attachment.file_name(),
+            "kind": file.attachment.kind(),
+            "size": file.attachment.size(),
+            "complete": file.state == FileState::Whole && !matches!(letter.status, Sent::Rejected(_)),
+            "path": file.path.to_string_lossy(),
+        })
+    });
+    let (state, reason) = match letter.status {
+        Sent::Waiting => ("waiting", None),
+        Sent::Delivered => ("delivered", None),
+        Sent::Read => ("read", None),
+        Sent::Rejected(why) => ("rejected", Some(wording::sentence(&why.to_string()))),
+        Sent::Withdrawn => ("withdrawn", None),
+    };
+    json!({
+        "event": "message",
+        "id": letter.id.to_string(),
+        "from": if letter.is_own() { "patient" } else { "clinic" },
+        "by": letter.by(),
+        "kind": if letter.is_access() { "emergency_access" } else { "text" },
+        "text": letter.text(),
+        "state": state,
+        "reason": reason,
+        "attachment": attachment,
+    })
+}
 
 /// The line of an event; `None` for events that only a screen needs.
-#[must_use]
-pub fn line(event: &AgentEvent) -> Option<Value> {
+fn line(event: &AgentEvent) -> Option<Value> {
     Some(match event {
         // Their words follow.
         AgentEvent::GatewayRefused(_) | AgentEvent::Ends(_) => return None,
+        AgentEvent::Conversation(_) | AgentEvent::MessageKept => return None,
+        AgentEvent::MessageRefused { reason } => json!({"event": "message_refused", "reason": reason}),
+        AgentEvent::ConversationFault(Some(reason)) => json!({"event": "messages_held", "reason": reason}),
+        AgentEvent::Converses(false) => json!({"event": "messages_held", "reason": wording::NO_CONVERSATION}),
+        AgentEvent::ConversationFault(None) | AgentEvent::Converses(true) => {
+            json!({"event": "messages_go_on"})
+        }
         // Names and vital signs of a person do not belong into logs.
         AgentEvent::CodeWanted { .. }
         | AgentEvent::Identified { .. }

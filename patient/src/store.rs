@@ -1,7 +1,7 @@
 //! What is kept in the data folder: this computer's keys and the pinned gateway (`identity.json`), the ticket of the
 //! last session (`ticket.json`), whom to call (`names.json`), where the gateway was last (`address.json`) and one file for each alert of the last 30 days
 //! (`alert-ID.json`). Every file is 0600 and replaced as a whole. It knows no connection and no screen.
-//! What provisioning adds stands in `provisioned`.
+//! What provisioning adds stands in `provisioned`, where further clinics are in `further`; a [`crate::conversation`] has a folder in it.
 
 use std::{
     fs, io,
@@ -32,6 +32,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
+pub(crate) mod further;
 mod kept;
 mod provisioned;
 #[cfg(test)]
@@ -215,7 +216,10 @@ pub fn patients(home: &Path) -> Vec<(String, Option<String>)> {
 /// Ids that have a stored identity; a folder without one is a pairing that failed.
 fn known(home: &Path) -> Vec<String> {
     let mut ids = datadir::existing(home, PROGRAM);
-    ids.retain(|id| home.join(format!("{PROGRAM}-{id}")).join(IDENTITY).exists());
+    ids.retain(|id| {
+        let folder = home.join(format!("{PROGRAM}-{id}"));
+        further::is_paired(&folder) || !further::kept(&folder).is_empty()
+    });
     ids
 }
 

@@ -15,6 +15,10 @@ use crate::trust::Rejection;
 /// After a factory reset.
 pub(crate) const ERASED: &str = "The clinic has erased its keys and messages from this computer. To set it up again, start with --provision.";
 
+/// The gateway is of a release that knows no conversations.
+pub(crate) const NO_CONVERSATION: &str =
+    "This clinic cannot get messages from you yet: its program is too old. Please telephone.";
+
 /// The gateway does not take this computer's certificate.
 pub(crate) fn rejected(why: Rejection) -> String {
     let why = match why {

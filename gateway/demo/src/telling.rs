@@ -181,7 +181,7 @@ impl Teller {
                 self.hear_gateway(at, event);
             }
             What::Patient(patient, event) => {
-                if let Some(line) = patient::report::line(event) {
+                for line in patient::report::lines(event) {
                     self.voice.emit(at, patient.as_str(), line);
                 }
                 self.hear_patient(at, patient.as_str(), event);

@@ -17,7 +17,10 @@ use protocol::{
 };
 use thiserror::Error;
 
-use crate::store::StoreError;
+use crate::{
+    conversation::{Conversation, Wish},
+    store::StoreError,
+};
 
 /// What happened. Reasons are sentences for a person.
 #[derive(Debug, Clone)]
@@ -73,6 +76,16 @@ pub enum AgentEvent {
         /// How far it came.
         stage: Stage,
     },
+    /// How the conversation with the clinic stands. While it is empty this may never be told.
+    Conversation(Conversation),
+    /// What the patient wanted to say is on the disk, and will be sent.
+    MessageKept,
+    /// What the patient wanted to say, or to withdraw, is not.
+    MessageRefused { reason: String },
+    /// Why the conversation is held up; `None` if it goes on again.
+    ConversationFault(Option<String>),
+    /// The gateway is of a release that knows no conversations; or it knows them now.
+    Converses(bool),
     /// The gateway, or this program, said no.
     Refused {
         /// Why, and what to do.
@@ -177,7 +190,7 @@ pub struct AlertNotice {
 }
 
 /// What the agent can be told.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub enum AgentCommand {
     /// The code that was asked for.
     Code(PairingCode),
@@ -185,6 +198,8 @@ pub enum AgentCommand {
     Acknowledge(AlertId),
     /// The patient calls for help, or needs none any more.
     Help(bool),
+    /// The patient writes to the clinic, or reads.
+    Talk(Wish),
     /// The person leaves: tell the gateway and stay out.
     Leave,
     /// The person wants back in; while waiting for the next try: try now.

@@ -93,7 +93,7 @@ impl Agent {
         if let Some(wanted) = another_doctor(self.config.doctor.as_ref(), &binding.gateway.doctor) {
             let said = format!(
                 "{} on this computer is paired with {}'s gateway, not with {wanted}'s. Check --doctor_id; for a second \
-                 doctor give a --data-dir of its own and pair there.",
+                 doctor name both, each with a --doctor_id, or give a --data-dir of its own.",
                 binding.patient, binding.gateway.doctor
             );
             return Err(AgentError::Another(said));
@@ -338,6 +338,7 @@ impl Agent {
             match command {
                 Some(AgentCommand::Code(code)) => return Ok(code),
                 Some(AgentCommand::Stop) | None => return Err(Halt::Asked),
+                Some(AgentCommand::Talk(wish)) => self.wish(wish).await,
                 Some(
                     AgentCommand::Acknowledge(_)
                     | AgentCommand::Help(_)
@@ -355,11 +356,11 @@ impl Agent {
             tokio::select! {
                 done = &mut work => return Ok(done),
                 passed = self.trial.passed() => return Err(Halt::Provisioned(passed)),
-                command = self.commands.recv() => {
-                    if let Some(AgentCommand::Stop) | None = command {
-                        return Err(Halt::Asked);
-                    }
-                }
+                command = self.commands.recv() => match command {
+                    Some(AgentCommand::Stop) | None => return Err(Halt::Asked),
+                    Some(AgentCommand::Talk(wish)) => self.wish(wish).await,
+                    Some(_) => {}
+                },
             }
         }
     }

@@ -165,6 +165,8 @@ impl Agent {
     /// Erases before it answers: the clinic must not believe in what a power cut has prevented.
     async fn erase(&mut self, member: &Member, link: &mut Link) -> AgentError {
         self.trial.give_up().await;
+        // Nothing may be written after it.
+        self.talk.close().await;
         let store = Arc::clone(&member.store);
         if let Err(error) = off_thread(move || store.erase()).await {
             return error.into();

@@ -29,7 +29,6 @@ use protocol::{
     id::{DoctorId, PatientId},
     time::Now,
 };
-use provision::device::Provisioner;
 use tokio::sync::mpsc::Receiver;
 
 use self::{
@@ -41,9 +40,9 @@ use self::{
     web::{Said, Web},
 };
 use crate::{
-    agent::{AgentCommand, AgentConfig, AgentHandle},
+    agent::{AgentCommand, AgentConfig},
+    clinics::Clinics,
     link::LinkSettings,
-    program::{Task, end, outcome},
     provisioning,
     wording::sentence,
 };
@@ -148,33 +147,29 @@ pub(crate) enum Shape {
 /// Shows the screen, or says what it would show, until the person or a signal ends it.
 pub(crate) async fn run(
     shape: Shape,
-    opening: Opening,
-    mut handle: AgentHandle,
-    task: Task,
-    provisioner: &Provisioner,
+    mut openings: Vec<Opening>,
+    mut clinics: Clinics,
     mut signals: Signals,
 ) -> Result<(), Stop> {
     let clock = Clock::start();
-    let mut screen = Screen::new(opening, clock.now());
+    let mut screen = Screen::new(openings.remove(0), clock.now());
     let mut face = Face::open(shape, clock).await.map_err(|error| broken(&error))?;
     let speaker = Speaker::open();
     let mut tick = tokio::time::interval(TICK);
-    // `None` once the agent has ended; its message stays on the screen until the person has read it.
-    let mut task = Some(task);
-    let mut ended = Ok(());
+    let Some(provisioner) = &clinics.iter().next().map(|clinic| clinic.provisioner.clone()) else {
+        return Ok(());
+    };
     loop {
         let now = clock.now();
         // Without an agent there is nobody to tell, and the text must still go when it was read.
-        screen.confirm(now, |id| {
-            task.is_none() || handle.commands.try_send(AgentCommand::Acknowledge(id)).is_ok()
-        });
+        screen.confirm(now, |id| !clinics.runs(0) || clinics.tell(0, AgentCommand::Acknowledge(id)));
         if let Some(priority) = screen.rings(now) {
             speaker.play(priority);
         }
         screen.see_setup(provisioner.view(), shape == Shape::Screen, now);
         face.show(&mut screen, now).map_err(|error| broken(&error))?;
         let act = tokio::select! {
-            event = handle.events.recv(), if task.is_some() => match event {
+            (_, event) = clinics.next() => match event {
                 Some(event) => {
                     screen.see(&event, clock.now());
                     if !face.is_alone() || !matches!(screen.standing, Standing::Out { .. }) {
@@ -184,9 +179,6 @@ pub(crate) async fn run(
                     Act::Quit
                 }
                 None => {
-                    if let Some(task) = task.take() {
-                        ended = outcome(task).await;
-                    }
                     if screen.is_stopped() && !face.is_alone() { continue } else { Act::Quit }
                 }
             },
@@ -197,7 +189,7 @@ pub(crate) async fn run(
         match act {
             Act::Nothing => {}
             Act::Tell(command) => {
-                if handle.commands.try_send(command).is_err() {
+                if !clinics.tell(0, command) {
                     screen.say("Busy; press the key again in a moment.", clock.now());
                 }
             }
@@ -210,10 +202,7 @@ pub(crate) async fn run(
         }
     }
     drop(face);
-    let ended = match task {
-        Some(task) => end(handle, task, |_| {}).await,
-        None => ended,
-    };
+    let ended = clinics.end(|_, _| {}).await;
     // What the screen said, also where it was: in other words it would seem to be something else.
     let said = trouble::trouble(&screen, clock.now()).filter(|_| screen.is_stopped());
     ended.map_err(|stop| match said {

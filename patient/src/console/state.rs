@@ -235,6 +235,11 @@ impl Screen {
                 }
             }
             AgentEvent::Waiting { reason, retry } => self.wait(reason, *retry, now),
+            AgentEvent::Conversation(_)
+            | AgentEvent::MessageKept
+            | AgentEvent::MessageRefused { .. }
+            | AgentEvent::ConversationFault(_)
+            | AgentEvent::Converses(_) => {}
             AgentEvent::Ends(ending) => self.ending = *ending,
             AgentEvent::Stopped { message } => {
                 self.note(now, message.clone());

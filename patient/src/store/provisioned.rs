@@ -83,6 +83,14 @@ impl Store {
         let _alone = self.keys.lock();
         self.writable()?;
         let mut names = self.files()?;
+        for name in names.iter().filter(|name| name.starts_with(crate::conversation::FOLDER)) {
+            let path = self.path().join(name);
+            fs::remove_dir_all(&path).map_err(|source| DataDirError::Io {
+                action: "delete",
+                path,
+                source,
+            })?;
+        }
         names.retain(|name| name.starts_with("alert-") && name.contains(".json"));
         let own = [TICKET, NAMES, ADDRESS, CALL, PENDING, IDENTITY];
         names.extend(own.into_iter().flat_map(|name| [format!("{name}.new"), name.to_owned()]));

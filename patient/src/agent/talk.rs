@@ -1,0 +1,132 @@
+//! The agent's end of the conversation: it only carries bytes between the link and the scribe, and never waits for the scribe.
+
+use std::sync::Arc;
+
+use protocol::{error::Fault, message::FromClient, opcode::Opcode};
+use tokio::sync::mpsc;
+
+use super::{Agent, AgentEvent, Link, Member};
+use crate::{
+    conversation::{
+        Wish,
+        scribe::{Desk, Order, Output},
+    },
+    wording,
+};
+
+/// Orders that may wait for the scribe.
+const ORDERS: usize = 1_024;
+/// So many of those places are kept for what the gateway says.
+const RESERVED: usize = 64;
+
+/// The way to a scribe, and back.
+#[derive(Debug)]
+pub(super) struct Talk {
+    orders: mpsc::Sender<Order>,
+    output: mpsc::Receiver<Output>,
+    /// Counts sessions, so that none says what was meant for the one before.
+    session: u64,
+    is_begun: bool,
+    /// Whether the gateway is of a release that knows no conversations.
+    is_deaf: bool,
+}
+
+/// With nobody at the other end.
+impl Default for Talk {
+    fn default() -> Self {
+        let (orders, output) = (mpsc::channel(1).0, mpsc::channel(1).1);
+        Self { orders, output, session: 0, is_begun: false, is_deaf: false }
+    }
+}
+
+impl Talk {
+    /// What the scribe says next. May be cancelled.
+    pub(super) async fn next(&mut self) -> Option<Output> {
+        self.output.recv().await
+    }
+
+    /// Says whether there was room for it.
+    fn offer(&self, order: Order) -> bool {
+        self.orders.capacity() > RESERVED && self.orders.try_send(order).is_ok()
+    }
+
+    pub(super) fn hear(&mut self, order: Order) {
+        // An answer that is dropped would be waited for for ever: then all begins anew.
+        self.is_begun = self.is_begun && self.orders.try_send(order).is_ok();
+    }
+
+    pub(super) const fn lost(&mut self) {
+        self.is_begun = false;
+    }
+
+    /// Lets the scribe finish what it was told, and waits until it has.
+    pub(super) async fn close(&mut self) -> Vec<AgentEvent> {
+        let (Self { mut output, orders, .. }, mut last) = (std::mem::take(self), Vec::new());
+        drop(orders);
+        while let Some(said) = output.recv().await {
+            if let Output::Tell(event) = said {
+                last.push(event);
+            }
+        }
+        last
+    }
+}
+
+impl Agent {
+    pub(super) fn open_talk(&mut self, member: &Member) {
+        let ((orders, taken), (said, output)) = (mpsc::channel(ORDERS), mpsc::channel(16));
+        let desk = Desk {
+            store: Arc::clone(&member.store),
+            binding: member.binding.clone(),
+            clock: self.clock,
+            reads_all: self.config.acknowledges,
+            output: said,
+        };
+        // Not one of the runtime's: that would wait for it at the end, however long a disk stalls.
+        std::thread::spawn(move || desk.work(taken));
+        self.talk = Talk { orders, output, ..Talk::default() };
+    }
+
+    /// Begins once the gateway has announced that it converses, which is no event. By its first heartbeat it has, or never will.
+    pub(super) async fn begin_talk(&mut self, link: &Link, is_heartbeat: bool) {
+        let (talk, takes) = (&mut self.talk, link.takes(Opcode::Consult));
+        if takes && !talk.is_begun {
+            talk.session += 1;
+            talk.is_begun = talk.orders.try_send(Order::Begin(talk.session)).is_ok();
+        }
+        if is_heartbeat {
+            talk.offer(Order::Tick);
+        }
+        if (takes || is_heartbeat && link.is_established()) && talk.is_deaf == takes {
+            talk.is_deaf = !takes;
+            self.tell(AgentEvent::Converses(takes)).await;
+        }
+    }
+
+    pub(super) async fn pass_on(&self, output: Output, link: Option<&mut Link>) -> Result<(), Fault> {
+        match (output, link) {
+            (Output::Tell(event), _) => self.tell(event).await,
+            (Output::Ask(session, request), Some(link))
+                if self.talk.is_begun && session == self.talk.session =>
+            {
+                link.say(&FromClient::Consult(&request))?;
+            }
+            (Output::Ask(..), _) => {}
+        }
+        Ok(())
+    }
+
+    pub(super) async fn wish(&self, wish: Wish) {
+        let writes = matches!(wish, Wish::Say(_) | Wish::Withdraw(_));
+        let reason = if writes && self.talk.is_deaf {
+            wording::NO_CONVERSATION
+        } else if self.talk.offer(Order::Wish(wish)) || !writes {
+            return;
+        } else if self.talk.orders.is_closed() {
+            "This computer is not paired with the clinic yet."
+        } else {
+            "This computer is busy; try again in a moment."
+        };
+        self.tell(AgentEvent::MessageRefused { reason: reason.to_owned() }).await;
+    }
+}

@@ -1,0 +1,131 @@
+//! The folder of a conversation, and the pictures and documents in it. A file has its name only when it is whole and checked.
+
+use std::{
+    fs::{self, DirBuilder, File},
+    io::{self, ErrorKind},
+    os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
+    path::{Path, PathBuf},
+};
+
+use crypto::sha256;
+use protocol::{
+    consult::{Attachment, CHUNK, Chunk, MAX_FILE, Parties, Private},
+    id::MessageId,
+};
+
+use super::Source;
+
+/// How the name of such a folder begins.
+pub(crate) const FOLDER: &str = "conversation-";
+
+pub(super) struct Files {
+    pub(super) folder: PathBuf,
+}
+
+impl Files {
+    /// The folder is named after both sides' keys: after another pairing, what was written before is neither shown nor sent.
+    pub(super) fn of(store: &Path, Parties { gateway, patient, computer }: &Parties) -> Self {
+        let parties = [&gateway.to_bytes()[..], patient.as_str().as_bytes(), &computer.to_bytes()];
+        let store = std::path::absolute(store).unwrap_or_else(|_| store.to_owned());
+        Self { folder: store.join(format!("{FOLDER}{}", mark(&parties))) }
+    }
+
+    pub(super) fn path(&self, id: MessageId, file: &Attachment) -> PathBuf {
+        self.folder.join(format!("{}-{}", mark(&[id.as_bytes()]), file.file_name()))
+    }
+
+    fn part(&self, id: MessageId) -> PathBuf {
+        self.folder.join(format!("{}.part", mark(&[id.as_bytes()])))
+    }
+
+    /// Bytes that are here. Of a part only whole chunks count, and never the last: that one has the file checked.
+    pub(super) fn held(&self, id: MessageId, file: &Attachment) -> u32 {
+        let length = |path: PathBuf| path.metadata().ok().and_then(|found| u32::try_from(found.len()).ok());
+        if length(self.path(id, file)) == Some(file.size()) {
+            return file.size();
+        }
+        length(self.part(id)).unwrap_or(0).min(file.size().saturating_sub(1)) / CHUNK * CHUNK
+    }
+
+    /// Copies in what the patient sends: the original may change or go before it has left.
+    pub(super) fn keep(&self, id: MessageId, file: &Attachment, bytes: &[u8]) -> io::Result<()> {
+        let part = open_private(&self.part(id))?;
+        part.write_all_at(bytes, 0)?;
+        self.finish(&part, id, file)
+    }
+
+    /// Adds what has come. Nothing is synced before the end: a part that a power cut has spoilt fails the check, and comes again.
+    pub(super) fn add(&self, chunk: &Chunk, file: &Attachment) -> io::Result<u32> {
+        let (path, end) = (self.part(chunk.message), u64::from(chunk.offset) + chunk.bytes.0.len() as u64);
+        let part = open_private(&path)?;
+        part.write_all_at(&chunk.bytes.0, chunk.offset.into())?;
+        part.set_len(end)?;
+        if end < file.size().into() {
+            return u32::try_from(end).map_err(io::Error::other);
+        }
+        if !file.is(&fs::read(&path)?) {
+            fs::remove_file(&path)?;
+            return Err(io::Error::other("a file has come damaged"));
+        }
+        self.finish(&part, chunk.message, file).map(|()| file.size())
+    }
+
+    fn finish(&self, part: &File, id: MessageId, file: &Attachment) -> io::Result<()> {
+        part.sync_all()?;
+        fs::rename(self.part(id), self.path(id, file))?;
+        File::open(&self.folder)?.sync_all()
+    }
+
+    pub(super) fn chunk(&self, id: MessageId, file: &Attachment, offset: u32) -> io::Result<Chunk> {
+        let mut bytes = vec![0; file.size().saturating_sub(offset).min(CHUNK) as usize];
+        File::open(self.path(id, file))?.read_exact_at(&mut bytes, offset.into())?;
+        Ok(Chunk { message: id, offset, bytes: Private(bytes) })
+    }
+
+    /// Deletes what is here of these messages. What stays is tried again at the next start.
+    pub(super) fn delete(&self, ids: &[MessageId]) {
+        if ids.is_empty() {
+            return;
+        }
+        let marks: Vec<_> = ids.iter().map(|id| mark(&[id.as_bytes()])).collect();
+        for entry in fs::read_dir(&self.folder).into_iter().flatten().flatten() {
+            let name = entry.file_name();
+            if marks.iter().any(|mark| name.as_encoded_bytes().starts_with(mark.as_bytes()))
+                && let Err(error) = fs::remove_file(entry.path())
+            {
+                tracing::warn!(%error, "the file of a withdrawn message stays");
+            }
+        }
+    }
+}
+
+/// Short enough for a path that people read.
+fn mark(parts: &[&[u8]]) -> String {
+    hex::encode(sha256("conversation file", parts)).chars().take(12).collect()
+}
+
+/// Opens a file of the folder to write, making both if they are not there.
+pub(super) fn open_private(path: &Path) -> io::Result<File> {
+    match DirBuilder::new().mode(0o700).create(path.with_file_name("")) {
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
+        _ => File::options().create(true).truncate(false).write(true).mode(0o600).open(path),
+    }
+}
+
+/// What a file to attach is, and its bytes; or why not, for a person.
+pub(super) fn load(source: Source) -> Result<(Attachment, Vec<u8>), String> {
+    let (name, bytes) = match source {
+        Source::Bytes(name, Private(bytes)) => (name, bytes),
+        Source::Path(path) => {
+            let unread = |error: io::Error| format!("the file cannot be read: {error}");
+            let found = path.metadata().map_err(unread)?;
+            // A pipe would be waited on for ever.
+            if !found.is_file() {
+                return Err("that is no file; name a picture or a document".to_owned());
+            }
+            Attachment::size_of(found.len()).map_err(|why| why.to_string())?;
+            (path.to_string_lossy().into_owned(), host::file::read(&path, MAX_FILE as usize).map_err(unread)?)
+        }
+    };
+    Ok((Attachment::of(&name, &bytes).map_err(|why| why.to_string())?, bytes))
+}

@@ -1,0 +1,351 @@
+//! Keeps one conversation: drives its [`Thread`], and puts each change on the disk before anybody hears of it. It blocks, and has a thread
+//! of its own.
+
+use std::{collections::HashMap, io, path::Path, sync::Arc, time::Duration};
+
+use crypto::identity::SigningKey;
+use host::{Clock, entropy::system_rng};
+use protocol::{
+    consult::{
+        Author, Body, FileState, Heard, Line, MAX_TEXT, PAGE, Parties, Private, Record, Request, Status,
+        Step, Thread,
+    },
+    id::MessageId,
+    time::Monotonic,
+};
+use rand_core::Rng;
+use tokio::sync::mpsc;
+
+use super::{
+    AT_ONCE, Conversation, Draft, Enclosure, Letter, Wish,
+    files::{self, Files},
+    log::Log,
+};
+use crate::{
+    agent::AgentEvent,
+    store::{Binding, Store},
+    wording::{plain, sentence},
+};
+
+/// How often it is told how far a file, or a long past, has come.
+const PROGRESS: Duration = Duration::from_millis(250);
+
+/// What the scribe is told.
+#[derive(Debug)]
+pub(crate) enum Order {
+    /// The session of this number has begun, with a gateway that converses.
+    Begin(u64),
+    /// The body of a CONSULT.
+    Heard(Private),
+    /// Some seconds have passed.
+    Tick,
+    Wish(Wish),
+}
+
+/// What it tells.
+#[derive(Debug)]
+pub(crate) enum Output {
+    /// To be said, if the session of this number still lasts.
+    Ask(u64, Request),
+    Tell(AgentEvent),
+}
+
+/// What a scribe works with.
+pub(crate) struct Desk {
+    /// Locked as long as the scribe may write.
+    pub(crate) store: Arc<Store>,
+    pub(crate) binding: Binding,
+    pub(crate) clock: Clock,
+    /// Whether what comes counts as read at once.
+    pub(crate) reads_all: bool,
+    pub(crate) output: mpsc::Sender<Output>,
+}
+
+impl Desk {
+    /// Works until no more orders can come.
+    pub(crate) fn work(self, mut orders: mpsc::Receiver<Order>) {
+        let Binding { patient, identity, gateway, .. } = &self.binding;
+        let Some(key) = &identity.receipts else { return };
+        let parties = Parties {
+            gateway: gateway.alerts.clone(),
+            patient: patient.clone(),
+            computer: key.verifying_key(),
+        };
+        let mut session = None;
+        let mut scribe = loop {
+            let error = match Scribe::open(&self, self.store.path(), &parties, key) {
+                Ok(scribe) => break scribe,
+                Err(error) => format!("your messages cannot be read on this computer: {error}"),
+            };
+            self.tell(AgentEvent::ConversationFault(Some(said(&error))));
+            match orders.blocking_recv() {
+                Some(Order::Begin(number)) => session = Some(number),
+                Some(Order::Wish(Wish::Say(_) | Wish::Withdraw(_))) => self.refuse(&error),
+                Some(_) => {}
+                None => return,
+            }
+            self.tell(AgentEvent::ConversationFault(None));
+        };
+        scribe.session = session;
+        scribe.go_on();
+        while let Some(order) = orders.blocking_recv() {
+            scribe.obey(order);
+            scribe.go_on();
+        }
+    }
+
+    fn tell(&self, event: AgentEvent) {
+        // An agent that has ended wants to know nothing more.
+        self.output.blocking_send(Output::Tell(event)).ok();
+    }
+
+    fn refuse(&self, why: &str) {
+        self.tell(AgentEvent::MessageRefused { reason: said(why) });
+    }
+}
+
+struct Scribe<'a> {
+    desk: &'a Desk,
+    key: &'a SigningKey,
+    thread: Thread,
+    log: Log,
+    files: Files,
+    session: Option<u64>,
+    /// How many messages screens want.
+    window: usize,
+    /// The state of each message as it was told last, and whether its file was whole.
+    told: HashMap<MessageId, (Status, bool)>,
+    told_at: Monotonic,
+    has_untold: bool,
+    /// Whether the patient was told that something does not work.
+    is_faulty: bool,
+}
+
+impl<'a> Scribe<'a> {
+    fn open(desk: &'a Desk, store: &Path, parties: &Parties, key: &'a SigningKey) -> io::Result<Self> {
+        let (files, mut thread) = (Files::of(store, parties), Thread::new(parties.clone()));
+        let log = Log::open(&files.folder, |record| thread.apply(record))?;
+        let with_file: Vec<_> =
+            thread.lines().filter(|line| line.file.is_some()).map(|line| line.id).collect();
+        let mut scribe = Self {
+            desk,
+            key,
+            thread,
+            log,
+            files,
+            session: None,
+            window: AT_ONCE,
+            told: HashMap::new(),
+            told_at: desk.clock.now().mono,
+            has_untold: false,
+            is_faulty: false,
+        };
+        with_file.into_iter().for_each(|id| scribe.look_at_file(id));
+        scribe.told = scribe.thread.lines().map(|line| (line.id, state(&line))).collect();
+        let gone = scribe.told.iter().filter(|(_, (status, _))| *status == Status::Withdrawn);
+        scribe.files.delete(&gone.map(|(id, _)| *id).collect::<Vec<_>>());
+        if !scribe.told.is_empty() {
+            scribe.tell();
+        }
+        Ok(scribe)
+    }
+
+    fn look_at_file(&mut self, id: MessageId) {
+        let held = self.thread.attachment(id).map_or(0, |file| self.files.held(id, file));
+        self.thread.holds(id, held);
+    }
+
+    fn obey(&mut self, order: Order) {
+        let done = match order {
+            Order::Begin(session) => {
+                self.session = Some(session);
+                return self.thread.begin();
+            }
+            Order::Tick => {
+                // A session that was lost in the middle of something has told nothing since.
+                if self.has_untold {
+                    self.tell();
+                }
+                return self.thread.resume();
+            }
+            Order::Heard(body) => self.hear(&body),
+            Order::Wish(Wish::Say(draft)) => match self.say(draft) {
+                Ok(()) => return self.desk.tell(AgentEvent::MessageKept),
+                Err(why) => return self.desk.refuse(&why),
+            },
+            Order::Wish(Wish::Withdraw(id)) => {
+                return self.withdraw(id).unwrap_or_else(|why| self.desk.refuse(&why));
+            }
+            Order::Wish(Wish::Read(ids)) => self.read(ids),
+            Order::Wish(Wish::ReadAll) => self.read(self.thread.unread().collect()),
+            Order::Wish(Wish::Older) => {
+                self.window += AT_ONCE;
+                return self.tell();
+            }
+        };
+        if let Err(error) = done {
+            self.fail(&error);
+        }
+    }
+
+    /// The session goes on: it is also the way of emergencies.
+    fn fail(&mut self, error: &io::Error) {
+        self.thread.pause();
+        if !std::mem::replace(&mut self.is_faulty, true) {
+            let why = format!("messages are held up on this computer ({error}); it is tried again");
+            self.desk.tell(AgentEvent::ConversationFault(Some(said(&why))));
+        }
+    }
+
+    fn hear(&mut self, body: &Private) -> io::Result<()> {
+        match self.thread.hear(body).map_err(|fault| io::Error::other(fault.to_string()))? {
+            Heard::Records(records) => {
+                // Telling looks at every message, which a long past must not have done for each of its pages.
+                let is_news = (1..=PAGE as usize).contains(&records.len());
+                // Without a record it may be how far a file has gone.
+                self.has_untold |= !records.is_empty() || !self.told.is_empty();
+                self.keep(records)?;
+                if is_news {
+                    self.tell();
+                }
+            }
+            Heard::Chunk(chunk) => {
+                let Some(file) = self.thread.attachment(chunk.message) else { return Ok(()) };
+                let held = self.files.add(&chunk, file).inspect_err(|_| self.look_at_file(chunk.message))?;
+                self.thread.holds(chunk.message, held);
+                self.has_untold = true;
+            }
+        }
+        Ok(())
+    }
+
+    fn keep(&mut self, records: Vec<Record>) -> io::Result<()> {
+        if !records.is_empty() {
+            self.log.append(&records)?;
+            records.into_iter().for_each(|record| self.thread.apply(record));
+        }
+        Ok(())
+    }
+
+    fn read(&mut self, ids: Vec<MessageId>) -> io::Result<()> {
+        let records: Vec<_> = ids.into_iter().filter_map(|id| self.thread.read(id)).collect();
+        if !records.is_empty() {
+            self.keep(records)?;
+            self.tell();
+        }
+        Ok(())
+    }
+
+    fn say(&mut self, Draft { text, file }: Draft) -> Result<(), String> {
+        if text.len() > MAX_TEXT {
+            return Err("this is too long for one message; send it in parts".to_owned());
+        }
+        if text.trim().is_empty() && file.is_none() {
+            return Err("the message is empty; write something first".to_owned());
+        }
+        let (id, file) = (new_id(), file.map(files::load).transpose()?);
+        let attachment = file.as_ref().map(|(attachment, _)| attachment.clone());
+        let copied = file.map_or(Ok(()), |(attachment, bytes)| self.files.keep(id, &attachment, &bytes));
+        let written = copied.and_then(|()| self.write(id, Body::Text { text, attachment }));
+        written.inspect_err(|_| self.files.delete(&[id])).map_err(|error| unkept(&error))?;
+        self.look_at_file(id);
+        self.tell();
+        Ok(())
+    }
+
+    fn withdraw(&mut self, id: MessageId) -> Result<(), String> {
+        let line = self.thread.lines().rfind(|line| line.id == id && *line.author == Author::Patient);
+        if line.ok_or("only a message that you wrote can be withdrawn")?.status != Status::Withdrawn {
+            self.write(new_id(), Body::Withdrawal(id)).map_err(|error| unkept(&error))?;
+            self.tell();
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, id: MessageId, body: Body) -> io::Result<()> {
+        let record = self.thread.write(id, self.desk.clock.now().wall, body, self.key);
+        self.keep(vec![record.map_err(|fault| io::Error::other(fault.to_string()))?])
+    }
+
+    /// Asks what is next, and tells what is untold if nothing is, or if it has waited.
+    fn go_on(&mut self) {
+        let request = self.session.and_then(|session| Some((session, self.next_request()?)));
+        let is_idle = request.is_none();
+        if let Some((session, request)) = request {
+            self.desk.output.blocking_send(Output::Ask(session, request)).ok();
+        }
+        if self.has_untold && (is_idle || self.desk.clock.now().mono.since(self.told_at) >= PROGRESS) {
+            self.tell();
+        }
+    }
+
+    fn next_request(&mut self) -> Option<Request> {
+        if self.desk.reads_all && self.thread.unread().len() > 0 {
+            // It is told as it came before it is told as read.
+            self.tell();
+            self.obey(Order::Wish(Wish::ReadAll));
+        }
+        match self.thread.next_step()? {
+            Step::Say(request) => Some(request),
+            Step::Upload(id, offset) => {
+                let chunk = self.files.chunk(id, self.thread.attachment(id)?, offset);
+                let chunk = chunk.inspect_err(|error| {
+                    // One that is gone is not tried again, and holds up no other.
+                    self.look_at_file(id);
+                    self.fail(error);
+                });
+                chunk.ok().map(Request::Put)
+            }
+        }
+    }
+
+    fn tell(&mut self) {
+        let (mut changed, mut all) = (Vec::new(), 0_usize);
+        for line in self.thread.lines() {
+            all += 1;
+            if self.told.insert(line.id, state(&line)) != Some(state(&line)) {
+                changed.push(self.letter(&line));
+            }
+        }
+        let gone = changed.iter().filter(|letter| letter.status == Status::Withdrawn);
+        self.files.delete(&gone.map(|letter| letter.id).collect::<Vec<_>>());
+        let mut shown: Vec<_> =
+            self.thread.lines().rev().take(self.window).map(|line| self.letter(&line)).collect();
+        shown.reverse();
+        let (older, unread) = (all - shown.len(), self.thread.unread().len());
+        // Only what gets somewhere shows that it works again.
+        if !changed.is_empty() && std::mem::take(&mut self.is_faulty) {
+            self.desk.tell(AgentEvent::ConversationFault(None));
+        }
+        self.desk.tell(AgentEvent::Conversation(Conversation { changed, shown, older, unread }));
+        (self.has_untold, self.told_at) = (false, self.desk.clock.now().mono);
+    }
+
+    fn letter(&self, line: &Line<'_>) -> Letter {
+        let file = self.thread.attachment(line.id).zip(line.file).map(|(attachment, state)| Enclosure {
+            attachment: attachment.clone(),
+            state,
+            path: self.files.path(line.id, attachment),
+        });
+        let Line { id, time, author, body, status, .. } = *line;
+        Letter { id, time, author: author.clone(), body: body.cloned(), status, file }
+    }
+}
+
+fn state(line: &Line<'_>) -> (Status, bool) {
+    (line.status, line.file == Some(FileState::Whole))
+}
+
+fn new_id() -> MessageId {
+    let mut bytes = [0; 16];
+    system_rng().fill_bytes(&mut bytes);
+    MessageId::from_bytes(bytes)
+}
+
+fn unkept(error: &io::Error) -> String {
+    format!("this computer cannot store it ({error}); free some space and try again")
+}
+
+fn said(why: &str) -> String {
+    sentence(&plain(why))
+}

@@ -1,0 +1,120 @@
+//! `--headless`: lines for scripts, and lines of theirs.
+
+use std::{
+    io::{self, IsTerminal},
+    path::PathBuf,
+};
+
+use futures_util::future::select_all;
+use host::{events::EventLines, exit::Stop, plain::Lines, signals::Signals};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::{
+    agent::{AgentCommand, AgentEvent},
+    clinics::Clinics,
+    conversation::{Draft, Source, Wish},
+    report,
+};
+
+/// A line that begins with `{`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Typed {
+    doctor: Option<String>,
+    say: Option<String>,
+    attach: Option<PathBuf>,
+    withdraw: Option<String>,
+    #[serde(default)]
+    read: bool,
+}
+
+pub(crate) async fn run(mut clinics: Clinics, mut signals: Signals) -> Result<(), Stop> {
+    let lines = EventLines::to_stdout();
+    // A terminal may belong to another program meanwhile.
+    let mut typed = (!io::stdin().is_terminal()).then(Lines::typed);
+    let provisioners: Vec<_> = clinics.iter().map(|clinic| clinic.provisioner.clone()).collect();
+    let mut told: Vec<_> = provisioners.iter().map(|_| report::Provisioning::default()).collect();
+    let tell = |doctor: Option<&str>, event: &AgentEvent| {
+        report::lines(event).into_iter().for_each(|line| emit(&lines, doctor, line));
+    };
+    while clinics.any_runs() {
+        let views: Vec<_> = provisioners.iter().map(|provisioner| provisioner.view()).collect();
+        for ((told, view), clinic) in told.iter_mut().zip(&views).zip(clinics.iter()) {
+            if let Some(line) = told.line(view) {
+                emit(&lines, clinic.doctor.as_deref(), line);
+            }
+        }
+        let changes = provisioners.iter().zip(&views).map(|(one, view)| Box::pin(one.changed(view)));
+        let (at, event) = tokio::select! {
+            next = clinics.next() => next,
+            _ = select_all(changes) => continue,
+            Some(line) = next_line(&mut typed) => {
+                if let Err(reason) = obey(&mut clinics, &line, &tell).await {
+                    emit(&lines, None, json!({"event": "message_refused", "reason": reason}));
+                }
+                continue;
+            }
+            () = signals.next() => break,
+        };
+        let Some(event) = event else { continue };
+        tell(clinics.doctor(at), &event);
+        if let AgentEvent::Disconnected { stays_out: true, .. } = event {
+            // Nobody is here who could ask to return.
+            clinics.tell(at, AgentCommand::Stop);
+        }
+    }
+    clinics.end(tell).await
+}
+
+async fn obey(
+    clinics: &mut Clinics,
+    line: &str,
+    tell: &impl Fn(Option<&str>, &AgentEvent),
+) -> Result<(), String> {
+    let (whom, command) = match &*line.to_ascii_lowercase() {
+        word @ ("help" | "over") => (0..clinics.iter().len(), AgentCommand::Help(word == "help")),
+        _ if line.starts_with('{') => {
+            let (doctor, wish) = understand(line)?;
+            let at = clinics.of(doctor.as_deref())?;
+            (at..at + 1, AgentCommand::Talk(wish))
+        }
+        // Whatever else a script has on its standard input is not for this program.
+        _ => return Ok(()),
+    };
+    for at in whom {
+        clinics.tell_surely(at, command.clone(), tell).await;
+    }
+    Ok(())
+}
+
+fn understand(line: &str) -> Result<(Option<String>, Wish), &'static str> {
+    const FORMS: &str = r#"A line is {"say":"TEXT","attach":"PATH"}, {"withdraw":"ID"} or {"read":true}."#;
+    // What the parser says may quote the line.
+    let Typed { doctor, say, attach, withdraw, read } = serde_json::from_str(line).map_err(|_| FORMS)?;
+    let wish = match (say.is_some() || attach.is_some(), withdraw, read) {
+        (true, None, false) => {
+            Wish::Say(Draft { text: say.unwrap_or_default(), file: attach.map(Source::Path) })
+        }
+        (false, Some(id), false) => {
+            Wish::Withdraw(id.parse().map_err(|_| "That is not the id of a message.")?)
+        }
+        (false, None, true) => Wish::ReadAll,
+        _ => return Err(FORMS),
+    };
+    Ok((doctor, wish))
+}
+
+async fn next_line(typed: &mut Option<Lines>) -> Option<String> {
+    match typed {
+        Some(typed) => typed.next().await,
+        None => std::future::pending().await,
+    }
+}
+
+fn emit(lines: &EventLines, doctor: Option<&str>, mut line: Value) {
+    if let Some(fields) = line.as_object_mut() {
+        fields.entry("doctor").or_insert_with(|| doctor.into());
+    }
+    lines.emit(&line);
+}

@@ -1,0 +1,86 @@
+//! Which agents a command line starts. A patient's folder belongs to the first clinic, as it always has; each further one has
+//! `doctor-ID` in it, with keys of its own.
+
+use std::path::PathBuf;
+
+use host::exit::{Exit, Stop};
+use protocol::id::DoctorId;
+
+use crate::{
+    agent::AgentConfig,
+    cli::DoctorAddress,
+    link::LinkSettings,
+    store::{Place, further},
+};
+
+/// What an agent is started with.
+pub(crate) type Start = (AgentConfig, Place, LinkSettings);
+
+/// `said`: what the command line says of the first doctor that it names, if it names one; `more`: the others.
+pub(crate) fn plan(said: Start, more: Vec<DoctorAddress>, provisions: bool) -> Result<Vec<Start>, Stop> {
+    let (config, place, link) = &said;
+    // A code alone may be another patient's.
+    let may_be_new = more.is_empty() && (config.code.is_some() || provisions);
+    let Some(folder) = place.folder(config.id.as_ref(), may_be_new) else {
+        let unknown = || Stop::new(Exit::Usage, "with several doctors, say with --id who this is");
+        return if more.is_empty() { Ok(vec![said]) } else { Err(unknown()) };
+    };
+    let kept = further::kept(&folder);
+    let Some(doctor) = config.doctor.clone() else {
+        let others = kept.into_iter().map(|(id, folder)| beside(config, id, folder, LinkSettings::at(None)));
+        let mut starts: Vec<_> = others.collect();
+        // The first clinic may have erased what was its own.
+        if starts.is_empty() || may_be_new || further::is_paired(&folder) {
+            starts.insert(0, said);
+        }
+        return Ok(starts);
+    };
+    let folder_of =
+        |id: &DoctorId| kept.iter().find(|(kept, _)| same(kept, id)).map(|(_, folder)| folder.clone());
+    if more.is_empty() {
+        let Some(own) = folder_of(&doctor) else { return Ok(vec![said]) };
+        let (alone, place, link) = beside(config, doctor, own, link.clone());
+        return Ok(vec![(AgentConfig { code: config.code, ..alone }, place, link)]);
+    }
+    let mut named = vec![(doctor, link.clone())];
+    for DoctorAddress { id, address } in more {
+        if named.iter().any(|(other, _)| same(other, &id)) {
+            return Err(Stop::new(Exit::Usage, format!("{id} is named twice")));
+        }
+        named.push((id, LinkSettings::at(address)));
+    }
+    let first = if further::is_paired(&folder) {
+        further::doctor(&folder)
+    } else {
+        named.iter().map(|(id, _)| id.clone()).find(|id| folder_of(id).is_none())
+    };
+    let start = |(id, link): (DoctorId, LinkSettings)| {
+        if first.as_ref().is_some_and(|first| same(first, &id)) {
+            let config = AgentConfig { doctor: Some(id), code: None, ..config.clone() };
+            return (config, Place::Folder(folder.clone()), link);
+        }
+        let own = folder_of(&id).unwrap_or_else(|| further::folder(&folder, &id));
+        beside(config, id, own, link)
+    };
+    let mut starts: Vec<_> = named.into_iter().map(start).collect();
+    // One code pairs one: the first that needs it, else the last.
+    let needs = |(_, place, _): &Start| !matches!(place, Place::Folder(own) if further::is_paired(own));
+    let at = starts.iter().position(needs).unwrap_or(starts.len() - 1);
+    if let Some((paired, ..)) = starts.get_mut(at) {
+        paired.code = config.code;
+    }
+    Ok(starts)
+}
+
+/// A further clinic, which may know the patient by another id.
+fn beside(config: &AgentConfig, doctor: DoctorId, folder: PathBuf, link: LinkSettings) -> Start {
+    (
+        AgentConfig { id: None, doctor: Some(doctor), code: None, ..config.clone() },
+        Place::Folder(folder),
+        link,
+    )
+}
+
+fn same(one: &DoctorId, other: &DoctorId) -> bool {
+    one.as_str().eq_ignore_ascii_case(other.as_str())
+}

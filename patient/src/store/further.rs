@@ -1,0 +1,48 @@
+//! The folders of a patient's further clinics, which lie in that of the first. Nothing here takes a lock: an agent does.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use host::datadir;
+use protocol::id::{DoctorId, PatientId};
+use provision::seal;
+
+use super::{IDENTITY, KeptBinding, PROGRAM, Place, known, meant};
+
+const DOCTOR: &str = "doctor";
+
+impl Place {
+    /// The folder of the patient who is meant, if that can be said before anything is paired.
+    pub(crate) fn folder(&self, id: Option<&PatientId>, may_be_new: bool) -> Option<PathBuf> {
+        match (self, id) {
+            (Self::Folder(folder), _) => Some(folder.clone()),
+            (Self::Home { home, .. }, Some(id)) => meant(home, id).ok(),
+            (Self::Home { home, .. }, None) => match &*known(home) {
+                [only] if !may_be_new => Some(home.join(format!("{PROGRAM}-{only}"))),
+                _ => None,
+            },
+        }
+    }
+}
+
+pub(crate) fn folder(first: &Path, doctor: &DoctorId) -> PathBuf {
+    first.join(format!("{DOCTOR}-{doctor}"))
+}
+
+/// Those that are paired.
+pub(crate) fn kept(first: &Path) -> Vec<(DoctorId, PathBuf)> {
+    let doctors = datadir::existing(first, DOCTOR).into_iter().filter_map(|id| id.parse::<DoctorId>().ok());
+    doctors.map(|id| (id.clone(), folder(first, &id))).filter(|(_, folder)| is_paired(folder)).collect()
+}
+
+pub(crate) fn is_paired(folder: &Path) -> bool {
+    folder.join(IDENTITY).exists()
+}
+
+/// With whose gateway a folder is paired.
+pub(crate) fn doctor(folder: &Path) -> Option<DoctorId> {
+    let bytes = seal::open(fs::read(folder.join(IDENTITY)).ok()?).ok()?;
+    Some(serde_json::from_slice::<KeptBinding>(&bytes).ok()?.restore().ok()?.gateway.doctor)
+}
