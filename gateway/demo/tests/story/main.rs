@@ -19,6 +19,7 @@ mod buttons;
 mod c_device;
 mod clocks;
 mod conformance;
+mod consultation;
 mod copies;
 mod crowd;
 mod firmware;

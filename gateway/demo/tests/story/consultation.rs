@@ -1,0 +1,250 @@
+//! Patients and doctors write to each other.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::{
+    releases::{self, released},
+    restore::restoring,
+    support::{Program, Said, SetClock, Spot, Ward, ward::in_group},
+};
+
+const HOUR: u64 = 3_600;
+
+/// A patient's program with somebody who types.
+fn at_home(ward: &Ward, id: &str, more: &[&str]) -> Program {
+    let patient = Program::attended(ward.spot.command("patient", &ward.patient_line(id, more)));
+    in_group(&patient);
+    patient
+}
+
+fn newly_paired(ward: &Ward, id: &str) -> Program {
+    at_home(ward, id, &["--pair", &ward.code(&["--patient", id]), "--create"])
+}
+
+/// A file that is a JPEG by its first bytes; its path and content.
+fn picture(ward: &Ward, name: &str, size: u32) -> (String, Vec<u8>) {
+    let noise = (0..size).map(|n| (n.wrapping_mul(2_654_435_761) >> 13) as u8);
+    let (path, bytes): (_, Vec<u8>) =
+        (ward.spot.path().join(name), [0xff, 0xd8, 0xff].into_iter().chain(noise).collect());
+    fs::write(&path, &bytes).unwrap();
+    (path.display().to_string(), bytes)
+}
+
+/// The file that has come with a message.
+fn received(patient: &Program, text: &str) -> Vec<u8> {
+    let whole =
+        patient.wait_for("the file", |line| line["text"] == text && line["attachment"]["complete"] == true);
+    fs::read(whole["attachment"]["path"].as_str().unwrap()).unwrap()
+}
+
+fn saved(ward: &Ward, said: impl FnOnce(&[&str]) -> Said, number: &str) -> Vec<u8> {
+    let path = ward.spot.path().join(format!("saved-{number}"));
+    said(&["messages", "P001", "--save", number, "--out", path.to_str().unwrap()]).ended(0, &[]);
+    fs::read(path).unwrap()
+}
+
+fn texts(conversation: &Value) -> Vec<&str> {
+    conversation["messages"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|one| one["text"].as_str().unwrap_or("withdrawn"))
+        .collect()
+}
+
+fn as_member(ward: &Ward, name: &str, verb: &[&str]) -> Said {
+    Program::start(ward.spot.command("gateway", &[verb, &["--as", name, "--json"]].concat()), Some("4071\n"))
+        .end()
+}
+
+#[test]
+fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
+    let clock = SetClock::new();
+    let ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
+    let happens = |step: &str| ward.gateway().wait(&json!({"event": "consultation", "step": step}));
+    for name in ["Night", "Day", "Other"] {
+        let add = ward.spot.command("gateway", &["staff", "add", name, "--role", "doctor", "--pin", "-"]);
+        Program::start(add, Some("4071\n")).end().ended(0, &[]);
+    }
+    let (mut patient, neighbour) = (newly_paired(&ward, "P001"), newly_paired(&ward, "P002"));
+    ward.ask(&["access", "grant", "Night", "P001"]);
+    as_member(&ward, "Night", &["access", "grant", "Day", "P001"]).ended(0, &[]);
+
+    // Monday night.
+    let (wound, photo) = picture(&ward, "wound.jpg", 3_000_000);
+    patient.types(&json!({"say": "Is this infected?", "attach": wound}).to_string());
+    happens("file_came");
+    assert_eq!(as_member(&ward, "Night", &["messages"]).json()[0]["unread"], 1);
+    assert_eq!(texts(as_member(&ward, "Night", &["messages", "P001"]).json()), ["Is this infected?"]);
+    assert!(saved(&ward, |verb| as_member(&ward, "Night", verb), "1") == photo);
+    patient.wait(&json!({"text": "Is this infected?", "state": "read"}));
+    let (sheet, drawing) = picture(&ward, "care.jpg", 100_000);
+    as_member(&ward, "Night", &["message", "No. Keep it dry.", "--to", "P001", "--attach", &sheet])
+        .ended(0, &[]);
+    patient.wait(&json!({"text": "No. Keep it dry.", "by": "Night", "doctor": "D001"}));
+    assert!(received(&patient, "No. Keep it dry.") == drawing);
+    patient.types(r#"{"read": true}"#);
+    ward.gateway().wait(&json!({"event": "consultation", "step": "read", "by": null}));
+    patient.signal("TERM");
+    patient.end().ended(0, &[]);
+
+    // Wednesday, while the patient is away.
+    clock.set(0, 36 * HOUR);
+    let both = as_member(&ward, "Day", &["messages", "P001"]).json().clone();
+    assert_eq!(texts(&both), ["Is this infected?", "No. Keep it dry."]);
+    assert_eq!(
+        json!([both["messages"][0]["read_by"], both["messages"][1]["state"], both["question_since"]]),
+        json!(["Night", "read", null])
+    );
+    for verb in [&["messages", "P001"][..], &["vitals", "P001"], &["access", "grant", "Other", "P001"]] {
+        as_member(&ward, "Other", verb).ended(1, &["Other was not given P001"]);
+    }
+    assert_eq!(as_member(&ward, "Other", &["patients"]).json().as_array().unwrap().len(), 1);
+    for text in ["Meant for somebody else", "Come on Monday"] {
+        assert_eq!(as_member(&ward, "Day", &["message", text, "--to", "P001"]).json()["state"], "waiting");
+    }
+    as_member(&ward, "Day", &["messages", "P001", "--withdraw", "3"]).ended(0, &[]);
+
+    // Friday: nobody answers.
+    clock.set(0, 90 * HOUR);
+    let mut patient = at_home(&ward, "P001", &[]);
+    patient.wait(&json!({"text": "Come on Monday"}));
+    patient.wait(&json!({"state": "withdrawn", "by": "Day"}));
+    patient.types(r#"{"say": "It bleeds a little"}"#);
+    patient.wait(&json!({"text": "It bleeds a little", "state": "delivered"}));
+    let handover = ward.spot.path().join("handover.html");
+    as_member(&ward, "Day", &["handover", "--html", handover.to_str().unwrap()]).ended(0, &[]);
+    let handover = fs::read_to_string(handover).unwrap();
+    assert!(handover.contains("Waits for an answer since") && !handover.contains("bleeds"));
+    clock.set(0, 95 * HOUR);
+    ward.gateway()
+        .wait(&json!({"event": "alarm", "condition": "question", "priority": "low", "step": "began"}));
+
+    // Sunday: only the other doctor is there.
+    clock.set(0, 140 * HOUR);
+    as_member(&ward, "Other", &["access", "emergency", "P001", "--reason", "came in with a fever"])
+        .ended(0, &[]);
+    assert_eq!(
+        texts(as_member(&ward, "Other", &["messages", "P001", "--last", "2"]).json()),
+        ["It bleeds a little", "came in with a fever"]
+    );
+    as_member(&ward, "Other", &["messages", "P001", "--done"]).ended(0, &[]);
+    ward.gateway().wait(&json!({"event": "alarm", "condition": "question", "step": "ended"}));
+    patient.wait(&json!({"kind": "emergency_access", "by": "Other", "text": "came in with a fever"}));
+    clock.set(0, 168 * HOUR);
+    as_member(&ward, "Other", &["messages", "P001"]).ended(1, &["not given"]);
+
+    ward.has_recorded(&json!({"event": "access", "step": "emergency"}));
+    let audit = ward.spot.start("gateway", &["follow", "--reader", "audit", "--after", "0"]);
+    let seen = audit.wait_until("both refusals", |lines| {
+        let is_of_staff = |line: &&Value| {
+            !line["by"].is_null()
+                && ["read", "file_opened", "refused", "emergency"]
+                    .contains(&line["step"].as_str().unwrap_or_default())
+        };
+        let row = |line: &Value| {
+            json!([
+                line["by"]["person"],
+                line["step"],
+                line["first"],
+                line.get("last").or(line.get("message"))
+            ])
+        };
+        let seen: Vec<Value> = lines.iter().filter(is_of_staff).map(row).collect();
+        (seen.iter().filter(|row| row[1] == "refused").count() == 2).then_some(seen)
+    });
+    let expected = json!([
+        ["Night", "read", 1, 1],
+        ["Night", "file_opened", null, 1],
+        ["Day", "read", 1, 2],
+        ["Other", "refused", null, null],
+        ["Other", "emergency", null, null],
+        ["Other", "read", 6, 7],
+        ["Other", "refused", null, null],
+    ]);
+    assert_eq!(json!(seen), expected);
+    ward.verb(&["journal", "--verify"]).ended(0, &[]);
+    let elsewhere = json!([
+        audit.all(&json!({})),
+        ward.gateway().all(&json!({})),
+        neighbour.all(&json!({})),
+        ward.ask(&["alerts"])
+    ])
+    .to_string();
+    assert!(["infected", "wound", "dry", "bleeds"].iter().all(|word| !elsewhere.contains(word)));
+    assert!(!json!(patient.all(&json!({}))).to_string().contains("somebody else"));
+}
+
+#[test]
+fn what_a_backup_lacks_comes_back_from_the_patients_computer() {
+    let mut ward = Ward::open();
+    let stick = ward.spot.path().join("stick");
+    fs::create_dir(&stick).unwrap();
+    let mut patient = newly_paired(&ward, "P001");
+    let write = |ward: &Ward, patient: &Program, text: &str, size| {
+        let (path, bytes) = picture(ward, "sent.jpg", size);
+        ward.ask(&["message", text, "--to", "P001", "--attach", &path]);
+        assert!(received(patient, text) == bytes);
+        bytes
+    };
+    let copied = write(&ward, &patient, "copied", 70_000);
+    ward.ask(&["backup", stick.to_str().unwrap()]);
+    let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+    assert_eq!(ward.ask(&["backup", "--now"])["trouble"], Value::Null);
+    let lost = write(&ward, &patient, "lost", 90_000);
+    patient.types(r#"{"say": "lost, too"}"#);
+    patient.wait(&json!({"text": "lost, too", "state": "delivered"}));
+    patient.kill();
+    ward.take_gateway().kill();
+    fs::remove_dir_all(ward.folder()).unwrap();
+
+    restoring(&ward, &words, &[]).end().ended(0, &[]);
+    ward.start();
+    ward.ask(&["message", "meanwhile", "--to", "P001"]);
+    assert_eq!(texts(&ward.ask(&["messages", "P001"])), ["copied", "meanwhile"]);
+    assert!(saved(&ward, |verb| ward.verb(verb), "1") == copied);
+    let patient = at_home(&ward, "P001", &[]);
+    patient.wait(&json!({"text": "meanwhile"}));
+    ward.gateway().wait(&json!({"event": "consultation", "step": "file_came", "is_good": true}));
+    let after = ward.ask(&["messages", "P001"]);
+    assert_eq!(texts(&after), ["copied", "meanwhile", "lost", "lost, too"]);
+    assert!(saved(&ward, |verb| ward.verb(verb), "3") == lost && after["question_since"].is_string());
+}
+
+#[test]
+fn a_released_program_gets_each_text_once_as_a_notice_and_the_sender_sees_that() {
+    for release in releases::all() {
+        let ward = Ward::open();
+        ward.ask(&["patient", "add", "NAME"]);
+        let code = ward.code(&["--patient", "P001"]);
+        let (path, _) = picture(&ward, "a.jpg", 9);
+        ward.ask(&["message", "first", "--to", "P001"]);
+        let old = released(
+            &ward,
+            &release,
+            "patient",
+            &ward.patient_line("P001", &["--pair", &code, "--create", "--acknowledge"]),
+        );
+        old.wait(&json!({"event": "alert", "text": "The clinic: first"}));
+        ward.verb(&["message", "second", "--to", "P001", "--attach", &path]).ended(0, &[]);
+        old.wait_for("the second", |line| {
+            line["text"].as_str().is_some_and(|text| text.contains("second\n(With a picture"))
+        });
+        ward.gateway().wait(&json!({"event": "consultation", "step": "read", "last": 2}));
+        let seen = ward.ask(&["messages", "P001"]);
+        assert_eq!(
+            json!([seen["computer"], seen["messages"][0]["as_notice"], seen["messages"][1]["state"]]),
+            json!(["cannot_answer", true, "read"])
+        );
+        assert!(ward.verb(&["messages", "P001"]).text().contains("cannot answer"));
+        assert_eq!(ward.ask(&["alerts"]), json!([]), "all staff can read these");
+        old.signal("TERM");
+        old.end();
+
+        let updated = at_home(&ward, "P001", &[]);
+        ward.ask(&["message", "third", "--to", "P001"]);
+        assert_eq!(updated.wait(&json!({"event": "message"}))["text"], "third");
+    }
+}
