@@ -39,7 +39,7 @@ pub struct Size {
 }
 
 /// Only a heart that has stood still for some seconds is an alarm. So the ward hears of each late, and its alarm begins with the sample.
-const STOOD_STILL: Duration = Duration::from_secs(4);
+pub(crate) const STOOD_STILL: Duration = Duration::from_secs(4);
 /// So long after its last data a patient is without monitoring for long, here.
 const UNWATCHED: Duration = Duration::from_secs(15);
 /// What a watcher told and nobody has looked at yet.
@@ -77,13 +77,13 @@ pub fn measure(size: Size) -> String {
     table
 }
 
-fn percentile(times: &[Duration], percent: usize) -> Duration {
+pub(crate) fn percentile(times: &[Duration], percent: usize) -> Duration {
     let mut times = times.to_vec();
     times.sort_unstable();
     times[(times.len() * percent).div_ceil(100) - 1]
 }
 
-fn said(time: Duration) -> String {
+pub(crate) fn said(time: Duration) -> String {
     format!("{:.2} ms", time.as_secs_f64() * 1e3)
 }
 

@@ -15,6 +15,7 @@ pub mod budget;
 mod catalogue;
 pub mod check;
 pub mod clinic;
+pub mod consultation;
 pub mod cpu_time;
 pub mod groups;
 pub mod hospital;

@@ -27,6 +27,7 @@ fn document(table: &Table) -> String {
         &alarms(),
         &old_devices(),
         &hospital(),
+        &consultations(),
         TABLES,
         &table.markdown(),
         &instructions(),
@@ -116,6 +117,16 @@ fn old_devices() -> String {
 files included; the bare loop reads and decrypts. No screen is open, and no backup runs.
 ";
     format!("{HEAD}\n{}", table::saved("legacy"))
+}
+
+fn consultations() -> String {
+    const HEAD: &str = "\
+## Consultations
+
+`cargo bench -p benches --bench consultation`: in a ward of 1 000 wearables one patient's program sends ten pictures of 20 MB over loopback, all on the same two cores. Times are by the clock. A sample waits up to
+250 ms for others to share its commit, unless something else is written.
+";
+    format!("{HEAD}\n{}", table::saved("consultation"))
 }
 
 fn hospital() -> String {

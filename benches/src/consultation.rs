@@ -1,0 +1,290 @@
+//! A patient's program at a real gateway with a ward of wearables: times with and without a picture on its way, and by the length of
+//! a conversation.
+
+use std::{collections::BTreeSet, fmt::Write, fs, path::Path, sync::Arc, time::Duration};
+
+use gateway::{
+    api::By,
+    happening::{ConsultationStep, Happening},
+    ward::{
+        Ward,
+        alarms::Condition,
+        alerts::AlertRequest,
+        event::WardEvent,
+        pairing::{Invitation, OFFER_LIFETIME},
+        view::AlertKind,
+    },
+};
+use patient::{
+    agent::{Agent, AgentCommand, AgentConfig, AgentEvent, AgentHandle},
+    conversation::{Draft, Source, Wish},
+    link::LinkSettings,
+    store::Place,
+};
+use protocol::{
+    consult::MAX_FILE,
+    credential::ClientKind,
+    id::{MessageId, PatientId},
+    pairing::code::PairingCode,
+};
+use rand_chacha::{
+    ChaCha8Rng,
+    rand_core::{Rng, SeedableRng},
+};
+use tokio::{
+    runtime::Runtime,
+    sync::{broadcast::error::RecvError, mpsc},
+    task::{JoinHandle, JoinSet},
+};
+
+use crate::{
+    alarms::{STOOD_STILL, percentile, said},
+    clinic::Clinic,
+    table,
+};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn by() -> By {
+    By::program("a bench")
+}
+
+/// Waits for an event after this call.
+fn next(ward: &Ward, is_it: impl Fn(&WardEvent) -> bool) -> impl Future<Output = ()> {
+    let mut events = ward.subscribe();
+    async move {
+        loop {
+            match events.recv().await {
+                Ok(event) if is_it(&event) => return,
+                Err(RecvError::Closed) => panic!("the gateway has ended"),
+                _ => {}
+            }
+        }
+    }
+}
+
+/// A patient's computer, on threads of its own.
+struct Computer<'a> {
+    clinic: &'a Clinic,
+    runtime: Runtime,
+    patient: PatientId,
+    folder: tempfile::TempDir,
+}
+
+/// Its program.
+struct Program {
+    commands: mpsc::Sender<AgentCommand>,
+    ended: JoinHandle<()>,
+}
+
+impl Computer<'_> {
+    /// Starts its program and waits for an event.
+    async fn start(&self, code: Option<PairingCode>, is_it: fn(&AgentEvent) -> bool) -> Program {
+        let config = AgentConfig { id: None, doctor: None, code, asks_for_code: false, acknowledges: false };
+        let (place, link) =
+            (Place::Folder(self.folder.path().join("patient")), self.clinic.gateway().facts().patients);
+        let (AgentHandle { mut events, commands }, task) = {
+            let _inside = self.runtime.enter();
+            Agent::start(config, place, LinkSettings::to(link.to_string()))
+        };
+        while !is_it(&events.recv().await.unwrap()) {}
+        let ended = self.runtime.spawn(async move {
+            while events.recv().await.is_some() {}
+            task.await.unwrap().unwrap();
+        });
+        Program { commands, ended }
+    }
+
+    /// A heart stops, and an emergency goes to this computer. How soon that is an alarm, a stored sample, and a receipt.
+    async fn probe(&self, heart: usize) -> [Duration; 3] {
+        let (ward, clock, whose) = (self.clinic.gateway().ward(), self.clinic.clock, format!("P{heart:04}"));
+        let alarm = next(
+            ward,
+            |event| matches!(event, WardEvent::Happened(Happening::Alarm { condition: Condition::NoHeartbeat, patient: Some(patient), .. }) if patient.as_str() == whose),
+        );
+        let stored = next(
+            ward,
+            |event| matches!(event, WardEvent::Vitals { patient, sample, .. } if *patient == whose && serde_json::to_string(sample).unwrap().contains("no beat")),
+        );
+        let (sent, _) = self.clinic.stop_heart(heart).await;
+        let since = || clock.elapsed() - sent;
+        let (alarm, stored) = tokio::join!(
+            async {
+                alarm.await;
+                since()
+            },
+            async {
+                stored.await;
+                since()
+            }
+        );
+        let (begin, to) = (clock.elapsed(), Some(BTreeSet::from([self.patient.clone()])));
+        let request = AlertRequest {
+            text: "Fire".into(),
+            kind: AlertKind::Emergency,
+            to,
+            expires_in: MINUTE,
+            cancels: None,
+            by: by(),
+        };
+        let report = ward.await_receipts(ward.raise_alert(request).await.unwrap(), MINUTE).await.unwrap();
+        assert!(report.missing.is_empty());
+        [alarm, stored, clock.elapsed() - begin]
+    }
+
+    async fn beside_pictures(&self, program: &Program, pictures: usize, file: &Path) -> String {
+        let (ward, clock) = (self.clinic.gateway().ward(), self.clinic.clock);
+        let (mut hearts, mut busy, mut quiet, mut took) =
+            (1..self.clinic.patients(), Vec::new(), Vec::new(), Vec::new());
+        for _ in 0..pictures {
+            let came = next(ward, |event| {
+                matches!(
+                    event,
+                    WardEvent::Happened(Happening::Consultation {
+                        step: ConsultationStep::FileCame { is_good: true, .. },
+                        ..
+                    })
+                )
+            });
+            let (begin, draft) =
+                (clock.elapsed(), Draft { text: String::new(), file: Some(Source::Path(file.into())) });
+            let has_come = std::cell::OnceCell::new();
+            program.commands.send(AgentCommand::Talk(Wish::Say(draft))).await.unwrap();
+            let probing = async {
+                while has_come.get().is_none() {
+                    busy.push(self.probe(hearts.next().unwrap()).await);
+                }
+            };
+            tokio::join!(
+                async {
+                    came.await;
+                    has_come.get_or_init(|| clock.elapsed() - begin)
+                },
+                probing
+            );
+            took.extend(has_come.get());
+            while quiet.len() < busy.len() {
+                quiet.push(self.probe(hearts.next().unwrap()).await);
+            }
+        }
+        let mut table = format!(
+            "| {} times each | median | with a picture | ratio | worst | with a picture |\n|---|---:|---:|---:|---:|---:|\n",
+            busy.len()
+        );
+        for (at, what) in [
+            "sample sent to alarm",
+            "sample sent to stored",
+            "emergency to its receipt, on the picture's link",
+        ]
+        .iter()
+        .enumerate()
+        {
+            let of = |percent| {
+                [&quiet, &busy]
+                    .map(|all| percentile(&all.iter().map(|times| times[at]).collect::<Vec<_>>(), percent))
+            };
+            let ([without, with], [worst, worst_with]) = (of(50), of(100).map(said));
+            writeln!(
+                table,
+                "| {what} | {} | {} | {:.1} | {worst} | {worst_with} |",
+                said(without),
+                said(with),
+                with.div_duration_f64(without)
+            )
+            .unwrap();
+        }
+        table + &format!("\nThe picture takes {:.1} s.\n", percentile(&took, 50).as_secs_f64())
+    }
+
+    async fn by_length(&self, mut program: Program, lengths: &[u64]) -> String {
+        let (ward, clock) = (self.clinic.gateway().ward(), self.clinic.clock);
+        let mut table = String::from(
+            "| messages | staff open the last 50 | ratio | the patient's program starts and shows them |\n|---:|---:|---:|---:|\n",
+        );
+        let (mut count, mut shortest) =
+            (ward.messages(&self.patient, 1, None, &by()).await.unwrap().messages[0].number, None);
+        for length in lengths {
+            let has_all = next(
+                ward,
+                |event| matches!(event, WardEvent::Happened(Happening::Consultation { step: ConsultationStep::Delivered { last }, .. }) if last == length),
+            );
+            let writing = async {
+                let mut sending = JoinSet::new();
+                for n in count..*length {
+                    let (ward, patient, id) = (
+                        Arc::clone(ward),
+                        self.patient.clone(),
+                        MessageId::from_bytes(u128::from(n).to_be_bytes()),
+                    );
+                    let text = "Keep it dry, and write again tomorrow if it is still red.";
+                    sending.spawn_on(
+                        async move { ward.send_message(&patient, id, text, None, &by()).await.unwrap() },
+                        self.runtime.handle(),
+                    );
+                    if sending.len() >= 16 {
+                        sending.join_next().await.unwrap().unwrap();
+                    }
+                }
+                sending.join_all().await;
+            };
+            tokio::join!(has_all, writing);
+            count = *length;
+            let mut opened = Vec::new();
+            for reader in 0..21 {
+                let begin = clock.elapsed();
+                ward.messages(&self.patient, 50, None, &By::program(&format!("reader {reader}")))
+                    .await
+                    .unwrap();
+                opened.push(clock.elapsed() - begin);
+            }
+            drop(program.commands);
+            program.ended.await.unwrap();
+            let (begin, opened) = (clock.elapsed(), percentile(&opened, 50));
+            program = self.start(None, |event| matches!(event, AgentEvent::Conversation(_))).await;
+            let ratio = opened.div_duration_f64(*shortest.get_or_insert(opened));
+            writeln!(
+                table,
+                "| {length} | {} | {ratio:.1} | {} |",
+                said(opened),
+                said(clock.elapsed() - begin)
+            )
+            .unwrap();
+        }
+        table
+    }
+}
+
+/// Tables in Markdown.
+#[must_use]
+pub fn measure(wearables: usize, pictures: usize, lengths: &[u64]) -> String {
+    let clinic = Clinic::open(wearables, STOOD_STILL);
+    // Not in memory, where commits cost nothing.
+    let folder = tempfile::tempdir_in(table::target()).unwrap();
+    let (mut picture, file) = (vec![0; MAX_FILE as usize], folder.path().join("wound.jpg"));
+    ChaCha8Rng::seed_from_u64(1).fill_bytes(&mut picture);
+    picture[..3].copy_from_slice(b"\xff\xd8\xff");
+    fs::write(&file, picture).unwrap();
+    let computer = Computer {
+        clinic: &clinic,
+        runtime: Runtime::new().unwrap(),
+        patient: "P0000".parse().unwrap(),
+        folder,
+    };
+    let invitation = Invitation {
+        kind: ClientKind::Patient,
+        patient: computer.patient.clone(),
+        replaces: false,
+        code: None,
+        network: None,
+        lifetime: OFFER_LIFETIME,
+        by: by(),
+    };
+    clinic.run(Box::pin(async {
+        let code = clinic.gateway().ward().invite(invitation).await.unwrap().code.parse().ok();
+        let program = computer.start(code, |event| matches!(event, AgentEvent::Session { .. })).await;
+        // Until each wearable has shown a heart that beats.
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let times = computer.beside_pictures(&program, pictures, &file).await;
+        format!("{times}\n{}", computer.by_length(program, lengths).await)
+    }))
+}
