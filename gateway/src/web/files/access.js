@@ -72,8 +72,8 @@ function emergencyButton(one) {
 }
 
 /** What somebody reads in the place of what is not theirs. @param {Access} one */
-export function refusal(one) {
-  return [h("p", { class: "warning" }, t("access.refused", { patient: one.patient })), h("p", {}, `${t("access.who")}: ${holders(one)}`), h("p", {}, t("access.ask")),
+export function refusal(one, said = t("access.refused", { patient: one.patient })) {
+  return [h("p", { class: "warning" }, said), h("p", {}, `${t("access.who")}: ${holders(one)}`), h("p", {}, t("access.ask")),
     h("div", { class: "buttons" }, emergencyButton(one), h("a", { class: "button", href: "/access" }, t("access.list")))];
 }
 

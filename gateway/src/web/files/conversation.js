@@ -111,7 +111,7 @@ export function conversation(patient) {
     toggle.hidden = closed !== null;
     who.hidden = !one || closed !== null;
     say(who, one ? `${t("access.who")}: ${holders(one)}` : "");
-    refill(refused, closed, () => (closed ? refusal(closed) : []));
+    refill(refused, closed, () => (closed ? refusal(closed, t("access.refused.conversation")) : []));
   });
   // This reads no text, and is refused when nobody has been here for a while. Without an answer nobody knows.
   const again = setInterval(() => opened && call("/api/conversations", {}).catch(shut), LOOKED);

@@ -32,6 +32,8 @@ export function reading(view, ask, drawn) {
   const settle = h("button", { type: "button", onclick: () => attempt(() => ask("needs_no_answer", {}).then(() => log.focus())) }, t("question.settle"));
   const element = h("div", {}, log, h("div", { class: "buttons" }, settle, computer));
   let [isStale, isInSight, isOver] = [false, true, false];
+  /** @type {string | undefined} */
+  let newest;
   /** Answers must not overtake one another. @type {Promise<unknown>} */
   let turn = Promise.resolve();
 
@@ -47,7 +49,9 @@ export function reading(view, ask, drawn) {
     messages.draw(view);
     [older.hidden, empty.hidden, settle.hidden] = [view.before === null, view.messages.length > 0, view.question_since === null];
     say(computer, view.computer === "connected" ? "" : t(`conversation.${view.computer}`));
-    if (isAtEnd) log.scrollTop = log.scrollHeight;
+    // A new one counts as read, so it must be seen.
+    if (isAtEnd || newest !== view.messages.at(-1)?.id) log.scrollTop = log.scrollHeight;
+    newest = view.messages.at(-1)?.id;
     drawn(view.messages);
   }
 

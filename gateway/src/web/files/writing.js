@@ -34,8 +34,10 @@ export function writing(patient, ask) {
   const picker = h("input", { id: "attached", type: "file", accept: KINDS, "aria-describedby": "kinds", onchange: choose });
   const remove = h("button", { type: "button", hidden: true, onclick: () => { picker.value = ""; choose(); picker.focus(); } }, t("file.remove"));
   const [button, progress] = [h("button", { class: "main" }, t("message.send")), h("progress", { hidden: true, "aria-label": t("file.sending") })];
+  // The bed's name may have scrolled away.
+  const label = h("label", { for: "writing" });
   const trouble = h("p", { class: "trouble", role: "alert" });
-  const element = h("form", { onsubmit: submit }, h("div", { class: "field" }, h("label", { for: "writing" }, t("write")), text),
+  const element = h("form", { onsubmit: submit }, h("div", { class: "field" }, label, text),
     h("div", { class: "buttons" }, h("label", { for: "attached", class: "unseen" }, t("file.choose")), picker, remove, button), h("small", { id: "kinds" }, t("file.kinds")), progress, trouble);
   let [id, offset, isBusy] = [crypto.randomUUID(), 0, false];
 
@@ -103,8 +105,10 @@ export function writing(patient, ask) {
     progress.hidden = true;
   }
 
-  /** Only the answer was lost, if the conversation has it. What was typed since is another message. @param {Message[]} messages */
+  /** @param {Message[]} messages as they stand now */
   function settle(messages) {
+    say(label, t("write", { who: live.whoIs(patient) }));
+    // Only the answer was lost, if it is among them. What was typed since is another message.
     const sent = !isBusy && messages.find((message) => message.id === id);
     if (sent) (sent.text === text.value.trim() ? clear : choose)();
   }
