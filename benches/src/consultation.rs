@@ -43,6 +43,8 @@ use crate::{
     table,
 };
 
+/// Between two probes, so that they spread over all of a picture.
+const PAUSE: Duration = Duration::from_millis(50);
 const MINUTE: Duration = Duration::from_secs(60);
 
 fn by() -> By {
@@ -97,6 +99,7 @@ impl Computer<'_> {
 
     /// A heart stops, and an emergency goes to this computer. How soon that is an alarm, a stored sample, and a receipt.
     async fn probe(&self, heart: usize) -> [Duration; 3] {
+        tokio::time::sleep(PAUSE).await;
         let (ward, clock, whose) = (self.clinic.gateway().ward(), self.clinic.clock, format!("P{heart:04}"));
         let alarm = next(
             ward,
@@ -151,7 +154,8 @@ impl Computer<'_> {
             let has_come = std::cell::OnceCell::new();
             program.commands.send(AgentCommand::Talk(Wish::Say(draft))).await.unwrap();
             let probing = async {
-                while has_come.get().is_none() {
+                // Each heart stops once, and half of them are for comparing.
+                while has_come.get().is_none() && hearts.len() > busy.len() + 1 {
                     busy.push(self.probe(hearts.next().unwrap()).await);
                 }
             };
