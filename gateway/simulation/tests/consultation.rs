@@ -208,6 +208,9 @@ fn check(sim: &mut Sim, client: usize, sent: &BTreeMap<MessageId, Sent>, seed: u
     }
     for (id, one) in sent.iter().filter(|(_, one)| one.client == client) {
         let found: Vec<_> = stored.iter().filter(|there| there.id == id.to_string()).collect();
+        if one.is_withdrawn && one.is_patients && found.is_empty() {
+            continue;
+        }
         assert_eq!(found.len(), 1, "seed {seed}: {} is there once", one.text);
         if one.is_withdrawn {
             assert!(!one.is_patients || found[0].text.is_none(), "seed {seed}: {} was withdrawn", one.text);
@@ -316,13 +319,43 @@ fn what_is_withdrawn_in_time_never_arrives_and_a_new_computer_gets_nothing_that_
 fn a_computer_that_floods_is_told_that_it_is_too_much_until_the_next_day() {
     let mut sim = ward(1, 1, 0);
     sim.max_delay_ms = 1;
+    sim.crash_gateway();
+    let empty = sim.node.backup();
+    sim.node.start();
     (1..=501).for_each(|n| sim.write(0, id(n), "again", None));
     sim.run_until_quiet();
     let last = |sim: &mut Sim| sim.clients[0].converse().thread.lines().next_back().unwrap().status;
     assert_eq!(last(&mut sim), Status::Rejected(Rejection::TOO_MUCH));
-    sim.cut(0);
-    sim.node.sleep(24 * 3_600_000);
+    sim.withdraw(0, id(600), id(1));
+    sim.run_until_quiet();
+    assert_eq!(staff_read(&mut sim, 0)[0].text, None, "withdrawing is never too much");
+    let next_day = |sim: &mut Sim| {
+        sim.cut(0);
+        sim.node.sleep(24 * 3_600_000);
+        sim.run_until_quiet();
+    };
+    next_day(&mut sim);
     sim.write(0, id(502), "tomorrow", None);
     sim.run_until_quiet();
     assert_eq!(staff_read(&mut sim, 0).len(), 501);
+
+    sim.crash_gateway();
+    sim.node.restore(&empty);
+    sim.run_until_quiet();
+    next_day(&mut sim);
+    assert_eq!(staff_read(&mut sim, 0).len(), 501, "nor is what a backup lacks");
+}
+
+#[test]
+fn what_a_patient_withdraws_before_it_has_left_is_never_sent() {
+    let mut sim = ward(1, 1, 0);
+    sim.switch_off(0);
+    sim.write(0, id(1), "rather not", None);
+    sim.withdraw(0, id(2), id(1));
+    sim.write(0, id(3), "this", None);
+    sim.come_back(0);
+    sim.run_until_quiet();
+    assert_eq!(staff_read(&mut sim, 0).len(), 1);
+    let states: Vec<_> = sim.clients[0].converse().thread.lines().map(|line| line.status).collect();
+    assert_eq!(states, [Status::Withdrawn, Status::Delivered]);
 }

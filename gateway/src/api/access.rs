@@ -3,8 +3,9 @@
 
 use host::exit::{Exit, Stop};
 use protocol::id::PatientId;
+use serde_json::Value;
 
-use super::{Api, By, Request, Role, rights::Right};
+use super::{Api, By, Request, Role, rights::Right, staff, value};
 use crate::{
     happening::{AccessStep, Happening},
     ward::{access::Tie, view::AccessView},
@@ -55,9 +56,13 @@ impl Api {
 
     /// The same for what happened. It goes by the field's name, so that it also holds for what is added later.
     pub(super) fn sees_happening(&self, by: &By, happening: &Happening) -> bool {
-        let is_seen = |told: serde_json::Value| {
-            told.get("patient").and_then(|id| id.as_str()).is_none_or(|id| self.sees(by, id))
-        };
+        if let Happening::Access { patient, step: AccessStep::Emergency { .. }, .. } = happening {
+            // Its reason is part of the conversation, and a matter for who gives access.
+            let may = self.may(by, patient);
+            return may.conversation || may.bed && may.give;
+        }
+        let is_seen =
+            |told: Value| told.get("patient").and_then(|id| id.as_str()).is_none_or(|id| self.sees(by, id));
         self.sees_all(by) || serde_json::to_value(happening).is_ok_and(is_seen)
     }
 
@@ -85,8 +90,7 @@ impl Api {
             | Right::Order
             | Right::Admit
             | Right::Unwatch => may.bed,
-            // Who looks after devices needs no more of a patient than the id.
-            Right::Pair => may.bed || !by.role().is_clinical(),
+            Right::Pair => self.may_pair(by, patient.as_str()),
             Right::Alert
             | Right::Duty
             | Right::Equip
@@ -101,12 +105,9 @@ impl Api {
         if is_allowed {
             return Ok(());
         }
-        if right == Right::Consult {
-            self.ward.happened(Happening::Access {
-                patient: patient.clone(),
-                step: AccessStep::Refused {},
-                by: by.clone(),
-            });
+        if right == Right::Alarms && !by.is_member() {
+            let said = "this patient was given to somebody: show with your PIN who you are";
+            return Err(Stop::new(Exit::Failed, said).coded("pin_needed"));
         }
         if matches!(right, Right::Consult | Right::Give) && !by.is_member() {
             let said =
@@ -116,13 +117,38 @@ impl Api {
         Err(no_access(by, patient.as_str()))
     }
 
+    /// Who looks after devices needs no more of a patient than the id. A code makes its holder the patient.
+    pub(super) fn may_pair(&self, by: &By, patient: &str) -> bool {
+        !by.role().is_clinical() || self.sees(by, patient)
+    }
+
     /// Whom to ask for a patient is no secret among the staff; what the patient is called is.
-    pub(super) fn access_list(&self, by: &By) -> Vec<AccessView> {
-        let told = |one: AccessView| AccessView {
-            name: one.name.clone().filter(|_| self.sees(by, &one.patient)),
-            ..one
+    pub(super) fn told(&self, by: &By, access: AccessView) -> AccessView {
+        AccessView { name: access.name.filter(|_| self.sees(by, &access.patient)), ..access }
+    }
+
+    /// Somebody is given a patient or has them no more; without anybody, the patient is the whole ward's.
+    pub(super) async fn give(
+        &self,
+        patient: &str,
+        whom: Option<(&str, bool)>,
+        by: &By,
+    ) -> Result<Value, Stop> {
+        let patient = self.named(patient).await?;
+        let access = match whom {
+            Some((name, is_given)) => self.ward.grant(name, &patient, is_given, by).await,
+            None => self.ward.open_access(&patient, by).await,
         };
-        self.ward.access_list().into_iter().map(told).collect()
+        value(&self.told(by, access.map_err(staff)?))
+    }
+
+    /// Journals that somebody asked for a conversation in vain.
+    pub(super) async fn note_refusal(&self, request: &Request, by: &By) {
+        if let Some(typed) = request.patient().filter(|_| request.right() == Right::Consult)
+            && let Ok(patient) = self.named(typed).await
+        {
+            self.ward.happened(Happening::Access { patient, step: AccessStep::Refused {}, by: by.clone() });
+        }
     }
 }
 

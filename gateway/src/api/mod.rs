@@ -130,11 +130,13 @@ impl Api {
     /// # Errors
     /// A [`Stop`] with a code for programs and a sentence for people.
     pub async fn carry_out(&self, request: Request, by: &By) -> Result<Value, Stop> {
-        self.allow(&request, by).await.inspect_err(|refusal| {
+        if let Err(refusal) = self.allow(&request, by).await {
             if request.is_provisioning() {
-                self.station.note_refusal(refusal, by);
+                self.station.note_refusal(&refusal, by);
             }
-        })?;
+            self.note_refusal(&request, by).await;
+            return Err(refusal);
+        }
         if self.facts.is_only_shown && !matches!(request.right(), Right::See | Right::Export) {
             let said = "this is a backup that is only looked at; nothing can be changed in it";
             return Err(Stop::new(Exit::Failed, said).coded("only_shown"));
@@ -293,7 +295,11 @@ impl Api {
                 value(&ward.drill(wait, by).await.map_err(alerts)?)
             }
             Request::Refusals { limit } => value(&ward.refusals(limit)),
-            Request::Offers {} => value(&ward.offers().await.map_err(people)?),
+            Request::Offers {} => {
+                let mut offers = ward.offers().await.map_err(people)?;
+                offers.retain(|offer| self.may_pair(by, &offer.patient));
+                value(&offers)
+            }
             Request::DisconnectAll {} => value(&ward.disconnect_all(by)),
             Request::Pair { kind, patient, replace, code, network, valid_ms } => {
                 let lifetime = valid_ms.map_or(OFFER_LIFETIME, Duration::from_millis);
@@ -442,16 +448,12 @@ impl Api {
             Request::NeedsNoAnswer { patient } => {
                 value(&ward.needs_no_answer(&self.named(&patient).await?, by).await?)
             }
-            Request::Access {} => value(&self.access_list(by)),
-            Request::GrantAccess { name, patient } => {
-                value(&ward.grant(&name, &self.named(&patient).await?, true, by).await.map_err(staff)?)
+            Request::Access {} => {
+                value(&ward.access_list().into_iter().map(|one| self.told(by, one)).collect::<Vec<_>>())
             }
-            Request::RevokeAccess { name, patient } => {
-                value(&ward.grant(&name, &self.named(&patient).await?, false, by).await.map_err(staff)?)
-            }
-            Request::OpenAccess { patient } => {
-                value(&ward.open_access(&self.named(&patient).await?, by).await.map_err(staff)?)
-            }
+            Request::GrantAccess { name, patient } => self.give(&patient, Some((&name, true)), by).await,
+            Request::RevokeAccess { name, patient } => self.give(&patient, Some((&name, false)), by).await,
+            Request::OpenAccess { patient } => self.give(&patient, None, by).await,
             Request::EmergencyAccess { patient, reason } => {
                 value(&ward.take_emergency_access(&self.named(&patient).await?, &reason, by).await?)
             }

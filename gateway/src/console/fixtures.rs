@@ -338,6 +338,7 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
         web_trouble: None,
         metrics: None,
         certificates_ending: 0,
+        unattended: Vec::new(),
         legacy: None,
         data_dir: "/tmp/gateway-D001".into(),
         pid: 1,

@@ -13,6 +13,7 @@ use super::{
     column::{Millis, Text},
     error::StoreError,
     ledger::{Ledger, View},
+    reserve,
 };
 
 /// For so long a file waits for its message.
@@ -99,9 +100,11 @@ impl Ledger<'_> {
         self.execute(sql, params![Text(patient), message.as_bytes(), size, draft.map(Millis)]).map(drop)
     }
 
-    /// Adds bytes that it [takes](Upload::takes); gives how many it has then. Vitals keep their reserve of the disk.
+    /// Adds bytes that it [takes](Upload::takes); gives how many it has then.
     pub(crate) fn add_to_file(&self, upload: &Upload, bytes: &[u8]) -> Result<u32, StoreError> {
-        self.leave_reserve()?;
+        if reserve::is_short_for_files(self.path()) {
+            return Err(StoreError::Reserved);
+        }
         let mut held = upload.held;
         for chunk in bytes.chunks(CHUNK as usize) {
             let sql = "INSERT INTO chunks (attachment, start, bytes) VALUES (?1, ?2, ?3)";

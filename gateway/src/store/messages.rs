@@ -23,7 +23,8 @@ pub(crate) struct Message {
     /// When it came here.
     pub(crate) time: UnixMillis,
     pub(crate) entry: Entry,
-    pub(crate) is_notice: bool,
+    /// The only one that gets it, or [`NOTICE`].
+    pub(crate) computer: Option<Vec<u8>>,
     pub(crate) delivered: Option<UnixMillis>,
     pub(crate) read: Option<UnixMillis>,
     pub(crate) read_by: Option<String>,
@@ -110,6 +111,13 @@ impl View<'_> {
         })
     }
 
+    /// The number of the patient's first that nobody at the clinic has read.
+    pub(crate) fn first_unread(&self, patient: &PatientId) -> Result<Option<u64>, StoreError> {
+        let sql = "SELECT number FROM messages INDEXED BY unread_messages
+                   WHERE patient = ?1 AND from_patient = 1 AND read IS NULL AND withdrawn IS NULL ORDER BY number LIMIT 1";
+        self.first(sql, [Text(patient)], |row| unsigned(row, "number"))
+    }
+
     /// Since when patients wait for an answer: one, or all.
     pub(crate) fn open_questions(
         &self,
@@ -163,8 +171,8 @@ impl Ledger<'_> {
         let (is_text, size) =
             (matches!(content.body, Body::Text { .. }), content.attachment().map(Attachment::size));
         self.execute(
-            "INSERT INTO messages (patient, number, chain, id, time, from_patient, size, entry, computer, delivered, answer, version)
-             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, (SELECT coalesce(max(version), 0) + 1 FROM messages))",
+            "INSERT INTO messages (patient, number, chain, id, time, from_patient, size, entry, computer, delivered, answer, read, version)
+             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, (SELECT coalesce(max(version), 0) + 1 FROM messages))",
             params![
                 Text(patient),
                 integer(number),
@@ -177,14 +185,12 @@ impl Ledger<'_> {
                 computer,
                 computer.map(|_| Millis(now)),
                 (!(from_patient && is_text)).then_some(0),
+                (from_patient && !is_text).then_some(Millis(now)),
             ],
         )?;
         size.map_or(Ok(()), |size| self.expect_file(patient, content.id, size, None))?;
-        match content.body {
-            Body::Withdrawal(of) => self.withdraw(patient, of, now)?,
-            // One that comes back from a patient's computer was written before what has been read since.
-            Body::Text { .. } if computer.is_none() => drop(self.answer(patient, number)?),
-            Body::Text { .. } | Body::EmergencyAccess(_) => {}
+        if let Body::Withdrawal(of) = content.body {
+            self.withdraw(patient, of, now)?;
         }
         Ok(number)
     }
@@ -201,11 +207,11 @@ impl Ledger<'_> {
         unfinished.map_or(Ok(()), |upload| self.give_up_file(&upload))
     }
 
-    /// What somebody has read is answered by this message; 0: it needs no answer. What crossed it on the way waits on. Gives how many.
-    pub(crate) fn answer(&self, patient: &PatientId, number: u64) -> Result<usize, StoreError> {
+    /// What was read, up to `seen`, is answered by this message; 0: it needs no answer. Gives how many.
+    pub(crate) fn answer(&self, patient: &PatientId, number: u64, seen: u64) -> Result<usize, StoreError> {
         let sql = "UPDATE messages INDEXED BY open_questions SET answer = ?2, version = (SELECT max(version) + 1 FROM messages)
-                   WHERE patient = ?1 AND answer IS NULL AND withdrawn IS NULL AND read IS NOT NULL";
-        self.execute(sql, params![Text(patient), integer(number)])
+                   WHERE patient = ?1 AND answer IS NULL AND withdrawn IS NULL AND read IS NOT NULL AND number <= ?3";
+        self.execute(sql, params![Text(patient), integer(number), integer(seen)])
     }
 
     /// Keeps what a patient's computer has, and what the patient has read. Gives whether either is news.
@@ -254,7 +260,7 @@ fn message(row: &Row<'_>) -> rusqlite::Result<Message> {
         cursor: cursor(row)?,
         time: time(row, "time")?,
         entry: Entry::from_store(row.get_ref("entry")?.as_blob()?).map_err(|_| FromSqlError::InvalidType)?,
-        is_notice: row.get_ref("computer")?.as_blob_or_null()? == Some(NOTICE),
+        computer: row.get("computer")?,
         delivered: optional_time(row, "delivered")?,
         read: optional_time(row, "read")?,
         read_by: row.get("read_by")?,

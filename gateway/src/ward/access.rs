@@ -3,12 +3,12 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use protocol::{
-    consult::Body,
+    consult::{Body, Entry},
     id::{ClientId, DeviceId, MessageId, PatientId},
 };
 
 use super::{
-    Ward,
+    State, Ward,
     alarms::Alarm,
     consultation::ConsultError,
     event::rfc3339,
@@ -19,10 +19,10 @@ use super::{
 };
 use crate::{
     api::{By, token_name},
-    happening::{AccessStep, Happening},
+    happening::{AccessStep, ConsultationStep, Happening},
     person,
     store::{
-        Ledger,
+        Ledger, StoreError,
         grants::{Grant, NOBODY},
         staff::key,
     },
@@ -48,6 +48,14 @@ pub(crate) enum Tie {
     None,
 }
 
+/// An emergency access, and the word of it to the patient.
+#[derive(Debug, Clone)]
+pub(super) struct Taken {
+    grant: Grant,
+    entry: Entry,
+    by: By,
+}
+
 /// By patient and holder, as the disk had them last.
 #[derive(Debug, Default)]
 pub(super) struct Grants(BTreeMap<PatientId, BTreeMap<String, Grant>>);
@@ -68,7 +76,10 @@ impl Ward {
         let Some(grants) = state.grants.0.get(patient).filter(|grants| grants.contains_key(NOBODY)) else {
             return Tie::Ward;
         };
-        match grants.get(&key(&by.to_string())).map(|grant| (grant.since, grant.until)) {
+        let holder = key(&by.to_string());
+        let mut unwritten = state.emergencies.iter().rev().map(|taken| &taken.grant);
+        let unwritten = unwritten.find(|grant| grant.patient == *patient && grant.holder == holder);
+        match unwritten.or_else(|| grants.get(&holder)).map(|grant| (grant.since, grant.until)) {
             Some((_, None)) => Tie::Given,
             // A clock that is set back makes it no longer.
             Some((since, Some(until))) if (since..until).contains(&now) => Tie::Emergency,
@@ -171,7 +182,8 @@ impl Ward {
         Ok(self.access_view(patient))
     }
 
-    /// Somebody takes access for an hour. Grant, journal and the word to the patient are one commit.
+    /// Somebody takes access for an hour. Grant, journal and the word to the patient are one commit; a disk that takes nothing
+    /// keeps nobody from a patient, and gets them later.
     ///
     /// # Errors
     /// [`ConsultError`].
@@ -199,14 +211,56 @@ impl Ward {
         };
         let step = AccessStep::Emergency { reason, until: rfc3339(until) };
         let told = Happening::Access { patient: patient.clone(), step, by: by.clone() };
-        let taken = self.change_conversation(patient, move |ledger, patient, now| {
-            ledger.keep_grant(&grant)?;
-            ledger.add_message(patient, &entry, None, now)?;
-            Ok(((), vec![told]))
-        });
-        taken.await?;
-        self.learn_staff().await?;
+        let taken = Taken { grant, entry, by: by.clone() };
+        match self.keep_emergency(taken.clone(), Some(told.clone())).await {
+            Err(error) if error.is_of_the_disk() => {
+                self.state().emergencies.push(taken);
+                self.happened(told);
+            }
+            kept => kept?,
+        }
         Ok(self.access_view(patient))
+    }
+
+    async fn keep_emergency(
+        &self,
+        Taken { grant, entry, by }: Taken,
+        told: Option<Happening>,
+    ) -> Result<(), StoreError> {
+        let patient = grant.patient.clone();
+        let kept = self.change_conversation(&patient, move |ledger, patient, now| {
+            ledger.keep_grant(&grant)?;
+            let message = ledger.add_message(patient, &entry, None, now)?;
+            let step = ConsultationStep::Written { message };
+            let written = Happening::Consultation { patient: patient.clone(), step, by: Some(by) };
+            Ok(((), told.into_iter().chain([written]).collect()))
+        });
+        kept.await?;
+        self.learn_staff().await
+    }
+
+    /// Keeps, and tells the patient of, what was taken while the disk took nothing.
+    pub(super) async fn write_emergencies(&self) {
+        let waiting = self.state().emergencies.clone();
+        for taken in waiting {
+            let id = taken.entry.content().id;
+            if !self.keep_emergency(taken, None).await.is_err_and(|error| error.is_of_the_disk()) {
+                self.state().emergencies.retain(|taken| taken.entry.content().id != id);
+            }
+        }
+    }
+}
+
+impl State {
+    /// Patients who need something, and whom nobody on duty can see.
+    pub(super) fn unattended(&self) -> Vec<String> {
+        let is_unattended = |(patient, grants): &(&PatientId, &BTreeMap<String, Grant>)| {
+            let needs = self.consultations.waits_since(patient).is_some()
+                || self.watching.alarms.of(patient).next().is_some();
+            let is_given = |name: &String| grants.get(&key(name)).is_some_and(|grant| grant.until.is_none());
+            needs && grants.contains_key(NOBODY) && !self.on_duty(Some(patient)).iter().any(is_given)
+        };
+        self.grants.0.iter().filter(is_unattended).map(|(patient, _)| patient.to_string()).collect()
     }
 }
 

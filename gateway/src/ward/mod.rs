@@ -88,7 +88,7 @@ use protocol::{
 use tokio::{sync::broadcast, time::MissedTickBehavior};
 
 use self::{
-    access::Grants,
+    access::{Grants, Taken},
     beds::Beds,
     certificates::Certificates,
     chart::Chart,
@@ -178,6 +178,8 @@ struct State {
     clinic: ClinicView,
     staff: Staff,
     grants: Grants,
+    /// Emergency accesses that the disk has not taken yet.
+    emergencies: Vec<Taken>,
     consultations: Consultations,
     watching: Watching,
     /// Of patients of whom people observe something.
@@ -239,6 +241,7 @@ impl Ward {
             clinic: ClinicView::default(),
             staff: Staff::default(),
             grants: Grants::default(),
+            emergencies: Vec::new(),
             consultations: Consultations::default(),
             watching: Watching::default(),
             charts: BTreeMap::new(),
@@ -381,7 +384,10 @@ impl Ward {
         loop {
             tokio::select! {
                 _ = tick.tick() => self.tell_updates(self.now().mono).await,
-                _ = second.tick() => self.write_late().await,
+                _ = second.tick() => {
+                    self.write_late().await;
+                    self.write_emergencies().await;
+                }
                 _ = minute.tick() => self.each_minute().await,
                 Ok(()) = health.changed() => {
                     let health = *health.borrow_and_update();

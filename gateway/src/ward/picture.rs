@@ -252,6 +252,7 @@ impl Ward {
             wearables_address: None,
             worries: Vec::new(),
             certificates_ending: state.certificates.ending,
+            unattended: state.unattended(),
             legacy: state.legacy_status(paired, now.mono),
             hospital,
             profile: self.profile(),

@@ -441,6 +441,9 @@ pub struct Status {
     /// Certificates in use that end within 30 days, or have ended.
     #[serde(default)]
     pub certificates_ending: usize,
+    /// Patients with a question or an alarm who were given to nobody on duty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unattended: Vec<String>,
     /// The port for old devices; absent: there is none, and no patient has such a device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub legacy: Option<LegacyStatus>,
@@ -551,6 +554,7 @@ impl Status {
             format!("certificate ending or ended on {devices}; switched on, a device renews it. See: gateway cert list")
         });
         worries
+            .chain(consultation::unattended(&self.unattended))
             .chain(self.load.worries())
             .chain(self.legacy.iter().flat_map(LegacyStatus::worries))
             .chain(self.mqtt.iter().filter_map(MqttStatus::worry))

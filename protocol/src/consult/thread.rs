@@ -129,6 +129,8 @@ struct Session {
     /// Whether it has news that the answer under way may lack.
     has_news: bool,
     no_file: BTreeSet<MessageId>,
+    /// What the gateway had lost, and does not take back today.
+    put_off: BTreeSet<MessageId>,
 }
 
 /// One patient's conversation with one gateway.
@@ -144,6 +146,8 @@ pub struct Thread {
     /// With whether the patient did it.
     withdrawn: BTreeSet<(MessageId, bool)>,
     rejected: BTreeMap<MessageId, Rejection>,
+    /// What had a number before a gateway came back from its backup.
+    rewound: BTreeSet<MessageId>,
     /// Bytes of each file that are on this computer.
     held: BTreeMap<MessageId, u32>,
     /// Bytes that the gateway has of those that it lacks.
@@ -165,6 +169,7 @@ impl Thread {
             unread: BTreeSet::new(),
             withdrawn: BTreeSet::new(),
             rejected: BTreeMap::new(),
+            rewound: BTreeSet::new(),
             held: BTreeMap::new(),
             lacks: BTreeMap::new(),
             session: Session::default(),
@@ -183,6 +188,8 @@ impl Thread {
             Change::Reached(cursor) => (self.cursor, self.session.is_level) = (cursor, false),
             Change::Rewound => {
                 (self.cursor, self.clinic_read) = (Cursor::default(), 0);
+                self.rewound
+                    .extend(self.entries.range(..(UNNUMBERED, 0)).map(|(_, entry)| entry.content().id));
                 core::mem::take(&mut self.entries)
                     .into_values()
                     .for_each(|entry| self.place(entry, UNNUMBERED));
@@ -232,6 +239,12 @@ impl Thread {
         self.withdrawn.contains(&(content.id, content.is_patients()))
     }
 
+    /// Whether the patient took it back before it had come anywhere, as far as this side knows. It is never sent.
+    fn is_held_back(&self, id: MessageId) -> bool {
+        let is_unnumbered = self.places.get(&id).is_some_and(|(number, _)| *number == UNNUMBERED);
+        self.withdrawn.contains(&(id, true)) && is_unnumbered && !self.rewound.contains(&id)
+    }
+
     /// What a message says of its file, unless it was withdrawn.
     #[must_use]
     pub fn attachment(&self, id: MessageId) -> Option<&Attachment> {
@@ -279,7 +292,10 @@ impl Thread {
         let Content { id, time, author, body } = content;
         let gone = Line { id: *id, time: *time, author, body: None, status: Status::Withdrawn, file: None };
         match body {
-            Body::Withdrawal(of) => return (!self.places.contains_key(of)).then_some(gone),
+            Body::Withdrawal(of) => {
+                return (!self.places.contains_key(of) || self.is_held_back(*of)).then_some(gone);
+            }
+            _ if self.is_held_back(*id) => return None,
             _ if self.is_withdrawn(content) => return Some(gone),
             _ => {}
         }
@@ -335,7 +351,10 @@ impl Thread {
 
     fn post(&self) -> Option<Step> {
         let mut unnumbered = self.entries.range((UNNUMBERED, 0)..).map(|(_, entry)| entry);
-        let entry = unnumbered.find(|entry| !self.rejected.contains_key(&entry.content().id))?;
+        let is_due = |id| {
+            !self.rejected.contains_key(&id) && !self.session.put_off.contains(&id) && !self.is_held_back(id)
+        };
+        let entry = unnumbered.find(|entry| is_due(entry.content().id))?;
         Some(Step::Say(Request::Post(entry.into())))
     }
 
@@ -379,6 +398,13 @@ impl Thread {
             Reply::Chunk(chunk) if self.is_next(&chunk) => return Ok(Heard::Chunk(chunk)),
             Reply::Chunk(Chunk { message: id, .. }) | Reply::NoFile(id) => {
                 self.session.no_file.extend(self.places.contains_key(&id).then_some(id));
+            }
+            // A withdrawal, and what was taken once, is never given up.
+            Reply::Rejected(id, Rejection::TOO_MUCH)
+                if self.rewound.contains(&id)
+                    || self.get(id).is_some_and(|said| matches!(said.body, Body::Withdrawal(_))) =>
+            {
+                self.session.put_off.insert(id);
             }
             Reply::Rejected(id, why) => changes.push(Change::Rejected(id, why)),
             Reply::Busy => self.pause(),

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::{
     releases::{self, released},
     restore::restoring,
+    storage::{fill_while, namespace, on_a_small_disk, skipped},
     support::{Program, Said, SetClock, Spot, Ward, ward::in_group},
 };
 
@@ -247,4 +248,28 @@ fn a_released_program_gets_each_text_once_as_a_notice_and_the_sender_sees_that()
         ward.ask(&["message", "third", "--to", "P001"]);
         assert_eq!(updated.wait(&json!({"event": "message"}))["text"], "third");
     }
+}
+
+#[test]
+fn a_full_disk_keeps_nobody_from_a_patient_in_an_emergency_and_the_patient_is_told_afterwards() {
+    if namespace().is_none() {
+        return skipped("an emergency access on a full disk");
+    }
+    let Some(ward) = on_a_small_disk(Spot::new(), &[]) else { return };
+    let folder = ward.seen_folder().display().to_string();
+    let as_nurse = |verb: &[&str]| as_member(&ward, "Nurse", &[verb, &["--data-dir", &folder]].concat());
+    let add = ["staff", "add", "Nurse", "--role", "nurse", "--pin", "-", "--data-dir", &folder];
+    Program::start(ward.spot.command("gateway", &add), Some("4071\n")).end().ended(0, &[]);
+    let patient = newly_paired(&ward, "P001");
+    ward.ask(&["message", "before", "--to", "P001"]);
+    for verb in ["grant", "revoke"] {
+        ward.ask(&["access", verb, "Nurse", "P001"]);
+    }
+    let make_room = fill_while(&ward, || drop(ward.verb(&["message", &"x".repeat(3_000), "--to", "P001"])));
+    as_nurse(&["access", "emergency", "P001", "--reason", "found on the floor"]).ended(0, &[]);
+    assert_eq!(texts(as_nurse(&["messages", "P001"]).json())[0], "before");
+    make_room();
+    patient.wait(&json!({"kind": "emergency_access", "by": "Nurse"}));
+    let journal = ward.spot.start("gateway", &["follow", "--reader", "audit", "--data-dir", &folder]);
+    journal.wait(&json!({"event": "access", "step": "emergency"}));
 }

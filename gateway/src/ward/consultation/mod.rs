@@ -61,8 +61,8 @@ pub enum ConsultError {
     /// It is somebody else's.
     #[error("message {0} can only be withdrawn by who wrote it, and an emergency access by nobody")]
     NotOwn(u64),
-    /// Nobody has read what waits.
-    #[error("nobody has read all that {0} wrote; read it first: gateway messages {0}")]
+    /// They have not read what waits.
+    #[error("you have not read all that {0} wrote; read it first: gateway messages {0}")]
     Unread(PatientId),
     /// It says nothing.
     #[error("say in one line of a few words why you need it now: the patient and the journal are told")]
@@ -85,9 +85,15 @@ pub(super) struct Consultations {
     questions: BTreeMap<PatientId, Moment>,
     /// What the journal was told of late that somebody was shown.
     shown: Vec<(Monotonic, Happening)>,
+    /// Up to which message somebody was shown a conversation since the start: nobody answers what they have not seen.
+    seen: BTreeMap<(PatientId, String), u64>,
 }
 
 impl Consultations {
+    fn seen_by(&self, by: &By, patient: &PatientId) -> u64 {
+        self.seen.get(&(patient.clone(), by.to_string())).copied().unwrap_or_default()
+    }
+
     pub(super) fn waits_since(&self, patient: &PatientId) -> Option<UnixMillis> {
         self.questions.get(patient).map(|since| since.wall)
     }

@@ -12,7 +12,11 @@ use super::{ConsultError, PIECE, told};
 use crate::{
     api::By,
     happening::ConsultationStep,
-    store::{StoreError, View, attachments::Upload, messages::Message},
+    store::{
+        StoreError, View,
+        attachments::Upload,
+        messages::{Message, NOTICE},
+    },
     ward::{
         Ward,
         event::rfc3339,
@@ -87,6 +91,9 @@ impl Ward {
         }
         if let Some(range @ [first, last]) = range {
             self.show(patient, ConsultationStep::Read { first: Some(first), last }, Some(range), by).await?;
+            let mut state = self.state();
+            let seen = state.consultations.seen.entry((patient.clone(), by.to_string())).or_default();
+            *seen = last.max(*seen);
         }
         let ([first, last], id) = (range.unwrap_or([1, 0]), patient.clone());
         let read = self.store.list(move |view| {
@@ -225,7 +232,8 @@ fn message_view(
         state,
         state_since: rfc3339(since),
         read_by: message.read_by.clone(),
-        as_notice: message.is_notice || state == MessageState::Waiting && computer == Computer::CannotAnswer,
+        as_notice: message.computer.as_deref() == Some(NOTICE)
+            || state == MessageState::Waiting && computer == Computer::CannotAnswer,
         waits: message.waits && stands,
     }))
 }

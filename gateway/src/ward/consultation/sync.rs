@@ -15,7 +15,11 @@ use protocol::{
 use super::told;
 use crate::{
     happening::{ConsultationStep, Happening},
-    store::{Ledger, StoreError, View, attachments::Upload, messages::Marks},
+    store::{
+        Ledger, StoreError, View,
+        attachments::Upload,
+        messages::{Marks, Message},
+    },
     ward::{Ward, local},
 };
 
@@ -65,7 +69,7 @@ impl Ward {
         read: u64,
     ) -> Result<Reply, StoreError> {
         let (id, read) = (patient.clone(), read.min(cursor.number));
-        let paged = self.store.read(move |view| {
+        let paged = self.store.list(move |view| {
             let page = page(view, &id, &computer, cursor)?;
             let marks = Marks { computer: &computer, first: 1, delivered: cursor.number, read };
             Ok((!page.is_rewound && view.lacks_marks(&id, marks)?, page))
@@ -155,7 +159,7 @@ fn page(
         entries: messages.iter().map(|message| (message.cursor.number, (&message.entry).into())).collect(),
         cursor,
         has_more: cursor != end,
-        read: view.unread_messages(patient, true)?.first().map_or(end.number, |(number, _)| number - 1),
+        read: view.first_unread(patient)?.map_or(end.number, |number| number - 1),
         lacks: view.lacking_files(patient)?,
     })
 }
@@ -173,26 +177,32 @@ fn post(
     if let Some(known) = ledger.message_of_id(patient, content.id)? {
         return Ok((Reply::Posted(content.id, known.cursor.number), Vec::new()));
     }
-    let mut withdrawn = None;
+    // It may be unknown: a message that is withdrawn before it left is never sent.
+    let withdrawn = match content.body {
+        Body::Withdrawal(of) => ledger.message_of_id(patient, of)?,
+        Body::Text { .. } | Body::EmergencyAccess(_) => None,
+    };
     if content.is_patients() {
+        if withdrawn.as_ref().is_some_and(|message| !message.entry.content().is_patients()) {
+            return rejected(Rejection::NOT_OWN);
+        }
+        let stands = |message: &Message| {
+            message.withdrawn.is_none() && matches!(message.entry.content().body, Body::Text { .. })
+        };
         let since = UnixMillis(now.0.saturating_sub((UnixMillis(0) + DAY).0));
         let (entries, bytes) = ledger.sent_by_patient(patient, since, MOST_ENTRIES)?;
         let size = content.attachment().map_or(0, |file| file.size().into());
-        if entries >= MOST_ENTRIES || bytes + size > MOST_BYTES {
+        if (entries >= MOST_ENTRIES || bytes + size > MOST_BYTES) && !withdrawn.as_ref().is_some_and(stands) {
             return rejected(Rejection::TOO_MUCH);
-        }
-        if let Body::Withdrawal(of) = content.body {
-            let own =
-                ledger.message_of_id(patient, of)?.filter(|message| message.entry.content().is_patients());
-            let Some(own) = own else { return rejected(Rejection::NOT_OWN) };
-            withdrawn = Some(own.cursor.number);
         }
     }
     let message = ledger.add_message(patient, entry, Some(computer), now)?;
-    let step = match withdrawn {
-        Some(message) => ConsultationStep::Withdrawn { message },
-        None if content.is_patients() => ConsultationStep::Written { message },
-        None => ConsultationStep::Recovered { message },
+    let step = match content.body {
+        _ if !content.is_patients() => ConsultationStep::Recovered { message },
+        Body::Withdrawal(_) => {
+            ConsultationStep::Withdrawn { message: withdrawn.map_or(message, |it| it.cursor.number) }
+        }
+        Body::Text { .. } | Body::EmergencyAccess(_) => ConsultationStep::Written { message },
     };
     Ok((Reply::Posted(content.id, message), vec![told(patient, step, None)]))
 }
@@ -209,9 +219,9 @@ fn get(
     id: MessageId,
     offset: u32,
 ) -> Result<Reply, StoreError> {
-    let number = view.message_of_id(patient, id)?.map_or(0, |message| message.cursor.number);
-    let next = view.messages_for(patient, computer, number.saturating_sub(1), 1)?;
-    let is_theirs = next.first().is_some_and(|message| message.cursor.number == number);
+    let is_theirs = view.message_of_id(patient, id)?.is_some_and(|message| {
+        message.withdrawn.is_none() && message.computer.is_none_or(|had| had == computer)
+    });
     Ok(match wanted(view, patient, id)?.filter(|upload| is_theirs && upload.is_whole()) {
         Some(upload) => {
             Reply::Chunk(Chunk { message: id, offset, bytes: Private(view.file_bytes(&upload, offset, 1)?) })

@@ -92,7 +92,7 @@ impl Ward {
             None => None,
         };
         let entry = self.sign(patient, id, Body::Text { text: text.trim().into(), attachment }, by)?;
-        let by = by.clone();
+        let (seen, by) = (self.state().consultations.seen_by(by, patient), by.clone());
         let sent = self.change_conversation(patient, move |ledger, patient, now| {
             if let Some(known) = ledger.message_of_id(patient, id)? {
                 let (said, again) = (known.entry.content(), entry.content());
@@ -100,6 +100,7 @@ impl Ward {
                 return Ok((is_same.then_some(known.cursor.number), Vec::new()));
             }
             let message = ledger.add_message(patient, &entry, None, now)?;
+            ledger.answer(patient, message, seen)?;
             Ok((Some(message), vec![told(patient, ConsultationStep::Written { message }, Some(&by))]))
         });
         sent.await?.ok_or(ConsultError::Id)
@@ -173,14 +174,14 @@ impl Ward {
         self.message_view(patient, number).await
     }
 
-    /// What a patient wrote and somebody has read waits no more. Gives how many messages that are.
+    /// What a patient wrote and who asks has read waits no more. Gives how many messages that are.
     ///
     /// # Errors
     /// [`ConsultError`].
     pub async fn needs_no_answer(&self, patient: &PatientId, by: &By) -> Result<usize, ConsultError> {
-        let by = by.clone();
+        let (seen, by) = (self.state().consultations.seen_by(by, patient), by.clone());
         let settled = self.change_conversation(patient, move |ledger, patient, _| {
-            let count = ledger.answer(patient, 0)?;
+            let count = ledger.answer(patient, 0, seen)?;
             let happened = (count > 0).then(|| told(patient, ConsultationStep::NeedsNoAnswer {}, Some(&by)));
             Ok((count, happened.into_iter().collect()))
         });

@@ -68,8 +68,10 @@ async fn a_question_waits_over_a_restart_and_a_standby_and_is_an_alarm_until_som
     bed.ward.standby(&patient, Some(bed.ward.now().wall + Duration::from_secs(HOUR)), &by()).await.unwrap();
     bed.wait(60);
     bed.ward.messages(&patient, 9, None, &by()).await.unwrap();
+    answers(&bed.ward).await;
+    bed.ward.messages(&patient, 9, None, &nurse("Ann")).await.unwrap();
     bed.ward.watch_over();
-    assert_eq!(waits(&bed.ward).await, [true, true], "reading is no answer");
+    assert_eq!(waits(&bed.ward).await, [true, true], "reading is no answer, nor is writing without it");
     let answer = answers(&bed.ward).await;
     assert_eq!(waits(&bed.ward).await, [false, false]);
     assert!(matches!(bed.ward.withdraw(&patient, answer, &nurse("Bob")).await, Err(ConsultError::NotOwn(_))));
@@ -140,4 +142,18 @@ async fn access_ends_after_an_emergency_and_with_the_job_and_no_revocation_lets_
     assert_eq!(ties(&bed), [Tie::None; 2]);
     bed.ward.open_access(&patient, &by()).await.unwrap();
     assert_eq!(ties(&bed), [Tie::Ward; 2]);
+}
+
+#[tokio::test]
+async fn all_are_told_of_a_question_that_nobody_on_duty_may_read() {
+    let (bed, patient) = (Bed::new().await, id("P001"));
+    for name in ["Ann", "Bob"] {
+        works(&bed.ward, name).await;
+    }
+    let worries = async || bed.ward.status_of(&bed.ward.paired().await.unwrap()).all_worries().concat();
+    bed.ward.grant("Ann", &patient, true, &by()).await.unwrap();
+    asks(&bed.ward).await;
+    assert_eq!(worries().await, "");
+    bed.ward.set_duty("Ann", false, None, &by()).await.unwrap();
+    assert!(worries().await.starts_with("P001: a question or an alarm waits"));
 }

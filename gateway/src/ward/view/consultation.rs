@@ -157,3 +157,13 @@ pub struct GrantView {
     /// Until when, if it was taken in an emergency.
     pub emergency_until: Option<String>,
 }
+
+/// What all staff are told of patients whom nobody on duty can see.
+pub(super) fn unattended(patients: &[String]) -> Option<String> {
+    const NAMED: usize = 5;
+    let more = if patients.len() > NAMED { " and more" } else { "" };
+    let named = patients.chunks(NAMED).next()?.join(", ");
+    Some(format!(
+        "{named}{more}: a question or an alarm waits, and nobody on duty has access. See: gateway access list"
+    ))
+}

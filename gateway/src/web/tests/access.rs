@@ -193,6 +193,9 @@ async fn every_door_shows_what_the_matrix_says_and_nothing_else() {
 async fn no_request_at_all_tells_or_changes_anything_of_somebody_elses_patient() {
     let folder = tempfile::tempdir().unwrap();
     let (api, _) = divided_ward(folder.path()).await;
+    let offer =
+        json!({ "verb": "pair", "kind": "patient", "patient": "P005", "replace": false, "code": null });
+    let code = do_it(&api, offer).await["code"].as_str().unwrap().to_owned();
     let before = do_it(&api, json!({ "verb": "person", "patient": "P005" })).await;
     for role in Role::OF_STAFF {
         let mut browser = Browser::new(&api);
@@ -201,6 +204,9 @@ async fn no_request_at_all_tells_or_changes_anything_of_somebody_elses_patient()
         for verb in verbs().into_iter().filter(|verb| verb != "open_access" || role != Role::Administrator) {
             let mut named = fields(&verb);
             named["patient"] = "P005".into();
+            if verb == "revoke_access" {
+                named["name"] = "nurse".into();
+            }
             let more = [
                 json!({ "all": true }),
                 json!({ "past": 9 }),
@@ -220,9 +226,21 @@ async fn no_request_at_all_tells_or_changes_anything_of_somebody_elses_patient()
                 .filter(|fields| fields["patient"] != "P001")
             {
                 let said = browser.post(&format!("/api/{verb}"), &fields).await.1.to_string();
+                assert!(
+                    !role.is_clinical() || !said.contains(&code),
+                    "{role} {verb}: a code makes one the patient"
+                );
                 assert!(!said.contains("NAME5") && !said.contains("WORDS"), "{role} {verb} {fields}: {said}");
             }
         }
+    }
+    api.ward.write_journal().await.unwrap();
+    let journal = do_it(&api, json!({ "verb": "journal", "last": 9_999 })).await;
+    for role in Role::OF_STAFF {
+        let is_refusal = |row: &Value| {
+            row["step"] == "refused" && row["patient"] == "P005" && row["by"]["person"] == role.to_string()
+        };
+        assert!(journal.as_array().unwrap().iter().any(is_refusal), "{role}");
     }
     let mut after = do_it(&api, json!({ "verb": "person", "patient": "P005" })).await;
     assert_eq!(after["wearables"].take(), json!(["h_p"]), "a technician needs no more than the id");
