@@ -29,7 +29,7 @@ const DEFAULTS: [&str; 12] = [
 
 /// Somebody has paired the wearable, so its patient is real.
 pub(crate) const SIMULATED: Fault = Fault::PeerLimit(
-    "no SIMULATED samples under the profile production; revoke the device, or leave out `profile`",
+    "no SIMULATED samples under the profile production; revoke the device, or start with --profile development",
 );
 
 pub(crate) fn is_simulated(event: &Event) -> bool {

@@ -182,6 +182,7 @@ fn two_hospitals_may_use_one_id_and_a_device_that_is_left_on_admits_nobody_again
     assert!(worries(ward).contains("gateway keys assign hospital_1_patient_2 PATIENT"));
     ward.ask(&["patient", "add", "NEXT", "--patient", "P007"]);
     ward.ask(&["keys", "assign", entered.name(), "P007"]);
+    assert!(!worries(ward).contains("gateway keys assign"));
     hospital.stores("P007", entered.sealed(&vitals(62)));
     assert_eq!([heart_rates(ward, "Patient_2"), heart_rates(ward, "P007")], [[60.0], [62.0]]);
     ward.verb(&["keys", "assign", one.name(), "P007"]).ended(1, &["Take it from them first"]);

@@ -28,10 +28,19 @@ struct Dropped {
     count: u64,
     last: Option<(Monotonic, Option<WearableName>)>,
     told: Option<Monotonic>,
+    /// Whether the last one's device has had its key or patient changed since.
+    is_mended: bool,
     untold: (u64, BTreeSet<WearableName>),
 }
 
 impl Drops {
+    /// Nobody is asked for a repair that was just made. If it did not help, the next message says so.
+    pub(super) fn mend(&mut self, device: &WearableName) {
+        for dropped in self.0.values_mut() {
+            dropped.is_mended |= dropped.last.as_ref().is_some_and(|(_, last)| last.as_ref() == Some(device));
+        }
+    }
+
     pub(super) fn view(&self, now: Monotonic) -> Vec<DroppedView> {
         let view = |(reason, dropped): (&Refusal, &Dropped)| {
             let (at, device) = dropped.last.clone()?;
@@ -39,7 +48,7 @@ impl Drops {
                 reason: *reason,
                 count: dropped.count,
                 device,
-                goes_on: now.since(at) < TOLD_AGAIN,
+                goes_on: now.since(at) < TOLD_AGAIN && !dropped.is_mended,
             })
         };
         self.0.iter().filter_map(view).collect()
@@ -51,13 +60,14 @@ impl Hospital {
     pub(super) fn drop_message(&mut self, device: Option<WearableName>, why: Refusal, now: Monotonic) {
         let known = device.as_ref().and_then(|name| self.devices.get_mut(name));
         *known.map_or(&mut self.strangers, |known| &mut known.heard.dropped).entry(why).or_default() += 1;
-        let Dropped { count, last, untold: (untold, names), .. } = self.drops.0.entry(why).or_default();
+        let Dropped { count, last, is_mended, untold: (untold, names), .. } =
+            self.drops.0.entry(why).or_default();
         *count += 1;
         *untold += 1;
         if names.len() < NAMED {
             names.extend(device.clone());
         }
-        *last = Some((now, device));
+        (*last, *is_mended) = (Some((now, device)), false);
     }
 }
 

@@ -95,6 +95,7 @@ pub(crate) struct Heard {
 
 impl Hospital {
     fn learn(&mut self, stored: HospitalDevice) {
+        self.drops.mend(&stored.name);
         let heard = self.devices.remove(&stored.name).map(|known| known.heard).unwrap_or_default();
         self.devices.insert(stored.name.clone(), Device { stored, heard, is_nobodys: false });
     }
