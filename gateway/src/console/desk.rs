@@ -32,9 +32,19 @@ impl Desk {
 
     /// Takes note of the time.
     pub(super) fn tick(&mut self, now: Monotonic) {
-        if self.last_key.is_none_or(|last| now.since(last) >= IDLE) {
+        if self.is_idle(now) {
             self.here = None;
         }
+    }
+
+    /// Whether no key has come for a while.
+    pub(super) fn is_idle(&self, now: Monotonic) -> bool {
+        self.last_key.is_none_or(|last| now.since(last) >= IDLE)
+    }
+
+    /// The name in [`Self::login`].
+    pub(super) fn asks(&self, ask: &Ask) -> Option<&str> {
+        self.login(ask).and_then(name)
     }
 
     pub(super) fn leave(&mut self) {

@@ -11,7 +11,7 @@ use protocol::{
 
 use super::{state::State, when};
 use crate::{
-    happening::{Client, Happening, KeyStep, LegacyStep, Step},
+    happening::{Client, ConsultationStep, Happening, KeyStep, LegacyStep, Step},
     sentence::{self, Tone},
 };
 
@@ -45,15 +45,15 @@ impl Log {
         let is_new = |entry: &Entry| !self.entries.iter().any(|known| known.is(entry));
         let past: Vec<Entry> = past.filter(Entry::is_for_nurses).filter(is_new).collect();
         for entry in past {
-            if self.entries.len() < KEPT || !entry.is_receipt() && self.make_room() {
+            if self.entries.len() < KEPT || !entry.gives_way() && self.make_room() {
                 self.entries.push_front(entry);
             }
         }
     }
 
-    /// Three hundred who have read a message must not push out a heart that stopped.
+    /// Three hundred who have read a message, or one who writes much, must not push out a heart that stopped.
     fn make_room(&mut self) -> bool {
-        let receipt = || self.entries.iter().position(Entry::is_receipt);
+        let receipt = || self.entries.iter().position(Entry::gives_way);
         self.entries.len() < KEPT || receipt().is_some_and(|at| self.entries.remove(at).is_some())
     }
 
@@ -97,6 +97,13 @@ impl Entry {
                 | H::ManifestImported { .. }
                 | H::Legacy { step: LegacyStep::Imported { .. }, .. }
                 | H::Key { step: KeyStep::Provisioned {} | KeyStep::Imported {} | KeyStep::Exported {}, .. }
+                | H::Consultation {
+                    step: ConsultationStep::Delivered { .. }
+                        | ConsultationStep::Read { .. }
+                        | ConsultationStep::FileOpened { .. }
+                        | ConsultationStep::FileCame { is_good: true, .. },
+                    ..
+                }
                 | H::Dropped { .. }
                 | H::Audited { .. }
                 | H::Receipt { stage: Stage::Decrypted, .. }
@@ -106,6 +113,10 @@ impl Entry {
     /// Whether it only says that somebody has read a message.
     pub(super) const fn is_receipt(&self) -> bool {
         matches!(self.what, Happening::Receipt { .. })
+    }
+
+    const fn gives_way(&self) -> bool {
+        self.is_receipt() || matches!(self.what, Happening::Consultation { .. })
     }
 
     /// Whether both are the same: not a second one like it.
@@ -182,6 +193,8 @@ impl Entry {
             | H::LateSamples { patient, .. }
             | H::Receipt { patient, .. }
             | H::Limits { patient, .. }
+            | H::Consultation { patient, .. }
+            | H::Access { patient, .. }
             | H::Key { step: KeyStep::Assigned { patient }, .. }
             | H::Legacy { step: LegacyStep::Assigned { patient, .. }, .. }
             | H::Hold { patient, .. } => Some(patient),

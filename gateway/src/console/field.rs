@@ -27,6 +27,10 @@ impl Field {
         self.text.trim()
     }
 
+    pub(super) fn clear(&mut self) {
+        *self = Self::new(self.limit);
+    }
+
     /// What stands before the cursor, and after it.
     pub(super) fn around_cursor(&self) -> (&str, &str) {
         self.text.split_at_checked(self.cursor).unwrap_or((&self.text, ""))

@@ -12,8 +12,9 @@ use protocol::{
 
 use super::{
     input::{self, Act},
-    link::Lists,
+    link::{Answer, Ask, Lists},
     state::State,
+    talk::Talked,
 };
 use crate::{
     load::Load,
@@ -437,6 +438,19 @@ pub(crate) fn written(number: u64, by: Option<&str>, text: &str) -> MessageView 
         as_notice: false,
         waits: by.is_none(),
     }
+}
+
+/// Presses `c`, and the gateway gives these messages.
+pub(super) fn open_talk(state: &mut State, messages: Vec<MessageView>) {
+    let Act::Ask(ask) = keys(state, "c") else { panic!("{:?}", state.screens) };
+    give(state, &ask, messages);
+}
+
+/// The gateway answers with messages.
+pub(super) fn give(state: &mut State, ask: &Ask, messages: Vec<MessageView>) {
+    let Ask::Talk { patient, .. } = ask else { panic!("{ask:?}") };
+    state.answered(ask, Answer::Talked(Talked::Shown(conversation(patient, messages))), START);
+    state.tick(START);
 }
 
 /// The conversation with a patient whose computer is connected.

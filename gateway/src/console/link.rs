@@ -19,6 +19,7 @@ use super::{
     messages::life,
     screen::{Draft, Span},
     signals::{SIGNALS, watch_signals},
+    talk::{self, Deed, Talked},
 };
 use crate::{
     api::Details,
@@ -127,6 +128,11 @@ pub(super) enum Ask {
     Silence(Duration),
     /// To be known at this screen.
     SignIn,
+    /// Something in the conversation with a patient.
+    Talk {
+        patient: String,
+        deed: Deed,
+    },
 }
 
 impl Ask {
@@ -144,6 +150,7 @@ impl Ask {
                 | Self::Discharge { .. }
                 | Self::Standby { until: Some(_), .. }
                 | Self::Observe { .. }
+                | Self::Talk { .. }
                 | Self::Give { .. }
                 | Self::TakeOff { .. }
                 | Self::Pair { replace: true, .. }
@@ -238,6 +245,7 @@ pub(super) enum Answer {
     /// For so long there is no sound.
     Silent(Duration),
     SignedIn,
+    Talked(Talked),
     /// Whoever wants it has not shown that it is they; why.
     Unproven(String),
     /// The gateway ends now.
@@ -370,6 +378,7 @@ impl Drop for Link {
 /// Asks on a connection of its own. How long a message waits, the person sees and decides; all else is given up after a while.
 async fn wish(target: &Target, folder: Option<PathBuf>, login: Option<Login>, ask: Ask) -> Answer {
     let is_message = ask.text().is_some();
+    let takes_long = is_message || matches!(ask, Ask::Talk { .. });
     let done = async {
         let known = match folder {
             Some(folder) => Client::connect(&folder).await.ok(),
@@ -381,7 +390,7 @@ async fn wish(target: &Target, folder: Option<PathBuf>, login: Option<Login>, as
         };
         carry_out(&mut client.logged_in(login), ask).await
     };
-    let done = if is_message { done.await } else { answered_within("gateway", ANSWER_LIMIT, done).await };
+    let done = if takes_long { done.await } else { answered_within("gateway", ANSWER_LIMIT, done).await };
     // Whether the gateway is gone, its events tell.
     done.unwrap_or_else(|stop| match (Stop::exit_of(&stop), stop.code()) {
         (Exit::Unavailable, _) if is_message => {
@@ -503,6 +512,7 @@ async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, Stop> {
             let silent_ms = client.request(&Request::Silence { time_ms: ms(time) }).await?;
             Answer::Silent(Duration::from_millis(silent_ms))
         }
+        Ask::Talk { patient, deed } => talk::carry_out(client, patient, deed).await?,
         Ask::SignIn => {
             // Anything will do: the gateway looks at the PIN first.
             client.request::<ClinicView>(&Request::Clinic { name: None, phone: None }).await?;

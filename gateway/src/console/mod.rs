@@ -21,6 +21,7 @@ pub(crate) mod said;
 mod screen;
 mod signals;
 mod state;
+mod talk;
 #[cfg(test)]
 mod tests;
 mod trends;
@@ -234,12 +235,7 @@ pub fn run(form: Form, target: &Target, welcome: Option<String>) -> BoxedHere<'_
                     return if state.gone.is_some() { Err(went_away()) } else { Ok(Closed::View) };
                 }
                 Act::Refresh => lists.want(Some(0)),
-                Act::Ask(ask) => {
-                    if !link.ask_as(state.desk.login(&ask).cloned(), ask.clone()) {
-                        let said = "The gateway does not answer; nothing was done.";
-                        state.answered(&ask, Answer::Refused(said.into()), now);
-                    }
-                }
+                Act::Ask(ask) => wish(&mut link, &mut state, &ask, now),
             }
             if state.gone.is_some() && state.ends_gateway {
                 return Ok(Closed::Gateway);
@@ -260,6 +256,9 @@ pub fn run(form: Form, target: &Target, welcome: Option<String>) -> BoxedHere<'_
                 }
             }
             state.tick(now);
+            if let Some(ask) = state.wanted_in_talk() {
+                wish(&mut link, &mut state, &ask, now);
+            }
             if let Some(ask) = lists.next(&state, now)
                 && !link.ask(ask)
             {
@@ -286,6 +285,14 @@ pub fn run(form: Form, target: &Target, welcome: Option<String>) -> BoxedHere<'_
             }
         }
     })
+}
+
+/// Asks as who is at the screen, where that matters.
+fn wish(link: &mut Link, state: &mut State, ask: &Ask, now: Now) {
+    if !link.ask_as(state.desk.login(ask).cloned(), ask.clone()) {
+        let said = "The gateway does not answer; nothing was done.";
+        state.answered(ask, Answer::Refused(said.into()), now);
+    }
 }
 
 /// A sound for a priority.

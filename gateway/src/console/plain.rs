@@ -1,6 +1,8 @@
 //! The ward in sentences: what happens, what begins and ends to need somebody, and how every bed is when somebody presses Enter. In the
 //! words of the screen.
 
+mod talk;
+
 use std::{collections::BTreeMap, io, time::Duration};
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
@@ -27,7 +29,7 @@ use crate::{
 };
 
 const KEYS: &str = "Press Enter to hear how every bed is. Typed with Enter, a takes the most urgent alarm, r passes it on, s silences \
-                    all for 2 minutes, u signs in or out, and q leaves.";
+                    all for 2 minutes, u signs in or out, c and a name opens the conversation with a patient, and q leaves.";
 
 /// How long a sentence waits for the names in it.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -49,6 +51,8 @@ pub(super) struct Plain {
     /// Whether something was asked that waits for a line.
     asks: bool,
     has_begun: bool,
+    /// Whether it was said that a conversation is open.
+    talks: bool,
 }
 
 impl Plain {
@@ -62,6 +66,7 @@ impl Plain {
             answers: true,
             asks: false,
             has_begun: false,
+            talks: false,
         }
     }
 
@@ -84,6 +89,14 @@ impl Plain {
         }
         // The gateway may still have to say what came of it.
         self.answers &= !state.wishes.said(now.mono).is_empty();
+        let talks = state.talk().is_some_and(|open| open.shown.is_some());
+        if talks {
+            talk::news(state, !self.talks, now).iter().try_for_each(|line| print(line))?;
+        } else if self.talks {
+            print("The conversation is closed.")?;
+            self.asks = false;
+        }
+        self.talks = talks;
         self.ask(state, now)?;
         if !self.has_begun && state.status.is_some() {
             self.has_begun = true;
@@ -115,6 +128,12 @@ impl Plain {
             }
             Some(Screen::Pin { name, .. }) => {
                 vec![format!("Type the PIN of {name}; it is not shown. Enter alone leaves.")]
+            }
+            Some(Screen::Prompt { patient, what, field }) => {
+                let (title, hint) = what.wording(state.names.get(patient));
+                let usual = Some(field.text()).filter(|usual| !usual.is_empty());
+                let usual = usual.map_or_else(String::new, |usual| format!("Enter alone means {usual}; "));
+                vec![title, hint.into(), format!("{usual}q leaves.")]
             }
             _ => Vec::new(),
         };
@@ -244,6 +263,12 @@ impl Plain {
             }
             "y" | "yes" if is_asked => press(state, KeyCode::Char('y')),
             _ if is_asked => press(state, KeyCode::Esc),
+            _ if matches!(state.screens.last(), Some(Screen::Talk(_) | Screen::Prompt { .. })) => {
+                talk::take(state, line, now)
+            }
+            typed if typed == "c" || typed.starts_with("c ") => {
+                talk::open(state, typed.trim_start_matches('c').trim(), now)
+            }
             "q" | "quit" => press(state, KeyCode::Char('q')),
             "a" => press(state, KeyCode::Char('a')),
             "r" => press(state, KeyCode::Char('r')),

@@ -7,7 +7,7 @@ use super::when;
 use crate::{
     cli::bytes,
     sentence::several,
-    ward::view::{AttachmentView, Computer, MessageKind, MessageState, MessageView},
+    ward::view::{AttachmentView, Computer, ConversationView, MessageKind, MessageState, MessageView},
 };
 
 /// Stands before each row of a text, so that no text can look like another message.
@@ -82,6 +82,11 @@ pub(crate) fn size(count: u32) -> String {
 
 pub(crate) fn percent(part: u32, all: u32) -> u64 {
     u64::from(part) * 100 / u64::from(all.max(1))
+}
+
+/// `3 not read`, of those before the messages that are shown: they go on waiting.
+pub(crate) fn unread_before(shown: &ConversationView) -> Option<String> {
+    shown.before.filter(|_| shown.unread > 0).map(|_| format!("{} not read", shown.unread))
 }
 
 /// What came of "needs no answer", for so many messages.

@@ -5,7 +5,11 @@ use std::{collections::BTreeSet, time::Duration};
 
 use protocol::time::{Monotonic, UnixMillis};
 
-use super::{field::Field, link::Ask};
+use super::{
+    field::Field,
+    link::Ask,
+    talk::{Deed, Prompt, Talk},
+};
 use crate::{api::Details, ward::view::OfferView};
 
 /// What lies over the ward. They lie on one another: Esc takes the uppermost away.
@@ -51,6 +55,14 @@ pub(super) enum Screen {
         draft: Draft,
         field: Field,
     },
+    /// The conversation with a patient.
+    Talk(Box<Talk>),
+    /// A line that is typed for it.
+    Prompt {
+        patient: String,
+        what: Prompt,
+        field: Field,
+    },
     /// Until when nobody needs to watch over a patient.
     Until {
         patient: String,
@@ -87,6 +99,11 @@ pub(super) enum Screen {
 impl Screen {
     pub(super) const fn ask(question: Question) -> Self {
         Self::Ask { question, first: 0 }
+    }
+
+    /// `usual` is typed already.
+    pub(super) fn prompt(patient: &str, what: Prompt, usual: &str) -> Self {
+        Self::Prompt { patient: patient.to_owned(), what, field: Field::with(1_024, usual) }
     }
 
     pub(super) const fn pin(ask: Ask, name: String) -> Self {
@@ -146,6 +163,16 @@ pub(super) struct Draft {
     pub(super) text: String,
 }
 
+impl Draft {
+    /// The patient into whose conversation it goes: a message for one is confidential.
+    pub(super) fn only_reader(&self) -> Option<&str> {
+        match self.to.as_deref() {
+            Some([one]) if !self.is_emergency => Some(one),
+            _ => None,
+        }
+    }
+}
+
 /// An old device in a list.
 #[derive(Debug, Clone)]
 pub(super) struct OldDevice {
@@ -159,6 +186,8 @@ pub(super) struct OldDevice {
 pub(super) enum Menu {
     /// To whom a message goes.
     Whom,
+    /// What else is done in a conversation.
+    Talk,
     /// What is new.
     New,
     /// What a patient gets a code for.
@@ -223,6 +252,11 @@ pub(super) struct Line {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Question {
     Send(Draft),
+    /// To do this in a conversation.
+    Talk {
+        patient: String,
+        deed: Deed,
+    },
     CallOff {
         message: String,
     },

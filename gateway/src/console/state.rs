@@ -149,7 +149,12 @@ impl State {
                 self.call_at_once(list, now);
                 return None;
             }
-            WardEvent::LinesLost { .. } => return Some(lists::FIRST),
+            WardEvent::LinesLost { .. } => {
+                if let Some(talk) = self.talk_mut() {
+                    talk.is_stale = true;
+                }
+                return Some(lists::FIRST);
+            }
             WardEvent::Happened(happening) => happening,
             _ => return None,
         };
@@ -165,6 +170,7 @@ impl State {
             Happening::Stopping { .. } => self.lose(now),
             _ => {}
         }
+        self.see_in_talk(&happening, now);
         let changed = self.changed_by(&happening, now);
         self.log.push(Entry { at: now.wall, what: happening });
         changed
@@ -211,7 +217,14 @@ impl State {
         last.is_some_and(|screen| {
             matches!(
                 screen,
-                S::Pick(_) | S::Form(_) | S::Write { .. } | S::Until { .. } | S::Code { .. } | S::Pin { .. }
+                S::Talk(_)
+                    | S::Prompt { .. }
+                    | S::Pick(_)
+                    | S::Form(_)
+                    | S::Write { .. }
+                    | S::Until { .. }
+                    | S::Code { .. }
+                    | S::Pin { .. }
             )
         })
     }
@@ -239,6 +252,7 @@ impl State {
         let typed = self.screens.iter().chain(self.refused.iter().map(|(typed, _)| typed));
         typed.filter_map(|screen| match screen {
             Screen::Write { field, .. } => Some(field.text()).filter(|text| !text.is_empty()),
+            Screen::Talk(talk) => Some(talk.field.text()).filter(|text| !text.is_empty()),
             _ => None,
         })
     }
@@ -262,6 +276,7 @@ impl State {
         self.bell.hear(self.gone.is_some() || self.silence(now.mono).is_some());
         self.waves.tick(now.mono);
         self.desk.tick(now.mono);
+        self.guard_talk(now);
         self.read_line(now.mono);
         if self.notice.as_ref().is_some_and(|notice| notice.until <= now.mono) {
             self.notice = None;
@@ -421,6 +436,9 @@ impl State {
 
     /// Keeps what is scrolled within `last`.
     pub(super) fn clamp(&mut self, last: usize) {
+        if let Some(Screen::Talk(talk)) = self.screens.last_mut() {
+            talk.clamp(last);
+        }
         if let Some(
             Screen::Computers { first }
             | Screen::Refusals { first }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use protocol::time::{Monotonic, Readable};
 
-use super::{link::Ask, screen::Screen};
+use super::{link::Ask, screen::Screen, talk::Deed};
 use crate::sentence;
 
 /// Answers come within milliseconds. Whoever waits for longer is told what to do meanwhile.
@@ -45,7 +45,15 @@ impl Wish {
     fn said(&self, now: Monotonic) -> (bool, String) {
         let waits = now.since(self.since);
         let is_long = waits >= PATIENCE;
-        match self.ask.text().map(sentence::quoted) {
+        let text = match &self.ask {
+            // What it says is not for whoever comes by.
+            Ask::Talk { patient, deed: Deed::Write { file: Some(_), .. } } => {
+                return (true, format!("NOT SENT YET: the file for {patient} is on its way."));
+            }
+            Ask::Talk { patient, deed: Deed::Write { .. } } => Some(format!("The message to {patient}.")),
+            ask => ask.text().map(sentence::quoted),
+        };
+        match text {
             Some(text) if is_long => {
                 let said =
                     format!("NOT SENT YET after {}: telephone them, or go there. {text}", Readable(waits));

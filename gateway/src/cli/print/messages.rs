@@ -42,8 +42,9 @@ pub(in crate::cli) fn conversations(all: &[ConversationView], now: UnixMillis) -
 pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, now: UnixMillis) -> String {
     let (id, width) = (&one.patient, plain::width().unwrap_or(usize::MAX));
     let mut lines = wrap(&format!("{}: {}", correspondent(one), said::computer(one.computer)), width);
-    let earlier =
-        one.before.map(|first| behind("Earlier: ", &format!("gateway messages {id} --before {first}")));
+    let label =
+        said::unread_before(one).map_or_else(|| "Earlier: ".into(), |unread| format!("Earlier, {unread}: "));
+    let earlier = one.before.map(|first| behind(&label, &format!("gateway messages {id} --before {first}")));
     lines.extend(earlier.into_iter().chain([String::new()]));
     for message in &one.messages {
         let heading = said::heading(message, one.name.as_deref().unwrap_or(id), now);
@@ -79,8 +80,14 @@ mod tests {
         let one = fixtures::conversation("P001", vec![written(21, None, "It hurts")]);
         let list = conversations(std::slice::from_ref(&one), UnixMillis(0));
         assert!(list.contains("WAITS SINCE") && list.contains("Nov") && !list.contains("hurts"), "{list}");
-        let said = conversation(&one, None, UnixMillis(0));
-        for part in ["| It hurts", "--before 21", "P001 waits for an answer", "--to P001", "P001 --done"] {
+        let said = conversation(&ConversationView { unread: 3, ..one }, None, UnixMillis(0));
+        for part in [
+            "| It hurts",
+            "3 not read: gateway messages P001 --before 21",
+            "P001 waits for an answer",
+            "--to P001",
+            "P001 --done",
+        ] {
             assert!(said.contains(part), "{part} in {said}");
         }
     }

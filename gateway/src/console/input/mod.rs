@@ -5,6 +5,7 @@ mod answer;
 mod legacy;
 mod question;
 mod steps;
+mod talk;
 
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ use super::{
     link::Ask,
     screen::{Draft, Menu, Purpose, Question, Screen, Span},
     state::{State, Tone},
+    talk::Prompt,
     waves::Waves,
 };
 use crate::ward::view::{AlertReport, PatientView};
@@ -51,7 +53,7 @@ pub(super) enum Act {
 /// next line would answer the question, or an alarm. `before`: when the last key came.
 pub(super) fn is_pasted(state: &State, key: KeyEvent, before: Option<Monotonic>, now: Monotonic) -> bool {
     let matters = match state.screens.last() {
-        Some(Screen::Ask { .. }) => true,
+        Some(Screen::Ask { .. } | Screen::Menu(Menu::Talk)) => true,
         None | Some(Screen::Bed { .. }) => ['a', 'r', 's'].into_iter().any(|letter| is_letter(key, letter)),
         _ => false,
     };
@@ -103,6 +105,7 @@ pub(super) fn press(state: &mut State, key: KeyEvent, now: Now) -> Act {
             }
             Act::Nothing
         }
+        Screen::Talk(open) => talk::within(state, open, key, now),
         Screen::Ask { question, first } => question::decide(state, question, first, key, now),
         step => steps::within(state, step, key, now),
     }
@@ -136,7 +139,7 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
         return Act::Nothing;
     };
     match letter.to_ascii_lowercase() {
-        'm' | 'e' | '2' | '/' if state.patients.is_empty() => {
+        'm' | 'c' | 'e' | '2' | '/' if state.patients.is_empty() => {
             state.say(Tone::Plain, "There is no patient yet: press n to admit the first one.", now);
         }
         // Whoever writes types at once; to whom stands above the text. What is for one must not go to all by mistake.
@@ -144,6 +147,10 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
             None => state.say(Tone::Plain, "Nobody is chosen: Esc goes back to the ward.", now),
             to => write(state, false, to),
         },
+        // In lists of messages it calls one off.
+        'c' if matches!(state.screens.last(), None | Some(Screen::Bed { .. })) => {
+            return talk::open(state, now);
+        }
         // It means the same wherever somebody is: who runs to the next screen because of a fire must not have warned one.
         'e' | '2' => write(state, true, None),
         'n' => state.over(Screen::Menu(Menu::New)),
@@ -214,12 +221,13 @@ fn within_ward(state: &mut State, key: KeyCode, now: Now) {
         // The next one that needs somebody; an alarm before all others.
         let rank = |patient: &&PatientView| Bed::new(patient, Duration::ZERO).rank();
         let worst = order.iter().map(rank).filter(|rank| !matches!(rank, Rank::Taken | Rank::Fine)).min();
-        let mut round = (at + 1..order.len()).chain(0..=at);
+        let round = || (at + 1..order.len()).chain(0..=at);
         // First where the line at the top sends people.
         let first = state.calls.untaken().next().and_then(|alarm| alarm.patient.as_ref());
         let first = first.filter(|first| Some(*first) != chosen.as_ref());
         let first = order.iter().position(|patient| Some(&patient.id) == first);
-        first.or_else(|| round.find(|at| order.get(*at).map(rank) == worst))
+        let asks = |at: &usize| order.get(*at).is_some_and(|patient| patient.question_since.is_some());
+        first.or_else(|| round().find(|at| order.get(*at).map(rank) == worst)).or_else(|| round().find(asks))
     } else {
         moved(at, order.len(), key, state.seen.len().max(1))
     };
@@ -380,11 +388,19 @@ fn asked(state: &mut State, ask: Ask, now: Now) -> Act {
     state.ends_gateway |= ask == Ask::Stop;
     let (stay, done): (Vec<Screen>, Vec<Screen>) = std::mem::take(&mut state.screens)
         .into_iter()
-        .partition(|screen| matches!(screen, Screen::Bed { .. } | Screen::Messages { .. }));
+        .partition(|screen| matches!(screen, Screen::Bed { .. } | Screen::Messages { .. } | Screen::Talk(_)));
     state.screens = stay;
     let typed = done.into_iter().rev().find(|screen| {
-        matches!(screen, Screen::Form(_) | Screen::Write { .. } | Screen::Until { .. } | Screen::Code { .. })
+        matches!(
+            screen,
+            Screen::Form(_)
+                | Screen::Write { .. }
+                | Screen::Until { .. }
+                | Screen::Code { .. }
+                | Screen::Prompt { what: Prompt::Reason, .. }
+        )
     });
+    talk::begin(state, &ask);
     state.wishes.begin(ask.clone(), typed, now.mono);
     Act::Ask(ask)
 }

@@ -3,7 +3,7 @@
 use crossterm::event::KeyEvent;
 use protocol::time::Now;
 
-use super::{Act, PAGE, asked, is_letter, moved};
+use super::{Act, PAGE, asked, is_letter, moved, talk};
 use crate::{
     console::{
         link::Ask,
@@ -11,6 +11,7 @@ use crate::{
         names,
         screen::{Draft, Question, Screen},
         state::{State, Tone},
+        talk::Deed,
         when,
     },
     sentence,
@@ -34,7 +35,9 @@ pub(super) fn decide(state: &mut State, question: Question, first: usize, key: K
     if !is_letter(key, 'y') {
         let said = match question {
             // A typing error may be why.
-            Question::Send(_) => "Not sent. Change the text, or Esc to leave.",
+            Question::Send(_) | Question::Talk { deed: Deed::Write { .. }, .. } => {
+                "Not sent. Change the text, or Esc to leave."
+            }
             Question::Forget => "What you typed is still here.",
             Question::CallOff { .. } => "The message stays as it is.",
             Question::PutAway { .. } => "It stays on the ward.",
@@ -65,9 +68,15 @@ pub(super) fn decide(state: &mut State, question: Question, first: usize, key: K
                 state.say(Tone::Warning, NOBODY, now);
                 return Act::Nothing;
             }
-            draft.to = draft.to.map(|_| here);
-            Ask::Send(draft)
+            confidential(&draft).map_or_else(
+                || {
+                    draft.to = draft.to.take().map(|_| here);
+                    Ask::Send(draft)
+                },
+                |(patient, deed)| Ask::Talk { patient, deed },
+            )
         }
+        Question::Talk { patient, deed } => Ask::Talk { patient, deed },
         Question::CallOff { message } => {
             let is_emergency = state.message(&message).is_none_or(|report| state.is_of_emergency(report));
             Ask::CallOff { told: told(state, &message), life: life(is_emergency), message }
@@ -94,6 +103,12 @@ pub(super) fn decide(state: &mut State, question: Question, first: usize, key: K
     asked(state, ask, now)
 }
 
+/// For whom a message is and what is done, if it goes into a conversation.
+fn confidential(draft: &Draft) -> Option<(String, Deed)> {
+    let deed = Deed::Write { text: draft.text.clone(), file: None, reader: None };
+    Some((draft.only_reader()?.to_owned(), deed))
+}
+
 /// What those are told who got a message that is called off.
 fn told(state: &State, message: &str) -> String {
     sentence::called_off(state.message(message).map_or("", |report| &report.text))
@@ -105,6 +120,7 @@ pub(in crate::console) fn wording(question: &Question, state: &State, now: Now) 
     let one = |said: &str| vec![said.to_owned()];
     match question {
         Question::Send(draft) => sending(draft, state, now),
+        Question::Talk { patient, deed } => talk::wording(patient, deed, state),
         Question::CallOff { message } => {
             let text = state.message(message).map_or_else(String::new, |report| state.title(report));
             let told = format!("Whoever got it reads: {}", told(state, message));
@@ -234,6 +250,9 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
     let meant = state.meant(draft);
     if meant.is_empty() {
         return ("There is nobody left to send this to".into(), vec![NOBODY.into()]);
+    }
+    if let Some((patient, deed)) = confidential(draft) {
+        return talk::wording(&patient, &deed, state);
     }
     let what = if draft.is_emergency { "this EMERGENCY" } else { "this message" };
     let whom = whom(draft, state);

@@ -8,7 +8,7 @@ use protocol::{
     time::Now,
 };
 
-use super::{Act, answer, asked, legacy, open, question};
+use super::{Act, answer, asked, legacy, open, question, talk};
 use crate::{
     api::Details,
     cli,
@@ -85,6 +85,7 @@ pub(super) fn within(state: &mut State, step: Screen, key: KeyEvent, now: Now) -
             state.screens.push(Screen::Until { patient, field });
             Act::Nothing
         }
+        Screen::Prompt { patient, what, field } => talk::prompted(state, patient, what, field, key, now),
         Screen::Code { patient, field } => type_code(state, patient, field, key, now),
         Screen::Who { ask, names, chosen } => answer::choose(state, ask, names, chosen, key, now),
         Screen::Pin { ask, name, field } => answer::type_pin(state, ask, name, field, key, now),
@@ -104,6 +105,7 @@ pub(in crate::console) fn choices(menu: &Menu, state: &State) -> Vec<(char, Stri
             let all = ('a', format!("all {}", sentence::patients(state.patients.len())));
             [Some(all), chosen, Some(('s', "several, from a list".into()))].into_iter().flatten().collect()
         }
+        Menu::Talk => talk::choices(state),
         Menu::New => {
             let open = state
                 .offered
@@ -140,6 +142,10 @@ fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> Act {
     // Esc leads back here from all but what is done at once.
     state.screens.push(Screen::Menu(menu.clone()));
     match (menu, letter) {
+        (Menu::Talk, _) => {
+            state.screens.pop();
+            return talk::decide(state, letter, now);
+        }
         (Menu::Whom, 'a') => address(state, None),
         (Menu::Whom, 'c') => {
             let chosen = state.chosen().map(|patient| vec![patient.id.clone()]);

@@ -15,6 +15,7 @@ use crate::{
         link::{Answer, Ask, Lists},
         lists, names,
         screen::{Menu, Offered, Screen},
+        talk::Talked,
         when,
     },
     sentence,
@@ -30,7 +31,14 @@ impl State {
         let typed = self.wishes.end(ask);
         let is_done = !matches!(answer, Answer::Refused(_) | Answer::Unproven(_));
         let who = self.desk.answered(ask, is_done);
+        if let Ask::Talk { patient, deed } = ask {
+            self.hear_in_talk(patient, deed, &answer, now);
+        }
         match (&answer, typed, ask.name().map(str::to_owned).or(who)) {
+            // After a PIN it would be read, and shown to nobody.
+            (Answer::Unproven(_), ..) if matches!(ask, Ask::Talk { deed, .. } if deed.is_by_itself()) => {
+                self.desk.leave()
+            }
             (Answer::Unproven(why), _, Some(name)) => {
                 self.desk.leave();
                 self.refused.push((Screen::pin(ask.clone().by(None), name), why.clone()));
@@ -169,7 +177,8 @@ impl State {
                 let said = format!("{name} is signed in here, until u or 5 minutes without a key.");
                 self.say(Tone::Good, said, now);
             }
-            Answer::Stopping => {}
+            Answer::Talked(Talked::Done(said)) => self.say(Tone::Good, said, now),
+            Answer::Stopping | Answer::Talked(_) => {}
             Answer::Refused(why) | Answer::Unproven(why) => {
                 self.ends_gateway = false;
                 self.say(Tone::Warning, when::localised(&why, now.wall), now);

@@ -22,18 +22,29 @@ fn a_message_goes_to_all_the_chosen_bed_or_several() {
         let mut state = three();
         match keys(&mut state, steps) {
             Act::Ask(Ask::Send(Draft { is_emergency, to, text })) => (is_emergency, to, text),
+            Act::Ask(Ask::Talk { patient, deed: Deed::Write { text, .. } }) => {
+                (false, Some(vec![patient]), format!("confidential: {text}"))
+            }
             other => panic!("{other:?}, {:?}", state.screens),
         }
     };
     let to = |ids: &[&str]| Some(ids.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>());
     assert_eq!(sent("m Tea\ta at 4 \ny"), (false, None, "Tea at 4".into()));
     assert_eq!(sent("e\tcFire\ny"), (true, to(&["P002"]), "Fire".into()));
-    assert_eq!(sent("m\tsanna \nTea\ny"), (false, to(&["P001"]), "Tea".into()));
+    assert_eq!(sent("m\tsanna \nTea\ny"), (false, to(&["P001"]), "confidential: Tea".into()));
     assert_eq!(sent("2Fire\ny"), (true, None, "Fire".into()));
     assert_eq!(sent("eFire\ny"), (true, None, "Fire".into()), "an emergency is for all");
-    assert_eq!(sent("mTea\ny"), (false, to(&["P002"]), "Tea".into()), "a message for the chosen bed");
+    assert_eq!(
+        sent("mTea\ny"),
+        (false, to(&["P002"]), "confidential: Tea".into()),
+        "a message for the chosen bed"
+    );
     assert_eq!(sent("\neFire\ny"), (true, None, "Fire".into()), "also from a bed");
-    assert_eq!(sent("\nmTea\ny"), (false, to(&["P002"]), "Tea".into()), "from a bed, for that one");
+    assert_eq!(
+        sent("\nmTea\ny"),
+        (false, to(&["P002"]), "confidential: Tea".into()),
+        "from a bed, for that one"
+    );
 }
 
 #[test]
@@ -189,7 +200,9 @@ fn a_message_matters_for_a_week_and_an_emergency_for_a_day() {
     let mut state = three();
     let off = PatientView { connected: false, ..named("P002", "Ben Carr", "2") };
     state.see(picture(vec![off], Vec::new()), START);
-    for (steps, said) in [("mTea\n", "within 7 days"), ("eFire\n", "within 24 h")] {
+    for (steps, said) in
+        [("m\taTea\n", "within 7 days"), ("mTea\n", "when they are back"), ("eFire\n", "within 24 h")]
+    {
         state.screens.clear();
         keys(&mut state, steps);
         assert!(question(&state).1.contains(said), "{:?}", question(&state));

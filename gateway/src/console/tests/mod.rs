@@ -3,6 +3,7 @@
 mod alarms;
 mod messages;
 mod people;
+mod talk;
 
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ use super::{
     messages::life,
     screen::{Draft, Menu, Question, Screen, Span},
     state::{State, Tone},
+    talk::Deed,
     when,
 };
 use crate::{

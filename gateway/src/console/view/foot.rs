@@ -33,6 +33,7 @@ pub(super) fn draw(
     let mut room = row.width;
     let mut spans = vec![Span::raw(" ")];
     let is_free = matches!(state.screens.last(), None | Some(Screen::Bed { .. }));
+    let is_free = is_free || matches!(state.screens.last(), Some(Screen::Talk(_)));
     let answers = if is_free && !has_keys { line::keys(state, now) } else { Vec::new() };
     for (key, meaning) in answers.into_iter().chain(keys(state, now)) {
         let part = [Span::styled(key, strong()), Span::raw(format!(" {meaning}  "))];
@@ -86,7 +87,12 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
         let message = message.and_then(|message| state.message(message));
         message.is_some_and(|message| state.why_valid(message, now.wall).is_none())
     };
+    let (talk, read) = (("c", "conversation"), ("c", "read the question"));
+    let asks = state.chosen().is_some_and(|patient| patient.question_since.is_some());
     match state.screens.last() {
+        None if asks => {
+            vec![read, ("e", "emergency"), ("?", "help"), ("m", "message"), ("Enter", "open"), ("q", "close")]
+        }
         None => vec![
             ("m", "message"),
             ("e", "emergency"),
@@ -96,6 +102,7 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
             ("/", "find"),
             ("l", "messages"),
             ("q", "close"),
+            talk,
         ],
         Some(Screen::Bed { patient, .. })
             if state
@@ -104,6 +111,9 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
                 .any(|alarm| alarm.patient.as_deref().is_some_and(|id| id != patient)) =>
         {
             vec![back, ("Tab", "to the ALARM"), ("m", "message"), ("e", "emergency to all"), ("?", "help")]
+        }
+        Some(Screen::Bed { .. }) if asks => {
+            vec![back, read, ("e", "emergency to all"), ("o", "observe"), ("?", "help")]
         }
         Some(Screen::Bed { .. }) => vec![
             back,
@@ -114,6 +124,7 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
             ("i", "edit"),
             ("d", "discharge"),
             ("?", "help"),
+            talk,
         ],
         Some(
             Screen::Computers { .. } | Screen::Refusals { .. } | Screen::Shifts { .. } | Screen::Help { .. },
@@ -143,7 +154,12 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
         Some(Screen::Pick(_)) => vec![("Up Down", "choose"), ("Enter", "this one"), back],
         Some(Screen::Form(_)) => vec![("Enter", "next line, at the end: done"), back],
         Some(Screen::Write { .. }) => vec![("Enter", "go on"), ("Tab", "to somebody else"), back],
-        Some(Screen::Until { .. } | Screen::Code { .. }) => vec![("Enter", "go on"), back],
+        Some(Screen::Talk(_)) => {
+            vec![("Enter", "send"), ("Tab", "files and more"), ("Esc", "close"), ("Up Down", "scroll")]
+        }
+        Some(Screen::Until { .. } | Screen::Code { .. } | Screen::Prompt { .. }) => {
+            vec![("Enter", "go on"), back]
+        }
         Some(Screen::Who { .. }) => vec![("Enter", "the marked one"), ("Up Down", "choose"), back],
         Some(Screen::Pin { .. }) => vec![("Enter", "go on"), back],
         Some(Screen::Offered { .. }) => vec![("Esc", "hide, it still works"), ("x", "take the code back")],

@@ -14,7 +14,7 @@ use super::{
     palette::{Palette, mark, strong},
 };
 use crate::{
-    console::{bed::Word, state::State},
+    console::{bed::Word, screen::Screen, state::State},
     sentence,
     ward::{alarms::Priority, view::AlarmView},
 };
@@ -25,6 +25,10 @@ pub(super) fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)>
         return Vec::new();
     }
     let sound = if state.calls.silence(now.mono).is_some() { "sound" } else { "silence" };
+    if matches!(state.screens.last(), Some(Screen::Talk(_))) {
+        // Letters are text there.
+        return vec![("Tab a", "take it"), ("Tab s", sound)];
+    }
     vec![("a", "take it"), ("r", "pass on"), ("s", sound)]
 }
 

@@ -43,10 +43,10 @@ const KEYS: [&[(&str, &str)]; 2] = [
     ],
     &[
         ("", "The alarm in the line at the top"),
-        ("a", "take it"),
-        ("r", "pass it on"),
+        ("a, r", "take it, pass it on"),
         ("s", "silence, or sound again"),
         ("", "In a bed"),
+        ("c", "conversation (ward, too)"),
         ("Up Down", "the next bed"),
         ("Left Right", "hour, 8 hours, 3 days"),
         ("o", "observe: pressure, awake .."),

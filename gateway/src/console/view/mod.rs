@@ -12,6 +12,7 @@ mod line;
 mod lists;
 mod over;
 mod palette;
+mod talk;
 #[cfg(test)]
 mod tests;
 mod ward;
@@ -34,7 +35,7 @@ use self::{
     palette::{marked, strong},
     window::Room,
 };
-use super::{bed::Rank, names, state::State, when};
+use super::{bed::Rank, names, screen::Screen, state::State, when};
 use crate::{
     sentence,
     ward::{alarms::Priority, view::PatientView},
@@ -83,6 +84,10 @@ pub(super) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: 
     };
     if let (Some(screen), Some(free)) = (state.screens.last(), hides_nobody.last()) {
         let room = Room { whole: middle, free: *free };
+        // What is asked about a conversation lies over it.
+        if let Some(open) = state.talk().filter(|_| !matches!(screen, Screen::Talk(_))) {
+            talk::draw(frame, room, open, state, palette, now);
+        }
         drawn.last = over::draw(frame, room, screen, state, palette, now);
     }
     foot::draw(frame, foot, state, has_keys, palette, now);

@@ -8,6 +8,7 @@ use super::{
     foot::left,
     glyphs, legacy, lists,
     palette::{Palette, marked, strong},
+    talk,
     window::{Room, dialog},
 };
 use crate::{
@@ -55,14 +56,22 @@ pub(super) fn draw(
         Screen::Write { draft, field } => {
             let (what, hint) = if draft.is_emergency {
                 ("EMERGENCY", "It rings and takes the whole screen until it is read.")
+            } else if draft.only_reader().is_some() {
+                ("Message", "It goes into their conversation, which is confidential.")
             } else {
-                ("Message", "It waits on their screen until they look.")
+                ("Message", "It waits on their screens until they look. All staff can read it.")
             };
             typing(frame, &format!("{what} to {}", whom(draft, state)), field, hint)
+        }
+        Screen::Talk(open) => talk::draw(frame, room, open, state, palette, now),
+        Screen::Prompt { patient, what, field } => {
+            let (title, hint) = what.wording(state.names.get(patient));
+            typing(frame, &title, field, hint)
         }
         Screen::Menu(menu) => {
             let title = match menu {
                 Menu::Whom => "To whom?".into(),
+                Menu::Talk => "What else?".into(),
                 Menu::New => "What is new?".into(),
                 Menu::Connect { patient } => format!("What does {} get?", state.names.get(patient)),
                 Menu::Side { patient } => {

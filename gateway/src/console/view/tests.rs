@@ -2,6 +2,7 @@
 
 mod hospital;
 mod legacy;
+mod talk;
 
 use protocol::reading::Reason;
 use ratatui::{Terminal, backend::TestBackend, buffer::Buffer, style::Color};

@@ -234,7 +234,8 @@ fn line(
     width: u16,
 ) -> Line<'static> {
     let priority = bed.priority();
-    let style = priority.map_or_else(Style::new, |priority| palette.priority(priority));
+    let asks = bed.patient.question_since.as_ref().map(|_| Priority::Low);
+    let style = priority.or(asks).map_or_else(Style::new, |priority| palette.priority(priority));
     // What somebody has taken calls nobody else.
     let ground = match bed.rank() {
         Rank::High => palette.ground(Priority::High),

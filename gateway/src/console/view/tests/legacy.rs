@@ -84,5 +84,5 @@ fn an_old_device_is_given_only_to_somebody_who_was_chosen_and_is_taken_back() {
     assert_eq!(keys(&mut state, "\ny"), Act::Ask(Ask::TakeOff { device: OLD.into() }));
     state.calls.list.staff.insert("Nurse A".into(), Role::Nurse);
     assert_eq!(keys(&mut state, "g\np002\ny"), Act::Nothing);
-    assert!(matches!(state.screens.last(), Some(screen::Screen::Who { .. })));
+    assert!(matches!(state.screens.last(), Some(Screen::Who { .. })));
 }
