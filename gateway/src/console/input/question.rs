@@ -68,13 +68,12 @@ pub(super) fn decide(state: &mut State, question: Question, first: usize, key: K
                 state.say(Tone::Warning, NOBODY, now);
                 return Act::Nothing;
             }
-            confidential(&draft).map_or_else(
-                || {
-                    draft.to = draft.to.take().map(|_| here);
-                    Ask::Send(draft)
-                },
-                |(patient, deed)| Ask::Talk { patient, deed },
-            )
+            if let Some((patient, deed)) = confidential(&draft) {
+                Ask::Talk { patient, deed }
+            } else {
+                draft.to = draft.to.map(|_| here);
+                Ask::Send(draft)
+            }
         }
         Question::Talk { patient, deed } => Ask::Talk { patient, deed },
         Question::CallOff { message } => {

@@ -37,7 +37,7 @@ impl State {
         match (&answer, typed, ask.name().map(str::to_owned).or(who)) {
             // After a PIN it would be read, and shown to nobody.
             (Answer::Unproven(_), ..) if matches!(ask, Ask::Talk { deed, .. } if deed.is_by_itself()) => {
-                self.desk.leave()
+                self.desk.leave();
             }
             (Answer::Unproven(why), _, Some(name)) => {
                 self.desk.leave();
