@@ -97,7 +97,7 @@ pub(super) fn look(screen: &mut Screen, (width, height): (u16, u16), now: Now) -
     let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
     let mut shown = None;
     terminal.draw(|frame| shown = Some(draw(frame, screen, Palette::Colours, now))).unwrap();
-    screen.reading.saw(shown.unwrap());
+    screen.saw(shown.unwrap());
     let cells = terminal.backend().buffer().content();
     let rows =
         cells.chunks(width.max(1).into()).map(|row| row.iter().map(|cell| cell.symbol()).collect::<String>());

@@ -25,11 +25,10 @@ impl Screen {
 
     /// It was a mistake, or help is there.
     pub(super) fn end_call(&mut self, now: Now) -> Act {
-        if self.can_call() {
-            return Act::Tell(AgentCommand::Help(false));
+        if !self.has_line() {
+            self.hear_of_call(&Call::Over, now);
         }
-        self.hear_of_call(&Call::Over, now);
-        Act::Nothing
+        if self.can_call() { Act::Tell(AgentCommand::Help(false)) } else { Act::Nothing }
     }
 
     /// Whether a message is open that the patient did not ask for, and has not read.
@@ -37,8 +36,13 @@ impl Screen {
         matches!(self.reading.page, Page::Message(_)) && self.reading.came_by_itself
     }
 
-    /// Whether there is anybody who could pass a call on.
-    const fn can_call(&self) -> bool {
+    /// Whether there is anybody who could pass a call on. It goes to all clinics: who needs help chooses none.
+    fn can_call(&self) -> bool {
+        self.has_line() || self.others().any(|other| other.can_call)
+    }
+
+    /// Whether that is so for this clinic.
+    pub(super) const fn has_line(&self) -> bool {
         self.patient.is_some() && !self.is_stopped()
     }
 
@@ -79,7 +83,7 @@ pub(super) fn in_full(screen: &Screen) -> Option<String> {
     };
     let whom =
         |phone: &str| if phone.is_empty() { "your clinic by telephone".into() } else { phone.to_owned() };
-    Some(match screen.call.as_ref()? {
+    let said = match screen.call.as_ref()? {
         Call::Sent => "CALLING YOUR CLINIC FOR HELP ..".to_owned(),
         Call::NotReached { phone } => {
             let whom = whom(phone);
@@ -101,5 +105,6 @@ pub(super) fn in_full(screen: &Screen) -> Option<String> {
             let who = if by.is_empty() { "Somebody" } else { by };
             format!("{who} is coming to you. Press x when help is there, or h to call again.")
         }
-    })
+    };
+    Some(screen.named(&said))
 }

@@ -11,8 +11,9 @@ use provision::device::Action;
 use super::{
     reading::Page,
     state::{Question, Screen, Standing},
+    typing,
 };
-use crate::{agent::AgentCommand, wording::sentence};
+use crate::{agent::AgentCommand, conversation::Draft, wording::sentence};
 
 /// Characters of a code with its dashes.
 const CODE_WITH_DASHES: usize = 11;
@@ -23,6 +24,10 @@ pub(super) enum Act {
     Nothing,
     Tell(AgentCommand),
     Provision(Action),
+    /// Show this one of several clinics.
+    Turn(usize),
+    /// Say something to this one, whichever is shown.
+    Write(usize, Draft),
     Quit,
 }
 
@@ -38,7 +43,13 @@ pub(super) fn paste(screen: &mut Screen, text: &str) {
 pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
     screen.forget_hint();
     let with_control = key.modifiers.contains(KeyModifiers::CONTROL);
-    if matches!(key.code, KeyCode::Char('h' | 'H')) && !with_control && !screen.is_typing() {
+    // Esc and h in quick succession come as this.
+    let is_sure = key.modifiers.contains(KeyModifiers::ALT) && matches!(key.code, KeyCode::Char('h' | 'H'));
+    if !is_sure && let Some(act) = typing::overtaken(screen, key, now) {
+        return act;
+    }
+    if matches!(key.code, KeyCode::Char('h' | 'H')) && !with_control && (is_sure || !screen.is_typing()) {
+        screen.talk.typed_at = None;
         // Also as the first key after a while, and over whatever is open.
         screen.wakes(now);
         return screen.call_for_help(now);
@@ -66,7 +77,13 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
             _ => Act::Nothing,
         };
     }
+    if let (KeyCode::Left | KeyCode::Right, Page::Home) = (key.code, screen.reading.page)
+        && let Some(other) = screen.neighbour(key.code == KeyCode::Right)
+    {
+        return Act::Turn(other);
+    }
     match (&mut screen.standing, screen.reading.page) {
+        (_, Page::Talk) => typing::press(screen, key, now),
         // P is a letter of codes.
         (Standing::Asking { .. }, Page::Home) if key.code == KeyCode::Tab => {
             screen.open(Page::Setup, now);
@@ -86,7 +103,8 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
 
 /// Asks before a program is closed to which messages come, or on which an emergency stands that nobody has read.
 pub(super) fn close(screen: &mut Screen) -> Act {
-    if !screen.loses_by_closing() && !screen.is_pressed() {
+    let loses = screen.loses_by_closing() || screen.others().any(|other| other.loses_by_closing);
+    if !loses && !screen.is_pressed() {
         return Act::Quit;
     }
     screen.question = Some(Question::Close);
@@ -148,8 +166,10 @@ fn at_home(screen: &mut Screen, key: KeyCode, now: Now) {
         KeyCode::Down => screen.choose(true),
         KeyCode::Enter if screen.reading.is_meant(now) => match screen.chosen() {
             Some(id) => screen.open(Page::Message(id), now),
+            None if !screen.talk.letters.is_empty() => screen.open_talk(now),
             None => screen.say("There are no messages yet.", now),
         },
+        KeyCode::Char('m' | 'M') if screen.patient.is_some() => screen.open_talk(now),
         KeyCode::Char('?') => screen.open(Page::Keys, now),
         KeyCode::Char('d' | 'D') => screen.open(Page::Details, now),
         KeyCode::Char('p' | 'P') if screen.setup.is_some() => screen.open(Page::Setup, now),

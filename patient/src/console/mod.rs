@@ -1,6 +1,7 @@
 //! The terminal screen: takes the agent's events and the person's keys, and draws. What is shown is decided in `state`,
 //! `messages` and `reading`, in which words in `words`, `help` and `trouble`, how it looks in `view`, what a key means in `input`;
-//! `plain` says the same in sentences, `web` on a page. The terminal is restored on every way out.
+//! `plain` says the same in sentences, `web` on a page. The conversation is in `talk` and `typing`, more than one clinic in `several`.
+//! The terminal is restored on every way out.
 
 #[cfg(test)]
 mod fixtures;
@@ -10,8 +11,11 @@ mod messages;
 mod plain;
 mod reading;
 mod setup;
+mod several;
 mod state;
+mod talk;
 mod trouble;
+mod typing;
 mod view;
 mod web;
 mod words;
@@ -35,13 +39,15 @@ use self::{
     input::Act,
     plain::Plain,
     reading::Shown,
-    state::{Screen, Standing},
+    several::Screens,
+    state::Screen,
     view::Palette,
     web::{Said, Web},
 };
 use crate::{
-    agent::{AgentCommand, AgentConfig},
+    agent::{AgentCommand, AgentConfig, AgentEvent},
     clinics::Clinics,
+    conversation::Wish,
     link::LinkSettings,
     provisioning,
     wording::sentence,
@@ -89,7 +95,7 @@ impl Face {
             Self::Screen { page, palette, .. } => {
                 let mut shown = Shown::default();
                 page.draw(|frame| shown = view::draw(frame, screen, *palette, now))?;
-                screen.reading.saw(shown);
+                screen.saw(shown);
                 Ok(())
             }
         }
@@ -112,6 +118,10 @@ impl Face {
     fn take(&mut self, typed: Option<Typed>, screen: &mut Screen, now: Now) -> io::Result<Act> {
         match (typed, self) {
             (Some(Typed::Input(Input::Key(key))), _) => return Ok(input::press(screen, key, now)),
+            (Some(Typed::Input(Input::Pasted(text))), _) if screen.reading.page == reading::Page::Talk => {
+                screen.wakes(now);
+                typing::paste(screen, &text, now);
+            }
             (Some(Typed::Input(Input::Pasted(text))), _) => input::paste(screen, &text),
             (Some(Typed::Input(Input::Resized)), _) => {
                 screen.forget_hint();
@@ -147,55 +157,63 @@ pub(crate) enum Shape {
 /// Shows the screen, or says what it would show, until the person or a signal ends it.
 pub(crate) async fn run(
     shape: Shape,
-    mut openings: Vec<Opening>,
+    openings: Vec<Opening>,
     mut clinics: Clinics,
     mut signals: Signals,
 ) -> Result<(), Stop> {
     let clock = Clock::start();
-    let mut screen = Screen::new(openings.remove(0), clock.now());
+    let mut screens = openings.into_iter().map(|opening| Screen::new(opening, clock.now()));
+    let Some(first) = screens.next() else { return Ok(()) };
+    let mut screens = Screens::new(first, screens.collect());
     let mut face = Face::open(shape, clock).await.map_err(|error| broken(&error))?;
     let speaker = Speaker::open();
     let mut tick = tokio::time::interval(TICK);
-    let Some(provisioner) = &clinics.iter().next().map(|clinic| clinic.provisioner.clone()) else {
-        return Ok(());
-    };
     loop {
-        let now = clock.now();
+        let (now, at) = (clock.now(), screens.at);
         // Without an agent there is nobody to tell, and the text must still go when it was read.
-        screen.confirm(now, |id| !clinics.runs(0) || clinics.tell(0, AgentCommand::Acknowledge(id)));
-        if let Some(priority) = screen.rings(now) {
+        screens.shown.confirm(now, |id| !clinics.runs(at) || clinics.tell(at, AgentCommand::Acknowledge(id)));
+        if let Some(priority) = screens.iter_mut().filter_map(|screen| screen.rings(now)).max() {
             speaker.play(priority);
         }
-        screen.see_setup(provisioner.view(), shape == Shape::Screen, now);
-        face.show(&mut screen, now).map_err(|error| broken(&error))?;
+        for (screen, clinic) in screens.iter_mut().zip(clinics.iter()) {
+            screen.see_setup(clinic.provisioner.view(), shape == Shape::Screen, now);
+        }
+        screens.shown.leave_idle_talk(now);
+        screens.arrange(now);
+        face.show(&mut screens.shown, now).map_err(|error| broken(&error))?;
+        if let Some(read) = screens.shown.take_read() {
+            clinics.tell(screens.at, AgentCommand::Talk(read));
+        }
         let act = tokio::select! {
-            (_, event) = clinics.next() => match event {
+            (at, event) = clinics.next() => match event {
                 Some(event) => {
-                    screen.see(&event, clock.now());
-                    if !face.is_alone() || !matches!(screen.standing, Standing::Out { .. }) {
-                        continue;
+                    screens.see(at, &event, clock.now());
+                    if face.is_alone() && matches!(event, AgentEvent::Disconnected { stays_out: true, .. }) {
+                        // Nobody is here who could ask to return.
+                        clinics.tell(at, AgentCommand::Stop);
                     }
-                    // Nobody is here who could ask to return.
-                    Act::Quit
+                    continue;
                 }
-                None => {
-                    if screen.is_stopped() && !face.is_alone() { continue } else { Act::Quit }
-                }
+                // Why an agent has ended stays on the screen until the person has read it.
+                None if clinics.any_runs() || screens.iter().any(Screen::is_stopped) && !face.is_alone() => continue,
+                None => Act::Quit,
             },
-            typed = face.next() => face.take(typed, &mut screen, clock.now()).map_err(|error| broken(&error))?,
+            typed = face.next() => face.take(typed, &mut screens.shown, clock.now()).map_err(|error| broken(&error))?,
             _ = tick.tick() => continue,
             () = signals.next() => Act::Quit,
         };
         match act {
             Act::Nothing => {}
-            Act::Tell(command) => {
-                if !clinics.tell(0, command) {
-                    screen.say("Busy; press the key again in a moment.", clock.now());
-                }
+            Act::Tell(command) => tell(&clinics, screens.at, command, &mut screens, clock.now()),
+            Act::Write(at, draft) => {
+                tell(&clinics, at, AgentCommand::Talk(Wish::Say(draft)), &mut screens, clock.now())
             }
+            Act::Turn(at) => screens.turn(at, clock.now()),
             Act::Provision(action) => {
-                if let Err(stop) = provisioning::act(provisioner, action).await {
-                    screen.say(sentence(&stop.to_string()), clock.now());
+                if let Some(clinic) = clinics.iter().nth(screens.at)
+                    && let Err(stop) = provisioning::act(&clinic.provisioner, action).await
+                {
+                    screens.shown.say(sentence(&stop.to_string()), clock.now());
                 }
             }
             Act::Quit => break,
@@ -204,11 +222,34 @@ pub(crate) async fn run(
     drop(face);
     let ended = clinics.end(|_, _| {}).await;
     // What the screen said, also where it was: in other words it would seem to be something else.
-    let said = trouble::trouble(&screen, clock.now()).filter(|_| screen.is_stopped());
-    ended.map_err(|stop| match said {
+    let stopped = screens.iter().find(|screen| screen.is_stopped());
+    ended.map_err(|stop| match stopped.and_then(|screen| trouble::trouble(screen, clock.now())) {
         Some(said) => Stop::new(Stop::exit_of(&stop), said),
         None => stop,
     })
+}
+
+/// Passes a command on to one clinic's agent, a call for help to all; and says so where that fails.
+fn tell(clinics: &Clinics, at: usize, command: AgentCommand, screens: &mut Screens, now: Now) {
+    const BUSY: &str = "Busy; press the key again in a moment.";
+    let is_taken = match command {
+        AgentCommand::Help(_) => {
+            let lines = screens.iter().enumerate().filter(|(_, screen)| screen.has_line());
+            lines.filter(|(at, _)| !clinics.tell(*at, command.clone())).count() == 0
+        }
+        AgentCommand::Talk(Wish::Say(_) | Wish::Withdraw(_)) => {
+            let reason = if clinics.runs(at) { BUSY } else { "This computer no longer reaches this clinic." };
+            if !clinics.tell(at, command) {
+                screens.see(at, &AgentEvent::MessageRefused { reason: reason.to_owned() }, now);
+            }
+            true
+        }
+        AgentCommand::Talk(_) => clinics.tell(at, command) || !clinics.runs(at),
+        _ => clinics.tell(at, command),
+    };
+    if !is_taken {
+        screens.shown.say(BUSY, now);
+    }
 }
 
 fn broken(error: &io::Error) -> Stop {

@@ -1,6 +1,8 @@
 //! The same in sentences: what the screen would show is read out when it comes, and what is typed stands for keys. What both mean is
 //! decided in the same places.
 
+mod talk;
+
 use std::{io, mem};
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
@@ -17,7 +19,7 @@ use super::{
     input::{self, Act},
     reading::{Page, Shown},
     state::{Question, Screen, Standing},
-    trouble::{limits, trouble},
+    trouble::{clinic, limits, trouble},
     view::{detailed, said},
     words::{device, news},
 };
@@ -27,6 +29,11 @@ const KEYS: &str = "\
 Type what you want, then press Enter.
 h, or help: call for help. x: you need none any more.
 ?: this list.
+m: read your conversation with the clinic. o: older messages.
+w and your words: write to the clinic. Messages are not for emergencies.
+f and the path of a picture or document: it goes with your next message.
+t: take back your last message; t 2 the one before.
+c: the next clinic, if you have several.
 Enter alone: you have read the message; if there is none, how things are.
 r: try to connect now, or get messages again.
 1: get no more messages until you type r.
@@ -49,6 +56,10 @@ pub(super) struct Plain {
     open: Option<AlertId>,
     asked: Option<Question>,
     call: Option<Call>,
+    /// Which clinic is meant, and what was said of the others.
+    clinic: Option<usize>,
+    others: Vec<String>,
+    talk: talk::Told,
     /// The state and the code of a provisioning that is not at rest.
     setup: Option<(State, Option<String>)>,
 }
@@ -56,7 +67,20 @@ pub(super) struct Plain {
 impl Plain {
     pub(super) fn open(clock: Clock) -> Self {
         let (teller, lines) = (Teller::default(), Lines::typed());
-        Self { clock, teller, lines, stands: None, open: None, asked: None, call: None, setup: None }
+        let (others, talk) = (Vec::new(), talk::Told::default());
+        Self {
+            clock,
+            teller,
+            lines,
+            stands: None,
+            open: None,
+            asked: None,
+            call: None,
+            clinic: None,
+            others,
+            talk,
+            setup: None,
+        }
     }
 
     pub(super) async fn next(&mut self) -> Option<String> {
@@ -70,6 +94,13 @@ impl Plain {
 
     /// Says what is new.
     pub(super) fn tell(&mut self, screen: &mut Screen, now: Now) -> io::Result<()> {
+        let shown = screen.clinics.iter().position(|clinic| clinic.is_shown);
+        if mem::replace(&mut self.clinic, shown) != shown {
+            (self.stands, self.open, self.talk) = (None, None, talk::Told::of(screen));
+            // Another clinic's call is not over because this one has none.
+            self.call = None;
+            print(&harmless(&format!("Now: {}.", clinic(screen))))?;
+        }
         let refusal = match &screen.standing {
             Standing::Waiting { refusal, .. } => refusal.as_ref().map(mem::discriminant),
             _ => None,
@@ -105,6 +136,10 @@ impl Plain {
         if !screen.reading.is_end_shown() {
             self.read_out(screen, now)?;
         }
+        if !screen.is_pressed() {
+            self.talk.tell(screen)?;
+            self.tell_others(screen)?;
+        }
         if let Some(hint) = screen.hint(now) {
             print(hint)?;
         }
@@ -118,6 +153,14 @@ impl Plain {
         Ok(())
     }
 
+    fn tell_others(&mut self, screen: &Screen) -> io::Result<()> {
+        let said = screen
+            .others()
+            .map(|other| format!("Also {}: {}. Type c to go there.", other.name, other.stands));
+        let before = mem::replace(&mut self.others, said.collect());
+        self.others.iter().filter(|said| !before.contains(said)).try_for_each(|said| print(&harmless(said)))
+    }
+
     fn tell_standing(&mut self, screen: &Screen, now: Now) -> io::Result<()> {
         let said = match &screen.standing {
             // It is this computer that shows one.
@@ -129,7 +172,7 @@ impl Plain {
             Standing::Connecting => "Connecting to your clinic.".to_owned(),
             _ => trouble(screen, now).unwrap_or_else(|| CONNECTED.to_owned()),
         };
-        self.teller.say(now.wall, &said)?;
+        self.teller.say(now.wall, &screen.named(&said))?;
         limits(screen).try_for_each(|limit| print(&limit))
     }
 
@@ -166,7 +209,18 @@ impl Plain {
         // Whoever types a letter means it.
         screen.wakes(now);
         let is_asked = screen.question.is_some();
+        if screen.patient.is_some()
+            && !is_asked
+            && !screen.is_pressed()
+            && let Some(act) = self.talk.take(screen, line, now)?
+        {
+            return Ok(act);
+        }
+        let has_several = !screen.clinics.is_empty();
         Ok(match line {
+            "c" | "C" if has_several && !is_asked => screen.neighbour(true).map_or(Act::Nothing, Act::Turn),
+            // While one clinic waits for its code, another can be called.
+            "h" | "help" if has_several => screen.call_for_help(now),
             "" if is_asked => press(screen, KeyCode::Enter),
             "?" => {
                 KEYS.lines().try_for_each(print)?;
@@ -186,6 +240,7 @@ impl Plain {
             _ if line.to_lowercase().contains("help") => press(screen, KeyCode::Char('h')),
             "" => {
                 self.tell_standing(screen, now)?;
+                self.others.clear();
                 if let Some((stands, values)) = device(screen, now) {
                     print(&format!("Your device: {stands}."))?;
                     print(&values)?;

@@ -7,6 +7,8 @@ use protocol::{
     time::{Monotonic, Now},
 };
 
+use super::talk::Seen;
+
 /// A key that comes sooner after a text was meant for what stood there before, or is still held down: terminals repeat it
 /// after two thirds of a second at the latest.
 const NOTICING: Duration = Duration::from_secs(1);
@@ -23,6 +25,8 @@ pub(super) const DARK: Duration = Duration::from_secs(120);
 pub(super) enum Page {
     Home,
     Message(AlertId),
+    /// The conversation.
+    Talk,
     Keys,
     Details,
     /// Provisioning.
@@ -41,6 +45,7 @@ pub(super) struct Shown {
     pub(super) is_end: bool,
     /// How long the whole text is.
     pub(super) letters: usize,
+    pub(super) talk: Seen,
 }
 
 /// What is open, and how far it was read.
@@ -83,6 +88,11 @@ impl Reading {
         self.shown = shown;
         self.top = shown.top;
         self.is_end_shown |= shown.is_end;
+    }
+
+    /// What was drawn of the conversation.
+    pub(super) const fn seen(&self) -> Seen {
+        self.shown.talk
     }
 
     /// Takes in that the window has another size. What stood there too shortly to be read was not seen.

@@ -15,6 +15,8 @@ use super::{
     Opening,
     messages::{Message, Messages},
     reading::{DARK, Page, Reading},
+    several::Summary,
+    talk::{Mode, Talk},
     trouble,
 };
 use crate::agent::{AgentEvent, AlertNotice, Call, Ending};
@@ -111,6 +113,9 @@ pub(super) struct Screen {
     pub(super) session: Option<String>,
     pub(super) epoch: Option<String>,
     pub(super) messages: Messages,
+    pub(super) talk: Talk,
+    /// All of the patient's clinics, this one too; none if it is the only one.
+    pub(super) clinics: Vec<Summary>,
     /// Oldest first.
     pub(super) log: VecDeque<(UnixMillis, String)>,
     pub(super) reading: Reading,
@@ -148,6 +153,8 @@ impl Screen {
             session: None,
             epoch: None,
             messages: Messages::default(),
+            talk: Talk::default(),
+            clinics: Vec::new(),
             log: VecDeque::new(),
             reading: Reading::wanted(Page::Home, now),
             question: None,
@@ -174,6 +181,7 @@ impl Screen {
                 self.patient = Some(patient.to_string());
                 self.doctor = doctor.to_string();
                 self.messages = Messages::of(kept);
+                self.talk.forget();
                 if matches!(self.reading.page, Page::Message(_)) && self.open_message().is_none() {
                     self.reading = Reading::came(Page::Home, now);
                 }
@@ -235,11 +243,11 @@ impl Screen {
                 }
             }
             AgentEvent::Waiting { reason, retry } => self.wait(reason, *retry, now),
-            AgentEvent::Conversation(_)
-            | AgentEvent::MessageKept
-            | AgentEvent::MessageRefused { .. }
-            | AgentEvent::ConversationFault(_)
-            | AgentEvent::Converses(_) => {}
+            AgentEvent::Conversation(conversation) => self.bell |= self.talk.see(conversation),
+            AgentEvent::MessageKept => self.talk.answer(None),
+            AgentEvent::MessageRefused { reason } => self.talk.answer(Some(reason.clone())),
+            AgentEvent::ConversationFault(fault) => self.talk.fault.clone_from(fault),
+            AgentEvent::Converses(converses) => self.talk.is_deaf = !converses,
             AgentEvent::Ends(ending) => self.ending = *ending,
             AgentEvent::Stopped { message } => {
                 self.note(now, message.clone());
@@ -351,9 +359,13 @@ impl Screen {
         self.press_for_attention(now);
     }
 
-    /// Whether letters are those of a code.
+    /// Whether letters are those of a code, or of a message.
     pub(super) fn is_typing(&self) -> bool {
-        matches!(self.standing, Standing::Asking { .. }) && self.reading.page == Page::Home
+        match self.reading.page {
+            Page::Home => matches!(self.standing, Standing::Asking { .. }),
+            Page::Talk => self.question.is_none() && !matches!(self.talk.mode, Mode::Withdraw(_)),
+            _ => false,
+        }
     }
 
     /// Takes note of a key, and says whether it may only have lit a dark display. Then it does nothing else, and what stands there

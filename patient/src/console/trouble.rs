@@ -46,7 +46,7 @@ pub(super) fn nobody_sees(screen: &Screen) -> [String; 2] {
 pub(super) fn trouble(screen: &Screen, now: Now) -> Option<String> {
     let since = moment(screen.since, now.wall);
     let call = call(screen);
-    Some(match &screen.standing {
+    let said = match &screen.standing {
         Standing::Connecting | Standing::Connected | Standing::Asking { .. } => return None,
         // Told at its next start what it would have been told while it ran.
         Standing::Waiting { refusal: Some(Refusal::NotPaired), .. } => ended(Ending::Revoked, &since, &call),
@@ -81,7 +81,8 @@ pub(super) fn trouble(screen: &Screen, now: Now) -> Option<String> {
             format!("NO MESSAGES come, emergencies neither. {}", sentence(&plain(message)))
         }
         Standing::Stopped { end, .. } => ended(*end, &since, &call),
-    })
+    };
+    Some(screen.named(&said))
 }
 
 /// What does not work although there is a connection.
@@ -91,7 +92,8 @@ pub(super) fn limits(screen: &Screen) -> impl Iterator<Item = String> {
     });
     let keeps_nothing = "This computer cannot keep messages: they are shown, but your clinic does not learn that you have read \
                          them. Somebody should look at its disk.";
-    refused.into_iter().chain((!screen.stores).then(|| keeps_nothing.to_owned()))
+    let held = screen.talk.limit().map(str::to_owned);
+    refused.into_iter().chain((!screen.stores).then(|| keeps_nothing.to_owned())).chain(held)
 }
 
 fn ended(end: Ending, since: &str, call: &str) -> String {

@@ -1,6 +1,8 @@
 //! The same on a page of this computer's browser, in large type. What it says and what may be said back is decided where the terminal's
 //! screen decides it. The address has a secret in it: no other website can guess it.
 
+mod talk;
+
 use std::{
     convert::Infallible,
     io,
@@ -21,7 +23,7 @@ use axum::{
 };
 use futures_util::{Stream, stream};
 use host::{entropy::system_rng, invitation::Invitation, plain::print};
-use protocol::{id::AlertId, time::Now};
+use protocol::{consult::MAX_FILE, id::AlertId, time::Now};
 use provision::qr::Qr;
 use rand_core::Rng;
 use serde::Deserialize;
@@ -37,14 +39,21 @@ use super::{
     input::Act,
     messages::Message,
     state::{Screen, Standing},
+    talk::wish,
     trouble::{clinic, limits, trouble},
     view::said,
     words::device,
 };
-use crate::{agent::AgentCommand, wording::moment};
+use crate::{
+    agent::AgentCommand,
+    conversation::{Draft, Enclosure, Wish},
+    wording::moment,
+};
 
 /// Longest that somebody can say.
 const LONGEST: usize = 4_096;
+/// Longest message with its file. What is too long by a little is refused further on, with a sentence.
+const LARGEST: usize = MAX_FILE as usize + (1 << 20);
 /// Messages on the page.
 const MESSAGES: usize = 50;
 
@@ -53,15 +62,41 @@ const MESSAGES: usize = 50;
 #[serde(tag = "say", rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Said {
     /// They need help, or none any more.
-    Help { needed: bool },
+    Help {
+        needed: bool,
+    },
     /// They have read this.
-    Read { alert: String },
+    Read {
+        alert: String,
+    },
     /// The code that the clinic gave them.
-    Code { code: String },
+    Code {
+        code: String,
+    },
     /// They want messages again, or that it is tried now.
     Return {},
     /// A button of provisioning.
-    Setup { key: char },
+    Setup {
+        key: char,
+    },
+    /// They want to see this one of their clinics.
+    Clinic {
+        at: usize,
+    },
+    /// They have read this message of the conversation.
+    Seen {
+        message: String,
+    },
+    Withdraw {
+        message: String,
+    },
+    Older {},
+    /// It names its clinic: another may have come to the front while a file was on its way.
+    #[serde(skip)]
+    Write {
+        clinic: usize,
+        draft: Draft,
+    },
 }
 
 /// The page.
@@ -70,6 +105,7 @@ pub(super) struct Web {
     /// What was said in the terminal, since no page was open.
     printed: Option<AlertId>,
     stands: watch::Sender<String>,
+    files: watch::Sender<Vec<(String, Enclosure)>>,
     said: mpsc::Receiver<Said>,
     serving: JoinHandle<()>,
 }
@@ -82,7 +118,14 @@ impl Drop for Web {
 
 struct Door {
     stands: watch::Receiver<String>,
+    files: watch::Receiver<Vec<(String, Enclosure)>>,
     said: mpsc::Sender<Said>,
+}
+
+impl Door {
+    fn pass(&self, said: Said) -> StatusCode {
+        self.said.try_send(said).map_or(StatusCode::SERVICE_UNAVAILABLE, |()| StatusCode::NO_CONTENT)
+    }
 }
 
 impl Web {
@@ -95,7 +138,8 @@ impl Web {
         let url = format!("http://{}{root}/", listener.local_addr()?);
         let (stands, standing) = watch::channel(String::new());
         let (say, said) = mpsc::channel(16);
-        let door = Arc::new(Door { stands: standing, said: say });
+        let (files, offered) = watch::channel(Vec::new());
+        let door = Arc::new(Door { stands: standing, files: offered, said: say });
         let file = |kind: &'static str, text: &'static str| {
             get(async move || {
                 (
@@ -108,10 +152,13 @@ impl Web {
         let routes = Router::new()
             .route(&at(""), file("text/html; charset=utf-8", include_str!("page/page.html")))
             .route(&at("page.js"), file("text/javascript", include_str!("page/page.js")))
+            .route(&at("talk.js"), file("text/javascript", include_str!("page/talk.js")))
             .route(&at("page.css"), file("text/css", include_str!("page/page.css")))
             .route(&at("stands"), get(follow))
             .route(&at("say"), post(say_it))
             .layer(DefaultBodyLimit::max(LONGEST))
+            .route(&at("write"), post(talk::write).layer(DefaultBodyLimit::max(LARGEST)))
+            .route(&at("file/{id}"), get(talk::file))
             .with_state(door);
         let serving = tokio::spawn(async move {
             axum::serve(listener, routes).await.ok();
@@ -119,7 +166,7 @@ impl Web {
         print(&format!(
             "Your messages are on this page: {url}\nLeave this program open; it rings when there is a message."
         ))?;
-        let web = Self { url, printed: None, stands, said, serving };
+        let web = Self { url, printed: None, stands, files, said, serving };
         web.show();
         Ok(web)
     }
@@ -146,6 +193,7 @@ impl Web {
             print(&format!("{title}\n{text}\nRead it on your page: {}", self.url))?;
             self.show();
         }
+        self.files.send_replace(talk::files(screen));
         let stands = stands(screen, now).to_string();
         self.stands.send_if_modified(|before| {
             let is_new = *before != stands;
@@ -168,10 +216,7 @@ async fn follow(State(door): State<Arc<Door>>) -> Sse<impl Stream<Item = Result<
 }
 
 async fn say_it(State(door): State<Arc<Door>>, Json(said): Json<Said>) -> impl IntoResponse {
-    match door.said.try_send(said) {
-        Ok(()) => StatusCode::NO_CONTENT,
-        Err(_) => StatusCode::SERVICE_UNAVAILABLE,
-    }
+    door.pass(said)
 }
 
 /// What the page shows.
@@ -182,10 +227,10 @@ fn stands(screen: &Screen, now: Now) -> Value {
         _ => None,
     };
     let stood = match &screen.standing {
-        Standing::Connected => "You are connected to your clinic.".to_owned(),
+        Standing::Connected => screen.named("You are connected to your clinic."),
         Standing::Asking { .. } => String::new(),
         _ => trouble(screen, now)
-            .map_or_else(|| "Connecting to your clinic ..".to_owned(), |trouble| without_keys(&trouble)),
+            .map_or_else(|| screen.named("Connecting to your clinic .."), |trouble| without_keys(&trouble)),
     };
     let call = screen.call.as_ref().map(|call| {
         let [short, _] = help::in_short(call);
@@ -208,7 +253,11 @@ fn stands(screen: &Screen, now: Now) -> Value {
         })
     });
     let name = Some(&screen.names.patient).filter(|name| !name.is_empty()).unwrap_or(&id);
+    let clinics = screen.clinics.iter().map(|clinic| {
+        json!({ "name": clinic.name, "stands": clinic.stands, "is_notable": clinic.is_notable, "is_shown": clinic.is_shown })
+    });
     json!({
+        "clinics": clinics.collect::<Vec<_>>(), "talk": screen.patient.as_ref().map(|_| talk::stands(screen, now)),
         "name": name, "clinic": clinic(screen), "phone": screen.names.phone,
         "is_connected": screen.standing == Standing::Connected, "stands": stood, "asks_for_code": asks,
         "limits": limits(screen).collect::<Vec<_>>(), "call": call, "hint": screen.hint(now),
@@ -231,6 +280,11 @@ pub(super) fn take(screen: &mut Screen, said: Said, now: Now) -> Act {
     match said {
         Said::Help { needed: true } => screen.call_for_help(now),
         Said::Help { needed: false } => screen.end_call(now),
+        Said::Clinic { at } => Act::Turn(at),
+        Said::Seen { message } => message.parse().map_or(Act::Nothing, |id| wish(Wish::Read(vec![id]))),
+        Said::Withdraw { message } => message.parse().map_or(Act::Nothing, |id| wish(Wish::Withdraw(id))),
+        Said::Older {} => wish(Wish::Older),
+        Said::Write { clinic, draft } => Act::Write(clinic, draft),
         Said::Return {} => Act::Tell(AgentCommand::Return),
         Said::Setup { key } => screen.setup_button(key).unwrap_or(Act::Nothing),
         Said::Read { alert } => match alert.parse::<AlertId>() {

@@ -1,7 +1,9 @@
 // The patient's page: what the program says is shown in large type, and what the patient says goes back.
+import { arrange, converse, of, put, say } from "./talk.js";
 
 /** @typedef {{id: string, title: string, text: string, when: string, is_new: boolean}} Message */
 /** @typedef {{state: string, offer: string | null, sentences: string[], qr: {side: number, path: string} | null, buttons: {key: string, words: string}[]}} Setup */
+/** @typedef {{name: string, stands: string, is_notable: boolean, is_shown: boolean}} Clinic */
 /**
  * @typedef {object} Stands
  * @property {string} name
@@ -17,25 +19,15 @@
  * @property {Message | null} pressing what takes the whole page until it was read
  * @property {Setup | null} setup provisioning
  * @property {Message[]} messages the newest first
+ * @property {Clinic[]} clinics none if there is only one
+ * @property {import("./talk.js").Talk | null} talk
  */
 
 /** A press that comes so soon was meant for what stood there before. */
 const UNREAD = 1_000;
 
-/** @param {string} id @returns {HTMLElement} */
-const of = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
-/** @param {string} id @param {string} text */
-const put = (id, text) => {
-  if (of(id).textContent !== text) of(id).textContent = text;
-};
 const emergency = /** @type {HTMLDialogElement} */ (of("emergency"));
 const typed = /** @type {HTMLInputElement} */ (of("typed"));
-
-/** @param {Record<string, unknown>} what */
-async function say(what) {
-  const sent = await fetch("say", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(what) }).catch(() => null);
-  if (!sent?.ok) for (const place of ["hint", "heard"]) put(place, "This was not heard. Press again, or call your clinic by telephone.");
-}
 
 let open = "";
 let since = 0;
@@ -50,7 +42,11 @@ function press(message) {
   put("title", message.title);
   put("text", message.text);
   if (open !== message.id) [open, since] = [message.id, performance.now()];
-  if (!emergency.open) emergency.showModal();
+  if (emergency.open) return;
+  const wasTyping = document.activeElement === of("words");
+  emergency.showModal();
+  // The next space of a sentence must press no button.
+  of(wasTyping ? "title" : "read").focus();
 }
 
 /** By message: what stands on the page of it. @type {Map<string, {item: HTMLElement, text: HTMLElement, read: HTMLElement}>} */
@@ -65,7 +61,7 @@ function item({ id }) {
   return { item, text, read };
 }
 
-/** What somebody is about to press stays where it is. @param {Message[]} messages */
+/** @param {Message[]} messages */
 function list(messages) {
   const shown = messages.map((message) => {
     const parts = items.get(message.id) ?? item(message);
@@ -76,8 +72,22 @@ function list(messages) {
     parts.read.hidden = !message.is_new;
     return parts.item;
   });
-  const place = of("messages");
-  if (shown.length !== place.children.length || shown.some((item, at) => item !== place.children[at])) place.replaceChildren(...shown);
+  arrange(of("messages"), shown);
+}
+
+/** @param {Clinic[]} clinics */
+function offer(clinics) {
+  const place = of("clinics");
+  place.hidden = clinics.length === 0;
+  for (const [at, { name, stands, is_notable, is_shown }] of clinics.entries()) {
+    if (!place.children[at]) {
+      const button = place.appendChild(Object.assign(document.createElement("button"), { id: `clinic-${at}` }));
+      button.addEventListener("click", () => say({ say: "clinic", at }));
+    }
+    put(`clinic-${at}`, `${name}\n${stands}`);
+    of(`clinic-${at}`).className = is_notable ? "notable" : "";
+    of(`clinic-${at}`).setAttribute("aria-pressed", String(is_shown));
+  }
 }
 
 const SETUP_KEYS = ["s", "r", "c"];
@@ -114,7 +124,7 @@ function show(now) {
   put("call-short", now.call?.short ?? "");
   put("call-full", now.call?.full ?? "");
   of("over").hidden = !now.call;
-  of("help").hidden = now.asks_for_code !== null;
+  of("help").hidden = now.asks_for_code !== null && now.clinics.length === 0;
   of("return").hidden = now.is_connected || now.asks_for_code !== null;
   of("device").hidden = !now.device;
   put("device-stands", now.device?.stands ?? "");
@@ -123,8 +133,11 @@ function show(now) {
   list(now.messages);
   of("help-too").hidden = Boolean(now.call);
   put("heard", now.call?.full ?? now.call?.short ?? now.hint ?? "");
+  offer(now.clinics);
   setUp(now.setup);
   press(now.pressing);
+  of("talk").hidden = of("waiting").hidden = !now.talk;
+  if (now.talk) converse(now.talk, Math.max(0, now.clinics.findIndex(({ is_shown }) => is_shown)), now.clinic);
 }
 
 for (const help of ["help", "help-too"]) of(help).addEventListener("click", () => say({ say: "help", needed: true }));
@@ -149,5 +162,3 @@ setInterval(() => {
     put("stands", "NO MESSAGES COME: the program on this computer has ended. Start it again.");
   }
 }, 2_000);
-
-export {};

@@ -15,7 +15,7 @@ pub(super) fn draw(
     now: Now,
 ) {
     let said = |text: &str| rows(text, area, Style::new());
-    let mut all = rows("Type the code that your clinic gave you:", area, BOLD);
+    let mut all = rows(&screen.named("Type the code that your clinic gave you:"), area, BOLD);
     all.extend([Line::default(), Line::styled(format!("     {typed}_"), BOLD), Line::default()]);
     // What is wrong stands nearest to what was typed.
     let hint = screen.hint(now).map(str::to_owned).or_else(|| why.map(plain));

@@ -16,6 +16,7 @@ use crate::{
         help,
         messages::Message,
         state::{Screen, Standing},
+        talk::{heading, in_full, progress, waiting},
         trouble::{clinic, limits, nobody_sees, trouble},
         words::{device, unknown_call_off},
     },
@@ -54,7 +55,11 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     put(frame, head_area, head);
     put(frame, status_area, status);
     put(frame, device_area, device);
-    let mut listed = messages(screen, list, now);
+    let mut listed = conversation(screen, list, now);
+    let rest = Rect { height: list.height.saturating_sub(u16::try_from(listed.len()).unwrap_or(0)), ..list };
+    if listed.is_empty() || screen.chosen().is_some() {
+        listed.extend(messages(screen, rest, now));
+    }
     if let Some(offer) = screen.setup_offer().filter(|_| screen.call.is_none()) {
         let offer =
             rows(&format!("{offer} p\u{a0}shows\u{a0}more."), area, Style::new().add_modifier(Modifier::DIM));
@@ -126,10 +131,20 @@ fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'
             1 => format!("There is 1 new message. {how} to read it."),
             new => format!("There are {new} new messages. {how} to read them."),
         };
-        said.extend(indented("You are connected to your clinic.", area, BOLD));
-        said.extend(indented(&next, area, if new > 0 { BOLD } else { Style::new() }));
+        said.extend(indented(&screen.named("You are connected to your clinic."), area, BOLD));
+        if new > 0 || screen.talk.unread == 0 {
+            said.extend(indented(&next, area, if new > 0 { BOLD } else { Style::new() }));
+        }
     } else {
-        said.extend(indented("Connecting to your clinic ..", area, BOLD));
+        said.extend(indented(&screen.named("Connecting to your clinic .."), area, BOLD));
+    }
+    if let Some((waiting, is_access)) = waiting(screen) {
+        let waiting = format!("{waiting} Press\u{a0}m\u{a0}to\u{a0}read.");
+        said.extend(if is_access {
+            rows(&waiting, area, palette.warning())
+        } else {
+            indented(&waiting, area, BOLD)
+        });
     }
     said.extend(limits(screen).flat_map(|limit| rows(&limit, area, palette.warning())));
     said.push(Line::default());
@@ -158,6 +173,24 @@ fn indented(text: &str, area: Rect, style: Style) -> Vec<Line<'static>> {
     let margin = MARGIN.min(usize::from(area.width / 10));
     let rows = wrap(text, usize::from(area.width).saturating_sub(margin + 1));
     rows.into_iter().map(|row| Line::styled(format!("{}{row}", " ".repeat(margin)), style)).collect()
+}
+
+/// The last that was written, and what is not finished; only where the list keeps its room.
+fn conversation(screen: &Screen, area: Rect, now: Now) -> Vec<Line<'static>> {
+    let width = usize::from(area.width);
+    let last = screen.talk.letters.last().map(|letter| {
+        let far = progress(letter);
+        let said = format!("{}: {}", heading(screen, letter, now), in_full(letter));
+        format!("{}   {far}", begin(&said, width.saturating_sub(columns(&far) + 7)))
+    });
+    let unsent = (!screen.talk.typed.text.is_empty())
+        .then(|| "You have begun a message. It is not sent yet.".to_owned());
+    let said: Vec<_> = last.into_iter().chain(unsent).map(|said| Line::from(format!("   {said}"))).collect();
+    if said.is_empty() || usize::from(area.height) < said.len() + 2 + usize::from(SHORTEST) {
+        return Vec::new();
+    }
+    let title = format!("── Conversation: m opens it {}", "─".repeat(width.saturating_sub(28)));
+    [vec![Line::from(title)], said, vec![Line::default()]].concat()
 }
 
 /// The list, newest first, so far down that the chosen message is in it.
@@ -228,7 +261,8 @@ fn keys(screen: &Screen) -> String {
     } else {
         "h\u{a0}call\u{a0}for\u{a0}help"
     };
-    let read = format!("{help}{read}");
+    let write = if screen.patient.is_some() { "    m\u{a0}write" } else { "" };
+    let read = format!("{help}{write}{read}");
     let close = "q\u{a0}close";
     let more = "?\u{a0}keys";
     match screen.standing {

@@ -9,6 +9,7 @@ mod message;
 mod pages;
 mod setup;
 mod sheet;
+mod talk;
 #[cfg(test)]
 mod tests;
 
@@ -27,6 +28,7 @@ use super::{
     help,
     reading::{Page, Shown},
     state::{Screen, Standing},
+    talk::Seen,
     trouble::trouble,
     words::news,
 };
@@ -66,7 +68,8 @@ const BOLD: Style = Style::new().add_modifier(Modifier::BOLD);
 
 /// Draws everything.
 pub(super) fn draw(frame: &mut Frame<'_>, screen: &Screen, palette: Palette, now: Now) -> Shown {
-    let area = frame.area();
+    let area = other_clinics(frame, screen, palette);
+    let mut talk = Seen::default();
     let sheet = match (&screen.standing, screen.reading.page) {
         (Standing::Asking { typed, why }, Page::Home) => {
             code::draw(frame, area, screen, typed, why.as_deref(), now);
@@ -74,6 +77,10 @@ pub(super) fn draw(frame: &mut Frame<'_>, screen: &Screen, palette: Palette, now
         }
         (_, Page::Home) => {
             home::draw(frame, area, screen, palette, now);
+            None
+        }
+        (_, Page::Talk) => {
+            talk = talk::draw(frame, area, screen, palette, now);
             None
         }
         (_, Page::Setup) => {
@@ -90,7 +97,23 @@ pub(super) fn draw(frame: &mut Frame<'_>, screen: &Screen, palette: Palette, now
     if let Some(question) = screen.question {
         dialog::draw(frame, area, question, palette);
     }
-    shown
+    Shown { talk, ..shown }
+}
+
+/// Draws a line for each clinic that is not shown, and gives what is left of the window.
+fn other_clinics(frame: &mut Frame<'_>, screen: &Screen, palette: Palette) -> Rect {
+    let area = frame.area();
+    // The arrows do nothing there.
+    let how =
+        if screen.reading.page == Page::Home { "    Right\u{a0}arrow\u{a0}goes\u{a0}there" } else { "" };
+    let said = screen.others().flat_map(|other| {
+        let style = if other.is_notable { palette.warning() } else { Style::new() };
+        rows(&format!("Also {}: {}{how}", other.name, other.stands), area, style)
+    });
+    let said: Vec<_> = said.collect();
+    let [height] = share(area.height / 3, [said.len()]);
+    put(frame, Rect { height, ..area }, said);
+    Rect { y: area.y + height, height: area.height - height, ..area }
 }
 
 /// What no page may hide.

@@ -12,6 +12,8 @@ use crate::{
 const KEYS: &str = "\
 h            call for help, at once and wherever you are in this program
 x            you need no help any more
+m            read and write: your conversation with the clinic
+Left, Right  another clinic, if you have several
 Up, Down     choose a message, or show more of a long one
 Enter        read the message that is chosen
 Space        say that you have read it (Enter and a do the same)

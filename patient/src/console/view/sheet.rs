@@ -59,6 +59,7 @@ pub(super) fn draw(
         down: start((first + step).min(last)),
         is_end: first == last,
         letters,
+        ..Shown::default()
     };
 
     frame.render_widget(Block::new().style(sheet.style), area);

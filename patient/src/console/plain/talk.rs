@@ -1,0 +1,159 @@
+//! The conversation in sentences. A message is announced when it comes, and read out, and so counts as read, when somebody asks for it.
+
+use std::{io, mem};
+
+use host::{
+    plain::print,
+    text::{begin, harmless},
+};
+use protocol::{consult::Status, id::MessageId, time::Now};
+
+use crate::{
+    console::{
+        input::Act,
+        state::Screen,
+        talk::{enclosed, heading, in_full, progress, waiting, wish},
+        trouble::clinic,
+        typing::{is_cry, source},
+    },
+    conversation::{Draft, Letter, Wish},
+};
+
+/// Messages that are read out at once, where none is new.
+const AT_ONCE: usize = 5;
+/// Columns of a message by which it is named.
+const QUOTED: usize = 40;
+
+/// What was said of one clinic's conversation.
+#[derive(Default)]
+pub(super) struct Told {
+    unread: usize,
+    answers: u64,
+    /// The oldest message that was read out last.
+    oldest: Option<MessageId>,
+    /// What waits for a yes.
+    asked: Option<Wish>,
+}
+
+impl Told {
+    /// For a clinic that is turned to: what it refused before is no news.
+    pub(super) fn of(screen: &Screen) -> Self {
+        Self { answers: screen.talk.answers, ..Self::default() }
+    }
+
+    pub(super) fn tell(&mut self, screen: &mut Screen) -> io::Result<()> {
+        if mem::replace(&mut self.unread, screen.talk.unread) < screen.talk.unread
+            && let Some((said, _)) = waiting(screen)
+        {
+            print(&harmless(&format!("{said} Type m to read it.")))?;
+        }
+        if mem::replace(&mut self.answers, screen.talk.answers) != screen.talk.answers
+            && let Some(why) = &screen.talk.refused
+        {
+            print(&format!("NOT SENT. {why}"))?;
+        }
+        for letter in mem::take(&mut screen.talk.changed) {
+            match &letter.file {
+                _ if letter.status == Status::Withdrawn => print("A message was taken back.")?,
+                _ if letter.is_own() => {
+                    print(&format!("Your message {}: {}", quoted(&letter), progress(&letter)))?
+                }
+                // It was read out before its file had come.
+                Some(file) if !letter.is_new() && file.path.exists() => {
+                    print(&harmless(&format!("{} is in {}", enclosed(file), file.path.display())))?;
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// What a line means, if it is about the conversation.
+    pub(super) fn take(&mut self, screen: &mut Screen, line: &str, now: Now) -> io::Result<Option<Act>> {
+        let (word, rest) = line.split_once(' ').map_or((line, ""), |(word, rest)| (word, rest.trim()));
+        let word = word.to_lowercase();
+        if let Some(asked) = self.asked.take() {
+            if matches!(&*word, "y" | "yes") {
+                return Ok(Some(self.carry_out(screen, asked)));
+            }
+            print("Nothing was done.")?;
+        }
+        let said = |text: &str| print(&harmless(text)).map(|()| Some(Act::Nothing));
+        let file = source(&screen.talk.typed.file);
+        match (&*word, rest) {
+            ("m" | "o", "") => self.read_out(screen, word == "o", now).map(Some),
+            ("w", text) if is_cry(text) => Ok(Some(screen.call_for_help(now))),
+            ("w", "") if file.is_none() => said("Type w, a space, and then what you want to say."),
+            ("w", text) => {
+                print("Messages are not for emergencies: h calls for help.")?;
+                let say = Wish::Say(Draft { text: text.to_owned(), file });
+                if screen.clinics.is_empty() {
+                    return Ok(Some(self.carry_out(screen, say)));
+                }
+                // Another clinic may have come to the front while this was typed.
+                self.asked = Some(say);
+                said(&format!("Send this to {}? Type y for yes; c changes the clinic.", clinic(screen)))
+            }
+            ("f", path) => {
+                path.clone_into(&mut screen.talk.typed.file);
+                said(if path.is_empty() {
+                    "No file is sent."
+                } else {
+                    "It goes with the next message: type w and your words."
+                })
+            }
+            ("t", back) if back.chars().all(|c| c.is_ascii_digit()) => {
+                let Some(letter) = screen.talk.own().nth(back.parse().unwrap_or(1_usize).saturating_sub(1))
+                else {
+                    return said("There is no such message of yours.");
+                };
+                self.asked = Some(Wish::Withdraw(letter.id));
+                said(&format!("Take back {}? It may have been read. Type y for yes.", quoted(letter)))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn carry_out(&mut self, screen: &mut Screen, wanted: Wish) -> Act {
+        if matches!(wanted, Wish::Say(_)) {
+            screen.talk.typed.file.clear();
+        }
+        self.oldest = None;
+        wish(wanted)
+    }
+
+    /// What is new, else the last ones; `older`: those before what was read out.
+    fn read_out(&mut self, screen: &Screen, older: bool, now: Now) -> io::Result<Act> {
+        let letters = &screen.talk.letters;
+        let end = letters
+            .iter()
+            .position(|letter| older && Some(letter.id) == self.oldest)
+            .unwrap_or(letters.len());
+        let first_new = letters.iter().position(Letter::is_new).filter(|_| !older);
+        let first = first_new.unwrap_or_else(|| end.saturating_sub(AT_ONCE));
+        let told = letters.get(first..end).unwrap_or_default();
+        for letter in told {
+            print(harmless(&format!("{}. {}", heading(screen, letter, now), progress(letter))).trim_end())?;
+            in_full(letter).lines().try_for_each(print)?;
+        }
+        self.oldest = told.first().map(|letter| letter.id).or(self.oldest);
+        let has_older = first > 0 || screen.talk.older > 0;
+        print(if has_older {
+            "Type o for older ones, or w and your words to write."
+        } else {
+            "That is all. Type w and your words to write."
+        })?;
+        let new: Vec<_> = told.iter().filter(|letter| letter.is_new()).map(|letter| letter.id).collect();
+        Ok(match new.is_empty() {
+            false => wish(Wish::Read(new)),
+            // Before they are asked for.
+            true if first < AT_ONCE && screen.talk.older > 0 => wish(Wish::Older),
+            true => Act::Nothing,
+        })
+    }
+}
+
+fn quoted(letter: &Letter) -> String {
+    let name = letter.file.as_ref().map(|file| file.attachment.file_name()).unwrap_or_default();
+    format!("\"{}\"", begin(letter.text().filter(|text| !text.is_empty()).unwrap_or(&name), QUOTED))
+}

@@ -1,0 +1,178 @@
+//! Several clinics: each has a [`Screen`] of its own, and one of them is shown. The others stand above it in a line each, and what cannot
+//! wait turns to its clinic by itself.
+
+use std::mem;
+
+use protocol::time::Now;
+
+use super::{
+    help,
+    reading::{DARK, Page, Reading},
+    state::{Screen, Standing},
+    trouble::{clinic, limits},
+};
+use crate::agent::{AgentEvent, Call};
+
+/// A clinic in a line.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Summary {
+    pub(super) name: String,
+    pub(super) stands: String,
+    /// Whether somebody should look.
+    pub(super) is_notable: bool,
+    pub(super) is_shown: bool,
+    pub(super) can_call: bool,
+    pub(super) loses_by_closing: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Screens {
+    pub(super) shown: Screen,
+    /// Which clinic that is, and the others in their order.
+    pub(super) at: usize,
+    others: Vec<Screen>,
+    /// Those that want a code, and were not shown since.
+    unasked: Vec<usize>,
+}
+
+impl Screens {
+    pub(super) const fn new(first: Screen, others: Vec<Screen>) -> Self {
+        Self { shown: first, at: 0, others, unasked: Vec::new() }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Screen> {
+        let (before, after) = self.others.split_at(self.at);
+        before.iter().chain([&self.shown]).chain(after)
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Screen> {
+        let (before, after) = self.others.split_at_mut(self.at);
+        before.iter_mut().chain([&mut self.shown]).chain(after)
+    }
+
+    pub(super) fn see(&mut self, at: usize, event: &AgentEvent, now: Now) {
+        self.iter_mut().skip(at).take(1).for_each(|screen| screen.see(event, now));
+        match event {
+            AgentEvent::CodeWanted { .. } if at != self.at => self.unasked.push(at),
+            // A call goes to all. Who is coming counts more than who was not reached.
+            AgentEvent::Help(_) if self.shown.messages.next().is_none() => {
+                let best = self.iter().map(hope).enumerate().max_by_key(|(_, hope)| *hope);
+                if let Some((best, _)) = best.filter(|(_, best)| *best > hope(&self.shown)) {
+                    self.turn(best, now);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Shows another one, from its first page.
+    pub(super) fn turn(&mut self, to: usize, now: Now) {
+        if to == self.at || to > self.others.len() {
+            return;
+        }
+        let next = self.others.remove(to - usize::from(to > self.at));
+        let mut left = mem::replace(&mut self.shown, next);
+        let shown = &mut self.shown;
+        (shown.pressed, shown.talk.typed_at, left.question) = (left.pressed, left.talk.typed_at.take(), None);
+        // An emergency comes to the person only now.
+        let page = shown.messages.next().map_or(Page::Home, |message| Page::Message(message.notice.id));
+        shown.reading = Reading::came(page, now);
+        self.others.insert(self.at - usize::from(self.at > to), left);
+        self.unasked.retain(|at| *at != to);
+        self.at = to;
+    }
+
+    /// Turns to what cannot wait, and tells each screen of the others.
+    pub(super) fn arrange(&mut self, now: Now) {
+        if self.others.is_empty() {
+            return;
+        }
+        if let Some(to) = self.wanted(now) {
+            self.turn(to, now);
+        }
+        let (at, pressed) = (self.at, self.shown.pressed);
+        let all: Vec<_> =
+            self.iter().enumerate().map(|(place, screen)| summary(screen, place == at)).collect();
+        self.iter_mut().for_each(|screen| (screen.clinics, screen.pressed) = (all.clone(), pressed));
+    }
+
+    fn wanted(&self, now: Now) -> Option<usize> {
+        let first = |is: fn(&Screen) -> bool| {
+            if is(&self.shown) { Some(self.at) } else { self.iter().position(is) }
+        };
+        let is_busy = self.shown.reading.page == Page::Talk || self.shown.call.is_some();
+        let is_paired = self.shown.patient.is_some();
+        // Where a code is typed h is a letter: nobody is left there.
+        let is_left = self.shown.is_typing() && !is_paired && now.mono.since(self.shown.pressed) >= DARK;
+        first(|screen| screen.messages.pressing().next().is_some())
+            .or_else(|| first(|screen| screen.messages.next().is_some()))
+            .or_else(|| self.unasked.first().copied().filter(|_| is_paired && !is_busy))
+            .or_else(|| first(|screen| screen.patient.is_some()).filter(|_| is_left))
+    }
+}
+
+const fn hope(screen: &Screen) -> u8 {
+    match screen.call {
+        None | Some(Call::Over) => 0,
+        Some(Call::NotReached { .. }) => 1,
+        Some(Call::Sent) => 2,
+        Some(Call::Unanswered { .. }) => 3,
+        Some(Call::Heard) => 4,
+        Some(Call::Coming { .. }) => 5,
+    }
+}
+
+fn summary(screen: &Screen, is_shown: bool) -> Summary {
+    let is_limited = limits(screen).next().is_some();
+    let standing = match screen.standing {
+        Standing::Connected if is_limited => "connected, but not all works",
+        Standing::Connected => "connected",
+        Standing::Connecting => "not connected yet",
+        Standing::Asking { .. } => "waits for its code",
+        Standing::Waiting { .. } => "NO CONNECTION",
+        Standing::Out { .. } | Standing::Stopped { .. } => "NO MESSAGES come",
+    };
+    let new = match screen.messages.newest_first().filter(|message| message.is_new()).count()
+        + screen.talk.unread
+    {
+        _ if screen.messages.pressing().next().is_some() => Some("an EMERGENCY waits".to_owned()),
+        0 => None,
+        1 => Some("1 new message".to_owned()),
+        new => Some(format!("{new} new messages")),
+    };
+    let call = screen.call.as_ref().map(|call| match call {
+        Call::NotReached { .. } | Call::Unanswered { .. } => "no answer to your call".to_owned(),
+        call => help::in_short(call).into_iter().next().unwrap_or_default(),
+    });
+    let stands: Vec<_> = [Some(standing.to_owned()), new, call].into_iter().flatten().collect();
+    Summary {
+        name: clinic(screen),
+        is_notable: screen.standing != Standing::Connected || is_limited || stands.len() > 1,
+        stands: stands.join(", "),
+        is_shown,
+        can_call: screen.has_line(),
+        loses_by_closing: screen.loses_by_closing(),
+    }
+}
+
+impl Screen {
+    /// The clinics that are not shown.
+    pub(super) fn others(&self) -> impl Iterator<Item = &Summary> {
+        self.clinics.iter().filter(|clinic| !clinic.is_shown)
+    }
+
+    /// The next clinic, or the one before; none if there is only one.
+    pub(super) fn neighbour(&self, is_next: bool) -> Option<usize> {
+        let (at, all) = (self.clinics.iter().position(|clinic| clinic.is_shown)?, self.clinics.len());
+        Some((at + if is_next { 1 } else { all - 1 }) % all)
+    }
+
+    /// With several, "your clinic" says too little.
+    pub(super) fn named(&self, said: &str) -> String {
+        if self.clinics.is_empty() {
+            return said.to_owned();
+        }
+        let name = clinic(self);
+        said.replace("your clinic", &name).replace("Your clinic", &name).replace("YOUR CLINIC", &name)
+    }
+}

@@ -1,0 +1,138 @@
+//! The page of the conversation: messages above, the line to type in below. Only messages near those in view are laid out.
+
+use host::text::{begin, columns, wrap};
+use protocol::{consult::Status, time::Now};
+use ratatui::{
+    Frame,
+    layout::{Constraint, Layout, Rect},
+    style::Style,
+    text::Line,
+};
+
+use super::{BOLD, Palette, beside, foot, put, rows, share};
+use crate::{
+    console::{
+        state::Screen,
+        talk::{Mode, Row, Seen, heading, in_full, progress},
+        trouble::{clinic, limits},
+    },
+    conversation::Letter,
+};
+
+/// Rows that messages have at least.
+const SHORTEST: u16 = 2;
+/// Rows of what is typed that are shown: the last ones.
+const TYPED: usize = 3;
+
+pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: Palette, now: Now) -> Seen {
+    let line = line(screen, area, palette);
+    let keys = match screen.talk.mode {
+        Mode::Text => "Enter send|Tab add a file|Up older|Del take back|Esc back",
+        Mode::File => "Enter done|Ctrl-U no file|Esc back",
+        Mode::Withdraw(_) => "y take it back|Up an earlier one|N leave it",
+    };
+    let keys = keys.replace(' ', "\u{a0}").replace('|', "    ");
+    let mut below = rows("Messages are not for emergencies. To call for help press Esc, then h.", area, BOLD);
+    below.extend(foot(screen, &keys, area, palette, now));
+    let mut warnings = beside(screen, area, palette, now);
+    warnings.extend(limits(screen).flat_map(|limit| rows(&limit, area, palette.warning())));
+    let wanted = [line.len(), below.len(), warnings.len(), 1];
+    let [typed, keys, warned, title] =
+        share(area.height.saturating_sub(SHORTEST), wanted).map(Constraint::Length);
+    let [title, list, warned, typed, keys] =
+        Layout::vertical([title, Constraint::Fill(1), warned, typed, keys]).areas(area);
+    let (shown, seen) = messages(screen, list, palette, now);
+    let (older, new) = (screen.talk.older, screen.talk.unread);
+    let more = [
+        (new > 0).then(|| format!("{new} new")),
+        (seen.up.is_none() && older > 0).then(|| format!("Up fetches {older} older")),
+        seen.top.map(|_| "Down shows more".to_owned()),
+    ];
+    let more: String = more.into_iter().flatten().map(|said| format!("   ({said})")).collect();
+    put(frame, title, rows(&format!("You and {}{more}", clinic(screen)), area, BOLD));
+    put(frame, list, shown);
+    put(frame, warned, warnings);
+    put(frame, typed, line);
+    put(frame, keys, below);
+    seen
+}
+
+/// What is being typed, or asked.
+fn line(screen: &Screen, area: Rect, palette: Palette) -> Vec<Line<'static>> {
+    let (talk, width) = (&screen.talk, usize::from(area.width));
+    let typed = |text: &str| {
+        let all = rows(&format!("> {text}_"), area, BOLD);
+        all.iter().skip(all.len().saturating_sub(TYPED)).cloned().collect::<Vec<_>>()
+    };
+    let (title, mut said) = match talk.mode {
+        Mode::Text => (format!("Write to {}", clinic(screen)), typed(&talk.typed.text)),
+        Mode::File => {
+            ("Type where the picture or document is, or drag it here".to_owned(), typed(&talk.typed.file))
+        }
+        Mode::Withdraw(id) => {
+            let text = talk.own().find(|letter| letter.id == id).map(in_full).unwrap_or_default();
+            let quoted = format!("\"{}\"", begin(&text, width.saturating_sub(4)));
+            ("Take this back? It may have been read".to_owned(), rows(&quoted, area, palette.warning()))
+        }
+    };
+    if talk.mode == Mode::Text && !talk.typed.file.is_empty() {
+        said.extend(rows(&format!("With the file {}", talk.typed.file), area, Style::new()));
+    }
+    said.extend(
+        talk.refused.iter().flat_map(|why| rows(&format!("NOT SENT. {why}"), area, palette.warning())),
+    );
+    let title = begin(&title, width.saturating_sub(4));
+    said.insert(
+        0,
+        Line::from(format!("── {title} {}", "─".repeat(width.saturating_sub(columns(&title) + 4)))),
+    );
+    said
+}
+
+fn messages(screen: &Screen, area: Rect, palette: Palette, now: Now) -> (Vec<Line<'static>>, Seen) {
+    let (letters, room) = (&screen.talk.letters, usize::from(area.height).max(1));
+    if letters.is_empty() {
+        let none = "Nothing was written yet. Type below what you want to say, then press Enter.";
+        return ([vec![Line::default()], rows(none, area, Style::new())].concat(), Seen::default());
+    }
+    let top = screen.talk.top;
+    let at =
+        top.and_then(|(id, _)| letters.iter().position(|letter| letter.id == id)).unwrap_or(letters.len());
+    // Each has three rows at least: these fill two windows in both directions.
+    let near = letters.iter().take(at + room + 1).skip(at.saturating_sub(room));
+    let all: Vec<(Row, bool, Line<'static>)> = near
+        .flat_map(|letter| {
+            let rows = message(screen, letter, area, palette, now);
+            let last = rows.len() - 1;
+            rows.into_iter().enumerate().map(move |(row, line)| ((letter.id, row), row == last, line))
+        })
+        .collect();
+    let (last, step) = (all.len().saturating_sub(room), room.saturating_sub(1).max(1));
+    let first = all.iter().rposition(|((id, row), ..)| top.is_some_and(|top| *id == top.0 && *row <= top.1));
+    let first = first.unwrap_or(last).min(last);
+    let row = |at: usize| all.get(at).map(|(row, ..)| *row);
+    let shown = all.iter().skip(first).take(room);
+    let ended: Vec<_> = shown.clone().filter(|(_, is_end, _)| *is_end).map(|((id, _), ..)| *id).collect();
+    let seen = Seen {
+        up: row(first.saturating_sub(step)).filter(|_| first > 0),
+        down: row(first + step).filter(|_| first + step < last),
+        top: row(first).filter(|_| first < last),
+        ended: ended.first().copied().zip(ended.last().copied()),
+    };
+    (shown.map(|(.., line)| line.clone()).collect(), seen)
+}
+
+/// The patient's own stand further to the right.
+fn message(screen: &Screen, letter: &Letter, area: Rect, palette: Palette, now: Now) -> Vec<Line<'static>> {
+    let width = usize::from(area.width);
+    let margin = if letter.is_own() { width / 8 } else { 1 };
+    let is_grave = letter.is_access() || matches!(letter.status, Status::Rejected(_));
+    let (head, body) = if is_grave { (palette.warning(), palette.warning()) } else { (BOLD, Style::new()) };
+    let indented = |text: &str, margin: usize, style| {
+        let rows = wrap(text, width.saturating_sub(margin + 1)).into_iter();
+        rows.map(move |row| Line::styled(format!("{}{row:<width$}", " ".repeat(margin)), style))
+    };
+    let title = format!("{}    {}", heading(screen, letter, now), progress(letter));
+    let rows = indented(&title, margin, head).chain(indented(&in_full(letter), margin + 2, body));
+    std::iter::once(Line::default()).chain(rows).collect()
+}

@@ -1,0 +1,98 @@
+//! The conversation on the page: what it shows of it, how a message with its file comes in, and how a file goes out.
+
+use std::sync::Arc;
+
+use axum::{
+    body::Bytes,
+    extract::{Path, State},
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use protocol::{
+    consult::{FileState, Private, Status},
+    time::Now,
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{Door, Said};
+use crate::{
+    console::{
+        state::Screen,
+        talk::{enclosed, heading, progress, words},
+    },
+    conversation::{Draft, Enclosure, Letter, Source},
+};
+
+/// The line of JSON before the bytes of a file.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Written {
+    clinic: usize,
+    text: String,
+    file: Option<String>,
+}
+
+pub(super) fn stands(screen: &Screen, now: Now) -> Value {
+    let told = |letter: &Letter| {
+        let file = letter.file.as_ref().map(|file| {
+            json!({
+                "said": enclosed(file), "name": file.attachment.file_name(), "is_here": is_here(file),
+                "is_drawn": file.attachment.kind().is_drawn(),
+            })
+        });
+        json!({
+            "id": letter.id.to_string(), "heading": heading(screen, letter, now), "progress": progress(letter),
+            "text": words(letter), "is_own": letter.is_own(), "is_new": letter.is_new(), "file": file,
+            "is_grave": letter.is_access() || matches!(letter.status, Status::Rejected(_)),
+            "can_withdraw": letter.is_own() && letter.status != Status::Withdrawn,
+        })
+    };
+    let talk = &screen.talk;
+    json!({
+        "letters": talk.letters.iter().rev().map(told).collect::<Vec<_>>(), "older": talk.older,
+        "waiting": crate::console::talk::waiting(screen).map(|(said, _)| said),
+        "answers": talk.answers, "refused": talk.refused,
+    })
+}
+
+const fn is_here(file: &Enclosure) -> bool {
+    !matches!(file.state, FileState::Receiving(_))
+}
+
+/// The files that the page may ask for, by the ids of their messages. No path comes from a browser.
+pub(super) fn files(screen: &Screen) -> Vec<(String, Enclosure)> {
+    let file = |letter: &Letter| Some((letter.id.to_string(), letter.file.clone().filter(is_here)?));
+    screen.talk.letters.iter().filter_map(file).collect()
+}
+
+pub(super) async fn write(State(door): State<Arc<Door>>, body: Bytes) -> StatusCode {
+    let mut parts = body.splitn(2, |byte| *byte == b'\n');
+    let Some(Written { clinic, text, file }) =
+        parts.next().and_then(|line| serde_json::from_slice(line).ok())
+    else {
+        return StatusCode::BAD_REQUEST;
+    };
+    let file = file.map(|name| Source::Bytes(name, Private(parts.next().unwrap_or_default().to_vec())));
+    door.pass(Said::Write { clinic, draft: Draft { text, file } })
+}
+
+/// As what it was found to be; nothing in it runs, and only a picture is shown.
+pub(super) async fn file(
+    State(door): State<Arc<Door>>,
+    Path(id): Path<String>,
+) -> Result<Response, StatusCode> {
+    let found = door.files.borrow().iter().find(|(own, _)| *own == id).map(|(_, file)| file.clone());
+    let Enclosure { attachment, path, .. } = found.ok_or(StatusCode::NOT_FOUND)?;
+    let bytes = tokio::task::spawn_blocking(move || std::fs::read(path)).await;
+    let bytes = bytes.ok().and_then(Result::ok).ok_or(StatusCode::NOT_FOUND)?;
+    let kind = attachment.kind();
+    let headers = [
+        (header::CONTENT_TYPE, kind.media_type()),
+        (header::CONTENT_DISPOSITION, if kind.is_drawn() { "inline" } else { "attachment" }),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::CONTENT_SECURITY_POLICY, "sandbox; default-src 'none'"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    Ok((headers, bytes).into_response())
+}
