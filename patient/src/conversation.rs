@@ -4,6 +4,8 @@
 mod files;
 mod log;
 pub(crate) mod scribe;
+#[cfg(test)]
+mod tests;
 
 use std::{fmt, path::PathBuf};
 

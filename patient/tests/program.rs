@@ -10,6 +10,7 @@ mod support;
 
 use std::{path::Path, process::Stdio};
 
+use gateway::ward::alarms::Condition;
 use protocol::message::Farewell;
 use serde_json::Value;
 use support::{PATIENCE, Ward, ending};
@@ -56,6 +57,20 @@ impl Program {
         };
         let found = timeout(PATIENCE, waiting).await.ok().flatten();
         found.unwrap_or_else(|| panic!("no {event}; told {:#?}", self.told))
+    }
+
+    /// The line that says that the message with this text is in this state.
+    async fn message(&mut self, text: &str, state: &str) -> Value {
+        loop {
+            let line = self.next("message").await;
+            if line["text"] == text && line["state"] == state {
+                return line;
+            }
+        }
+    }
+
+    async fn type_in(&mut self, line: &str) {
+        self.child.stdin.as_mut().unwrap().write_all(format!("{line}\n").as_bytes()).await.unwrap();
     }
 
     async fn signal(&self, name: &str) {
@@ -176,4 +191,53 @@ async fn help_and_version_are_no_mistakes() {
         assert!(output.status.success());
         assert!(String::from_utf8_lossy(&output.stdout).contains("patient"));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_gateways_never_mix_and_one_that_revokes_does_not_stop_the_other() {
+    let (first, second) = (Ward::start().await, Ward::start_as("D002").await);
+    let home = tempfile::tempdir().unwrap();
+    let both = format!(
+        "--id P001 --doctor_id D001@{} --doctor_id D002@{} --headless",
+        first.address, second.address
+    );
+    for (ward, doctor) in [(&first, "D001"), (&second, "D002")] {
+        let mut program =
+            Program::start(home.path(), &format!("{both} --pair {}", ward.code_for("P001").await));
+        assert_eq!(program.next("paired").await["doctor"], doctor, "a code is for the first that needs one");
+        while program.next("group").await["doctor"] != doctor {}
+        program.signal("-TERM").await;
+        program.end().await;
+    }
+
+    let mut program = Program::start(home.path(), "--headless --acknowledge");
+    assert_ne!(program.next("group").await["doctor"], program.next("group").await["doctor"]);
+    for unclear in [r#"{"say":"to whom?"}"#, r#"{"say":"nobody","doctor":"D003"}"#] {
+        program.type_in(unclear).await;
+        assert!(program.next("message_refused").await["reason"].as_str().unwrap().contains("D001 or D002"));
+    }
+    for (ward, doctor) in [(&first, "D001"), (&second, "D002")] {
+        program.type_in(&format!(r#"{{"say":"to {doctor}","doctor":"{doctor}"}}"#)).await;
+        assert_eq!(program.message(&format!("to {doctor}"), "delivered").await["doctor"], doctor);
+        ward.write(&format!("from {doctor}"), None).await;
+        let line = program.message(&format!("from {doctor}"), "read").await;
+        assert_eq!((&line["doctor"], &line["from"]), (&doctor.into(), &"clinic".into()));
+    }
+    assert_eq!(first.texts().await, ["to D001", "from D001"]);
+    assert_eq!(second.texts().await, ["to D002", "from D002"]);
+    program.type_in("help").await;
+    for ward in [&first, &second] {
+        ward.until("the call", async |ward| {
+            ward.alarms().iter().any(|alarm| alarm.condition == Condition::Help)
+        })
+        .await;
+    }
+
+    first.revoke("P001").await;
+    assert_eq!(program.next("stopped").await["doctor"], "D001");
+    second.raise("Fire", None).await;
+    assert_eq!(program.next("alert").await["doctor"], "D002");
+    assert!(program.told.iter().all(|line| line.get("doctor").is_some()));
+    program.signal("-TERM").await;
+    assert_eq!(program.end().await.0, 78, "its end says that one clinic was lost");
 }

@@ -14,6 +14,8 @@ mod setup;
 mod several;
 mod state;
 mod talk;
+#[cfg(test)]
+mod talk_tests;
 mod trouble;
 mod typing;
 mod view;

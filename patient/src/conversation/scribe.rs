@@ -71,21 +71,25 @@ impl Desk {
             patient: patient.clone(),
             computer: key.verifying_key(),
         };
-        let mut session = None;
+        let (mut session, mut is_faulty) = (None, false);
         let mut scribe = loop {
             let error = match Scribe::open(&self, self.store.path(), &parties, key) {
                 Ok(scribe) => break scribe,
                 Err(error) => format!("your messages cannot be read on this computer: {error}"),
             };
-            self.tell(AgentEvent::ConversationFault(Some(said(&error))));
+            if !std::mem::replace(&mut is_faulty, true) {
+                self.tell(AgentEvent::ConversationFault(Some(said(&error))));
+            }
             match orders.blocking_recv() {
                 Some(Order::Begin(number)) => session = Some(number),
                 Some(Order::Wish(Wish::Say(_) | Wish::Withdraw(_))) => self.refuse(&error),
                 Some(_) => {}
                 None => return,
             }
-            self.tell(AgentEvent::ConversationFault(None));
         };
+        if is_faulty {
+            self.tell(AgentEvent::ConversationFault(None));
+        }
         scribe.session = session;
         scribe.go_on();
         while let Some(order) = orders.blocking_recv() {

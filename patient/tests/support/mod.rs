@@ -8,6 +8,8 @@
     reason = "clippy.toml allows them in tests"
 )]
 
+mod staff;
+
 use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
@@ -163,13 +165,21 @@ pub(crate) struct Ward {
 
 impl Ward {
     pub(crate) async fn start() -> Self {
+        Self::start_as("D001").await
+    }
+
+    pub(crate) async fn start_as(doctor: &str) -> Self {
         let tls = TlsIdentity::new();
         let acceptor = tls.acceptor();
-        Self::start_with(tls, acceptor).await
+        Self::open(doctor, tls, acceptor).await
     }
 
     pub(crate) async fn start_with(tls: TlsIdentity, acceptor: TlsAcceptor) -> Self {
-        let doctor = "D001".parse().unwrap();
+        Self::open("D001", tls, acceptor).await
+    }
+
+    async fn open(doctor: &str, tls: TlsIdentity, acceptor: TlsAcceptor) -> Self {
+        let doctor = doctor.parse().unwrap();
         let disk = tempfile::tempdir().unwrap();
         let store = Store::open(&disk.path().join("ward.db"), &Secret::new([1; 32]), &doctor).unwrap();
         let made = tls::new_identity(&doctor).unwrap();
@@ -218,6 +228,8 @@ impl Ward {
 
     async fn connection(self, stream: TcpStream, source: SocketAddr, acceptor: TlsAcceptor) {
         let mut cut = self.cut.subscribe();
+        // As the gateway does: each chunk of a file would wait for a late acknowledgement.
+        stream.set_nodelay(true).ok();
         let accepted = acceptor.accept(stream).await;
         self.tried.fetch_add(1, Ordering::SeqCst);
         let Ok(mut stream) = accepted else { return };

@@ -113,12 +113,16 @@ function setUp(setup) {
   }
 }
 
+let asking = "";
+
 /** @param {Stands} now */
 function show(now) {
   put("name", now.name);
   put("clinic", [now.clinic, now.phone].filter(Boolean).join(", "));
   put("stands", [now.stands, ...now.limits].join("\n"));
   of("code").hidden = now.asks_for_code === null;
+  // The next clinic has another.
+  if (asking !== now.clinic) [asking, typed.value] = [now.clinic, ""];
   put("hint", now.hint ?? now.asks_for_code ?? "");
   of("call").hidden = !now.call;
   put("call-short", now.call?.short ?? "");

@@ -116,7 +116,7 @@ function fill(parts, { id, heading, text, progress, file, is_own, is_new, is_gra
   if (!file?.is_here) parts.link.replaceChildren();
   else if (!parts.link.firstChild) {
     Object.assign(parts.link, { href: `file/${id}`, download: file.name });
-    parts.link.append(file.is_drawn ? Object.assign(new Image(), { loading: "lazy", alt: file.name, src: `file/${id}` }) : `Save ${file.name}`);
+    parts.link.append(file.is_drawn ? Object.assign(document.createElement("img"), { loading: "lazy", alt: file.name, src: `file/${id}` }) : `Save ${file.name}`);
   }
 }
 
@@ -124,12 +124,16 @@ function fill(parts, { id, heading, text, progress, file, is_own, is_new, is_gra
 export function converse(talk, at, name) {
   // Whoever goes on typing must not write to another clinic unawares.
   if (at !== clinic) words.blur();
+  const isAnswered = at === clinic && answers !== talk.answers;
   [clinic, answers] = [at, talk.answers];
   const own = draft();
+  // Also that a message could not be taken back.
+  if (isAnswered) own.refused = talk.refused ?? "";
   if (own.sent !== null && own.sent !== answers) Object.assign(own, { sent: null }, talk.refused ? { refused: talk.refused } : { text: "", file: null });
   showDraft();
   put("whom", `Write to ${name}`);
-  put("waiting", talk.waiting ?? "");
+  put("waiting-said", talk.waiting ?? "");
+  of("waiting-link").hidden = !talk.waiting;
   of("older").hidden = talk.older === 0;
   items = new Map(talk.letters.map((letter) => {
     const parts = items.get(letter.id) ?? item(letter.id);

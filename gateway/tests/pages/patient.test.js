@@ -1,0 +1,105 @@
+// The conversation on the patient's own page, with two real gateways behind it.
+import { AxeBuilder } from "@axe-core/playwright";
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { browser, look, pictures, until, Ward } from "./support.js";
+
+let north;
+let south;
+let opened;
+let page;
+const troubles = [];
+
+const said = (ward) => JSON.parse(ward.ask("messages", "P001", "--json")).messages;
+const letter = (text) => page.locator("#letters li", { hasText: text });
+const press = (name, within = page) => within.getByRole("button", { name }).click();
+
+before(async () => {
+  north = await Ward.open([]);
+  south = new Ward();
+  south.data = join(south.home, "gateway-D002");
+  south.gateway = south.run("gateway", ["--id", "D002", "--create", "--data-dir", south.data, "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0", "--web", "127.0.0.1:0", "--headless"]);
+  south.at = JSON.parse(await south.gateway.line('"listening"'));
+  south.ask("clinic", "--name", "Clinic South");
+  const program = north.run("patient", ["--id", "P001", "--doctor_id", `D001@${north.at.patients}`, "--doctor_id", `D002@${south.at.patients}`, "--web"]);
+  opened = await browser();
+  page = await look(opened, { viewport: { width: 900, height: 900 } }, troubles);
+  await page.goto((await program.line("http://")).match(/http:\S+/)[0]);
+  for (const [ward, at] of [[north, 0], [south, 1]]) {
+    await page.locator(`#clinic-${at}[aria-pressed=true]`, { hasText: "waits for its code" }).waitFor();
+    await page.locator("#typed").fill(JSON.parse(ward.ask("pair", "P001", "--json")).code);
+    await press("OK");
+  }
+  await page.getByText("You are connected to Clinic South.").waitFor();
+  await press(/Clinic North/);
+});
+after(async () => {
+  await opened?.close();
+  await north?.close();
+  await south?.close();
+});
+
+test("a patient asks with a picture, and only the clinic that was chosen gets it", async () => {
+  await page.getByLabel("Write to Clinic North").fill("Is this rash bad?");
+  await page.locator("#picker").setInputFiles({ name: "run.png", mimeType: "image/png", buffer: Buffer.from("<script>1</script>") });
+  await press("Send");
+  await page.getByText(/NOT SENT. This is no picture/).waitFor();
+  await page.locator("#picker").setInputFiles({ name: "rash.jpg", mimeType: "image/jpeg", buffer: await page.locator("#help").screenshot() });
+  await press("Send");
+  await letter("Is this rash bad?").getByText("at the clinic").waitFor();
+  assert.equal(await page.locator("#words").inputValue(), "");
+  const image = letter("Is this rash bad?").getByRole("img");
+  await image.scrollIntoViewIfNeeded();
+  await until("it is drawn", () => image.evaluate((drawn) => drawn.naturalWidth > 0));
+  const headers = (await page.request.get(await image.evaluate((drawn) => drawn.src))).headers();
+  assert.deepEqual([headers["content-type"], headers["x-content-type-options"]], ["image/png", "nosniff"]);
+  assert.match(headers["content-security-policy"], /^sandbox/);
+  assert.deepEqual([said(north).map(({ text }) => text), said(south)], [["Is this rash bad?"], []]);
+  await letter("Is this rash bad?").getByText("read", { exact: true }).waitFor();
+});
+
+test("an answer stays text, its document is only saved, and it is read when a person says so", async () => {
+  const document = join(north.home, "care.txt");
+  writeFileSync(document, "<script>1</script>");
+  north.ask("message", "Keep it <b>dry</b>.", "--to", "P001", "--attach", document);
+  const answer = letter("Keep it <b>dry</b>.");
+  const link = answer.getByRole("link", { name: "Save care.txt" });
+  const saved = await page.request.get(await link.evaluate((to) => to.href));
+  assert.equal(saved.headers()["content-disposition"], "attachment");
+  await page.getByText("Clinic North has written to you.").waitFor();
+  assert.equal(said(north).at(-1).state, "delivered");
+  const { violations } = await new AxeBuilder({ page }).analyze();
+  assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), []);
+  await page.screenshot({ path: join(pictures, "patient-conversation.png"), fullPage: true });
+  await press("I have read this", answer);
+  await until("it is read", () => said(north).at(-1).state === "read");
+});
+
+test("a message is taken back after a question", async () => {
+  await press("Take back", letter("Is this rash bad?"));
+  await press("Yes, take it back");
+  await letter("This message was taken back").waitFor();
+  assert.equal(await page.locator("#letters img").count(), 0);
+  await until("it is withdrawn", () => said(north)[0].state === "withdrawn");
+});
+
+test("the other clinic's emergency goes over a text, which stays with its own clinic", async () => {
+  await page.getByLabel("Write to Clinic North").fill("Half a sentence");
+  south.ask("alert", "Fire on floor 2.", "--yes", "--wait", "2s");
+  const shown = page.getByRole("dialog").getByText(/Fire on floor 2.\s+From Clinic South/);
+  await shown.waitFor();
+  assert.notEqual(await page.locator(":focus").getAttribute("id"), "read", "a space would confirm it");
+  await until("it is read", async () => {
+    await page.locator("#read").click({ timeout: 1_000 }).catch(() => undefined);
+    return !(await shown.isVisible());
+  });
+  assert.equal(await page.getByLabel("Write to Clinic South").inputValue(), "");
+  await press(/Clinic North/);
+  assert.equal(await page.getByLabel("Write to Clinic North").inputValue(), "Half a sentence");
+  await south.gateway.stop();
+  await page.locator("#clinic-1.notable", { hasText: "NO CONNECTION" }).waitFor();
+  assert.deepEqual(troubles, []);
+});

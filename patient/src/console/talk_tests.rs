@@ -1,0 +1,225 @@
+//! The conversation, and several clinics, as a person sees them and types.
+
+use crossterm::event::KeyCode;
+use protocol::{
+    consult::{Attachment, Author, Body, FileState, Status},
+    id::MessageId,
+    own::Names,
+    time::Now,
+};
+
+use super::{
+    fixtures::{NOW, connected, later, look, notice, stop},
+    input::{self, Act},
+    reading::Page,
+    several::Screens,
+    state::Screen,
+};
+use crate::{
+    agent::{AgentCommand, AgentEvent, Call, Ending},
+    conversation::{Conversation, Enclosure, Letter, Wish},
+};
+
+const SIZE: (u16, u16) = (80, 24);
+
+fn theirs(number: u8, text: &str) -> Letter {
+    Letter {
+        id: MessageId::from_bytes([number; 16]),
+        time: NOW.wall,
+        author: Author::Staff("Doctor A".into()),
+        body: Some(Body::Text { text: text.into(), attachment: None }),
+        status: Status::Delivered,
+        file: None,
+    }
+}
+
+fn own(number: u8, text: &str, status: Status) -> Letter {
+    Letter { author: Author::Patient, status, ..theirs(number, text) }
+}
+
+fn told(shown: Vec<Letter>, older: usize) -> AgentEvent {
+    let unread = shown.iter().filter(|letter| letter.is_new()).count();
+    AgentEvent::Conversation(Conversation { changed: shown.clone(), shown, older, unread })
+}
+
+fn opened(letters: Vec<Letter>, older: usize) -> Screen {
+    let mut screen = connected();
+    screen.see(&told(letters, older), NOW);
+    typed(&mut screen, "m", NOW);
+    screen
+}
+
+fn key(screen: &mut Screen, code: KeyCode) -> Act {
+    input::press(screen, code.into(), NOW)
+}
+
+/// What the last key leads to.
+fn typed(screen: &mut Screen, text: &str, now: Now) -> Act {
+    text.chars().fold(Act::Nothing, |_, c| input::press(screen, KeyCode::Char(c).into(), now))
+}
+
+fn assert_shows(screen: &mut Screen, parts: &[&str]) {
+    let said = look(screen, SIZE, NOW).split_whitespace().collect::<Vec<_>>().join(" ");
+    parts.iter().for_each(|part| assert!(said.contains(part), "{part:?} is not in {said}"));
+}
+
+/// How many messages count as read after a drawing.
+fn read(screen: &mut Screen) -> usize {
+    look(screen, SIZE, NOW);
+    if let Some(Wish::Read(ids)) = screen.take_read() { ids.len() } else { 0 }
+}
+
+#[test]
+fn a_message_rings_and_is_read_only_when_a_key_has_brought_its_end_into_view() {
+    let mut screen = connected();
+    let long = "line\n".repeat(25);
+    screen.see(&told(vec![theirs(1, "Short"), theirs(2, &long)], 0), NOW);
+    assert!(screen.rings(NOW).is_some());
+    assert_shows(&mut screen, &["has written you 2 messages. Press m to read."]);
+    assert_eq!(read(&mut screen), 0);
+    typed(&mut screen, "m", NOW);
+    assert_eq!(read(&mut screen), 1);
+    screen.see(&told(vec![theirs(2, &long), theirs(3, "One more")], 0), NOW);
+    assert_eq!(read(&mut screen), 0, "an open window reads nothing");
+    key(&mut screen, KeyCode::Down);
+    assert_eq!(read(&mut screen), 2);
+}
+
+#[test]
+fn it_says_who_wrote_how_far_each_has_come_and_that_it_is_not_for_emergencies() {
+    let attachment = Attachment::of("rash.txt", &[b'a'; 2_000]).unwrap();
+    let file = Some(Enclosure { attachment, state: FileState::Sending(500), path: "/here/rash.txt".into() });
+    let access =
+        Letter { body: Some(Body::EmergencyAccess("found\u{1b}[2J on the floor".into())), ..theirs(4, "") };
+    let letters = vec![
+        own(1, "a", Status::Read),
+        Letter { file, ..own(2, "b", Status::Delivered) },
+        own(3, "c", Status::Waiting),
+        access,
+    ];
+    let mut screen = opened(letters, 0);
+    assert_shows(
+        &mut screen,
+        &["read a", "Document rash.txt, 2 kB, 25 % sent /here/rash.txt", "not sent yet c"],
+    );
+    assert_shows(
+        &mut screen,
+        &["EMERGENCY ACCESS: Doctor A", "found [2J on the floor", "not for emergencies", "Esc, then h"],
+    );
+    for size in [(0, 0), (1, 1), (20, 5), (40, 10), (200, 60)] {
+        look(&mut screen, size, NOW);
+    }
+    screen.see(&AgentEvent::Converses(false), NOW);
+    assert_shows(&mut screen, &["cannot get messages from you yet"]);
+}
+
+#[test]
+fn an_emergency_goes_over_the_text_which_confirms_nothing_and_is_kept() {
+    let mut screen = opened(Vec::new(), 0);
+    typed(&mut screen, "my head", NOW);
+    screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
+    assert_shows(&mut screen, &["E M E R G E N C Y"]);
+    for second in 1..10 {
+        assert!(matches!(typed(&mut screen, " ah", later(second * 1_000)), Act::Nothing));
+        screen.confirm(NOW, |_| panic!("nobody has read it"));
+    }
+    typed(&mut screen, " ", later(15_000));
+    screen.confirm(later(15_000), |_| true);
+    typed(&mut screen, "m", later(20_000));
+    assert_shows(&mut screen, &["> my head_"]);
+}
+
+#[test]
+fn help_is_near_while_h_is_a_letter() {
+    let is_call = |act| matches!(act, Act::Tell(AgentCommand::Help(true)));
+    let writing = || opened(Vec::new(), 0);
+    assert!(!is_call(typed(&mut writing(), "how high", NOW)) && is_call(typed(&mut writing(), "I hhh", NOW)));
+    let mut screen = writing();
+    typed(&mut screen, "Help!", NOW);
+    assert!(is_call(key(&mut screen, KeyCode::Enter)));
+    let mut screen = writing();
+    key(&mut screen, KeyCode::Esc);
+    assert!(is_call(typed(&mut screen, "h", NOW)));
+    let mut screen = writing();
+    screen.leave_idle_talk(later(120_000));
+    assert!(is_call(typed(&mut screen, "h", later(120_000))));
+}
+
+#[test]
+fn a_text_that_is_refused_comes_back_into_the_line() {
+    let mut screen = opened(Vec::new(), 0);
+    typed(&mut screen, "look", NOW);
+    key(&mut screen, KeyCode::Tab);
+    typed(&mut screen, "/no/file", NOW);
+    key(&mut screen, KeyCode::Enter);
+    let Act::Tell(AgentCommand::Talk(Wish::Say(draft))) = key(&mut screen, KeyCode::Enter) else { panic!() };
+    assert!(draft.text == "look" && draft.file.is_some());
+    screen.see(&AgentEvent::MessageRefused { reason: "No file.".into() }, NOW);
+    assert_shows(&mut screen, &["> look_ With the file /no/file NOT SENT. No file."]);
+}
+
+#[test]
+fn only_an_own_message_is_taken_back_and_only_after_a_yes() {
+    let mut screen = opened(vec![own(1, "a", Status::Read), own(2, "b", Status::Read), theirs(3, "c")], 0);
+    key(&mut screen, KeyCode::Delete);
+    assert!(matches!(key(&mut screen, KeyCode::Enter), Act::Nothing));
+    key(&mut screen, KeyCode::Delete);
+    key(&mut screen, KeyCode::Up);
+    let first = MessageId::from_bytes([1; 16]);
+    assert!(
+        matches!(typed(&mut screen, "y", NOW), Act::Tell(AgentCommand::Talk(Wish::Withdraw(id))) if id == first)
+    );
+}
+
+#[test]
+fn up_leads_through_all_messages_and_then_asks_for_older_ones() {
+    let mut screen = opened((1..=50).map(|n| own(n, &format!("<{n}>"), Status::Read)).collect(), 9_950);
+    let mut said = look(&mut screen, SIZE, NOW);
+    assert!(said.contains("<50>") && !said.contains("<1>"));
+    while matches!(key(&mut screen, KeyCode::Up), Act::Nothing) {
+        said += &look(&mut screen, SIZE, NOW);
+        assert!(said.len() < 100_000, "it never asks");
+    }
+    assert!((1..=50).all(|n| said.contains(&format!("<{n}>"))) && said.contains("9950 older"));
+}
+
+fn two() -> Screens {
+    let named = |name: &str| {
+        let mut screen = connected();
+        screen.see(&AgentEvent::Names(Names { clinic: name.into(), ..Names::default() }), NOW);
+        screen
+    };
+    Screens::new(named("West"), vec![named("East")])
+}
+
+#[test]
+fn with_two_clinics_nothing_looks_well_while_one_is_lost_and_help_is_called_by_the_other() {
+    let mut screens = two();
+    stop(screens.iter_mut().nth(1).unwrap(), Ending::Revoked, "Revoked");
+    screens.arrange(NOW);
+    assert_shows(&mut screens.shown, &["Also East: NO MESSAGES come", "You are connected to West."]);
+    let Act::Turn(other) = key(&mut screens.shown, KeyCode::Right) else { panic!() };
+    screens.turn(other, NOW);
+    screens.arrange(NOW);
+    assert!(matches!(typed(&mut screens.shown, "q", NOW), Act::Nothing), "it asks: West would be lost");
+    assert!(matches!(typed(&mut screens.shown, "h", NOW), Act::Tell(AgentCommand::Help(true))));
+    screens.see(0, &AgentEvent::Help(Call::Heard), NOW);
+    screens.arrange(NOW);
+    assert_shows(&mut screens.shown, &["HELP IS CALLED. West has heard you"]);
+}
+
+#[test]
+fn an_emergency_of_the_other_clinic_takes_the_screen_and_a_text_stays_with_its_own() {
+    let mut screens = two();
+    typed(&mut screens.shown, "mfor West", NOW);
+    screens.see(1, &AgentEvent::Alert(notice(1, "Fire")), NOW);
+    screens.arrange(later(60_000));
+    assert_shows(&mut screens.shown, &["E M E R G E N C Y", "From East"]);
+    typed(&mut screens.shown, " ", later(60_500));
+    assert!(!screens.shown.reading.is_read(), "its time to be read begins when it is shown");
+    screens.turn(0, NOW);
+    screens.arrange(NOW);
+    assert!(matches!(screens.shown.reading.page, Page::Message(_)), "nobody turns away from it");
+    let texts: Vec<_> = screens.iter().map(|screen| &*screen.talk.typed.text).collect();
+    assert_eq!(texts, ["for West", ""]);
+}

@@ -1,0 +1,85 @@
+//! A scribe without a gateway.
+
+use std::sync::Arc;
+
+use host::Clock;
+use protocol::consult::{Parties, Thread};
+use tokio::sync::mpsc;
+
+use super::{
+    files::Files,
+    log::Log,
+    scribe::{Desk, Order, Output},
+    *,
+};
+use crate::{
+    agent::AgentEvent,
+    store::{
+        Binding, Store,
+        tests::{NOW, binding},
+    },
+};
+
+/// What a scribe tells that is given these wishes.
+fn told(store: &Arc<Store>, binding: &Binding, wishes: Vec<Wish>) -> Vec<AgentEvent> {
+    let ((orders, taken), (output, mut said)) = (mpsc::channel(16), mpsc::channel(64));
+    wishes.into_iter().for_each(|wish| orders.try_send(Order::Wish(wish)).unwrap());
+    drop(orders);
+    let (store, binding) = (Arc::clone(store), binding.clone());
+    Desk { store, binding, clock: Clock::start(), reads_all: false, output }.work(taken);
+    let events = std::iter::from_fn(|| said.try_recv().ok());
+    events.filter_map(|output| if let Output::Tell(event) = output { Some(event) } else { None }).collect()
+}
+
+fn paired() -> (tempfile::TempDir, Arc<Store>, Binding, Parties) {
+    let (parent, binding) = (tempfile::tempdir().unwrap(), binding("P001", "D001"));
+    let store = Arc::new(Store::open(&parent.path().join("patient")).unwrap());
+    let computer = binding.identity.receipts.as_ref().unwrap().verifying_key();
+    let parties =
+        Parties { gateway: binding.gateway.alerts.clone(), patient: binding.patient.clone(), computer };
+    (parent, store, binding, parties)
+}
+
+fn say() -> Wish {
+    let file = Some(Source::Bytes("a.txt".into(), Private(b"a".to_vec())));
+    Wish::Say(Draft { text: "a".into(), file })
+}
+
+#[test]
+fn of_ten_thousand_messages_a_screen_gets_the_newest_and_more_when_it_asks() {
+    let (_parent, store, binding, parties) = paired();
+    let (thread, key) = (Thread::new(parties.clone()), binding.identity.receipts.as_ref().unwrap());
+    let record = |number: u128| {
+        let body = Body::Text { text: number.to_string(), attachment: None };
+        thread.write(MessageId::from_bytes(number.to_be_bytes()), NOW, body, key).unwrap()
+    };
+    let mut log = Log::open(&Files::of(store.path(), &parties).folder, drop).unwrap();
+    log.append(&(1..=10_000).map(record).collect::<Vec<_>>()).unwrap();
+    let told = told(&store, &binding, vec![Wish::Older]);
+    let [AgentEvent::Conversation(first), AgentEvent::Conversation(more)] = &*told else {
+        panic!("{told:?}")
+    };
+    assert_eq!((first.shown.len(), first.older, first.changed.len()), (AT_ONCE, 10_000 - AT_ONCE, 0));
+    assert_eq!((first.shown[AT_ONCE - 1].text(), more.shown.len()), (Some("10000"), 2 * AT_ONCE));
+}
+
+#[test]
+fn a_log_that_cannot_be_read_is_said_and_nothing_is_written_over_it() {
+    let (_parent, store, binding, parties) = paired();
+    std::fs::create_dir_all(Files::of(store.path(), &parties).folder.join("log")).unwrap();
+    let told = told(&store, &binding, vec![say()]);
+    assert!(
+        matches!(&*told, [AgentEvent::ConversationFault(Some(_)), AgentEvent::MessageRefused { .. }]),
+        "{told:?}"
+    );
+}
+
+#[test]
+fn a_factory_reset_erases_words_and_files() {
+    let (_parent, store, binding, parties) = paired();
+    told(&store, &binding, vec![say()]);
+    let folder = Files::of(store.path(), &parties).folder;
+    assert_eq!(folder.read_dir().unwrap().count(), 2);
+    store.erase().unwrap();
+    assert!(!folder.exists());
+}

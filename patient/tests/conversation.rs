@@ -1,0 +1,218 @@
+//! The patient's side of a conversation against the real gateway: one test, one sentence about what a patient may rely on.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    reason = "clippy.toml allows them in tests"
+)]
+
+mod support;
+
+use std::{
+    fs,
+    net::SocketAddr,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+    sync::atomic::Ordering,
+};
+
+use gateway::{api::By, ward::view::MessageState};
+use patient::{
+    agent::{AgentCommand, AgentEvent},
+    conversation::{Conversation, Draft, Letter, Source, Wish},
+};
+use protocol::{
+    alert::Stage,
+    consult::{FileState, Private, Status},
+};
+
+use crate::support::{Patient, Ward, config, folder};
+
+const MB: usize = 1 << 20;
+
+impl Patient {
+    async fn wish(&self, wish: Wish) {
+        self.tell(AgentCommand::Talk(wish)).await;
+    }
+
+    async fn say(&self, text: &str, file: Option<Source>) {
+        self.wish(Wish::Say(Draft { text: text.to_owned(), file })).await;
+    }
+
+    async fn conversation(&mut self) -> Conversation {
+        let pick = |event: &AgentEvent| match event {
+            AgentEvent::Conversation(conversation) => Some(conversation.clone()),
+            _ => None,
+        };
+        self.next("the conversation", pick).await
+    }
+
+    async fn until(&mut self, is: impl Fn(&Letter) -> bool) -> Letter {
+        loop {
+            if let Some(letter) = self.conversation().await.shown.into_iter().find(&is) {
+                return letter;
+            }
+        }
+    }
+
+    async fn refusal(&mut self) -> String {
+        let pick = |event: &AgentEvent| match event {
+            AgentEvent::MessageRefused { reason } => Some(reason.clone()),
+            _ => None,
+        };
+        self.next("a refusal", pick).await
+    }
+}
+
+fn is(text: &str, status: Status) -> impl Fn(&Letter) -> bool {
+    move |letter| letter.text() == Some(text) && letter.status == status
+}
+
+fn is_whole(letter: &Letter) -> bool {
+    letter.file.as_ref().is_some_and(|file| file.state == FileState::Whole)
+}
+
+fn picture(size: usize) -> Vec<u8> {
+    b"\x89PNG\r\n\x1a\n".iter().copied().chain((0..=250).cycle()).take(size).collect()
+}
+
+/// The files of the one conversation in a folder.
+fn files(folder: &Path) -> Vec<PathBuf> {
+    let paths = |folder: &Path| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    paths(folder).filter(|path| path.is_dir()).flat_map(|path| paths(&path)).collect()
+}
+
+/// An address of this test's at which nobody answers.
+fn silent() -> (std::net::TcpListener, SocketAddr) {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    (listener, address)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn both_write_and_nothing_counts_as_read_before_a_person_says_so() {
+    let (ward, (_parent, folder)) = (Ward::start().await, folder());
+    let mut patient = Patient::paired(&ward, &folder).await;
+    patient.say("It itches", None).await;
+    patient.until(is("It itches", Status::Waiting)).await;
+    patient.until(is("It itches", Status::Delivered)).await;
+    ward.write("Do not scratch", None).await;
+    let answer = patient.until(Letter::is_new).await;
+    ward.until("it is delivered", async |_| ward.messages().await[1].state == MessageState::Delivered).await;
+    patient.until(is("It itches", Status::Read)).await;
+    assert_eq!(ward.messages().await[1].state, MessageState::Delivered);
+    patient.wish(Wish::Read(vec![answer.id])).await;
+    ward.until("it is read", async |_| ward.messages().await[1].state == MessageState::Read).await;
+    patient.wish(Wish::Withdraw(answer.id)).await;
+    assert!(patient.refusal().await.contains("that you wrote"));
+    let told = format!("{:?}", patient.stop().await);
+    assert!(!told.contains("itches") && !told.contains("scratch"), "{told}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_written_without_a_connection_goes_later_and_a_torn_end_of_the_log_is_cut_off() {
+    let (ward, (parent, folder), (_held, nowhere)) = (Ward::start().await, folder(), silent());
+    Patient::paired(&ward, &folder).await.stop().await;
+    let original = parent.path().join("rash.png");
+    fs::write(&original, picture(50_000)).unwrap();
+    let mut away = Patient::start(config(None), &folder, nowhere);
+    away.say("first", Some(Source::Path(original.clone()))).await;
+    away.say("torn", None).await;
+    away.until(is("torn", Status::Waiting)).await;
+    away.stop().await;
+    fs::remove_file(original).unwrap();
+    for file in files(&folder) {
+        assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    }
+    let log = files(&folder).into_iter().find(|path| path.ends_with("log")).unwrap();
+    let mut bytes = fs::read(&log).unwrap();
+    // The length is there, and the last sector is not.
+    bytes.iter_mut().rev().take(20).for_each(|byte| *byte = 0);
+    fs::write(&log, bytes).unwrap();
+
+    let mut back = Patient::start(config(None), &folder, ward.address);
+    back.until(is_whole).await;
+    back.say("second", None).await;
+    back.until(is("second", Status::Delivered)).await;
+    back.stop().await;
+    assert_eq!(ward.texts().await, ["first", "second"]);
+    let kept = Patient::start(config(None), &folder, nowhere).conversation().await.shown;
+    assert_eq!(kept.iter().filter_map(Letter::text).collect::<Vec<_>>(), ["first", "second"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_picture_goes_on_where_the_link_was_dropped_and_an_emergency_overtakes_it() {
+    let (ward, (_parent, folder)) = (Ward::start().await, folder());
+    let mut patient = Patient::paired(&ward, &folder).await;
+    patient.say("", Some(Source::Bytes("rash.png".into(), Private(picture(20 * MB))))).await;
+    let heard = || ward.heard.load(Ordering::SeqCst);
+    ward.until("a part", async |_| heard() > 4 * MB).await;
+    ward.cut();
+    patient.next_session().await;
+    let alert = ward.raise("Fire", None).await;
+    ward.until_receipt(alert, Stage::Decrypted).await;
+    assert!(heard() < 20 * MB, "the receipt has waited for the picture");
+    patient.until(is_whole).await;
+    assert!(heard() < 22 * MB, "it began again: {}", heard());
+    assert_eq!(ward.messages().await[0].attachment.as_ref().unwrap().received, Some(20 << 20));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_picture_that_comes_goes_on_after_a_restart_is_checked_and_goes_when_it_is_withdrawn() {
+    let (ward, (_parent, folder), bytes) = (Ward::start().await, folder(), picture(16 * MB));
+    let mut patient = Patient::paired(&ward, &folder).await;
+    let number = ward.write("Look", Some(&bytes)).await;
+    let path = patient.until(Letter::is_new).await.file.unwrap().path;
+    let part = || files(&folder).into_iter().find(|path| path.metadata().unwrap().len() > MB as u64);
+    ward.until("a part", async |_| part().is_some()).await;
+    patient.stop().await;
+    assert!(!path.exists(), "it has its name only when it is whole");
+    // Only a download that goes on from here can meet this.
+    let mut spoilt = fs::read(part().unwrap()).unwrap();
+    spoilt[100] ^= 1;
+    fs::write(part().unwrap(), spoilt).unwrap();
+
+    let mut patient = Patient::start(config(None), &folder, ward.address);
+    let is_damaged = |event: &AgentEvent| matches!(event, AgentEvent::ConversationFault(Some(why)) if why.contains("damaged"));
+    patient.next("the damage", |event| is_damaged(event).then_some(())).await;
+    patient.until(is_whole).await;
+    assert!(fs::read(&path).unwrap() == bytes);
+    ward.inner().withdraw(&"P001".parse().unwrap(), number, &By::program("a test")).await.unwrap();
+    let gone = patient.until(|letter| letter.status == Status::Withdrawn).await;
+    assert_eq!((gone.text(), files(&folder).len()), (None, 1), "only the log is left");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_another_pairing_nothing_of_before_is_shown_or_sent() {
+    let (ward, other, (_parent, folder), (_held, nowhere)) =
+        (Ward::start().await, Ward::start().await, folder(), silent());
+    Patient::paired(&ward, &folder).await.stop().await;
+    let mut away = Patient::start(config(None), &folder, nowhere);
+    away.say("for the first gateway", None).await;
+    away.conversation().await;
+    away.stop().await;
+    let mut patient = Patient::paired(&other, &folder).await;
+    patient.say("new", None).await;
+    assert_eq!(patient.conversation().await.shown.len(), 1);
+    patient.until(is("new", Status::Delivered)).await;
+    assert_eq!(other.texts().await, ["new"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_cannot_be_sent_is_refused_with_a_sentence_and_leaves_nothing() {
+    let (ward, (parent, folder)) = (Ward::start().await, folder());
+    let mut patient = Patient::paired(&ward, &folder).await;
+    let program = Source::Bytes("a.png".into(), Private(b"\x7fELF\x02".to_vec()));
+    for (text, file, why) in [
+        (" ", None, "empty"),
+        (&*"a".repeat(3_501), None, "too long"),
+        ("a", Some(program), "no picture"),
+        ("a", Some(Source::Path(parent.path().to_owned())), "no file"),
+        ("a", Some(Source::Path(parent.path().join("none"))), "cannot be read"),
+    ] {
+        patient.say(text, file).await;
+        let said = patient.refusal().await;
+        assert!(said.contains(why), "{said}");
+    }
+    assert!(files(&folder).is_empty() && ward.messages().await.is_empty());
+}

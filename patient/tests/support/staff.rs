@@ -1,0 +1,36 @@
+//! What somebody at the clinic does in the conversation with P001.
+
+use gateway::{api::By, ward::view::MessageView};
+use host::entropy::system_rng;
+use protocol::id::MessageId;
+use rand_core::Rng;
+
+use super::Ward;
+
+impl Ward {
+    pub(crate) fn inner(&self) -> &gateway::ward::Ward {
+        &self.context.ward
+    }
+
+    /// Writes, perhaps with a picture; gives the message's number.
+    pub(crate) async fn write(&self, text: &str, picture: Option<&[u8]>) -> u64 {
+        let (patient, mut id, mut held) = ("P001".parse().unwrap(), [0; 16], 0);
+        system_rng().fill_bytes(&mut id);
+        let (id, bytes) = (MessageId::from_bytes(id), picture.unwrap_or_default());
+        for piece in bytes.chunks(1 << 20) {
+            held = self.inner().attach(&patient, id, bytes.len() as u64, held, piece.to_vec()).await.unwrap();
+        }
+        let name = picture.map(|_| "scan.png".to_owned());
+        self.inner().send_message(&patient, id, text, name, &By::program("a test")).await.unwrap()
+    }
+
+    /// Reads all of it.
+    pub(crate) async fn messages(&self) -> Vec<MessageView> {
+        let patient = "P001".parse().unwrap();
+        self.inner().messages(&patient, 200, None, &By::program("a test")).await.unwrap().messages
+    }
+
+    pub(crate) async fn texts(&self) -> Vec<String> {
+        self.messages().await.into_iter().filter_map(|message| message.text).collect()
+    }
+}
