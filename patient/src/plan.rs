@@ -30,8 +30,12 @@ pub(crate) fn plan(said: Start, more: Vec<DoctorAddress>, provisions: bool) -> R
         let others = kept.into_iter().map(|(id, folder)| beside(config, id, folder, LinkSettings::at(None)));
         let mut starts: Vec<_> = others.collect();
         // The first clinic may have erased what was its own.
-        if starts.is_empty() || may_be_new || further::is_paired(&folder) {
+        if starts.is_empty() || may_be_new {
             starts.insert(0, said);
+        } else if further::is_paired(&folder) {
+            // So that it has a name beside the others from the first line on.
+            let first = AgentConfig { doctor: further::doctor(&folder), ..config.clone() };
+            starts.insert(0, (first, place.clone(), link.clone()));
         }
         return Ok(starts);
     };

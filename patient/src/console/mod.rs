@@ -47,7 +47,7 @@ use self::{
     web::{Said, Web},
 };
 use crate::{
-    agent::{AgentCommand, AgentConfig, AgentEvent},
+    agent::{AgentCommand, AgentConfig, AgentEvent, Call},
     clinics::Clinics,
     conversation::Wish,
     link::LinkSettings,
@@ -235,9 +235,14 @@ pub(crate) async fn run(
 fn tell(clinics: &Clinics, at: usize, command: AgentCommand, screens: &mut Screens, now: Now) {
     const BUSY: &str = "Busy; press the key again in a moment.";
     let is_taken = match command {
-        AgentCommand::Help(_) => {
+        AgentCommand::Help(wanted) => {
             let lines = screens.iter().enumerate().filter(|(_, screen)| screen.has_line());
-            lines.filter(|(at, _)| !clinics.tell(*at, command.clone())).count() == 0
+            let is_taken = lines.filter(|(at, _)| !clinics.tell(*at, command.clone())).count() == 0;
+            if is_taken && !wanted {
+                // All at once: the screen must not turn to the one that says so last.
+                screens.iter_mut().for_each(|screen| screen.hear_of_call(&Call::Over, now));
+            }
+            is_taken
         }
         AgentCommand::Talk(Wish::Say(_) | Wish::Withdraw(_)) => {
             let reason = if clinics.runs(at) { BUSY } else { "This computer no longer reaches this clinic." };

@@ -117,9 +117,9 @@ impl Talk {
         self.letters.iter().rev().filter(|letter| letter.is_own() && letter.status != Status::Withdrawn)
     }
 
-    /// What keeps messages from going.
-    pub(super) fn limit(&self) -> Option<&str> {
-        self.fault.as_deref().or_else(|| self.is_deaf.then_some(NO_CONVERSATION))
+    /// That the clinic cannot get messages. It is said where somebody would write: nothing is wrong otherwise.
+    pub(super) fn deafness(&self) -> Option<String> {
+        self.is_deaf.then(|| NO_CONVERSATION.to_owned())
     }
 }
 

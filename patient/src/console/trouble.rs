@@ -92,7 +92,7 @@ pub(super) fn limits(screen: &Screen) -> impl Iterator<Item = String> {
     });
     let keeps_nothing = "This computer cannot keep messages: they are shown, but your clinic does not learn that you have read \
                          them. Somebody should look at its disk.";
-    let held = screen.talk.limit().map(str::to_owned);
+    let held = screen.talk.fault.clone();
     refused.into_iter().chain((!screen.stores).then(|| keeps_nothing.to_owned())).chain(held)
 }
 

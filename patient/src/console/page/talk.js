@@ -13,7 +13,7 @@
  * @property {boolean} can_withdraw
  * @property {Enclosure | null} file
  */
-/** @typedef {{letters: Letter[], older: number, waiting: string | null, answers: number, refused: string | null}} Talk */
+/** @typedef {{letters: Letter[], older: number, waiting: string | null, deafness: string | null, answers: number, refused: string | null}} Talk */
 
 /** Bytes of the largest file. */
 const LARGEST = 20 * 2 ** 20;
@@ -132,6 +132,7 @@ export function converse(talk, at, name) {
   if (own.sent !== null && own.sent !== answers) Object.assign(own, { sent: null }, talk.refused ? { refused: talk.refused } : { text: "", file: null });
   showDraft();
   put("whom", `Write to ${name}`);
+  put("deafness", talk.deafness ?? "");
   put("waiting-said", talk.waiting ?? "");
   of("waiting-link").hidden = !talk.waiting;
   of("older").hidden = talk.older === 0;

@@ -6,7 +6,11 @@ use host::{
     plain::print,
     text::{begin, harmless},
 };
-use protocol::{consult::Status, id::MessageId, time::Now};
+use protocol::{
+    consult::{FileState, Status},
+    id::MessageId,
+    time::Now,
+};
 
 use crate::{
     console::{
@@ -31,6 +35,8 @@ pub(super) struct Told {
     answers: u64,
     /// The oldest message that was read out last.
     oldest: Option<MessageId>,
+    /// Messages that were read out before their files had come.
+    awaited: Vec<MessageId>,
     /// What waits for a yes.
     asked: Option<Wish>,
 }
@@ -58,8 +64,8 @@ impl Told {
                 _ if letter.is_own() => {
                     print(&format!("Your message {}: {}", quoted(&letter), progress(&letter)))?
                 }
-                // It was read out before its file had come.
-                Some(file) if !letter.is_new() && file.path.exists() => {
+                Some(file) if file.state == FileState::Whole && self.awaited.contains(&letter.id) => {
+                    self.awaited.retain(|id| *id != letter.id);
                     print(&harmless(&format!("{} is in {}", enclosed(file), file.path.display())))?;
                 }
                 _ => {}
@@ -135,6 +141,8 @@ impl Told {
         for letter in told {
             print(harmless(&format!("{}. {}", heading(screen, letter, now), progress(letter))).trim_end())?;
             in_full(letter).lines().try_for_each(print)?;
+            self.awaited
+                .extend(letter.file.iter().filter(|file| file.state != FileState::Whole).map(|_| letter.id));
         }
         self.oldest = told.first().map(|letter| letter.id).or(self.oldest);
         let has_older = first > 0 || screen.talk.older > 0;

@@ -35,7 +35,9 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     let mut below = rows("Messages are not for emergencies. To call for help press Esc, then h.", area, BOLD);
     below.extend(foot(screen, &keys, area, palette, now));
     let mut warnings = beside(screen, area, palette, now);
-    warnings.extend(limits(screen).flat_map(|limit| rows(&limit, area, palette.warning())));
+    warnings.extend(
+        limits(screen).chain(screen.talk.deafness()).flat_map(|limit| rows(&limit, area, palette.warning())),
+    );
     let wanted = [line.len(), below.len(), warnings.len(), 1];
     let [typed, keys, warned, title] =
         share(area.height.saturating_sub(SHORTEST), wanted).map(Constraint::Length);

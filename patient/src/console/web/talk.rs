@@ -52,7 +52,7 @@ pub(super) fn stands(screen: &Screen, now: Now) -> Value {
     json!({
         "letters": talk.letters.iter().rev().map(told).collect::<Vec<_>>(), "older": talk.older,
         "waiting": crate::console::talk::waiting(screen).map(|(said, _)| said),
-        "answers": talk.answers, "refused": talk.refused,
+        "deafness": talk.deafness(), "answers": talk.answers, "refused": talk.refused,
     })
 }
 
