@@ -208,7 +208,7 @@ pub(crate) async fn run(
             Act::Nothing => {}
             Act::Tell(command) => tell(&clinics, screens.at, command, &mut screens, clock.now()),
             Act::Write(at, draft) => {
-                tell(&clinics, at, AgentCommand::Talk(Wish::Say(draft)), &mut screens, clock.now())
+                tell(&clinics, at, AgentCommand::Talk(Wish::Say(draft)), &mut screens, clock.now());
             }
             Act::Turn(at) => screens.turn(at, clock.now()),
             Act::Provision(action) => {

@@ -62,7 +62,7 @@ impl Told {
             match &letter.file {
                 _ if letter.status == Status::Withdrawn => print("A message was taken back.")?,
                 _ if letter.is_own() => {
-                    print(&format!("Your message {}: {}", quoted(&letter), progress(&letter)))?
+                    print(&format!("Your message {}: {}", quoted(&letter), progress(&letter)))?;
                 }
                 Some(file) if file.state == FileState::Whole && self.awaited.contains(&letter.id) => {
                     self.awaited.retain(|id| *id != letter.id);
