@@ -26,7 +26,7 @@ fn newly_paired(ward: &Ward, id: &str) -> Program {
 
 /// A file that is a JPEG by its first bytes; its path and content.
 fn picture(ward: &Ward, name: &str, size: u32) -> (String, Vec<u8>) {
-    let noise = (0..size).map(|n| (n.wrapping_mul(2_654_435_761) >> 13) as u8);
+    let noise = (0..size).map(|n| n.wrapping_mul(2_654_435_761).to_be_bytes()[1]);
     let (path, bytes): (_, Vec<u8>) =
         (ward.spot.path().join(name), [0xff, 0xd8, 0xff].into_iter().chain(noise).collect());
     fs::write(&path, &bytes).unwrap();
@@ -150,7 +150,7 @@ fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
                 line["by"]["person"],
                 line["step"],
                 line["first"],
-                line.get("last").or(line.get("message"))
+                line.get("last").or_else(|| line.get("message"))
             ])
         };
         let seen: Vec<Value> = lines.iter().filter(is_of_staff).map(row).collect();
