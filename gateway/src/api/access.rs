@@ -135,19 +135,28 @@ impl Api {
         by: &By,
     ) -> Result<Value, Stop> {
         let patient = self.named(patient).await?;
+        let is_sharing = by.role() == Role::Doctor && self.ward.tie(by, &patient) == Tie::Ward;
         let access = match whom {
+            // A doctor who shares a patient of the ward does not lock themselves out by that.
+            Some((name, true)) if is_sharing => {
+                self.ward.grant(name, &patient, true, by).await.map_err(staff)?;
+                self.ward.grant(&by.to_string(), &patient, true, by).await
+            }
             Some((name, is_given)) => self.ward.grant(name, &patient, is_given, by).await,
             None => self.ward.open_access(&patient, by).await,
         };
         value(&self.told(by, access.map_err(staff)?))
     }
 
-    /// Journals that somebody asked for a conversation in vain.
+    /// Journals that somebody asked in vain for a conversation, or to give access.
     pub(super) async fn note_refusal(&self, request: &Request, by: &By) {
-        if let Some(typed) = request.patient().filter(|_| request.right() == Right::Consult)
+        if let Some(typed) =
+            request.patient().filter(|_| matches!(request.right(), Right::Consult | Right::Give))
             && let Ok(patient) = self.named(typed).await
         {
-            self.ward.happened(Happening::Access { patient, step: AccessStep::Refused {}, by: by.clone() });
+            let verb = value(request).ok().and_then(|asked| Some(asked.get("verb")?.as_str()?.to_owned()));
+            let step = AccessStep::Refused { verb: verb.unwrap_or_default() };
+            self.ward.happened(Happening::Access { patient, step, by: by.clone() });
         }
     }
 }

@@ -36,6 +36,7 @@ impl From<ConsultError> for Stop {
             }
             ConsultError::NoMessage(..) | ConsultError::NoFile(..) => "unknown",
             ConsultError::Upload => "file_incomplete",
+            ConsultError::NoRoom => "storage",
             ConsultError::NotOwn(_) => "not_own",
             ConsultError::Unread(_) => "unread",
             ConsultError::HasAccess(..) => "has_access",

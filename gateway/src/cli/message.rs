@@ -114,7 +114,11 @@ impl MessageArgs {
         let heading = Request::Messages { patient: patient.to_owned(), last: 0, before: None };
         let heading: Option<ConversationView> = gateway.ask(&heading).await.ok();
         let whom = heading.as_ref().map_or_else(|| patient.to_owned(), super::print::correspondent);
-        line(&outcome(&sent, &whom, heading.map(|heading| heading.computer)))
+        line(&outcome(&sent, &whom, heading.as_ref().map(|heading| heading.computer)))?;
+        if heading.is_some_and(|heading| heading.question_since.is_some()) {
+            line(&format!("A question that you have not read still waits: gateway messages {patient}"))?;
+        }
+        Ok(())
     }
 }
 

@@ -24,6 +24,11 @@ pub enum ConsultationStep {
         /// Which it is now.
         message: u64,
     },
+    /// The word of an emergency access is in it.
+    Notified {
+        /// Which.
+        message: u64,
+    },
     /// They are on the patient's computer.
     Delivered {
         /// Up to this one.
@@ -65,6 +70,9 @@ impl ConsultationStep {
             Self::Withdrawn { message } => format!("{who} withdrew message {message}{of}"),
             Self::Recovered { message } => {
                 format!("message {message}, which the backup lacked, is back from {who}'s computer")
+            }
+            Self::Notified { message } => {
+                format!("message {message} tells {patient} of the emergency access of {who}")
             }
             Self::Delivered { last } => format!("{who}'s computer has the messages up to {last}"),
             Self::Read { first: None, last } => format!("{who} has read the messages up to {last}"),
@@ -113,8 +121,11 @@ pub enum AccessStep {
         /// Until when, RFC 3339.
         until: String,
     },
-    /// Somebody asked for the conversation, and may not have it.
-    Refused {},
+    /// Somebody asked for something of the conversation, or to change who has access, and may not.
+    Refused {
+        /// The request, such as `messages` or `grant_access`.
+        verb: String,
+    },
 }
 
 impl AccessStep {
@@ -128,7 +139,16 @@ impl AccessStep {
             Self::Emergency { reason, .. } => {
                 (Tone::Warning, format!("{by} took EMERGENCY ACCESS to {patient}: {reason}"))
             }
-            Self::Refused {} => (Tone::Warning, format!("{by} was refused {patient}'s conversation")),
+            Self::Refused { verb } => {
+                let wanted = match verb.as_str() {
+                    "messages" => "read the messages of",
+                    "attachment" => "open a file of",
+                    "grant_access" | "revoke_access" | "open_access" => "change who has access to",
+                    "emergency_access" => "take emergency access to",
+                    _ => "write in the conversation of",
+                };
+                (Tone::Warning, format!("{by} may not {wanted} {patient}, and tried to"))
+            }
         }
     }
 }

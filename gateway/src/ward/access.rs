@@ -231,7 +231,7 @@ impl Ward {
         let kept = self.change_conversation(&patient, move |ledger, patient, now| {
             ledger.keep_grant(&grant)?;
             let message = ledger.add_message(patient, &entry, None, now)?;
-            let step = ConsultationStep::Written { message };
+            let step = ConsultationStep::Notified { message };
             let written = Happening::Consultation { patient: patient.clone(), step, by: Some(by) };
             Ok(((), told.into_iter().chain([written]).collect()))
         });

@@ -70,7 +70,6 @@ fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
         Program::start(add, Some("4071\n")).end().ended(0, &[]);
     }
     let (mut patient, neighbour) = (newly_paired(&ward, "P001"), newly_paired(&ward, "P002"));
-    ward.ask(&["access", "grant", "Night", "P001"]);
     as_member(&ward, "Night", &["access", "grant", "Day", "P001"]).ended(0, &[]);
 
     // Monday night.
@@ -139,7 +138,7 @@ fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
 
     ward.has_recorded(&json!({"event": "access", "step": "emergency"}));
     let audit = ward.spot.start("gateway", &["follow", "--reader", "audit", "--after", "0"]);
-    let seen = audit.wait_until("both refusals", |lines| {
+    let seen = audit.wait_until("all refusals", |lines| {
         let is_of_staff = |line: &&Value| {
             !line["by"].is_null()
                 && ["read", "file_opened", "refused", "emergency"]
@@ -150,20 +149,21 @@ fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
                 line["by"]["person"],
                 line["step"],
                 line["first"],
-                line.get("last").or_else(|| line.get("message"))
+                (["last", "message", "verb"].iter().find_map(|field| line.get(field)))
             ])
         };
         let seen: Vec<Value> = lines.iter().filter(is_of_staff).map(row).collect();
-        (seen.iter().filter(|row| row[1] == "refused").count() == 2).then_some(seen)
+        (seen.iter().filter(|row| row[1] == "refused").count() == 3).then_some(seen)
     });
     let expected = json!([
         ["Night", "read", 1, 1],
         ["Night", "file_opened", null, 1],
         ["Day", "read", 1, 2],
-        ["Other", "refused", null, null],
+        ["Other", "refused", null, "messages"],
+        ["Other", "refused", null, "grant_access"],
         ["Other", "emergency", null, null],
         ["Other", "read", 6, 7],
-        ["Other", "refused", null, null],
+        ["Other", "refused", null, "messages"],
     ]);
     assert_eq!(json!(seen), expected);
     ward.verb(&["journal", "--verify"]).ended(0, &[]);
@@ -265,6 +265,12 @@ fn a_full_disk_keeps_nobody_from_a_patient_in_an_emergency_and_the_patient_is_to
     for verb in ["grant", "revoke"] {
         ward.ask(&["access", verb, "Nurse", "P001"]);
     }
+    let (disk, filler) = (rustix::fs::statvfs(&folder).unwrap(), ward.seen_folder().join("half"));
+    fs::write(filler, vec![7; usize::try_from(disk.f_bavail * disk.f_frsize * 2 / 3).unwrap()]).unwrap();
+    let (small, _) = picture(&ward, "a.jpg", 9);
+    ward.verb(&["message", "--to", "P001", "--attach", &small]).ended(1, &["too little room for files"]);
+    assert_eq!(ward.ask(&["status"])["storage"], "ok", "files stop long before vitals do");
+
     let make_room = fill_while(&ward, || drop(ward.verb(&["message", &"x".repeat(3_000), "--to", "P001"])));
     as_nurse(&["access", "emergency", "P001", "--reason", "found on the floor"]).ended(0, &[]);
     assert_eq!(texts(as_nurse(&["messages", "P001"]).json())[0], "before");

@@ -71,8 +71,8 @@ impl Prompt {
             Self::SaveAs(_) => ("Save it as?".into(), "A file or a folder. Nothing is overwritten."),
             Self::Withdraw => ("Withdraw which message of yours?".into(), "Its number stands before it."),
             Self::Reason => (
-                format!("{name} is not your patient"),
-                "If it cannot wait, type why: that is EMERGENCY ACCESS for an hour. Else ask who has them: gateway access list",
+                format!("{name} is not your patient. Why can it not wait?"),
+                "A reason and Enter: EMERGENCY ACCESS for an hour, and the patient is told. Else Esc; who has them: gateway access list",
             ),
         }
     }
@@ -204,6 +204,10 @@ impl State {
                 if patient.as_str() == talk.patient && talk.reader.as_ref() == Some(who) =>
             {
                 self.lose_talk(now);
+            }
+            // A first grant to somebody else ends it, too; the gateway says whether it has.
+            Happening::Access { patient, step: AccessStep::Granted { .. }, .. } => {
+                talk.is_stale |= patient.as_str() == talk.patient;
             }
             _ => {}
         }

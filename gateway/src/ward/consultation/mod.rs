@@ -49,6 +49,11 @@ pub enum ConsultError {
     /// What has come is not all of the file, or not for this message.
     #[error("the file has not arrived whole at the gateway; send it again")]
     Upload,
+    /// Files stop long before vitals would.
+    #[error(
+        "the gateway's disk has too little room for files; free some space in its data folder. Text can still be sent"
+    )]
+    NoRoom,
     /// The id is that of another message.
     #[error("another message has this id; draw a new one")]
     Id,

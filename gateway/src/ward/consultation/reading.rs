@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use host::text::harmless;
 use protocol::{
     consult::{Attachment, Author, Body, Content},
     id::PatientId,
@@ -227,7 +228,7 @@ fn message_view(
             Author::Staff(name) => Some(name.clone()),
         },
         kind,
-        text: stands.then(|| text.clone()),
+        text: stands.then(|| text.lines().map(harmless).collect::<Vec<_>>().join("\n")),
         attachment: file.transpose()?,
         state,
         state_since: rfc3339(since),

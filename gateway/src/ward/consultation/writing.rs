@@ -11,6 +11,7 @@ use super::{ConsultError, told};
 use crate::{
     api::By,
     happening::{ConsultationStep, Happening},
+    store::StoreError,
     ward::{
         Ward,
         pairing::PeopleError,
@@ -71,7 +72,10 @@ impl Ward {
             };
             Ok((held, Vec::new()))
         });
-        held.await?.ok_or(ConsultError::Upload)
+        match held.await {
+            Err(StoreError::Reserved) => Err(ConsultError::NoRoom),
+            held => held?.ok_or(ConsultError::Upload),
+        }
     }
 
     /// Writes to a patient, who gets it now or when they are back; `file`: the name of what was attached under this id. Gives its number.

@@ -89,6 +89,9 @@ async fn a_message_that_crosses_a_question_does_not_answer_it() {
     assert!(matches!(bed.ward.needs_no_answer(&id("P001"), &by()).await, Err(ConsultError::Unread(_))));
     assert_eq!(waits(&bed.ward).await, [true, false]);
     says(&bed.ward, "P001", Body::Withdrawal(question)).await.unwrap();
+    bed.ward.send_message(&id("P001"), new_id(), "take\n\u{202e}51 mg", None, &by()).await.unwrap();
+    let shown = bed.ward.messages(&id("P001"), 1, None, &by()).await.unwrap();
+    assert_eq!(shown.messages[0].text.as_deref(), Some("take\n51 mg"), "no page shows a dose reversed");
     assert_eq!(waits(&bed.ward).await, [false, false]);
     let anothers = says(&bed.ward, "P002", Body::Text { text: "x".into(), attachment: None }).await;
     assert!(matches!(anothers, Err(Fault::DeniedProof(_))));

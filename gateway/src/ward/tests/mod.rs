@@ -173,7 +173,7 @@ fn told(events: &mut broadcast::Receiver<WardEvent>, wanted: impl Fn(&WardEvent)
 }
 
 /// A wearable in session.
-async fn admitted(ward: &Arc<Ward>, code: &str) -> Admitted {
+pub(crate) async fn admitted(ward: &Arc<Ward>, code: &str) -> Admitted {
     let client = pair(ward, code).await;
     let established = proved(ward, client).await;
     ward.admit(established, here(1)).await.unwrap().0

@@ -56,7 +56,7 @@ pub struct MessageView {
     pub by: Option<String>,
     /// What it is.
     pub kind: MessageKind,
-    /// What it says; null: it was withdrawn.
+    /// What it says, without what would turn its direction or move a cursor; null: it was withdrawn.
     pub text: Option<String>,
     /// Its file.
     pub attachment: Option<AttachmentView>,

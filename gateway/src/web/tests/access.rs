@@ -301,3 +301,23 @@ async fn a_large_ward_comes_whole_without_the_beds_of_others_and_their_samples_d
     };
     assert_eq!(["P002", "P030"].map(&mut is_told), [true, false]);
 }
+
+#[tokio::test]
+async fn the_signals_of_somebody_elses_patient_can_neither_be_asked_for_nor_overheard() {
+    let folder = tempfile::tempdir().unwrap();
+    let (api, _) = divided_ward(folder.path()).await;
+    let session = crate::ward::tests::admitted(&api.ward, "ABC-DEF-GH2").await;
+    let (device, login) = (session.client.to_string(), json!({ "name": "nurse", "pin": "4071" }));
+    let (asked, caller) = asked(&login, json!({ "verb": "watch", "signals_of": device }));
+    let mut filter = api.may_watch(&asked, &caller).await.unwrap();
+    let signal = json!({
+        "event": "waveform", "device": device, "signal": "ecg", "boot": "1", "first": 0, "time": null,
+        "rate_hz": 1, "scale": 1, "unit": "mV", "simulated": true, "samples": [],
+    });
+    for is_theirs in [true, false] {
+        let ask = json!({ "verb": "waveform", "name": device, "signal": "ecg", "seconds": 1 });
+        assert_eq!(at_socket(&api, &login, ask).await.is_ok(), is_theirs);
+        assert_eq!(filter(serde_json::from_value(signal.clone()).unwrap()).is_some(), is_theirs);
+        do_it(&api, json!({ "verb": "grant_access", "name": "other", "patient": "P001" })).await;
+    }
+}
