@@ -4,15 +4,17 @@ use std::{future::poll_fn, slice, task::Poll, time::Duration};
 
 use host::exit::{Exit, Stop};
 use provision::device::{Flags, Provisioner};
-use tokio::task::JoinHandle;
+use tokio::{sync::mpsc, task::JoinHandle};
 
 use crate::{
     agent::{Agent, AgentCommand, AgentError, AgentEvent, AgentHandle},
-    plan::Start,
+    plan::{LeftOut, Start},
 };
 
 /// Longest wait for a goodbye once the program was told to end.
 const GOODBYE: Duration = Duration::from_secs(2);
+/// Commands that may wait for a busy agent. Messages get half of the places: a call for help and the end always find one.
+const BACKLOG: usize = 4_096;
 
 /// A running agent, or one that has ended.
 pub(crate) struct Clinic {
@@ -20,6 +22,7 @@ pub(crate) struct Clinic {
     pub(crate) doctor: Option<String>,
     pub(crate) provisioner: Provisioner,
     handle: AgentHandle,
+    backlog: mpsc::Sender<AgentCommand>,
     task: JoinHandle<Result<(), AgentError>>,
     runs: bool,
 }
@@ -28,18 +31,28 @@ pub(crate) struct Clinics {
     all: Vec<Clinic>,
     /// Who was heard last: they take turns.
     turn: usize,
+    left_out: LeftOut,
+    /// What is told next in the name of the first.
+    due: Option<AgentEvent>,
 }
 
 impl Clinics {
     /// `--provision` is meant for the first.
-    pub(crate) fn start(starts: Vec<Start>, flags: Flags) -> Self {
+    pub(crate) fn start(starts: Vec<Start>, flags: Flags, left_out: LeftOut) -> Self {
         let start = |(at, (config, place, link)): (usize, Start)| {
             let doctor = config.doctor.as_ref().map(ToString::to_string);
             let flags = if at == 0 { flags } else { Flags::default() };
             let (handle, task, provisioner) = Agent::start_with(config, place, link, Some(flags));
-            Clinic { doctor, provisioner, handle, task, runs: true }
+            Clinic {
+                doctor,
+                provisioner,
+                backlog: backlog(handle.commands.clone()),
+                handle,
+                task,
+                runs: true,
+            }
         };
-        Self { all: starts.into_iter().enumerate().map(start).collect(), turn: 0 }
+        Self { all: starts.into_iter().enumerate().map(start).collect(), turn: 0, left_out, due: None }
     }
 
     pub(crate) fn iter(&self) -> slice::Iter<'_, Clinic> {
@@ -76,6 +89,9 @@ impl Clinics {
 
     /// The next event of any of them; none: that agent has ended. May be cancelled.
     pub(crate) async fn next(&mut self) -> (usize, Option<AgentEvent>) {
+        if let Some(due) = self.due.take() {
+            return (0, Some(due));
+        }
         poll_fn(|context| {
             for _ in 0..self.all.len() {
                 self.turn = (self.turn + 1) % self.all.len();
@@ -87,6 +103,9 @@ impl Clinics {
                         &event
                     {
                         clinic.doctor = Some(doctor.to_string());
+                    }
+                    if let (0, Some(AgentEvent::Identified { patient, .. })) = (self.turn, &event) {
+                        self.due = self.left_out.of(patient).map(AgentEvent::LeftOut);
                     }
                     return Poll::Ready((self.turn, event));
                 }
@@ -101,24 +120,13 @@ impl Clinics {
         self.all.get(at).is_some_and(|clinic| clinic.handle.commands.try_send(command).is_ok())
     }
 
-    /// Waits until it has, or has ended. Events are heard meanwhile, because an agent waits for that.
-    pub(crate) async fn tell_surely(
-        &mut self,
-        at: usize,
-        command: AgentCommand,
-        see: impl Fn(Option<&str>, &AgentEvent),
-    ) {
-        let Some(Clinic { handle: AgentHandle { events, commands }, doctor, .. }) = self.all.get_mut(at)
-        else {
-            return;
-        };
-        loop {
-            tokio::select! {
-                biased;
-                room = commands.reserve() => return room.map_or((), |room| room.send(command)),
-                Some(event) = events.recv() => see(doctor.as_deref(), &event),
-            }
-        }
+    /// The agent gets it as soon as it has room, in this order. Nobody waits for that: another clinic may have an emergency. Says whether it
+    /// was taken.
+    pub(crate) fn tell_surely(&self, at: usize, command: AgentCommand) -> bool {
+        let reserved = if matches!(command, AgentCommand::Talk(_)) { BACKLOG / 2 } else { 0 };
+        self.all.get(at).is_some_and(|clinic| {
+            clinic.backlog.capacity() > reserved && clinic.backlog.try_send(command).is_ok()
+        })
     }
 
     /// Tells all to end and waits for their goodbyes, at most two seconds. The first that had failed says why.
@@ -128,14 +136,25 @@ impl Clinics {
     }
 }
 
+/// A way to an agent that is longer than its own queue.
+fn backlog(commands: mpsc::Sender<AgentCommand>) -> mpsc::Sender<AgentCommand> {
+    let (backlog, mut waiting) = mpsc::channel(BACKLOG);
+    tokio::spawn(async move {
+        while let Some(command) = waiting.recv().await {
+            commands.send(command).await.ok();
+        }
+    });
+    backlog
+}
+
 impl Clinic {
     async fn end(self, see: impl Fn(Option<&str>, &AgentEvent)) -> Result<(), Stop> {
-        let Self { doctor, handle: AgentHandle { mut events, commands }, task, .. } = self;
+        let Self { doctor, handle: AgentHandle { mut events, .. }, backlog, task, .. } = self;
         let abort = task.abort_handle();
         let goodbye = async {
-            // A full queue of commands means that the agent is busy; it ends when the last sender is gone.
-            let _asked = commands.try_send(AgentCommand::Stop).is_ok();
-            drop(commands);
+            // Behind what a script has said before.
+            backlog.try_send(AgentCommand::Stop).ok();
+            drop(backlog);
             while let Some(event) = events.recv().await {
                 see(doctor.as_deref(), &event);
             }
@@ -148,5 +167,21 @@ impl Clinic {
             abort.abort();
             Ok(())
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn what_a_busy_agent_has_no_room_for_comes_later_and_nobody_waits() {
+        let (commands, mut heard) = mpsc::channel(1);
+        let backlog = backlog(commands);
+        for command in [AgentCommand::Return, AgentCommand::Return, AgentCommand::Stop] {
+            backlog.try_send(command).unwrap();
+        }
+        let heard = [heard.recv().await, heard.recv().await, heard.recv().await];
+        assert!(matches!(heard, [Some(_), Some(AgentCommand::Return), Some(AgentCommand::Stop)]));
     }
 }

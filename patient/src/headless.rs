@@ -50,7 +50,7 @@ pub(crate) async fn run(mut clinics: Clinics, mut signals: Signals) -> Result<()
             next = clinics.next() => next,
             _ = select_all(changes) => continue,
             Some(line) = next_line(&mut typed) => {
-                if let Err(reason) = obey(&mut clinics, &line, &tell).await {
+                if let Err(reason) = obey(&clinics, &line) {
                     emit(&lines, None, json!({"event": "message_refused", "reason": reason}));
                 }
                 continue;
@@ -61,17 +61,13 @@ pub(crate) async fn run(mut clinics: Clinics, mut signals: Signals) -> Result<()
         tell(clinics.doctor(at), &event);
         if let AgentEvent::Disconnected { stays_out: true, .. } = event {
             // Nobody is here who could ask to return.
-            clinics.tell(at, AgentCommand::Stop);
+            clinics.tell_surely(at, AgentCommand::Stop);
         }
     }
     clinics.end(tell).await
 }
 
-async fn obey(
-    clinics: &mut Clinics,
-    line: &str,
-    tell: &impl Fn(Option<&str>, &AgentEvent),
-) -> Result<(), String> {
+fn obey(clinics: &Clinics, line: &str) -> Result<(), String> {
     let (whom, command) = match &*line.to_ascii_lowercase() {
         word @ ("help" | "over") => (0..clinics.iter().len(), AgentCommand::Help(word == "help")),
         _ if line.starts_with('{') => {
@@ -82,10 +78,8 @@ async fn obey(
         // Whatever else a script has on its standard input is not for this program.
         _ => return Ok(()),
     };
-    for at in whom {
-        clinics.tell_surely(at, command.clone(), tell).await;
-    }
-    Ok(())
+    let missed = whom.filter(|at| !clinics.tell_surely(*at, command.clone())).count();
+    if missed == 0 { Ok(()) } else { Err("This computer is busy; try again in a moment.".to_owned()) }
 }
 
 fn understand(line: &str) -> Result<(Option<String>, Wish), &'static str> {

@@ -4,13 +4,13 @@
 use std::path::PathBuf;
 
 use host::exit::{Exit, Stop};
-use protocol::id::DoctorId;
+use protocol::id::{DoctorId, PatientId};
 
 use crate::{
     agent::AgentConfig,
     cli::DoctorAddress,
     link::LinkSettings,
-    store::{Place, further},
+    store::{Place, further, patients},
 };
 
 /// What an agent is started with.
@@ -74,6 +74,41 @@ pub(crate) fn plan(said: Start, more: Vec<DoctorAddress>, provisions: bool) -> R
         paired.code = config.code;
     }
     Ok(starts)
+}
+
+/// Clinics that are paired and not started, for each patient whom the first agent may turn out to be for (none: whoever it is).
+pub(crate) struct LeftOut(Vec<(Option<PatientId>, Vec<DoctorId>)>);
+
+impl LeftOut {
+    /// `place` and `id`: as the command line says.
+    pub(crate) fn by(starts: &[Start], place: &Place, id: Option<&PatientId>) -> Self {
+        let whose: Vec<Option<PatientId>> = match starts.first() {
+            Some((_, Place::Home { home, .. }, _)) if id.is_none() => {
+                patients(home).into_iter().filter_map(|(id, _)| id.parse().ok()).map(Some).collect()
+            }
+            _ => vec![None],
+        };
+        let left_out = |patient: Option<PatientId>| {
+            let first = place.folder(patient.as_ref().or(id), false)?;
+            let is_started = |own: &PathBuf| {
+                starts.iter().any(|(_, place, _)| {
+                    own == if let Place::Folder(folder) = place { folder } else { &first }
+                })
+            };
+            let all = further::doctor(&first)
+                .map(|id| (id, first.clone()))
+                .into_iter()
+                .chain(further::kept(&first));
+            Some((patient, all.filter(|(_, own)| !is_started(own)).map(|(id, _)| id).collect()))
+        };
+        Self(whose.into_iter().filter_map(left_out).collect())
+    }
+
+    pub(crate) fn of(&self, patient: &PatientId) -> Option<Vec<DoctorId>> {
+        let (_, doctors) =
+            self.0.iter().find(|(whose, _)| whose.as_ref().is_none_or(|whose| whose == patient))?;
+        (!doctors.is_empty()).then(|| doctors.clone())
+    }
 }
 
 /// A further clinic, which may know the patient by another id.

@@ -17,7 +17,7 @@ use crate::{
     clinics::Clinics,
     console::{self, Shape},
     headless,
-    plan::plan,
+    plan::{LeftOut, plan},
     store,
 };
 
@@ -45,11 +45,14 @@ pub fn run(mut args: Args) -> BoxedHere<'static, Result<(), Stop>> {
         };
         let flags = args.provisioning;
         let more = args.doctor.iter().skip(1).cloned().collect();
-        let starts = plan(args.into_parts(code, form != Form::Json)?, more, flags.provision)?;
+        let said = args.into_parts(code, form != Form::Json)?;
+        let (id, place) = (said.0.id.clone(), said.1.clone());
+        let starts = plan(said, more, flags.provision)?;
+        let left_out = LeftOut::by(&starts, &place, id.as_ref());
         let signals =
             Signals::listen(form != Form::Json && plain::is_terminal()).map_err(|error| failed(&error))?;
         let views = starts.iter().map(|(config, _, link)| console::Opening::of(config, link)).collect();
-        let clinics = Clinics::start(starts, flags);
+        let clinics = Clinics::start(starts, flags, left_out);
         let shape = match form {
             Form::Json => return Box::pin(headless::run(clinics, signals)).await,
             _ if on_page => Shape::Web,

@@ -56,9 +56,15 @@ fn message(letter: &Letter) -> Value {
 fn line(event: &AgentEvent) -> Option<Value> {
     Some(match event {
         // Their words follow.
-        AgentEvent::GatewayRefused(_) | AgentEvent::Ends(_) => return None,
+        AgentEvent::GatewayRefused(_) | AgentEvent::Ends(_) | AgentEvent::FileRefused => return None,
         AgentEvent::Conversation(_) | AgentEvent::MessageKept => return None,
         AgentEvent::MessageRefused { reason } => json!({"event": "message_refused", "reason": reason}),
+        AgentEvent::MessagesLost { reason } => json!({"event": "messages_lost", "reason": reason}),
+        AgentEvent::LeftOut(doctors) => json!({
+            "event": "left_out",
+            "doctors": doctors.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            "reason": wording::left_out(doctors),
+        }),
         AgentEvent::ConversationFault(Some(reason)) => json!({"event": "messages_held", "reason": reason}),
         AgentEvent::Converses(false) => json!({"event": "messages_held", "reason": wording::NO_CONVERSATION}),
         AgentEvent::ConversationFault(None) | AgentEvent::Converses(true) => {

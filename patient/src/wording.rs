@@ -194,6 +194,16 @@ pub(crate) fn plain(text: &str) -> String {
     parts.fold(first, |said, part| said + part.split_once(')').map_or(part, |(_, rest)| rest))
 }
 
+/// That a run does not reach these clinics of the patient's.
+pub(crate) fn left_out(doctors: &[DoctorId]) -> String {
+    let named: Vec<_> = doctors.iter().map(|doctor| format!("Doctor {doctor}")).collect();
+    format!(
+        "NOT REACHED: {}. No emergency comes from there, and no call for help goes there. To reach all your clinics, close this \
+         program and start it with \"patient\" alone.",
+        named.join(", ")
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use jiff::{Timestamp, tz::TimeZone};

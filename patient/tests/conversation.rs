@@ -216,3 +216,13 @@ async fn what_cannot_be_sent_is_refused_with_a_sentence_and_leaves_nothing() {
     }
     assert!(files(&folder).is_empty() && ward.messages().await.is_empty());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_unread_is_told_again_after_a_start() {
+    let (ward, (_parent, folder), (_held, nowhere)) = (Ward::start().await, folder(), silent());
+    let mut patient = Patient::paired(&ward, &folder).await;
+    ward.write("Look", None).await;
+    let letter = patient.until(Letter::is_new).await;
+    patient.stop().await;
+    assert_eq!(Patient::start(config(None), &folder, nowhere).conversation().await.changed, [letter]);
+}

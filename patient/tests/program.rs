@@ -32,6 +32,8 @@ impl Program {
         let mut child = Command::new(env!("CARGO_BIN_EXE_patient"))
             .args(arguments.split_whitespace())
             .env("VITALWARD_HOME", home)
+            .env("VITALWARD_MDNS", "off")
+            .env("VITALWARD_PROVISION_LISTEN", "127.0.0.1:0")
             .env_remove("RUST_LOG")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -206,6 +208,15 @@ async fn two_gateways_never_mix_and_one_that_revokes_does_not_stop_the_other() {
             Program::start(home.path(), &format!("{both} --pair {}", ward.code_for("P001").await));
         assert_eq!(program.next("paired").await["doctor"], doctor, "a code is for the first that needs one");
         while program.next("group").await["doctor"] != doctor {}
+        program.signal("-TERM").await;
+        program.end().await;
+    }
+
+    for (line, left_out) in
+        [("--doctor_id D001", "D002"), ("--doctor_id D002", "D001"), ("--provision", "D002")]
+    {
+        let mut program = Program::start(home.path(), &format!("{line} --headless"));
+        assert_eq!(program.next("left_out").await["doctors"], serde_json::json!([left_out]), "{line}");
         program.signal("-TERM").await;
         program.end().await;
     }

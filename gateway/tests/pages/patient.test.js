@@ -46,7 +46,8 @@ test("a patient asks with a picture, and only the clinic that was chosen gets it
   await page.getByLabel("Write to Clinic North").fill("Is this rash bad?");
   await page.locator("#picker").setInputFiles({ name: "run.png", mimeType: "image/png", buffer: Buffer.from("<script>1</script>") });
   await press("Send");
-  await page.getByText(/NOT SENT. This is no picture/).waitFor();
+  await page.getByText(/NOT SENT. This is no picture.*taken off/).waitFor();
+  assert.equal(await page.locator("#chosen").isVisible(), false);
   await page.locator("#picker").setInputFiles({ name: "rash.jpg", mimeType: "image/jpeg", buffer: await page.locator("#help").screenshot() });
   await press("Send");
   await letter("Is this rash bad?").getByText("at the clinic").waitFor();
@@ -96,6 +97,7 @@ test("the other clinic's emergency goes over a text, which stays with its own cl
     await page.locator("#read").click({ timeout: 1_000 }).catch(() => undefined);
     return !(await shown.isVisible());
   });
+  await page.keyboard.type("and the rest");
   assert.equal(await page.getByLabel("Write to Clinic South").inputValue(), "");
   await press(/Clinic North/);
   assert.equal(await page.getByLabel("Write to Clinic North").inputValue(), "Half a sentence");

@@ -82,6 +82,12 @@ pub enum AgentEvent {
     MessageKept,
     /// What the patient wanted to say, or to withdraw, is not.
     MessageRefused { reason: String },
+    /// It is the file that cannot be sent. [`Self::MessageRefused`] follows.
+    FileRefused,
+    /// Something of the conversation does not go, or come, by itself any more.
+    MessagesLost { reason: String },
+    /// The patient has these further clinics, and this run of the program does not reach them.
+    LeftOut(Vec<DoctorId>),
     /// Why the conversation is held up; `None` if it goes on again.
     ConversationFault(Option<String>),
     /// The gateway is of a release that knows no conversations; or it knows them now.

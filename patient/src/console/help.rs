@@ -37,7 +37,7 @@ impl Screen {
     }
 
     /// Whether there is anybody who could pass a call on. It goes to all clinics: who needs help chooses none.
-    fn can_call(&self) -> bool {
+    pub(super) fn can_call(&self) -> bool {
         self.has_line() || self.others().any(|other| other.can_call)
     }
 

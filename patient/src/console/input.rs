@@ -49,11 +49,12 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
         return act;
     }
     if matches!(key.code, KeyCode::Char('h' | 'H')) && !with_control && (is_sure || !screen.is_typing()) {
-        screen.talk.typed_at = None;
+        screen.talk.run = typing::Run::default();
         // Also as the first key after a while, and over whatever is open.
         screen.wakes(now);
         return screen.call_for_help(now);
     }
+    let is_apart = typing::is_apart(screen, now);
     // Nor does the end of a call wait for a second press.
     let ends_call = screen.call.is_some() && matches!(key.code, KeyCode::Char('x' | 'X')) && !with_control;
     if screen.wakes(now) && !ends_call {
@@ -82,10 +83,17 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
     {
         return Act::Turn(other);
     }
+    if screen.reading.page == Page::Home
+        && screen.is_typing()
+        && typing::calls_from_code(screen, key.code, is_apart, now)
+    {
+        return screen.call_for_help(now);
+    }
     match (&mut screen.standing, screen.reading.page) {
-        (_, Page::Talk) => typing::press(screen, key, now),
+        (_, Page::Talk) => typing::press(screen, key, is_apart, now),
         // P is a letter of codes.
         (Standing::Asking { .. }, Page::Home) if key.code == KeyCode::Tab => {
+            screen.talk.run = typing::Run::default();
             screen.open(Page::Setup, now);
             Act::Nothing
         }

@@ -192,7 +192,7 @@ pub(crate) async fn run(
                     screens.see(at, &event, clock.now());
                     if face.is_alone() && matches!(event, AgentEvent::Disconnected { stays_out: true, .. }) {
                         // Nobody is here who could ask to return.
-                        clinics.tell(at, AgentCommand::Stop);
+                        clinics.tell_surely(at, AgentCommand::Stop);
                     }
                     continue;
                 }

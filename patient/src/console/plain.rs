@@ -20,6 +20,7 @@ use super::{
     reading::{Page, Shown},
     state::{Question, Screen, Standing},
     trouble::{clinic, limits, trouble},
+    typing::{Run, is_cry},
     view::{detailed, said},
     words::{device, news},
 };
@@ -45,7 +46,7 @@ const CONNECTED: &str =
     "You are connected to your clinic. Leave this program open: messages are read out here.";
 
 /// How it stands, without what changes all the time.
-type Stands = (mem::Discriminant<Standing>, Option<mem::Discriminant<Refusal>>, bool, Vec<String>);
+type Stands = (mem::Discriminant<Standing>, Option<mem::Discriminant<Refusal>>, [bool; 2], Vec<String>);
 
 /// What was read out, and who types.
 pub(super) struct Plain {
@@ -96,6 +97,7 @@ impl Plain {
     pub(super) fn tell(&mut self, screen: &mut Screen, now: Now) -> io::Result<()> {
         let shown = screen.clinics.iter().position(|clinic| clinic.is_shown);
         if mem::replace(&mut self.clinic, shown) != shown {
+            self.talk.drop_question()?;
             (self.stands, self.open, self.talk) = (None, None, talk::Told::of(screen));
             // Another clinic's call is not over because this one has none.
             self.call = None;
@@ -105,8 +107,8 @@ impl Plain {
             Standing::Waiting { refusal, .. } => refusal.as_ref().map(mem::discriminant),
             _ => None,
         };
-        let is_unseen = screen.is_unseen(now);
-        let stands = (mem::discriminant(&screen.standing), refusal, is_unseen, limits(screen).collect());
+        let more = [screen.is_unseen(now), screen.is_typing() && screen.can_call()];
+        let stands = (mem::discriminant(&screen.standing), refusal, more, limits(screen).collect());
         if self.stands.as_ref() != Some(&stands) {
             self.stands = Some(stands);
             self.tell_standing(screen, now)?;
@@ -167,7 +169,8 @@ impl Plain {
             Standing::Asking { .. } if screen.setup_offer().is_some() => return Ok(()),
             Standing::Asking { why, .. } => {
                 let why = why.as_ref().map(|why| format!("{why} ")).unwrap_or_default();
-                format!("{why}Type the code that your clinic gave you, then press Enter.")
+                let help = if screen.can_call() { " To call for help type h instead." } else { "" };
+                format!("{why}Type the code that your clinic gave you, then press Enter.{help}")
             }
             Standing::Connecting => "Connecting to your clinic.".to_owned(),
             _ => trouble(screen, now).unwrap_or_else(|| CONNECTED.to_owned()),
@@ -217,10 +220,12 @@ impl Plain {
             return Ok(act);
         }
         let has_several = !screen.clinics.is_empty();
+        // Nobody who needs help looks up a letter.
+        let calls = is_cry(line) || line.to_lowercase().contains("help");
         Ok(match line {
             "c" | "C" if has_several && !is_asked => screen.neighbour(true).map_or(Act::Nothing, Act::Turn),
             // While one clinic waits for its code, another can be called.
-            "h" | "help" if has_several => screen.call_for_help(now),
+            _ if calls && (screen.can_call() || !screen.is_typing()) => screen.call_for_help(now),
             "" if is_asked => press(screen, KeyCode::Enter),
             "?" => {
                 KEYS.lines().try_for_each(print)?;
@@ -236,8 +241,6 @@ impl Plain {
             _ if !is_asked && matches!(screen.standing, Standing::Asking { .. }) => {
                 type_code(screen, line, press)
             }
-            // Nobody who needs help looks up a letter.
-            _ if line.to_lowercase().contains("help") => press(screen, KeyCode::Char('h')),
             "" => {
                 self.tell_standing(screen, now)?;
                 self.others.clear();
@@ -284,6 +287,8 @@ fn type_code(screen: &mut Screen, line: &str, press: impl Fn(&mut Screen, KeyCod
         typed.clear();
     }
     for letter in line.chars().filter(char::is_ascii_alphanumeric) {
+        // A whole line is no key that is pressed again and again.
+        screen.talk.run = Run::default();
         press(screen, KeyCode::Char(letter));
         if screen.has_hint() {
             return Act::Nothing;

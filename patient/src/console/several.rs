@@ -73,7 +73,7 @@ impl Screens {
         let next = self.others.remove(to - usize::from(to > self.at));
         let mut left = mem::replace(&mut self.shown, next);
         let shown = &mut self.shown;
-        (shown.pressed, shown.talk.typed_at, left.question) = (left.pressed, left.talk.typed_at.take(), None);
+        (shown.pressed, shown.talk.run, left.question) = (left.pressed, mem::take(&mut left.talk.run), None);
         // An emergency comes to the person only now.
         let page = shown.messages.next().map_or(Page::Home, |message| Page::Message(message.notice.id));
         shown.reading = Reading::came(page, now);

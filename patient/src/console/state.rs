@@ -19,7 +19,10 @@ use super::{
     talk::{Mode, Talk},
     trouble,
 };
-use crate::agent::{AgentEvent, AlertNotice, Call, Ending};
+use crate::{
+    agent::{AgentEvent, AlertNotice, Call, Ending},
+    wording,
+};
 
 /// Events that the log keeps.
 const LOG: usize = 50;
@@ -116,6 +119,8 @@ pub(super) struct Screen {
     pub(super) talk: Talk,
     /// All of the patient's clinics, this one too; none if it is the only one.
     pub(super) clinics: Vec<Summary>,
+    /// That the patient has clinics which this run does not reach.
+    pub(super) left_out: Option<String>,
     /// Oldest first.
     pub(super) log: VecDeque<(UnixMillis, String)>,
     pub(super) reading: Reading,
@@ -155,6 +160,7 @@ impl Screen {
             messages: Messages::default(),
             talk: Talk::default(),
             clinics: Vec::new(),
+            left_out: None,
             log: VecDeque::new(),
             reading: Reading::wanted(Page::Home, now),
             question: None,
@@ -244,6 +250,9 @@ impl Screen {
             }
             AgentEvent::Waiting { reason, retry } => self.wait(reason, *retry, now),
             AgentEvent::Conversation(conversation) => self.bell |= self.talk.see(conversation),
+            AgentEvent::FileRefused => self.talk.file_refused = Some(self.talk.answers + 1),
+            AgentEvent::MessagesLost { reason } => self.talk.losses.push(reason.clone()),
+            AgentEvent::LeftOut(doctors) => self.left_out = Some(wording::left_out(doctors)),
             AgentEvent::MessageKept => self.talk.answer(None),
             AgentEvent::MessageRefused { reason } => self.talk.answer(Some(reason.clone())),
             AgentEvent::ConversationFault(fault) => self.talk.fault.clone_from(fault),

@@ -4,7 +4,7 @@ use host::text::harmless;
 use protocol::{
     consult::{FileState, Status},
     id::MessageId,
-    time::{Monotonic, Now},
+    time::Now,
 };
 
 use super::{
@@ -12,6 +12,7 @@ use super::{
     reading::{DARK, Page, Reading, Shown},
     state::Screen,
     trouble::clinic,
+    typing::Run,
 };
 use crate::{
     agent::AgentCommand,
@@ -69,14 +70,15 @@ pub(super) struct Talk {
     /// How often the agent has answered, and why it refused last time if it did.
     pub(super) answers: u64,
     pub(super) refused: Option<String>,
+    /// The last answer that refused a file, counted like `answers`.
+    pub(super) file_refused: Option<u64>,
+    /// What is lost. It is said until the patient has written again.
+    pub(super) losses: Vec<String>,
     pub(super) mode: Mode,
     pub(super) top: Option<Row>,
     /// Whether a key was pressed since it was drawn last: only then somebody looks.
     pub(super) is_looked_at: bool,
-    /// When the last key came that was meant for its page.
-    pub(super) typed_at: Option<Monotonic>,
-    /// How often h was pressed in a row, and nothing else.
-    pub(super) cries: usize,
+    pub(super) run: Run,
 }
 
 impl std::fmt::Debug for Talk {
@@ -102,14 +104,30 @@ impl Talk {
 
     /// The computer has other keys, or none: with them goes what was written, but not what is being typed.
     pub(super) fn forget(&mut self) {
+        self.take_back();
         *self = Self { typed: std::mem::take(&mut self.typed), answers: self.answers, ..Self::default() };
     }
 
-    pub(super) fn answer(&mut self, refused: Option<String>) {
-        if let Some(Typed { text, file }) = self.sent.take().filter(|_| refused.is_some()) {
+    /// What was not answered comes back into the line.
+    fn take_back(&mut self) {
+        if let Some(Typed { text, file }) = self.sent.take() {
             self.typed = Typed { text: text + &self.typed.text, file };
         }
-        (self.answers, self.refused) = (self.answers + 1, refused);
+    }
+
+    pub(super) fn answer(&mut self, mut refused: Option<String>) {
+        self.answers += 1;
+        if let Some(why) = &mut refused {
+            self.take_back();
+            if self.file_refused == Some(self.answers) {
+                self.typed.file.clear();
+                why.push_str(" The file was taken off; your words are kept.");
+            }
+        } else {
+            self.sent = None;
+            self.losses.clear();
+        }
+        self.refused = refused;
     }
 
     /// The patient's messages that can be withdrawn, the newest first.
@@ -128,7 +146,7 @@ impl Screen {
     pub(super) fn open_talk(&mut self, now: Now) {
         let talk = &mut self.talk;
         talk.top = talk.letters.iter().find(|letter| letter.is_new()).map(|letter| (letter.id, 0));
-        (talk.mode, talk.is_looked_at, talk.typed_at) = (Mode::Text, true, Some(now.mono));
+        (talk.mode, talk.is_looked_at, talk.run) = (Mode::Text, true, Run::begun(now));
         self.open(Page::Talk, now);
     }
 

@@ -9,7 +9,7 @@ use protocol::{
 };
 
 use super::{
-    fixtures::{NOW, connected, later, look, notice, stop},
+    fixtures::{self, NOW, connected, later, look, notice, stop},
     input::{self, Act},
     reading::Page,
     several::Screens,
@@ -131,7 +131,6 @@ fn an_emergency_goes_over_the_text_which_confirms_nothing_and_is_kept() {
 
 #[test]
 fn help_is_near_while_h_is_a_letter() {
-    let is_call = |act| matches!(act, Act::Tell(AgentCommand::Help(true)));
     let writing = || opened(Vec::new(), 0);
     assert!(!is_call(typed(&mut writing(), "how high", NOW)) && is_call(typed(&mut writing(), "I hhh", NOW)));
     let mut screen = writing();
@@ -154,8 +153,12 @@ fn a_text_that_is_refused_comes_back_into_the_line() {
     key(&mut screen, KeyCode::Enter);
     let Act::Tell(AgentCommand::Talk(Wish::Say(draft))) = key(&mut screen, KeyCode::Enter) else { panic!() };
     assert!(draft.text == "look" && draft.file.is_some());
+    screen.see(&AgentEvent::MessageRefused { reason: "Busy.".into() }, NOW);
+    assert_shows(&mut screen, &["> look_ With the file /no/file", "NOT SENT. Busy."]);
+    key(&mut screen, KeyCode::Enter);
+    screen.see(&AgentEvent::FileRefused, NOW);
     screen.see(&AgentEvent::MessageRefused { reason: "No file.".into() }, NOW);
-    assert_shows(&mut screen, &["> look_ With the file /no/file NOT SENT. No file."]);
+    assert_shows(&mut screen, &["> look_ NOT SENT. No file. The file was taken off"]);
 }
 
 #[test]
@@ -222,4 +225,71 @@ fn an_emergency_of_the_other_clinic_takes_the_screen_and_a_text_stays_with_its_o
     assert!(matches!(screens.shown.reading.page, Page::Message(_)), "nobody turns away from it");
     let texts: Vec<_> = screens.iter().map(|screen| &*screen.talk.typed.text).collect();
     assert_eq!(texts, ["for West", ""]);
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is given what a key returns")]
+fn is_call(act: Act) -> bool {
+    matches!(act, Act::Tell(AgentCommand::Help(true)))
+}
+
+fn overtaken() -> Screen {
+    let mut screen = opened(Vec::new(), 0);
+    typed(&mut screen, "my leg", NOW);
+    screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
+    look(&mut screen, SIZE, NOW);
+    screen
+}
+
+#[test]
+fn space_again_and_again_confirms_an_emergency_over_a_text_and_a_slow_sentence_does_not() {
+    for (keys, confirms) in [("   ", true), (" a b c d ", false)] {
+        let mut screen = overtaken();
+        for (step, c) in (1..).zip(keys.chars()) {
+            typed(&mut screen, &c.to_string(), later(step * 1_500));
+        }
+        assert_eq!(screen.reading.is_read(), confirms, "{keys:?}");
+    }
+}
+
+#[test]
+fn under_an_emergency_over_a_text_it_says_how_to_call_and_that_works() {
+    let mut screen = overtaken();
+    assert!(!is_call(typed(&mut screen, " h", NOW)));
+    assert_shows(&mut screen, &["To call for help press Esc, then h."]);
+    key(&mut screen, KeyCode::Esc);
+    assert!(is_call(typed(&mut screen, "h", NOW)));
+    assert!(is_call(typed(&mut overtaken(), "h", later(1_500))), "one that stands alone");
+}
+
+#[test]
+fn a_word_is_no_cry_and_what_is_typed_after_a_cry_ends_no_call() {
+    assert!(!is_call(typed(&mut opened(Vec::new(), 0), "ahhh", NOW)));
+    let mut screen = opened(Vec::new(), 0);
+    assert!(is_call(typed(&mut screen, "ahhhhhh", NOW)));
+    screen.see(&AgentEvent::Help(Call::Sent), NOW);
+    assert!(matches!(typed(&mut screen, " nex", NOW), Act::Nothing));
+    assert!(matches!(typed(&mut screen, "x", later(3_000)), Act::Tell(AgentCommand::Help(false))));
+}
+
+#[test]
+fn while_a_further_clinic_asks_for_its_code_the_first_can_be_called() {
+    let mut screens = Screens::new(connected(), vec![fixtures::screen()]);
+    screens.see(1, &AgentEvent::CodeWanted { why: None }, NOW);
+    screens.arrange(NOW);
+    let screen = &mut screens.shown;
+    assert_shows(screen, &["Type the code", "To call for help press Esc, then h."]);
+    assert!(!is_call(typed(screen, "h", NOW)) && is_call(typed(screen, "hh", NOW)));
+    key(screen, KeyCode::Esc);
+    assert!(is_call(typed(screen, "h", NOW)));
+}
+
+#[test]
+fn a_text_that_the_disk_has_not_taken_yet_stays_in_view_and_is_not_forgotten() {
+    let mut screen = opened(Vec::new(), 0);
+    typed(&mut screen, "slow", NOW);
+    key(&mut screen, KeyCode::Enter);
+    key(&mut screen, KeyCode::Enter);
+    assert_shows(&mut screen, &["Being stored: slow", "still storing"]);
+    screen.talk.forget();
+    assert_shows(&mut screen, &["> slow_"]);
 }

@@ -92,7 +92,8 @@ pub(super) fn limits(screen: &Screen) -> impl Iterator<Item = String> {
     });
     let keeps_nothing = "This computer cannot keep messages: they are shown, but your clinic does not learn that you have read \
                          them. Somebody should look at its disk.";
-    let held = screen.talk.fault.clone();
+    let held: Vec<_> =
+        screen.left_out.iter().chain(&screen.talk.fault).chain(&screen.talk.losses).cloned().collect();
     refused.into_iter().chain((!screen.stores).then(|| keeps_nothing.to_owned())).chain(held)
 }
 

@@ -4,7 +4,10 @@ use std::{mem, path::PathBuf, time::Duration};
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use host::text::harmless;
-use protocol::{consult::MAX_TEXT, time::Now};
+use protocol::{
+    consult::MAX_TEXT,
+    time::{Monotonic, Now},
+};
 
 use super::{
     input::Act,
@@ -18,6 +21,10 @@ use crate::conversation::{Draft, Source, Wish};
 const CRY: usize = 3;
 /// Whoever pauses for less is still typing, perhaps with their eyes on the keys.
 const PAUSE: Duration = Duration::from_secs(3);
+/// After so long without a key the next one is no part of the same word.
+const APART: Duration = Duration::from_secs(1);
+/// Wherever h is a letter.
+pub(super) const HOW_TO_CALL: &str = "To call for help press Esc, then h.";
 
 /// Whether a message is nothing but a call for help. That must not wait until somebody reads it.
 pub(super) fn is_cry(text: &str) -> bool {
@@ -32,30 +39,82 @@ pub(super) fn source(typed: &str) -> Option<Source> {
     Some(Source::Path(below_home.map_or_else(|| PathBuf::from(path), |(rest, home)| home.join(rest))))
 }
 
-/// Takes a key of somebody who has not noticed that something else has come over their text: it must confirm no emergency.
+/// The keys of somebody who types, and may not look at the screen. It goes with the person from one clinic to another.
+#[derive(Default)]
+pub(super) struct Run {
+    /// When the last key came that was part of a text.
+    at: Option<Monotonic>,
+    last: Option<KeyCode>,
+    /// How often h was pressed in a row, and whether that goes on a word.
+    cries: usize,
+    is_in_word: bool,
+}
+
+impl Run {
+    pub(super) fn begun(now: Now) -> Self {
+        Self { at: Some(now.mono), ..Self::default() }
+    }
+
+    /// Takes a key in, and says whether it completes a cry. `is_apart`: there was a pause before it.
+    fn cries(&mut self, key: KeyCode, is_apart: bool, now: Now) -> bool {
+        let before = self.last.replace(key);
+        // Who presses it again and again is not writing, but wants to confirm.
+        if before != Some(key) || !matches!(key, KeyCode::Char(' ') | KeyCode::Enter) {
+            self.at = Some(now.mono);
+        }
+        if self.cries == 0 || is_apart {
+            self.is_in_word =
+                !is_apart && before.and_then(|key| key.as_char()).is_some_and(char::is_alphanumeric);
+        }
+        self.cries = if is_h(key) { self.cries + 1 } else { 0 };
+        // "ahhh" is a word; a key that is held down gets through all the same.
+        self.cries >= if self.is_in_word { 2 * CRY } else { CRY }
+    }
+}
+
+const fn is_h(key: KeyCode) -> bool {
+    matches!(key, KeyCode::Char('h' | 'H'))
+}
+
+/// Whether a key that comes now stands apart from those before. To be asked before the screen has taken note of it.
+pub(super) fn is_apart(screen: &Screen, now: Now) -> bool {
+    now.mono.since(screen.pressed) >= APART
+}
+
+/// Takes a key of somebody who has not noticed that something else has come over their text: it must confirm no emergency, and end no call.
 pub(super) fn overtaken(screen: &mut Screen, key: KeyEvent, now: Now) -> Option<Act> {
-    let is_typing = screen.talk.typed_at.is_some_and(|at| now.mono.since(at) < PAUSE);
-    if !is_typing || screen.reading.page == Page::Talk || key.modifiers.contains(KeyModifiers::CONTROL) {
+    let is_typing = screen.talk.run.at.is_some_and(|at| now.mono.since(at) < PAUSE);
+    let is_over = screen.reading.page != Page::Talk && !screen.is_typing();
+    let scrolls = matches!(key.code, KeyCode::Up | KeyCode::Down | KeyCode::PageUp | KeyCode::PageDown);
+    if !is_typing || !is_over || scrolls || key.modifiers.contains(KeyModifiers::CONTROL) {
         return None;
     }
+    let is_apart = is_apart(screen, now);
     screen.wakes(now);
-    if counts_as_cry(screen, key.code) {
-        return Some(cry(screen, now));
+    // So that one that is held down is known as such afterwards.
+    screen.reading.is_meant(now);
+    if key.code == KeyCode::Esc {
+        screen.talk.run = Run::default();
+        return Some(Act::Nothing);
     }
-    screen.talk.typed_at = Some(now.mono);
-    screen.say("Please stop typing for a moment and read this. What you wrote is kept.", now);
+    // A slow typist may call by mistake, which is the smaller harm.
+    if screen.talk.run.cries(key.code, is_apart, now) || is_apart && is_h(key.code) {
+        return Some(screen.call_for_help(now));
+    }
+    let how = if screen.call.is_some() { "" } else { HOW_TO_CALL };
+    screen.say(format!("Please stop typing for a moment and read this. What you wrote is kept. {how}"), now);
     Some(Act::Nothing)
 }
 
-fn counts_as_cry(screen: &mut Screen, key: KeyCode) -> bool {
-    let talk = &mut screen.talk;
-    talk.cries = if matches!(key, KeyCode::Char('h' | 'H')) { talk.cries + 1 } else { 0 };
-    talk.cries >= CRY
-}
-
-fn cry(screen: &mut Screen, now: Now) -> Act {
-    (screen.talk.cries, screen.talk.typed_at) = (0, None);
-    screen.call_for_help(now)
+/// Takes note of a key where a code is typed, and says whether it calls for help.
+pub(super) fn calls_from_code(screen: &mut Screen, key: KeyCode, is_apart: bool, now: Now) -> bool {
+    let run = &mut screen.talk.run;
+    let is_sure = run.last == Some(KeyCode::Esc) && is_h(key);
+    let cries = run.cries(key, is_apart, now);
+    if is_sure || matches!(key, KeyCode::Enter | KeyCode::Esc) {
+        run.at = None;
+    }
+    (is_sure || cries) && screen.can_call()
 }
 
 pub(super) fn paste(screen: &mut Screen, text: &str, now: Now) {
@@ -77,12 +136,12 @@ fn line(screen: &mut Screen) -> Option<&mut String> {
     }
 }
 
-pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
+pub(super) fn press(screen: &mut Screen, key: KeyEvent, is_apart: bool, now: Now) -> Act {
     let talk = &mut screen.talk;
-    (talk.typed_at, talk.is_looked_at, talk.refused) = (Some(now.mono), true, None);
-    if counts_as_cry(screen, key.code) {
+    (talk.run.at, talk.is_looked_at, talk.refused) = (Some(now.mono), true, None);
+    if talk.run.cries(key.code, is_apart, now) {
         line(screen).into_iter().for_each(|line| line.truncate(line.trim_end_matches(['h', 'H']).len()));
-        return cry(screen, now);
+        return screen.call_for_help(now);
     }
     let (seen, with_control) = (screen.reading.seen(), key.modifiers.contains(KeyModifiers::CONTROL));
     let talk = &mut screen.talk;
@@ -111,7 +170,7 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
         (_, KeyCode::Down | KeyCode::PageDown) => talk.top = seen.down,
         // Also from the line for a file: after one Esc, h calls.
         (_, KeyCode::Esc) => {
-            talk.typed_at = None;
+            talk.run = Run::default();
             let read = screen.read_in_view();
             screen.open(Page::Home, now);
             return read.map_or(Act::Nothing, wish);
@@ -134,9 +193,13 @@ fn send(screen: &mut Screen, now: Now) -> Act {
     let file = source(&talk.typed.file);
     if is_cry(&talk.typed.text) {
         talk.typed.text.clear();
-        return cry(screen, now);
+        return screen.call_for_help(now);
     }
-    if talk.sent.is_some() || talk.typed.text.trim().is_empty() && file.is_none() {
+    if talk.sent.is_some() {
+        screen.say("This computer is still storing the message before. Press Enter again in a moment.", now);
+        return Act::Nothing;
+    }
+    if talk.typed.text.trim().is_empty() && file.is_none() {
         return Act::Nothing;
     }
     let typed: Typed = mem::take(&mut talk.typed);

@@ -5,8 +5,11 @@ mod talk;
 
 use std::{
     convert::Infallible,
-    io,
+    env, fs,
+    io::{self, Write},
     net::Ipv4Addr,
+    os::unix::fs::OpenOptionsExt,
+    path::PathBuf,
     process::{Command, Stdio},
     sync::Arc,
 };
@@ -102,6 +105,7 @@ pub(super) enum Said {
 /// The page.
 pub(super) struct Web {
     url: String,
+    signpost: Option<Signpost>,
     /// What was said in the terminal, since no page was open.
     printed: Option<AlertId>,
     stands: watch::Sender<String>,
@@ -113,6 +117,30 @@ pub(super) struct Web {
 impl Drop for Web {
     fn drop(&mut self) {
         self.serving.abort();
+    }
+}
+
+/// A file for this user alone that leads to the page: everybody on the computer can read what a browser is started with.
+struct Signpost(PathBuf);
+
+impl Signpost {
+    fn to(url: &str) -> io::Result<Self> {
+        let own = env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|folder| folder.is_dir());
+        let path =
+            own.unwrap_or_else(env::temp_dir).join(format!("vitalward-{:x}.html", system_rng().next_u64()));
+        let mut file = fs::File::options().write(true).create_new(true).mode(0o600).open(&path)?;
+        let made = Self(path);
+        write!(
+            file,
+            r#"<!DOCTYPE html><meta http-equiv="refresh" content="0;url={url}"><a href="{url}">Your messages</a>"#
+        )?;
+        Ok(made)
+    }
+}
+
+impl Drop for Signpost {
+    fn drop(&mut self) {
+        fs::remove_file(&self.0).ok();
     }
 }
 
@@ -166,15 +194,17 @@ impl Web {
         print(&format!(
             "Your messages are on this page: {url}\nLeave this program open; it rings when there is a message."
         ))?;
-        let web = Self { url, printed: None, stands, files, said, serving };
+        let web =
+            Self { signpost: Signpost::to(&url).ok(), url, printed: None, stands, files, said, serving };
         web.show();
         Ok(web)
     }
 
     /// Opens the page. Where there is no desktop, somebody does it.
     fn show(&self) {
+        let Some(Signpost(path)) = &self.signpost else { return };
         let mut opener = Command::new("xdg-open");
-        opener.arg(&self.url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        opener.arg(path).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         opener.spawn().ok();
     }
 
@@ -298,5 +328,22 @@ pub(super) fn take(screen: &mut Screen, said: Said, now: Now) -> Act {
                 Act::Nothing
             }
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn the_secret_reaches_the_browser_in_a_file_that_nobody_else_reads_and_that_goes_at_the_end() {
+        let signpost = Signpost::to("http://127.0.0.1:1/secret/").unwrap();
+        let path = signpost.0.clone();
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        assert!(fs::read_to_string(&path).unwrap().contains("url=http://127.0.0.1:1/secret/"));
+        drop(signpost);
+        assert!(!path.exists());
     }
 }

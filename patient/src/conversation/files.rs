@@ -17,6 +17,8 @@ use super::Source;
 
 /// How the name of such a folder begins.
 pub(crate) const FOLDER: &str = "conversation-";
+/// An empty file in a folder of earlier keys: the patient knows what was left in it.
+const LEFT: &str = "left";
 
 pub(super) struct Files {
     pub(super) folder: PathBuf,
@@ -28,6 +30,17 @@ impl Files {
         let parties = [&gateway.to_bytes()[..], patient.as_str().as_bytes(), &computer.to_bytes()];
         let store = std::path::absolute(store).unwrap_or_else(|_| store.to_owned());
         Self { folder: store.join(format!("{FOLDER}{}", mark(&parties))) }
+    }
+
+    /// The folders of other keys beside this one, each only the first time that it is asked for.
+    pub(super) fn newly_left(&self) -> Vec<PathBuf> {
+        let beside = fs::read_dir(self.folder.with_file_name("")).into_iter().flatten().flatten();
+        let named =
+            beside.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(FOLDER.as_bytes()));
+        let mut left: Vec<_> = named.map(|entry| entry.path()).collect();
+        left.retain(|folder| *folder != self.folder && !folder.join(LEFT).exists());
+        left.iter().for_each(|folder| drop(open_private(&folder.join(LEFT))));
+        left
     }
 
     pub(super) fn path(&self, id: MessageId, file: &Attachment) -> PathBuf {
@@ -65,7 +78,7 @@ impl Files {
         }
         if !file.is(&fs::read(&path)?) {
             fs::remove_file(&path)?;
-            return Err(io::Error::other("a file has come damaged"));
+            return Err(io::Error::new(ErrorKind::InvalidData, "a file has come damaged"));
         }
         self.finish(&part, chunk.message, file).map(|()| file.size())
     }

@@ -19,6 +19,8 @@ pub(super) struct Log {
     path: PathBuf,
     /// Where the last whole batch ends.
     end: u64,
+    /// Where a copy goes before anything is cut off, if what follows `end` is more than a torn batch.
+    copy: Option<PathBuf>,
 }
 
 impl Log {
@@ -38,7 +40,14 @@ impl Log {
             }
             rest = after;
         }
-        Ok(Self { path, end: (bytes.len() - rest.len()) as u64 })
+        // A power cut tears only the last one.
+        let is_damaged = (1..rest.len()).any(|at| rest.get(at..).and_then(whole_batch).is_some());
+        let copy = is_damaged.then(|| folder.join(format!("log-damaged-{}", hex::encode(checksum(&bytes)))));
+        Ok(Self { path, end: (bytes.len() - rest.len()) as u64, copy })
+    }
+
+    pub(super) const fn is_damaged(&self) -> bool {
+        self.copy.is_some()
     }
 
     /// Once this returns they survive a power cut.
@@ -46,16 +55,24 @@ impl Log {
         let body: Vec<u8> = records.iter().flat_map(|record| framed(&record.encode())).collect();
         let batch = framed(&[&checksum(&body)[..], &body].concat());
         let file = open_private(&self.path)?;
+        if let Some(copy) = &self.copy {
+            fs::copy(&self.path, copy)?;
+            File::open(copy)?.sync_all()?;
+            self.sync_folders()?;
+            self.copy = None;
+        }
         // What a power cut has torn goes now.
         file.set_len(self.end)?;
         let written = file.write_all_at(&batch, self.end).and_then(|()| file.sync_data());
+        let written = written.and_then(|()| if self.end == 0 { self.sync_folders() } else { Ok(()) });
         // Somebody who is told that it was not kept must not see it sent after the next start.
         written.inspect_err(|_| drop(file.set_len(self.end)))?;
-        if self.end == 0 {
-            self.path.ancestors().skip(1).take(2).try_for_each(|folder| File::open(folder)?.sync_all())?;
-        }
         self.end += batch.len() as u64;
         Ok(())
+    }
+
+    fn sync_folders(&self) -> io::Result<()> {
+        self.path.ancestors().skip(1).take(2).try_for_each(|folder| File::open(folder)?.sync_all())
     }
 }
 

@@ -29,6 +29,8 @@ use crate::{
 
 /// How often it is told how far a file, or a long past, has come.
 const PROGRESS: Duration = Duration::from_millis(250);
+/// How often in one run a file may come damaged.
+const TRIES: u8 = 3;
 
 /// What the scribe is told.
 #[derive(Debug)]
@@ -96,11 +98,18 @@ impl Desk {
             scribe.obey(order);
             scribe.go_on();
         }
+        if scribe.has_untold {
+            scribe.tell();
+        }
     }
 
     fn tell(&self, event: AgentEvent) {
         // An agent that has ended wants to know nothing more.
         self.output.blocking_send(Output::Tell(event)).ok();
+    }
+
+    fn lose(&self, reason: &str) {
+        self.tell(AgentEvent::MessagesLost { reason: reason.to_owned() });
     }
 
     fn refuse(&self, why: &str) {
@@ -123,6 +132,8 @@ struct Scribe<'a> {
     has_untold: bool,
     /// Whether the patient was told that something does not work.
     is_faulty: bool,
+    /// How often the file of a message has come damaged.
+    damaged: HashMap<MessageId, u8>,
 }
 
 impl<'a> Scribe<'a> {
@@ -143,13 +154,27 @@ impl<'a> Scribe<'a> {
             told_at: desk.clock.now().mono,
             has_untold: false,
             is_faulty: false,
+            damaged: HashMap::new(),
         };
         with_file.into_iter().for_each(|id| scribe.look_at_file(id));
         scribe.told = scribe.thread.lines().map(|line| (line.id, state(&line))).collect();
         let gone = scribe.told.iter().filter(|(_, (status, _))| *status == Status::Withdrawn);
         scribe.files.delete(&gone.map(|(id, _)| *id).collect::<Vec<_>>());
         if !scribe.told.is_empty() {
+            // A crash may have come between keeping and telling.
+            for id in scribe.thread.unread() {
+                scribe.told.remove(&id);
+            }
             scribe.tell();
+        }
+        if scribe.log.is_damaged() {
+            desk.lose(
+                "The conversation is damaged on this computer; a copy is kept. What the clinic has comes again. What was not sent \
+                 yet may be missing: please look, and write it again.",
+            );
+        }
+        if scribe.files.newly_left().iter().any(|folder| has_unsent(folder, parties)) {
+            desk.lose("What was not sent yet before this computer's new set-up will not be sent. Please write it again.");
         }
         Ok(scribe)
     }
@@ -215,11 +240,30 @@ impl<'a> Scribe<'a> {
             }
             Heard::Chunk(chunk) => {
                 let Some(file) = self.thread.attachment(chunk.message) else { return Ok(()) };
-                let held = self.files.add(&chunk, file).inspect_err(|_| self.look_at_file(chunk.message))?;
-                self.thread.holds(chunk.message, held);
+                match self.files.add(&chunk, file) {
+                    Ok(held) => self.thread.holds(chunk.message, held),
+                    Err(error) => self.miss(chunk.message, error)?,
+                }
                 self.has_untold = true;
             }
         }
+        Ok(())
+    }
+
+    /// A chunk was not taken. The error comes back as long as it is tried again.
+    fn miss(&mut self, id: MessageId, error: io::Error) -> io::Result<()> {
+        self.look_at_file(id);
+        let tries = self.damaged.entry(id).or_default();
+        *tries += u8::from(error.kind() == io::ErrorKind::InvalidData);
+        if *tries < TRIES {
+            return Err(error);
+        }
+        // So the thread asks for it no more, and for the other files; `letter` knows better.
+        self.thread.holds(id, u32::MAX);
+        if std::mem::take(&mut self.is_faulty) {
+            self.desk.tell(AgentEvent::ConversationFault(None));
+        }
+        self.desk.lose("A file comes damaged again and again, and is given up until the next start. Ask your clinic to send it anew.");
         Ok(())
     }
 
@@ -247,7 +291,9 @@ impl<'a> Scribe<'a> {
         if text.trim().is_empty() && file.is_none() {
             return Err("the message is empty; write something first".to_owned());
         }
-        let (id, file) = (new_id(), file.map(files::load).transpose()?);
+        let file =
+            file.map(files::load).transpose().inspect_err(|_| self.desk.tell(AgentEvent::FileRefused))?;
+        let id = new_id();
         let attachment = file.as_ref().map(|(attachment, _)| attachment.clone());
         let copied = file.map_or(Ok(()), |(attachment, bytes)| self.files.keep(id, &attachment, &bytes));
         let written = copied.and_then(|()| self.write(id, Body::Text { text, attachment }));
@@ -326,14 +372,22 @@ impl<'a> Scribe<'a> {
     }
 
     fn letter(&self, line: &Line<'_>) -> Letter {
+        let is_given_up = self.damaged.get(&line.id).is_some_and(|tries| *tries >= TRIES);
         let file = self.thread.attachment(line.id).zip(line.file).map(|(attachment, state)| Enclosure {
             attachment: attachment.clone(),
-            state,
+            state: if is_given_up { FileState::Receiving(0) } else { state },
             path: self.files.path(line.id, attachment),
         });
         let Line { id, time, author, body, status, .. } = *line;
         Letter { id, time, author: author.clone(), body: body.cloned(), status, file }
     }
+}
+
+/// Whether the conversation in a folder has something that never left. Reading checks no signature, so any parties will do.
+fn has_unsent(folder: &Path, parties: &Parties) -> bool {
+    let mut thread = Thread::new(parties.clone());
+    Log::open(folder, |record| thread.apply(record)).is_ok()
+        && thread.lines().any(|line| line.status == Status::Waiting)
 }
 
 fn state(line: &Line<'_>) -> (Status, bool) {

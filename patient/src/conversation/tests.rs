@@ -83,3 +83,28 @@ fn a_factory_reset_erases_words_and_files() {
     store.erase().unwrap();
     assert!(!folder.exists());
 }
+
+fn losses(told: &[AgentEvent]) -> usize {
+    told.iter().filter(|event| matches!(event, AgentEvent::MessagesLost { .. })).count()
+}
+
+#[test]
+fn damage_in_the_middle_of_the_log_is_said_and_a_copy_is_kept() {
+    let (_parent, store, binding, parties) = paired();
+    told(&store, &binding, vec![say(), say()]);
+    let folder = Files::of(store.path(), &parties).folder;
+    let mut bytes = std::fs::read(folder.join("log")).unwrap();
+    bytes[1] ^= 0x40;
+    std::fs::write(folder.join("log"), &bytes).unwrap();
+    assert_eq!(losses(&told(&store, &binding, vec![say()])), 1);
+    assert!(folder.read_dir().unwrap().any(|entry| std::fs::read(entry.unwrap().path()).unwrap() == bytes));
+    assert_eq!(losses(&told(&store, &binding, Vec::new())), 0);
+}
+
+#[test]
+fn what_a_new_pairing_leaves_unsent_is_said_once() {
+    let (_parent, store, before, _) = paired();
+    told(&store, &before, vec![say()]);
+    let after = binding("P001", "D001");
+    assert_eq!([(); 2].map(|()| losses(&told(&store, &after, Vec::new()))), [1, 0]);
+}

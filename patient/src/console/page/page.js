@@ -43,7 +43,9 @@ function press(message) {
   put("text", message.text);
   if (open !== message.id) [open, since] = [message.id, performance.now()];
   if (emergency.open) return;
-  const wasTyping = document.activeElement === of("words");
+  const wasTyping = [of("words"), typed].find((field) => field === document.activeElement);
+  // Else closing would give it the focus back, when it may be another clinic's.
+  wasTyping?.blur();
   emergency.showModal();
   // The next space of a sentence must press no button.
   of(wasTyping ? "title" : "read").focus();

@@ -13,7 +13,7 @@
  * @property {boolean} can_withdraw
  * @property {Enclosure | null} file
  */
-/** @typedef {{letters: Letter[], older: number, waiting: string | null, deafness: string | null, answers: number, refused: string | null}} Talk */
+/** @typedef {{letters: Letter[], older: number, waiting: string | null, deafness: string | null, answers: number, refused: string | null, is_file_refused: boolean}} Talk */
 
 /** Bytes of the largest file. */
 const LARGEST = 20 * 2 ** 20;
@@ -65,8 +65,9 @@ function showDraft() {
 async function send() {
   const own = draft();
   if (own.sent !== null || !(own.text.trim() || own.file)) return;
-  own.refused = own.file && own.file.size > LARGEST ? "The file is larger than 20 MB." : "";
-  if (!own.refused) {
+  own.refused = own.file && own.file.size > LARGEST ? "The file is larger than 20 MB. It was taken off; your words are kept." : "";
+  if (own.refused) own.file = null;
+  else {
     own.sent = answers;
     showDraft();
     const line = JSON.stringify({ clinic, text: own.text.trim(), file: own.file?.name ?? null });
@@ -129,7 +130,7 @@ export function converse(talk, at, name) {
   const own = draft();
   // Also that a message could not be taken back.
   if (isAnswered) own.refused = talk.refused ?? "";
-  if (own.sent !== null && own.sent !== answers) Object.assign(own, { sent: null }, talk.refused ? { refused: talk.refused } : { text: "", file: null });
+  if (own.sent !== null && own.sent !== answers) Object.assign(own, { sent: null }, talk.refused ? { refused: talk.refused, file: talk.is_file_refused ? null : own.file } : { text: "", file: null });
   showDraft();
   put("whom", `Write to ${name}`);
   put("deafness", talk.deafness ?? "");

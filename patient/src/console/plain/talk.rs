@@ -16,7 +16,7 @@ use crate::{
     console::{
         input::Act,
         state::Screen,
-        talk::{enclosed, heading, in_full, progress, waiting, wish},
+        talk::{Typed, enclosed, heading, in_full, progress, waiting, wish},
         trouble::clinic,
         typing::{is_cry, source},
     },
@@ -57,6 +57,9 @@ impl Told {
             && let Some(why) = &screen.talk.refused
         {
             print(&format!("NOT SENT. {why}"))?;
+            if !screen.talk.typed.text.is_empty() {
+                print("Type w alone to send the same words again.")?;
+            }
         }
         for letter in mem::take(&mut screen.talk.changed) {
             match &letter.file {
@@ -78,27 +81,39 @@ impl Told {
     pub(super) fn take(&mut self, screen: &mut Screen, line: &str, now: Now) -> io::Result<Option<Act>> {
         let (word, rest) = line.split_once(' ').map_or((line, ""), |(word, rest)| (word, rest.trim()));
         let word = word.to_lowercase();
-        if let Some(asked) = self.asked.take() {
-            if matches!(&*word, "y" | "yes") {
-                return Ok(Some(self.carry_out(screen, asked)));
-            }
-            print("Nothing was done.")?;
+        if matches!(&*word, "y" | "yes")
+            && let Some(asked) = self.asked.take()
+        {
+            return Ok(Some(self.carry_out(screen, asked)));
         }
+        self.drop_question()?;
         let said = |text: &str| print(&harmless(text)).map(|()| Some(Act::Nothing));
         let file = source(&screen.talk.typed.file);
         match (&*word, rest) {
             ("m" | "o", "") => self.read_out(screen, word == "o", now).map(Some),
             ("w", text) if is_cry(text) => Ok(Some(screen.call_for_help(now))),
-            ("w", "") if file.is_none() => said("Type w, a space, and then what you want to say."),
+            ("w", "") if file.is_none() && screen.talk.typed.text.is_empty() => {
+                said("Type w, a space, and then what you want to say.")
+            }
             ("w", text) => {
                 print("Messages are not for emergencies: h calls for help.")?;
-                let say = Wish::Say(Draft { text: text.to_owned(), file });
+                // Whatever becomes of this message, its file goes with no other.
+                let kept = mem::take(&mut screen.talk.typed);
+                let with =
+                    if file.is_some() { format!(" with the file {}", kept.file) } else { String::new() };
+                let say = Wish::Say(Draft {
+                    text: if text.is_empty() { kept.text } else { text.to_owned() },
+                    file,
+                });
                 if screen.clinics.is_empty() {
                     return Ok(Some(self.carry_out(screen, say)));
                 }
                 // Another clinic may have come to the front while this was typed.
                 self.asked = Some(say);
-                said(&format!("Send this to {}? Type y for yes; c changes the clinic.", clinic(screen)))
+                said(&format!(
+                    "Send this{with} to {}? Type y for yes; anything else drops it.",
+                    clinic(screen)
+                ))
             }
             ("f", path) => {
                 path.clone_into(&mut screen.talk.typed.file);
@@ -120,9 +135,18 @@ impl Told {
         }
     }
 
+    /// Anything but a yes is a no, also that another clinic comes to the front.
+    pub(super) fn drop_question(&mut self) -> io::Result<()> {
+        match self.asked.take() {
+            Some(Wish::Say(_)) => print("NOT SENT. The message is dropped, with its file if it had one."),
+            Some(_) => print("Nothing was done."),
+            None => Ok(()),
+        }
+    }
+
     fn carry_out(&mut self, screen: &mut Screen, wanted: Wish) -> Act {
-        if matches!(wanted, Wish::Say(_)) {
-            screen.talk.typed.file.clear();
+        if let Wish::Say(draft) = &wanted {
+            screen.talk.sent.get_or_insert_with(|| Typed { text: draft.text.clone(), file: String::new() });
         }
         self.oldest = None;
         wish(wanted)

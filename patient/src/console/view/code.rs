@@ -4,7 +4,10 @@ use protocol::time::Now;
 use ratatui::{Frame, layout::Rect, style::Style, text::Line};
 
 use super::{BOLD, put, rows};
-use crate::{console::state::Screen, wording::plain};
+use crate::{
+    console::{state::Screen, typing::HOW_TO_CALL},
+    wording::plain,
+};
 
 pub(super) fn draw(
     frame: &mut Frame<'_>,
@@ -25,6 +28,9 @@ pub(super) fn draw(
     }
     all.extend(said("Enter\u{a0}go\u{a0}on    Ctrl-U\u{a0}empty\u{a0}the\u{a0}line    Ctrl-C\u{a0}close"));
     all.push(Line::default());
+    if screen.can_call() {
+        all.extend(rows(HOW_TO_CALL, area, BOLD));
+    }
     if why.is_none() {
         all.extend(said("You have no code? Ask your clinic for one."));
         all.extend(said("A technician who sets this computer up presses Tab."));

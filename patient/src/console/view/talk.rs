@@ -15,6 +15,7 @@ use crate::{
         state::Screen,
         talk::{Mode, Row, Seen, heading, in_full, progress},
         trouble::{clinic, limits},
+        typing::HOW_TO_CALL,
     },
     conversation::Letter,
 };
@@ -32,7 +33,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
         Mode::Withdraw(_) => "y take it back|Up an earlier one|N leave it",
     };
     let keys = keys.replace(' ', "\u{a0}").replace('|', "    ");
-    let mut below = rows("Messages are not for emergencies. To call for help press Esc, then h.", area, BOLD);
+    let mut below = rows(&format!("Messages are not for emergencies. {HOW_TO_CALL}"), area, BOLD);
     below.extend(foot(screen, &keys, area, palette, now));
     let mut warnings = beside(screen, area, palette, now);
     warnings.extend(
@@ -78,7 +79,15 @@ fn line(screen: &Screen, area: Rect, palette: Palette) -> Vec<Line<'static>> {
         }
     };
     if talk.mode == Mode::Text && !talk.typed.file.is_empty() {
-        said.extend(rows(&format!("With the file {}", talk.typed.file), area, Style::new()));
+        said.extend(rows(
+            &format!("With the file {} (Tab, then Ctrl-U takes it off)", talk.typed.file),
+            area,
+            Style::new(),
+        ));
+    }
+    if let Some(sent) = &talk.sent {
+        let stored = format!("Being stored: {} {}", sent.text, sent.file);
+        said.extend(rows(&begin(&stored, width.saturating_sub(2)), area, Style::new()));
     }
     said.extend(
         talk.refused.iter().flat_map(|why| rows(&format!("NOT SENT. {why}"), area, palette.warning())),

@@ -53,6 +53,7 @@ pub(super) fn stands(screen: &Screen, now: Now) -> Value {
         "letters": talk.letters.iter().rev().map(told).collect::<Vec<_>>(), "older": talk.older,
         "waiting": crate::console::talk::waiting(screen).map(|(said, _)| said),
         "deafness": talk.deafness(), "answers": talk.answers, "refused": talk.refused,
+        "is_file_refused": talk.file_refused == Some(talk.answers),
     })
 }
 
