@@ -12,9 +12,10 @@ use gateway::{
         alerts::AlertRequest,
         event::WardEvent,
         pairing::{Invitation, OFFER_LIFETIME},
-        view::AlertKind,
+        view::{AlertKind, MessageState},
     },
 };
+use host::datadir::DataDir;
 use patient::{
     agent::{Agent, AgentCommand, AgentConfig, AgentEvent, AgentHandle},
     conversation::{Draft, Source, Wish},
@@ -208,10 +209,6 @@ impl Computer<'_> {
         let (mut count, mut shortest) =
             (ward.messages(&self.patient, 1, None, &by()).await.unwrap().messages[0].number, None);
         for length in lengths {
-            let has_all = next(
-                ward,
-                |event| matches!(event, WardEvent::Happened(Happening::Consultation { step: ConsultationStep::Delivered { last }, .. }) if last == length),
-            );
             let writing = async {
                 let mut sending = JoinSet::new();
                 for n in count..*length {
@@ -231,7 +228,9 @@ impl Computer<'_> {
                 }
                 sending.join_all().await;
             };
-            tokio::join!(has_all, writing);
+            writing.await;
+            let last = ward.await_delivery(&self.patient, *length, 3 * MINUTE).await.unwrap();
+            assert_eq!(last.state, MessageState::Delivered);
             count = *length;
             let mut opened = Vec::new();
             for reader in 0..21 {
@@ -243,6 +242,10 @@ impl Computer<'_> {
             }
             drop(program.commands);
             program.ended.await.unwrap();
+            // A program would be a process, whose end frees its folder at once.
+            while DataDir::open(&self.folder.path().join("patient")).is_err() {
+                tokio::time::sleep(PAUSE).await;
+            }
             let (begin, opened) = (clock.elapsed(), percentile(&opened, 50));
             program = self.start(None, |event| matches!(event, AgentEvent::Conversation(_))).await;
             let ratio = opened.div_duration_f64(*shortest.get_or_insert(opened));

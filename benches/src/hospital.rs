@@ -28,7 +28,7 @@ use tokio::{
 use crate::{clinic::Clinic, mosquitto::Mosquitto, table};
 
 /// Of the table whose rows [`measure`] gives.
-pub const HEAD: &str = "| devices | readings a second | wrong tags a second | stored | all there after | CPU per reading | bare Ascon and insert | ratio | cores |\n\
+pub const HEAD: &str = "| devices | readings a second | wrong tags a second | stored | all there after | CPU per reading | bare Ascon and insert | ratio | cores needed |\n\
                         |---|---|---|---|---|---|---|---|---|";
 /// Longest wait for what is on its way.
 const PATIENCE: Duration = Duration::from_secs(180);
@@ -151,6 +151,6 @@ pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
         after.as_secs_f64(),
         cpu / readings,
         (cpu / readings).div_duration_f64(bare),
-        cpu.div_duration_f64(took + after),
+        cpu.div_duration_f64(took),
     )
 }

@@ -124,7 +124,7 @@ fn consultations() -> String {
 ## Consultations
 
 `cargo bench -p benches --bench consultation`: in a ward of 1 000 wearables one patient's program sends ten pictures of 20 MB over loopback, all on the same two cores. Times are by the clock. A sample waits up to
-250 ms for others to share its commit, unless something else is written.
+250 ms for others to share its commit unless something else is written, and for its next batch if one is under way.
 ";
     format!("{HEAD}\n{}", table::saved("consultation"))
 }

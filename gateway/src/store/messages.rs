@@ -146,13 +146,12 @@ impl View<'_> {
 
     /// Whether [`Ledger::mark`] would change something.
     pub(crate) fn lacks_marks(&self, patient: &PatientId, marks: Marks<'_>) -> Result<bool, StoreError> {
-        let sql = "SELECT 1 FROM messages INDEXED BY unread_messages
-                   WHERE patient = ?1 AND from_patient = 0 AND read IS NULL AND withdrawn IS NULL
-                   AND (delivered IS NULL AND number <= ?2 OR computer = ?4 AND number <= ?3)";
-        self.exists(
-            sql,
-            params![Text(patient), integer(marks.delivered), integer(marks.read), marks.computer],
-        )
+        let has = "SELECT 1 FROM messages INDEXED BY undelivered_messages
+                   WHERE patient = ?1 AND number <= ?2 AND delivered IS NULL AND withdrawn IS NULL";
+        let saw = "SELECT 1 FROM messages INDEXED BY unread_messages
+                   WHERE patient = ?1 AND from_patient = 0 AND number <= ?2 AND computer = ?3 AND read IS NULL AND withdrawn IS NULL";
+        Ok(self.exists(has, params![Text(patient), integer(marks.delivered)])?
+            || self.exists(saw, params![Text(patient), integer(marks.read), marks.computer])?)
     }
 }
 

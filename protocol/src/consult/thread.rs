@@ -142,7 +142,7 @@ pub struct Thread {
     turns: u64,
     cursor: Cursor,
     clinic_read: u64,
-    unread: BTreeSet<MessageId>,
+    unread: BTreeMap<Place, MessageId>,
     /// With whether the patient did it.
     withdrawn: BTreeSet<(MessageId, bool)>,
     rejected: BTreeMap<MessageId, Rejection>,
@@ -166,7 +166,7 @@ impl Thread {
             turns: 0,
             cursor: Cursor::default(),
             clinic_read: 0,
-            unread: BTreeSet::new(),
+            unread: BTreeMap::new(),
             withdrawn: BTreeSet::new(),
             rejected: BTreeMap::new(),
             rewound: BTreeSet::new(),
@@ -195,7 +195,7 @@ impl Thread {
                     .for_each(|entry| self.place(entry, UNNUMBERED));
             }
             Change::Read(id) => {
-                self.unread.remove(&id);
+                self.strike(id);
                 self.session.has_news = true;
             }
             Change::ClinicRead(number) => self.clinic_read = number,
@@ -214,21 +214,37 @@ impl Thread {
         if let Body::Withdrawal(of) = content.body {
             self.withdrawn.insert((of, content.is_patients()));
             if !content.is_patients() {
-                self.unread.remove(&of);
+                self.strike(of);
             }
-        } else if !content.is_patients() && !self.is_withdrawn(content) {
-            self.unread.insert(content.id);
         }
+        let is_news = !content.is_patients()
+            && !self.is_withdrawn(content)
+            && !matches!(content.body, Body::Withdrawal(_));
+        let id = content.id;
         if content.attachment().is_some() {
             self.held.entry(content.id).or_default();
         }
         self.place(entry, UNNUMBERED);
+        self.unread.extend(is_news.then_some(((UNNUMBERED, self.turns), id)));
+    }
+
+    /// It is not unread any more; false if it was not before.
+    fn strike(&mut self, id: MessageId) -> bool {
+        self.places.get(&id).and_then(|place| self.unread.remove(place)).is_some()
+    }
+
+    fn is_unread(&self, id: MessageId) -> bool {
+        self.places.get(&id).is_some_and(|place| self.unread.contains_key(place))
     }
 
     fn place(&mut self, entry: Entry, number: u64) {
         self.turns += 1;
-        self.places.insert(entry.content().id, (number, self.turns));
-        self.entries.insert((number, self.turns), entry);
+        let (id, place) = (entry.content().id, (number, self.turns));
+        if self.strike(id) {
+            self.unread.insert(place, id);
+        }
+        self.places.insert(id, place);
+        self.entries.insert(place, entry);
     }
 
     fn get(&self, id: MessageId) -> Option<&Content> {
@@ -275,12 +291,12 @@ impl Thread {
     /// The patient has seen a message; nothing if they had before.
     #[must_use]
     pub fn read(&self, id: MessageId) -> Option<Record> {
-        self.unread.contains(&id).then_some(Record(Change::Read(id)))
+        self.is_unread(id).then_some(Record(Change::Read(id)))
     }
 
-    /// What the clinic has written and the patient has not seen, in no order.
+    /// What the clinic has written and the patient has not seen, in order.
     pub fn unread(&self) -> impl ExactSizeIterator<Item = MessageId> {
-        self.unread.iter().copied()
+        self.unread.values().copied()
     }
 
     /// All messages in the gateway's order; last those that it does not have yet.
@@ -300,7 +316,7 @@ impl Thread {
             _ => {}
         }
         let (is_own, is_there) = (content.is_patients(), number != UNNUMBERED);
-        let is_read = if is_own { number <= self.clinic_read } else { !self.unread.contains(id) };
+        let is_read = if is_own { number <= self.clinic_read } else { !self.is_unread(*id) };
         let status = match self.rejected.get(id) {
             Some(why) if is_own => Status::Rejected(*why),
             _ if is_own && !is_there => Status::Waiting,
@@ -344,7 +360,7 @@ impl Thread {
 
     fn sync(&mut self) -> Option<Step> {
         let has_news = core::mem::take(&mut self.session.has_news);
-        let first_unread = self.unread.iter().filter_map(|id| Some(self.places.get(id)?.0)).min();
+        let first_unread = self.unread.keys().next().map(|(number, _)| *number);
         let read = first_unread.unwrap_or(UNNUMBERED).saturating_sub(1).min(self.cursor.number);
         (has_news || !self.session.is_level).then_some(Step::Say(Request::Sync { cursor: self.cursor, read }))
     }
