@@ -55,7 +55,10 @@ fn quantity() -> impl Strategy<Value = Quantity> {
 
 fn sample() -> impl Strategy<Value = Sample> {
     let time = (any::<u64>(), any::<Option<u64>>());
-    (any::<u64>(), time, any::<bool>(), vec(quantity(), 0..6)).prop_map(
+    let quantities = vec(quantity(), 0..6).prop_filter("each quantity once", |all| {
+        all.iter().all(|one| all.iter().filter(|other| other.code == one.code).count() == 1)
+    });
+    (any::<u64>(), time, any::<bool>(), quantities).prop_map(
         |(boot, (since_boot_ms, wall), simulated, quantities)| Sample {
             seq: Seq(0),
             boot: BootId(boot),
