@@ -84,7 +84,9 @@ impl Member {
 pub(super) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,
-        // Only a panic gets here (nothing aborts it): let it go on where it can be seen.
+        // The runtime ends, and whoever waits here with it.
+        Err(error) if error.is_cancelled() => std::future::pending().await,
+        // Let it go on where it can be seen.
         Err(error) => std::panic::resume_unwind(error.into_panic()),
     }
 }
