@@ -394,7 +394,7 @@ impl Thread {
     /// Takes the body of a CONSULT.
     ///
     /// # Errors
-    /// What ends the session: it is malformed, or not signed for this conversation.
+    /// It is malformed, or not signed for this conversation: [`Self::pause`].
     pub fn hear(&mut self, body: &Private) -> Result<Heard, Fault> {
         let reply = codec::decode(&body.0).map_err(|_| Fault::PeerMalformed(Opcode::Consult))?;
         self.session.is_asking &= reply == Reply::News;
