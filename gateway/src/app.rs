@@ -174,12 +174,7 @@ impl Gateway {
             config.profile.into_iter().for_each(|profile| ward.run_for(profile));
             ward.take_over(&left).await?;
             ward.learn_authority().await?;
-            let tls = tls::server_config(
-                identity.tls_certificate,
-                &identity.tls_key,
-                Arc::clone(&ward),
-                config.require_post_quantum,
-            )?;
+            let tls = tls::server_config(Arc::clone(&ward), config.require_post_quantum)?;
             let context = Arc::new(Context {
                 ward: Arc::clone(&ward),
                 limits: limits.clone(),

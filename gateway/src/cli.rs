@@ -21,6 +21,7 @@ mod messages;
 mod moment;
 mod news2;
 mod open;
+mod own_keys;
 mod pairing;
 mod patient;
 mod print;

@@ -516,6 +516,13 @@ pub enum Happening {
     },
     /// The database was encrypted anew.
     KeyRotated {},
+    /// The gateway has new keys of its own.
+    OwnKeysRotated {
+        /// Which.
+        keys: Vec<crate::store::keys::KeyName>,
+        /// Who wanted it.
+        by: By,
+    },
     /// So much happened while the disk took nothing that this is not in the journal.
     NotKept {
         /// How many happenings.

@@ -363,6 +363,10 @@ impl Happening {
                 BackupStep::KeyMade { by } => (Tone::Plain, format!("{by} made a new recovery key")),
             },
             Self::KeyRotated {} => (Tone::Plain, "the database has a new key".into()),
+            Self::OwnKeysRotated { keys, by } => {
+                let keys: Vec<&str> = keys.iter().map(|key| key.as_str()).collect();
+                (Tone::Plain, format!("{by} gave the gateway new keys: {}", keys.join(", ")))
+            }
             Self::NotKept { count } => {
                 let said =
                     format!("{count} more happened while the disk took nothing, and are not in the journal");

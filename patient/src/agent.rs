@@ -11,6 +11,7 @@ mod ending;
 mod event;
 mod help;
 mod inbox;
+mod keys;
 mod login;
 mod member;
 mod pairing;
@@ -359,7 +360,7 @@ impl Agent {
                 Err(error) => return self.broken(member, &error).await,
             };
             member.inbox.heard(self.clock.now().mono);
-            self.begin_talk(&link, matches!(event, Event::GatewayTime(_))).await;
+            self.begin_talk(member, &link, matches!(event, Event::GatewayTime(_))).await;
             match event {
                 Event::Established { session, resumed, gateway_time, .. } => {
                     was_in = true;
@@ -424,6 +425,14 @@ impl Agent {
                     let binding = member.binding.clone();
                     if let Err(error) = member.with_store(move |store| store.update_binding(&binding)).await {
                         tracing::warn!(%error, "which life of the gateway this is could not be kept");
+                    }
+                }
+                Event::Keys(gateway) => {
+                    if member.adopt(*gateway).await {
+                        farewell(link, Farewell::Spent).await;
+                        let reason = "the clinic has new keys";
+                        self.tell(AgentEvent::Disconnected { reason: reason.into(), stays_out: false }).await;
+                        return Ok(After::Again(wording::sentence(reason)));
                     }
                 }
                 Event::GatewayTime(time) => {

@@ -104,13 +104,14 @@ async fn connect(address: &str, trust: Trust, own: Option<&Certified>) -> Result
     stream.set_nodelay(true).map_err(unreachable)?;
     let config = trust::config_as(trust, own).map_err(|error| tls(io::Error::other(error)))?;
     let connector = TlsConnector::from(config);
-    let stream = connector.connect(trust::server_name(), stream).await.map_err(|source| {
-        let stranger = source
-            .get_ref()
-            .and_then(|inner| inner.downcast_ref::<rustls::Error>())
-            .is_some_and(trust::is_stranger);
-        if stranger { LinkError::Stranger { address: address() } } else { tls(source) }
-    })?;
+    let stream =
+        connector.connect(trust::server_name(trust).map_err(tls)?, stream).await.map_err(|source| {
+            let stranger = source
+                .get_ref()
+                .and_then(|inner| inner.downcast_ref::<rustls::Error>())
+                .is_some_and(trust::is_stranger);
+            if stranger { LinkError::Stranger { address: address() } } else { tls(source) }
+        })?;
     let secured = Secured::of(stream.get_ref().1).map_err(|error| tls(io::Error::other(error)))?;
     Ok(Connection { stream, secured })
 }

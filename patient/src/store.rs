@@ -230,11 +230,20 @@ pub struct Binding {
     /// The patient's keys, made here.
     pub identity: Arc<ClientIdentity>,
     pub gateway: PinnedGateway,
+    /// Its alert keys before that, the oldest first: only for what is kept here since then.
+    pub former: Vec<identity::VerifyingKey>,
     /// The latest life of that gateway.
     pub life: Life,
     pub paired: UnixMillis,
     /// What provisioning gave it; none after an invitation.
     pub certified: Option<Certified>,
+}
+
+impl Binding {
+    /// The gateway's alert keys since pairing, the oldest first.
+    pub(crate) fn alert_keys(&self) -> impl Iterator<Item = &identity::VerifyingKey> {
+        self.former.iter().chain([&self.gateway.alerts])
+    }
 }
 
 /// An alert that was accepted once, and how far it came.
@@ -406,7 +415,7 @@ impl Store {
     /// [`StoreError`], if the folder cannot be listed.
     pub fn alerts(
         &self,
-        gateway: &identity::VerifyingKey,
+        gateway: &[identity::VerifyingKey],
         now: UnixMillis,
     ) -> Result<Vec<KeptAlert>, StoreError> {
         let mut alerts = Vec::new();

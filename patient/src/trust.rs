@@ -40,7 +40,7 @@ pub enum Trust {
 #[error("the server's key is not the pinned one")]
 struct NotPinned;
 
-/// TLS 1.3 towards a gateway: X25519MLKEM768 preferred, no tickets (they would outlive a revocation), no SNI.
+/// TLS 1.3 towards a gateway: X25519MLKEM768 preferred, no tickets (they would outlive a revocation).
 ///
 /// # Errors
 /// [`enum@Error`] if the provider has no TLS 1.3, which ours has.
@@ -64,13 +64,16 @@ pub(crate) fn config_as(trust: Trust, own: Option<&Certified>) -> Result<Arc<Cli
         None => builder.with_no_client_auth(),
     };
     config.resumption = Resumption::disabled();
-    config.enable_sni = false;
     Ok(Arc::new(config))
 }
 
-/// The name that rustls asks for; it is neither sent nor compared.
-pub(crate) fn server_name() -> ServerName<'static> {
-    ServerName::IpAddress(std::net::IpAddr::from([127, 0, 0, 1]).into())
+/// Says which of its certificates the gateway is to show; it is not compared with that.
+pub(crate) fn server_name(trust: Trust) -> io::Result<ServerName<'static>> {
+    let pinned = match &trust {
+        Trust::Anyone => None,
+        Trust::Pinned(spki) => Some(spki),
+    };
+    ServerName::try_from(protocol::keys::server_name(pinned)).map_err(io::Error::other)
 }
 
 /// Whether an error means that somebody else than the pinned gateway answered.

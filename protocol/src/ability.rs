@@ -24,11 +24,12 @@ impl Abilities {
                 Opcode::Life,
                 Opcode::Names,
                 Opcode::OwnVitals,
+                Opcode::Keys,
                 Opcode::Probe,
                 Opcode::HelpState,
                 Opcode::Consult,
             ],
-            ClientKind::Wearable => &[Opcode::Abilities, Opcode::Clock, Opcode::Life],
+            ClientKind::Wearable => &[Opcode::Abilities, Opcode::Clock, Opcode::Life, Opcode::Keys],
         };
         taken.iter().copied().collect()
     }

@@ -1,7 +1,7 @@
 //! Alerts and receipts. The gateway signs an alert's content once; whoever carries it, in whatever envelope, a
 //! patient believes only the signature. A receipt is the patient's signature that it was opened, or read.
 
-use alloc::{string::String, vec::Vec};
+use alloc::{borrow::Cow, string::String, vec::Vec};
 use core::{fmt, str::FromStr};
 
 use crypto::{
@@ -93,6 +93,7 @@ pub struct Draft {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alert {
     content: Content,
+    signer: KeyId,
     signature: [u8; 64],
 }
 
@@ -105,13 +106,24 @@ impl Draft {
         let Self { id, sequence, created, expires, priority, audience, cancels, text } = self;
         let content = Content { id, sequence, created, expires, priority, audience, cancels, text };
         content.check()?;
-        let gateway = key_id(&key.verifying_key());
-        let signature = key.sign("alert", &content.signed_parts(&gateway).as_slices()).to_bytes();
-        Ok(Alert { content, signature })
+        Ok(content.sign(key))
     }
 }
 
 impl Alert {
+    /// The key that has signed it.
+    #[must_use]
+    pub const fn signer(&self) -> KeyId {
+        self.signer
+    }
+
+    /// The same for a patient who has pinned this key of the gateway. Receipts name the content, whichever key has signed it.
+    #[must_use]
+    pub fn signed_by(&self, key: &SigningKey) -> Cow<'_, Self> {
+        let is_so = key_id(&key.verifying_key()) == self.signer;
+        if is_so { Cow::Borrowed(self) } else { Cow::Owned(self.content.clone().sign(key)) }
+    }
+
     /// Its id.
     #[must_use]
     pub const fn id(&self) -> AlertId {
@@ -176,6 +188,12 @@ impl Alert {
 }
 
 impl Content {
+    fn sign(self, key: &SigningKey) -> Alert {
+        let signer = key_id(&key.verifying_key());
+        let signature = key.sign("alert", &self.signed_parts(&signer).as_slices()).to_bytes();
+        Alert { content: self, signer, signature }
+    }
+
     fn check(&self) -> Result<(), Fault> {
         if self.text.is_empty() || self.text.len() > MAX_ALERT_TEXT {
             return Err(Fault::PeerLimit("an alert's text has 1 to 4096 bytes"));
@@ -239,11 +257,12 @@ impl UnverifiedAlert {
     /// [`Fault::DeniedProof`] if it did not; [`Fault::PeerLimit`] for an empty or overlong text.
     pub fn verify(self, gateway: &VerifyingKey) -> Result<Alert, Fault> {
         self.content.check()?;
-        let parts = self.content.signed_parts(&key_id(gateway));
+        let signer = key_id(gateway);
+        let parts = self.content.signed_parts(&signer);
         Signature::from_bytes(&self.signature)
             .and_then(|signature| gateway.verify("alert", &parts.as_slices(), &signature))
             .map_err(|_| Fault::DeniedProof("signature of an alert"))?;
-        Ok(Alert { content: self.content, signature: self.signature })
+        Ok(Alert { content: self.content, signer, signature: self.signature })
     }
 }
 

@@ -34,6 +34,7 @@ pub mod handshake;
 pub mod help;
 pub mod id;
 pub mod image;
+pub mod keys;
 pub mod life;
 pub mod message;
 pub mod mistake;

@@ -17,6 +17,7 @@ use crate::{
     group::WrappedKey,
     help::{Help, HelpState},
     id::{AlertId, Seq},
+    keys::NextKeys,
     life::Life,
     opcode::Opcode,
     own::{Names, OwnVitals},
@@ -251,6 +252,7 @@ pub(crate) enum ToClient {
     Abilities(Abilities),
     Notice(Refusal),
     Life(Life),
+    Keys(NextKeys),
     Names(Names),
     OwnVitals(OwnVitals),
     HelpState(HelpState),
@@ -273,6 +275,7 @@ impl ToClient {
             Opcode::SessionToken => codec::decode(body).map(Self::Token).map_err(malformed),
             Opcode::Abilities => Abilities::from_bytes(body).map(Self::Abilities),
             Opcode::Life => Life::decode(body).map(Self::Life).map_err(malformed),
+            Opcode::Keys => Ok(Self::Keys(NextKeys(body.to_vec()))),
             Opcode::Notice if PATIENTS => codec::decode(body).map(Self::Notice).map_err(malformed),
             Opcode::Names if PATIENTS => {
                 codec::decode::<Names>(body).map_err(malformed)?.check().map(Self::Names)
@@ -307,6 +310,8 @@ pub enum FromGateway<'a> {
     /// LIFE: which one this is. It goes before all but the token and ABILITIES: a client that knows of
     /// a life takes everything else as said by a gateway that has none.
     Life(Life),
+    /// KEYS.
+    Keys(&'a NextKeys),
     /// NAMES.
     Names(&'a Names),
     /// OWN_VITALS.
@@ -345,6 +350,7 @@ impl FromGateway<'_> {
             Self::Abilities(abilities) => (Opcode::Abilities, abilities.as_bytes().to_vec()),
             Self::Notice(why) => (Opcode::Notice, codec::encode(why)),
             Self::Life(life) => (Opcode::Life, life.as_bytes().to_vec()),
+            Self::Keys(keys) => (Opcode::Keys, keys.0.clone()),
             Self::Names(names) => (Opcode::Names, codec::encode(names)),
             Self::OwnVitals(vitals) => (Opcode::OwnVitals, codec::encode(vitals)),
             Self::HelpState(state) => (Opcode::HelpState, codec::encode(state)),

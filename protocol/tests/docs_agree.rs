@@ -241,6 +241,7 @@ fn every_label_of_the_key_schedule_is_documented_and_used() {
         "alert content",
         "receipt",
         "life",
+        "next keys",
         "consultation",
         "consultation chain",
         "attachment",

@@ -34,7 +34,7 @@ use vitalward_protocol::{
     alert::{Audience, Draft, NoReceipt, Priority, Receipt, Stage},
     cadence::{Cadence, Interval, Settings},
     consult,
-    credential::{ClientIdentity, ClientKind, GatewayIdentity, LoginKey, PinnedClient, Suite},
+    credential::{ClientIdentity, ClientKind, GatewayIdentity, LoginKey, PinnedClient, PinnedGateway, Suite},
     endpoint::{
         client::{ClientEndpoint, Event},
         gateway::{self, GatewayEndpoint, Next, Work},
@@ -53,6 +53,7 @@ use vitalward_protocol::{
     id::MessageId,
     id::{AlertId, ClientId, GatewayId, KeyId, PatientId, Seq, SessionId},
     image::Refusal,
+    keys::NextKeys,
     life::Life,
     message::{Farewell, FromClient, FromGateway, Instruction},
     opcode::Opcode,
@@ -1002,6 +1003,12 @@ fn play() -> Recording {
             assert!(matches!(&events[..], [gateway::Event::Life(got)] if *got == life));
             studio.client_says(&mut session, &FromClient::LiveSample(&batch(7..=7).samples[0]));
             studio.gateway_says(&mut session, &FromGateway::Instruction(&Instruction::Clock(START.wall)));
+            let present = gateway_identity();
+            let login = LoginKey::from_secret(kind, [0x6b; 32]).unwrap().verifying_key();
+            let next = PinnedGateway { login, ..present.pinned(kind) };
+            let events =
+                studio.gateway_says(&mut session, &FromGateway::Keys(&NextKeys::sign(&present, &next)));
+            assert!(matches!(&events[..], [Event::Keys(got)] if **got == next));
         }
         let mut scene = Scene::default();
         records(&mut scene, &studio.take().0, &mut from_client, &mut from_gateway, &mut seen);

@@ -124,6 +124,7 @@ fn receipts(bytes: &[u8]) {
 fn proved() -> String {
     let entry = |patient: &str| {
         let receipt = Proved {
+            gateway: None,
             receipt: content::receipt(),
             key: content::receipts().verifying_key(),
             enrolled: NOW.wall,
@@ -234,7 +235,7 @@ fn names(folder: &Folder, bytes: &[u8]) {
 fn alert(folder: &Folder, bytes: &[u8]) {
     folder.put(ALERT, bytes);
     let store = Store::open(&folder.path).unwrap();
-    let read = store.alerts(&GATEWAY.alerts.verifying_key(), UnixMillis(1)).unwrap();
+    let read = store.alerts(&[GATEWAY.alerts.verifying_key()], UnixMillis(1)).unwrap();
     assert!(read.iter().all(|kept| kept.alert == content::alert()), "an alert that nobody signed");
 }
 
@@ -266,6 +267,7 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
         patient: "P001".parse().unwrap(),
         identity: std::sync::Arc::clone(&PATIENT),
         gateway: gateway(ClientKind::Patient),
+        former: Vec::new(),
         life: Life::sign(NOW.wall, &crypto::identity::SigningKey::from_secret(&Secret::new([9; 32]))),
         paired: NOW.wall,
     };

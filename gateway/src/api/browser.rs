@@ -95,6 +95,9 @@ pub(crate) struct Session {
     /// Whether the token itself came with this request: a screen keeps only its hash.
     #[serde(skip)]
     is_program: bool,
+    /// The alert key of its time: it ends with that.
+    #[serde(skip)]
+    key: [u8; 32],
 }
 
 /// Where browsers are served.
@@ -121,8 +124,8 @@ impl Served {
 }
 
 /// What is known of browsers.
+#[derive(Default)]
 pub(super) struct Browsers {
-    key: Zeroizing<[u8; 32]>,
     /// Links that nobody has followed yet, by their hash: whom they sign in, and until when.
     links: Mutex<BTreeMap<[u8; 32], (String, Monotonic)>>,
     /// Sessions that somebody has ended, and when.
@@ -149,14 +152,16 @@ fn pin_hash(member: &Member) -> [u8; 32] {
     sha256("pin of a session", &[member.pin.as_ref().map_or(&[][..], |pin| pin.0.as_bytes())])
 }
 
-impl Browsers {
-    pub(super) fn new(identity: &SigningKey) -> Self {
-        let key = Zeroizing::new(sha256("sessions of browsers", &[identity.to_secret().expose()]));
-        Self { key, links: Mutex::default(), ended: Mutex::default(), served: watch::Sender::default() }
+/// Signs sessions. It follows from the alert key, and so is in every backup.
+struct SessionKey(Zeroizing<[u8; 32]>);
+
+impl SessionKey {
+    fn of(alert_key: &SigningKey) -> Self {
+        Self(Zeroizing::new(sha256("sessions of browsers", &[alert_key.to_secret().expose()])))
     }
 
     fn mac(&self, text: &[u8]) -> Option<Hmac<Sha256>> {
-        let mac = Hmac::<Sha256>::new_from_slice(&*self.key).ok()?;
+        let mac = Hmac::<Sha256>::new_from_slice(&*self.0).ok()?;
         Some(mac.chain_update(text))
     }
 
@@ -173,7 +178,9 @@ impl Browsers {
         self.mac(&text)?.verify_slice(&mac).ok()?;
         postcard::from_bytes(&text).ok()
     }
+}
 
+impl Browsers {
     fn make_link(&self, person: &str, now: Monotonic) -> String {
         let mut secret = [0; 16];
         system_rng().fill_bytes(&mut secret);
@@ -216,7 +223,14 @@ impl Api {
         };
         let (mut number, now) = ([0; 16], self.ward.now().wall.0);
         system_rng().fill_bytes(&mut number);
-        Ok(Session { number, who, seen: now, acted: now, is_program: false })
+        Ok(Session {
+            number,
+            who,
+            seen: now,
+            acted: now,
+            is_program: false,
+            key: self.ward.keyring().alert_key().verifying_key().to_bytes(),
+        })
     }
 
     /// A program shows its token, for one request.
@@ -229,7 +243,12 @@ impl Api {
 
     /// Whose session a browser's text is, if it still is one.
     pub(crate) fn session(&self, signed: &str) -> Option<Session> {
-        self.browsers.read(signed).filter(|session| self.is_good(session))
+        let keyring = self.ward.keyring();
+        let (read, key) = (
+            SessionKey::of(keyring.alert_key()).read(signed)?,
+            keyring.alert_key().verifying_key().to_bytes(),
+        );
+        Some(Session { key, ..read }).filter(|session| self.is_good(session))
     }
 
     fn is_good(&self, session: &Session) -> bool {
@@ -237,6 +256,7 @@ impl Api {
         // A screen on a wall may have been off for a night.
         (is_recent || matches!(session.who, Who::Token(_)))
             && !locked(&self.browsers.ended).contains_key(&session.number)
+            && session.key == self.ward.keyring().alert_key().verifying_key().to_bytes()
     }
 
     /// Who asks, if they still may.
@@ -255,10 +275,11 @@ impl Api {
 
     /// What a browser keeps from now on: its page is open.
     pub(crate) fn remember(&self, session: &Session) -> Option<String> {
-        if session.is_program {
+        let keyring = self.ward.keyring();
+        if session.is_program || session.key != keyring.alert_key().verifying_key().to_bytes() {
             return None;
         }
-        self.browsers.sign(&Session { seen: self.ward.now().wall.0, ..session.clone() })
+        SessionKey::of(keyring.alert_key()).sign(&Session { seen: self.ward.now().wall.0, ..session.clone() })
     }
 
     /// Ends a session.
@@ -442,7 +463,7 @@ mod tests {
         let api = api(folder.path()).await;
         let session = staffed(&api).await;
         let kept = api.remember(&session).unwrap();
-        let again = Browsers::new(&api.ward.identity().alerts);
+        let again = SessionKey::of(&api.ward.identity().alerts);
         assert!(again.read::<Session>(&kept).is_some());
         for bad in [&kept[2..], &kept[..kept.len() - 2], "", "00.00", &kept.replacen('0', "1", 1)] {
             assert!(again.read::<Session>(bad).is_none(), "{bad}");
@@ -453,10 +474,7 @@ mod tests {
         api.carry_out(renew, &By::program("a test")).await.unwrap();
         assert!(api.visitor(&session, HERE).is_none());
         let old = Session { seen: session.seen - 12 * 3_600_000, ..staffed_again(&api).await };
-        assert!(
-            api.session(&api.browsers.sign(&old).unwrap()).is_none(),
-            "nobody had it open for half a day"
-        );
+        assert!(api.session(&again.sign(&old).unwrap()).is_none(), "nobody had it open for half a day");
     }
 
     async fn staffed_again(api: &Api) -> Session {

@@ -54,22 +54,25 @@ struct Claims {
 }
 
 /// Each serves one algorithm, so that no header can make a secret of the public key.
-pub(super) struct Keys {
+pub(super) struct Keys<'a> {
     own: SigningKey,
-    pub(super) old_peer: Option<DecodingKey>,
+    old_peer: Option<&'a OldPeer>,
 }
 
-impl fmt::Debug for Keys {
+/// The secret of an old peer.
+pub(super) struct OldPeer(pub(super) DecodingKey);
+
+impl fmt::Debug for OldPeer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Keys(..)")
+        f.write_str("OldPeer(..)")
     }
 }
 
-impl Keys {
-    /// The key follows from the identity, and so is in every backup.
-    pub(super) fn new(identity: &SigningKey) -> Self {
+impl<'a> Keys<'a> {
+    /// The key follows from an alert key, and so is in every backup.
+    pub(super) fn new(identity: &SigningKey, old_peer: Option<&'a OldPeer>) -> Self {
         let seed = Secret::new(sha256("tokens for the score", &[identity.to_secret().expose()]));
-        Self { own: SigningKey::from_secret(&seed), old_peer: None }
+        Self { own: SigningKey::from_secret(&seed), old_peer }
     }
 
     /// Times are seconds since 1970.
@@ -87,7 +90,7 @@ impl Keys {
         let own = DecodingKey::from_ed_der(&self.own.verifying_key().to_bytes());
         let (signer, key, required) = match algorithm {
             Algorithm::EdDSA => (Signer::Gateway, &own, &["aud"][..]),
-            Algorithm::HS256 => (Signer::OldPeer, self.old_peer.as_ref().ok_or(Refused::NoOldPeer)?, &[][..]),
+            Algorithm::HS256 => (Signer::OldPeer, &self.old_peer.ok_or(Refused::NoOldPeer)?.0, &[][..]),
             _ => return Err(Refused::Foreign),
         };
         // The library would read a clock of its own.
@@ -115,8 +118,8 @@ impl Keys {
 mod tests {
     use super::*;
 
-    fn keys(seed: u8) -> Keys {
-        Keys::new(&SigningKey::from_secret(&Secret::new([seed; 32])))
+    fn keys(seed: u8) -> Keys<'static> {
+        Keys::new(&SigningKey::from_secret(&Secret::new([seed; 32])), None)
     }
 
     #[test]
@@ -132,12 +135,13 @@ mod tests {
 
     #[test]
     fn the_public_key_is_no_secret_for_hs256() {
+        let peer = OldPeer(DecodingKey::from_secret(&[7; 32]).unwrap());
         let mut keys = keys(1);
         let public = EncodingKey::from_secret(&keys.own.verifying_key().to_bytes()).unwrap();
         let claims = json!({ "aud": AUDIENCE, "service": "a", "iat": 100, "exp": 200 });
         let token = jsonwebtoken::encode(&Header::new(Algorithm::HS256), &claims, &public).unwrap();
         assert_eq!(keys.verify(&token, 150), Err(Refused::NoOldPeer));
-        keys.old_peer = DecodingKey::from_secret(&[7; 32]).ok();
+        keys.old_peer = Some(&peer);
         assert_eq!(keys.verify(&token, 150), Err(Refused::Foreign));
     }
 }

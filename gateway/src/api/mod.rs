@@ -10,6 +10,7 @@ mod keys;
 mod legacy;
 mod login;
 mod needs;
+mod own_keys;
 mod picture;
 mod provisioning;
 mod request;
@@ -91,7 +92,7 @@ pub struct Api {
     pictures: Pictures,
     tries: tokio::sync::Mutex<Tries>,
     browsers: Browsers,
-    jwt: jwt::Keys,
+    old_peer: Option<jwt::OldPeer>,
     station: Arc<Station>,
     /// Who asked the gateway to stop.
     stopping: watch::Sender<Option<By>>,
@@ -100,10 +101,9 @@ pub struct Api {
 impl Api {
     pub(crate) fn new(ward: Arc<Ward>, facts: Facts, limits: Limits, backup: Arc<Backup>) -> Self {
         let (pictures, tries) = (Pictures::new(), tokio::sync::Mutex::default());
-        let browsers = Browsers::new(&ward.identity().alerts);
         let station = Station::new(Arc::clone(&ward), facts.clone());
         Self {
-            jwt: jwt::Keys::new(&ward.identity().alerts),
+            old_peer: None,
             ward,
             facts,
             station,
@@ -111,7 +111,7 @@ impl Api {
             backup,
             pictures,
             tries,
-            browsers,
+            browsers: Browsers::default(),
             stopping: watch::Sender::new(None),
         }
     }
@@ -366,6 +366,10 @@ impl Api {
             Request::KeysAssign { device, patient } => {
                 let patient = self.named(&patient).await?;
                 value(&ward.assign_device(&device, &patient, by).await.map_err(keys)?)
+            }
+            Request::OwnKeys {} => value(&self.own_keys().await?),
+            Request::RotateOwnKeys { keys, without_backup } => {
+                value(&Box::pin(self.rotate_own_keys(&keys, without_backup, by)).await?)
             }
             Request::Certificates {} => value(&ward.certificates().await.map_err(store)?),
             Request::RotateCertificate { device } => {

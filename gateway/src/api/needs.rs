@@ -28,6 +28,7 @@ impl Request {
             | Self::Devices {}
             | Self::Legacy {}
             | Self::Keys { .. }
+            | Self::OwnKeys {}
             | Self::Provisioning {}
             | Self::Certificates {}
             | Self::Waveform { .. }
@@ -81,6 +82,7 @@ impl Request {
             | Self::KeysRotate { .. }
             | Self::KeysRevoke { .. }
             | Self::KeysImport { .. }
+            | Self::RotateOwnKeys { .. }
             | Self::KeysExport { .. } => Right::Keys,
             Self::Conversations {}
             | Self::Messages { .. }
@@ -123,6 +125,7 @@ impl Request {
             self,
             Self::Stop {}
                 | Self::TakeOver {}
+                | Self::RotateOwnKeys { .. }
                 | Self::Compact {}
                 | Self::Follow { .. }
                 | Self::RecoveryKey { .. }

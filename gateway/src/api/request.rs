@@ -385,6 +385,14 @@ pub enum Request {
     KeysExport { devices: Vec<String> },
     /// List of [`KeyView`](crate::ward::view::KeyView): the device that was nobody's, and is this patient's now.
     KeysAssign { device: String, patient: String },
+    /// List of [`OwnKeyView`](crate::ward::view::OwnKeyView).
+    OwnKeys {},
+    /// [`RotationView`](crate::ward::view::RotationView). Unless `without_backup`, not while the backup cannot be made.
+    RotateOwnKeys {
+        keys: Vec<crate::store::keys::KeyName>,
+        #[serde(default)]
+        without_backup: bool,
+    },
     /// List of [`CertificateView`](crate::ward::view::CertificateView).
     Certificates {},
     /// [`CertificateView`](crate::ward::view::CertificateView) that the device has now.

@@ -40,7 +40,7 @@ pub(crate) enum Right {
     Pair,
     /// To provision devices, and to change what wearables do.
     Equip,
-    /// To make, have and end the keys of a hospital's devices.
+    /// To make, have and end the keys of a hospital's devices, and to rotate the gateway's own.
     Keys,
     /// To erase a device, with what it has not sent.
     Erase,

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 
 use super::{
     Api,
-    jwt::{Refused, Signer},
+    jwt::{Keys, OldPeer, Refused, Signer},
 };
 use crate::production::{Unfit, is_default_secret};
 
@@ -65,7 +65,7 @@ impl Api {
     pub(crate) fn with_old_peer(mut self, settings: Option<&ScoreSettings>) -> Result<Self, Stop> {
         if let Some(settings) = settings {
             let key = DecodingKey::from_secret(settings.secret()?.as_bytes());
-            self.jwt.old_peer = Some(key.map_err(|_| settings.wrong("it is empty"))?);
+            self.old_peer = Some(OldPeer(key.map_err(|_| settings.wrong("it is empty"))?));
         }
         Ok(self)
     }
@@ -74,7 +74,11 @@ impl Api {
     pub(super) fn new_scorer(&self, valid: Duration) -> Result<(String, [u8; 32]), Stop> {
         let (mut id, now) = ([0; 16], self.now().wall.0 / 1_000);
         system_rng().fill_bytes(&mut id);
-        let token = self.jwt.issue(&hex::encode(id), now, now.saturating_add(valid.as_secs()));
+        let token = Keys::new(self.ward.keyring().alert_key(), None).issue(
+            &hex::encode(id),
+            now,
+            now.saturating_add(valid.as_secs()),
+        );
         let token = token.ok_or_else(|| Stop::new(Exit::Failed, "no token could be signed; try again"))?;
         let hash = hash(&token);
         Ok((token, hash))
@@ -83,7 +87,11 @@ impl Api {
     /// Whether who shows this may have values scored.
     pub(crate) fn admit_scorer(&self, token: Option<&str>) -> Result<(), Refused> {
         let token = token.ok_or(Refused::Missing)?;
-        match self.jwt.verify(token, self.now().wall.0 / 1_000)? {
+        let (keyring, now) = (self.ward.keyring(), self.now().wall.0 / 1_000);
+        // An earlier key will do: its thief can make no token that was given out.
+        let mut verdicts =
+            keyring.alert_keys().map(|key| Keys::new(key, self.old_peer.as_ref()).verify(token, now));
+        match verdicts.find(|verdict| *verdict != Err(Refused::Foreign)).ok_or(Refused::Foreign)?? {
             Signer::Gateway => self.ward.access(&hash(token)).map(drop).ok_or(Refused::Revoked),
             Signer::OldPeer => Ok(()),
         }

@@ -570,6 +570,7 @@ const fn matters_at_once(happening: &Happening) -> bool {
         Happening::Pairing { step: Step::Enrolled { .. } | Step::Revoked { .. }, .. }
             | Happening::Alert { .. }
             | Happening::Key { .. }
+            | Happening::OwnKeysRotated { .. }
             | Happening::Settings { .. }
             | Happening::Hold { .. }
             | Happening::FirmwarePublished { .. }

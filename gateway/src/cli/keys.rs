@@ -1,4 +1,4 @@
-//! `gateway keys`: the keys of devices.
+//! `gateway keys`: the keys of devices, and through `own_keys` the gateway's.
 
 use std::{
     io::ErrorKind,
@@ -21,7 +21,7 @@ use super::{
     ask::{Called, agreed},
     done, json,
     legacy::LegacyVerb,
-    line,
+    line, own_keys,
     print::table,
 };
 use crate::{
@@ -38,12 +38,13 @@ use crate::{
 /// What is done with keys. A device is called HOSPITAL_PATIENT, as in its topic.
 #[derive(Debug, Clone, Subcommand)]
 pub enum KeysVerb {
-    /// Whose they are, and what came with them since the start; no secrets.
+    /// The gateway's keys, who still has an old one, and the keys of devices; no secrets.
     List {
         /// Which gateway.
         #[command(flatten)]
         common: Common,
-        /// Only this one.
+        /// Only this key of the gateway, or this device.
+        #[arg(value_name = "NAME")]
         device: Option<String>,
     },
     /// Make keys for new devices, or for revoked ones.
@@ -55,17 +56,24 @@ pub enum KeysVerb {
         #[arg(required = true, value_name = "DEVICE")]
         devices: Vec<String>,
     },
-    /// Make new keys; the old ones are still taken for a while.
+    /// Make new keys; nobody has to pair anew.
     Rotate {
         /// Where the keys go.
         #[command(flatten)]
         output: Output,
-        /// Such as hospital_1_patient_1.
-        #[arg(required = true, value_name = "DEVICE")]
+        /// Of the gateway: login, alert, tls, devices, web, group, samples, recovery, or database (with the gateway stopped). Or a device, such
+        /// as hospital_1_patient_1.
+        #[arg(required = true, value_name = "NAME")]
         devices: Vec<String>,
-        /// For how long the old key is taken: 0s to 24h [default: 10m].
+        /// For how long a device's old key is taken: 0s to 24h [default: 10m].
         #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         grace: Option<Duration>,
+        /// Rotate a key of the gateway even if the backup cannot take it now.
+        #[arg(long)]
+        without_backup: bool,
+        /// Do not ask.
+        #[arg(long)]
+        yes: bool,
     },
     /// End keys at once and for good; their patients' beds then raise "no data".
     Revoke {
@@ -121,9 +129,21 @@ pub struct Output {
 impl KeysVerb {
     pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
         match self {
-            Self::List { common, device } => list(&common, &Request::Keys { device }).await,
+            Self::List { common, device: Some(device) } if !own_keys::is_own(&device) => {
+                list(&common, &Request::Keys { device: Some(device) }).await
+            }
+            Self::List { common, device: name } => list_all(&common, name.as_deref()).await.map(done),
             Self::Provision { output, devices } => output.give(&Request::KeysProvision { devices }, "").await,
-            Self::Rotate { output, devices, grace } => {
+            Self::Rotate { output, devices, grace, without_backup, yes }
+                if devices.iter().any(|name| own_keys::is_own(name)) =>
+            {
+                if grace.is_some() || output.out.is_some() {
+                    let said = "--grace and --out are for the keys of devices: the gateway's own never leave it, and are served until the last client has the new ones";
+                    return Err(Stop::new(Exit::Usage, said));
+                }
+                own_keys::rotate(&output.common, &devices, yes, without_backup).await
+            }
+            Self::Rotate { output, devices, grace, .. } => {
                 let grace_ms = grace.map(|grace| u64::try_from(grace.as_millis()).unwrap_or(u64::MAX));
                 let more = match grace.unwrap_or(GRACE) {
                     Duration::ZERO => "; the old is refused from now on".into(),
@@ -203,8 +223,28 @@ fn keys_in(path: &Path) -> Result<Keys, Stop> {
     }
 }
 
+/// The gateway's keys of a name; without one all, and those of devices.
+async fn list_all(common: &Common, name: Option<&str>) -> Result<(), Stop> {
+    let own = own_keys::ask(common, name).await?;
+    let devices: Vec<KeyView> =
+        if name.is_none() { common.ask(&Request::Keys { device: None }).await? } else { Vec::new() };
+    if common.json {
+        let devices = devices.iter().map(|key| json!(key));
+        return json(&devices.chain(own.iter().map(|key| json!(key))).collect::<Vec<_>>());
+    }
+    let mut said = own_keys::said(&own);
+    if !devices.is_empty() {
+        said = format!("{said}\n{}", of_devices(&devices, &Called::ask(common).await));
+    }
+    answered(said.trim_end())
+}
+
 async fn list(common: &Common, request: &Request) -> Result<Exit, Stop> {
     let called = Called::ask(common).await;
+    common.print(request, |all: &Vec<KeyView>| of_devices(all, &called)).await.map(done)
+}
+
+fn of_devices(all: &[KeyView], called: &Called) -> String {
     let row = |key: &KeyView| {
         let notes = [
             key.sample_key.then(|| "SAMPLE key".to_owned()),
@@ -221,11 +261,10 @@ async fn list(common: &Common, request: &Request) -> Result<Exit, Stop> {
             notes.into_iter().flatten().chain(dropped).collect::<Vec<_>>().join("; "),
         ]
     };
-    let said = |all: &Vec<KeyView>| match all.as_slice() {
+    match all {
         [] => "no keys yet: gateway keys import FILE, or gateway keys provision DEVICE".into(),
         all => table(["DEVICE", "KIND", "KEY", "PATIENT", "MESSAGES", "NOTES"], all.iter().map(row)),
-    };
-    common.print(request, said).await.map(done)
+    }
 }
 
 fn imported(

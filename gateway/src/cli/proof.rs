@@ -118,7 +118,7 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
     }
     said += &format!("  gateway's key {gateway_key}\n");
     if !key_is_known {
-        said += "  Compare this key with the alert key that `gateway status` shows there: whoever makes up a file has another one\n";
+        said += "  Compare this key with those that `gateway keys list alert` shows there: whoever makes up a file has another one\n";
     }
     said
 }

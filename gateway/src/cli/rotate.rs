@@ -35,3 +35,9 @@ pub(super) async fn rotate_database_key(id: &DoctorId, data_dir: Option<&Path>) 
     store.close().await;
     line("Done. Only backups from before still need the old key.")
 }
+
+/// The same for the gateway that verbs would ask.
+pub(super) async fn rotate_database_key_of(common: &super::Common) -> Result<(), Stop> {
+    let id = common.id.as_ref().ok_or_else(|| Stop::new(Exit::Usage, "say which gateway: --id D001"))?;
+    rotate_database_key(id, common.data_dir.as_deref()).await
+}

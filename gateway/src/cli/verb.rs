@@ -243,7 +243,7 @@ pub enum Verb {
     /// List, rotate or revoke devices' certificates.
     #[command(subcommand)]
     Cert(CertVerb),
-    /// Keys of devices: list, provision, rotate, revoke, import, export.
+    /// Keys of the gateway and of devices: list, provision, rotate, revoke, import, export.
     #[command(subcommand)]
     Keys(KeysVerb),
     /// Set up mosquitto for a hospital's devices.

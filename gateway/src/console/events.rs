@@ -92,6 +92,7 @@ impl Entry {
                 | H::Firmware { .. }
                 | H::Pruned { .. }
                 | H::KeyRotated {}
+                | H::OwnKeysRotated { .. }
                 | H::Provisioning(_)
                 | H::CertificateRenewed { .. }
                 | H::ManifestImported { .. }

@@ -209,6 +209,8 @@ impl Client {
             Request::VerifyJournal {} => Duration::from_secs(3_600),
             // A month of a few patients takes some seconds, and waits for others who ask.
             Request::Rehearse { .. } | Request::Handover { .. } => Duration::from_secs(600),
+            // The backup is copied before and after.
+            Request::RotateOwnKeys { .. } => Duration::from_secs(180),
             // Three attempts at a device that stalls, and its connection test.
             _ if request.is_provisioning() => Duration::from_secs(180),
             _ => Duration::ZERO,

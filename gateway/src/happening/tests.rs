@@ -138,6 +138,10 @@ fn all() -> Vec<Happening> {
             trouble: None,
         },
         Happening::KeyRotated {},
+        Happening::OwnKeysRotated {
+            keys: vec![crate::store::keys::KeyName::Login],
+            by: By::program("a test"),
+        },
         Happening::Provisioning(Provisioning::new(
             ProvisioningStep::ProvisioningModeEntered,
             Some(By::program("a test")),

@@ -10,10 +10,11 @@ use std::{
 };
 
 use bytes::{Buf, Bytes};
+use crypto::identity::VerifyingKey;
 use host::entropy::system_rng;
 use protocol::{
     consult::Reply,
-    credential::ClientKind,
+    credential::{ClientKind, GatewayIdentity},
     endpoint::gateway::{Event, GatewayEndpoint, Next, Work},
     error::{Fault, Refusal},
     handshake::Channel,
@@ -63,12 +64,16 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(
     context: Arc<Context>,
 ) {
     let now = context.ward.now();
+    let keyring = context.ward.keyring();
+    let shown = keyring.tls_for(tls.name.as_deref()).filter(|_| kind == ClientKind::Patient);
     let connection = Connection {
         endpoint: GatewayEndpoint::new(kind, channel, now),
         arrival: Arrival {
             source: source.to_string(),
             post_quantum: tls.post_quantum,
             certificate: tls.certificate,
+            login_key: None,
+            tls_key: shown.map(|(key, by_name)| (key.n, by_name)),
             connected: now.mono,
             token: None,
             is_first: false,
@@ -87,6 +92,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(
         dropped: false,
         end: None,
     };
+    drop(keyring);
     let (reader, writer) = tokio::io::split(stream);
     connection.run(reader, writer).await;
 }
@@ -106,6 +112,8 @@ pub(super) enum Done {
     Consult(Reply),
     /// A step of a login: the frame that answers it, and what is waited for then.
     Step(Next, Vec<u8>),
+    /// The same, by the login key of this number.
+    Answered(u64, Next, Vec<u8>),
     /// The same, for a guess at the code of an offer.
     Offered(Offer, Next, Vec<u8>),
     Admitted(Box<Entry>),
@@ -254,7 +262,12 @@ impl Connection {
                 .and_then(|()| self.endpoint.say(&FromGateway::OwnVitals(&vitals), now)),
             Outbound::HelpState(state) => self.endpoint.say(&FromGateway::HelpState(&state), now),
             Outbound::News => self.endpoint.say(&FromGateway::Consult(&Reply::News), now),
-            Outbound::Direct(alert) => self.endpoint.say(&FromGateway::DirectMsg(&alert), now),
+            Outbound::Keys(keys) => self.endpoint.say(&FromGateway::Keys(&keys), now),
+            Outbound::Direct(alert) => {
+                self.admitted.as_ref().map_or(Ok(()), |Admitted { gateway, .. }| {
+                    self.endpoint.say(&FromGateway::DirectMsg(&alert.signed_by(&gateway.alerts)), now)
+                })
+            }
             Outbound::Broadcast(frame) | Outbound::Probe(frame) => {
                 // Records before it must leave before it.
                 self.collect();
@@ -400,18 +413,18 @@ impl Connection {
                 self.start(async move { Ok(Done::Instruct(ward.firmware_piece(device, request).await?)) });
             }
             (Event::Receipt(receipt), Some(ClientId::Patient(_)), Some(patient)) => {
-                let key = self.admitted.as_ref().and_then(|admitted| admitted.receipt_key.clone());
+                let keys = self.keys();
                 self.start(async move {
-                    ward.take_receipt(patient, key.ok_or(Fault::DeniedProof("no receipt key"))?, receipt)
-                        .await?;
+                    let (key, gateway) = keys?;
+                    ward.take_receipt(patient, key, &gateway.alerts.verifying_key(), receipt).await?;
                     Ok(Done::Noted)
                 });
             }
             (Event::Consult(request), Some(ClientId::Patient(_)), Some(patient)) => {
-                let key = self.admitted.as_ref().and_then(|admitted| admitted.receipt_key.clone());
+                let keys = self.keys();
                 self.start(async move {
-                    let key = key.ok_or(Fault::DeniedProof("no receipt key"))?;
-                    Ok(Done::Consult(Box::pin(ward.consult(patient, key, request)).await?))
+                    let (key, gateway) = keys?;
+                    Ok(Done::Consult(Box::pin(ward.consult(patient, key, gateway, request)).await?))
                 });
             }
             (Event::Provision(body), Some(client), _) => {
@@ -433,6 +446,12 @@ impl Connection {
             // The endpoint passes on only what such a client may say.
             _ => {}
         }
+    }
+
+    /// The receipt key of the patient's computer, and the keys by which that knows the gateway.
+    fn keys(&self) -> Result<(VerifyingKey, Arc<GatewayIdentity>), Fault> {
+        let keys = |admitted: &Admitted| Some((admitted.receipt_key.clone()?, Arc::clone(&admitted.gateway)));
+        self.admitted.as_ref().and_then(keys).ok_or(Fault::DeniedProof("no receipt key"))
     }
 
     /// What the disk does not take is tried again until it does, while the session lasts: nothing of it is acknowledged before.
@@ -482,6 +501,11 @@ impl Connection {
                 self.endpoint.proceed(next, frame, now);
                 Ok(())
             }
+            Ok(Done::Answered(key, next, frame)) => {
+                self.arrival.login_key = Some(key);
+                self.endpoint.proceed(next, frame, now);
+                Ok(())
+            }
             Ok(Done::Offered(offer, next, frame)) => {
                 self.offer = Some(offer);
                 self.endpoint.proceed(next, frame, now);
@@ -507,10 +531,11 @@ impl Connection {
         Entry { admitted, welcome, frame, instruction, notice }: Entry,
         now: Now,
     ) -> Result<(), Fault> {
+        let life = self.context.ward.life(&admitted.gateway.alerts);
         self.admitted = Some(admitted);
         self.endpoint.proceed(Next::Session(welcome.session), frame, now);
         self.endpoint.welcome(welcome.token, welcome.token_expires, now)?;
-        self.endpoint.say(&FromGateway::Life(self.context.ward.life()), now)?;
+        self.endpoint.say(&FromGateway::Life(life), now)?;
         notice.map_or(Ok(()), |why| self.endpoint.say(&FromGateway::Notice(why), now))?;
         self.place.known();
         instruction.map_or(Ok(()), |instruction| self.instruct(&instruction))

@@ -64,11 +64,13 @@ pub(super) async fn step(
                 return Err(Fault::DeniedReplay.into());
             }
             context.limits.attempt(source).await;
-            let ward = Arc::clone(ward);
-            let answer = move || login.answer(ward.identity(), ward.now(), &mut system_rng());
+            let asked_for = ward.keyring().served_logins().find(|keys| login.is_for(&keys.key)).cloned();
+            let (keys, ward) = (asked_for.ok_or(Fault::DeniedOtherGateway)?, Arc::clone(ward));
+            let number = keys.n;
+            let answer = move || login.answer(&keys.key, ward.now(), &mut system_rng());
             let answered = context.limits.full_login(answer).await;
             let (state, frame) = answered.ok_or(Fault::DeniedBusy)??;
-            Ok(Done::Step(Next::Proof(state), frame))
+            Ok(Done::Answered(number, Next::Proof(state), frame))
         }
         Work::Proof(proof) => {
             let fingerprint = proof.fingerprint();
@@ -126,8 +128,8 @@ pub(super) async fn step(
         }
         Work::Enrol(enrolment) => {
             let offer = offer.ok_or(Fault::DeniedCodeUnknown)?;
-            let client = ward.enrol(&enrolment, &offer).await?;
-            let frame = enrolment.grant(client, ward.identity(), offer.network, &mut system_rng())?;
+            let (client, keys) = ward.enrol(&enrolment, &offer, &arrival).await?;
+            let frame = enrolment.grant(client, &keys, offer.network, &mut system_rng())?;
             Ok(Done::Step(Next::Login, frame))
         }
     }

@@ -12,11 +12,12 @@ use rustls::{
     DigitallySignedStruct, DistinguishedName, Error, NamedGroup, ServerConfig, SignatureScheme,
     client::danger::HandshakeSignatureValid,
     crypto::{CryptoProvider, WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls13_signature},
-    pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime},
+    pki_types::{CertificateDer, UnixTime},
     server::{
-        NoServerSessionStorage,
+        ClientHello, NoServerSessionStorage, ResolvesServerCert,
         danger::{ClientCertVerified, ClientCertVerifier},
     },
+    sign::CertifiedKey,
     version::TLS13,
 };
 use sha2::{Digest, Sha256};
@@ -46,25 +47,17 @@ pub fn new_identity(doctor: &DoctorId) -> anyhow::Result<StoredIdentity> {
 /// The server's configuration. With `require_post_quantum`, clients without X25519MLKEM768 are refused.
 ///
 /// # Errors
-/// If the stored certificate and key do not fit.
-pub fn server_config(
-    certificate: Vec<u8>,
-    key: &[u8],
-    ward: Arc<Ward>,
-    require_post_quantum: bool,
-) -> anyhow::Result<Arc<ServerConfig>> {
+/// If the provider has no TLS 1.3, which ours has.
+pub fn server_config(ward: Arc<Ward>, require_post_quantum: bool) -> anyhow::Result<Arc<ServerConfig>> {
     let mut provider = aws_lc_rs::default_provider();
     if require_post_quantum {
         provider.kx_groups.retain(|group| group.name() == NamedGroup::X25519MLKEM768);
     }
-    let certificate = CertificateDer::from(certificate);
-    let key = PrivatePkcs8KeyDer::from(key.to_vec());
-    let verifier = WardVerifier { ward, algorithms: provider.signature_verification_algorithms };
+    let verifier = Arc::new(WardVerifier { ward, algorithms: provider.signature_verification_algorithms });
     let mut config = ServerConfig::builder_with_provider(Arc::<CryptoProvider>::new(provider))
         .with_protocol_versions(&[&TLS13])?
-        .with_client_cert_verifier(Arc::new(verifier))
-        .with_single_cert(vec![certificate], key.into())
-        .context("the stored TLS certificate and key do not fit")?;
+        .with_client_cert_verifier(Arc::<WardVerifier>::clone(&verifier))
+        .with_cert_resolver(verifier);
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     config.max_early_data_size = 0;
@@ -78,6 +71,8 @@ pub struct Agreed {
     pub post_quantum: bool,
     /// The good certificate whose key it holds.
     pub certificate: Option<Box<Certificate>>,
+    /// The name by which it asked for the gateway's (SNI).
+    pub name: Option<String>,
 }
 
 /// The channel of a TLS session, and what was agreed.
@@ -89,17 +84,24 @@ pub fn channel<S: AsyncRead + AsyncWrite>(stream: &TlsStream<S>) -> Result<(Chan
     let exporter = session.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None)?;
     let group = session.negotiated_key_exchange_group().map(|group| group.name());
     let certificate = Certificate::of_client(session).map(Box::new);
+    let name = session.server_name().map(str::to_owned);
     Ok((
         Channel::Tls { exporter },
-        Agreed { post_quantum: group == Some(NamedGroup::X25519MLKEM768), certificate },
+        Agreed { post_quantum: group == Some(NamedGroup::X25519MLKEM768), certificate, name },
     ))
 }
 
-/// Asks the ward, so that its clock and its revocation list count from one handshake to the next.
+/// Asks the ward, so that its clock, its keys and its revocation list count from one handshake to the next.
 #[derive(Debug)]
 struct WardVerifier {
     ward: Arc<Ward>,
     algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ResolvesServerCert for WardVerifier {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        self.ward.keyring().tls_for(hello.server_name()).map(|(tls, _)| Arc::clone(&tls.key.certified))
+    }
 }
 
 impl ClientCertVerifier for WardVerifier {

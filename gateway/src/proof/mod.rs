@@ -91,6 +91,9 @@ struct Signed {
     /// The key that it was signed with, and since when it was the patient's.
     key: String,
     enrolled: String,
+    /// The gateway's key that it names, if that is not the first line's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gateway_key: Option<String>,
 }
 
 /// What tells a gateway's alert key from others, short enough to be read out.
@@ -105,6 +108,12 @@ impl Fingerprint {
     }
 }
 
+impl From<KeyId> for Fingerprint {
+    fn from(id: KeyId) -> Self {
+        Self(id)
+    }
+}
+
 impl fmt::Display for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, pair) in self.0.as_bytes().chunks(2).enumerate() {
@@ -116,7 +125,7 @@ impl fmt::Display for Fingerprint {
 
 /// What was typed is no fingerprint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("a key's fingerprint has 32 digits and letters from a to f; gateway status shows it")]
+#[error("a key's fingerprint has 32 digits and letters from a to f; gateway keys list alert shows it")]
 pub struct NoFingerprint;
 
 impl FromStr for Fingerprint {

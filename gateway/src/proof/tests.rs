@@ -37,6 +37,7 @@ fn file_of(id: u8, exported: UnixMillis) -> String {
     let entry = |(n, patient): (u8, &&str)| {
         let patient = patient.parse().unwrap();
         let receipt = |stage, own: SigningKey| Proved {
+            gateway: None,
             receipt: Receipt::sign(&alert, stage, NOW, &patient, &gateway, &own),
             key: own.verifying_key(),
             enrolled: UnixMillis(0),

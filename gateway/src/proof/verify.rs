@@ -171,8 +171,10 @@ fn progress(
 ) -> Result<Option<Stage>, &'static str> {
     let patient: PatientId = patient.parse().map_err(|_| "this is no patient's id")?;
     let mut furthest = None;
-    for Signed { stage, time, signed, key, .. } in receipts {
-        let key = hex::decode(key).ok().and_then(|key| VerifyingKey::from_bytes(&key).ok());
+    for Signed { stage, time, signed, key, gateway_key, .. } in receipts {
+        let read = |key: &String| hex::decode(key).ok().and_then(|key| VerifyingKey::from_bytes(&key).ok());
+        let (key, named) = (read(key), gateway_key.as_ref().and_then(read));
+        let gateway = named.as_ref().unwrap_or(gateway);
         let receipt = hex::decode(signed).ok().and_then(|bytes| UnverifiedReceipt::decode(&bytes).ok());
         let receipt =
             receipt.zip(key).and_then(|(receipt, key)| receipt.verify(&patient, &key, gateway).ok());

@@ -20,6 +20,8 @@ pub struct Proved {
     pub key: VerifyingKey,
     /// Since when that was the patient's.
     pub enrolled: UnixMillis,
+    /// The gateway's key that it names, if that is not the alert's: the computer had an earlier or a later one.
+    pub gateway: Option<VerifyingKey>,
 }
 
 /// How far an alert has come with one of its recipients.
@@ -51,12 +53,13 @@ pub fn write(alert: &Alert, entries: &[Entry], exported: UnixMillis, key: &Signi
     };
     let mut file = signed(&head, key);
     for (at, Entry { patient, receipts, missing }) in entries.iter().enumerate() {
-        let receipts = receipts.iter().map(|Proved { receipt, key, enrolled }| Signed {
+        let receipts = receipts.iter().map(|Proved { receipt, key, enrolled, gateway }| Signed {
             stage: receipt.stage().to_string(),
             time: rfc3339(receipt.time()),
             signed: hex::encode(receipt.encode()),
             key: hex::encode(key.to_bytes()),
             enrolled: rfc3339(*enrolled),
+            gateway_key: gateway.as_ref().map(|key| hex::encode(key.to_bytes())),
         });
         let recipient = Recipient {
             place: place(at + 1),

@@ -183,9 +183,11 @@ impl View<'_> {
         if signed.is_empty() {
             return Ok(Vec::new());
         }
-        let key = self.alert_key()?;
-        let verify =
-            |bytes: Vec<u8>| UnverifiedAlert::decode(&bytes).map_err(damaged)?.verify(&key).map_err(damaged);
+        let keys = self.alert_keys()?;
+        let verify = |bytes: Vec<u8>| {
+            let verified = keys.iter().find_map(|key| UnverifiedAlert::decode(&bytes).ok()?.verify(key).ok());
+            verified.ok_or_else(|| damaged("an alert that no key of this gateway has signed"))
+        };
         signed.into_iter().map(verify).collect()
     }
 }

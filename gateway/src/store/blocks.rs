@@ -162,7 +162,7 @@ impl Packer {
         let (mut blocks, mut content) = (Vec::new(), Vec::new());
         let mut new_keys: Vec<(PatientId, Secret<purpose::SampleKey>)> = Vec::new();
         for ((patient, device), mut group) in self.groups {
-            let key = match view.sample_key(&patient)? {
+            let key = match view.sample_keys(&patient)?.into_iter().next() {
                 Some(key) => key,
                 None => {
                     let fresh = new_keys.iter().find(|(of, _)| *of == patient);
@@ -186,9 +186,14 @@ impl Packer {
 }
 
 impl View<'_> {
-    fn sample_key(&self, patient: &PatientId) -> Result<Option<Secret<purpose::SampleKey>>, StoreError> {
-        let sql = "SELECT key FROM sample_keys WHERE patient = ?1";
-        self.first(sql, [Text(patient)], |row| Ok(Secret::new(row.get("key")?)))
+    /// The one that seals, then those before it.
+    fn sample_keys(&self, patient: &PatientId) -> Result<Vec<Secret<purpose::SampleKey>>, StoreError> {
+        let keys =
+            self.first("SELECT key, former FROM sample_keys WHERE patient = ?1", [Text(patient)], |row| {
+                let (key, former) = (row.get("key")?, row.get_ref("former")?.as_blob()?.as_chunks().0);
+                Ok([key].iter().chain(former).map(|key| Secret::new(*key)).collect())
+            });
+        Ok(keys?.unwrap_or_default())
     }
 
     /// The pieces of a block, encoded, in order.
@@ -199,9 +204,9 @@ impl View<'_> {
     /// The same for a thread that has no database: opening takes much longer than finding.
     pub(super) fn sealed(&self, block: &Block) -> Result<Sealed, StoreError> {
         let name = block.file.to_string();
-        let key = self.sample_key(&block.patient)?;
+        let keys = Some(self.sample_keys(&block.patient)?).filter(|keys| !keys.is_empty());
         Ok(Sealed {
-            key: key.ok_or_else(|| StoreError::Corrupt(format!("samples/{name}: its key is gone")))?,
+            keys: keys.ok_or_else(|| StoreError::Corrupt(format!("samples/{name}: its key is gone")))?,
             context: context(&block.patient, block.device, block.run),
             file: folder(self.path()).join(name),
             start: block.start,
@@ -213,7 +218,7 @@ impl View<'_> {
 /// A block as it lies in its file, with what opens it.
 #[derive(Debug)]
 pub(super) struct Sealed {
-    key: Secret<purpose::SampleKey>,
+    keys: Vec<Secret<purpose::SampleKey>>,
     context: Vec<u8>,
     file: PathBuf,
     start: u64,
@@ -229,16 +234,36 @@ impl Sealed {
         let mut sealed = vec![0; self.length];
         let read = File::open(&self.file).and_then(|file| file.read_exact_at(&mut sealed, self.start));
         read.map_err(|error| lost(&error.to_string()))?;
-        open(&self.key, &self.context, &sealed).map(Pieces).ok_or_else(|| lost("it is not what was written"))
+        self.keys
+            .iter()
+            .find_map(|key| open(key, &self.context, &sealed))
+            .map(Pieces)
+            .ok_or_else(|| lost("it is not what was written"))
     }
 }
 
 impl Ledger<'_> {
+    /// Gives every patient a new key for the files to come; those that there are stay as they are.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn rotate_sample_keys(&self) -> Result<(), StoreError> {
+        for patient in
+            self.all("SELECT patient FROM sample_keys", [], |row| row.get::<_, String>("patient"))?
+        {
+            let fresh = Secret::<purpose::SampleKey>::generate(&mut system_rng());
+            let sql =
+                "UPDATE sample_keys SET key = ?2, former = unhex(hex(key) || hex(former)) WHERE patient = ?1";
+            self.execute(sql, params![patient, fresh.expose()])?;
+        }
+        Ok(())
+    }
+
     /// From now on the samples are in this file.
     pub(super) fn enter(&self, packed: &Packed) -> Result<(), StoreError> {
         for (patient, key) in &packed.new_keys {
             self.execute(
-                "INSERT OR IGNORE INTO sample_keys VALUES (?1, ?2)",
+                "INSERT OR IGNORE INTO sample_keys (patient, key) VALUES (?1, ?2)",
                 params![Text(patient), key.expose()],
             )?;
         }

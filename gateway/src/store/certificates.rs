@@ -1,7 +1,7 @@
 //! The key of the gateway's authority, the certificates that it has issued, and what makers say of their devices. It signs and
 //! verifies nothing.
 
-use crypto::{Secret, identity::SigningKey};
+use crypto::identity::SigningKey;
 use protocol::{
     id::{ClientId, DeviceId, KeyId},
     time::UnixMillis,
@@ -10,7 +10,7 @@ use provision::certificate::Certificate;
 use rusqlite::{Row, params};
 
 use super::{
-    column::{Millis, Text, damaged, text, time},
+    column::{Millis, Text, integer, text, time, unsigned},
     error::StoreError,
     ledger::{Ledger, View},
 };
@@ -52,6 +52,8 @@ pub struct Issued {
     pub stage: Stage,
     /// Its last moment.
     pub expires: UnixMillis,
+    /// The number of the key that has signed it.
+    pub authority: u64,
     /// How its device came.
     pub origin: Origin,
 }
@@ -73,16 +75,25 @@ impl View<'_> {
         self.all("SELECT * FROM certificates WHERE state != 'issued' ORDER BY n", [], issued)
     }
 
-    /// Those that are installed and end by then.
+    /// Those that are installed and end by then, or are from before this authority.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn certificates_ending(&self, by: UnixMillis) -> Result<Vec<Issued>, StoreError> {
+    pub fn certificates_due(&self, by: UnixMillis, authority: u64) -> Result<Vec<Issued>, StoreError> {
         self.all(
-            "SELECT * FROM certificates WHERE state = 'installed' AND expires <= ?1",
-            [Millis(by)],
+            "SELECT * FROM certificates WHERE state = 'installed' AND (expires <= ?1 OR authority < ?2)",
+            params![Millis(by), integer(authority)],
             issued,
         )
+    }
+
+    /// The number of the oldest key that has signed a certificate which a device may have.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn oldest_authority(&self) -> Result<Option<u64>, StoreError> {
+        let sql = "SELECT authority FROM certificates WHERE state != 'revoked' ORDER BY authority LIMIT 1";
+        self.first(sql, [], |row| unsigned(row, "authority"))
     }
 
     /// The revocation list.
@@ -116,30 +127,31 @@ impl View<'_> {
 }
 
 impl Ledger<'_> {
-    /// The authority's key; `fresh` becomes that if there is none yet.
+    /// `fresh` becomes the first key of the authority, if there is none yet.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn authority_key(&self, fresh: &SigningKey) -> Result<SigningKey, StoreError> {
-        let kept = self.first(
-            "UPDATE identity SET authority_key = coalesce(authority_key, ?2) WHERE doctor = ?1 RETURNING authority_key",
-            params![Text(self.doctor), fresh.to_secret().expose()],
-            |row| row.get("authority_key").map(Secret::new),
-        )?;
-        Ok(SigningKey::from_secret(&kept.ok_or_else(|| damaged("there is no identity"))?))
+    pub fn found_authority(&self, fresh: &SigningKey) -> Result<(), StoreError> {
+        let sql = "UPDATE identity SET authority_key = ?2 WHERE doctor = ?1 AND authority_key IS NULL";
+        self.execute(sql, params![Text(self.doctor), fresh.to_secret().expose()]).map(drop)
     }
 
     /// Keeps a certificate as issued, unless it is known, in the place of one that its device never took.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn keep_certificate(&self, certificate: &Certificate, origin: &Origin) -> Result<(), StoreError> {
+    pub fn keep_certificate(
+        &self,
+        certificate: &Certificate,
+        authority: u64,
+        origin: &Origin,
+    ) -> Result<(), StoreError> {
         let Certificate { serial, client, login, expires, .. } = certificate;
         let Origin { device_serial, server_url, selector, configuration } = origin;
         let sql = "DELETE FROM certificates WHERE client = ?1 AND key_id = ?2 AND state = 'issued' AND serial != ?3";
         self.execute(sql, params![Text(client), Text(login), serial])?;
         self.execute(
-            "INSERT OR IGNORE INTO certificates VALUES (NULL, ?1, ?2, ?3, 'issued', ?4, ?5, ?6, ?7, ?8)",
+            "INSERT OR IGNORE INTO certificates VALUES (NULL, ?1, ?2, ?3, 'issued', ?4, ?5, ?6, ?7, ?8, ?9)",
             params![
                 serial,
                 Text(client),
@@ -148,7 +160,8 @@ impl Ledger<'_> {
                 device_serial,
                 server_url,
                 selector,
-                configuration
+                configuration,
+                integer(authority)
             ],
         )?;
         Ok(())
@@ -227,6 +240,7 @@ fn issued(row: &Row<'_>) -> rusqlite::Result<Issued> {
             _ => Stage::Revoked,
         },
         expires: time(row, "expires")?,
+        authority: unsigned(row, "authority")?,
         origin: Origin {
             device_serial: row.get("device_serial")?,
             server_url: row.get("server_url")?,

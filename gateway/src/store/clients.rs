@@ -16,8 +16,9 @@ use protocol::{
 use rusqlite::{Row, params};
 
 use super::{
-    column::{Millis, Text, client_id, damaged, optional_time, suite, text, time},
+    column::{Millis, Text, client_id, damaged, optional_time, suite, text, time, unsigned},
     error::StoreError,
+    keys::Pins,
     ledger::{Ledger, View},
 };
 
@@ -57,6 +58,8 @@ pub struct EnrolledClient {
     pub suite: Option<Suite>,
     /// Whether it may log in.
     pub standing: Standing,
+    /// Which of the gateway's keys it has.
+    pub pins: Pins,
 }
 
 /// A computer that a patient has or had.
@@ -334,6 +337,11 @@ fn enrolled_client(row: &Row<'_>) -> rusqlite::Result<EnrolledClient> {
         paired_at: time(row, "paired_at")?,
         last_seen: optional_time(row, "last_seen")?,
         suite: row.get::<_, Option<_>>("suite")?.map(suite).transpose()?,
+        pins: Pins {
+            login: unsigned(row, "pins_login")?,
+            tls: unsigned(row, "pins_tls")?,
+            takes_keys: row.get("takes_keys")?,
+        },
         standing: match row.get_ref("state")?.as_str()? {
             "pending" => Standing::Pending,
             "active" => Standing::Active,

@@ -91,6 +91,7 @@ const fn of_files(name: &'static str, key: &'static str, of: &'static str) -> Ta
 /// In an order in which each condition still finds what it asks for.
 const TABLES: &[Table] = &[
     few("identity", "doctor"),
+    few("own_keys", "n"),
     few("settings", "doctor, device"),
     few("high_water", "doctor, device"),
     few("readers", "doctor, reader, stream"),

@@ -1,12 +1,8 @@
-//! Who this gateway is: its keys and its TLS certificate, made at the first start. It does not make them.
+//! Who this gateway is: its first keys and TLS certificate (later ones are in [`keys`](super::keys)). It does not make them.
 
 use std::fmt;
 
-use crypto::{
-    Secret,
-    identity::{SigningKey, VerifyingKey},
-    purpose,
-};
+use crypto::{Secret, identity::SigningKey, purpose};
 use protocol::{
     credential::{ClientKind, GatewayIdentity, LoginKey},
     id::DoctorId,
@@ -125,14 +121,6 @@ impl View<'_> {
         let sql = "SELECT on_network FROM identity WHERE doctor = ?1";
         Ok(self.first(sql, [Text(self.doctor)], |row| row.get("on_network"))?.flatten())
     }
-
-    /// The key that verifies this gateway's alerts.
-    pub(super) fn alert_key(&self) -> Result<VerifyingKey, StoreError> {
-        let sql = "SELECT alert_signing FROM identity WHERE doctor = ?1";
-        let seed = self.first(sql, [Text(self.doctor)], |row| Ok(Secret::new(row.get("alert_signing")?)))?;
-        let seed = seed.ok_or_else(|| damaged("alerts without the identity that signs them"))?;
-        Ok(SigningKey::from_secret(&seed).verifying_key())
-    }
 }
 
 impl Ledger<'_> {
@@ -169,6 +157,15 @@ impl Ledger<'_> {
         let sql = "UPDATE identity SET certificates = ?2 WHERE doctor = ?1";
         self.execute(sql, params![Text(self.doctor), *kept])?;
         Ok(())
+    }
+
+    /// Forgets what browsers are shown: they are shown something new.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn forget_web_certificates(&self) -> Result<(), StoreError> {
+        self.execute("UPDATE identity SET certificates = NULL WHERE doctor = ?1", [Text(self.doctor)])
+            .map(drop)
     }
 
     /// Lets browsers of the clinic's network in, or shuts them out.

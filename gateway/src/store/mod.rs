@@ -52,6 +52,7 @@ mod holes;
 pub mod hospital;
 pub mod identity;
 pub mod journal;
+pub mod keys;
 mod lane;
 mod ledger;
 pub mod legacy;

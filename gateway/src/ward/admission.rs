@@ -7,6 +7,7 @@ use crypto::identity::VerifyingKey;
 use host::entropy::system_rng;
 use protocol::{
     cadence::{Cadence, Settings},
+    credential::GatewayIdentity,
     error::Fault,
     handshake::{
         Established,
@@ -38,6 +39,7 @@ use crate::{
     store::{
         Ledger, StoreError,
         clients::{EnrolledClient, Standing},
+        keys::Pins,
         offers::Offer,
         tokens::TokenRecord,
     },
@@ -60,6 +62,21 @@ pub(crate) struct Arrival {
     pub(crate) is_first: bool,
     /// The certificate that it showed in TLS.
     pub(crate) certificate: Option<Box<Certificate>>,
+    /// The number of the gateway's login key that it asked for; a resumption names none.
+    pub(crate) login_key: Option<u64>,
+    /// That of the certificate which it was shown, and whether it asked by name.
+    pub(crate) tls_key: Option<(u64, bool)>,
+}
+
+impl Arrival {
+    /// What its client has pinned, where it had pinned `before`.
+    fn pins(&self, before: Pins, takes_keys: bool) -> Pins {
+        Pins {
+            login: self.login_key.unwrap_or(before.login),
+            tls: self.tls_key.map_or(before.tls, |(n, _)| n),
+            takes_keys: takes_keys && self.tls_key.is_none_or(|(_, by_name)| by_name),
+        }
+    }
 }
 
 /// A client that is in: what its connection needs while it lasts. Dropping it ends the session in the roster, if nothing else did.
@@ -67,6 +84,8 @@ pub(crate) struct Arrival {
 pub(crate) struct Admitted {
     pub(crate) client: ClientId,
     pub(crate) receipt_key: Option<VerifyingKey>,
+    /// The keys by which it knows this gateway.
+    pub(crate) gateway: Arc<GatewayIdentity>,
     pub(crate) patient: PatientId,
     /// When it was first paired for that patient.
     pub(crate) paired: UnixMillis,
@@ -152,13 +171,18 @@ impl Ward {
         offer.map_err(|error| local(&error))?.ok_or(Fault::DeniedCodeUnknown)
     }
 
-    /// Keeps a client that knew the code of `offer` as pending until its first login, and returns who it is.
+    /// Keeps a client that knew the code of `offer` as pending until its first login, and returns who it is and what it is granted.
     ///
     /// # Errors
     /// [`Fault::DeniedCodeForAnother`], [`Fault::DeniedPairedElsewhere`], [`Fault::LocalStorage`]. If another client is being paired
     /// with the code, or was meanwhile: [`Mistake::CodeUsed`]; for a patient's computer, which may be the same one after its link broke,
     /// [`Fault::DeniedBusy`], so that it tries again.
-    pub(crate) async fn enrol(&self, enrolment: &Enrolment, offer: &Offer) -> Result<ClientId, Fault> {
+    pub(crate) async fn enrol(
+        &self,
+        enrolment: &Enrolment,
+        offer: &Offer,
+        arrival: &Arrival,
+    ) -> Result<(ClientId, GatewayIdentity), Fault> {
         let id = match enrolment.wanted() {
             Some(ClientId::Wearable(device)) => ClientId::Wearable(*device),
             _ => ClientId::Patient(offer.patient.clone()),
@@ -167,6 +191,9 @@ impl Ward {
             return Err(Fault::DeniedUnknown);
         }
         let pinned = enrolment.binding(id.clone())?;
+        let granted = self.keyring().to_grant(arrival.tls_key.map(|(n, _)| n));
+        let (granted, pins) = granted.map_err(|error| local(&error))?;
+        let pins = arrival.pins(pins, true);
         let (name, selector, now) = (enrolment.name().cloned(), enrolment.selector(), self.now().wall);
         let (replaces, wanted) = (offer.replaces, id.clone());
         let kept = self.store.write(move |ledger| {
@@ -180,10 +207,11 @@ impl Ward {
                     last_seen: active.last_seen,
                 });
             }
-            ledger.enrol_pending(&pinned, name.as_ref(), selector, now)
+            ledger.enrol_pending(&pinned, name.as_ref(), selector, now)?;
+            ledger.pin(&wanted, pinned.login.key_id(), pins)
         });
         match kept.await {
-            Ok(()) => Ok(id),
+            Ok(()) => Ok((id, granted)),
             Err(StoreError::CodeInUse) => {
                 let given_back = self.store.write(move |ledger| ledger.give_back_guess(selector)).await;
                 given_back.map_err(|error| local(&error))?;
@@ -240,6 +268,8 @@ impl Ward {
         let (enrolled, first_login) =
             self.keep_login(record, token, &arrival, now.wall, came.clone()).await?;
         let receipt_key = enrolled.receipt_key().map_err(|error| local(&error))?;
+        let trusts = self.keyring().trusted(arrival.pins(enrolled.pins, session.peer().takes(Opcode::Keys)));
+        let gateway = Arc::clone(&trusts.identity);
         let paired = enrolled.paired_at;
         let name = enrolled.name.as_ref().map(ToString::to_string);
         let patient = enrolled.patient;
@@ -259,6 +289,8 @@ impl Ward {
             order: (paired, arrival.connected),
             post_quantum,
             takes_probes: session.peer().takes(Opcode::Probe),
+            trusts: Some(trusts),
+            has_next_keys: false,
             queue,
             end,
         };
@@ -319,6 +351,7 @@ impl Ward {
         let admitted = Admitted {
             client,
             receipt_key,
+            gateway,
             patient,
             paired: worn.unwrap_or(paired),
             session_id,
@@ -383,12 +416,13 @@ impl Ward {
         &self,
         record: TokenRecord,
         token: [u8; 16],
-        Arrival { source, token: resumed_with, .. }: Arrival,
+        arrival: Arrival,
         now: UnixMillis,
         came: impl Fn(PatientId) -> Happening + Send + 'static,
     ) -> Result<(EnrolledClient, Vec<Happening>), StoreError> {
+        let newest = self.keyring().newest.n;
         let committed = self.store.write_if_awaited(move |ledger| {
-            let (id, key) = (&record.client, record.key_id);
+            let (id, key, resumed_with) = (&record.client, record.key_id, arrival.token);
             resumed_with.map_or(Ok(()), |hash| ledger.consume_token(&hash, now))?;
             let first_login = resumed_with.is_none()
                 && ledger.pending_client(id)?.is_some_and(|pending| pending.key_id == key);
@@ -406,13 +440,21 @@ impl Ward {
             // It may have been replaced or revoked while its proof was being checked.
             let enrolled = ledger.client(id)?.filter(|client| client.key_id == key);
             let enrolled = enrolled.ok_or(StoreError::UnknownClient)?;
+            let pins = arrival.pins(enrolled.pins, record.abilities.takes(Opcode::Keys));
+            // It may have taken newer keys meanwhile, and only a full login tells.
+            if resumed_with.is_some() && pins.takes_keys && pins.login != newest {
+                return Err(StoreError::TokenSpent);
+            }
+            if pins != enrolled.pins {
+                ledger.pin(id, key, pins)?;
+            }
             ledger.seen(id, Some(record.suite), now)?;
             // One token at a time: a RESUME that somebody held back must not displace a newer session.
             ledger.delete_tokens(id)?;
             ledger.save_token(&token_hash(&token), &record, now)?;
             if first_login {
                 paired.push(Happening::Pairing {
-                    step: Step::Enrolled { client: Some(id.clone()), key: Some(key), source },
+                    step: Step::Enrolled { client: Some(id.clone()), key: Some(key), source: arrival.source },
                     kind: id.kind(),
                     patient: enrolled.patient.clone(),
                 });

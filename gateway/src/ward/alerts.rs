@@ -140,7 +140,7 @@ impl Ward {
             cancels,
             text,
         };
-        let alert = Arc::new(draft.sign(&self.identity.alerts).map_err(|_| AlertError::Text)?);
+        let alert = Arc::new(draft.sign(self.keyring().alert_key()).map_err(|_| AlertError::Text)?);
         let raised = Raised { alert, recipients, without, by: Some(by) };
         // A record that is late may still be made: it is made once.
         let recorded = tokio::time::timeout(DISK_LIMIT, self.record(raised.clone())).await;
@@ -340,9 +340,10 @@ impl Ward {
         &self,
         patient: PatientId,
         key: VerifyingKey,
+        gateway: &VerifyingKey,
         receipt: UnverifiedReceipt,
     ) -> Result<(), Fault> {
-        let receipt = receipt.verify(&patient, &key, &self.identity.alerts.verifying_key())?;
+        let receipt = receipt.verify(&patient, &key, gateway)?;
         let (alert, stage) = (receipt.alert(), receipt.stage());
         let now = self.now();
         let (after, is_unwritten) = {

@@ -1,6 +1,6 @@
 //! Devices' certificates over their life: who must show one, which are revoked, and the next one before the last ends.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use crypto::identity::{SigningKey, VerifyingKey};
 use host::entropy::system_rng;
@@ -11,7 +11,7 @@ use protocol::{
     time::UnixMillis,
 };
 use provision::{
-    certificate::{Authority, Certificate, GRACE, RENEWAL, Status, requested_key},
+    certificate::{Certificate, GRACE, RENEWAL, Status, requested_key},
     failure::Failure,
     message::{Answer, Order, decode},
 };
@@ -41,7 +41,6 @@ const RENEW_AGAIN: Duration = Duration::from_secs(3_600);
 /// What is needed of certificates without a look at the disk.
 #[derive(Debug, Default)]
 pub(super) struct Certificates {
-    authority: Option<Arc<Authority>>,
     /// For TLS. It may lag behind the disk, which each login asks.
     revoked: BTreeSet<[u8; 16]>,
     /// How many are in use and end soon, or have ended.
@@ -51,14 +50,14 @@ pub(super) struct Certificates {
 impl Ward {
     /// Reads the authority, which the first start makes, and the revocation list.
     pub(crate) async fn learn_authority(&self) -> Result<(), ProvisionError> {
-        let key =
-            self.store.write(|ledger| ledger.authority_key(&SigningKey::generate(&mut system_rng()))).await?;
-        self.state().certificates.authority = Some(Arc::new(Authority::new(self.identity.gateway, &key)?));
+        self.store.write(|ledger| ledger.found_authority(&SigningKey::generate(&mut system_rng()))).await?;
+        self.learn_keys().await?;
         Ok(self.tend_certificates().await?)
     }
 
-    pub(super) fn authority(&self) -> Result<Arc<Authority>, Failure> {
-        self.state().certificates.authority.clone().ok_or(Failure::Certificate)
+    /// The number of the authority that signs today.
+    fn newest_authority(&self) -> u64 {
+        self.keyring().authorities.last().map_or(0, |newest| newest.n)
     }
 
     /// A certificate that is good, or ended within the grace, was good then.
@@ -68,8 +67,9 @@ impl Ward {
 
     /// Checks chain, end and revocation list of a certificate that somebody shows in TLS.
     pub(crate) fn verify_certificate(&self, der: &[u8]) -> Result<Certificate, rustls::Error> {
-        let authority = self.authority().map_err(|_| CertificateError::UnknownIssuer)?;
-        let certificate = authority.root().verify(der, self.grace_began())?;
+        let keyring = self.keyring();
+        let verdicts = keyring.served_authorities().map(|it| it.key.root().verify(der, self.grace_began()));
+        let certificate = verdicts.reduce(Result::or).ok_or(CertificateError::UnknownIssuer)??;
         if self.state().certificates.revoked.contains(&certificate.serial) {
             return Err(CertificateError::Revoked.into());
         }
@@ -119,12 +119,14 @@ impl Ward {
     ) -> Result<(), ProvisionError> {
         let mut installed = self.installed(client).await?;
         if let Some(shown) = shown.filter(|shown| shown.serial != installed.serial) {
-            let serial = shown.serial;
-            self.store.write(move |ledger| ledger.keep_certificate(&shown, &installed.origin)).await?;
+            let (serial, issuer) = (shown.serial, self.keyring().issuer_of(&shown.der));
+            self.store
+                .write(move |ledger| ledger.keep_certificate(&shown, issuer, &installed.origin))
+                .await?;
             self.install(client, serial).await?;
             installed = self.installed(client).await?;
         }
-        if installed.expires <= self.now().wall + RENEWAL {
+        if installed.expires <= self.now().wall + RENEWAL || installed.authority < self.newest_authority() {
             self.renew(client, None).await?;
         }
         Ok(())
@@ -150,9 +152,9 @@ impl Ward {
 
     /// Renews what is due, counts what is about to end, and forgets what is long over.
     pub(super) async fn tend_certificates(&self) -> Result<(), StoreError> {
-        let (now, over) = (self.now(), self.grace_began());
+        let (now, over, newest) = (self.now(), self.grace_began(), self.newest_authority());
         let read = self.store.read(move |view| {
-            Ok((view.certificates_ending(now.wall + RENEWAL)?, view.revoked_certificates()?))
+            Ok((view.certificates_due(now.wall + RENEWAL, newest)?, view.revoked_certificates()?))
         });
         let (mut due, revoked) = read.await?;
         {
@@ -193,9 +195,15 @@ impl Ward {
     /// The old one stays good until the device has this one.
     async fn send_certificate(&self, client: &ClientId, key: &VerifyingKey) -> Result<(), ProvisionError> {
         let Issued { login, origin, .. } = self.installed(client).await?;
-        let next = self.authority()?.issue(client, login, key, self.now().wall, &mut system_rng())?;
-        let order = Order::Certificate(next.der.clone());
-        self.store.write(move |ledger| ledger.keep_certificate(&next, &origin)).await?;
+        let keyring = self.keyring();
+        let authority = keyring.authorities.last().ok_or(Failure::Certificate)?;
+        let next = authority.key.issue(client, login, key, self.now().wall, &mut system_rng())?;
+        let (issuer, der) = (authority.n, next.der.clone());
+        let order = match issuer {
+            0 => Order::Certificate(der),
+            _ => Order::Authority(authority.key.root().der().to_vec(), der),
+        };
+        self.store.write(move |ledger| ledger.keep_certificate(&next, issuer, &origin)).await?;
         self.order(client, &order)
     }
 

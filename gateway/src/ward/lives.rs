@@ -1,16 +1,17 @@
 //! Two copies of this gateway at once: it was restored on another machine, and the old one was switched on again. Clients follow the
 //! copy with the latest life and show that life to the other, which then is the gateway no more.
 
+use crypto::identity::SigningKey;
 use protocol::{error::Fault, life::Life, message::Farewell, time::UnixMillis};
 
 use super::{Ward, event::rfc3339};
 use crate::{api::By, happening::Happening, store::StoreError};
 
 impl Ward {
-    /// What clients are told of the life that this gateway lives.
-    pub(crate) fn life(&self) -> Life {
+    /// What clients that trust this alert key are told of the life that this gateway lives.
+    pub(crate) fn life(&self, key: &SigningKey) -> Life {
         let own = self.state().lives.own;
-        if own > UnixMillis(0) { Life::sign(own, &self.identity.alerts) } else { Life::default() }
+        if own > UnixMillis(0) { Life::sign(own, key) } else { Life::default() }
     }
 
     /// Since when another copy is the gateway, if one is.
@@ -23,7 +24,11 @@ impl Ward {
     /// # Errors
     /// [`Fault::DeniedProof`] if this gateway's keys have not signed it.
     pub(crate) async fn hear_life(&self, life: &Life) -> Result<(), Fault> {
-        let began = life.verify(&self.identity.alerts.verifying_key())?;
+        let keyring = self.keyring();
+        let verify = |key: &SigningKey| life.verify(&key.verifying_key());
+        let by_older =
+            |fault| keyring.served_logins().find_map(|login| verify(&login.key.alerts).ok()).ok_or(fault);
+        let began = verify(keyring.alert_key()).or_else(by_older)?;
         {
             let mut state = self.state();
             if began <= state.lives.own.max(state.lives.latest) {

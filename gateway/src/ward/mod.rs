@@ -10,6 +10,7 @@
 //! - people: who is a patient here: [`people`]; pairing, revoking: [`pairing`]
 //! - a device that shows a code is taken: `provisioning`; then its `certificates`, and its connection and reset: `devices`
 //! - wearables without a login (`senders`): old devices, in `legacy`, and those behind a broker, in `hospital`
+//! - the gateway's own `keys` change; which of them answers whom: `keyring`
 //! - who works here, and who is on duty: [`staff`]
 //! - conversations with patients: [`consultation`]; who was given which patient: [`access`]
 //! - how bridges stand with their MQTT `brokers`
@@ -43,6 +44,8 @@ mod heart;
 mod help;
 pub(crate) mod hospital;
 mod journal;
+pub(crate) mod keyring;
+mod keys;
 pub(crate) mod legacy;
 pub(crate) mod lives;
 pub mod news2;
@@ -73,7 +76,7 @@ pub mod wearables;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock},
     time::Duration,
 };
 
@@ -100,6 +103,7 @@ use self::{
     event::WardEvent,
     hospital::Hospital,
     journal::{Unnoted, Wake},
+    keyring::{Keyring, Trusted},
     legacy::Legacy,
     reach::Reach,
     refusals::Refusals,
@@ -131,6 +135,9 @@ const TICK: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub struct Ward {
     identity: Arc<GatewayIdentity>,
+    keyring: RwLock<Arc<Keyring>>,
+    /// Held while that is read from the disk, and from making a key until it may be used.
+    rotating: tokio::sync::Mutex<()>,
     store: Store,
     clock: Clock,
     events: broadcast::Sender<WardEvent>,
@@ -258,6 +265,8 @@ impl Ward {
             stored: Figures::default(),
         };
         Arc::new(Self {
+            keyring: RwLock::new(Arc::new(Keyring::first(&identity))),
+            rotating: tokio::sync::Mutex::default(),
             identity,
             store,
             clock,
@@ -274,7 +283,7 @@ impl Ward {
         })
     }
 
-    /// Who this gateway is.
+    /// Who this gateway is, with its first keys. What signs today is in its keyring.
     #[must_use]
     pub fn identity(&self) -> &GatewayIdentity {
         &self.identity
@@ -368,10 +377,13 @@ impl Ward {
         own.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                _ = tick.tick() => self.tick(),
-                _ = second.tick() => self.watch_over(),
-                _ = own.tick() => self.tell_own_vitals(),
+                           _ = tick.tick() => self.tick(),
+                           _ = second.tick() => {
+            self.watch_over();
+            self.hand_over_keys();
             }
+                           _ = own.tick() => self.tell_own_vitals(),
+                       }
         }
     }
 
@@ -432,6 +444,9 @@ impl Ward {
             self.happened(Happening::MoreRefused { count });
         }
         self.offer_again(now.mono).await;
+        if let Err(error) = self.learn_keys().await {
+            tracing::warn!(%error, "which keys clients still have could not be read");
+        }
         if let Err(error) = self.tend_certificates().await {
             tracing::warn!(%error, "certificates could not be looked after");
         }

@@ -198,6 +198,8 @@ impl Ward {
     /// [`PeopleError`]; then no offer is open.
     pub async fn invite(&self, invitation: Invitation) -> Result<OfferView, PeopleError> {
         let Invitation { kind, patient, replaces, code, network, lifetime, by } = invitation;
+        // Who was revoked just now holds no old key back from who pairs next.
+        self.learn_keys().await?;
         let now = self.now().wall;
         for _ in 0..8 {
             let offer = Offer {
@@ -326,6 +328,7 @@ impl Ward {
         let clients =
             if left.revoked.is_empty() { Vec::new() } else { self.store.read(|view| view.clients()).await? };
         let lives = self.store.read(|view| view.lives()).await?;
+        self.learn_keys().await?;
         self.learn_people().await?;
         self.learn_staff().await?;
         self.learn_questions().await?;

@@ -269,7 +269,7 @@ impl Ward {
             wearables_paired: count(ClientKind::Wearable),
             reach: Some(state.reach(now.mono)),
             last_drill: paired.last_drill.map(LastDrillView::from),
-            alert_key: Fingerprint::of(&self.identity.alerts.verifying_key()).to_string(),
+            alert_key: Fingerprint::of(&self.keyring().alert_key().verifying_key()).to_string(),
             epoch: state.roster.epoch().to_string(),
             storage,
             storage_checking,

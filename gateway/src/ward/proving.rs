@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
     time::Duration,
 };
 
@@ -66,10 +65,11 @@ impl Ward {
         });
         let (alert, computers, receipts) = read.await?;
         let alert = alert.ok_or(AlertError::NoSuchAlert(id))?;
-        let (identity, now) = (Arc::clone(&self.identity), self.now().wall);
+        let (keyring, now) = (self.keyring(), self.now().wall);
         // Of a large ward that is a second's work for a core.
         let written = tokio::task::spawn_blocking(move || {
-            let gateway = identity.alerts.verifying_key();
+            let key = keyring.signer(alert.signer())?;
+            let gateway = (key.verifying_key(), keyring.verifiers());
             let entry = |(patient, signed): (PatientId, Vec<Vec<u8>>)| {
                 let own = computers.get(&patient).map(Vec::as_slice).unwrap_or_default();
                 let receipts = signed.iter().filter_map(|signed| proved(signed, &patient, own, &gateway));
@@ -77,9 +77,9 @@ impl Ward {
                 Entry { receipts: receipts.collect(), missing, patient }
             };
             let entries: Vec<Entry> = receipts.into_iter().map(entry).collect();
-            proof::write(&alert, &entries, now, &identity.alerts)
+            Some(proof::write(&alert, &entries, now, key))
         });
-        written.await.map_err(|_| AlertError::Seal)
+        written.await.ok().flatten().ok_or(AlertError::Seal)
     }
 
     /// Tries the whole way of an emergency, to all patients and back, with nothing to be seen there. Its result is kept.
@@ -125,12 +125,13 @@ impl Ward {
             .filter(|patient| !drill.receipts.contains_key(*patient))
             .map(|patient| (patient.clone(), missing(patient)))
             .collect();
-        let (identity, now, held) = (Arc::clone(&self.identity), self.now().wall, probe.clone());
+        let (keyring, now, held) = (self.keyring(), self.now().wall, probe.clone());
         let (receipts, why) = (drill.receipts.clone(), missing.clone());
         let (concerned, keys) = (all.clone(), computers.clone().unwrap_or_default());
         // Of a large ward that is a second's work for a core.
         let written = tokio::task::spawn_blocking(move || {
-            let gateway = identity.alerts.verifying_key();
+            let key = keyring.signer(held.signer())?;
+            let gateway = (key.verifying_key(), keyring.verifiers());
             let entry = |patient: PatientId| {
                 let own = keys.get(&patient).map(Vec::as_slice).unwrap_or_default();
                 let signed = receipts.get(&patient).map(|(receipt, _)| receipt.encode());
@@ -142,9 +143,9 @@ impl Ward {
                 }
             };
             let entries: Vec<Entry> = concerned.into_iter().map(entry).collect();
-            proof::write(&held, &entries, now, &identity.alerts)
+            Some(proof::write(&held, &entries, now, key))
         });
-        let file = written.await.map_err(|_| AlertError::Seal)?;
+        let file = written.await.ok().flatten().ok_or(AlertError::Seal)?;
         let happening = Happening::Drill {
             drill: probe.id(),
             recipients: all.len(),
@@ -190,10 +191,21 @@ impl Ward {
     }
 }
 
-/// A receipt with the key that verifies it, of all that this patient's computers ever had.
-fn proved(signed: &[u8], patient: &PatientId, own: &[Computer], gateway: &VerifyingKey) -> Option<Proved> {
-    own.iter().find_map(|Computer { receipts: key, paired, .. }| {
-        let receipt = UnverifiedReceipt::decode(signed).ok()?.verify(patient, key, gateway).ok()?;
-        Some(Proved { receipt, key: key.clone(), enrolled: *paired })
+/// A receipt with the keys that verify it: of all that this patient's computers ever had, and of the gateway that of the alert or another.
+fn proved(
+    signed: &[u8],
+    patient: &PatientId,
+    own: &[Computer],
+    (of_alert, all): &(VerifyingKey, Vec<VerifyingKey>),
+) -> Option<Proved> {
+    let others = all.iter().filter(|key| *key != of_alert).map(Some);
+    [None].into_iter().chain(others).find_map(|gateway| {
+        own.iter().find_map(|Computer { receipts: key, paired, .. }| {
+            let receipt = UnverifiedReceipt::decode(signed)
+                .ok()?
+                .verify(patient, key, gateway.unwrap_or(of_alert))
+                .ok()?;
+            Some(Proved { receipt, key: key.clone(), enrolled: *paired, gateway: gateway.cloned() })
+        })
     })
 }

@@ -22,6 +22,7 @@ use thiserror::Error;
 use super::{
     Ward,
     devices::{described, name_of},
+    keyring::Numbered,
     pairing::{OFFER_LIFETIME, PeopleError},
     people::StayError,
     view::ManifestView,
@@ -193,7 +194,11 @@ impl Ward {
         ledger.withdraw_code(code, now)?;
         let (client, patient) = decide(ledger, applicant, &plan)?;
         let pinned = enrolment.binding(client.clone()).map_err(|_| Failure::CodeInvalid)?;
-        let (authority, login, kind) = (self.authority()?, pinned.login.key_id(), client.kind());
+        let keyring = self.keyring();
+        let (granted, pins) = keyring.to_grant(None)?;
+        let Numbered { n: issuer, key: authority, .. } =
+            keyring.authorities.last().ok_or(Failure::Certificate)?;
+        let (login, kind) = (pinned.login.key_id(), client.kind());
         let certificate = authority.issue(&client, login, &applicant.key, now, rng)?;
         let room = ledger.person(&patient)?.and_then(|person| person.details.room);
         let configuration = Configuration {
@@ -205,11 +210,10 @@ impl Ward {
             // Its last gateway's clock may have been ahead of this one's.
             timestamp: now.max(UnixMillis(applicant.latest.0.saturating_add(1))),
         }
-        .sign(&self.identity.alerts);
+        .sign(&granted.alerts);
         let network = plan.network.filter(|_| kind == ClientKind::Wearable);
-        let grant = enrolment
-            .grant(client.clone(), &self.identity, network, rng)
-            .map_err(|_| Failure::Configuration)?;
+        let grant =
+            enrolment.grant(client.clone(), &granted, network, rng).map_err(|_| Failure::Configuration)?;
 
         ledger
             .create_offer(&Offer {
@@ -230,13 +234,14 @@ impl Ward {
         ledger.drop_pending(&client)?;
         let name = (kind == ClientKind::Wearable).then_some(&applicant.identity.serial);
         ledger.enrol_pending(&pinned, name, code.selector, now)?;
+        ledger.pin(&client, login, pins)?;
         let origin = Origin {
             device_serial: applicant.identity.serial.to_string(),
             server_url,
             selector: code.selector.to_string(),
             configuration: configuration.hash(),
         };
-        ledger.keep_certificate(&certificate, &origin)?;
+        ledger.keep_certificate(&certificate, *issuer, &origin)?;
         Ok(Accepted { client, login, patient, grant, configuration })
     }
 

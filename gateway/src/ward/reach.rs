@@ -217,6 +217,6 @@ impl Ward {
             cancels: None,
             text: "a drill, shown to nobody".into(),
         };
-        draft.sign(&self.identity.alerts).ok()
+        draft.sign(self.keyring().alert_key()).ok()
     }
 }

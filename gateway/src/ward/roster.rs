@@ -15,13 +15,16 @@ use protocol::{
     error::Fault,
     group::{Epoch, GroupOwner, Rekey, WrappedKey},
     help::HelpState,
-    id::{ClientId, GatewayId, PatientId, SessionId},
+    id::{ClientId, GatewayId, KeyId, PatientId, SessionId},
+    keys::NextKeys,
     message::{Farewell, Instruction},
     own::{Names, OwnVitals},
     time::{Monotonic, UnixMillis},
 };
 use rand_core::CryptoRng;
 use tokio::sync::{mpsc, watch};
+
+use super::keyring::Trusted;
 
 /// Messages that may wait for one session. A patient's client reads one in microseconds; one that does not read for
 /// this long is gone, and must not make others wait.
@@ -50,6 +53,8 @@ pub(crate) enum Outbound {
     HelpState(HelpState),
     /// To a patient in whose conversation something has changed.
     News,
+    /// The gateway's newest keys.
+    Keys(NextKeys),
 }
 
 /// Why the ward ends a session.
@@ -72,6 +77,10 @@ pub(crate) struct SessionHandle {
     pub(crate) post_quantum: bool,
     /// Whether its program can say that it would get an emergency.
     pub(crate) takes_probes: bool,
+    /// By which keys it knows the gateway; `None`: it has no login.
+    pub(crate) trusts: Option<Trusted>,
+    /// Whether it was handed newer ones.
+    pub(crate) has_next_keys: bool,
     pub(crate) queue: mpsc::Sender<Outbound>,
     pub(crate) end: watch::Sender<Option<End>>,
 }
@@ -92,6 +101,23 @@ pub(crate) struct Sent {
     pub(crate) epoch: Epoch,
     /// Members whose queues took it.
     pub(crate) members: BTreeSet<PatientId>,
+}
+
+/// An alert, sealed once for each alert key that members trust. That is one, except for a while after a rotation.
+struct Frames {
+    as_signed: Bytes,
+    others: BTreeMap<KeyId, Bytes>,
+}
+
+impl Frames {
+    fn of(&self, handle: &SessionHandle) -> Bytes {
+        handle
+            .trusts
+            .as_ref()
+            .and_then(|trusts| self.others.get(&trusts.signer))
+            .unwrap_or(&self.as_signed)
+            .clone()
+    }
 }
 
 /// Sessions by client, and the group of the patients among them.
@@ -198,9 +224,46 @@ impl Roster {
             in_grace
         });
         if self.group.is_due(now) {
-            let rekeys = self.group.rekey(now, rng);
-            self.deliver(rekeys);
+            self.rekey(now, rng);
         }
+    }
+
+    /// Gives all members a fresh group key.
+    pub(crate) fn rekey(&mut self, now: Monotonic, rng: &mut (impl CryptoRng + ?Sized)) {
+        let rekeys = self.group.rekey(now, rng);
+        self.deliver(rekeys);
+    }
+
+    /// Queues new keys for at most so many sessions that were handed none yet, and for which there are some.
+    pub(crate) fn hand_over(&mut self, most: usize, next: impl Fn(&ClientId, &Trusted) -> Option<NextKeys>) {
+        let waiting = self.sessions.iter_mut().filter(|(_, handle)| !handle.has_next_keys);
+        let due =
+            waiting.filter_map(|(client, handle)| Some((next(client, handle.trusts.as_ref()?)?, handle)));
+        for (keys, handle) in due.take(most) {
+            handle.has_next_keys = handle.queue.try_send(Outbound::Keys(keys)).is_ok();
+        }
+    }
+
+    /// The frames of an alert that was sealed as it is signed.
+    fn frames(
+        &mut self,
+        alert: &Alert,
+        sealed: Vec<u8>,
+        now: Monotonic,
+        rng: &mut (impl CryptoRng + ?Sized),
+    ) -> Result<Frames, Fault> {
+        let members = self.sessions.iter().filter(|(client, _)| matches!(client, ClientId::Patient(_)));
+        let trusted = members.filter_map(|(_, handle)| handle.trusts.as_ref());
+        let behind = trusted.filter(|trusts| trusts.signer != alert.signer());
+        let behind: BTreeMap<_, _> =
+            behind.map(|trusts| (trusts.signer, Arc::clone(&trusts.identity))).collect();
+        let mut others = BTreeMap::new();
+        for (signer, identity) in behind {
+            let sealed = self.group.seal(&alert.signed_by(&identity.alerts), now, rng)?;
+            self.deliver(sealed.rekeys);
+            others.insert(signer, sealed.frame.into());
+        }
+        Ok(Frames { as_signed: sealed.into(), others })
     }
 
     /// Seals an alert once and queues the same bytes for every member.
@@ -215,13 +278,13 @@ impl Roster {
     ) -> Result<Sent, Fault> {
         let sealed = self.group.seal(alert, now, rng)?;
         self.deliver(sealed.rekeys);
-        let frame = Bytes::from(sealed.frame);
+        let frames = self.frames(alert, sealed.frame, now, rng)?;
         let members = sealed
             .members
             .into_iter()
             .filter(|(patient, session)| {
                 self.current(patient, *session)
-                    .is_some_and(|handle| handle.send(Outbound::Broadcast(frame.clone())))
+                    .is_some_and(|handle| handle.send(Outbound::Broadcast(frames.of(handle))))
             })
             .map(|(patient, _)| patient)
             .collect();
@@ -241,9 +304,11 @@ impl Roster {
     ) -> Result<(), Fault> {
         let sealed = self.group.seal(probe, now, rng)?;
         self.deliver(sealed.rekeys);
-        let frame = Bytes::from(sealed.frame);
-        for patient in members {
-            self.send_if_room(&ClientId::Patient(patient.clone()), Outbound::Probe(frame.clone()));
+        let frames = self.frames(probe, sealed.frame, now, rng)?;
+        for client in members.iter().cloned().map(ClientId::Patient) {
+            if let Some(handle) = self.sessions.get(&client) {
+                self.send_if_room(&client, Outbound::Probe(frames.of(handle)));
+            }
         }
         Ok(())
     }
@@ -341,6 +406,7 @@ mod tests {
                     Outbound::OwnVitals(_) => "vitals",
                     Outbound::HelpState(_) => "help",
                     Outbound::News => "news",
+                    Outbound::Keys(_) => "keys",
                 })
                 .collect()
         }
@@ -366,6 +432,8 @@ mod tests {
             source: String::new(),
             post_quantum: true,
             takes_probes: true,
+            trusts: None,
+            has_next_keys: false,
             queue,
             end,
         };
@@ -446,6 +514,8 @@ mod tests {
             source: String::new(),
             post_quantum: true,
             takes_probes: true,
+            trusts: None,
+            has_next_keys: false,
             queue,
             end: watch::channel(None).0,
         };

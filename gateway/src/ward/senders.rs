@@ -84,6 +84,8 @@ impl Ward {
             source: source.into(),
             post_quantum: false,
             takes_probes: false,
+            trusts: None,
+            has_next_keys: false,
             queue,
             end,
         };

@@ -4,6 +4,7 @@ mod alarms;
 mod backup;
 mod consultation;
 mod hospital;
+mod keys;
 mod legacy;
 mod mqtt;
 mod news2;
@@ -32,6 +33,7 @@ pub use self::{
         MessageView, PieceView,
     },
     hospital::{DroppedView, HospitalStatus, KeyImportView, KeyView},
+    keys::{Holder, KeyState, OwnKeyView, RotationView},
     legacy::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus},
     mqtt::MqttStatus,
     news2::{News2View, ObservedView, PartView, Trend},

@@ -120,8 +120,7 @@ impl Pages {
             }
         };
         let home = if is_there || listen.is_none() { listener.local_addr()? } else { wanted };
-        let (certificates, on_network) =
-            store.read(|view| Ok((view.certificates()?, view.is_on_network()?))).await?;
+        let on_network = store.read(|view| view.is_on_network()).await?;
         let served = Served {
             listen: listener.local_addr().ok(),
             wants_network: on_network.unwrap_or_else(|| !home.ip().is_loopback()),
@@ -129,7 +128,7 @@ impl Pages {
         };
         api.served().send_replace(served);
         let (store, connections) = (store.clone(), JoinSet::new());
-        let mut pages = Self { api, store, listener, home, certificates, connections };
+        let mut pages = Self { api, store, listener, home, certificates: None, connections };
         pages.settle().await;
         Ok(Some(pages))
     }
@@ -181,8 +180,12 @@ impl Pages {
     async fn renew(&mut self) -> anyhow::Result<Option<TlsAcceptor>> {
         let names = certificate::found_at(self.listener.local_addr()?, self.api.reached_names());
         let now = self.api.now().wall;
-        let renewed = certificate::renewed(self.certificates.as_ref(), self.api.doctor(), &names, now)?;
+        // Nothing is shown at the start, and after a rotation.
         let is_shown = !self.api.served().borrow().authority.is_empty();
+        if !is_shown {
+            self.certificates = self.store.read(|view| view.certificates()).await?;
+        }
+        let renewed = certificate::renewed(self.certificates.as_ref(), self.api.doctor(), &names, now)?;
         let is_same = self.certificates.as_ref().is_some_and(|before| before.page.der == renewed.page.der);
         if is_same && is_shown {
             return Ok(None);

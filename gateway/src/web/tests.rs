@@ -148,6 +148,7 @@ fn fields(verb: &str) -> Value {
             json!({ "device": "W" })
         }
         "keys_provision" | "keys_rotate" | "keys_revoke" | "keys_export" => json!({ "devices": ["h_p"] }),
+        "rotate_own_keys" => json!({ "keys": ["group"] }),
         "keys_assign" => json!({ "device": "h_p", "patient": "P001" }),
         "legacy_import" | "keys_import" => json!({ "keys": "" }),
         "legacy_assign" => json!({ "name": "W", "patient": "P001" }),

@@ -158,7 +158,7 @@ async fn after_each_copy_every_row_is_the_gateways_whatever_happened_since() {
         .by_hand()
         .execute_batch(
             "DELETE FROM hours WHERE run = 3; DELETE FROM blocks WHERE run = 3; DELETE FROM files WHERE run = 3;
-             DELETE FROM recent WHERE cursor < 60; INSERT INTO sample_keys VALUES ('P001', zeroblob(32));",
+             DELETE FROM recent WHERE cursor < 60; INSERT INTO sample_keys VALUES ('P001', zeroblob(32), x'');",
         )
         .unwrap();
     add_file(&both.folder, 71, 3);

@@ -211,6 +211,22 @@ async fn files_show_nothing_and_are_of_no_use_without_the_patients_key() {
 }
 
 #[tokio::test]
+async fn after_a_rotation_new_files_are_closed_to_the_old_key_and_all_are_read() {
+    let folder = Folder::new();
+    let store = with_wearable(&folder).await;
+    let sent = chain(1..101, 10);
+    append_all(&store, &sent[..5]).await;
+    keep_up(&store, after(2), true).await;
+    store.write(|ledger| ledger.rotate_sample_keys()).await.unwrap();
+    append_all(&store, &sent[5..]).await;
+    keep_up(&store, after(2), true).await;
+    assert_eq!(store.list(|view| view.last_vitals(&patient("P001"), 200)).await.unwrap().len(), 100);
+    store.close().await;
+    folder.by_hand().execute("UPDATE sample_keys SET key = former", []).unwrap();
+    assert!(folder.open().list(|view| view.last_vitals(&patient("P001"), 5)).await.is_err());
+}
+
+#[tokio::test]
 async fn old_samples_are_thinned_then_deleted_but_not_those_on_hold() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;

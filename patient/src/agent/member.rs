@@ -23,7 +23,7 @@ pub(super) struct Member {
 impl Member {
     /// Opens what a paired identity has kept.
     pub(super) fn open(store: Arc<Store>, binding: Binding, now: UnixMillis) -> Result<Self, StoreError> {
-        let kept = store.alerts(&binding.gateway.alerts, now)?;
+        let kept = store.alerts(&binding.alert_keys().cloned().collect::<Vec<_>>(), now)?;
         let names = store.names();
         Ok(Self { store, binding, names, inbox: Inbox::new(kept, now), stores: true, uses: Arc::default() })
     }

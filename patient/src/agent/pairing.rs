@@ -310,6 +310,7 @@ impl Agent {
             patient,
             identity: identity.into(),
             gateway,
+            former: Vec::new(),
             life: Life::default(),
             paired: self.clock.now().wall,
             certified: None,

@@ -134,9 +134,9 @@ impl Agent {
                     *renewal = Renewal::Requested(key);
                 }
             }
-            (Some(Order::Certificate(der)), Some(old), _) => {
+            (Some(order @ (Order::Certificate(_) | Order::Authority(..))), Some(old), _) => {
                 let key = Arc::clone(if let Renewal::Requested(key) = &*renewal { key } else { &old.key });
-                match old.configuration.renewed(der, &key.verifying_key()) {
+                match old.configuration.renewed(order, &key.verifying_key()) {
                     Ok((configuration, issued)) => {
                         *renewal = Renewal::Issued(Certified { configuration, key }, issued.serial);
                     }

@@ -88,11 +88,12 @@ impl Agent {
     }
 
     /// Begins once the gateway has announced that it converses, which is no event. By its first heartbeat it has, or never will.
-    pub(super) async fn begin_talk(&mut self, link: &Link, is_heartbeat: bool) {
+    pub(super) async fn begin_talk(&mut self, member: &Member, link: &Link, is_heartbeat: bool) {
         let (talk, takes) = (&mut self.talk, link.takes(Opcode::Consult));
         if takes && !talk.is_begun {
             talk.session += 1;
-            talk.is_begun = talk.orders.try_send(Order::Begin(talk.session)).is_ok();
+            let begin = Order::Begin(talk.session, member.binding.gateway.alerts.clone());
+            talk.is_begun = talk.orders.try_send(begin).is_ok();
         }
         if is_heartbeat {
             talk.offer(Order::Tick);

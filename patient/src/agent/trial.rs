@@ -185,6 +185,7 @@ fn keep(push: Push, held: Option<Arc<Store>>, place: &Place, clock: Clock) -> Re
         patient,
         identity: granted.identity.into(),
         gateway: granted.gateway,
+        former: Vec::new(),
         life: Life::default(),
         paired: clock.now().wall,
         certified: Some(Certified { configuration, key: key.into() }),

@@ -3,7 +3,7 @@
 
 use std::{collections::HashMap, io, path::Path, sync::Arc, time::Duration};
 
-use crypto::identity::SigningKey;
+use crypto::identity::{SigningKey, VerifyingKey};
 use host::{Clock, entropy::system_rng};
 use protocol::{
     consult::{
@@ -36,7 +36,7 @@ const TRIES: u8 = 3;
 #[derive(Debug)]
 pub(crate) enum Order {
     /// The session of this number has begun, with a gateway that converses.
-    Begin(u64),
+    Begin(u64, VerifyingKey),
     /// The body of a CONSULT.
     Heard(Private),
     /// Some seconds have passed.
@@ -66,14 +66,15 @@ pub(crate) struct Desk {
 impl Desk {
     /// Works until no more orders can come.
     pub(crate) fn work(self, mut orders: mpsc::Receiver<Order>) {
-        let Binding { patient, identity, gateway, .. } = &self.binding;
+        let Binding { patient, identity, gateway, former, .. } = &self.binding;
         let Some(key) = &identity.receipts else { return };
         let parties = Parties {
-            gateway: gateway.alerts.clone(),
+            // The key of the pairing: it names the folder for good.
+            gateway: former.first().unwrap_or(&gateway.alerts).clone(),
             patient: patient.clone(),
             computer: key.verifying_key(),
         };
-        let (mut session, mut is_faulty) = (None, false);
+        let (mut begun, mut is_faulty) = (Vec::new(), false);
         let mut scribe = loop {
             let error = match Scribe::open(&self, self.store.path(), &parties, key) {
                 Ok(scribe) => break scribe,
@@ -83,7 +84,10 @@ impl Desk {
                 self.tell(AgentEvent::ConversationFault(Some(said(&error))));
             }
             match orders.blocking_recv() {
-                Some(Order::Begin(number)) => session = Some(number),
+                Some(Order::Begin(number, key)) => {
+                    begun.retain(|(_, earlier)| *earlier != key);
+                    begun.push((number, key));
+                }
                 Some(Order::Wish(Wish::Say(_) | Wish::Withdraw(_))) => self.refuse(&error),
                 Some(_) => {}
                 None => return,
@@ -92,7 +96,8 @@ impl Desk {
         if is_faulty {
             self.tell(AgentEvent::ConversationFault(None));
         }
-        scribe.session = session;
+        self.binding.alert_keys().for_each(|key| scribe.thread.trust(key));
+        begun.into_iter().for_each(|(number, key)| scribe.obey(Order::Begin(number, key)));
         scribe.go_on();
         while let Some(order) = orders.blocking_recv() {
             scribe.obey(order);
@@ -186,7 +191,8 @@ impl<'a> Scribe<'a> {
 
     fn obey(&mut self, order: Order) {
         let done = match order {
-            Order::Begin(session) => {
+            Order::Begin(session, key) => {
+                self.thread.trust(&key);
                 self.session = Some(session);
                 return self.thread.begin();
             }

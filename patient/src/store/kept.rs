@@ -89,11 +89,13 @@ struct KeptGateway {
     tls_spki: String,
     #[serde(default)]
     life: Life,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    former_alerts: Vec<String>,
 }
 
 impl KeptBinding {
     pub(super) fn of(binding: &Binding) -> Self {
-        let Binding { patient, identity, gateway, life, paired, certified } = binding;
+        let Binding { patient, identity, gateway, former, life, paired, certified } = binding;
         let receipts = identity.receipts.as_ref().map(|key| SecretHex::of(key.to_secret().expose()));
         Self {
             patient: patient.clone(),
@@ -108,6 +110,7 @@ impl KeptBinding {
                 alerts: hex::encode(gateway.alerts.to_bytes()),
                 tls_spki: hex::encode(gateway.tls_spki),
                 life: life.clone(),
+                former_alerts: former.iter().map(|key| hex::encode(key.to_bytes())).collect(),
             },
         }
     }
@@ -117,7 +120,9 @@ impl KeptBinding {
         let hex = |text: &str| hex::decode(text).map_err(|error| error.to_string());
         let login = LoginKey::from_secret(ClientKind::Patient, *login_key.bytes()?);
         let receipts = identity::SigningKey::from_secret(&Secret::new(*receipt_key.bytes()?));
-        let alerts: [u8; 32] = hex(&gateway.alerts)?.try_into().map_err(|_| "a key of another length")?;
+        let alert_key = |text: &String| {
+            identity::VerifyingKey::from_bytes(&hex(text)?).map_err(|error| error.to_string())
+        };
         let tls_spki = hex(&gateway.tls_spki)?.try_into().map_err(|_| "a hash of another length")?;
         Ok(Binding {
             identity: Arc::new(ClientIdentity {
@@ -131,9 +136,10 @@ impl KeptBinding {
                 doctor: gateway.doctor,
                 login: LoginVerifyingKey::from_bytes(ClientKind::Patient, &hex(&gateway.login)?)
                     .map_err(|error| error.to_string())?,
-                alerts: identity::VerifyingKey::from_bytes(&alerts).map_err(|error| error.to_string())?,
+                alerts: alert_key(&gateway.alerts)?,
                 tls_spki,
             },
+            former: gateway.former_alerts.iter().map(alert_key).collect::<Result<_, _>>()?,
             life: gateway.life,
             paired: UnixMillis(paired),
             certified: certified.map(KeptCertified::restore).transpose()?,
@@ -210,8 +216,10 @@ impl AlertFile {
         }
     }
 
-    pub(super) fn restore(self, gateway: &identity::VerifyingKey) -> Option<KeptAlert> {
-        let alert = UnverifiedAlert::decode(&hex::decode(self.alert).ok()?).ok()?.verify(gateway).ok()?;
+    pub(super) fn restore(self, gateway: &[identity::VerifyingKey]) -> Option<KeptAlert> {
+        let bytes = hex::decode(self.alert).ok()?;
+        let alert =
+            gateway.iter().rev().find_map(|key| UnverifiedAlert::decode(&bytes).ok()?.verify(key).ok())?;
         let stage = if self.acknowledged { Stage::Acknowledged } else { Stage::Decrypted };
         Some(KeptAlert { alert, seen: UnixMillis(self.seen), stage, read: self.read.map(UnixMillis) })
     }

@@ -55,6 +55,7 @@ pub(crate) fn binding(patient: &str, doctor: &str) -> Binding {
         patient,
         identity: Arc::new(identity),
         gateway,
+        former: Vec::new(),
         life: Life::default(),
         paired: NOW,
         certified: None,
@@ -160,7 +161,7 @@ fn alerts_are_remembered_for_thirty_days() {
     store.keep_alert(&kept(UnixMillis(NOW.0 - 1_000), 1)).unwrap();
     newer.stage = Stage::Acknowledged;
     store.keep_alert(&newer).unwrap();
-    let key = gateway_key().verifying_key();
+    let key = [gateway_key().verifying_key()];
     let found = store.alerts(&key, NOW).unwrap();
     let stages: Vec<_> = found.iter().map(|kept| kept.stage).collect();
     assert_eq!(stages, [Stage::Decrypted, Stage::Acknowledged]);
@@ -168,7 +169,7 @@ fn alerts_are_remembered_for_thirty_days() {
     assert_eq!(store.alerts(&key, NOW + MEMORY).unwrap().len(), 1, "the older one is forgotten");
     assert_eq!(store.alerts(&key, NOW).unwrap().len(), 1, "for good");
     let other = identity::SigningKey::from_secret(&Secret::new([6; 32])).verifying_key();
-    assert!(store.alerts(&other, NOW).unwrap().is_empty(), "another gateway's");
+    assert!(store.alerts(&[other], NOW).unwrap().is_empty(), "another gateway's");
 }
 
 #[test]
@@ -261,11 +262,11 @@ fn no_single_alert_file_keeps_the_program_from_starting() {
     }
     drop(store);
     let store = Store::open(&path).unwrap();
-    let found = store.alerts(&gateway_key().verifying_key(), NOW).unwrap();
+    let found = store.alerts(&[gateway_key().verifying_key()], NOW).unwrap();
     assert_eq!(found.iter().map(|kept| kept.alert.sequence()).collect::<Vec<_>>(), [3]);
     store.keep_alert(&kept(NOW, 1)).unwrap();
     assert_eq!(
-        store.alerts(&gateway_key().verifying_key(), NOW).unwrap().len(),
+        store.alerts(&[gateway_key().verifying_key()], NOW).unwrap().len(),
         2,
         "kept anew when it comes again"
     );
@@ -289,7 +290,7 @@ fn when_an_alert_was_read_is_kept_and_released_programs_do_not_mind() {
     let store = Store::open(&path).unwrap();
     let read = KeptAlert { stage: Stage::Acknowledged, read: Some(NOW), ..kept(NOW, 1) };
     store.keep_alert(&read).unwrap();
-    let found = || store.alerts(&gateway_key().verifying_key(), NOW).unwrap().remove(0);
+    let found = || store.alerts(&[gateway_key().verifying_key()], NOW).unwrap().remove(0);
     assert_eq!(found().read, Some(NOW));
     let name = format!("alert-{}.json", read.alert.id());
     let released: Released = serde_json::from_slice(&fs::read(path.join(&name)).unwrap()).unwrap();

@@ -184,7 +184,8 @@ impl Ward {
         let store = Store::open(&disk.path().join("ward.db"), &Secret::new([1; 32]), &doctor).unwrap();
         let made = tls::new_identity(&doctor).unwrap();
         let keys = GatewayIdentity { tls_spki: tls.spki, ..made.keys };
-        let identity = StoredIdentity { keys, ..made };
+        let (tls_certificate, tls_key) = (tls.certificate.to_vec(), tls.key.secret_der().to_vec().into());
+        let identity = StoredIdentity { keys, tls_certificate, tls_key };
         let keys = store.write(move |ledger| {
             ledger.save_identity(&identity)?;
             Ok(identity.keys)

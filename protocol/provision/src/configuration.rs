@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::{
     certificate::{Certificate, Root},
     failure::Failure,
-    message::encode,
+    message::{Order, encode},
     rfc3339,
 };
 
@@ -68,16 +68,18 @@ impl Configuration {
         verified.ok().filter(|certificate| certificate.client == self.device_id).ok_or(Failure::Certificate)
     }
 
-    /// The same with the next certificate, if that is from the same authority, for the same pairing, and of this key.
+    /// The same with the certificate that an order brings, if that is from the authority, for the same pairing, and of this key.
     ///
     /// # Errors
     /// [`Failure::Certificate`].
-    pub fn renewed(
-        &self,
-        client_certificate: Vec<u8>,
-        key: &VerifyingKey,
-    ) -> Result<(Self, Certificate), Failure> {
-        let next = Self { client_certificate, ..self.clone() };
+    pub fn renewed(&self, order: Order, key: &VerifyingKey) -> Result<(Self, Certificate), Failure> {
+        let next = match order {
+            Order::Certificate(client_certificate) => Self { client_certificate, ..self.clone() },
+            Order::Authority(ca_certificate, client_certificate) => {
+                Self { ca_certificate, client_certificate, ..self.clone() }
+            }
+            _ => return Err(Failure::Certificate),
+        };
         let certificate = next.certificate()?;
         let fits = certificate.key == *key && certificate.login == self.certificate()?.login;
         if fits { Ok((next, certificate)) } else { Err(Failure::Certificate) }

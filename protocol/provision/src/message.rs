@@ -101,6 +101,8 @@ pub enum Order {
     Certificate(Vec<u8>),
     /// The technician has given up: show the code no more.
     Cancel,
+    /// As `Certificate`, after the gateway has changed its authority: first that one's certificate, then the device's.
+    Authority(Vec<u8>, Vec<u8>),
 }
 
 /// What a device says to an [`Order`].
@@ -131,6 +133,7 @@ mod tests {
             [0, 1, 2, 3, 1, 9]
         );
         assert_eq!(encode(&[Answer::Erasing, Answer::SigningRequest(vec![9])]), [0, 1, 1, 9]);
+        assert_eq!(encode(&Order::Authority(vec![8], vec![9])), [5, 1, 8, 1, 9]);
         assert_eq!(decode::<Order>(&[0, 0]), None, "a byte too many");
     }
 }

@@ -7,7 +7,7 @@ use alloc::{
     vec::Vec,
 };
 
-use crypto::identity::SigningKey;
+use crypto::identity::{SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -137,6 +137,8 @@ struct Session {
 #[derive(Debug)]
 pub struct Thread {
     parties: Parties,
+    /// The gateway's earlier keys: the patient's own entries of their time name them.
+    former: Vec<VerifyingKey>,
     entries: BTreeMap<Place, Entry>,
     places: BTreeMap<MessageId, Place>,
     turns: u64,
@@ -161,6 +163,7 @@ impl Thread {
     pub fn new(parties: Parties) -> Self {
         Self {
             parties,
+            former: Vec::new(),
             entries: BTreeMap::new(),
             places: BTreeMap::new(),
             turns: 0,
@@ -173,6 +176,13 @@ impl Thread {
             held: BTreeMap::new(),
             lacks: BTreeMap::new(),
             session: Session::default(),
+        }
+    }
+
+    /// From now on this is the gateway's alert key; those before it sign nothing any more.
+    pub fn trust(&mut self, gateway: &VerifyingKey) {
+        if self.parties.gateway != *gateway {
+            self.former.push(core::mem::replace(&mut self.parties.gateway, gateway.clone()));
         }
     }
 
@@ -437,7 +447,13 @@ impl Thread {
     fn hear_page(&mut self, page: Page) -> Result<Vec<Change>, Fault> {
         let mut changes = if page.is_rewound { vec![Change::Rewound] } else { Vec::new() };
         for (number, entry) in &page.entries {
-            let entry = entry.verify(&self.parties)?;
+            let own_of_then = |gateway: &VerifyingKey| {
+                let verified = entry.verify(&Parties { gateway: gateway.clone(), ..self.parties.clone() });
+                verified.ok().filter(|entry| entry.content().is_patients())
+            };
+            let entry = entry
+                .verify(&self.parties)
+                .or_else(|fault| self.former.iter().find_map(own_of_then).ok_or(fault))?;
             let id = entry.content().id;
             changes.extend((!self.places.contains_key(&id)).then(|| Change::Kept(Private(entry.encode()))));
             changes.push(Change::Numbered(id, *number));
@@ -449,5 +465,33 @@ impl Thread {
         );
         (self.lacks, self.session.is_level) = (page.lacks.into_iter().collect(), !page.has_more);
         Ok(changes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crypto::Secret;
+
+    use super::*;
+
+    #[test]
+    fn an_earlier_key_of_the_gateway_signs_nothing_but_the_patients_own_entries_may_name_it() {
+        let [old, new, own] = [1, 2, 3].map(|n| SigningKey::from_secret(&Secret::new([n; 32])));
+        let patient: crate::id::PatientId = "P001".parse().unwrap();
+        let parties =
+            Parties { gateway: old.verifying_key(), patient: patient.clone(), computer: own.verifying_key() };
+        let mut thread = Thread::new(parties);
+        thread.trust(&new.verifying_key());
+        let mut is_taken = |author, named: &SigningKey, signer| {
+            let body = Body::Text { text: "Hello".into(), attachment: None };
+            let content = Content { id: MessageId::from_bytes([7; 16]), time: UnixMillis(1), author, body };
+            let entry = content.sign(&named.verifying_key(), &patient, signer).unwrap();
+            let (entries, cursor) = (vec![(1, (&entry).into())], Cursor::default());
+            let page =
+                Page { is_rewound: false, entries, cursor, has_more: false, read: 0, lacks: Vec::new() };
+            thread.hear(&Private(codec::encode(&Reply::Page(page)))).is_ok()
+        };
+        assert!(is_taken(Author::Patient, &old, &own) && is_taken(Author::Staff("A".into()), &new, &new));
+        assert!(!is_taken(Author::Staff("A".into()), &old, &old));
     }
 }

@@ -1,6 +1,6 @@
 //! A client's end of a connection, from HELLO or RESUME to the end of the session. It trusts only the pinned gateway.
 
-use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, collections::VecDeque, sync::Arc, vec::Vec};
 use core::cmp::Ordering;
 
 use crypto::{Secret, purpose};
@@ -81,6 +81,8 @@ pub enum Event {
     Consult(Private),
     /// The gateway lives a later life than was known: keep it for [`Terms::life`] until a new pairing.
     Life(Life),
+    /// The gateway has new keys, signature checked. Forget the ticket, pin these, and log in anew: this session goes on with the old ones.
+    Keys(Box<PinnedGateway>),
     /// The gateway's clock, from a record.
     GatewayTime(UnixMillis),
     /// The session ended on purpose: the gateway said so, or it has lived its time.
@@ -251,6 +253,7 @@ impl ClientEndpoint {
         let State::Established { session, suite, group, resume } = &mut self.state else { return Ok(()) };
         let event = match ToClient::decode(record.opcode, &plaintext)? {
             ToClient::Life(life) => return self.judge_life(life, now),
+            ToClient::Keys(next) => Event::Keys(Box::new(next.verify(&self.pinned)?)),
             ToClient::Token(said) => Event::Ticket {
                 ticket: Ticket { token: said.token, suite: *suite, key: resume.duplicate() },
                 expires: said.expires,

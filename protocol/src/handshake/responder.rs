@@ -67,6 +67,13 @@ impl Login {
         sha256("hello seen", &[&self.hello.nonce, &self.hello.share])
     }
 
+    /// Whether the client has pinned these keys.
+    #[must_use]
+    pub fn is_for(&self, identity: &GatewayIdentity) -> bool {
+        let key = identity.login_key(self.kind).verifying_key().key_id();
+        self.hello.gateway_hint == gateway_hint(key, &self.hello.nonce)
+    }
+
     /// Answers: the next state, and the HELLO_REPLY frame. Costs a key exchange and a signature.
     ///
     /// # Errors
@@ -77,11 +84,10 @@ impl Login {
         now: Now,
         rng: &mut (impl CryptoRng + ?Sized),
     ) -> Result<(AwaitProof, Vec<u8>), Fault> {
-        let (login, hello) = (identity.login_key(self.kind), &self.hello);
-        let key = login.verifying_key().key_id();
-        if hello.gateway_hint != gateway_hint(key, &hello.nonce) {
+        if !self.is_for(identity) {
             return Err(Fault::DeniedOtherGateway);
         }
+        let login = identity.login_key(self.kind);
         self.answer_signed(identity, login, now, rng)
     }
 

@@ -517,6 +517,10 @@ def check_announced_session(scene, records, client_takes, alert_key):
             battery, rest = option(rest, byte)
             assert (age, battery, rest[:1]) == (2_000, 80, b"\x01")
             assert quantities(rest[1:]) == (MEASURED, b"")
+        elif opcode == 28:
+            assert said[:32] == alert_key and len(said) == 32 + 32 + 32 + 64
+            login = key_id(2, value("keys", "gateway's Ed25519 login key"))
+            verify(2, alert_key, "next keys", [login, said[:-64]], said[-64:])
         elif opcode == 51:
             assert said[:16] == ALERT and said[16:] == b"\x00"
         elif opcode == 54 and who == "client":
@@ -571,9 +575,9 @@ def main():
         check_resumption(resumption, suite, keys["resume"], PLAIN)
 
     for kind, suite, channel, gateway_key, client_key, takes, messages in (
-        ("patient", 1, TLS, patients, key("patient's ElGamal key y"), bytes([21, 22, 23, 24, 25, 42, 53, 54]),
+        ("patient", 1, TLS, patients, key("patient's ElGamal key y"), bytes([21, 22, 23, 24, 25, 28, 42, 53, 54]),
          [21, 23, 22, 24, 25, 51, 52, 53, 21, 54, 54]),
-        ("wearable", 4, PLAIN, wearables, key("wearable's key"), bytes([21, 82, 23]), [21, 23, 23, 81, 82]),
+        ("wearable", 4, PLAIN, wearables, key("wearable's key"), bytes([21, 82, 23, 28]), [21, 23, 23, 81, 82, 28]),
     ):
         login, session = (f"{kind} {scene}, with abilities" for scene in ("login", "session"))
         keys, records = check_login(login, suite, channel, gateway_id, gateway_key, client_key, takes)

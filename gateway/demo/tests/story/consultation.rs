@@ -14,13 +14,13 @@ use crate::{
 const HOUR: u64 = 3_600;
 
 /// A patient's program with somebody who types.
-fn at_home(ward: &Ward, id: &str, more: &[&str]) -> Program {
+pub(crate) fn at_home(ward: &Ward, id: &str, more: &[&str]) -> Program {
     let patient = Program::attended(ward.spot.command("patient", &ward.patient_line(id, more)));
     in_group(&patient);
     patient
 }
 
-fn newly_paired(ward: &Ward, id: &str) -> Program {
+pub(crate) fn newly_paired(ward: &Ward, id: &str) -> Program {
     at_home(ward, id, &["--pair", &ward.code(&["--patient", id]), "--create"])
 }
 
@@ -46,7 +46,7 @@ fn saved(ward: &Ward, said: impl FnOnce(&[&str]) -> Said, number: &str) -> Vec<u
     fs::read(path).unwrap()
 }
 
-fn texts(conversation: &Value) -> Vec<&str> {
+pub(crate) fn texts(conversation: &Value) -> Vec<&str> {
     conversation["messages"]
         .as_array()
         .unwrap()

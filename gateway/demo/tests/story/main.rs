@@ -48,6 +48,7 @@ mod provision_wearable;
 mod releases;
 mod restart;
 mod restore;
+mod rotation;
 mod score;
 mod second_day;
 mod secrecy;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::support::{Spot, Ward};
 
 /// What a verb prints, to the byte, in a file.
-fn exported(ward: &Ward, id: &str) -> PathBuf {
+pub(crate) fn exported(ward: &Ward, id: &str) -> PathBuf {
     let output = ward.spot.command("gateway", &["alerts", "export", id]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     let file = ward.spot.path().join(format!("{id}.jsonl"));

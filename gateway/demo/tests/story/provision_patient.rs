@@ -46,7 +46,7 @@ fn scan(ward: &Ward, shown: &Value) -> Said {
 }
 
 /// P001, on a computer that knew neither an id nor an address.
-fn provisioned(ward: &Ward) -> Program {
+pub(crate) fn provisioned(ward: &Ward) -> Program {
     let patient = start(&ward.spot, &["--provision"]);
     scan(ward, &reaches(&patient, "ReadyToPair")).ended(0, &[]);
     reaches(&patient, "Provisioned");

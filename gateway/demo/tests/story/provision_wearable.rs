@@ -38,7 +38,7 @@ fn scan(ward: &Ward, shown: &Value) -> Said {
     ward.verb(&["provision", "scan", shown["qrCodeData"].as_str().unwrap(), "--patient", "P001"])
 }
 
-fn provisioned(ward: &Ward, more: &[&str]) -> Program {
+pub(crate) fn provisioned(ward: &Ward, more: &[&str]) -> Program {
     let wearable = start(&ward.spot, &[&["--provision"], more].concat());
     scan(ward, &reaches(&wearable, "ReadyToPair")).ended(0, &[]);
     reaches(&wearable, "Provisioned");

@@ -67,7 +67,7 @@ impl Ward {
             cancels: None,
             text: text(content),
         };
-        if let Ok(alert) = draft.sign(&self.identity.alerts) {
+        if let Ok(alert) = draft.sign(self.keyring().alert_key()) {
             self.state().roster.direct(patient, &Arc::new(alert));
         }
     }

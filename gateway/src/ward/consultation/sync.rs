@@ -1,12 +1,13 @@
 //! What a patient's program asks of its conversation. Each answer follows from the request and the store alone.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use crypto::identity::VerifyingKey;
+use crypto::identity::{SigningKey, VerifyingKey};
 use protocol::{
     consult::{
         Body, Chunk, Cursor, Entry, MAX_FILE, PAGE, Page, Parties, Private, Rejection, Reply, Request,
     },
+    credential::GatewayIdentity,
     error::Fault,
     id::{MessageId, PatientId},
     time::UnixMillis,
@@ -31,7 +32,7 @@ const MOST_BYTES: u64 = 10 * MAX_FILE as u64;
 type Computer = [u8; 32];
 
 impl Ward {
-    /// Answers the computer that has this receipt key.
+    /// Answers the computer that has this receipt key, and knows the gateway by these keys.
     ///
     /// # Errors
     /// What ends its session: an entry that is not signed for this conversation, a damaged store.
@@ -39,16 +40,21 @@ impl Ward {
         &self,
         patient: PatientId,
         key: VerifyingKey,
+        gateway: Arc<GatewayIdentity>,
         request: Request,
     ) -> Result<Reply, Fault> {
         let computer = key.to_bytes();
         let reply = match request {
-            Request::Sync { cursor, read } => self.sync(patient, computer, cursor, read).await,
+            Request::Sync { cursor, read } => self.sync(patient, computer, gateway, cursor, read).await,
             Request::Post(entry) => {
-                let parties =
-                    Parties { gateway: self.identity.alerts.verifying_key(), patient, computer: key };
-                let entry = entry.verify(&parties)?;
-                self.change_conversation(&parties.patient, move |ledger, patient, now| {
+                let verify = |gateway| {
+                    entry.verify(&Parties { gateway, patient: patient.clone(), computer: key.clone() })
+                };
+                // It may have been written, or lost by a restore, before the keys changed.
+                let entry = verify(gateway.alerts.verifying_key()).or_else(|fault| {
+                    self.keyring().verifiers().into_iter().find_map(|key| verify(key).ok()).ok_or(fault)
+                })?;
+                self.change_conversation(&patient, move |ledger, patient, now| {
                     post(ledger, patient, &entry, &computer, now)
                 })
                 .await
@@ -65,12 +71,13 @@ impl Ward {
         &self,
         patient: PatientId,
         computer: Computer,
+        gateway: Arc<GatewayIdentity>,
         cursor: Cursor,
         read: u64,
     ) -> Result<Reply, StoreError> {
         let (id, read) = (patient.clone(), read.min(cursor.number));
         let paged = self.store.list(move |view| {
-            let page = page(view, &id, &computer, cursor)?;
+            let page = page(view, &id, &computer, &gateway.alerts, cursor)?;
             let marks = Marks { computer: &computer, first: 1, delivered: cursor.number, read };
             Ok((!page.is_rewound && view.lacks_marks(&id, marks)?, page))
         });
@@ -147,6 +154,7 @@ fn page(
     view: &View<'_>,
     patient: &PatientId,
     computer: &Computer,
+    key: &SigningKey,
     cursor: Cursor,
 ) -> Result<Page, StoreError> {
     let is_rewound =
@@ -154,9 +162,15 @@ fn page(
     let messages = view.messages_for(patient, computer, if is_rewound { 0 } else { cursor.number }, PAGE)?;
     let end = view.last_message(patient)?;
     let cursor = messages.get(PAGE as usize - 1).map_or(end, |last| last.cursor);
+    // What the clinic has written goes out under the key that this computer has pinned.
+    let signed = |Message { entry, cursor, .. }: &Message| {
+        let content = Some(entry.content()).filter(|content| !content.is_patients());
+        let again = content.and_then(|content| content.clone().sign(&key.verifying_key(), patient, key).ok());
+        (cursor.number, again.as_ref().unwrap_or(entry).into())
+    };
     Ok(Page {
         is_rewound,
-        entries: messages.iter().map(|message| (message.cursor.number, (&message.entry).into())).collect(),
+        entries: messages.iter().map(signed).collect(),
         cursor,
         has_more: cursor != end,
         read: view.first_unread(patient)?.map_or(end.number, |number| number - 1),

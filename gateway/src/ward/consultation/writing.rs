@@ -33,8 +33,9 @@ impl Ward {
         body: Body,
         by: &By,
     ) -> Result<Entry, ConsultError> {
-        let (content, key) =
-            (Content { id, time: self.now().wall, author: author(by), body }, &self.identity.alerts);
+        let (content, keyring) =
+            (Content { id, time: self.now().wall, author: author(by), body }, self.keyring());
+        let key = keyring.alert_key();
         content.sign(&key.verifying_key(), patient, key).map_err(|_| ConsultError::Text)
     }
 

@@ -36,7 +36,8 @@ async fn says(ward: &Ward, signed_for: &str, body: Body) -> Result<Reply, Fault>
     let key = SigningKey::from_secret(&Secret::new([2; 32]));
     let content = Content { id: new_id(), time: UnixMillis(0), author: Author::Patient, body };
     let entry = content.sign(&ward.identity.alerts.verifying_key(), &id(signed_for), &key).unwrap();
-    ward.consult(id("P001"), key.verifying_key(), Request::Post((&entry).into())).await
+    ward.consult(id("P001"), key.verifying_key(), Arc::clone(&ward.identity), Request::Post((&entry).into()))
+        .await
 }
 
 async fn asks(ward: &Ward) -> MessageId {

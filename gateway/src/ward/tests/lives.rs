@@ -6,7 +6,7 @@ use super::*;
 async fn a_gateway_that_is_shown_a_later_life_serves_nobody_until_a_person_says_that_it_is_the_right_one() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    assert_eq!(ward.life(), Life::default());
+    assert_eq!(ward.life(&ward.identity().alerts), Life::default());
     let device = admitted(&ward, "ABC-DEF-GH2").await;
     let forged = Life::sign(UnixMillis(9), &SigningKey::from_secret(&Secret::new([9; 32])));
     assert_eq!(ward.hear_life(&forged).await, Err(Fault::DeniedProof("signature of LIFE")));
@@ -34,7 +34,7 @@ async fn a_gateway_that_is_shown_a_later_life_serves_nobody_until_a_person_says_
     ward.begin_life(&By::program("a test")).await.unwrap();
     assert_eq!(noted(&ward, is_about_lives).await.len(), 2);
     for ward in [&ward, &restarted(&ward).await] {
-        let own = ward.life().verify(&ward.identity().alerts.verifying_key()).unwrap();
+        let own = ward.life(&ward.identity().alerts).verify(&ward.identity().alerts.verifying_key()).unwrap();
         assert!(own > UnixMillis(9) && ward.replaced_since().is_none());
         ward.hear_life(&later).await.unwrap();
         assert_eq!(ward.replaced_since(), None, "an earlier one");

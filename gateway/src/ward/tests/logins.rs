@@ -122,3 +122,26 @@ async fn a_disk_that_stalls_keeps_nobody_out_who_is_paired_and_voids_old_tokens_
     assert!(ward.state().roster.session(&second.client).is_some());
     drop(held);
 }
+
+#[tokio::test]
+async fn a_client_that_may_have_taken_new_keys_is_not_resumed_with_the_old_ones() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let client = pair(&ward, "ABC-DEF-GH2").await;
+    let secret = *client.login.to_secret().expose();
+    let login = LoginKey::from_secret(ClientKind::Wearable, secret).unwrap();
+    let (mut first, welcome) = ward.admit(proved(&ward, client).await, here(1)).await.unwrap();
+    let login_key = [crate::store::keys::KeyName::Login];
+    let while_backing_up = async {
+        ward.learn_keys().await.unwrap();
+        ward.hand_over_keys();
+        first.queue.try_recv().is_ok()
+    };
+    assert!(!ward.rotate_own_keys(&login_key, &By::program("a test"), while_backing_up).await.unwrap());
+    ward.hand_over_keys();
+    ward.hand_over_keys();
+    assert!(matches!(first.queue.try_recv(), Ok(Outbound::Keys(_))) && first.queue.is_empty(), "once");
+    let resuming = proved(&ward, ClientIdentity { id: DEVICE, login, receipts: None }).await;
+    let resumed = ward.admit(resuming, Arrival { token: Some(token_hash(&welcome.token)), ..here(2) }).await;
+    assert_eq!(resumed.err(), Some(Fault::DeniedToken));
+}

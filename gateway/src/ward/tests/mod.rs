@@ -145,6 +145,8 @@ fn here(connected: u64) -> Arrival {
         token: None,
         is_first: false,
         certificate: None,
+        login_key: None,
+        tls_key: None,
     }
 }
 

@@ -28,6 +28,8 @@ async fn enter(ward: &Ward, id: &str, session: u8, takes_probes: bool, now: Mono
         source: String::new(),
         post_quantum: true,
         takes_probes,
+        trusts: None,
+        has_next_keys: false,
         queue,
         end: watch::channel(None).0,
     };

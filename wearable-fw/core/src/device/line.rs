@@ -10,7 +10,7 @@ use core::time::Duration;
 
 use protocol::{
     backoff::Backoff,
-    credential::{ClientKind, Suite},
+    credential::{ClientKind, PinnedGateway, Suite},
     endpoint::{
         client::{self, ClientEndpoint},
         pairing::PairingEndpoint,
@@ -327,6 +327,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
                 self.configuration.life = life;
                 self.try_commit();
             }
+            client::Event::Keys(mut next) => self.pin_keys(&mut next, now),
             client::Event::GatewayTime(time) => self.learn(time, now),
             client::Event::VitalsAcked(seq) => self.handle_acknowledgement(seq, now),
             client::Event::Instruction(instruction) => self.obey(&instruction, now),
@@ -388,6 +389,20 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             self.events.tell(Event::Bound { doctor, gateway });
         }
         true
+    }
+
+    /// Pins the gateway's new keys and logs in with them. If the flash does not take them, the old ones go on working.
+    fn pin_keys(&mut self, next: &mut PinnedGateway, now: Monotonic) {
+        let mut exchange = |device: &mut Self| {
+            device.configuration.bound.iter_mut().for_each(|bound| core::mem::swap(&mut bound.gateway, next));
+        };
+        exchange(self);
+        if !self.try_commit() {
+            return exchange(self);
+        }
+        self.ticket = None;
+        self.part(now);
+        self.change(Input::Lost);
     }
 
     fn begin_session(&mut self, session: SessionId, suite: Suite, resumed: bool, now: Monotonic) {

@@ -3,6 +3,11 @@
 
 use std::time::Duration;
 
+use protocol::{
+    credential::{ClientKind, PinnedGateway},
+    keys::NextKeys,
+    message::FromGateway,
+};
 use wearable_core::{
     device::Event,
     flash::ram::Cut,
@@ -216,4 +221,30 @@ fn a_device_without_its_own_key_or_with_a_damaged_record_is_unprovisioned() {
     world.run(MOMENT);
     assert!(!world.is_online());
     world.pair();
+}
+
+#[test]
+fn power_cut_at_every_write_of_new_keys_leaves_the_old_or_the_new_ones() {
+    let keys = |world: &World| {
+        let [old, other] = [0, 1].map(|n| world.gateways[n].identity.pinned(ClientKind::Wearable));
+        [PinnedGateway { gateway: old.gateway, ..other }, old]
+    };
+    let hand_over = |world: &mut World| {
+        let (next, id, now) =
+            (NextKeys::sign(&world.gateways[0].identity, &keys(world)[0]), world.id(), world.gateway_now());
+        assert!(world.gateways[0].tell(&id, &FromGateway::Keys(&next), now));
+        world.run_until(MOMENT, |world| !world.has_power() || !world.is_online());
+    };
+    let mut world = World::bound(108);
+    hand_over(&mut world);
+    world.boot();
+    let [new, _] = keys(&world);
+    assert_eq!(world.device().gateway(), Some(&new));
+    for cut in cuts(hand_over, || World::bound(108)) {
+        let mut world = World::bound(108);
+        world.cut_power_at(cut);
+        hand_over(&mut world);
+        world.boot();
+        assert!(keys(&world).contains(world.device().gateway().unwrap()), "{cut:?}");
+    }
 }

@@ -203,7 +203,7 @@ impl Runner {
                     self.board.forget_gateway();
                 }
             }
-            Some(Order::Certificate(certificate)) => match self.install(certificate) {
+            Some(order @ (Order::Certificate(_) | Order::Authority(..))) => match self.install(order) {
                 Ok(serial) => self.device.answer_order(&encode(&Answer::Installed(serial)), now),
                 Err(failure) => self.wires.tell(DeviceEvent::Device(Event::Refused(failure.to_string()))),
             },
@@ -214,9 +214,9 @@ impl Runner {
         }
     }
 
-    fn install(&mut self, certificate: Vec<u8>) -> Result<[u8; 16], Failure> {
+    fn install(&mut self, order: Order) -> Result<[u8; 16], Failure> {
         let kept = self.provisioning.configuration.as_ref().ok_or(Failure::Certificate)?;
-        let (next, certificate) = kept.renewed(certificate, &kept.certificate()?.key)?;
+        let (next, certificate) = kept.renewed(order, &kept.certificate()?.key)?;
         if self.keep(&next) { Ok(certificate.serial) } else { Err(Failure::Configuration) }
     }
 

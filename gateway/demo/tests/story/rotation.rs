@@ -1,0 +1,243 @@
+//! The gateway's own keys change, and nobody pairs anew.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::{
+    consultation::{at_home, newly_paired, texts},
+    proof::exported,
+    provision_patient, provision_wearable,
+    releases::{self, released},
+    restore::restoring,
+    support::{
+        Program, Ward,
+        https::{Https, WEB, token},
+        ward::in_group,
+    },
+    vitals::{has_no_gap, more_acknowledgements},
+};
+
+const PINNED: [&str; 3] = ["login", "alert", "tls"];
+
+fn rotate(ward: &Ward, names: &[&str]) {
+    ward.ask(&[&["keys", "rotate"], names].concat());
+}
+
+/// Who has an old key of this name.
+fn behind(ward: &Ward, name: &str) -> Vec<String> {
+    let keys = ward.ask(&["keys", "list", name]);
+    let holders = keys.as_array().unwrap().iter().flat_map(|key| key["held_by"].as_array().unwrap());
+    holders.map(|holder| holder["client"].as_str().unwrap().to_owned()).collect()
+}
+
+/// Waits until these alone have an old key of this name.
+#[track_caller]
+fn only_behind(ward: &Ward, name: &str, clients: &[&str]) {
+    let mut seen = 0;
+    while behind(ward, name) != clients {
+        seen = ward.gateway().wait_until("another client to come back", |lines| {
+            let is_back =
+                |line: &&Value| line["event"] == "session" || line["event"] == "certificate_renewed";
+            Some(lines.iter().filter(is_back).count()).filter(|count| *count > seen)
+        });
+    }
+}
+
+fn states(ward: &Ward, name: &str) -> Vec<Value> {
+    ward.ask(&["keys", "list", name]).as_array().unwrap().iter().map(|key| key["status"].clone()).collect()
+}
+
+/// What tells each current key from the one before.
+fn current(ward: &Ward) -> Vec<Value> {
+    let keys = ward.ask(&["keys", "list"]);
+    let current = keys.as_array().unwrap().iter().filter(|key| key["status"] == "current");
+    let mark = |key: &Value| match key["name"].as_str().unwrap() {
+        "group" => json!(["group", ward.ask(&["status"])["epoch"]]),
+        "database" => json!(["database", fs::read_to_string(ward.folder().join("database.key")).unwrap()]),
+        name => json!([name, key["fingerprint"], key["made"]]),
+    };
+    current.map(mark).collect()
+}
+
+#[track_caller]
+fn all_get(ward: &Ward, text: &str, patients: &[&Program]) -> String {
+    let (code, report) = ward.alert(&[text, "--wait", "60s"]);
+    assert_eq!((code, &report["decrypted"]), (0, &json!(patients.len())), "{report:#}");
+    patients.iter().for_each(|patient| drop(patient.wait(&json!({"event": "alert", "text": text}))));
+    report["alert"].as_str().unwrap().to_owned()
+}
+
+#[track_caller]
+fn is_proved(ward: &Ward, alert: &str, key: &Value, decrypted: usize) {
+    let file = exported(ward, alert);
+    let verify = ["alerts", "verify", file.to_str().unwrap(), "--gateway-key", key.as_str().unwrap()];
+    assert_eq!(ward.ask(&verify)["decrypted"], decrypted);
+}
+
+fn stop(program: Program) {
+    program.signal("TERM");
+    program.end().ended(0, &[]);
+}
+
+#[test]
+fn every_key_is_rotated_and_all_clients_come_back_without_a_pairing() {
+    let mut ward = Ward::open_with(&WEB);
+    let stick = ward.spot.path().join("stick");
+    fs::create_dir(&stick).unwrap();
+    let provisioned = provision_patient::provisioned(&ward);
+    let scanned = provision_wearable::provisioned(&ward, &[]);
+    let (mut writer, sleeper) = (newly_paired(&ward, "P002"), newly_paired(&ward, "P003"));
+    let worn = ward.pair_wearable("W002", "P002", &[]);
+    more_acknowledgements(&worn, 2);
+    assert_eq!(ward.ask(&["compact"])["done"], true);
+    ward.ask(&["backup", stick.to_str().unwrap()]);
+    ward.ask(&["recovery-key"]);
+    writer.types(r#"{"say": "Before"}"#);
+    writer.wait(&json!({"text": "Before", "state": "delivered"}));
+    all_get(&ward, "Under the first keys", &[&provisioned, &writer, &sleeper]);
+    stop(sleeper);
+    ward.ask(&["message", "While you were away", "--to", "P003"]);
+    let missed = ward.alert(&["Missed by one", "--wait", "0s"]).1["alert"].as_str().unwrap().to_owned();
+    let first_alert_key = ward.ask(&["status"])["alert_key"].clone();
+    let (https, scorer) = (Https::to(&ward), token(&ward, "scorer", "1h"));
+    assert_eq!(https.post("/enter", "", &json!({"token": token(&ward, "nurse", "1h")})).0, 200);
+    let scored = https.post("/predict", &scorer, &json!({})).0;
+    let before = current(&ward);
+
+    // Twice, so that who is away misses a whole set of keys.
+    for _ in 0..2 {
+        rotate(&ward, &["alert", "tls", "devices", "web", "group", "samples"]);
+        PINNED.iter().for_each(|name| only_behind(&ward, name, &["P003"]));
+        only_behind(&ward, "devices", &[]);
+    }
+    assert_eq!(states(&ward, "login"), ["current", "old", "old"], "it may have taken either");
+    assert!(ward.verb(&["keys", "list"]).text().contains("P003's computer"));
+    assert_eq!(https.curl("/me", "", &[]).0, 401, "a thief of the old key is signed in nowhere");
+    assert!(scored != 401 && https.post("/predict", &scorer, &json!({})).0 == scored);
+
+    let sleeper = at_home(&ward, "P003", &[]);
+    sleeper.wait(&json!({"event": "alert", "text": "Missed by one"}));
+    sleeper.wait(&json!({"text": "While you were away"}));
+    PINNED.iter().for_each(|name| only_behind(&ward, name, &[]));
+    writer.types(r#"{"say": "After"}"#);
+    ward.ask(&["message", "Read both", "--to", "P002"]);
+    writer.wait(&json!({"text": "After", "state": "delivered"}));
+    writer.wait(&json!({"text": "Read both"}));
+
+    let words = ward.ask(&["keys", "rotate", "recovery"])["words"].as_str().unwrap().to_owned();
+    stop(ward.take_gateway());
+    ward.verb(&["keys", "rotate", "database", "--id", "D001"]).ended(0, &[]);
+    ward.start();
+    let after = current(&ward);
+    assert!(before.len() == 9 && before.iter().all(|key| !after.contains(key)), "{before:#?} {after:#?}");
+    for name in ["login", "alert", "tls", "devices"] {
+        assert_eq!(states(&ward, name), ["current", "retired", "retired"], "{name}");
+    }
+    let patients = [&provisioned, &writer, &sleeper];
+    let later = all_get(&ward, "Under the third keys", &patients);
+    is_proved(&ward, &later, &ward.ask(&["status"])["alert_key"], 3);
+    is_proved(&ward, &missed, &first_alert_key, 3);
+    for (wearable, patient) in [(&scanned, "P001"), (&worn, "P002")] {
+        more_acknowledgements(wearable, 2);
+        has_no_gap(&ward.ask(&["vitals", patient, "--last", "100000"]));
+    }
+
+    // The backup has the new keys, and a computer what it got under the old ones.
+    ward.ask(&["backup", "--now"]);
+    ward.take_gateway().kill();
+    stop(writer);
+    fs::remove_dir_all(ward.folder()).unwrap();
+    restoring(&ward, &words, &[]).end().ended(0, &[]);
+    ward.start();
+    let writer = at_home(&ward, "P002", &[]);
+    writer.wait(&json!({"text": "Read both"}));
+    all_get(&ward, "After the restore", &[&provisioned, &writer, &sleeper]);
+    more_acknowledgements(&worn, 2);
+    assert_eq!(texts(&ward.ask(&["messages", "P002"])).len(), 3);
+    let kept = fs::read_dir(ward.spot.path().join("patient-P002")).unwrap().flatten();
+    assert_eq!(
+        kept.filter(|file| file.file_name().to_string_lossy().starts_with("conversation-")).count(),
+        1
+    );
+    assert!(ward.gateway().all(&json!({"event": "pairing"})).is_empty());
+}
+
+#[test]
+fn a_thief_of_the_old_keys_is_a_stranger_to_clients_that_have_the_new_ones() {
+    let mut ward = Ward::open();
+    let (patient, wearable) = (ward.pair("P001", &[]), ward.pair_wearable("W001", "P001", &[]));
+    stop(ward.take_gateway());
+    let (own, stolen) = (ward.folder(), ward.spot.path().join("stolen"));
+    ward.spot.run("cp", &["-a", own.to_str().unwrap(), stolen.to_str().unwrap()]).ended(0, &[]);
+    ward.start();
+    rotate(&ward, &["login"]);
+    only_behind(&ward, "login", &[]);
+    assert_eq!(states(&ward, "alert"), ["current"], "whoever checks proofs keeps their fingerprint");
+
+    ward.take_gateway().kill();
+    fs::remove_dir_all(&own).unwrap();
+    fs::rename(stolen, own).unwrap();
+    ward.start();
+    for client in [patient, wearable] {
+        client.wait(&json!({"event": "refused"}));
+    }
+    assert!(ward.gateway().all(&json!({"event": "session"})).is_empty());
+}
+
+#[test]
+fn no_key_changes_while_the_backup_cannot_take_it() {
+    let ward = Ward::open();
+    let stick = ward.spot.path().join("stick");
+    fs::create_dir(&stick).unwrap();
+    ward.ask(&["backup", stick.to_str().unwrap()]);
+    fs::rename(&stick, stick.with_file_name("pulled out")).unwrap();
+    ward.verb(&["keys", "rotate", "login"]).ended(1, &["no key was changed", "--without-backup"]);
+    assert_eq!(states(&ward, "login"), ["current"]);
+    let forced = ward.verb(&["keys", "rotate", "login", "--without-backup"]);
+    assert!(forced.code != Some(0) && format!("{forced:?}").contains("gateway backup --now"), "{forced:?}");
+    assert_eq!(states(&ward, "login"), ["current", "retired"]);
+}
+
+#[test]
+fn released_programs_are_served_by_the_old_keys_and_named_until_they_have_paired_anew() {
+    for release in releases::all() {
+        let mut ward = Ward::open();
+        let pair = |ward: &Ward, id: &str| {
+            let code = ward.code(&["--patient", id]);
+            let patient =
+                released(ward, &release, "patient", &ward.patient_line(id, &["--pair", &code, "--create"]));
+            in_group(&patient);
+            patient
+        };
+        let (old, new) = (pair(&ward, "P001"), ward.pair("P002", &[]));
+        let code = ward.code(&["--wearable", "--patient", "P001"]);
+        let line =
+            ["--name", "W001", "--gateway", &ward.wearables, "--headless", "--pair", &code, "--create"];
+        let wearable = released(&ward, &release, "wearable", &line);
+        more_acknowledgements(&wearable, 1);
+
+        rotate(&ward, &["alert", "tls"]);
+        only_behind(&ward, "alert", &["P001", "W001"]);
+        assert_eq!(behind(&ward, "tls"), ["P001"]);
+        let list = ward.verb(&["keys", "list"]).text();
+        assert!(list.contains("P001's wearable W001") && list.contains("update its program"), "{list}");
+        ward.crash_and_restart();
+        more_acknowledgements(&wearable, 2);
+        // One that pairs now cannot ask for a certificate either.
+        let late = pair(&ward, "P003");
+        assert_eq!([behind(&ward, "alert"), behind(&ward, "tls")], [["P001", "W001"], ["P001", "P003"]]);
+        all_get(&ward, "All are back", &[&old, &new, &late]);
+        let alert = all_get(&ward, "Two keys sign this", &[&old, &new, &late]);
+        assert!(old.all(&json!({"text": "Two keys sign this"}))[0]["epoch"].is_string(), "as a broadcast");
+        is_proved(&ward, &alert, &ward.ask(&["status"])["alert_key"], 3);
+
+        for client in ["P001", "P003", "W001"] {
+            ward.ask(&["revoke", client, "--yes"]);
+        }
+        drop((old.end(), late.end()));
+        let again = pair(&ward, "P001");
+        PINNED.iter().for_each(|name| assert_eq!(states(&ward, name), ["current", "retired"], "{name}"));
+        all_get(&ward, "One key signs this", &[&again, &new]);
+    }
+}

@@ -1,0 +1,146 @@
+//! The gateway's own keys in `gateway keys list` and `gateway keys rotate`.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use host::{
+    Clock,
+    exit::{Exit, Stop},
+};
+
+use super::{Common, ask::agreed, backup, done, json, line, print::table, rotate};
+use crate::{
+    console::when,
+    control::Request,
+    store::keys::KeyName,
+    ward::view::{Holder, KeyState, OwnKeyView, RotationView},
+};
+
+const DATABASE: &str = "database";
+const RECOVERY: &str = "recovery";
+/// For how long clients in session are given to come back with the new keys, before the list is printed.
+const COMING_BACK: Duration = Duration::from_secs(5);
+/// Clients that are named on a screen; `--json` has all.
+const MOST_NAMED: usize = 50;
+
+/// Whether a name is that of a key of the gateway, and not of a device.
+pub(super) fn is_own(name: &str) -> bool {
+    name.parse::<KeyName>().is_ok() || [DATABASE, RECOVERY].contains(&name)
+}
+
+/// All, or those of one name.
+pub(super) async fn ask(common: &Common, name: Option<&str>) -> Result<Vec<OwnKeyView>, Stop> {
+    let mut all: Vec<OwnKeyView> = common.ask(&Request::OwnKeys {}).await?;
+    all.retain(|key| name.is_none_or(|name| key.name.eq_ignore_ascii_case(name)));
+    Ok(all)
+}
+
+pub(super) async fn rotate(
+    common: &Common,
+    typed: &[String],
+    yes: bool,
+    without_backup: bool,
+) -> Result<Exit, Stop> {
+    match typed {
+        [name] if name == DATABASE => return rotate::rotate_database_key_of(common).await.map(done),
+        [name] if name == RECOVERY => return backup::recovery_key(common, true).await.map(done),
+        _ => {}
+    }
+    let keys: Vec<KeyName> =
+        typed.iter().map(|name| name.parse()).collect::<Result<_, _>>().map_err(|_| {
+            Stop::new(Exit::Usage, "rotate database, recovery and the keys of devices each by themselves")
+        })?;
+    let noticed: Vec<&str> = keys.iter().filter_map(|key| noticed(*key)).collect();
+    agreed(yes || noticed.is_empty(), || format!("{} Go on?", noticed.join(" ")))?;
+    let done: RotationView =
+        common.ask(&Request::RotateOwnKeys { keys: keys.clone(), without_backup }).await?;
+    let changed = when_back(common, &keys).await?;
+    if common.json {
+        json(&changed)?;
+    } else {
+        line(format!("{}\n{}", said(&changed), noticed.join("\n")).trim_end())?;
+    }
+    done.not_backed_up.map_or(Ok(Exit::Done), |why| {
+        let said = format!(
+            "the keys are new, but the backup may lack them ({why}): after a restore from it, everybody would have to pair anew. \
+             Next: gateway backup --now"
+        );
+        Err(Stop::new(Exit::InPart, said))
+    })
+}
+
+/// What people will notice of a rotation.
+const fn noticed(key: KeyName) -> Option<&'static str> {
+    match key {
+        KeyName::Alert => {
+            Some("With a new alert key every browser has to sign in again, also screens on walls.")
+        }
+        KeyName::Web => Some("With a new web key browsers warn until they trust it: gateway web says how."),
+        KeyName::Login | KeyName::Tls | KeyName::Devices | KeyName::Group | KeyName::Samples => None,
+    }
+}
+
+/// The keys that were rotated, once those clients are back that take them by themselves, or a few seconds have passed.
+async fn when_back(common: &Common, keys: &[KeyName]) -> Result<Vec<OwnKeyView>, Stop> {
+    let is_new =
+        |name: KeyName| keys.contains(&name) || name == KeyName::Login && keys.contains(&KeyName::Alert);
+    let (began, mut again) = (tokio::time::Instant::now(), tokio::time::interval(COMING_BACK / 10));
+    loop {
+        again.tick().await;
+        let mut all = ask(common, None).await?;
+        all.retain(|key| key.name.parse().is_ok_and(is_new));
+        let is_awaited = all.iter().flat_map(|key| &key.held_by).any(|holder| holder.takes_keys);
+        if !is_awaited || began.elapsed() >= COMING_BACK {
+            return Ok(all);
+        }
+    }
+}
+
+/// The keys, and who still has an old one.
+pub(super) fn said(keys: &[OwnKeyView]) -> String {
+    let now = Clock::start().now().wall;
+    let row = |key: &OwnKeyView| {
+        let state = match key.status {
+            KeyState::Current => "current",
+            KeyState::Old => "old",
+            KeyState::Retired => "retired",
+        };
+        [
+            key.name.clone(),
+            state.into(),
+            key.made.as_ref().map_or_else(|| "-".into(), |made| when::moment_of(made, now)),
+            key.clients.map_or_else(|| "-".into(), |count| count.to_string()),
+            key.note.clone().or_else(|| key.fingerprint.clone()).unwrap_or_default(),
+        ]
+    };
+    let mut said = table(["KEY", "STATE", "ROTATED", "CLIENTS", "FINGERPRINT"], keys.iter().map(row));
+    let mut behind: BTreeMap<&Holder, Vec<&str>> = BTreeMap::new();
+    for key in keys {
+        key.held_by.iter().for_each(|holder| behind.entry(holder).or_default().push(&key.name));
+    }
+    if behind.is_empty() {
+        return said;
+    }
+    let row = |(holder, keys): (&&Holder, &Vec<&str>)| {
+        let Holder { kind, client, patient, takes_keys } = holder;
+        let who = if kind == "patient" {
+            format!("{patient}'s computer")
+        } else {
+            format!("{patient}'s wearable {client}")
+        };
+        let next =
+            if *takes_keys { "takes the new by itself when it connects" } else { "update its program" };
+        [who, keys.join(", "), next.into()]
+    };
+    said += "\n";
+    said += &table(["STILL ON OLD KEYS", "WHICH", "NEXT"], behind.iter().take(MOST_NAMED).map(row));
+    if behind.len() > MOST_NAMED {
+        said += &format!("and {} more: --json names all\n", behind.len() - MOST_NAMED);
+    }
+    if behind.keys().any(|holder| !holder.takes_keys) {
+        said += "\nWhat cannot be updated gets the new keys by pairing anew.\n";
+    }
+    if behind.iter().any(|(holder, keys)| !holder.takes_keys && keys.contains(&"tls")) {
+        said += "For tls, revoke all such computers before the first of them pairs anew.\n";
+    }
+    said
+}

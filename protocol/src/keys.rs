@@ -1,0 +1,99 @@
+//! A gateway's keys change by addition: it hands a client the newest ones, signed by the alert key that the client has pinned, in a
+//! session that the pinned login key has opened. A thief of only one of the two hands over nothing.
+
+use alloc::{format, string::String, vec::Vec};
+
+use crypto::identity::{Signature, VerifyingKey};
+
+use crate::{
+    credential::{GatewayIdentity, LoginVerifyingKey, PinnedGateway},
+    error::Fault,
+};
+
+const PURPOSE: &str = "next keys";
+/// How every name ends by which a patient's program asks for a certificate.
+pub const NAME_ENDS: &str = ".vitalward.invalid";
+
+/// The body of KEYS, of which a client believes nothing yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NextKeys(pub(crate) Vec<u8>);
+
+impl NextKeys {
+    /// Hands `next` to a client that has pinned the keys of `present`.
+    #[must_use]
+    pub fn sign(present: &GatewayIdentity, next: &PinnedGateway) -> Self {
+        let keys = [&next.alerts.to_bytes()[..], &next.tls_spki, &next.login.to_bytes()].concat();
+        let login = present.login_key(next.login.kind()).verifying_key().key_id();
+        let signature = present.alerts.sign(PURPOSE, &[login.as_bytes(), &keys]).to_bytes();
+        Self([&keys, &signature[..]].concat())
+    }
+
+    /// What to pin from now on, if it was signed for a client that pins `present`.
+    ///
+    /// # Errors
+    /// [`Fault::DeniedProof`].
+    pub fn verify(&self, present: &PinnedGateway) -> Result<PinnedGateway, Fault> {
+        let next = || {
+            let (keys, signature) = self.0.split_last_chunk::<64>()?;
+            let signature = Signature::from_bytes(signature).ok()?;
+            present.alerts.verify(PURPOSE, &[present.login.key_id().as_bytes(), keys], &signature).ok()?;
+            let (alerts, keys) = keys.split_first_chunk::<32>()?;
+            let (tls_spki, login) = keys.split_first_chunk()?;
+            Some(PinnedGateway {
+                gateway: present.gateway,
+                doctor: present.doctor.clone(),
+                login: LoginVerifyingKey::from_bytes(present.login.kind(), login).ok()?,
+                alerts: VerifyingKey::from_bytes(alerts).ok()?,
+                tls_spki: *tls_spki,
+            })
+        };
+        next().ok_or(Fault::DeniedProof("signature of KEYS"))
+    }
+}
+
+/// The name (SNI) by which a patient's program asks for the certificate with this pinned hash; without one, for the newest.
+#[must_use]
+pub fn server_name(tls_spki: Option<&[u8; 32]>) -> String {
+    match tls_spki.and_then(|hash| hash.first_chunk()) {
+        Some(start) => format!("{:016x}{NAME_ENDS}", u64::from_be_bytes(*start)),
+        None => format!("newest{NAME_ENDS}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
+
+    use super::*;
+    use crate::credential::ClientKind;
+
+    fn identity(seed: u8) -> GatewayIdentity {
+        GatewayIdentity::generate(
+            "D001".parse().unwrap(),
+            [seed; 32],
+            &mut ChaCha20Rng::seed_from_u64(seed.into()),
+        )
+    }
+
+    #[test]
+    fn only_the_pinned_alert_key_hands_over_and_only_from_the_pinned_login_key() {
+        for kind in
+            [ClientKind::Patient, ClientKind::Wearable].into_iter().filter(|kind| !kind.suites().is_empty())
+        {
+            let (old, pinned) = (identity(1), identity(1).pinned(kind));
+            let next = PinnedGateway { gateway: old.gateway, ..identity(2).pinned(kind) };
+            let handed = NextKeys::sign(&old, &next);
+            assert_eq!(handed.verify(&pinned).as_ref(), Ok(&next));
+            let thief_of_the_login = GatewayIdentity { alerts: identity(3).alerts, ..identity(1) };
+            assert!(NextKeys::sign(&thief_of_the_login, &next).verify(&pinned).is_err());
+            let moved_on = PinnedGateway { login: identity(4).pinned(kind).login, ..pinned.clone() };
+            assert!(handed.verify(&moved_on).is_err(), "it leads nobody back");
+            for at in 0..handed.0.len() {
+                let mut edited = handed.clone();
+                edited.0[at] ^= 1;
+                assert!(edited.verify(&pinned).is_err(), "byte {at}");
+                assert!(NextKeys(handed.0[..at].to_vec()).verify(&pinned).is_err());
+            }
+        }
+    }
+}
