@@ -10,6 +10,8 @@ mod backup;
 mod batch;
 mod broker;
 mod carry_out;
+mod erase;
+mod export;
 mod help;
 mod invite;
 mod journal;
@@ -59,6 +61,8 @@ pub use self::{
     access::AccessVerb,
     alarms::{AlarmVerb, TypedLimits},
     appliance::{Appliance, HotspotVerb},
+    erase::EraseArgs,
+    export::ExportArgs,
     help::{arranged, command},
     message::MessageArgs,
     messages::MessagesArgs,
@@ -241,6 +245,8 @@ mod tests {
             "gateway alert --cancel 0190a3c2-0000-7000-8000-000000000000",
             "gateway vitals --patient P001 --last 10",
             "gateway vitals P001 --since 8h --until 14:00",
+            "gateway export P001 --format csv --out record.csv --since 8h --until 14:00",
+            "gateway erase P001 --yes --json",
             "gateway compact --json",
             "gateway restore /media/stick --data-dir new --recovery-key - --json",
             "gateway restore /media/stick --try",

@@ -477,6 +477,16 @@ pub enum Happening {
         /// By whom.
         by: By,
     },
+    /// Somebody was given a patient's record, of this time (RFC 3339), with or without the conversation.
+    RecordExported {
+        patient: PatientId,
+        since: Option<String>,
+        until: Option<String>,
+        conversation: bool,
+        by: By,
+    },
+    /// Somebody erased a patient's record.
+    PatientErased { patient: PatientId, by: By },
     /// Samples went whose time had come.
     Pruned {
         /// How many.

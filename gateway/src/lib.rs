@@ -24,6 +24,7 @@ pub mod person;
 pub mod pin;
 mod production;
 pub mod proof;
+pub mod record;
 pub mod recovery;
 mod selftest;
 mod sentence;

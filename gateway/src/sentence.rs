@@ -333,6 +333,13 @@ impl Happening {
             Self::Hold { patient, held: false, by } => {
                 (Tone::Plain, format!("vitals of {patient} go when their time comes, by {by}"))
             }
+            Self::RecordExported { patient, conversation, by, .. } => {
+                let with = if *conversation { "with" } else { "without" };
+                (Tone::Plain, format!("{by} exported the record of {patient}, {with} the conversation"))
+            }
+            Self::PatientErased { patient, by } => {
+                (Tone::Warning, format!("{by} ERASED the record of {patient}"))
+            }
             Self::Pruned { samples } => (
                 Tone::Plain,
                 format!("thinned out or deleted, as is set: {}", several(*samples, "old sample")),

@@ -89,6 +89,7 @@ impl Api {
             | Right::Limits
             | Right::Order
             | Right::Admit
+            | Right::Record
             | Right::Unwatch => may.bed,
             Right::Pair => self.may_pair(by, patient.as_str()),
             Right::Alert
@@ -96,6 +97,7 @@ impl Api {
             | Right::Equip
             | Right::Keys
             | Right::Erase
+            | Right::Forget
             | Right::Maintain
             | Right::Staff
             | Right::Export
@@ -148,11 +150,11 @@ impl Api {
         value(&self.told(by, access.map_err(staff)?))
     }
 
-    /// Journals that somebody asked in vain for a conversation, or to give access.
+    /// Journals that somebody asked in vain for a conversation or a record, or to give access.
     pub(super) async fn note_refusal(&self, request: &Request, by: &By) {
-        if let Some(typed) =
-            request.patient().filter(|_| matches!(request.right(), Right::Consult | Right::Give))
-            && let Ok(patient) = self.named(typed).await
+        if let Some(typed) = request.patient().filter(|_| {
+            matches!(request.right(), Right::Consult | Right::Give | Right::Record | Right::Forget)
+        }) && let Ok(patient) = self.named(typed).await
         {
             let verb = value(request).ok().and_then(|asked| Some(asked.get("verb")?.as_str()?.to_owned()));
             let step = AccessStep::Refused { verb: verb.unwrap_or_default() };

@@ -13,6 +13,7 @@ mod needs;
 mod own_keys;
 mod picture;
 mod provisioning;
+mod record;
 mod request;
 mod rights;
 pub mod scorers;
@@ -93,6 +94,7 @@ pub struct Api {
     tries: tokio::sync::Mutex<Tries>,
     browsers: Browsers,
     old_peer: Option<jwt::OldPeer>,
+    exports: record::Exports,
     station: Arc<Station>,
     /// Who asked the gateway to stop.
     stopping: watch::Sender<Option<By>>,
@@ -104,6 +106,7 @@ impl Api {
         let station = Station::new(Arc::clone(&ward), facts.clone());
         Self {
             old_peer: None,
+            exports: record::Exports::default(),
             ward,
             facts,
             station,
@@ -137,7 +140,8 @@ impl Api {
             self.note_refusal(&request, by).await;
             return Err(refusal);
         }
-        if self.facts.is_only_shown && !matches!(request.right(), Right::See | Right::Export) {
+        if self.facts.is_only_shown && !matches!(request.right(), Right::See | Right::Export | Right::Record)
+        {
             let said = "this is a backup that is only looked at; nothing can be changed in it";
             return Err(Stop::new(Exit::Failed, said).coded("only_shown"));
         }
@@ -470,6 +474,15 @@ impl Api {
                 let since = UnixMillis(since_ms.unwrap_or_default());
                 let until = (UnixMillis(until_ms.unwrap_or(u64::MAX)), before.unwrap_or_default());
                 value(&ward.vitals_between(&patient, since, until, last).await.map_err(people)?)
+            }
+            Request::Export { patient, since_ms, until_ms, files } => {
+                value(&Box::pin(self.export(&patient, [since_ms, until_ms], files, by)).await?)
+            }
+            Request::ExportMore { patient, export } => {
+                value(&Box::pin(self.export_more(&patient, export, by)).await?)
+            }
+            Request::Erase { patient, confirmed } => {
+                value(&Box::pin(self.erase(&patient, confirmed, by)).await?)
             }
             Request::Compact {} => value(&ward.compact().await.map_err(store)?),
             Request::Holds {} => value(&ward.holds().await.map_err(store)?),

@@ -94,6 +94,8 @@ impl Request {
             | Self::EmergencyAccess { .. } => Right::Consult,
             Self::GrantAccess { .. } | Self::RevokeAccess { .. } | Self::OpenAccess { .. } => Right::Give,
             Self::FactoryReset { .. } => Right::Erase,
+            Self::Export { .. } | Self::ExportMore { .. } => Right::Record,
+            Self::Erase { .. } => Right::Forget,
             Self::Compact {} | Self::Holds {} | Self::Hold { .. } | Self::TakeOver {} | Self::Stop {} => {
                 Right::Maintain
             }
@@ -127,6 +129,9 @@ impl Request {
                 | Self::TakeOver {}
                 | Self::RotateOwnKeys { .. }
                 | Self::Compact {}
+                | Self::Export { .. }
+                | Self::ExportMore { .. }
+                | Self::Erase { .. }
                 | Self::Follow { .. }
                 | Self::RecoveryKey { .. }
                 | Self::ForgetRecoveryKey {}
@@ -182,6 +187,9 @@ impl Request {
             | Self::EmergencyAccess { patient, .. }
             | Self::NeedsNoAnswer { patient }
             | Self::OpenAccess { patient }
+            | Self::Export { patient, .. }
+            | Self::ExportMore { patient, .. }
+            | Self::Erase { patient, .. }
             | Self::Hold { patient, .. } => Some(patient),
             Self::Alarms { patient, .. }
             | Self::News2 { patient }

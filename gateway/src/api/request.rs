@@ -565,6 +565,12 @@ pub enum Request {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         until_ms: Option<u64>,
     },
+    /// The first [`Part`](crate::record::Part) of a patient's record, of a time if one is said; `files`: with those of messages.
+    Export { patient: String, since_ms: Option<u64>, until_ms: Option<u64>, files: bool },
+    /// The next one, by the number that the last one named.
+    ExportMore { patient: String, export: u64 },
+    /// [`ErasureView`](crate::ward::erasure::ErasureView): what would go; `confirmed`: it goes, for good.
+    Erase { patient: String, confirmed: bool },
     /// [`Compacted`](crate::ward::view::Compacted): does a part of what the store does by itself in time.
     Compact {},
     /// List of [`HoldView`](crate::ward::view::HoldView).

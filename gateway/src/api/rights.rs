@@ -5,8 +5,8 @@ use protocol::credential::ClientKind;
 use serde::Serialize;
 
 use self::Right::{
-    Admit, Alarms, Alert, Backup, Consult, Duty, Equip, Erase, Export, Give, Keys, Limits, Maintain, Observe,
-    Open, Order, Pair, See, Staff, Unwatch,
+    Admit, Alarms, Alert, Backup, Consult, Duty, Equip, Erase, Export, Forget, Give, Keys, Limits, Maintain,
+    Observe, Open, Order, Pair, Record, See, Staff, Unwatch,
 };
 use super::{Api, By, Request, Role, people};
 
@@ -54,6 +54,10 @@ pub(crate) enum Right {
     Backup,
     /// To be the owner elsewhere, and to let a network in.
     Open,
+    /// To take a patient's whole record away as a file, as far as `access` says whose.
+    Record,
+    /// To erase a patient's record for good.
+    Forget,
 }
 
 /// Whose patient a request is about, as seen by who asks.
@@ -66,17 +70,17 @@ pub(crate) enum Whose {
 }
 
 impl Right {
-    const ALL: [Self; 20] = [
+    const ALL: [Self; 22] = [
         See, Alert, Consult, Give, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Keys,
-        Erase, Maintain, Staff, Export, Backup, Open,
+        Erase, Maintain, Staff, Export, Backup, Open, Record, Forget,
     ];
 
     /// Whether it is about what only the gateway that all follow can do or remember.
     pub(super) const fn is_lost_in_an_old_copy(self) -> bool {
         match self {
             Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip | Erase
-            | Keys | Staff | Consult | Give => true,
-            See | Maintain | Export | Backup | Open => false,
+            | Keys | Staff | Consult | Give | Forget => true,
+            See | Maintain | Export | Backup | Open | Record => false,
         }
     }
 }
@@ -92,25 +96,29 @@ impl Role {
         match self {
             Self::Owner => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip
-                | Keys | Erase | Maintain | Staff | Export | Backup | Open | Consult | Give => true,
+                | Keys | Erase | Maintain | Staff | Export | Backup | Open | Consult | Give | Record
+                | Forget => true,
             },
             Self::Doctor => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair
-                | Maintain | Consult | Give => true,
-                Erase | Equip | Keys | Staff | Export | Backup | Open => false,
+                | Maintain | Consult | Give | Record => true,
+                Erase | Equip | Keys | Staff | Export | Backup | Open | Forget => false,
             },
             Self::Nurse => match right {
                 See | Alert | Alarms | Observe | Admit | Consult => true,
-                Limits | Unwatch | Duty | Pair => matches!(whose, Whose::Own),
-                Order | Equip | Keys | Erase | Maintain | Staff | Export | Backup | Open | Give => false,
+                Limits | Unwatch | Duty | Pair | Record => matches!(whose, Whose::Own),
+                Order | Equip | Keys | Erase | Maintain | Staff | Export | Backup | Open | Give | Forget => {
+                    false
+                }
             },
             Self::Technician => match right {
                 See | Pair | Equip | Keys | Maintain => true,
                 Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Erase | Staff
-                | Export | Backup | Open | Consult | Give => false,
+                | Export | Backup | Open | Consult | Give | Record | Forget => false,
             },
             Self::Administrator => match right {
-                See | Duty | Pair | Keys | Erase | Maintain | Staff | Export | Backup | Give => true,
+                See | Duty | Pair | Keys | Erase | Maintain | Staff | Export | Backup | Give | Record
+                | Forget => true,
                 Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Equip | Open | Consult => false,
             },
             Self::Scorer | Self::Stranger => false,
@@ -185,13 +193,15 @@ mod tests {
         Staff      +     -      -       -            +
         Export     +     -      -       -            +
         Backup     +     -      -       -            +
-        Open       +     -      -       -            -";
+        Open       +     -      -       -            -
+        Record     +     +      o       -            +
+        Forget     +     -      -       -            +";
 
     #[test]
     fn everybody_may_do_what_the_table_says_and_nothing_else() {
         let rights = [
             See, Alert, Consult, Give, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip,
-            Keys, Erase, Maintain, Staff, Export, Backup, Open,
+            Keys, Erase, Maintain, Staff, Export, Backup, Open, Record, Forget,
         ];
         let roles = [Role::Owner, Role::Doctor, Role::Nurse, Role::Technician, Role::Administrator];
         let mut lines = TABLE.lines().skip(1);

@@ -250,7 +250,9 @@ impl Folder {
                 tracing::warn!(why, "the backup's database is made anew");
                 self.copy_anew(now)
             }
-            done => done,
+            // One that was cut off while it was made anew may have a patient who was erased since.
+            Ok(brought) => remove(&self.path.join(NEXT)).map(|()| brought),
+            failed => failed,
         }
     }
 

@@ -3,6 +3,7 @@
 //!
 //! Each job runs on a thread of its own, so a disk that hangs holds up nothing but the backup.
 
+mod erased;
 mod folder;
 pub mod restore;
 #[cfg(test)]
@@ -93,6 +94,8 @@ struct State {
     asked: u64,
     check: Option<Found>,
     job: Option<Job>,
+    /// Patients who were erased, and are still in the copy.
+    erased: Vec<String>,
 }
 
 /// A job that runs.
@@ -209,6 +212,7 @@ impl Backup {
             asked: 0,
             check: None,
             job: None,
+            erased: erased::in_backup(&store).await?.1,
         };
         Ok(Arc::new(Self {
             ward,
@@ -267,6 +271,7 @@ impl Backup {
             (state.changed, state.tried) = (None, Some(now.mono));
             state.asked
         };
+        let erased = self.learn_erased().await;
         let copied = self.job(move |folder| {
             let brought = folder.copy(false, now.wall)?;
             Ok((brought, folder.database_bytes(), folder.is_on_same_disk()))
@@ -288,6 +293,7 @@ impl Backup {
                 }
                 self.keep(move |record| (record.copied, record.lacks_until) = (Some(now.wall), lacks_until))
                     .await;
+                self.has_erased(erased).await;
             }
         }
         self.answered.send_replace(asked);
@@ -542,6 +548,7 @@ impl Backup {
             checked: record.checked.map(rfc3339),
             found: record.found.clone(),
             recovery_key_waits: record.recovery.is_some(),
+            erased_patients: state.erased.clone(),
             copying,
             copies: *self.answered.borrow(),
         }

@@ -157,6 +157,8 @@ impl Verb {
                     let asked = vitals::Asked { patient: whose.id()?, last, since, until, form };
                     vitals(&common, &asked).await.map(done)
                 }
+                Self::Export(typed) => typed.carry_out().await,
+                Self::Erase(typed) => typed.carry_out().await,
                 Self::Compact { common } => store::compact(&common).await.map(done),
                 Self::Hold { common, patient, release } => {
                     store::hold(&common, patient, release).await.map(done)

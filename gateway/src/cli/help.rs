@@ -19,7 +19,11 @@ const GROUPS: [(&str, &[&str], &str); 6] = [
         &["alarms", "alarm", "silence", "limits", "observe", "news2", "handover"],
         "gateway alarm accept 7",
     ),
-    ("Patients", &["patient", "clinic", "hold", "disconnect-all"], "gateway patient add \"NAME\" --room 12"),
+    (
+        "Patients",
+        &["patient", "clinic", "export", "erase", "hold", "disconnect-all"],
+        "gateway patient add \"NAME\" --room 12",
+    ),
     ("Staff", &["staff", "duty", "access", "token"], "gateway staff add \"NAME\" --role nurse"),
     (
         "Computers and devices",

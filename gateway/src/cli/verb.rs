@@ -10,7 +10,7 @@ use protocol::{
 };
 
 use super::{
-    AccessVerb, Common, MessageArgs, MessagesArgs,
+    AccessVerb, Common, EraseArgs, ExportArgs, MessageArgs, MessagesArgs,
     alarms::{AlarmVerb, TypedLimits},
     appliance::HotspotVerb,
     broker::BrokerVerb,
@@ -409,6 +409,10 @@ pub enum Verb {
         #[arg(long, conflicts_with = "json")]
         csv: bool,
     },
+    /// Write a patient's whole record into a file: to print, for a spreadsheet, or for programs. Exit code 3: some of it is damaged.
+    Export(ExportArgs),
+    /// Erase the record of a patient who has left, for good. Exit code 3: the backup or the disk still has some of it.
+    Erase(EraseArgs),
     /// Pack all samples now, instead of an hour after they came; nothing needs it.
     Compact {
         /// Which gateway.

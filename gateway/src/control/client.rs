@@ -211,6 +211,10 @@ impl Client {
             Request::Rehearse { .. } | Request::Handover { .. } => Duration::from_secs(600),
             // The backup is copied before and after.
             Request::RotateOwnKeys { .. } => Duration::from_secs(180),
+            // They wait for other lists, and for the disks.
+            Request::Export { .. } | Request::ExportMore { .. } | Request::Erase { .. } => {
+                Duration::from_secs(600)
+            }
             // Three attempts at a device that stalls, and its connection test.
             _ if request.is_provisioning() => Duration::from_secs(180),
             _ => Duration::ZERO,

@@ -145,6 +145,8 @@ impl AccessStep {
                     "attachment" => "open a file of",
                     "grant_access" | "revoke_access" | "open_access" => "change who has access to",
                     "emergency_access" => "take emergency access to",
+                    "export" | "export_more" => "export the record of",
+                    "erase" => "erase",
                     _ => "write in the conversation of",
                 };
                 (Tone::Warning, format!("{by} may not {wanted} {patient}, and tried to"))

@@ -27,7 +27,8 @@ impl View<'_> {
     pub fn active_alarms(&self) -> Result<(Vec<Alarm>, u64), StoreError> {
         let sql = "SELECT * FROM alarms INDEXED BY active_alarms WHERE ended IS NULL ORDER BY alarm";
         let active = self.all(sql, [], episode)?;
-        let last = self.first("SELECT max(alarm) AS last FROM alarms", [], |row| {
+        let sql = "SELECT max(last) AS last FROM (SELECT max(alarm) AS last FROM alarms UNION ALL SELECT max(alarm) FROM erased)";
+        let last = self.first(sql, [], |row| {
             Ok(row.get::<_, Option<i64>>("last")?.map(|last| u64::try_from(last).unwrap_or_default()))
         })?;
         Ok((
@@ -135,7 +136,7 @@ impl Ledger<'_> {
 }
 
 /// A ward does not stand still over an alarm that cannot be read.
-fn episode(row: &Row<'_>) -> rusqlite::Result<Option<Episode>> {
+pub(super) fn episode(row: &Row<'_>) -> rusqlite::Result<Option<Episode>> {
     let alarm = serde_json::from_str(row.get_ref("episode")?.as_str()?);
     let alarm = alarm.inspect_err(|error| tracing::error!(%error, "an alarm cannot be read")).ok();
     let ended = optional_time(row, "ended")?;

@@ -120,6 +120,10 @@ impl Packer {
         self.first.get_or_insert_with(|| piece.head.cursor + 1 - new.max(1));
         self.run = self.run.max(piece.head.cursor);
         self.received = self.received.max(Some(piece.received));
+        if piece.samples.is_empty() {
+            // Its patient was erased, and gets no key again.
+            return Ok(());
+        }
         let group = self.groups.entry((piece.patient.clone(), piece.device)).or_default();
         group.samples += new;
         for sample in piece.samples.iter() {

@@ -20,6 +20,7 @@ use rusqlite::{Connection, OptionalExtension, Row, params, params_from_iter, typ
 use super::{
     Store, cipher,
     column::{Millis, damaged, optional_time, time, unsigned},
+    erasure,
     error::StoreError,
     ledger::{Ledger, View},
 };
@@ -475,6 +476,7 @@ impl Copy {
     }
 
     fn bring_rows(&self, whole: bool, now: UnixMillis) -> Result<Option<Brought>, StoreError> {
+        erasure::in_copy(&self.gateway, &self.db)?;
         let mut rows = 0;
         let begin = TABLES.iter().map(|table| since(&self.gateway, table)).collect::<Result<Vec<_>, _>>()?;
         // What is much, a part at a time.
@@ -513,9 +515,9 @@ impl Copy {
         Ok(Some(Brought { rows, lacks_until, bytes }))
     }
 
-    /// What the gateway has that the copy may not have, all of one moment. `None` if files have gone since that was last looked at.
+    /// What the gateway has that the copy may not have, all of one moment. `None` if files or a patient have gone since that was last looked at.
     fn read(&self, files: (i64, i64), places: &[Place]) -> Result<Option<Moment>, StoreError> {
-        if self.has_lost_files(files)? {
+        if self.has_lost_files(files)? || !erasure::not_in_copy(&self.gateway, &self.db)?.is_empty() {
             return Ok(None);
         }
         let (mut parts, mut firsts) = (Vec::new(), Vec::new());
@@ -663,7 +665,9 @@ mod tests {
 
     #[test]
     fn no_table_is_forgotten() {
-        const LEFT_OUT: [&str; 6] = ["tokens", "samples", "batches", "copied_files", "drawn", "undrawn"];
+        // A copy writes `erased` itself, when it erases.
+        const LEFT_OUT: [&str; 7] =
+            ["tokens", "samples", "batches", "copied_files", "drawn", "undrawn", "erased"];
         let folder = tempfile::tempdir().unwrap();
         let db = cipher::writer(&folder.path().join("ward.db"), &Secret::new([1; 32])).unwrap();
         let mut names = db.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'").unwrap();

@@ -1,7 +1,10 @@
 //! What can go wrong in the store, by blame, and the one place that reads SQLite's error codes. It does not decide
 //! what a peer is told; the ward maps these to its faults.
 
-use protocol::{id::DoctorId, time::UnixMillis};
+use protocol::{
+    id::{DoctorId, PatientId},
+    time::UnixMillis,
+};
 use rusqlite::ErrorCode;
 use thiserror::Error;
 
@@ -65,6 +68,11 @@ pub enum StoreError {
     Panicked,
 
     // The clinic.
+    /// The id is that of a patient who was erased.
+    #[error(
+        "{0} was erased, and the id is never given again; who comes gets a new one: gateway patient add \"NAME\""
+    )]
+    Erased(PatientId),
     /// The patient has another computer, and the offer does not replace it.
     #[error("the patient is paired already; to replace the computer, use --replace")]
     AlreadyPaired {

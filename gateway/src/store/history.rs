@@ -57,12 +57,7 @@ impl Stretch {
         mut each: impl FnMut(&Came<'_>),
     ) -> Result<(), StoreError> {
         let blocks = self.blocks.iter().map(Sealed::open).collect::<Result<Vec<_>, _>>()?;
-        let encoded = blocks.iter().flat_map(Pieces::encoded).chain(self.recent.iter().map(Vec::as_slice));
-        let pieces = encoded.map(|piece| Ok((Head::of(piece)?, piece)));
-        let mut pieces = pieces.collect::<Result<Vec<_>, StoreError>>()?;
-        pieces.retain(|(head, _)| head.is_of(since, UnixMillis(u64::MAX)));
-        pieces.sort_by_key(|(head, _)| head.cursor);
-        for (_, piece) in pieces {
+        for (_, piece) in self.pieces(&blocks, &(since..UnixMillis(u64::MAX)))? {
             let piece = Bare::decode(piece)?;
             let Bare { device, received, switched_on, .. } = piece;
             for sample in piece.new_samples(&is_wanted) {
@@ -74,6 +69,38 @@ impl Stretch {
             }
         }
         Ok(())
+    }
+
+    /// Gives `each` the samples after a cursor that may be of a time, whole and in order. When it says `false` it gets the rest of that
+    /// piece and no more; then the last cursor.
+    pub(super) fn samples(
+        &self,
+        after: u64,
+        span: &Range<UnixMillis>,
+        mut each: impl FnMut(&StoredSample) -> bool,
+    ) -> Result<Option<u64>, StoreError> {
+        let blocks = self.blocks.iter().map(Sealed::open).collect::<Result<Vec<_>, _>>()?;
+        for (head, piece) in self.pieces(&blocks, span)?.into_iter().filter(|(head, _)| head.cursor > after) {
+            let stored = Piece::decode(piece)?.into_stored().filter(|stored| stored.cursor > after);
+            if stored.filter(|stored| !each(stored)).count() > 0 {
+                return Ok(Some(head.cursor));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Those that may have something of a time, in the order in which they came.
+    fn pieces<'a>(
+        &'a self,
+        blocks: &'a [Pieces],
+        span: &Range<UnixMillis>,
+    ) -> Result<Vec<(Head, &'a [u8])>, StoreError> {
+        let encoded = blocks.iter().flat_map(Pieces::encoded).chain(self.recent.iter().map(Vec::as_slice));
+        let pieces = encoded.map(|piece| Ok((Head::of(piece)?, piece)));
+        let mut pieces = pieces.collect::<Result<Vec<_>, StoreError>>()?;
+        pieces.retain(|(head, _)| head.is_of(span.start, span.end));
+        pieces.sort_by_key(|(head, _)| head.cursor);
+        Ok(pieces)
     }
 }
 

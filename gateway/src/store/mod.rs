@@ -27,6 +27,7 @@
 //! | alarms, and who took them | [`alarms`] |
 //! | what people observed | [`observations`] |
 //! | conversations with patients, their files, and who was given which patient | [`messages`], [`attachments`], [`grants`] |
+//! | all of one patient: for an export, and erasing it | [`record`], [`erasure`], `wipe` |
 //! | the backup: a second database that is kept equal | [`copy`] |
 //! | what happened, and how far readers outside have come | [`journal`] |
 //!
@@ -44,6 +45,7 @@ mod column;
 pub mod copy;
 pub mod drawn;
 pub mod drills;
+pub mod erasure;
 mod error;
 mod former;
 pub mod grants;
@@ -63,6 +65,7 @@ pub mod offers;
 mod pace;
 pub mod patients;
 mod piece;
+pub mod record;
 mod reserve;
 pub mod retention;
 pub mod staff;
@@ -71,6 +74,7 @@ pub mod upkeep;
 pub mod vitals;
 pub mod wearables;
 mod wearers;
+mod wipe;
 
 use std::{
     any::TypeId,

@@ -79,6 +79,7 @@ impl Ledger<'_> {
     /// [`StoreError::AlreadyPaired`] if the patient has an active client that the offer does not replace;
     /// [`StoreError::SelectorTaken`] if an open offer has its selector.
     pub fn create_offer(&self, offer: &Offer) -> Result<(), StoreError> {
+        self.refuse_if_erased(&offer.patient)?;
         if offer.kind == ClientKind::Patient && !offer.replaces {
             self.refuse_if_paired(&offer.patient)?;
         }

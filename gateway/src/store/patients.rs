@@ -53,12 +53,13 @@ impl View<'_> {
         self.exists("SELECT 1 FROM patients WHERE patient = ?1", [Text(patient)])
     }
 
-    /// Patients whose ids are this one but for capitals.
+    /// Patients whose ids are this one but for capitals, also those who were erased.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn alike(&self, patient: &PatientId) -> Result<Vec<PatientId>, StoreError> {
-        let sql = "SELECT patient FROM patients WHERE patient = ?1 COLLATE NOCASE";
+        let sql = "SELECT patient FROM patients WHERE patient = ?1 COLLATE NOCASE
+                   UNION ALL SELECT patient FROM erased WHERE patient = ?1 COLLATE NOCASE";
         self.all(sql, [Text(patient)], |row| text(row, "patient"))
     }
 
@@ -69,7 +70,8 @@ impl View<'_> {
     pub fn free_id(&self) -> Result<PatientId, StoreError> {
         let id = |n: u32| format!("P{n:03}");
         let is_taken = |n: u32| {
-            let sql = "SELECT 1 FROM patients WHERE patient = ?1 COLLATE NOCASE";
+            let sql = "SELECT 1 FROM patients WHERE patient = ?1 COLLATE NOCASE
+                       UNION ALL SELECT 1 FROM erased WHERE patient = ?1 COLLATE NOCASE";
             let offered = "SELECT 1 FROM offers INDEXED BY open_offers WHERE outcome IS NULL AND patient = ?1 COLLATE NOCASE";
             Ok::<_, StoreError>(self.exists(sql, [id(n)])? || self.exists(offered, [id(n)])?)
         };
@@ -142,6 +144,7 @@ impl Ledger<'_> {
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn admit(&self, patient: &PatientId, now: UnixMillis) -> Result<Person, StoreError> {
+        self.refuse_if_erased(patient)?;
         let person = match self.person(patient)? {
             Some(person) if person.discharged.is_none() => return Ok(person),
             Some(known) => Person { details: known.details, ..Person::new(patient.clone(), now) },

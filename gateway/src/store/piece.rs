@@ -83,6 +83,19 @@ impl Piece<'_> {
         postcard::from_bytes(bytes).map_err(damaged)
     }
 
+    /// Whose an encoded one is, without reading its samples.
+    pub(super) fn whose(bytes: &[u8]) -> Result<PatientId, StoreError> {
+        let ((_, _, patient), _) =
+            postcard::take_from_bytes::<(Head, DeviceId, _)>(bytes).map_err(damaged)?;
+        Ok(patient)
+    }
+
+    /// What stays of it when its patient is erased: its place among its device's pieces.
+    pub(super) fn emptied(self) -> Self {
+        let head = Head { first: 0, span: 0, ..self.head };
+        Self { head, switched_on: None, repeated: 0, previous: None, samples: Vec::new().into(), ..self }
+    }
+
     /// The samples that came with it for the first time.
     pub(super) fn new_samples(&self) -> impl DoubleEndedIterator<Item = &Sample> {
         self.samples

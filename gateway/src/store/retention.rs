@@ -175,6 +175,7 @@ impl Ledger<'_> {
     /// # Errors
     /// [`StoreError::UnknownClient`] if no patient of this id was ever here.
     pub fn hold(&self, patient: &PatientId, holds: bool, now: UnixMillis) -> Result<(), StoreError> {
+        self.refuse_if_erased(patient)?;
         if !self.is_patient(patient)? && self.wearables_of(patient)?.is_empty() {
             return Err(StoreError::UnknownClient);
         }

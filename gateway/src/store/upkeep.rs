@@ -76,7 +76,19 @@ impl Store {
         self.look_aside(|view| view.sweep()).await
     }
 
-    async fn look_aside<T: Send + 'static>(
+    /// As [`Self::write`], while no file of samples is being made.
+    ///
+    /// # Errors
+    /// As [`Self::write`].
+    pub async fn write_alone<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let _alone = self.alone.lock().await;
+        self.write(job).await
+    }
+
+    pub(super) async fn look_aside<T: Send + 'static>(
         &self,
         job: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {

@@ -323,6 +323,10 @@ impl Ledger<'_> {
                 None => before.map(|before| before.patient).filter(|owner| *owner == appended.patient),
                 known => known.cloned(),
             };
+            // What a device still keeps of somebody who was erased is acknowledged, and not stored again.
+            let is_erased =
+                wearers.iter().any(|worn| worn.is_erased && Some(&worn.patient) == wearer.as_ref());
+            let (is_stored, wearer) = (is_stored || is_erased, wearer.filter(|_| !is_erased));
             appended.counted_anew += usize::from(begins_anew || appended.counted_anew > 0);
             match &wearer {
                 _ if is_stored => appended.duplicates += 1,

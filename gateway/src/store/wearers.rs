@@ -17,6 +17,7 @@ pub(super) struct Worn {
     since: UnixMillis,
     pub(super) patient: PatientId,
     pub(super) is_now: bool,
+    pub(super) is_erased: bool,
 }
 
 /// Who of them wore the device at a time, as far as clocks tell. A device keeps its samples when it is paired anew, so they may
@@ -72,7 +73,8 @@ impl View<'_> {
     /// All who have worn a device, in the order of their pairings.
     pub(super) fn wearers(&self, device: DeviceId) -> Result<Vec<Worn>, StoreError> {
         self.all(
-            "SELECT paired_at, patient, state = 'active' AS is_now FROM bindings
+            "SELECT paired_at, patient, state = 'active' AS is_now,
+                    EXISTS (SELECT 1 FROM erased WHERE erased.patient = bindings.patient) AS is_erased FROM bindings
              WHERE doctor = ?1 AND kind = 'wearable' AND client = ?2 AND state != 'pending'
              ORDER BY binding",
             params![Text(self.doctor), Text(device)],
@@ -81,6 +83,7 @@ impl View<'_> {
                     since: time(row, "paired_at")?,
                     patient: text(row, "patient")?,
                     is_now: row.get("is_now")?,
+                    is_erased: row.get("is_erased")?,
                 })
             },
         )

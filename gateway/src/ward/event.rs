@@ -370,7 +370,7 @@ impl SampleView {
 }
 
 impl QuantityView {
-    pub(super) fn new(quantity: &Quantity) -> Self {
+    pub(crate) fn new(quantity: &Quantity) -> Self {
         let code = quantity.code.to_string();
         Self {
             name: KnownQuantity::of(&quantity.code).map_or_else(|| code.clone(), |known| known.name.into()),

@@ -14,6 +14,7 @@
 //! - who works here, and who is on duty: [`staff`]
 //! - conversations with patients: [`consultation`]; who was given which patient: [`access`]
 //! - how bridges stand with their MQTT `brokers`
+//! - a patient's whole record: [`export`], [`erasure`]
 //! - the store's housekeeping: `upkeep`
 //! - how everything stands: `picture`, from `beds`; in numbers: `census`
 //! - what needs somebody, and who takes it: `watching` and [`answering`], with [`alarms`], `heart` and `help`
@@ -39,7 +40,9 @@ mod device;
 pub(crate) mod devices;
 mod ecg;
 mod ending;
+pub mod erasure;
 pub mod event;
+pub mod export;
 mod heart;
 mod help;
 pub(crate) mod hospital;
@@ -63,7 +66,7 @@ mod roster;
 pub(crate) mod senders;
 mod shifts;
 pub mod staff;
-mod trend;
+pub(crate) mod trend;
 mod unwritten;
 mod update;
 mod upkeep;

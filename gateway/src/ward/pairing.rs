@@ -178,6 +178,7 @@ impl PeopleError {
             Self::Ambiguous { .. } | Self::Capitals { .. } => "ambiguous",
             Self::TooMany => "too_many",
             Self::NotRecorded(_) => "not_recorded",
+            Self::Store(StoreError::Erased(_)) => "erased",
             Self::Store(_) => "storage",
         }
     }

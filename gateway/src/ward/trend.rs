@@ -38,7 +38,7 @@ const AT_ONCE: usize = 50;
 const ALL: usize = 10_000;
 
 /// What is drawn, each with what stands in its place where it is missing. The store keeps them by their places: a new one goes last.
-const SIGNS: [(KnownQuantity, Option<KnownQuantity>); 5] = [
+pub(crate) const SIGNS: [(KnownQuantity, Option<KnownQuantity>); 5] = [
     (KnownQuantity::HEART_RATE, Some(KnownQuantity::PULSE_RATE)),
     (KnownQuantity::SPO2, None),
     (KnownQuantity::RESPIRATION, None),
@@ -240,7 +240,10 @@ impl Drawn {
 }
 
 /// What a sample has of a sign that can be believed.
-fn value(sample: &Sample, (sign, stand_in): &(KnownQuantity, Option<KnownQuantity>)) -> Option<Measurement> {
+pub(crate) fn value(
+    sample: &Sample,
+    (sign, stand_in): &(KnownQuantity, Option<KnownQuantity>),
+) -> Option<Measurement> {
     let of = |known: &KnownQuantity| {
         let mut found = sample.quantities.iter().filter(|quantity| quantity.code == known.code);
         let found = found.find(|quantity| quantity.is_plausible());

@@ -36,6 +36,7 @@ impl Ward {
         let mut prune_at = self.now().mono + CLOCK_IS_SEEN;
         loop {
             minute.tick().await;
+            self.wipe().await;
             let now = self.now();
             if let Err(error) = self.keep_up_store().await {
                 tracing::warn!(%error, "the store's housekeeping waits");

@@ -19,7 +19,7 @@ mod ask;
 mod attachment;
 mod camera;
 mod certificate;
-mod chart;
+pub(crate) mod chart;
 mod guard;
 pub(crate) mod handover;
 mod live;

@@ -17,21 +17,21 @@ use rusqlite::{Connection, types::Value};
 use crate::{alerts::receipt, support::*};
 
 /// What a copy does not hold, or holds of its own.
-const APART: [&str; 5] = ["tokens", "samples", "batches", "backup", "copied_files"];
+const APART: [&str; 6] = ["tokens", "samples", "batches", "backup", "copied_files", "erased"];
 
 fn copy_key() -> Secret<purpose::DatabaseKey> {
     Secret::new([9; 32])
 }
 
 /// A gateway's database and its copy.
-struct Both {
-    folder: Folder,
-    store: Store,
-    other: Folder,
+pub(crate) struct Both {
+    pub(crate) folder: Folder,
+    pub(crate) store: Store,
+    pub(crate) other: Folder,
 }
 
 impl Both {
-    async fn new() -> Self {
+    pub(crate) async fn new() -> Self {
         let (folder, other) = (Folder::new(), Folder::new());
         std::fs::write(other.database(), b"").unwrap();
         let store = with_wearable(&folder).await;
@@ -66,13 +66,16 @@ impl Both {
         copy.bring(whole, NOW).unwrap().expect("all files are there")
     }
 
-    async fn change(&self, job: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static) {
+    pub(crate) async fn change(
+        &self,
+        job: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
+    ) {
         self.store.write(job).await.unwrap();
     }
 
     /// Copies, and compares every row.
     #[track_caller]
-    fn assert_equal_after(&self, what: &str) {
+    pub(crate) fn assert_equal_after(&self, what: &str) {
         self.bring(false);
         let (here, there) = (rows(&self.folder.by_hand()), rows(&opened(&self.other.database(), 9)));
         for (table, here) in here {
@@ -81,7 +84,7 @@ impl Both {
     }
 }
 
-fn opened(path: &PathBuf, key: u8) -> Connection {
+pub(crate) fn opened(path: &PathBuf, key: u8) -> Connection {
     let db = Connection::open(path).unwrap();
     db.execute_batch(&format!("PRAGMA key = \"x'{}'\"", hex::encode([key; 32]))).unwrap();
     db

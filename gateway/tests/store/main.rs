@@ -14,6 +14,7 @@ mod lives;
 mod migration;
 mod pairing;
 mod plans;
+mod record;
 mod support;
 mod upkeep;
 mod vitals;

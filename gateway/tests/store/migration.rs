@@ -125,6 +125,7 @@ pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
     db.execute_batch(
         &[
             WITHOUT_KEYS,
+            "DROP TABLE erased; DROP INDEX journal_of_records;",
             WITHOUT_CONSULTATIONS,
             WITHOUT_HOSPITAL,
             WITHOUT_LEGACY,
@@ -206,7 +207,7 @@ async fn a_ward_from_before_the_newest_migrations_is_all_there_after_them() {
     assert_eq!((more.acknowledged, more.duplicates, more.chain_ok), (Seq(4), 1, true));
     store.close().await;
     let version: u32 = folder.by_hand().query_row("PRAGMA user_version", [], |row| row.get(0)).unwrap();
-    assert_eq!(version, 23);
+    assert_eq!(version, 24);
     let db = folder.by_hand();
     let indexes = "SELECT count(*) FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'batches'";
     for (question, answer) in [("PRAGMA integrity_check", "ok"), (indexes, "0")] {

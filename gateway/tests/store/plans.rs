@@ -96,7 +96,8 @@ async fn no_statement_of_the_store_walks_through_the_past() {
     for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/store")).unwrap() {
         let path = file.unwrap().path();
         // The backup asks for all that came since, which has no other end; its own test sees to it that this is little.
-        if path.is_dir() || path.ends_with("copy.rs") {
+        // An erasure is rare, and about all of a patient's past.
+        if path.is_dir() || path.ends_with("copy.rs") || path.ends_with("erasure.rs") {
             continue;
         }
         for sql in statements(&fs::read_to_string(&path).unwrap()) {

@@ -18,6 +18,7 @@ use protocol::{
 };
 use thiserror::Error;
 
+pub(super) use self::reading::message_view;
 use super::{
     State, Ward,
     alarms::{Condition, Finding, Moment, Priority},
@@ -97,6 +98,11 @@ pub(super) struct Consultations {
 impl Consultations {
     fn seen_by(&self, by: &By, patient: &PatientId) -> u64 {
         self.seen.get(&(patient.clone(), by.to_string())).copied().unwrap_or_default()
+    }
+
+    pub(super) fn forget(&mut self, patient: &PatientId) {
+        self.questions.remove(patient);
+        self.seen.retain(|(whose, _), _| whose != patient);
     }
 
     pub(super) fn waits_since(&self, patient: &PatientId) -> Option<UnixMillis> {

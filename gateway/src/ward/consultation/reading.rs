@@ -196,7 +196,7 @@ fn heading(view: &View<'_>, patient: &PatientId) -> Result<ConversationView, Sto
 }
 
 /// `None`: it is a withdrawal.
-fn message_view(
+pub(in crate::ward) fn message_view(
     view: &View<'_>,
     patient: &PatientId,
     message: &Message,

@@ -99,7 +99,8 @@ impl Greeting {
             if person.is_some() && is_production && self.is_simulated {
                 return Ok(happened);
             }
-            if person.is_none() {
+            let is_new = person.is_none() && ledger.erasure(&patient)?.is_none();
+            if is_new {
                 ledger.admit(&patient, now)?;
                 device.is_made_up = self.is_simulated;
                 happened.push(Happening::Patient {
@@ -108,7 +109,7 @@ impl Greeting {
                     by: by.clone(),
                 });
             }
-            if person.is_none_or(|person| person.discharged.is_none()) {
+            if is_new || person.is_some_and(|person| person.discharged.is_none()) {
                 ledger.bind_sender(
                     device.id,
                     &device.name,

@@ -31,6 +31,9 @@ pub struct BackupView {
     pub found: Option<String>,
     /// Whether nobody has the recovery key yet, without which no backup can be opened.
     pub recovery_key_waits: bool,
+    /// Patients who were erased, and whose records it still has.
+    #[serde(default)]
+    pub erased_patients: Vec<String>,
     /// What is being copied or read at the moment.
     pub copying: Option<CopyProgress>,
     /// How many of the copies that somebody asked for were made or tried.
@@ -71,7 +74,16 @@ impl BackupView {
         let found = self.found.as_ref().map(|found| format!("the backup was read again: {found}"));
         let same = self.same_disk.then_some(same);
         let key = self.recovery_key_waits.then(|| key.to_owned());
-        old.into_iter().chain(self.trouble.clone()).chain(same).chain(found).chain(key).collect()
+        let erased = Some(self.erased_patients.join(", ")).filter(|ids| !ids.is_empty());
+        let erased =
+            erased.map(|ids| format!("the backup STILL HAS what was erased of {ids}, until its next copy"));
+        old.into_iter()
+            .chain(self.trouble.clone())
+            .chain(erased)
+            .chain(same)
+            .chain(found)
+            .chain(key)
+            .collect()
     }
 
     /// The same in a few letters, and whether it is bad: there is none, it is old, or it would be lost with what it is for.

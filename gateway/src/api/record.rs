@@ -1,0 +1,114 @@
+//! A patient's record: exports that are under way, and erasing it.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use host::exit::{Exit, Stop};
+use protocol::time::UnixMillis;
+
+use super::{Api, By, people, usage};
+use crate::{
+    record::Part,
+    ward::{
+        erasure::{EraseError, ErasureView},
+        export::{Export, Wanted},
+    },
+};
+
+/// Exports that are remembered; one that was given up goes when others come.
+const EXPORTS: usize = 32;
+/// How long an erasure waits to say that the backup has lost the record, too.
+const BACKUP: Duration = Duration::from_secs(20);
+
+/// Where each export is. Only the gateway knows, so that nobody gets a part of one that the journal does not have.
+#[derive(Debug, Default)]
+pub(super) struct Exports(Mutex<UnderWay>);
+
+#[derive(Debug, Default)]
+struct UnderWay {
+    last: u64,
+    all: BTreeMap<u64, (By, Export)>,
+}
+
+impl Exports {
+    fn lock(&self) -> MutexGuard<'_, UnderWay> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Names in a part how the next is asked for.
+    fn go_on(&self, export: Export, by: &By, mut part: Part) -> Part {
+        if !export.is_over() {
+            let UnderWay { last, all } = &mut *self.lock();
+            *last += 1;
+            all.insert(*last, (by.clone(), export));
+            part.export = Some(*last);
+            if all.len() > EXPORTS {
+                all.pop_first();
+            }
+        }
+        part
+    }
+}
+
+impl Api {
+    pub(super) async fn export(
+        &self,
+        patient: &str,
+        [since, until]: [Option<u64>; 2],
+        files: bool,
+        by: &By,
+    ) -> Result<Part, Stop> {
+        let patient = self.named(patient).await?;
+        let span = UnixMillis(since.unwrap_or(0))..UnixMillis(until.unwrap_or(u64::MAX));
+        if span.is_empty() {
+            return Err(usage("--until is a time before --since"));
+        }
+        let conversation = self.may(by, &patient).conversation;
+        let wanted = Wanted { patient, span, conversation, files };
+        let (export, part) = self.ward.export(wanted, by).await.map_err(people)?;
+        Ok(self.exports.go_on(export, by, part))
+    }
+
+    pub(super) async fn export_more(&self, patient: &str, number: u64, by: &By) -> Result<Part, Stop> {
+        let patient = self.named(patient).await?;
+        let may_read = self.may(by, &patient).conversation;
+        let is_theirs = |_: &u64, (whose, Export { wanted, .. }): &mut (By, Export)| {
+            whose.is_person_of(by) && wanted.patient == patient && (may_read || !wanted.conversation)
+        };
+        let found = self.exports.lock().all.extract_if(number..=number, is_theirs).next();
+        let Some((_, (_, mut export))) = found else {
+            return Err(Stop::new(Exit::Failed, "this export cannot go on; begin it again").coded("unknown"));
+        };
+        let part = self.ward.export_more(&mut export).await.map_err(|error| people(error.into()))?;
+        Ok(self.exports.go_on(export, by, part))
+    }
+
+    pub(super) async fn erase(&self, patient: &str, confirmed: bool, by: &By) -> Result<ErasureView, Stop> {
+        let patient = self.named(patient).await?;
+        if !confirmed {
+            let view = self.ward.erasure(&patient).await?;
+            return Ok(ErasureView { name: view.name.filter(|_| self.sees(by, patient.as_str())), ..view });
+        }
+        let amounts = self.ward.erase(&patient, by).await?;
+        self.backup.learn_erased().await;
+        if let Ok(copy) = self.backup.ask() {
+            self.backup.wait(copy, BACKUP).await;
+        }
+        Ok(ErasureView { amounts, ..self.ward.erasure(&patient).await? })
+    }
+}
+
+impl From<EraseError> for Stop {
+    fn from(error: EraseError) -> Self {
+        let code = match error {
+            EraseError::People(error) => return people(error),
+            EraseError::Here(_) => "not_discharged",
+            EraseError::OnHold(_) => "on_hold",
+            EraseError::Alarm(_) => "alarm_open",
+        };
+        Self::new(Exit::Failed, format!("not erased: {error}")).coded(code)
+    }
+}

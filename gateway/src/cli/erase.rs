@@ -1,0 +1,107 @@
+//! `gateway erase`: says what would go, asks for the id, and says what is left and where.
+
+use std::io::{self, Write};
+
+use clap::Args;
+use host::{
+    exit::{Exit, Stop},
+    text::harmless,
+};
+use protocol::id::PatientId;
+
+use super::{Common, json, line};
+use crate::{
+    console::when,
+    control::Request,
+    sentence::several,
+    store::erasure::Amounts,
+    ward::{erasure::ErasureView, view::BackupView},
+};
+
+/// What is typed.
+#[derive(Debug, Args)]
+pub struct EraseArgs {
+    #[command(flatten)]
+    common: Common,
+    /// Who.
+    patient: PatientId,
+    /// Do not ask for the id.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl EraseArgs {
+    pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
+        let mut gateway = self.common.connect().await?;
+        let request = |confirmed| Request::Erase { patient: self.patient.to_string(), confirmed };
+        let before: ErasureView = gateway.ask(&request(false)).await?;
+        if before.erased.is_none() && !self.yes {
+            confirm(&before)?;
+        }
+        if !self.common.json {
+            writeln!(io::stderr(), "erasing, and waiting for the backup if there is one ...").ok();
+        }
+        let after: ErasureView = gateway.ask(&request(true)).await?;
+        if self.common.json {
+            json(&after)?;
+        } else {
+            let backup = gateway.ask(&Request::Backup { copy: 0, wait_ms: 0 }).await.unwrap_or_default();
+            line(&said(&after, &backup))?;
+        }
+        Ok(if after.wiped && !after.in_backup { Exit::Done } else { Exit::InPart })
+    }
+}
+
+/// Unlike other questions it is also asked of a script, which has not said yes by calling.
+fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(), Stop> {
+    let Amounts { samples, observations, alarms, messages, files } = *amounts;
+    let goes = [
+        (samples, "sample"),
+        (observations, "observation"),
+        (alarms, "alarm"),
+        (messages, "message"),
+        (files, "file"),
+    ];
+    let goes = goes.map(|(count, what)| several(count, what)).join(", ");
+    let who = name.as_ref().map_or_else(|| patient.clone(), |name| format!("{} ({patient})", harmless(name)));
+    let question = format!(
+        "This erases {who} FOR GOOD, in the backup too. It cannot be undone.\n\
+         goes    name and details, limits, receipts, {goes}\n\
+         stays   the journal's rows about {patient}: no name, but what was typed into alerts and observations\n\
+         To keep a copy first: gateway export {patient} --out FILE.html\n\
+         Type {patient} to erase: "
+    );
+    let mut answer = String::new();
+    write!(io::stderr(), "{question}").and_then(|()| io::stdin().read_line(&mut answer)).ok();
+    if answer.trim().eq_ignore_ascii_case(patient) {
+        return Ok(());
+    }
+    if answer.is_empty() {
+        writeln!(io::stderr()).ok();
+    }
+    let said = format!("nothing was erased: {patient} was not typed. A script says --yes");
+    Err(Stop::new(Exit::Failed, said).coded("unconfirmed"))
+}
+
+fn said(ErasureView { patient, erased, wiped, in_backup, .. }: &ErasureView, backup: &BackupView) -> String {
+    let time = erased.as_deref().map(when::exactly).unwrap_or_default();
+    let here = if *wiped {
+        "nothing is left but the journal's rows"
+    } else {
+        "LEFTOVERS are not wiped yet; the gateway tries again each minute. Ask again to see"
+    };
+    let there = match (&backup.folder, in_backup) {
+        (None, _) => "none is set up".into(),
+        (Some(folder), false) => format!("erased in {folder}, too"),
+        (Some(_), true) => {
+            let why = backup.trouble.as_deref().unwrap_or("it is being copied to");
+            format!("STILL HAS THE RECORD, until its next copy: {why}")
+        }
+    };
+    format!(
+        "{patient} was erased {time}; the id is never given again\n\
+         here        {here}\n\
+         backup      {there}\n\
+         elsewhere   other copies of the backup, exports, other systems and the patient's own devices keep what they have"
+    )
+}

@@ -1,0 +1,199 @@
+//! `gateway export`: asks for a patient's record part by part, and writes it into a file that gets its name when it is whole.
+
+use std::{
+    fs::File,
+    io::{self, BufWriter, ErrorKind, IsTerminal, Write},
+    path::{Path, PathBuf},
+};
+
+use clap::{Args, ValueEnum};
+use host::{
+    exit::{Exit, Stop},
+    signals::Signals,
+};
+use protocol::id::PatientId;
+use serde::Serialize;
+
+use super::{
+    Common, bytes, json, line,
+    moment::{Moment, parse_moment},
+};
+use crate::{
+    control::{Request, client::Client},
+    record::{Decimals, Entry, Lines, Paper, Part, Table, Writer},
+    sentence::several,
+};
+
+/// Rows that Excel and Calc have.
+const SHEET: u64 = 1 << 20;
+
+/// What is typed.
+#[derive(Debug, Args)]
+pub struct ExportArgs {
+    #[command(flatten)]
+    common: Common,
+    /// Whose.
+    patient: PatientId,
+    /// Where to; only you can read the file.
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+    /// What kind of file [default: as its name ends].
+    #[arg(long, value_enum, ignore_case = true)]
+    format: Option<Format>,
+    /// Only what is of the time since then: 8h (ago), 14:00, 2026-12-20, "2026-12-20 14:00".
+    #[arg(long, value_name = "T", value_parser = parse_moment)]
+    since: Option<Moment>,
+    /// Only what is of the time before then.
+    #[arg(long, value_name = "T", value_parser = parse_moment)]
+    until: Option<Moment>,
+    /// How a table writes numbers that are not whole.
+    #[arg(long, value_enum, default_value_t)]
+    decimals: Decimals,
+    /// Take the place of a file that is there.
+    #[arg(long)]
+    overwrite: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Format {
+    /// A table, for spreadsheets.
+    Csv,
+    /// JSON lines with everything, for programs.
+    #[value(alias = "ndjson")]
+    Jsonl,
+    /// A page to read and to print.
+    #[value(alias = "htm")]
+    Html,
+}
+
+/// What was written.
+#[derive(Debug, Default, Serialize)]
+struct Exported {
+    patient: String,
+    file: String,
+    format: Option<Format>,
+    bytes: u64,
+    entries: u64,
+    samples: u64,
+    left_out: Vec<String>,
+    /// Whether something is left out because it cannot be read.
+    damaged: bool,
+}
+
+impl Exported {
+    fn count(&mut self, entry: &Entry) {
+        self.entries += 1;
+        match entry {
+            Entry::Record(head) => self.patient.clone_from(&head.patient),
+            Entry::Sample(_) => self.samples += 1,
+            Entry::LeftOut { what, why, damaged } => {
+                self.left_out.push(format!("{what}: {why}"));
+                self.damaged |= damaged;
+            }
+            _ => {}
+        }
+    }
+
+    fn said(&self) -> String {
+        let Self { patient, file, .. } = self;
+        let (samples, size) = (several(self.samples, "sample"), bytes(self.bytes));
+        let mut said =
+            format!("the record of {patient} is in {file} ({samples}, {size}). It is NOT ENCRYPTED");
+        said.extend(self.left_out.iter().map(|what| format!("\nleft out: {what}")));
+        if self.format == Some(Format::Csv) && self.entries >= SHEET {
+            said += "\nNOTE: a spreadsheet shows only the first million rows; choose less with --since and --until";
+        }
+        said
+    }
+}
+
+impl ExportArgs {
+    pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
+        let ending = self.out.extension().and_then(|ending| Format::from_str(ending.to_str()?, true).ok());
+        let format = self.format.or(ending).ok_or_else(|| {
+            Stop::new(Exit::Usage, "let the file's name end with .csv, .jsonl or .html, or say --format")
+        })?;
+        // A device or a pipe would be replaced, not written to.
+        if self.out == Path::new("-") || self.out.metadata().is_ok_and(|there| !there.is_file()) {
+            return Err(Stop::new(Exit::Usage, "--out is the name of a file, such as record.html"));
+        }
+        if !self.overwrite && self.out.symlink_metadata().is_ok() {
+            return Err(self.not_written(&ErrorKind::AlreadyExists.into()));
+        }
+        let mut gateway = self.common.connect().await?;
+        let mut signals = Signals::listen(true).map_err(|error| self.not_written(&error))?;
+        // What was begun is deleted when it is dropped.
+        let exported = tokio::select! {
+            exported = Box::pin(self.write(&mut gateway, format)) => exported,
+            () = signals.next() => Err(Stop::new(Exit::Failed, "given up; no file was written")),
+        };
+        progress("");
+        let exported = exported?;
+        if self.common.json { json(&exported) } else { line(&exported.said()) }?;
+        Ok(if exported.damaged { Exit::InPart } else { Exit::Done })
+    }
+
+    async fn write(&self, gateway: &mut Client, format: Format) -> Result<Exported, Stop> {
+        let failed = |error: io::Error| self.not_written(&error);
+        let path = std::path::absolute(&self.out).map_err(failed)?;
+        let folder = path.parent().unwrap_or(&path);
+        let draft =
+            tempfile::Builder::new().prefix("unfinished-export-").tempfile_in(folder).map_err(failed)?;
+        let mut to = BufWriter::with_capacity(1 << 18, draft.as_file());
+        let mut writer: Box<dyn Writer> = match format {
+            Format::Csv => Box::new(Table::new(&mut to, self.decimals).map_err(failed)?),
+            Format::Jsonl => Box::new(Lines(&mut to)),
+            Format::Html => Box::new(Paper::new(&mut to, tempfile::tempfile_in(folder).map_err(failed)?)),
+        };
+        let mut exported =
+            Exported { file: path.display().to_string(), format: Some(format), ..Exported::default() };
+        let mut next = Some(Request::Export {
+            patient: self.patient.to_string(),
+            since_ms: self.since.map(|since| since.at.0),
+            until_ms: self.until.map(|until| until.after(self.since).0),
+            files: format != Format::Csv,
+        });
+        while let Some(request) = next {
+            let part: Part = gateway.ask(&request).await?;
+            next =
+                part.export.map(|export| Request::ExportMore { patient: self.patient.to_string(), export });
+            let written = part.unpack(&self.patient, |entry| {
+                exported.count(entry);
+                writer.write(entry)
+            });
+            written.map_err(failed)?;
+            progress(&format!("exporting: {}", several(exported.samples, "sample")));
+        }
+        drop(writer);
+        let file = to.into_inner().map_err(|error| failed(error.into_error()))?;
+        exported.bytes = file.sync_all().and_then(|()| file.metadata()).map_err(failed)?.len();
+        let named = if self.overwrite { draft.persist(&path) } else { draft.persist_noclobber(&path) };
+        named.map_err(|error| failed(error.error))?;
+        // Not every disk can; the file is whole under either name.
+        File::open(folder).and_then(|folder| folder.sync_all()).ok();
+        Ok(exported)
+    }
+
+    fn not_written(&self, error: &io::Error) -> Stop {
+        let (why, code) = match error.kind() {
+            ErrorKind::AlreadyExists => {
+                ("it is there already; give another name, or add --overwrite", "exists")
+            }
+            ErrorKind::NotFound => ("its folder is not there; make it, or choose another", "file"),
+            ErrorKind::PermissionDenied => ("you may not write there; choose another folder", "file"),
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => {
+                ("its disk has no room for it; choose another, or less with --since and --until", "file")
+            }
+            _ => (&*error.to_string(), "file"),
+        };
+        Stop::new(Exit::Failed, format!("{} was not written: {why}", self.out.display())).coded(code)
+    }
+}
+
+/// One line that is written over, for a person who waits.
+fn progress(said: &str) {
+    if io::stderr().is_terminal() {
+        write!(io::stderr(), "\r{said:<40}\r").ok();
+    }
+}
