@@ -112,3 +112,50 @@ impl From<EraseError> for Stop {
         Self::new(Exit::Failed, format!("not erased: {error}")).coded(code)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use protocol::help::Help;
+    use serde_json::{Value, json};
+
+    use super::{super::tests::api, *};
+
+    async fn ask(api: &Api, who: &str, request: Value) -> Result<Value, String> {
+        let done = api.carry_out(serde_json::from_value(request).unwrap(), &By::program(who)).await;
+        done.map_err(|stop| stop.code().unwrap_or_default().to_owned())
+    }
+
+    #[tokio::test]
+    async fn a_part_is_given_once_to_who_began_the_export_and_not_after_an_erasure() {
+        let folder = tempfile::tempdir().unwrap();
+        let api = api(folder.path()).await;
+        for name in ["Ann", "Bob"] {
+            ask(&api, "a", json!({"verb": "admit", "person": {"name": name}})).await.unwrap();
+        }
+        let more = |patient, part: &Value| json!({"verb": "export_more", "patient": patient, "export": part["export"]});
+        let first =
+            ask(&api, "a", json!({"verb": "export", "patient": "P001", "files": true})).await.unwrap();
+        assert_eq!(ask(&api, "b", more("P001", &first)).await, Err("unknown".into()));
+        assert_eq!(ask(&api, "a", more("P002", &first)).await, Err("unknown".into()));
+        let second = ask(&api, "a", more("P001", &first)).await.unwrap();
+        assert_eq!(ask(&api, "a", more("P001", &first)).await, Err("unknown".into()));
+        ask(&api, "a", json!({"verb": "discharge", "patient": "P001"})).await.unwrap();
+        ask(&api, "a", json!({"verb": "erase", "patient": "P001", "confirmed": true})).await.unwrap();
+        assert_eq!(ask(&api, "a", more("P001", &second)).await, Err("erased".into()));
+    }
+
+    #[tokio::test]
+    async fn an_alarm_is_seen_to_before_an_erasure_and_its_number_is_not_given_again() {
+        let folder = tempfile::tempdir().unwrap();
+        let api = api(folder.path()).await;
+        ask(&api, "a", json!({"verb": "admit", "person": {"name": "Ann"}})).await.unwrap();
+        api.ward.take_help(&"P001".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
+        ask(&api, "a", json!({"verb": "discharge", "patient": "P001"})).await.unwrap();
+        let erase = || ask(&api, "a", json!({"verb": "erase", "patient": "P001", "confirmed": true}));
+        assert_eq!(erase().await, Err("alarm_open".into()));
+        ask(&api, "a", json!({"verb": "take_alarm", "alarm": 1})).await.unwrap();
+        assert_eq!(erase().await.unwrap()["alarms"], 1);
+        let left = api.ward.store().read(|view| Ok((view.alarm(1)?, view.active_alarms()?.1))).await;
+        assert_eq!(left, Ok((None, 1)));
+    }
+}

@@ -66,8 +66,8 @@ fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(
     let who = name.as_ref().map_or_else(|| patient.clone(), |name| format!("{} ({patient})", harmless(name)));
     let question = format!(
         "This erases {who} FOR GOOD, in the backup too. It cannot be undone.\n\
-         goes    name and details, limits, receipts, {goes}\n\
-         stays   the journal's rows about {patient}: no name, but what was typed into alerts and observations\n\
+         goes    name and details, limits, {goes}\n\
+         stays   the journal's rows about {patient}: no name, but observed values and the texts of alerts\n\
          To keep a copy first: gateway export {patient} --out FILE.html\n\
          Type {patient} to erase: "
     );
@@ -86,7 +86,7 @@ fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(
 fn said(ErasureView { patient, erased, wiped, in_backup, .. }: &ErasureView, backup: &BackupView) -> String {
     let time = erased.as_deref().map(when::exactly).unwrap_or_default();
     let here = if *wiped {
-        "nothing is left but the journal's rows"
+        "only the journal's rows stay, and the id on past pairings and receipts"
     } else {
         "LEFTOVERS are not wiped yet; the gateway tries again each minute. Ask again to see"
     };

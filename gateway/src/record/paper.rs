@@ -127,7 +127,7 @@ impl<W: Write> Paper<W> {
         };
         let first = html! {
             h1 { "Record of " bdi { (whose) } }
-            p { (about(&self.head)) " Exported " (exactly(&self.head.time)) " by " bdi { (self.head.by) } "." }
+            p { (about(&self.head)) br; "Exported " (exactly(&self.head.time)) " by " bdi { (self.head.by) } "." }
             @if self.summary.simulated > 0 {
                 p class="note" { "SIMULATED: " (self.summary.simulated) " of " (self.summary.all.samples) " samples were not measured on a person." }
             }
@@ -169,10 +169,10 @@ impl<W: Write> Paper<W> {
         html! {
             @for period in periods.iter().rev().take(CHARTS).rev() {
                 @let trend = self.summary.trend(period);
-                @let height = 40 + 95 * u32::try_from(trend.signs.len()).unwrap_or_default();
+                @let height = 30 + 85 * u32::try_from(trend.signs.len()).unwrap_or_default();
                 @if !trend.signs.is_empty() {
                     figure {
-                        (PreEscaped(chart::draw(&trend, &self.alarms, period.clone(), (900, height), true).unwrap_or_default()))
+                        (PreEscaped(chart::draw(&trend, &self.alarms, period.clone(), (720, height), true).unwrap_or_default()))
                         figcaption { (said(period.start)) " to " (said(period.end)) ". Shaded: alarms. Empty: no value." }
                     }
                 }

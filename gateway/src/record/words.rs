@@ -10,7 +10,7 @@ use crate::{
     cli::bytes,
     console::when::{exactly, parsed},
     ward::{
-        alarms::{Standing, Step},
+        alarms::{Range, Standing, Step},
         view::{EpisodeView, LimitsView, MessageKind, MessageState, MessageView},
     },
 };
@@ -61,7 +61,8 @@ impl Words {
                 facts.into_iter().filter_map(|(kind, text)| Some(fact(kind, text.as_ref()?))).collect()
             }
             Entry::Limits(LimitsView { limits, .. }) => {
-                let limits = limits.iter().map(|(sign, rule)| format!("{} {}", sign.label(), rule.range));
+                let limits =
+                    limits.iter().map(|(sign, rule)| format!("{} {}", sign.label(), range(rule.range)));
                 vec![fact("limits", &limits.collect::<Vec<_>>().join(", "))]
             }
             Entry::Device { device, name, since, until } => {
@@ -79,7 +80,8 @@ impl Words {
                 row("observation", time, by, observation.to_string(), score.unwrap_or_default())
             }
             Entry::Alarm(episode @ EpisodeView { alarm, .. }) => {
-                let text = format!("{} priority: {}{}", said(&alarm.priority), alarm.text, alarm.whence());
+                let text =
+                    format!("{} priority: {}{}", said(&alarm.priority), alarm.plain_text(), alarm.whence());
                 let (who, outcome) = answered(episode);
                 row("alarm", &alarm.since, who, text, outcome)
             }
@@ -113,6 +115,15 @@ impl Words {
     }
 }
 
+fn range(range: Range) -> String {
+    match (range.low, range.high) {
+        (Some(low), Some(high)) => format!("{low} to {high}"),
+        (Some(low), None) => format!("at least {low}"),
+        (None, Some(high)) => format!("at most {high}"),
+        (None, None) => "off".into(),
+    }
+}
+
 /// What a value is called in JSON.
 fn said(word: &impl serde::Serialize) -> String {
     serde_json::to_value(word).ok().and_then(|word| word.as_str().map(str::to_owned)).unwrap_or_default()
@@ -140,7 +151,7 @@ fn answered(EpisodeView { alarm, history, ecg }: &EpisodeView) -> (&str, String)
         Some(after.map_or_else(|| "not taken".into(), |after| format!("taken after {}", Readable(after)))),
         Some(if alarm.ended.is_some() { format!("lasted {lasted}") } else { "not over".into() }),
         alarm.worst.map(|worst| format!("worst {worst}")),
-        ecg.as_ref().map(|_| format!("ECG: gateway alarm show {}", alarm.alarm)),
+        ecg.as_ref().map(|_| format!("its ECG is kept as alarm {}", alarm.alarm)),
     ];
     (taken.unwrap_or_default().0, outcome.into_iter().flatten().collect::<Vec<_>>().join("; "))
 }

@@ -17,7 +17,7 @@ use super::{
 };
 
 /// Each table with rows of a patient `?1`, and which. In an order in which each condition still finds what it asks for.
-const ROWS: [(&str, &str); 19] = [
+const ROWS: [(&str, &str); 17] = [
     ("sample_keys", "patient = ?1"),
     ("blocks", "patient = ?1"),
     ("hours", "patient = ?1"),
@@ -28,14 +28,13 @@ const ROWS: [(&str, &str); 19] = [
     ("chunks", "attachment IN (SELECT n FROM attachments WHERE patient = ?1)"),
     ("attachments", "patient = ?1"),
     ("messages", "patient = ?1"),
-    ("receipts", "(doctor, alert) IN (SELECT doctor, alert FROM alerts) AND patient = ?1"),
-    ("recipients", "(doctor, alert) IN (SELECT doctor, alert FROM alerts) AND patient = ?1"),
     ("grants", "patient = ?1"),
     ("duty", "patient = ?1"),
     ("tokens", "client = ?1"),
     ("certificates", "client = ?1"),
-    // Since when they wore a device stays: else what it still keeps of them would be taken for its next wearer's.
-    ("bindings", "patient = ?1 AND (kind = 'patient' OR state = 'pending')"),
+    // Since when they wore a device stays: else what it still keeps of them would be taken for its next wearer's. So does the
+    // public key that proves their receipts.
+    ("bindings", "patient = ?1 AND state = 'pending'"),
     ("offers", "patient = ?1 AND offer NOT IN (SELECT offer FROM bindings WHERE patient = ?1)"),
     ("patients", "patient = ?1"),
 ];
@@ -173,10 +172,12 @@ impl Ledger<'_> {
             self.execute(&format!("DELETE FROM {table} WHERE {rows}"), [Text(patient)])?;
         }
         for id in theirs_alone {
-            // One to the whole ward is still for whoever comes.
+            // Other alerts keep their receipts: a proof that left a recipient out could hide that an emergency did not arrive.
             if !matches!(self.alert(id), Ok(Some(alert)) if alert.audience() == Audience::Ward) {
-                let sql = "DELETE FROM alerts WHERE doctor = ?1 AND alert = ?2";
-                self.execute(sql, params![Text(self.doctor), Text(id)])?;
+                for table in ["receipts", "recipients", "alerts"] {
+                    let sql = format!("DELETE FROM {table} WHERE doctor = ?1 AND alert = ?2");
+                    self.execute(&sql, params![Text(self.doctor), Text(id)])?;
+                }
             }
         }
         Ok(())
@@ -234,7 +235,7 @@ mod tests {
 
     /// Tables that are not in [`ROWS`]. Whoever adds one says here why nothing of a patient is left in it, or what is.
     const OTHERS: [(&str, &str); 7] = [
-        ("erased by other means", "recent alerts"),
+        ("erased by other means, as far as it is theirs alone", "recent alerts recipients receipts"),
         ("an erasure waits until it has no row of the patient", "samples holds"),
         ("signed or chained: they keep the id, and docs/record.md says so", "journal audit drills"),
         ("keeps the id, which is never given again", "erased"),

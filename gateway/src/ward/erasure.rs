@@ -98,11 +98,12 @@ impl Ward {
     /// # Errors
     /// [`EraseError`], and nothing was erased.
     pub async fn erase(&self, patient: &PatientId, by: &By) -> Result<Amounts, EraseError> {
+        // What waits for the disk must not bring anything back. An alarm may end while it is looked at.
+        self.write_late().await;
+        self.write_emergencies().await;
+        self.write_journal().await?;
         let ErasureView { amounts, erased, .. } = self.erasure(patient).await?;
         if erased.is_none() {
-            // What waits for the disk must not bring anything back.
-            self.write_late().await;
-            self.write_emergencies().await;
             self.write_journal().await?;
             let (id, now) = (patient.clone(), self.now().wall);
             let happening = Happening::PatientErased { patient: id.clone(), by: by.clone() };
@@ -141,7 +142,7 @@ impl Ward {
         match self.store.wipe().await {
             Ok(true) => {}
             Ok(false) => {
-                tracing::warn!("what was erased is still in the database's log, which is being read")
+                tracing::warn!("what was erased is still in the database's log, which is being read");
             }
             Err(error) => tracing::warn!(%error, "leftovers of what was erased are not wiped yet"),
         }

@@ -191,7 +191,7 @@ pub async fn samples(store: &Store, walk: &mut Walk) -> Result<Part, StoreError>
         (outcome, *walk, packed, count) = read.await.map_err(|_| StoreError::Closed)?;
         match outcome {
             Err(StoreError::Corrupt(why)) => {
-                entries.push(damaged("the samples of a damaged file".into(), &why))
+                entries.push(damaged("the samples of a damaged file".into(), &why));
             }
             outcome => outcome?,
         }

@@ -80,8 +80,7 @@ impl Says {
 
     fn condition(self, alarm: &AlarmView) -> String {
         let condition = alarm.condition.to_string();
-        let text = alarm.text.strip_prefix("look: ").unwrap_or(&alarm.text);
-        let text = text.strip_suffix(", over now").unwrap_or(text);
+        let text = alarm.plain_text();
         if condition.ends_with("_implausible") {
             return self.t("alarm.implausible").replace("{sign}", text.split(' ').next().unwrap_or_default());
         }

@@ -170,7 +170,11 @@ async fn the_backup_stays_equal_though_numbers_of_erased_rows_are_given_again() 
     both.change(|ledger| ledger.admit(&patient("P004"), after(999)).map(drop)).await;
     both.assert_equal_after("an erasure and an admission");
     let receipts = both.store.read(move |view| view.receipts(id)).await.unwrap();
-    assert!(matches!(&receipts[..], [(whose, signed)] if *whose == patient("P001") && signed.len() == 1));
+    assert_eq!(
+        receipts.iter().map(|(_, signed)| signed.len()).collect::<Vec<_>>(),
+        [1, 1],
+        "one to all keeps its receipts"
+    );
 }
 
 /// Every page, also those that are free.

@@ -52,3 +52,21 @@ async fn a_device_whose_rows_are_damaged_keeps_no_other_from_being_stored() {
     assert_eq!(after.vitals(&beds[1].patient, None, 9).await.unwrap().len(), 2);
     assert_eq!(after.keys(Some("h_a")).await.unwrap()[0].dropped, [(Refusal::NotStored, 1)].into());
 }
+
+#[tokio::test]
+async fn a_new_device_does_not_bring_back_the_erased_patient_of_its_topic() {
+    let folder = tempfile::tempdir().unwrap();
+    let (ward, bed, by) = (ward(folder.path()), Bed::new("h", "w", "a").unwrap(), By::program("a test"));
+    let keys = ward.change_keys(&["h_a".into()], KeyChange::Provision, &by).await.unwrap();
+    let (patient, arrived) = (bed.patient.clone(), ward.now().wall);
+    ward.store.write(move |ledger| ledger.erase(&patient, arrived)).await.unwrap();
+    let vitals = Vitals { values: [Some(70.0); 11], time: Some(arrived), ..Vitals::default() };
+    let content = Content::Sealed(Sealed::new(&vitals, &keys[&bed.device].key, [1; 16]));
+    let (topic, payload) = (bed.topic(), Envelope { content, sent: None }.write(&bed, Duration::ZERO));
+    let message = Message { topic: topic.as_bytes(), payload: payload.as_bytes(), is_repeat: false, arrived };
+    ward.take_messages(&[message], &Source { url: "mqtt".into(), cadence: Cadence::UNTOLD }).await.unwrap();
+    assert_eq!(
+        (ward.people(true).await.unwrap().len(), ward.store.read(|view| view.samples()).await),
+        (0, Ok(0))
+    );
+}

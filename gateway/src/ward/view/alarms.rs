@@ -214,6 +214,12 @@ impl AlarmView {
         said + &self.whence()
     }
 
+    /// Its text for who reads it later, without the call to look.
+    pub(crate) fn plain_text(&self) -> &str {
+        let text = self.text.strip_prefix("look: ").unwrap_or(&self.text);
+        text.strip_suffix(", over now").unwrap_or(text)
+    }
+
     /// ` (insecure link)`, or nothing.
     #[must_use]
     pub fn whence(&self) -> String {
