@@ -25,7 +25,7 @@ pub(crate) fn newly_paired(ward: &Ward, id: &str) -> Program {
 }
 
 /// A file that is a JPEG by its first bytes; its path and content.
-fn picture(ward: &Ward, name: &str, size: u32) -> (String, Vec<u8>) {
+pub(crate) fn picture(ward: &Ward, name: &str, size: u32) -> (String, Vec<u8>) {
     let noise = (0..size).map(|n| n.wrapping_mul(2_654_435_761).to_be_bytes()[1]);
     let (path, bytes): (_, Vec<u8>) =
         (ward.spot.path().join(name), [0xff, 0xd8, 0xff].into_iter().chain(noise).collect());
@@ -55,7 +55,7 @@ pub(crate) fn texts(conversation: &Value) -> Vec<&str> {
         .collect()
 }
 
-fn as_member(ward: &Ward, name: &str, verb: &[&str]) -> Said {
+pub(crate) fn as_member(ward: &Ward, name: &str, verb: &[&str]) -> Said {
     Program::start(ward.spot.command("gateway", &[verb, &["--as", name, "--json"]].concat()), Some("4071\n"))
         .end()
 }

@@ -22,6 +22,8 @@ mod conformance;
 mod consultation;
 mod copies;
 mod crowd;
+mod erase;
+mod export;
 mod firmware;
 mod first_day;
 mod help;

@@ -1,0 +1,158 @@
+//! A patient is erased: who has every key that is left finds nothing of them.
+
+use std::{fs, path::Path};
+
+use aws_lc_rs::cipher::{AES_256, DecryptingKey, DecryptionContext, UnboundCipherKey};
+use gateway::recovery::RecoveryKey;
+use serde_json::{Value, json};
+
+use crate::{
+    export::{a_stay, entries, exported, upgraded},
+    releases,
+    restore::restoring,
+    support::{Program, Ward},
+    vitals::more_acknowledgements,
+};
+
+const PAGE: usize = 4_096;
+/// How P001's row of `sample_keys` begins.
+const KEY_ROW: &[u8] = b"\x03\x15\x4cP001";
+
+/// Every page in a folder's database and its log, decrypted without SQLite: also what that would not show any more.
+fn decrypted(folder: &Path, key: &[u8]) -> Vec<u8> {
+    let key = DecryptingKey::cbc(UnboundCipherKey::new(&AES_256, key).unwrap()).unwrap();
+    let (database, log) = (fs::read(folder.join("ward.db")).unwrap(), fs::read(folder.join("ward.db-wal")));
+    let log = log.unwrap_or_default();
+    let frames = log.get(32..).unwrap_or_default().chunks_exact(24 + PAGE).map(|frame| &frame[24..]);
+    let plain = |page: &[u8]| {
+        // It ends with its IV and a MAC.
+        let (mut text, iv) =
+            (page[..PAGE - 80].to_vec(), <[u8; 16]>::try_from(&page[PAGE - 80..][..16]).unwrap());
+        key.decrypt(&mut text, DecryptionContext::Iv128(iv.into())).unwrap();
+        text
+    };
+    database.chunks_exact(PAGE).chain(frames).flat_map(plain).collect()
+}
+
+fn own(ward: &Ward) -> Vec<u8> {
+    let key = fs::read_to_string(ward.folder().join("database.key")).unwrap();
+    decrypted(&ward.folder(), &hex::decode(key.trim()).unwrap())
+}
+
+fn find(all: &[u8], part: &[u8]) -> Option<usize> {
+    all.windows(part.len()).position(|there| there == part)
+}
+
+fn key_of_p001(ward: &Ward) -> Vec<u8> {
+    let all = own(ward);
+    all[find(&all, KEY_ROW).unwrap() + KEY_ROW.len()..][..32].to_vec()
+}
+
+#[test]
+fn an_erased_patient_is_found_neither_in_the_database_nor_in_the_backup_and_the_ward_goes_on() {
+    let mut ward = Ward::open();
+    let (stick, away) = (ward.spot.path().join("stick"), ward.spot.path().join("away"));
+    fs::create_dir(&stick).unwrap();
+    let neighbour = ward.pair("P002", &[]);
+    ward.ask(&["patient", "edit", "P002", "--name", "Neighbour"]);
+    let others = ward.pair_wearable("W2", "P002", &[]);
+    let (patient, wearable, photo) = a_stay(&ward);
+    let to_all = ward.ask(&["alerts"])[0]["alert"].as_str().unwrap().to_owned();
+    assert_eq!(ward.alert(&["For one alone", "--to", "P001"]).0, 0);
+    ward.ask(&["backup", stick.to_str().unwrap()]);
+    let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+    let copy_key = words.parse::<RecoveryKey>().unwrap().copy_key();
+    let key = key_of_p001(&ward);
+    let traces: [&[u8]; 5] = [b"Quirinus", b"4930012345", b"stitch", &photo[5_000..5_016], &key];
+    let found = |all: &[u8]| traces.iter().filter(|trace| find(all, trace).is_some()).count();
+    let in_backup = || decrypted(&stick.join("vitalward-D001"), copy_key.expose());
+    assert_eq!((found(&own(&ward)), found(&in_backup())), (5, 5));
+
+    let erase = |typed| Program::start(ward.spot.command("gateway", &["erase", "P001"]), typed).end();
+    erase(Some("P001\n")).ended(1, &["gateway patient discharge P001"]);
+    ward.ask(&["patient", "discharge", "P001"]);
+    drop((patient, wearable));
+    ward.ask(&["hold", "P001"]);
+    erase(Some("P001\n")).ended(1, &["on hold", "--release"]);
+    ward.ask(&["hold", "P001", "--release"]);
+    erase(None).ended(1, &["Quirinus", "1 observation", "1 message, 1 file", "nothing was erased", "--yes"]);
+    erase(Some("y\n")).ended(1, &["nothing was erased"]);
+    ward.ask(&["backup", "--now"]);
+    let samples = |after: &str| {
+        ward.verb(&["follow", "--reader", "r", "--stream", "samples", "--after", after, "--once"])
+    };
+    let mut before = samples("0").lines;
+    before.retain(|row| row["patient"] == "P002");
+
+    fs::rename(&stick, &away).unwrap();
+    let said = erase(Some("P001\n"));
+    assert!(said.code == Some(3) && said.text().contains("STILL HAS THE RECORD"), "{said:?}");
+    assert_eq!(found(&own(&ward)), 0);
+    let after = samples("0").lines;
+    assert!(after.starts_with(&before) && after.iter().all(|row| row["patient"] == "P002"));
+    ward.crash_and_restart();
+    assert!(ward.verb(&["status"]).text().contains("STILL HAS what was erased of P001"));
+    fs::rename(&away, &stick).unwrap();
+    assert_eq!(ward.ask(&["backup", "--now"])["erased_patients"], json!([]));
+    assert!(found(&in_backup()) == 0 && find(&in_backup(), b"Neighbour").is_some());
+    let again = ward.ask(&["erase", "P001"]);
+    assert_eq!((&again["wiped"], &again["in_backup"]), (&json!(true), &json!(false)));
+
+    // Nobody becomes P001 again, and their computer gets no further with what it keeps.
+    for verb in [&["patient", "add", "New", "--patient", "p001"][..], &["pair", "P001"], &["hold", "P001"]] {
+        ward.verb(verb).ended(1, &["P001 was erased"]);
+    }
+    assert_eq!(ward.ask(&["patient", "add", "New"])["id"], "P003");
+    ward.patient("P001", &[]).wait(&json!({"event": "refused"}));
+
+    more_acknowledgements(&others, 2);
+    assert_eq!(ward.ask(&["alerts"]).as_array().unwrap().len(), 1, "the one to all");
+    let proof = ward.spot.path().join("proof.jsonl");
+    fs::write(&proof, ward.spot.command("gateway", &["alerts", "export", &to_all]).output().unwrap().stdout)
+        .unwrap();
+    ward.ask(&["alerts", "verify", proof.to_str().unwrap()]);
+    assert!(fs::read_to_string(&proof).unwrap().contains("P001"), "a proof leaves no recipient out");
+    ward.verb(&["journal", "--verify"]).ended(0, &[]);
+    ward.has_recorded(&json!({"event": "patient_erased", "patient": "P001"}));
+    assert!(!entries(&exported(&ward, "P002", "p2.jsonl", &[]), "sample").is_empty());
+    drop((neighbour, others));
+
+    ward.take_gateway().kill();
+    fs::remove_dir_all(ward.folder()).unwrap();
+    restoring(&ward, &words, &[]).end().ended(0, &[]);
+    ward.start();
+    assert_eq!(found(&own(&ward)), 0);
+    ward.verb(&["export", "P001", "--out", proof.with_extension("csv").to_str().unwrap()])
+        .ended(1, &["was erased"]);
+    assert_ne!(ward.ask(&["vitals", "P002", "--last", "100000"]), json!([]));
+}
+
+#[test]
+fn a_gateway_that_is_killed_while_it_erases_finishes_by_itself() {
+    let mut ward = Ward::open();
+    let _stay = a_stay(&ward);
+    let key = key_of_p001(&ward);
+    ward.ask(&["patient", "discharge", "P001"]);
+    let _erasing = ward.spot.start("gateway", &["erase", "P001", "--yes"]);
+    ward.gateway().wait(&json!({"event": "patient_erased"}));
+    ward.crash_and_restart();
+    let is_wiped =
+        || [&b"Quirinus"[..], b"stitch", &key].iter().all(|trace| find(&own(&ward), trace).is_none());
+    assert!((0..200).any(|_| ward.ask(&["status"])["storage"] == "ok" && is_wiped()));
+    assert_eq!(ward.ask(&["patient", "list"]), json!([]));
+}
+
+#[test]
+fn a_patient_of_a_release_is_erased() {
+    for release in releases::all() {
+        let ward = upgraded(&release);
+        let (key, others) = (key_of_p001(&ward), ward.ask(&["vitals", "P002", "--last", "1000000"]));
+        ward.ask(&["patient", "discharge", "P001"]);
+        let erased = ward.ask(&["erase", "P001", "--yes"]);
+        assert!(erased["samples"].as_u64() > Some(0) && erased["name"] == Value::Null, "{erased}");
+        // Its samples were rows of JSON.
+        assert_eq!((find(&own(&ward), &key), find(&own(&ward), b"\"mantissa\"")), (None, None));
+        assert_eq!(ward.ask(&["vitals", "P002", "--last", "1000000"]), others);
+        ward.verb(&["journal", "--verify"]).ended(0, &[]);
+    }
+}

@@ -1,0 +1,275 @@
+//! A patient's record leaves the gateway as a file.
+
+use std::{
+    fs,
+    io::{self, Write},
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
+
+use crate::{
+    consultation::{as_member, newly_paired, picture},
+    releases,
+    support::{Program, Spot, Ward, fits},
+    vitals::more_acknowledgements,
+};
+
+pub(crate) const NAME: &str = "=1+1 Zoë <b>Quirinus</b>";
+pub(crate) const QUESTION: &str = "@SUM(1;2) is the \"stitch\" <script>loose</script>?";
+const PHONE: &str = "+4930012345";
+
+/// P001 has had some of everything. Their computer and their wearable, and the picture that they sent.
+pub(crate) fn a_stay(ward: &Ward) -> (Program, Program, Vec<u8>) {
+    ward.ask(&[
+        "patient",
+        "add",
+        NAME,
+        "--patient",
+        "P001",
+        "--room",
+        "007",
+        "--phone",
+        PHONE,
+        "--notes",
+        "May 5",
+    ]);
+    let mut patient = newly_paired(ward, "P001");
+    let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
+    let (wound, photo) = picture(ward, "wound.jpg", 1_000_000);
+    patient.types(&json!({"say": QUESTION, "attach": wound}).to_string());
+    ward.gateway().wait(&json!({"event": "consultation", "step": "file_came"}));
+    let observed =
+        "observe P001 --bp 120/80 --acvpu A --oxygen no --temp 36.6 --rr 12.5 --spo2 97 --pulse 80";
+    ward.ask(&observed.split(' ').collect::<Vec<_>>());
+    ward.ask(&["limits", "P001", "--hr", "35..190"]);
+    assert_eq!(ward.alert(&["1/2"]).0, 0);
+    patient.types("help");
+    let called = ward.gateway().wait(&json!({"event": "alarm", "condition": "help"}));
+    ward.ask(&["alarm", "accept", &called["alarm"].to_string()]);
+    patient.types("over");
+    ward.gateway().wait(&json!({"event": "alarm", "condition": "help", "step": "ended"}));
+    // Some in a file, some not yet.
+    more_acknowledgements(&wearable, 2);
+    ward.ask(&["compact"]);
+    more_acknowledgements(&wearable, 2);
+    (patient, wearable, photo)
+}
+
+pub(crate) fn exported(ward: &Ward, patient: &str, name: &str, more: &[&str]) -> PathBuf {
+    let file = ward.spot.path().join(name);
+    ward.ask(&[&["export", patient, "--out", file.to_str().unwrap()], more].concat());
+    assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    file
+}
+
+pub(crate) fn entries(file: &Path, kind: &str) -> Vec<Value> {
+    let text = fs::read_to_string(file).unwrap();
+    assert!(text.ends_with("{\"entry\":\"end\"}\n"));
+    text.lines()
+        .map(|line| serde_json::from_str::<Value>(line).unwrap())
+        .filter(|one| one["entry"] == kind)
+        .collect()
+}
+
+#[track_caller]
+fn has_samples(file: &Path, newest_first: &Value) {
+    let (samples, wanted) = (entries(file, "sample"), newest_first.as_array().unwrap());
+    assert!(!wanted.is_empty() && samples.len() == wanted.len(), "{} of {}", samples.len(), wanted.len());
+    samples
+        .iter()
+        .zip(wanted.iter().rev())
+        .for_each(|(one, wanted)| assert!(fits(one, wanted), "{one}\n{wanted}"));
+}
+
+#[test]
+fn the_whole_record_of_a_patient_who_has_left_is_in_a_file_of_each_kind() {
+    let ward = Ward::open();
+    let (_patient, _wearable, photo) = a_stay(&ward);
+    ward.ask(&["patient", "discharge", "P001"]);
+    let file = exported(&ward, "p001", "record.jsonl", &[]);
+    ward.has_recorded(&json!({"event": "record_exported", "patient": "P001", "conversation": true}));
+    let score = ward.gateway().wait(&json!({"event": "observed"}))["news2"].as_u64().unwrap();
+    for (kind, wanted) in [
+        ("patient", json!({"id": "P001", "name": NAME, "phone": PHONE})),
+        ("limits", json!({"profile": ward.ask(&["limits", "P001"])["profile"]})),
+        ("device", json!({"name": "W1"})),
+        ("device", json!({"device": null})),
+        ("event", json!({"event": "patient", "step": "discharged"})),
+        ("event", json!({"event": "limits"})),
+        ("observation", json!({"observation": {"temperature": 36.6}, "news2": score})),
+        ("alarm", json!({"condition": "help"})),
+        ("alert", json!({"text": "1/2", "emergency": true, "to_all": true})),
+        ("message", json!({"text": QUESTION, "state": "delivered"})),
+    ] {
+        assert!(
+            entries(&file, kind).iter().any(|one| fits(one, &wanted)),
+            "{wanted}: {:?}",
+            entries(&file, kind)
+        );
+    }
+    assert!(entries(&file, "alert")[0]["delivered"].is_string() && entries(&file, "left_out").is_empty());
+    let pieces: String = entries(&file, "file").iter().map(|piece| piece["data"].as_str().unwrap()).collect();
+    assert!(STANDARD.decode(&pieces).unwrap() == photo);
+    has_samples(&file, &ward.ask(&["vitals", "P001", "--last", "1000000"]));
+
+    let samples = entries(&file, "sample");
+    let [since, until] = [1, samples.len() - 1].map(|at| samples[at]["time"].as_str().unwrap());
+    let span = ["--since", since, "--until", until];
+    has_samples(
+        &exported(&ward, "P001", "span.jsonl", &span),
+        &ward.ask(&[&["vitals", "P001"], &span[..]].concat()),
+    );
+    let long_ago = exported(&ward, "P001", "none", &["--until", "2020-01-01", "--format", "jsonl"]);
+    for kind in ["event", "observation", "alarm", "alert", "message", "file", "sample"] {
+        assert_eq!(entries(&long_ago, kind), [Value::Null; 0]);
+    }
+
+    let table = host::file::read_text(&exported(&ward, "P001", "record.CSV", &[]), 1 << 30).unwrap();
+    let rows =
+        table.lines().filter(|row| row.contains("\tsample\t\"W1\"\t") && row.contains("\tSIMULATED\t"));
+    assert_eq!(rows.count(), samples.len());
+    assert!(table.contains("file wound.jpg") && table.contains("left out"));
+
+    let page = fs::read_to_string(exported(&ward, "P001", "record.html", &[])).unwrap();
+    for part in [
+        "Zoë &lt;b&gt;Quirinus",
+        "&lt;script&gt;loose",
+        "SIMULATED",
+        "<small>NEWS2 ",
+        "CALLS FOR HELP",
+        "taken after",
+    ] {
+        assert!(page.contains(part), "{part}");
+    }
+    assert!(page.contains(&format!("src=\"data:image/jpeg;base64,{pieces}\"")) && !page.contains("<script"));
+}
+
+#[test]
+fn an_export_takes_the_place_of_no_file_and_leaves_no_half_of_one() {
+    let ward = Ward::open();
+    let _stay = a_stay(&ward);
+    let folder = ward.spot.path().join("out");
+    fs::create_dir(&folder).unwrap();
+    let export = |patient, name: &str, more: &[&str]| {
+        ward.verb(&[&["export", patient, "--out", folder.join(name).to_str().unwrap()], more].concat())
+    };
+    fs::write(folder.join("a.jsonl"), "mine").unwrap();
+    export("P001", "a.jsonl", &[]).ended(1, &["there already", "--overwrite"]);
+    export("P001", "a.txt", &[]).ended(64, &["--format"]);
+    export("P001", "none/a.csv", &[]).ended(1, &["folder is not there"]);
+    export("P001", "b.csv", &["--since", "1h", "--until", "2h"]).ended(64, &["before --since"]);
+    export("P009", "a.jsonl", &["--overwrite"]).ended(1, &["no patient P009"]);
+    assert_eq!(
+        (fs::read_dir(&folder).unwrap().count(), fs::read(folder.join("a.jsonl")).unwrap()),
+        (1, b"mine".into())
+    );
+    assert!(ward.gateway().all(&json!({"event": "record_exported"})).is_empty());
+
+    fs::write(ward.folder().join("samples/1"), "damaged").unwrap();
+    let said = export("P001", "a.jsonl", &["--overwrite"]);
+    assert!(
+        said.code == Some(3) && said.text().contains("left out: the samples of a damaged file"),
+        "{said:?}"
+    );
+    assert_eq!(entries(&folder.join("a.jsonl"), "left_out")[0]["damaged"], true);
+    assert!(!entries(&folder.join("a.jsonl"), "sample").is_empty(), "those that came later");
+}
+
+#[test]
+fn nobody_gets_by_an_export_what_they_may_not_read() {
+    let ward = Ward::open();
+    ward.ask(&["patient", "add", "Ann"]);
+    ward.ask(&["message", "Confidential", "--to", "P001"]);
+    let staff =
+        [("Own", "doctor"), ("Other", "doctor"), ("Office", "administrator"), ("Tools", "technician")];
+    for (name, role) in staff {
+        let add = ward.spot.command("gateway", &["staff", "add", name, "--role", role, "--pin", "-"]);
+        Program::start(add, Some("4071\n")).end().ended(0, &[]);
+        if name != "Other" {
+            ward.ask(&["access", "grant", name, "P001"]);
+        }
+    }
+    let file = |name: &str| ward.spot.path().join(format!("{name}.jsonl"));
+    let export = |name| as_member(&ward, name, &["export", "P001", "--out", file(name).to_str().unwrap()]);
+    export("Own").ended(0, &[]);
+    assert_eq!(entries(&file("Own"), "message")[0]["text"], "Confidential");
+    export("Office").ended(0, &[]);
+    assert!(!fs::read_to_string(file("Office")).unwrap().contains("Confidential"));
+    assert_eq!(entries(&file("Office"), "left_out")[0]["why"], "Office may not read it");
+    ward.has_recorded(
+        &json!({"event": "record_exported", "conversation": false, "by": {"person": "Office"}}),
+    );
+    export("Other").ended(1, &["Other was not given P001"]);
+    export("Tools").ended(1, &["may only be done by"]);
+    ward.has_recorded(
+        &json!({"event": "access", "step": "refused", "verb": "export", "by": {"person": "Other"}}),
+    );
+    as_member(&ward, "Own", &["erase", "P001", "--yes"]).ended(1, &["may only be done by: administrator"]);
+}
+
+/// A gateway with what a release wrote, when all of it is taken over.
+pub(crate) fn upgraded(release: &Path) -> Ward {
+    let (spot, data) = (Spot::new(), release.join("data.tar.xz"));
+    spot.run("tar", &["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()]).ended(0, &[]);
+    let ward = Ward::launched(spot, &[], &[]);
+    ward.ask(&["compact"]);
+    ward
+}
+
+#[test]
+fn what_a_release_wrote_is_exported() {
+    for release in releases::all() {
+        let ward = upgraded(&release);
+        let file = exported(&ward, "P001", "record.jsonl", &[]);
+        has_samples(&file, &ward.ask(&["vitals", "P001", "--last", "1000000"]));
+        assert!(!entries(&file, "alert").is_empty());
+    }
+}
+
+/// The cells of a table as LibreOffice reads it in a language, with all its guessing switched on: each with its type.
+fn in_a_spreadsheet(table: &Path, language: u32) -> String {
+    let folder = table.with_file_name("");
+    let converted = Command::new("timeout")
+        .args(["120", "soffice", "--headless", "--convert-to", "fods", "--outdir"])
+        .args([&folder, table])
+        .arg(format!("-env:UserInstallation=file://{}office", folder.display()))
+        // Tabs, commas and semicolons, as its dialog offers; quotes; UTF-16; from the first row; special numbers; formulas.
+        .arg(format!("--infilter=CSV:9/44/59,34,65535,1,,{language},false,true,false,false,false,0,true"))
+        .output();
+    assert!(converted.as_ref().is_ok_and(|said| said.status.success()), "{converted:?}");
+    let sheet = fs::read_to_string(table.with_extension("fods")).unwrap();
+    fs::remove_file(table.with_extension("fods")).unwrap();
+    sheet
+}
+
+#[test]
+fn spreadsheets_in_english_german_and_french_read_the_same_numbers_times_and_texts() {
+    if Command::new("soffice").arg("--version").output().is_err() {
+        let skipped =
+            "\n*** SKIPPED: the story of the spreadsheets needs soffice (libreoffice-calc-nogui) ***\n\n";
+        return io::stderr().write_all(skipped.as_bytes()).unwrap();
+    }
+    let ward = Ward::open();
+    let _stay = a_stay(&ward);
+    let table = exported(&ward, "P001", "record.csv", &[]);
+    let text = host::file::read_text(&table, 1 << 30).unwrap();
+    let times = text.lines().filter(|row| row.starts_with("20")).count();
+    for language in [1033, 1031, 1036] {
+        let sheet = in_a_spreadsheet(&table, language);
+        for number in ["36.6", "12.5"] {
+            assert!(
+                sheet.contains(&format!("\"float\" office:value=\"{number}\"")),
+                "{number} in {language}"
+            );
+        }
+        for text in ["=1+1 Zoë", "007<", "+4930012345<", "May 5<", "1/2<", "@SUM(1;2)"] {
+            assert!(sheet.contains(&format!("<text:p>&apos;{text}")), "{text} in {language}");
+        }
+        assert_eq!(sheet.matches("office:date-value=").count(), times, "dates in {language}");
+        assert!(!sheet.contains("table:formula="), "{language}");
+    }
+}
