@@ -17,6 +17,7 @@ pub mod check;
 pub mod clinic;
 pub mod consultation;
 pub mod cpu_time;
+pub mod export;
 pub mod groups;
 pub mod hospital;
 pub mod lab;

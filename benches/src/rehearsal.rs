@@ -85,7 +85,7 @@ async fn hear(store: Store, patient: PatientId) -> Duration {
 }
 
 /// What wearables sent once a second, in files.
-fn a_past(beds: u8, hours: u64) -> Ward {
+pub(crate) fn a_past(beds: u8, hours: u64) -> Ward {
     let mut ward = Ward::new(beds);
     for hour in 0..hours {
         for begin in (hour * HOUR..(hour + 1) * HOUR).step_by(usize::try_from(AT_ONCE).unwrap()) {

@@ -87,7 +87,7 @@ fn written() -> u64 {
     field("/proc/self/io", "write_bytes:")
 }
 
-fn memory() -> u64 {
+pub(crate) fn memory() -> u64 {
     field("/proc/self/status", "VmRSS:") * 1_024
 }
 
