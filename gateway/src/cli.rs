@@ -6,6 +6,7 @@ mod alarms;
 mod alert;
 mod appliance;
 mod ask;
+mod audit;
 mod backup;
 mod batch;
 mod broker;

@@ -1,6 +1,7 @@
 //! What happened, as values. The journal keeps them, event lines are made of them, and `sentence` says them to people; nothing
 //! is read back from a text.
 
+mod audit;
 mod consultation;
 mod provisioning;
 mod steps;
@@ -14,6 +15,7 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    audit::{AuditStep, Shown},
     consultation::{AccessStep, ConsultationStep},
     provisioning::{Provisioning, ProvisioningStep},
     steps::{BackupStep, Heart, KeyStep, LegacyStep, StaffStep, Stay, Step},
@@ -272,6 +274,21 @@ pub enum Happening {
         step: AccessStep,
         /// By whom.
         by: By,
+    },
+    /// Somebody was shown data of patients; the same again within an hour is not told.
+    Read {
+        /// Whose; null: of all whom they may see.
+        patient: Option<PatientId>,
+        /// What.
+        what: Shown,
+        /// Who.
+        by: By,
+    },
+    /// Something became of the journal itself.
+    Audit {
+        /// What.
+        #[serde(flatten)]
+        step: AuditStep,
     },
     /// Somebody changed what the clinic is called.
     ClinicNamed {

@@ -7,6 +7,7 @@
 
 pub mod api;
 pub mod app;
+pub mod audit;
 pub mod background;
 pub mod backup;
 pub mod bridge;

@@ -383,6 +383,8 @@ impl Happening {
                 let by = by.as_ref().map_or_else(String::new, |by| format!(", as {by} asked"));
                 (Tone::Warning, format!("the gateway stops{by}"))
             }
+            Self::Read { patient, what, by } => what.sentence(patient.as_ref(), by),
+            Self::Audit { step } => step.sentence(),
             Self::Audited { what, subject, source, detail } => {
                 let parts = [subject, source, detail].into_iter().filter(|part| !part.is_empty());
                 (Tone::Plain, parts.fold(what.clone(), |said, part| format!("{said}  {part}")))

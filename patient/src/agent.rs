@@ -12,7 +12,7 @@ mod event;
 mod help;
 mod inbox;
 mod keys;
-mod login;
+pub(crate) mod login;
 mod member;
 mod pairing;
 mod place;
@@ -119,7 +119,7 @@ pub struct Agent {
     control: Option<Control>,
 }
 
-type Link = ClientLink<TlsStream<TcpStream>>;
+pub(crate) type Link = ClientLink<TlsStream<TcpStream>>;
 
 /// The end of the agent, or of who it was.
 enum Halt {
@@ -451,6 +451,7 @@ impl Agent {
                     self.obey(member, &mut link, &mut renewal, &order).await?;
                 }
                 Event::Consult(body) => self.talk.hear(Order::Heard(body)),
+                Event::Audit(body) => self.talk.hear_audit(body, member),
                 // A patient's client sends no vitals, and its endpoint takes no other instructions.
                 Event::VitalsAcked(_) | Event::Instruction(_) => {}
                 Event::Disconnected(said) => return self.disconnected(member, said).await,

@@ -108,6 +108,8 @@ pub enum Verb {
     },
     /// Ask the program that runs on this computer
     Ctl(Ctl),
+    /// Show who read your data at the clinic, with proofs that this computer checks
+    Audit(crate::audit::verb::Audit),
 }
 
 /// What a running program is asked, and which one.

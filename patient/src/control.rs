@@ -20,15 +20,21 @@ use provision::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tokio::{net::unix::UCred, sync::broadcast, task::JoinSet};
+use tokio::{
+    net::unix::UCred,
+    sync::{broadcast, mpsc, oneshot, watch},
+    task::JoinSet,
+};
 
 use crate::{
+    audit::auditor::Order,
     cli::Ctl,
     provisioning,
-    store::{PROGRAM, Store},
+    store::{self, Store},
 };
 
 const NEW: &str = "patient.new";
+pub(crate) const PROGRAM: &str = "patient's program";
 
 /// What a running program can be asked.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, clap::Subcommand)]
@@ -40,14 +46,20 @@ pub enum Request {
         #[arg(default_value = "show")]
         action: Action,
     },
+    /// What `patient audit` asks.
+    #[command(skip)]
+    Audit,
 }
 
-struct Answers(Provisioner);
+/// The way to the auditor, while there is one.
+type Auditor = Option<mpsc::WeakSender<Order>>;
+
+struct Answers(Provisioner, watch::Receiver<Auditor>);
 
 impl Desk for Answers {
     type Request = Request;
     type Event = ();
-    const PROGRAM: &'static str = "patient's program";
+    const PROGRAM: &'static str = PROGRAM;
 
     fn watches(_: &Request) -> bool {
         false
@@ -57,8 +69,23 @@ impl Desk for Answers {
         broadcast::channel(1).1
     }
 
-    async fn carry_out(&self, Request::Provision { action }: Request, _: &UCred) -> Result<Value, Stop> {
-        provisioning::act(&self.0, action).await.map(|view| json!(view))
+    async fn carry_out(&self, request: Request, _: &UCred) -> Result<Value, Stop> {
+        if let Request::Provision { action } = request {
+            return provisioning::act(&self.0, action).await.map(|view| json!(view));
+        }
+        let (to, report) = oneshot::channel();
+        if let Some(auditor) = self.1.borrow().as_ref().and_then(mpsc::WeakSender::upgrade) {
+            auditor.try_send(Order::Report(to)).ok();
+        } else {
+            drop(to);
+        }
+        let busy = |_| {
+            Stop::new(
+                Exit::Unavailable,
+                "the patient's program is busy, or is being paired; try again in a moment",
+            )
+        };
+        report.await.map(|report| json!(report)).map_err(busy)
     }
 }
 
@@ -75,12 +102,17 @@ impl Drop for Lobby {
 #[derive(Debug)]
 pub(crate) struct Control {
     provisioner: Provisioner,
+    auditor: watch::Sender<Auditor>,
     serving: Option<(PathBuf, JoinSet<()>)>,
 }
 
 impl Control {
-    pub(crate) const fn new(provisioner: Provisioner) -> Self {
-        Self { provisioner, serving: None }
+    pub(crate) fn new(provisioner: Provisioner) -> Self {
+        Self { provisioner, auditor: watch::Sender::new(None), serving: None }
+    }
+
+    pub(crate) fn audits_by(&self, auditor: mpsc::WeakSender<Order>) {
+        self.auditor.send_replace(Some(auditor));
     }
 
     /// Answers in a patient's folder from now on.
@@ -98,7 +130,8 @@ impl Control {
         if self.serving.as_ref().is_some_and(|(served, _)| served == folder) {
             return;
         }
-        let (desk, mut task) = (Arc::new(Answers(self.provisioner.clone())), JoinSet::new());
+        let (desk, mut task) =
+            (Arc::new(Answers(self.provisioner.clone(), self.auditor.subscribe())), JoinSet::new());
         match lock().and_then(|lock| Ok((ControlSocket::bind(folder)?, lock))) {
             Ok(bound) => drop(task.spawn(async move {
                 // The socket goes first: after the lock it may be the next program's.
@@ -131,7 +164,7 @@ async fn find(ctl: &Ctl) -> Result<Caller, Stop> {
     }
     let (home, wanted) = (datadir::home()?, ctl.id.as_ref().map_or("", PatientId::as_str));
     let (mut ids, mut found) = (Vec::new(), None);
-    for kind in [PROGRAM, NEW] {
+    for kind in [store::PROGRAM, NEW] {
         for id in datadir::existing(&home, kind) {
             if (wanted.is_empty() || wanted.eq_ignore_ascii_case(&id))
                 && let Ok(caller) =

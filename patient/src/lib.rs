@@ -3,9 +3,10 @@
 //! An alert's way through here: [`link`] (TLS to the pinned gateway, [`trust`]) -> the endpoint of `protocol`, which
 //! opens it and checks its signature -> [`agent`], whose inbox says whether it is new -> [`store`] (kept, synced) ->
 //! shown by [`console`] or printed by [`report`] -> receipt. What a person is told when something is refused stands
-//! in [`wording`]. What patient and clinic write to each other is kept by [`conversation`].
+//! in [`wording`]. What patient and clinic write to each other is kept by [`conversation`], who read their data by [`audit`].
 
 pub mod agent;
+pub mod audit;
 pub mod cli;
 mod clinics;
 pub mod console;

@@ -24,7 +24,7 @@ fn main() -> ExitCode {
         Some(Verb::Install { id, json }) => Some(install::install(id.as_ref(), *json)),
         Some(Verb::Window { id }) => Some(install::open_window(id.as_ref())),
         Some(Verb::Uninstall { json }) => Some(install::uninstall(*json)),
-        Some(Verb::Ctl(_)) | None => None,
+        Some(Verb::Ctl(_) | Verb::Audit(_)) | None => None,
     };
     if let Some(installed) = installed {
         return installed
@@ -36,11 +36,12 @@ fn main() -> ExitCode {
         Err(error) => return complain(&format!("no runtime: {error}"), Exit::Failed),
     };
     let ended = match args.verb {
-        Some(Verb::Ctl(ctl)) => runtime.block_on(control::ask(ctl)),
-        _ => runtime.block_on(program::run(args)),
+        Some(Verb::Ctl(ctl)) => runtime.block_on(control::ask(ctl)).map(|()| Exit::Done),
+        Some(Verb::Audit(audit)) => runtime.block_on(audit.carry_out()),
+        _ => runtime.block_on(program::run(args)).map(|()| Exit::Done),
     };
     match ended {
-        Ok(()) => Exit::Done.into(),
+        Ok(exit) => exit.into(),
         Err(stop) => complain(&stop.to_string(), Stop::exit_of(&stop)),
     }
 }

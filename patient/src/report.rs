@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::{
     agent::{AgentEvent, Call},
+    audit::{Standing, words::alarm},
     conversation::Letter,
     wording,
 };
@@ -60,6 +61,9 @@ fn line(event: &AgentEvent) -> Option<Value> {
         AgentEvent::Conversation(_) | AgentEvent::MessageKept => return None,
         AgentEvent::MessageRefused { reason } => json!({"event": "message_refused", "reason": reason}),
         AgentEvent::MessagesLost { reason } => json!({"event": "messages_lost", "reason": reason}),
+        AgentEvent::Audit(Standing { verdict, size, named }) => {
+            json!({"event": "audit", "verdict": verdict, "size": size, "named": named, "reason": alarm(*verdict)})
+        }
         AgentEvent::LeftOut(doctors) => json!({
             "event": "left_out",
             "doctors": doctors.iter().map(ToString::to_string).collect::<Vec<_>>(),

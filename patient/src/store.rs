@@ -32,6 +32,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
+mod audit;
 pub(crate) mod further;
 mod kept;
 mod provisioned;

@@ -658,7 +658,7 @@ async fn a_drill_is_answered_and_leaves_no_trace_with_the_patient() {
     );
     let told = patient.stop().await;
     let mut since = told.iter().skip_while(|event| !matches!(event, AgentEvent::Group(_))).skip(1);
-    assert!(since.all(|event| matches!(event, AgentEvent::Names(_))), "{told:?}");
+    assert!(since.all(|event| matches!(event, AgentEvent::Names(_) | AgentEvent::Audit(_))), "{told:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -28,6 +28,7 @@ impl Abilities {
                 Opcode::Probe,
                 Opcode::HelpState,
                 Opcode::Consult,
+                Opcode::Audit,
             ],
             ClientKind::Wearable => &[Opcode::Abilities, Opcode::Clock, Opcode::Life, Opcode::Keys],
         };
@@ -37,7 +38,9 @@ impl Abilities {
     /// What this build's gateway takes.
     pub(crate) fn of_gateway(kind: ClientKind) -> Self {
         let taken: &[Opcode] = match kind {
-            ClientKind::Patient => &[Opcode::NoReceipt, Opcode::Life, Opcode::Help, Opcode::Consult],
+            ClientKind::Patient => {
+                &[Opcode::NoReceipt, Opcode::Life, Opcode::Help, Opcode::Consult, Opcode::Audit]
+            }
             ClientKind::Wearable => &[Opcode::LiveSample, Opcode::Life],
         };
         taken.iter().copied().collect()

@@ -89,6 +89,8 @@ pub enum ToGateway {
     Help(Help),
     /// CONSULT.
     Consult(Request),
+    /// AUDIT, unread.
+    Audit(Private),
     /// LIVE_SAMPLE, as a batch of one.
     LiveSample(UnverifiedBatch),
     /// LIFE.
@@ -115,6 +117,7 @@ impl ToGateway {
             Opcode::NoReceipt => codec::read(opcode, body).map(|(alert, why)| Self::NoReceipt(alert, why)),
             Opcode::Help => codec::read(opcode, body).map(Self::Help),
             Opcode::Consult => codec::read(opcode, body).map(Self::Consult),
+            Opcode::Audit => Ok(Self::Audit(Private(body.to_vec()))),
             Opcode::LiveSample => codec::read(opcode, body).map(UnverifiedBatch::of).map(Self::LiveSample),
             Opcode::Life => Life::decode(body).map(Self::Life).map_err(|_| Fault::PeerMalformed(opcode)),
             Opcode::Provision => Ok(Self::Provision(body.to_vec())),
@@ -150,6 +153,8 @@ pub enum FromClient<'a> {
     Help(Help),
     /// CONSULT.
     Consult(&'a Request),
+    /// AUDIT.
+    Audit(&'a Private),
     /// LIVE_SAMPLE.
     LiveSample(&'a Sample),
     /// LIFE: the latest that it knows, to a gateway that lives an earlier one.
@@ -174,6 +179,7 @@ impl FromClient<'_> {
             Self::NoReceipt(alert, why) => (Opcode::NoReceipt, of_patients(|| codec::encode(&(alert, why)))),
             Self::Help(help) => (Opcode::Help, of_patients(|| codec::encode(help))),
             Self::Consult(request) => (Opcode::Consult, of_patients(|| codec::encode(request))),
+            Self::Audit(body) => (Opcode::Audit, of_patients(|| body.0.clone())),
             Self::LiveSample(sample) => (Opcode::LiveSample, codec::encode(sample)),
             Self::Life(life) => (Opcode::Life, life.as_bytes().to_vec()),
             Self::Provision(body) => (Opcode::Provision, body.to_vec()),
@@ -257,6 +263,7 @@ pub(crate) enum ToClient {
     OwnVitals(OwnVitals),
     HelpState(HelpState),
     Consult(Private),
+    Audit(Private),
     GroupKey(WrappedKey),
     DirectMsg(UnverifiedAlert),
     VitalsAck(Seq),
@@ -287,6 +294,7 @@ impl ToClient {
                 codec::decode::<HelpState>(body).map_err(malformed)?.check().map(Self::HelpState)
             }
             Opcode::Consult if PATIENTS => Ok(Self::Consult(Private(body.to_vec()))),
+            Opcode::Audit if PATIENTS => Ok(Self::Audit(Private(body.to_vec()))),
             Opcode::GroupKey if PATIENTS => codec::decode(body).map(Self::GroupKey).map_err(malformed),
             Opcode::DirectMsg if PATIENTS => {
                 UnverifiedAlert::decode(body).map(Self::DirectMsg).map_err(malformed)
@@ -320,6 +328,8 @@ pub enum FromGateway<'a> {
     HelpState(&'a HelpState),
     /// CONSULT.
     Consult(&'a Reply),
+    /// AUDIT.
+    Audit(&'a Private),
     /// GROUP_KEY.
     GroupKey(&'a WrappedKey),
     /// DIRECT_MSG.
@@ -355,6 +365,7 @@ impl FromGateway<'_> {
             Self::OwnVitals(vitals) => (Opcode::OwnVitals, codec::encode(vitals)),
             Self::HelpState(state) => (Opcode::HelpState, codec::encode(state)),
             Self::Consult(reply) => (Opcode::Consult, codec::encode(reply)),
+            Self::Audit(body) => (Opcode::Audit, body.0.clone()),
             Self::GroupKey(key) => (Opcode::GroupKey, codec::encode(key)),
             Self::DirectMsg(alert) => (Opcode::DirectMsg, alert.encode()),
             Self::VitalsAck(seq) => (Opcode::VitalsAck, codec::encode(seq)),

@@ -61,6 +61,8 @@ opcodes! {
     OwnVitals = 25,
     /// PROVISION, both ways: a call at a device that shows a code, what is sealed in that pairing, and as a record what keeps it provisioned.
     Provision = 26,
+    /// AUDIT, both ways between patient and gateway, record: signed heads of the journal, the rows about the patient, and their proofs.
+    Audit = 27,
     /// KEYS, gateway to client, record: its newest keys, signed by the pinned ones.
     Keys = 28,
     /// GROUP_KEY, gateway to client, record: the wrapped key of a group epoch.
@@ -125,6 +127,7 @@ impl Opcode {
                 | Self::Names
                 | Self::OwnVitals
                 | Self::Provision
+                | Self::Audit
                 | Self::Keys
                 | Self::Probe
                 | Self::NoReceipt
@@ -144,8 +147,8 @@ mod tests {
     #[test]
     fn numbers_are_pinned() {
         let pinned = [
-            1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 20, 21, 22, 23, 24, 25, 26, 28, 30, 40, 41, 42, 50, 51, 52, 53,
-            54, 60, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 90,
+            1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27, 28, 30, 40, 41, 42, 50, 51, 52,
+            53, 54, 60, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 90,
         ]
         .map(Opcode::from_number);
         assert_eq!(pinned.map(Option::unwrap).as_slice(), Opcode::ALL);

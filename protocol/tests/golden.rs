@@ -699,6 +699,32 @@ fn alert_of(identity: &GatewayIdentity) -> vitalward_protocol::alert::Alert {
     draft.sign(&identity.alerts).unwrap()
 }
 
+/// A patient who keeps the head of one row asks for the newest, and for the second row.
+fn audited(studio: &mut Studio, session: &mut InSession) {
+    use audit::{Head, Row, tree::Frontier, wire};
+    let row = |salt| Row { doctor: "D001".into(), time: START.wall, salt: [salt; 16], text: "{}".into() };
+    let (identity, mut tree, leaves) =
+        (gateway_identity(), Frontier::default(), [row(1).leaf(1), row(2).leaf(2)]);
+    leaves.into_iter().for_each(|leaf| drop(tree.push(leaf)));
+    let head =
+        Head::new(identity.gateway, UnixMillis(0), 2, tree.root(), START.wall).signed(&identity.alerts);
+    let entries = vec![wire::Entry { n: 2, row: Some(row(2)), path: leaves[0].to_vec() }];
+    for (request, reply) in [
+        (wire::Request::Prove { since: 1 }, wire::Reply::Head { since: 1, head, proof: leaves[1].to_vec() }),
+        (
+            wire::Request::Rows { after: 1, size: 2 },
+            wire::Reply::Page { after: 1, size: 2, archived: 0, entries, has_more: false },
+        ),
+    ] {
+        let events = studio.client_says(session, &FromClient::Audit(&wire::encode(&request)));
+        assert!(
+            matches!(&events[..], [gateway::Event::Audit(got)] if wire::decode(got).ok() == Some(request))
+        );
+        let events = studio.gateway_says(session, &FromGateway::Audit(&wire::encode(&reply)));
+        assert!(matches!(&events[..], [Event::Audit(got)] if wire::decode(got).ok() == Some(reply)));
+    }
+}
+
 /// The gateway tries whether an alert would arrive.
 fn probe(studio: &mut Studio, session: &mut InSession) {
     let patient: PatientId = "P001".parse().unwrap();
@@ -981,7 +1007,7 @@ fn play() -> Recording {
             assert!(matches!(&events[..], [Event::HelpState(got)] if *got == state));
             studio.gateway_says(
                 &mut session,
-                &gateway_takes(&[Opcode::NoReceipt, Opcode::Help, Opcode::Consult]),
+                &gateway_takes(&[Opcode::NoReceipt, Opcode::Help, Opcode::Consult, Opcode::Audit]),
             );
             let body = consult::Body::Text { text: "Hello".into(), attachment: None };
             let (id, author) = (MessageId::from_bytes([0x4d; 16]), consult::Author::Patient);
@@ -996,6 +1022,7 @@ fn play() -> Recording {
             let events =
                 studio.gateway_says(&mut session, &FromGateway::Consult(&consult::Reply::Posted(id, 1)));
             assert!(matches!(&events[..], [Event::Consult(_)]));
+            audited(&mut studio, &mut session);
         } else {
             studio.gateway_says(&mut session, &gateway_takes(&[Opcode::LiveSample, Opcode::Life]));
             studio.gateway_says(&mut session, &FromGateway::Life(Life::default()));

@@ -55,6 +55,8 @@ pub fn files(data: &[u8]) {
     match which {
         8 => names(&folder, bytes),
         9 => receipts(bytes),
+        10 => crate::audit::export(bytes),
+        11 => crate::audit::bodies(bytes),
         which => match which % 8 {
             0 => database_key(&folder, bytes),
             1 => device(&folder, "device-id", bytes),
@@ -291,5 +293,8 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let names = [(0, "database.key"), (1, "device-id"), (2, "storage-key"), (3, "flash")];
     let more = [(5, "identity.json"), (6, "ticket.json"), (7, &*alert), (8, "names.json")];
     let files = names.iter().chain(&more).map(|(which, name)| [&[*which][..], &folder.get(name)].concat());
-    files.chain([vec![4, 9, 3, 1, 90, 0, 0], [&[9], proved().as_bytes()].concat()]).collect()
+    files
+        .chain([vec![4, 9, 3, 1, 90, 0, 0], [&[9], proved().as_bytes()].concat()])
+        .chain(crate::audit::genuine())
+        .collect()
 }

@@ -351,7 +351,7 @@ impl Api {
             self.ward.now().wall.0.saturating_sub(u64::try_from(time.as_millis()).unwrap_or_default()),
         );
         self.allow(&Request::Handover { since_ms: since.0, german }, &by).await?;
-        let sees = |patient: &str| self.sees(&by, patient);
+        let sees = |patient: &str| self.shows(patient, crate::happening::Shown::Handover, &by);
         handover::page(&self.ward, sees, since, german, handover::Style::Linked).await.map_err(people)
     }
 

@@ -2,6 +2,7 @@
 //! request is named in `request`, carried out here, and done in the ward.
 
 mod access;
+mod audit;
 mod browser;
 mod by;
 mod consultation;
@@ -61,6 +62,7 @@ pub use crate::person::Details;
 use crate::{
     app::Facts,
     backup::{Backup, BackupError},
+    happening::Shown,
     net::{limits::Limits, station::Station},
     store::StoreError,
     ward::{
@@ -156,7 +158,8 @@ impl Api {
                 Stop::new(Exit::Failed, format!("not done: {}", replaced(&rfc3339(since)))).coded("old_copy")
             );
         }
-        match request {
+        let shown = request.shows();
+        let answer = match request {
             Request::Status {} => {
                 ward.measure_store().await;
                 value(&self.status(&ward.paired().await.map_err(store)?))
@@ -235,6 +238,7 @@ impl Api {
             Request::Alarm { alarm } => {
                 let episode = ward.alarm(alarm).await.map_err(alarms)?;
                 episode.alarm.patient.iter().try_for_each(|patient| self.must_see(by, patient))?;
+                self.has_shown(episode.alarm.patient.clone().map(|id| (Shown::Alarms, Some(id))), by).await;
                 value(&episode)
             }
             Request::TakeAlarm { alarm, name } => {
@@ -281,8 +285,10 @@ impl Api {
                     self.must_see(by, patient.as_str())?;
                     whose.push(patient);
                 }
-                let all = ward.rehearse(whose, UnixMillis(since_ms), profile, &own).await.map_err(alarms)?;
-                value(&self.seen(by, all, |one| Some(&one.patient)))
+                let mut all =
+                    ward.rehearse(whose, UnixMillis(since_ms), profile, &own).await.map_err(alarms)?;
+                all.retain(|one| self.shows(&one.patient, Shown::Vitals, by));
+                value(&all)
             }
             Request::Shifts {} => {
                 let shifts = ward.shifts().await.map_err(store)?;
@@ -506,6 +512,10 @@ impl Api {
             ))),
             Request::Journal { last } => value(&ward.journal(last).await.map_err(store)?),
             Request::VerifyJournal {} => value(&ward.verify_journal().await.map_err(store)?),
+            Request::AuditList { .. }
+            | Request::AuditRows { .. }
+            | Request::AuditHead { .. }
+            | Request::AuditArchive { .. } => self.audit(request, by).await,
             Request::Follow { reader, stream, done, limit, wait_ms } => {
                 let is_name = !reader.trim().is_empty() && !reader.contains(char::is_control);
                 if !is_name || reader.len() > MAX_READER {
@@ -525,14 +535,16 @@ impl Api {
             }
             Request::RecoveryKey { new } => value(&self.backup.recovery_key(new, by).await.map_err(backup)?),
             Request::Handover { since_ms, german } => {
-                let sees = |patient: &str| self.sees(by, patient);
+                let sees = |patient: &str| self.shows(patient, Shown::Handover, by);
                 let page = handover::page(ward, sees, UnixMillis(since_ms), german, handover::Style::Within);
                 value(&page.await.map_err(people)?)
             }
             Request::Web { link, network } => value(&self.open_pages(link, network, by).await?),
             Request::ForgetRecoveryKey {} => value(&self.backup.forget_recovery_key().await.map_err(backup)?),
             Request::Watch { .. } => Ok(Value::Null),
-        }
+        }?;
+        self.has_shown(shown, by).await;
+        Ok(answer)
     }
 }
 

@@ -100,6 +100,8 @@ impl Request {
                 Right::Maintain
             }
             Self::Journal { .. } | Self::VerifyJournal {} | Self::Follow { .. } => Right::Export,
+            Self::AuditList { .. } | Self::AuditRows { .. } | Self::AuditHead { .. } => Right::Export,
+            Self::AuditArchive { .. } => Right::Backup,
             Self::BackUp { .. } | Self::RecoveryKey { .. } | Self::ForgetRecoveryKey {} => Right::Backup,
         }
     }
@@ -133,6 +135,9 @@ impl Request {
                 | Self::ExportMore { .. }
                 | Self::Erase { .. }
                 | Self::Follow { .. }
+                | Self::AuditRows { .. }
+                | Self::AuditHead { .. }
+                | Self::AuditArchive { .. }
                 | Self::RecoveryKey { .. }
                 | Self::ForgetRecoveryKey {}
                 | Self::Web { .. }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Assignment;
 use crate::{
     person::Details,
-    store::journal::Stream,
+    store::{audit::Filter, journal::Stream},
     ward::{
         alarms::{Profile, Range, Sign, Times},
         observing::Observation,
@@ -600,6 +600,36 @@ pub enum Request {
     },
     /// [`JournalProof`](crate::ward::view::JournalProof): whether the journal is what was written.
     VerifyJournal {},
+    /// [`Found`](crate::audit::Found): rows of the journal that fit, as far as one search goes.
+    AuditList {
+        /// Which.
+        #[serde(default)]
+        filter: Filter,
+        /// Only those before this number.
+        before: Option<u64>,
+        /// How many at most.
+        last: u32,
+    },
+    /// [`Page`](crate::audit::Page): journal and tree as they lie on the disk.
+    AuditRows {
+        /// After this number.
+        after: u64,
+    },
+    /// [`HeadView`](crate::audit::HeadView).
+    AuditHead {
+        /// Of so many rows; absent: of all.
+        size: Option<u64>,
+    },
+    /// Rows that are in a verified file leave the disk.
+    AuditArchive {
+        /// Up to this one.
+        last: u64,
+        /// The root of the file's head, in hexadecimal.
+        root: String,
+        /// Also those that a reader outside has not dealt with.
+        #[serde(default)]
+        even_unread: bool,
+    },
     /// List of [`Row`](crate::ward::view::Row), in order: what a reader outside has not dealt with yet.
     Follow {
         /// The reader's name; the gateway remembers how far it is.

@@ -142,6 +142,7 @@ impl Verb {
                 Self::Access { verb, common } => {
                     verb.unwrap_or(AccessVerb::List { common }).carry_out().await.map(done)
                 }
+                Self::Audit(verb) => verb.carry_out().await,
                 Self::Journal { common, verify: true, .. } => journal::verify(&common).await,
                 Self::Journal { common, last, .. } => journal::journal(&common, last).await.map(done),
                 Self::Follow { common, reader, stream, after, once } => {

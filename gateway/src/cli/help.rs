@@ -47,7 +47,7 @@ const GROUPS: [(&str, &[&str], &str); 6] = [
     ),
     (
         UPKEEP,
-        &["status", "install", "uninstall", "stop", "backup", "restore", "recovery-key", "journal"],
+        &["status", "install", "uninstall", "stop", "backup", "restore", "recovery-key", "journal", "audit"],
         "gateway backup /media/stick",
     ),
 ];

@@ -442,6 +442,9 @@ pub enum Verb {
         #[arg(long, conflicts_with = "last")]
         verify: bool,
     },
+    /// Show who read what, export the journal, and prove that nobody edited it.
+    #[command(subcommand)]
+    Audit(super::audit::AuditVerb),
     /// Print everything new as JSON lines, for another system: first what came while it was away.
     Follow {
         /// Which gateway.

@@ -11,7 +11,7 @@ use protocol::{
 
 use super::{state::State, when};
 use crate::{
-    happening::{Client, ConsultationStep, Happening, KeyStep, LegacyStep, Step},
+    happening::{AuditStep, Client, ConsultationStep, Happening, KeyStep, LegacyStep, Step},
     sentence::{self, Tone},
 };
 
@@ -107,6 +107,8 @@ impl Entry {
                 }
                 | H::Dropped { .. }
                 | H::Audited { .. }
+                | H::Read { .. }
+                | H::Audit { step: AuditStep::Archived { .. } | AuditStep::Disputed { restored: true, .. } }
                 | H::Receipt { stage: Stage::Decrypted, .. }
         )
     }

@@ -367,6 +367,7 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
         profile: None,
         mqtt: Vec::new(),
         replaced_since: None,
+        audit_disputed: None,
         left_unrecorded: None,
         last_backup: None,
         backup: Some(BackupView {

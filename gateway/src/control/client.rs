@@ -206,7 +206,7 @@ impl Client {
             | Request::Drill { wait_ms }
             | Request::Backup { wait_ms, .. } => Duration::from_millis(*wait_ms),
             // It reads all that ever happened.
-            Request::VerifyJournal {} => Duration::from_secs(3_600),
+            Request::VerifyJournal {} | Request::AuditArchive { .. } => Duration::from_secs(3_600),
             // A month of a few patients takes some seconds, and waits for others who ask.
             Request::Rehearse { .. } | Request::Handover { .. } => Duration::from_secs(600),
             // The backup is copied before and after.

@@ -55,7 +55,9 @@ impl Desk for Api {
     }
 
     async fn may_watch(&self, asked: &Asked, caller: &UCred) -> Result<Filter<'_, WardEvent>, Stop> {
-        let mut viewer = Viewer::new(self.who(caller, asked.login.as_ref()).await?);
+        let by = self.who(caller, asked.login.as_ref()).await?;
+        self.is_watched_by(&by);
+        let mut viewer = Viewer::new(by);
         Ok(Box::new(move |event| viewer.event(self, event)))
     }
 

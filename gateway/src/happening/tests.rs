@@ -168,6 +168,8 @@ fn all() -> Vec<Happening> {
             step: LegacyStep::Assigned { patient: "P001".parse().unwrap(), by: By::program("a test") },
             name: "box".parse().unwrap(),
         },
+        Happening::Read { patient: None, what: Shown::Ward, by: By::program("a test") },
+        Happening::Audit { step: AuditStep::Archived { first: 1, last: 9, by: By::program("a test") } },
         Happening::NotKept { count: 4 },
         Happening::Stopping { by: None },
         Happening::Stopping { by: Some(By::program("a test")) },

@@ -13,7 +13,7 @@ use bytes::{Buf, Bytes};
 use crypto::identity::VerifyingKey;
 use host::entropy::system_rng;
 use protocol::{
-    consult::Reply,
+    consult::{Private, Reply},
     credential::{ClientKind, GatewayIdentity},
     endpoint::gateway::{Event, GatewayEndpoint, Next, Work},
     error::{Fault, Refusal},
@@ -110,6 +110,7 @@ pub(super) enum Done {
     NotStored(DeviceId, Arc<Vec<VitalsBatch>>),
     Instruct(Instruction),
     Consult(Reply),
+    Audit(Option<Private>),
     /// A step of a login: the frame that answers it, and what is waited for then.
     Step(Next, Vec<u8>),
     /// The same, by the login key of this number.
@@ -427,6 +428,12 @@ impl Connection {
                     Ok(Done::Consult(Box::pin(ward.consult(patient, key, gateway, request)).await?))
                 });
             }
+            (Event::Audit(body), Some(ClientId::Patient(_)), Some(patient)) => {
+                let keys = self.keys();
+                self.start(
+                    async move { Ok(Done::Audit(ward.prove(patient, &keys?.1.alerts, &body).await?)) },
+                );
+            }
             (Event::Provision(body), Some(client), _) => {
                 let client = client.clone();
                 self.start(async move {
@@ -488,7 +495,7 @@ impl Connection {
         let now = self.context.ward.now();
         self.logs_in = false;
         let said = match outcome {
-            Ok(Done::Noted) => Ok(()),
+            Ok(Done::Noted | Done::Audit(None)) => Ok(()),
             Ok(Done::Stored(seq)) => self.endpoint.say(&FromGateway::VitalsAck(seq), now),
             Ok(Done::NotStored(device, batches)) => {
                 let more = Duration::from_millis((system_rng().next_u32() % 1_000).into());
@@ -497,6 +504,7 @@ impl Connection {
             }
             Ok(Done::Instruct(instruction)) => self.instruct(&instruction),
             Ok(Done::Consult(reply)) => self.endpoint.say(&FromGateway::Consult(&reply), now),
+            Ok(Done::Audit(Some(body))) => self.endpoint.say(&FromGateway::Audit(&body), now),
             Ok(Done::Step(next, frame)) => {
                 self.endpoint.proceed(next, frame, now);
                 Ok(())

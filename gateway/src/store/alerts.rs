@@ -183,7 +183,8 @@ impl View<'_> {
         if signed.is_empty() {
             return Ok(Vec::new());
         }
-        let keys = self.alert_keys()?;
+        // An alert's signature names its key, so only one of them fits.
+        let keys: Vec<_> = self.alert_keys()?.iter().map(|key| key.verifying_key()).collect();
         let verify = |bytes: Vec<u8>| {
             let verified = keys.iter().find_map(|key| UnverifiedAlert::decode(&bytes).ok()?.verify(key).ok());
             verified.ok_or_else(|| damaged("an alert that no key of this gateway has signed"))

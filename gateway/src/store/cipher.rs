@@ -37,6 +37,7 @@ const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0020-legacy.sql")),
     M::up(include_str!("migrations/0021-hospital.sql")),
     M::up(include_str!("migrations/0022-consultations.sql")),
+    M::up(include_str!("migrations/0023-audit.sql")),
     M::up(include_str!("migrations/0024-erasure.sql")),
     M::up(include_str!("migrations/0025-keys.sql")),
 ];

@@ -219,8 +219,12 @@ const TABLES: &[Table] = &[
     of_alerts("receipts", "doctor, alert, patient, stage"),
     of_alerts("recipients", "doctor, alert, patient"),
     of_alerts("alerts", "doctor, alert"),
+    few("disputes", "patient, restored"),
+    // Before the rows that it lets go.
+    few("segments", "last"),
     growing("audit", "n"),
     growing("journal", "n"),
+    growing("tree", "n"),
     growing("observations", "n"),
     growing("legacy_connections", "n"),
     growing("hospital_keys", "n"),
@@ -385,8 +389,12 @@ impl Copy {
         let last =
             self.db.query_row(newest, [], |row| Ok((row.get::<_, i64>(0)?, row.get::<_, [u8; 32]>(1)?)));
         let Some((n, hash)) = last.optional()? else { return Ok(true) };
-        let same = "SELECT 1 FROM journal WHERE n = ?1 AND hash = ?2";
-        Ok(self.gateway.prepare(same)?.exists(params![n, hash])?)
+        // Of a row that has left the gateway's disk its leaf is left, unless the copy is older than the tree.
+        let leaf = "SELECT hashes FROM tree WHERE n = ?1";
+        let leaf: Option<Vec<u8>> = self.db.query_row(leaf, [n], |row| row.get(0)).optional()?;
+        let same = "SELECT 1 FROM journal WHERE n = ?1 AND hash = ?2 UNION ALL
+                    SELECT 1 FROM tree WHERE n = ?1 AND n <= (SELECT max(last) FROM segments) AND hashes = coalesce(?3, hashes)";
+        Ok(self.gateway.prepare(same)?.exists(params![n, hash, leaf])?)
     }
 
     /// Files of samples, with their sizes, that are not beside the copy yet.
@@ -621,13 +629,18 @@ impl Copy {
         let new = format!(
             "INSERT INTO {name} SELECT * FROM (SELECT * FROM here EXCEPT SELECT * FROM {name} WHERE {condition}) ORDER BY 1"
         );
-        // The table of earlier versions takes no more rows, but for these.
-        let guard = "SELECT sql FROM sqlite_schema WHERE name = 'audit_is_closed'";
-        let guard = (*name == "audit")
-            .then(|| self.db.query_row(guard, [], |row| row.get::<_, String>(0)))
+        // The table of earlier versions takes no more rows, and the journal none after some that have left the disk, but for these.
+        let trigger = match *name {
+            "audit" => Some("audit_is_closed"),
+            "journal" => Some("journal_appends"),
+            _ => None,
+        };
+        let guard = "SELECT sql FROM sqlite_schema WHERE name = ?1";
+        let guard = trigger
+            .map(|name| self.db.query_row(guard, [name], |row| row.get::<_, String>(0)))
             .transpose()?;
-        if guard.is_some() {
-            self.db.execute_batch("DROP TRIGGER audit_is_closed")?;
+        if let Some(trigger) = trigger {
+            self.db.execute_batch(&format!("DROP TRIGGER {trigger}"))?;
         }
         let changed = self.db.execute(&gone, [value])? + self.db.execute(&new, [value])?;
         self.db.execute_batch(&format!("{}; DROP TABLE here", guard.unwrap_or_default()))?;
@@ -680,7 +693,7 @@ mod tests {
     /// What a copy asks for each time is found by an index, however much there is: no step walks through a table that grows.
     #[test]
     fn a_copy_costs_the_same_however_long_the_past() {
-        const GROWING: [&str; 15] = [
+        const GROWING: [&str; 16] = [
             "alerts",
             "attachments",
             "chunks",
@@ -696,6 +709,7 @@ mod tests {
             "patients",
             "receipts",
             "recipients",
+            "tree",
         ];
         const PRESENT: [&str; 4] = ["open_offers", "pending_binding", "current_binding", "alerts_by_expiry"];
         let folder = tempfile::tempdir().unwrap();

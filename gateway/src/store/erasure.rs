@@ -237,7 +237,10 @@ mod tests {
     const OTHERS: [(&str, &str); 7] = [
         ("erased by other means, as far as it is theirs alone", "recent alerts recipients receipts"),
         ("an erasure waits until it has no row of the patient", "samples holds"),
-        ("signed or chained: they keep the id, and docs/record.md says so", "journal audit drills"),
+        (
+            "signed or chained: they keep the id, and docs/record.md says so",
+            "journal audit tree drills disputes",
+        ),
         ("keeps the id, which is never given again", "erased"),
         ("of devices: numbers and hashes", "batches senders high_water gaps settings firmware manifests"),
         (
@@ -246,7 +249,7 @@ mod tests {
         ),
         (
             "of the gateway",
-            "identity own_keys readers files in_files backup copied_files staff access sqlite_sequence",
+            "identity own_keys segments readers files in_files backup copied_files staff access sqlite_sequence",
         ),
     ];
 

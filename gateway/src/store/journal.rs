@@ -1,15 +1,16 @@
 //! What happened, for those who ask later and for readers that follow. Rows are only added, each with the transaction that did
-//! what it tells, and each carries the hash of the one before, so that a row that was changed or taken out shows. (Rows taken off
-//! the end do not; for that, a copy of the last hash must be kept elsewhere.)
+//! what it tells, and each carries the hash of the one before, so that a row that was changed or taken out shows. Each is a leaf of the
+//! `tree`, too, by which others can hold the gateway to it.
 //!
 //! Up to some row this is the table `audit` of earlier versions, whose rows keep their formula. From there on a row's hash holds
 //! what it tells through a salted leaf: whoever erases the text later can leave the leaf, and the chain still holds.
 
+use audit::VERSION;
 use crypto::sha256;
 use host::entropy::system_rng;
 use protocol::{id::DeviceId, time::UnixMillis};
 use rand_core::Rng;
-use rusqlite::{Row, params, types::FromSqlError};
+use rusqlite::{Row, RowIndex, params, types::FromSqlError};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -21,8 +22,6 @@ use crate::happening::Happening;
 
 /// Rows that are followed at once; other lists come between.
 const VERIFIED_AT_ONCE: u32 = 5_000;
-/// How hashes of new rows are made.
-const VERSION: u8 = 1;
 
 /// A row of the journal.
 #[derive(Debug, Clone, PartialEq)]
@@ -97,38 +96,54 @@ impl View<'_> {
     ///
     /// # Errors
     /// As [`Self::verify_journal`].
-    pub fn verify_more(&self, Chain { n: from, hash }: Chain) -> Result<Option<Chain>, StoreError> {
-        let mut chain = Ok(Chain { n: from, hash });
-        let mut follow = |n: u64, hash: [u8; 32], made: &dyn Fn(&[u8; 32]) -> bool| {
-            if let Ok(last) = chain {
-                let is_whole = n == last.n + 1 && made(&last.hash);
-                chain =
-                    if is_whole { Ok(Chain { n, hash }) } else { Err(StoreError::JournalBroken(last.n + 1)) };
+    pub fn verify_more(&self, chain: Chain) -> Result<Option<Chain>, StoreError> {
+        let archived = self.archived()?;
+        let mut last = if archived.n > chain.n { archived } else { chain };
+        for kept in self.kept_after(last.n, VERIFIED_AT_ONCE)? {
+            if kept.n != last.n + 1 || kept.is_altered || kept.is_unlinked {
+                return Err(StoreError::JournalBroken(last.n + 1));
             }
-        };
-        let sql = "SELECT * FROM audit WHERE n > ?1 ORDER BY n LIMIT ?2";
-        self.all(sql, params![integer(from), VERIFIED_AT_ONCE], |row| {
-            let (prev, hash): ([u8; 32], [u8; 32]) = (row.get("prev_hash")?, row.get("hash")?);
-            let is_whole = audit_hash(row)? == hash;
-            follow(unsigned(row, "n")?, hash, &|last| is_whole && *last == prev);
-            Ok(())
-        })?;
-        let sql = "SELECT * FROM journal WHERE n > ?1 ORDER BY n LIMIT ?2";
-        let is_past_audit = !self.exists("SELECT 1 FROM audit WHERE n > ?1 LIMIT 1", [integer(from)])?;
-        if is_past_audit {
-            self.all(sql, params![integer(from), VERIFIED_AT_ONCE], |row| {
-                let (text, salt): (String, [u8; 16]) = (row.get("happening")?, row.get("salt")?);
-                let (written, version): ([u8; 32], u8) = (row.get("leaf")?, row.get("version")?);
-                let is_its_own = version == VERSION && leaf(&salt, &text) == written;
-                let (n, doctor, at) =
-                    (unsigned(row, "n")?, row.get::<_, String>("doctor")?, time(row, "time")?);
-                let hash: [u8; 32] = row.get("hash")?;
-                follow(n, hash, &|last| is_its_own && row_hash(last, n, &doctor, at, &written) == hash);
-                Ok(())
-            })?;
+            last = Chain { n: kept.n, hash: kept.hash };
         }
-        let chain = chain?;
-        Ok((chain.n > from).then_some(chain))
+        if last.n == chain.n && self.tree_size()? > last.n {
+            return Err(StoreError::JournalBroken(last.n + 1));
+        }
+        Ok((last.n > chain.n).then_some(last))
+    }
+
+    /// Up to `limit` rows after number `after` as they lie on the disk, whatever was written into them.
+    pub(super) fn kept_after(&self, after: u64, limit: u32) -> Result<Vec<Kept>, StoreError> {
+        let last = "SELECT coalesce((SELECT n FROM audit WHERE n > ?1 ORDER BY n LIMIT 1),
+                                    (SELECT n FROM journal WHERE n > ?1 ORDER BY n LIMIT 1)) - 1";
+        let last = self.first(last, [integer(after)], |row| row.get::<_, Option<i64>>(0))?.flatten();
+        let before =
+            "SELECT coalesce((SELECT hash FROM journal WHERE n = ?1), (SELECT hash FROM audit WHERE n = ?1),
+                                      (SELECT hash FROM segments WHERE last = ?1), zeroblob(32))";
+        let mut before = self.first(before, [last], |row| Ok(bytes(row, 0)))?.unwrap_or_default();
+        let sql = "SELECT * FROM audit WHERE n > ?1 ORDER BY n LIMIT ?2";
+        let mut all = self.all(sql, params![integer(after), limit], |row| {
+            let (prev, hash): ([u8; 32], _) = (bytes(row, "prev_hash"), bytes(row, "hash"));
+            let text = audited(row).ok().and_then(|entry| serde_json::to_string(&entry.happening).ok());
+            let salt = prev.first_chunk().copied().unwrap_or_default();
+            Ok(Kept {
+                n: unsigned(row, "n")?,
+                row: as_it_lies(row, salt, text.unwrap_or_default()),
+                hash,
+                is_altered: audit_hash(row).ok() != Some(hash),
+                is_unlinked: std::mem::replace(&mut before, hash) != prev,
+            })
+        })?;
+        let left = limit.saturating_sub(u32::try_from(all.len()).unwrap_or(u32::MAX));
+        let after = all.last().map_or(after, |kept| kept.n);
+        let sql = "SELECT * FROM journal WHERE n > ?1 ORDER BY n LIMIT ?2";
+        all.extend(self.all(sql, params![integer(after), left], |found| {
+            let row = as_it_lies(found, bytes(found, "salt"), found.get("happening").unwrap_or_default());
+            let (n, leaf, hash) = (unsigned(found, "n")?, bytes(found, "leaf"), bytes(found, "hash"));
+            let is_altered = found.get("version") != Ok(VERSION) || row.salted() != leaf;
+            let linked = row_hash(&std::mem::replace(&mut before, hash), n, &row.doctor, row.time, &leaf);
+            Ok(Kept { n, row, hash, is_altered, is_unlinked: linked != hash })
+        })?);
+        Ok(all)
     }
 
     /// How far a reader has said that it has come.
@@ -179,17 +194,20 @@ impl Ledger<'_> {
             None => self.first("SELECT n, hash FROM audit WHERE n = (SELECT max(n) FROM audit)", [], last)?,
             found => found,
         };
-        let (n, before) = last.map_or((1, [0; 32]), |(n, hash)| (n + 1, hash));
+        let ((last, before), planted) = (last.unwrap_or_default(), self.tree_size()?);
+        // The number of a row that somebody took off the end is not given again.
+        let n = last.max(planted) + 1;
         let text = serde_json::to_string(happening).map_err(damaged)?;
-        let mut salt = [0; 16];
-        system_rng().fill_bytes(&mut salt);
-        let leaf = leaf(&salt, &text);
-        let hash = row_hash(&before, n, self.doctor.as_str(), now, &leaf);
+        let mut row = audit::Row { doctor: self.doctor.to_string(), time: now, salt: [0; 16], text };
+        system_rng().fill_bytes(&mut row.salt);
+        let leaf = row.salted();
+        let hash = row_hash(&before, n, &row.doctor, now, &leaf);
         self.execute(
             "INSERT INTO journal VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
-            params![integer(n), Text(self.doctor), Millis(now), VERSION, salt, text, leaf, hash],
+            params![integer(n), row.doctor, Millis(now), VERSION, row.salt, row.text, leaf, hash],
         )?;
-        Ok(())
+        // Otherwise the tree is still taking in the past, and comes to this row by itself.
+        if planted + 1 == n { self.plant(n, Some(&row), happening.shown_to()) } else { Ok(()) }
     }
 
     /// Writes down what could not be written at its time. A login whose commit took long may be there after all.
@@ -260,8 +278,26 @@ pub struct Chain {
     pub hash: [u8; 32],
 }
 
-fn leaf(salt: &[u8; 16], happening: &str) -> [u8; 32] {
-    sha256("journal leaf", &[&[VERSION], salt, happening.as_bytes()])
+/// A row as it lies on the disk.
+pub(super) struct Kept {
+    pub(super) n: u64,
+    /// One of the table `audit` has the JSON of [`Happening::Audited`] as its text.
+    pub(super) row: audit::Row,
+    pub(super) hash: [u8; 32],
+    /// Whether its text does not fit the hash beside it.
+    pub(super) is_altered: bool,
+    /// Whether its hash does not go on from that of the row before.
+    pub(super) is_unlinked: bool,
+}
+
+fn as_it_lies(row: &Row<'_>, salt: [u8; 16], text: String) -> audit::Row {
+    let time = UnixMillis(row.get::<_, i64>("time").unwrap_or_default().cast_unsigned());
+    audit::Row { doctor: row.get("doctor").unwrap_or_default(), time, salt, text }
+}
+
+/// Zeros for what is not of this length.
+fn bytes<const N: usize>(row: &Row<'_>, column: impl RowIndex) -> [u8; N] {
+    row.get(column).unwrap_or([0; N])
 }
 
 fn row_hash(before: &[u8; 32], n: u64, doctor: &str, time: UnixMillis, leaf: &[u8; 32]) -> [u8; 32] {
@@ -277,12 +313,12 @@ fn audit_hash(row: &Row<'_>) -> rusqlite::Result<[u8; 32]> {
     Ok(sha256("audit", &[&prev, &n, text("doctor")?.as_bytes(), &at, event, subject, source, detail]))
 }
 
-fn entry(row: &Row<'_>) -> rusqlite::Result<Entry> {
+pub(super) fn entry(row: &Row<'_>) -> rusqlite::Result<Entry> {
     let happening = serde_json::from_str(row.get_ref("happening")?.as_str()?).map_err(FromSqlError::other)?;
     Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening })
 }
 
-fn audited(row: &Row<'_>) -> rusqlite::Result<Entry> {
+pub(super) fn audited(row: &Row<'_>) -> rusqlite::Result<Entry> {
     let happening = Happening::Audited {
         what: row.get("event")?,
         subject: row.get("subject")?,

@@ -2,10 +2,7 @@
 
 use std::fmt;
 
-use crypto::{
-    Secret,
-    identity::{SigningKey, VerifyingKey},
-};
+use crypto::{Secret, identity::SigningKey};
 use protocol::{
     id::{ClientId, KeyId},
     time::UnixMillis,
@@ -154,11 +151,14 @@ impl View<'_> {
         )
     }
 
-    /// What verifies this gateway's alerts, the newest first. An alert's signature names its key, so only one of them fits.
-    pub(super) fn alert_keys(&self) -> Result<Vec<VerifyingKey>, StoreError> {
+    /// Every alert key that there ever was, the newest first.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn alert_keys(&self) -> Result<Vec<SigningKey>, StoreError> {
         let all = self.own_keys()?;
         let alerts = all.iter().rev().filter(|key| key.name == KeyName::Alert);
-        alerts.map(|key| Ok(key.signing_key()?.verifying_key())).collect()
+        alerts.map(OwnKey::signing_key).collect()
     }
 }
 

@@ -30,12 +30,14 @@
 //! | all of one patient: for an export, and erasing it | [`record`], [`erasure`], `wipe` |
 //! | the backup: a second database that is kept equal | [`copy`] |
 //! | what happened, and how far readers outside have come | [`journal`] |
+//! | the proofs of that; searching it, and what leaves the disk | `tree`, [`audit`] |
 //!
 //! It does not know sockets, sessions, clocks or what a value means for a patient. Next: [`Ledger`].
 
 pub mod alarms;
 pub mod alerts;
 pub mod attachments;
+pub mod audit;
 mod blocks;
 pub mod certificates;
 mod check;
@@ -70,6 +72,7 @@ mod reserve;
 pub mod retention;
 pub mod staff;
 pub mod tokens;
+mod tree;
 pub mod upkeep;
 pub mod vitals;
 pub mod wearables;

@@ -16,6 +16,7 @@
 //! - how bridges stand with their MQTT `brokers`
 //! - a patient's whole record: [`export`], [`erasure`]
 //! - the store's housekeeping: `upkeep`
+//! - who reads what, and proofs of the journal for patients: `audit`
 //! - how everything stands: `picture`, from `beds`; in numbers: `census`
 //! - what needs somebody, and who takes it: `watching` and [`answering`], with [`alarms`], `heart` and `help`
 //! - what people observe, and the score that comes of all: [`observing`], with [`news2`]
@@ -27,6 +28,7 @@ mod admission;
 pub mod alarms;
 pub mod alerts;
 pub mod answering;
+pub(crate) mod audit;
 mod beds;
 mod brokers;
 pub(crate) mod census;
@@ -179,6 +181,7 @@ struct State {
     /// What could not be written down at its time.
     unwritten: Unwritten,
     unnoted: Unnoted,
+    audit: audit::Audit,
     /// Clients whose tokens on the disk are worth nothing: it did not take what ended them.
     void: BTreeSet<ClientId>,
     /// Patients with a computer, as the disk said last.
@@ -245,6 +248,7 @@ impl Ward {
             overdue: BTreeSet::new(),
             unwritten: Unwritten::default(),
             unnoted: Unnoted::default(),
+            audit: audit::Audit::default(),
             void: BTreeSet::new(),
             paired: BTreeSet::new(),
             people: BTreeMap::new(),
@@ -366,6 +370,7 @@ impl Ward {
             self.keep_time(),
             self.keep_books(),
             self.keep_journal(),
+            self.keep_tree(),
             self.keep_store(),
             self.keep_drawn()
         );

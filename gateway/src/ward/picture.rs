@@ -283,6 +283,7 @@ impl Ward {
             refused: state.refusals.total(),
             gateway_clock_ahead_ms: state.clocks.own_error(now),
             replaced_since: state.lives.replaced_since().map(rfc3339),
+            audit_disputed: state.audit.disputed(now.wall),
             left_unrecorded: None,
             last_backup: None,
             backup: None,

@@ -332,7 +332,7 @@ pub struct EntryView {
 }
 
 impl EntryView {
-    pub(super) fn new(Entry { n, time, happening }: Entry) -> Self {
+    pub(crate) fn new(Entry { n, time, happening }: Entry) -> Self {
         Self { n, time: rfc3339(time), happening }
     }
 }
@@ -526,6 +526,9 @@ pub struct Status {
     /// Since when another copy of this gateway is the gateway, RFC 3339: this one serves nobody.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_since: Option<String>,
+    /// When a patient's computer last proved that the journal was rewritten, RFC 3339; for 30 days.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit_disputed: Option<String>,
     /// What the gateway could not record before it last ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_unrecorded: Option<Unrecorded>,
@@ -556,6 +559,9 @@ impl Status {
             format!("certificate ending or ended on {devices}; switched on, a device renews it. See: gateway cert list")
         });
         worries
+            .chain(self.audit_disputed.iter().map(|at| {
+                format!("THE JOURNAL WAS REWRITTEN, as a patient's computer proved at {at}. See: gateway audit verify")
+            }))
             .chain(consultation::unattended(&self.unattended))
             .chain(self.load.worries())
             .chain(self.legacy.iter().flat_map(LegacyStatus::worries))

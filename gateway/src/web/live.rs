@@ -41,6 +41,7 @@ pub(super) async fn live(
     visitor: Visitor,
 ) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, Refusal> {
     let by = visitor.by(&api).ok_or_else(signed_out)?;
+    api.is_watched_by(&by);
     let (events, values) = (api.watch_picture(), api.watch_values());
     // Whoever comes now sees what the others have seen.
     let past = api.lately(LATELY, &by).await.unwrap_or_default();

@@ -223,6 +223,21 @@ async fn a_copy_opens_as_a_gateways_database_with_its_own_key_alone() {
 }
 
 #[tokio::test]
+async fn a_segment_leaves_the_copy_too_whether_that_had_all_of_it_some_or_nothing() {
+    let both = Both::new().await;
+    let rows = |ledger: &Ledger<'_>| (0..9).try_for_each(|_| ledger.note(&crate::journal::told("a"), NOW));
+    for last in [3, 6, 35] {
+        both.change(rows).await;
+        if last == 35 {
+            both.change(rows).await;
+        }
+        both.change(move |ledger| crate::audit::archive(ledger, last)).await;
+        assert!(both.copy().is_of_the_past().unwrap());
+        both.assert_equal_after("a segment left");
+    }
+}
+
+#[tokio::test]
 async fn only_what_is_new_is_written() {
     let both = Both::new().await;
     for number in 1..=200 {

@@ -4,6 +4,7 @@
 
 mod alerts;
 mod at_rest;
+mod audit;
 mod copy;
 mod damage;
 #[cfg(target_os = "linux")]

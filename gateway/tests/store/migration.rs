@@ -18,6 +18,13 @@ const WITHOUT_KEYS: &str = "
     ALTER TABLE bindings DROP COLUMN pins_login;
     ALTER TABLE bindings DROP COLUMN pins_tls;
     ALTER TABLE bindings DROP COLUMN takes_keys;";
+/// The triggers stay as they are but for what they ask.
+const WITHOUT_AUDIT: &str = "
+    DROP TRIGGER journal_appends; DROP TRIGGER journal_stays; DROP TRIGGER audit_stays;
+    CREATE TRIGGER journal_appends BEFORE INSERT ON journal WHEN 0 BEGIN SELECT 1; END;
+    CREATE TRIGGER journal_stays BEFORE DELETE ON journal WHEN 0 BEGIN SELECT 1; END;
+    CREATE TRIGGER audit_stays BEFORE DELETE ON audit WHEN 0 BEGIN SELECT 1; END;
+    DROP TABLE tree; DROP TABLE segments; DROP TABLE disputes;";
 const WITHOUT_CONSULTATIONS: &str =
     "DROP TABLE messages; DROP TABLE attachments; DROP TABLE chunks; DROP TABLE grants;";
 const WITHOUT_HOSPITAL: &str = "
@@ -126,6 +133,7 @@ pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
         &[
             WITHOUT_KEYS,
             "DROP TABLE erased; DROP INDEX journal_of_records;",
+            WITHOUT_AUDIT,
             WITHOUT_CONSULTATIONS,
             WITHOUT_HOSPITAL,
             WITHOUT_LEGACY,
@@ -207,7 +215,7 @@ async fn a_ward_from_before_the_newest_migrations_is_all_there_after_them() {
     assert_eq!((more.acknowledged, more.duplicates, more.chain_ok), (Seq(4), 1, true));
     store.close().await;
     let version: u32 = folder.by_hand().query_row("PRAGMA user_version", [], |row| row.get(0)).unwrap();
-    assert_eq!(version, 24);
+    assert_eq!(version, 25);
     let db = folder.by_hand();
     let indexes = "SELECT count(*) FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'batches'";
     for (question, answer) in [("PRAGMA integrity_check", "ok"), (indexes, "0")] {

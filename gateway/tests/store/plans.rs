@@ -9,7 +9,7 @@ use rusqlite::Connection;
 use crate::support::*;
 
 /// What grows with every sample, login, pairing or alert.
-const GROWING: [&str; 23] = [
+const GROWING: [&str; 24] = [
     "alarms",
     "alerts",
     "attachments",
@@ -33,6 +33,7 @@ const GROWING: [&str; 23] = [
     "receipts",
     "recipients",
     "samples",
+    "tree",
 ];
 
 /// Columns that say whose a row is or of what kind: there is no end to the rows that agree in them alone.

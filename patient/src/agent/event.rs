@@ -92,6 +92,8 @@ pub enum AgentEvent {
     ConversationFault(Option<String>),
     /// The gateway is of a release that knows no conversations; or it knows them now.
     Converses(bool),
+    /// How the clinic's journal stands with this computer.
+    Audit(crate::audit::Standing),
     /// The gateway, or this program, said no.
     Refused {
         /// Why, and what to do.

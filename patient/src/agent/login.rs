@@ -17,15 +17,15 @@ use crate::{
     wording,
 };
 
-pub(super) struct Login {
-    pub(super) link: Link,
+pub(crate) struct Login {
+    pub(crate) link: Link,
     pub(super) post_quantum: bool,
     /// What was taken from the link, and nothing has followed from yet.
     pub(super) heard: VecDeque<Event>,
 }
 
 impl Login {
-    pub(super) fn begin(
+    pub(crate) fn begin(
         binding: &Binding,
         connection: Connection,
         ticket: Option<Ticket>,

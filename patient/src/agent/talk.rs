@@ -1,12 +1,14 @@
 //! The agent's end of the conversation: it only carries bytes between the link and the scribe, and never waits for the scribe.
+//! The auditor speaks through the same channel.
 
 use std::sync::Arc;
 
-use protocol::{error::Fault, message::FromClient, opcode::Opcode};
+use protocol::{consult::Private, error::Fault, message::FromClient, opcode::Opcode};
 use tokio::sync::mpsc;
 
 use super::{Agent, AgentEvent, Link, Member};
 use crate::{
+    audit::auditor::{self, Line},
     conversation::{
         Wish,
         scribe::{Desk, Order, Output},
@@ -24,6 +26,7 @@ const RESERVED: usize = 64;
 pub(super) struct Talk {
     orders: mpsc::Sender<Order>,
     output: mpsc::Receiver<Output>,
+    audit: Line,
     /// Counts sessions, so that none says what was meant for the one before.
     session: u64,
     is_begun: bool,
@@ -35,7 +38,7 @@ pub(super) struct Talk {
 impl Default for Talk {
     fn default() -> Self {
         let (orders, output) = (mpsc::channel(1).0, mpsc::channel(1).1);
-        Self { orders, output, session: 0, is_begun: false, is_deaf: false }
+        Self { orders, output, audit: Line::default(), session: 0, is_begun: false, is_deaf: false }
     }
 }
 
@@ -55,14 +58,19 @@ impl Talk {
         self.is_begun = self.is_begun && self.orders.try_send(order).is_ok();
     }
 
-    pub(super) const fn lost(&mut self) {
+    pub(super) fn hear_audit(&self, body: Private, member: &Member) {
+        self.audit.order(auditor::Order::Heard(body, member.binding.gateway.alerts.clone()));
+    }
+
+    pub(super) fn lost(&mut self) {
         self.is_begun = false;
+        self.audit.lost();
     }
 
     /// Lets the scribe finish what it was told, and waits until it has.
     pub(super) async fn close(&mut self) -> Vec<AgentEvent> {
-        let (Self { mut output, orders, .. }, mut last) = (std::mem::take(self), Vec::new());
-        drop(orders);
+        let (Self { mut output, orders, audit, .. }, mut last) = (std::mem::take(self), Vec::new());
+        drop((orders, audit));
         while let Some(said) = output.recv().await {
             if let Output::Tell(event) = said {
                 last.push(event);
@@ -75,6 +83,8 @@ impl Talk {
 impl Agent {
     pub(super) fn open_talk(&mut self, member: &Member) {
         let ((orders, taken), (said, output)) = (mpsc::channel(ORDERS), mpsc::channel(16));
+        let audit = Line::open(Arc::clone(&member.store), member.binding.clone(), self.clock, said.clone());
+        self.control.iter().for_each(|control| control.audits_by(audit.shared()));
         let desk = Desk {
             store: Arc::clone(&member.store),
             binding: member.binding.clone(),
@@ -84,12 +94,13 @@ impl Agent {
         };
         // Not one of the runtime's: that would wait for it at the end, however long a disk stalls.
         std::thread::spawn(move || desk.work(taken));
-        self.talk = Talk { orders, output, ..Talk::default() };
+        self.talk = Talk { orders, output, audit, ..Talk::default() };
     }
 
     /// Begins once the gateway has announced that it converses, which is no event. By its first heartbeat it has, or never will.
     pub(super) async fn begin_talk(&mut self, member: &Member, link: &Link, is_heartbeat: bool) {
         let (talk, takes) = (&mut self.talk, link.takes(Opcode::Consult));
+        talk.audit.follow(link.takes(Opcode::Audit), is_heartbeat && link.is_established());
         if takes && !talk.is_begun {
             talk.session += 1;
             let begin = Order::Begin(talk.session, member.binding.gateway.alerts.clone());
@@ -112,7 +123,8 @@ impl Agent {
             {
                 link.say(&FromClient::Consult(&request))?;
             }
-            (Output::Ask(..), _) => {}
+            (Output::Audit(body), Some(link)) => link.say(&FromClient::Audit(&body))?,
+            (Output::Ask(..) | Output::Audit(_), _) => {}
         }
         Ok(())
     }

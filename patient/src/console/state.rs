@@ -121,6 +121,8 @@ pub(super) struct Screen {
     pub(super) clinics: Vec<Summary>,
     /// That the patient has clinics which this run does not reach.
     pub(super) left_out: Option<String>,
+    /// What is wrong with the clinic's journal.
+    pub(super) audit: Option<&'static str>,
     /// Oldest first.
     pub(super) log: VecDeque<(UnixMillis, String)>,
     pub(super) reading: Reading,
@@ -161,6 +163,7 @@ impl Screen {
             talk: Talk::default(),
             clinics: Vec::new(),
             left_out: None,
+            audit: None,
             log: VecDeque::new(),
             reading: Reading::wanted(Page::Home, now),
             question: None,
@@ -188,6 +191,7 @@ impl Screen {
                 self.doctor = doctor.to_string();
                 self.messages = Messages::of(kept);
                 self.talk.forget();
+                self.audit = None;
                 if matches!(self.reading.page, Page::Message(_)) && self.open_message().is_none() {
                     self.reading = Reading::came(Page::Home, now);
                 }
@@ -253,6 +257,7 @@ impl Screen {
             AgentEvent::FileRefused => self.talk.file_refused = Some(self.talk.answers + 1),
             AgentEvent::MessagesLost { reason } => self.talk.losses.push(reason.clone()),
             AgentEvent::LeftOut(doctors) => self.left_out = Some(wording::left_out(doctors)),
+            AgentEvent::Audit(standing) => self.audit = crate::audit::words::alarm(standing.verdict),
             AgentEvent::MessageKept => self.talk.answer(None),
             AgentEvent::MessageRefused { reason } => self.talk.answer(Some(reason.clone())),
             AgentEvent::ConversationFault(fault) => self.talk.fault.clone_from(fault),

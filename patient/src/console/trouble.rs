@@ -94,7 +94,11 @@ pub(super) fn limits(screen: &Screen) -> impl Iterator<Item = String> {
                          them. Somebody should look at its disk.";
     let held: Vec<_> =
         screen.left_out.iter().chain(&screen.talk.fault).chain(&screen.talk.losses).cloned().collect();
-    refused.into_iter().chain((!screen.stores).then(|| keeps_nothing.to_owned())).chain(held)
+    refused
+        .into_iter()
+        .chain((!screen.stores).then(|| keeps_nothing.to_owned()))
+        .chain(held)
+        .chain(screen.audit.map(|said| screen.named(said)))
 }
 
 fn ended(end: Ending, since: &str, call: &str) -> String {

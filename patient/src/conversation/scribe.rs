@@ -49,6 +49,8 @@ pub(crate) enum Order {
 pub(crate) enum Output {
     /// To be said, if the session of this number still lasts.
     Ask(u64, Request),
+    /// The auditor's: to be said in any session.
+    Audit(Private),
     Tell(AgentEvent),
 }
 

@@ -92,7 +92,8 @@ impl Store {
             })?;
         }
         names.retain(|name| name.starts_with("alert-") && name.contains(".json"));
-        let own = [TICKET, NAMES, ADDRESS, CALL, PENDING, IDENTITY];
+        let own =
+            [TICKET, NAMES, ADDRESS, CALL, super::audit::AUDIT, super::audit::EARLIER, PENDING, IDENTITY];
         names.extend(own.into_iter().flat_map(|name| [format!("{name}.new"), name.to_owned()]));
         names.iter().try_for_each(|name| self.remove(name).map(drop))
     }

@@ -79,6 +79,8 @@ pub enum Event {
     HelpState(HelpState),
     /// For [`Thread::hear`](crate::consult::Thread::hear).
     Consult(Private),
+    /// For the witness of `vitalward-audit`.
+    Audit(Private),
     /// The gateway lives a later life than was known: keep it for [`Terms::life`] until a new pairing.
     Life(Life),
     /// The gateway has new keys, signature checked. Forget the ticket, pin these, and log in anew: this session goes on with the old ones.
@@ -283,6 +285,7 @@ impl ClientEndpoint {
             ToClient::OwnVitals(vitals) if PATIENTS => Event::OwnVitals(vitals),
             ToClient::HelpState(state) if PATIENTS => Event::HelpState(state),
             ToClient::Consult(body) if PATIENTS => Event::Consult(body),
+            ToClient::Audit(body) if PATIENTS => Event::Audit(body),
             // A wearable's build reads none of these.
             ToClient::GroupKey(_)
             | ToClient::DirectMsg(_)
@@ -290,6 +293,7 @@ impl ClientEndpoint {
             | ToClient::Names(_)
             | ToClient::OwnVitals(_)
             | ToClient::Consult(_)
+            | ToClient::Audit(_)
             | ToClient::HelpState(_) => return Ok(()),
             ToClient::Heartbeat(time) => Event::GatewayTime(time),
             ToClient::Disconnect(farewell) => {

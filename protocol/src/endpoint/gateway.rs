@@ -9,7 +9,7 @@ use crate::{
     ability::Abilities,
     alert::{NoReceipt, UnverifiedReceipt},
     codec,
-    consult::Request,
+    consult::{Private, Request},
     credential::ClientKind,
     error::{Fault, Refusal},
     firmware::{FirmwareRequest, FirmwareStatus},
@@ -87,6 +87,8 @@ pub enum Event {
     Help(Help),
     /// The patient's program asks something of their conversation, and waits for the answer.
     Consult(Request),
+    /// The patient's program asks for proofs of the journal; `vitalward-audit` reads it.
+    Audit(Private),
     /// A wearable's newest sample, to be shown. It comes again to be stored.
     LiveSample(Sample),
     /// The client knows a later life of this gateway, if this verifies.
@@ -246,6 +248,8 @@ impl GatewayEndpoint {
             (ToGateway::Help(_), _) => return Err(out_of_place(Opcode::Help)),
             (ToGateway::Consult(request), ClientKind::Patient) => Event::Consult(request),
             (ToGateway::Consult(_), _) => return Err(out_of_place(Opcode::Consult)),
+            (ToGateway::Audit(body), ClientKind::Patient) => Event::Audit(body),
+            (ToGateway::Audit(_), _) => return Err(out_of_place(Opcode::Audit)),
             (ToGateway::LiveSample(batch), ClientKind::Wearable) => match batch.verify()?.samples.pop() {
                 Some(sample) => Event::LiveSample(sample),
                 None => return Ok(()),

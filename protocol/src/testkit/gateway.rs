@@ -302,7 +302,7 @@ impl GatewayEnd {
                 Event::FirmwareRequest(request) => self.firmware_requests.push(request),
                 Event::FirmwareStatus(status) => self.firmware.push(status),
                 Event::Help(help) => self.calls.push(help),
-                Event::Provision(_) | Event::Consult(_) => {}
+                Event::Provision(_) | Event::Consult(_) | Event::Audit(_) => {}
                 Event::NoReceipt(..) => {}
                 Event::Disconnected(_) => return self.hang_up(id),
                 Event::Closed(fault) => {

@@ -529,6 +529,24 @@ def check_announced_session(scene, records, client_takes, alert_key):
             verify(2, value("keys", "patient's receipt key"), "consultation", [signed], said[-64:])
         elif opcode == 54:
             assert said == b"\x02" + b"\x4d" * 16 + b"\x01"
+        elif opcode == 27 and who == "client":
+            assert said in (b"\x00\x01", b"\x01\x01\x02")
+        elif opcode == 27 and said[0] == 0:
+            assert said[1:3] == b"\x01\x10" and said[19:22] == b"\x00\x02\x20"
+            gateway, root = said[3:19], said[22:54]
+            time, rest = varint(said[54:])
+            signed = gateway + bytes(8) + (2).to_bytes(8, "big") + root + time.to_bytes(8, "big")
+            verify(2, alert_key, "audit head", [signed], rest[1:65])
+            assert rest[65] == 32
+            second = rest[66:]
+        elif opcode == 27:
+            assert said[:12] == b"\x01\x01\x02\x00\x01\x02\x01\x04D001"
+            time, rest = varint(said[12:])
+            salt, text, first = rest[1:17], rest[18:20], rest[21:53]
+            salted = sha("journal leaf", b"\x01", salt, text)
+            entry = sha("audit row", (2).to_bytes(8, "big"), b"D001", time.to_bytes(8, "big"), salted)
+            assert hashlib.sha256(b"\x00" + entry).digest() == second
+            assert hashlib.sha256(b"\x01" + first + second).digest() == root and rest[53:] == b"\x00"
         elif opcode == 81:
             assert sample(said) == (MEASURED, b"")
         elif opcode == 82:
@@ -575,8 +593,8 @@ def main():
         check_resumption(resumption, suite, keys["resume"], PLAIN)
 
     for kind, suite, channel, gateway_key, client_key, takes, messages in (
-        ("patient", 1, TLS, patients, key("patient's ElGamal key y"), bytes([21, 22, 23, 24, 25, 28, 42, 53, 54]),
-         [21, 23, 22, 24, 25, 51, 52, 53, 21, 54, 54]),
+        ("patient", 1, TLS, patients, key("patient's ElGamal key y"), bytes([21, 22, 23, 24, 25, 28, 42, 53, 54, 27]),
+         [21, 23, 22, 24, 25, 51, 52, 53, 21, 54, 54, 27, 27, 27, 27]),
         ("wearable", 4, PLAIN, wearables, key("wearable's key"), bytes([21, 82, 23, 28]), [21, 23, 23, 81, 82, 28]),
     ):
         login, session = (f"{kind} {scene}, with abilities" for scene in ("login", "session"))

@@ -9,6 +9,7 @@
 
 mod alarms;
 mod appliance;
+mod audit;
 mod authentication;
 mod backup;
 mod bedside;

@@ -348,6 +348,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             | client::Event::Names(_)
             | client::Event::OwnVitals(_)
             | client::Event::Consult(_)
+            | client::Event::Audit(_)
             | client::Event::HelpState(_) => {}
         }
     }

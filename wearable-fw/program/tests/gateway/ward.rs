@@ -315,6 +315,7 @@ impl Desk {
             | Event::NoReceipt(..)
             | Event::Help(_)
             | Event::Consult(_)
+            | Event::Audit(_)
             | Event::Provision(_)
             | Event::Life(_) => {}
             Event::Disconnected(_) | Event::Closed(_) => {}

@@ -1,0 +1,238 @@
+//! Nobody edits quietly who read what: the gateway names the row, and so does the patient's computer.
+
+use std::fs;
+
+use audit::{Row, tree::Frontier};
+use protocol::time::UnixMillis;
+use rusqlite::{Connection, params};
+use serde_json::{Value, json};
+
+use crate::{
+    releases::{self, released},
+    restore::restoring,
+    support::{Program, Said, Spot, Ward, fits, ward::in_group},
+};
+
+/// A ward in which doctor Ann has read the vitals of P001 and P002, and P001's computer knows it; the number of that row.
+fn read_by_ann() -> (Ward, Program, u64) {
+    let ward = Ward::open();
+    let add = ward.spot.command("gateway", &["staff", "add", "Ann", "--role", "doctor", "--pin", "-"]);
+    Program::start(add, Some("4071\n")).end().ended(0, &[]);
+    let patient = ward.pair("P001", &[]);
+    patient.wait(&json!({"event": "audit", "verdict": "proved"}));
+    ward.ask(&["patient", "add", "Somebody Else"]);
+    for id in ["P001", "p001", "P002"] {
+        let read = ward.spot.command("gateway", &["vitals", id, "--as", "Ann", "--json"]);
+        Program::start(read, Some("4071\n")).end().ended(0, &[]);
+    }
+    ward.has_recorded(&json!({"event": "read", "patient": "P002"}));
+    let rows = ward.ask(&["audit", "list", "--patient", "P001", "--person", "Ann"]);
+    assert_eq!(rows.as_array().unwrap().len(), 1, "the same again is no new row: {rows}");
+    let told = of_patient(&ward);
+    told.ended(0, &[]);
+    let own = &told.json()["rows"];
+    assert!(
+        fits(&own[0], &json!({"n": rows[0]["n"], "who": "Ann (doctor)", "what": "read your vital signs"})),
+        "{own}"
+    );
+    assert!(!told.text().contains("P002"), "{told:?}");
+    (ward, patient, rows[0]["n"].as_u64().unwrap())
+}
+
+fn of_patient(ward: &Ward) -> Said {
+    ward.spot.run("patient", &["audit", "--id", "P001", "--json"])
+}
+
+fn end(program: Program) {
+    program.signal("TERM");
+    program.end().ended(0, &[]);
+}
+
+/// Stops the gateway, and with its database key writes Bob for Ann into a row.
+fn blame_bob(ward: &mut Ward, n: u64) -> Connection {
+    end(ward.take_gateway());
+    let db = Connection::open(ward.folder().join("ward.db")).unwrap();
+    let key = fs::read_to_string(ward.folder().join("database.key")).unwrap();
+    db.execute_batch(&format!(
+        "PRAGMA key = \"x'{}'\"; DROP TRIGGER journal_keeps; DROP TRIGGER tree_keeps;
+         UPDATE journal SET happening = replace(happening, 'Ann', 'Bob') WHERE n = {n}",
+        key.trim()
+    ))
+    .unwrap();
+    db
+}
+
+/// Makes every hash of chain and tree fit again.
+fn rebuild(db: &Connection) {
+    let mut rows = db.prepare("SELECT n, doctor, time, salt, happening FROM journal ORDER BY n").unwrap();
+    let rows = rows.query_map([], |row| {
+        let time = UnixMillis(row.get::<_, i64>(2)?.cast_unsigned());
+        Ok((row.get(0)?, Row { doctor: row.get(1)?, time, salt: row.get(3)?, text: row.get(4)? }))
+    });
+    let (mut chain, mut tree) = ([0; 32], Frontier::default());
+    for (n, row) in rows.unwrap().map(Result::unwrap).collect::<Vec<(i64, Row)>>() {
+        let (number, time) = (n.to_be_bytes(), row.time.0.to_be_bytes());
+        chain = crypto::sha256("journal", &[&chain, &number, row.doctor.as_bytes(), &time, &row.salted()]);
+        db.execute("UPDATE journal SET leaf = ?2, hash = ?3 WHERE n = ?1", params![n, row.salted(), chain])
+            .unwrap();
+        let hashes = tree.push(row.leaf(n.cast_unsigned())).concat();
+        db.execute("UPDATE tree SET hashes = ?2, mark = ?3 WHERE n = ?1", params![n, hashes, row.mark()])
+            .unwrap();
+    }
+}
+
+#[track_caller]
+fn verified(ward: &Ward, more: &[&str], code: i32) -> Value {
+    let said = ward.verb(&[&["audit", "verify", "--json"], more].concat());
+    said.ended(code, &[]);
+    said.json()["findings"].clone()
+}
+
+#[track_caller]
+fn assert_patient_names(ward: &Ward, n: u64) {
+    let told = of_patient(ward);
+    told.ended(1, &[]);
+    let findings = told.json()["findings"].as_array().unwrap();
+    let wanted = json!({"n": n, "what": "changed", "was": {"who": "Ann (doctor)"}});
+    assert!(findings.len() == 1 && fits(&findings[0], &wanted), "{told:?}");
+}
+
+#[test]
+fn a_changed_row_is_named_by_the_gateway_and_by_the_patient_whether_their_programs_run_or_not() {
+    let (mut ward, patient, n) = read_by_ann();
+    assert_eq!(verified(&ward, &[], 0), json!([]));
+    end(patient);
+    of_patient(&ward).ended(0, &[]);
+    drop(blame_bob(&mut ward, n));
+    let changed = json!([{"what": "changed", "first": n, "last": n}]);
+    assert_eq!(verified(&ward, &[], 1), changed);
+    of_patient(&ward).ended(69, &[]);
+    ward.start();
+    assert_eq!(verified(&ward, &[], 1), changed);
+    assert_patient_names(&ward, n);
+    let said = ward.spot.run("patient", &["audit"]).text();
+    assert!(said.contains(&format!("Entry {n} was CHANGED")), "{said}");
+    // The program finds what the verb has kept.
+    let screen = Program::attended(ward.spot.command("patient", &["--plain"]));
+    screen.wait_for("the alarm", |line| line.as_str().is_some_and(|line| line.contains("WAS CHANGED")));
+}
+
+#[test]
+fn a_row_that_is_changed_under_a_rebuilt_chain_and_tree_raises_the_alarm_at_the_next_login() {
+    let (mut ward, patient, n) = read_by_ann();
+    let kept = ward.spot.path().join("kept.jsonl").display().to_string();
+    ward.ask(&["audit", "export", "--out", &kept]);
+    rebuild(&blame_bob(&mut ward, n));
+    assert_eq!(verified(&ward, &[], 0), json!([]), "the disk alone knows nothing");
+    let findings = verified(&ward, &["--against", &kept], 1);
+    assert_eq!(
+        (&findings[0], &findings[1]["what"]),
+        (&json!({"what": "changed", "first": n, "last": n}), &json!("rebuilt"))
+    );
+
+    ward.start();
+    patient.wait(&json!({"event": "audit", "verdict": "altered", "named": [n]}));
+    assert_patient_names(&ward, n);
+    ward.gateway().wait(&json!({"event": "audit", "step": "disputed", "patient": "P001", "restored": false}));
+    assert!(verified(&ward, &[], 1)[0]["witness"].as_str().unwrap().starts_with("P001's computer"));
+    assert_eq!(ward.alert(&["Still heard"]).0, 0);
+
+    // Both remember, and the staff is told once.
+    end(patient);
+    ward.crash_and_restart();
+    let patient = ward.patient("P001", &[]);
+    in_group(&patient);
+    assert_patient_names(&ward, n);
+    assert!(ward.verb(&["status"]).text().contains("THE JOURNAL WAS REWRITTEN"));
+    assert_eq!(ward.verb(&["audit", "list", "--json"]).text().matches("disputed").count(), 1);
+
+    end(patient);
+    let code = ward.code(&["--patient", "P001", "--replace"]);
+    ward.patient("P001", &["--pair", &code]).wait(&json!({"event": "audit", "verdict": "proved"}));
+    assert!(ward.spot.path().join("patient-P001/audit-earlier.json").exists());
+}
+
+#[test]
+fn a_restore_is_told_as_what_it_is() {
+    let (mut ward, patient, n) = read_by_ann();
+    let [stick, kept] = ["stick", "kept.jsonl"].map(|name| ward.spot.path().join(name).display().to_string());
+    fs::create_dir(&stick).unwrap();
+    ward.ask(&["backup", &stick]);
+    let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+    ward.ask(&["backup", "--now"]);
+    // The backup has no more than this.
+    let away = format!("{stick}-away");
+    fs::rename(&stick, &away).unwrap();
+    ward.ask(&["limits", "P001"]);
+    ward.has_recorded(&json!({"event": "read", "what": "limits"}));
+    let last = of_patient(&ward).json()["rows"][1]["n"].clone();
+    ward.ask(&["audit", "export", "--out", &kept]);
+    ward.take_gateway().kill();
+    fs::remove_dir_all(ward.folder()).unwrap();
+    fs::rename(&away, &stick).unwrap();
+    restoring(&ward, &words, &[]).end().ended(0, &[]);
+    ward.start();
+
+    patient.wait(&json!({"event": "audit", "verdict": "restored", "named": [last]}));
+    assert!(patient.all(&json!({"verdict": "altered"})).is_empty());
+    let told = of_patient(&ward);
+    told.ended(3, &[]);
+    assert_eq!(
+        (&told.json()["rows"][0]["n"], &told.json()["findings"][0]["what"]),
+        (&json!(n), &json!("lost"))
+    );
+    ward.gateway().wait(&json!({"event": "audit", "step": "disputed", "restored": true}));
+    assert_eq!(ward.ask(&["status"])["audit_disputed"], Value::Null);
+    assert_eq!(verified(&ward, &[], 0), json!([]));
+    assert_eq!(verified(&ward, &["--against", &kept], 3)[0]["what"], "lost");
+}
+
+#[test]
+fn rows_leave_the_disk_for_a_file_and_stay_provable() {
+    let (mut ward, patient, n) = read_by_ann();
+    end(patient);
+    let [early, file] =
+        ["early.jsonl", "file.jsonl"].map(|name| ward.spot.path().join(name).display().to_string());
+    ward.verb(&["follow", "--reader", "slow", "--after", "1", "--once"]).ended(0, &[]);
+    ward.ask(&["clinic", "--name", "Clinic"]);
+    let remove = ["audit", "export", "--until", "2999-01-01", "--remove", "--out"];
+    ward.verb(&[&remove[..], &[&early]].concat()).ended(1, &["slow", "--even-unread"]);
+    let told = ward.ask(&[&remove[..], &[&file, "--even-unread"]].concat());
+    assert!(told["removed"] == true && told["head"]["size"].as_u64().unwrap() > n, "{told}");
+    assert_eq!(ward.ask(&["audit", "list", "--person", "Ann"]), json!([]));
+    ward.crash_and_restart();
+    ward.verb(&["journal", "--verify"]).ended(0, &[]);
+    assert_eq!(ward.verb(&["follow", "--reader", "slow", "--once"]).lines[0]["step"], "archived");
+    assert_eq!(verified(&ward, &["--against", &file, "--against", &early], 0), json!([]));
+    let key = ward.ask(&["status"])["alert_key"].as_str().unwrap().to_owned();
+    let elsewhere = |key: &str| Spot::new().run("gateway", &["audit", "verify", &file, "--gateway-key", key]);
+    elsewhere(&key).ended(0, &[]);
+    elsewhere(&"0".repeat(32)).ended(1, &["NOT PROVED"]);
+    let told = of_patient(&ward);
+    told.ended(0, &[]);
+    assert_eq!(told.json()["rows"][0]["n"], n);
+}
+
+#[test]
+fn a_released_patient_program_goes_on_and_the_released_past_is_in_the_tree() {
+    for release in releases::all() {
+        let spot = Spot::new();
+        let data = release.join("data.tar.xz");
+        spot.run("tar", &["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()]).ended(0, &[]);
+        let ward = Ward::launched(spot, &[], &[]);
+        let today = ward.patient("P001", &[]);
+        today.wait(&json!({"event": "audit", "verdict": "proved"}));
+        end(today);
+        let old = released(&ward, &release, "patient", &ward.patient_line("P001", &[]));
+        in_group(&old);
+        ward.alert(&["Old friends", "--to", "P001"]);
+        old.wait(&json!({"event": "alert", "text": "Old friends"}));
+        end(old);
+        of_patient(&ward).ended(0, &[]);
+        let file = ward.spot.path().join("all.jsonl").display().to_string();
+        ward.ask(&["audit", "export", "--until", "2999-01-01", "--remove", "--out", &file]);
+        assert!(fs::read_to_string(&file).unwrap().contains("audited"));
+        assert_eq!(verified(&ward, &["--against", &file], 0), json!([]));
+        ward.verb(&["journal", "--verify"]).ended(0, &[]);
+    }
+}

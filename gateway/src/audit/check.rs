@@ -1,0 +1,188 @@
+//! The two long walks through a journal, page by page: into a file, and past the judge.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufReader, BufWriter},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+};
+
+use audit::{Head, tree::Frontier};
+use host::exit::{Exit, Stop};
+use protocol::time::UnixMillis;
+
+use super::{
+    HeadView, PAGE, Page,
+    file::{self, Export},
+    judge::{Judge, Verdict, Was},
+    source::Source,
+};
+use crate::{api::Request, store::audit::Place, ward::event::rfc3339};
+
+/// Opens a file of the audit.
+///
+/// # Errors
+/// A [`Stop`] that names it.
+pub fn open(path: &Path) -> Result<Export<BufReader<File>>, Stop> {
+    // It is read from both ends, and a pipe would wait for ever.
+    if !fs::metadata(path).map_err(|error| failed(path, &error))?.is_file() {
+        return Err(failed(path, &"that is no file"));
+    }
+    let file = File::open(path).map_err(|error| failed(path, &error))?;
+    Export::open(BufReader::new(file)).map_err(|error| failed(path, &error))
+}
+
+/// Verifies a file by itself.
+///
+/// # Errors
+/// A [`Stop`] that names it, if it cannot even be read.
+pub fn verify_file(path: &Path) -> Result<Verdict, Stop> {
+    open(path)?.verify().map_err(|error| failed(path, &error))
+}
+
+fn failed(path: &Path, error: &dyn std::fmt::Display) -> Stop {
+    Stop::new(Exit::Failed, format!("{}: {error}", path.display()))
+}
+
+/// A file that is read along with the journal.
+struct Along<'a> {
+    path: &'a Path,
+    export: Export<BufReader<File>>,
+    next: Option<(u64, Was)>,
+}
+
+impl Along<'_> {
+    fn advance(&mut self) -> Result<(), Stop> {
+        self.next = self.export.next_row().map_err(|error| failed(self.path, &error))?;
+        Ok(())
+    }
+}
+
+/// Gives the judge a place, and before it the numbers that only files have.
+fn judge_up_to(
+    judge: &mut Judge,
+    files: &mut [Along<'_>],
+    place: Option<&Place>,
+    archived: u64,
+) -> Result<(), Stop> {
+    loop {
+        let numbers = files.iter().filter_map(|file| Some(file.next?.0));
+        let Some(n) = numbers.chain(place.map(|place| place.n)).min() else { return Ok(()) };
+        let mut kept = Vec::new();
+        for file in &mut *files {
+            if let Some((_, was)) = file.next.filter(|(next, _)| *next == n) {
+                kept.push((file.export.head.life, was));
+                file.advance()?;
+            }
+        }
+        if let Some(place) = place.filter(|place| place.n == n) {
+            judge.take(place, archived, &kept);
+            return Ok(());
+        }
+        judge.take(&Place { n, ..Place::default() }, archived, &kept);
+    }
+}
+
+impl Source {
+    /// Verifies the journal against itself, the heads that patients have shown, and these files. Gives its head, too.
+    ///
+    /// # Errors
+    /// A [`Stop`] if the gateway does not answer, or a file is not one that it wrote.
+    pub async fn verify(&mut self, against: &[PathBuf]) -> Result<(Verdict, Head), Stop> {
+        let own: HeadView = self.ask(Request::AuditHead { size: None }).await?;
+        let signed = |head: &Head| format!("signed {}", rfc3339(head.time));
+        let shown = own.disputes.into_iter().map(|dispute| {
+            let witness = format!("{}'s computer, {}", dispute.patient, signed(&dispute.head));
+            (dispute.head, witness)
+        });
+        let (mut heads, mut files): (Vec<_>, _) = (shown.collect(), Vec::new());
+        for path in against {
+            let export = open(path)?;
+            if export.head.gateway != own.head.gateway
+                || !own.keys.contains(&hex::encode(export.key.to_bytes()))
+            {
+                return Err(failed(path, &"this gateway has not signed it; give a file of its own"));
+            }
+            if !verify_file(path)?.findings.is_empty() {
+                return Err(failed(path, &"it is not sound itself; `gateway audit verify FILE` says where"));
+            }
+            heads.push((export.head.clone(), format!("{}, {}", path.display(), signed(&export.head))));
+            let mut along = Along { path, export, next: None };
+            along.advance()?;
+            files.push(along);
+        }
+        let (mut judge, mut after) = (Judge::new(Frontier::default(), &own.head, heads), 0);
+        loop {
+            let Page { places, archived } = self.ask(Request::AuditRows { after }).await?;
+            for place in &places {
+                judge_up_to(&mut judge, &mut files, Some(place), archived)?;
+                after = place.n;
+            }
+            if places.len() < PAGE as usize {
+                judge_up_to(&mut judge, &mut files, None, archived)?;
+                return Ok((judge.finish(), own.head));
+            }
+        }
+    }
+
+    /// Writes the rows on the disk into a new file, up to the first of `until` or later; with `is_bare` none, only the head. When this
+    /// returns, the file is on its disk.
+    ///
+    /// # Errors
+    /// A [`Stop`]; then there is no file.
+    pub async fn export(
+        &mut self,
+        path: &Path,
+        until: Option<UnixMillis>,
+        is_bare: bool,
+    ) -> Result<(), Stop> {
+        // Never over another one: that may be all that is left of its rows.
+        let made = File::options().create_new(true).write(true).mode(0o600).open(path);
+        let made = made.map_err(|error| match error.kind() {
+            io::ErrorKind::AlreadyExists => failed(path, &"it is there already; choose another name"),
+            _ => failed(path, &error),
+        })?;
+        let written = self.write(BufWriter::new(made), path, until, is_bare).await;
+        if written.is_err() {
+            fs::remove_file(path).ok();
+        }
+        written
+    }
+
+    async fn write(
+        &mut self,
+        mut to: BufWriter<File>,
+        path: &Path,
+        until: Option<UnixMillis>,
+        is_bare: bool,
+    ) -> Result<(), Stop> {
+        let disk = |error: io::Error| failed(path, &error);
+        let HeadView { head, archived, .. } = self.ask(Request::AuditHead { size: None }).await?;
+        let mut last = if is_bare { head.size } else { archived };
+        let before: HeadView = self.ask(Request::AuditHead { size: Some(last) }).await?;
+        file::begin(&mut to, last, before.frontier).map_err(disk)?;
+        let is_in = |place: &Place| {
+            place.n <= head.size && until.zip(place.row.as_ref()).is_none_or(|(until, row)| row.time < until)
+        };
+        loop {
+            let Page { places, .. } = self.ask(Request::AuditRows { after: last }).await?;
+            let mut count = 0;
+            for place in places.into_iter().take_while(is_in) {
+                (last, count) = (place.n, count + 1);
+                file::row(&mut to, place).map_err(disk)?;
+            }
+            if count < PAGE {
+                break;
+            }
+        }
+        let HeadView { head, key, .. } = self.ask(Request::AuditHead { size: Some(last) }).await?;
+        file::end(&mut to, head, key).map_err(disk)?;
+        to.into_inner()
+            .map_err(io::IntoInnerError::into_error)
+            .and_then(|file| file.sync_all())
+            .map_err(disk)?;
+        std::path::absolute(path)
+            .and_then(|path| File::open(path.with_file_name(""))?.sync_all())
+            .map_err(disk)
+    }
+}

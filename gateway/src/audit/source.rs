@@ -1,0 +1,89 @@
+//! Where `gateway audit` gets the journal from: a gateway that runs, or the folder of one that does not.
+
+use std::path::{Path, PathBuf};
+
+use host::{
+    Clock,
+    datadir::{self, DataDir},
+    exit::{Exit, Stop},
+};
+use protocol::id::{DoctorId, GatewayId};
+use serde::de::DeserializeOwned;
+
+use crate::{
+    api::Request,
+    app::DATABASE,
+    control::client::{Client, Target},
+    keyfile,
+    store::{self, Store},
+};
+
+/// Who answers.
+#[derive(Debug)]
+pub enum Source {
+    /// Over its control socket.
+    Running(Client),
+    /// Its database, and its folder, which is locked meanwhile.
+    Stopped(Store, GatewayId, DataDir),
+}
+
+impl Source {
+    /// The gateway that was meant and does not run; `None` if there is no such folder, or somebody has it.
+    ///
+    /// # Errors
+    /// A [`Stop`] if its database cannot be opened.
+    pub async fn stopped(target: &Target) -> Result<Option<Self>, Stop> {
+        let Some(folder) = folder_of(target).filter(|folder| folder.join(DATABASE).exists()) else {
+            return Ok(None);
+        };
+        if datadir::is_in_use(&folder) {
+            return Ok(None);
+        }
+        let failed =
+            |error: store::StoreError| Stop::new(Exit::Failed, format!("{}: {error}", folder.display()));
+        let data_dir = DataDir::open(&folder)?;
+        let (key, database) = (keyfile::obtain(&data_dir)?.key, data_dir.path().join(DATABASE));
+        let open = |doctor: &DoctorId| Store::open(&database, &key, doctor);
+        let store = match open(&target.id.clone().map_or_else(any_doctor, Ok)?) {
+            Err(store::StoreError::OtherDoctor(found)) if target.id.is_none() => open(&found),
+            opened => opened,
+        };
+        let store = store.map_err(failed)?;
+        let identity = store.read(|view| view.identity()).await.map_err(failed)?;
+        Ok(identity.map(|identity| Self::Stopped(store, identity.keys.gateway, data_dir)))
+    }
+
+    /// Asks one thing.
+    ///
+    /// # Errors
+    /// The gateway's.
+    pub async fn ask<T: DeserializeOwned>(&mut self, request: Request) -> Result<T, Stop> {
+        let failed = |error: &dyn std::fmt::Display| Stop::new(Exit::Failed, error.to_string());
+        match self {
+            Self::Running(client) => client.ask(&request).await,
+            Self::Stopped(store, gateway, _) => {
+                let answer = super::answer(request, store, *gateway, Clock::start().now().wall).await;
+                serde_json::from_value(answer.map_err(|error| failed(&error))?)
+                    .map_err(|error| failed(&error))
+            }
+        }
+    }
+}
+
+/// A database says whose it is when it is opened as somebody else's.
+fn any_doctor() -> Result<DoctorId, Stop> {
+    "D001".parse().map_err(|_| Stop::new(Exit::Usage, "say with --id whose gateway it is"))
+}
+
+fn folder_of(target: &Target) -> Option<PathBuf> {
+    let below = |home: &Path, id: &str| home.join(format!("gateway-{id}"));
+    match (&target.data_dir, &target.id, datadir::home()) {
+        (Some(folder), ..) => Some(folder.clone()),
+        (None, Some(id), Ok(home)) => Some(below(&home, id.as_str())),
+        (None, None, Ok(home)) => match &*datadir::existing(&home, "gateway") {
+            [only] => Some(below(&home, only)),
+            _ => None,
+        },
+        (None, _, Err(_)) => None,
+    }
+}

@@ -1,0 +1,303 @@
+//! The verbs of the audit: to read the journal, to keep it elsewhere, and to check it.
+
+use std::path::{Path, PathBuf};
+
+use audit::Head;
+use clap::Subcommand;
+use host::{
+    Clock,
+    exit::{Exit, Stop},
+    text::harmless,
+};
+use protocol::id::PatientId;
+use serde::Serialize;
+
+use super::{
+    Common, json, line,
+    moment::{Moment, parse_moment},
+    print::behind,
+};
+use crate::{
+    audit::{
+        Found, check,
+        judge::{Finding, Verdict, What},
+        source::Source,
+    },
+    console::when,
+    control::Request,
+    proof::Fingerprint,
+    sentence::several,
+    store::audit::Filter,
+    ward::{event::rfc3339, view::EntryView},
+};
+
+/// Findings that are said one by one.
+const LISTED: usize = 50;
+
+/// What can be done with the audit. Nothing but `--remove` needs the gateway to run.
+#[derive(Debug, Subcommand)]
+pub enum AuditVerb {
+    /// Show who did and read what, the newest first. Patients stand by their ids.
+    List {
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// Only rows about this patient.
+        #[arg(long, value_name = "ID")]
+        patient: Option<PatientId>,
+        /// Only what this person did or read.
+        #[arg(long, value_name = "NAME")]
+        person: Option<String>,
+        /// From this time on: 8h (ago), 14:00, 2026-12-20.
+        #[arg(long, value_name = "TIME", value_parser = parse_moment)]
+        since: Option<Moment>,
+        /// Before this time.
+        #[arg(long, value_name = "TIME", value_parser = parse_moment)]
+        until: Option<Moment>,
+        /// How many at most.
+        #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+        last: u32,
+    },
+    /// Write the rows and a signed head into a new file, to be kept elsewhere.
+    Export {
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// The file.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+        /// Only up to the first row of this time or later.
+        #[arg(long, value_name = "TIME", value_parser = parse_moment)]
+        until: Option<Moment>,
+        /// No rows, only the head: two short lines that tell nothing of anybody.
+        #[arg(long, conflicts_with = "until")]
+        head_only: bool,
+        /// Then verify the file and take its rows off the gateway's disk. They stay provable.
+        #[arg(long, requires = "until")]
+        remove: bool,
+        /// Also rows that another system, which follows the journal, has not got yet.
+        #[arg(long, requires = "remove")]
+        even_unread: bool,
+    },
+    /// Name every row that was changed, removed or moved. Exit code 1: there is one; 3: a restore has lost some.
+    Verify {
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// Check this export by itself instead, without any gateway.
+        file: Option<PathBuf>,
+        /// What that file's key must be: `gateway status` shows it there.
+        #[arg(long, value_name = "FINGERPRINT", requires = "file")]
+        gateway_key: Option<Fingerprint>,
+        /// An export that was kept elsewhere; may be given several times.
+        #[arg(long, value_name = "FILE", conflicts_with = "file")]
+        against: Vec<PathBuf>,
+    },
+}
+
+/// What `verify` and `export` print with `--json`.
+#[derive(Serialize)]
+struct Told<'a> {
+    #[serde(flatten)]
+    verdict: &'a Verdict,
+    head: &'a Head,
+    #[serde(flatten)]
+    file: Option<OfFile>,
+}
+
+#[derive(Serialize)]
+struct OfFile {
+    first: u64,
+    gateway_key: String,
+    removed: bool,
+}
+
+impl AuditVerb {
+    pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
+        match self {
+            Self::List { common, patient, person, since, until, last } => {
+                let (since_ms, until_ms) =
+                    (since.map(|since| since.at.0), until.map(|until| until.after(since).0));
+                let filter = Filter { patient: patient.map(|id| id.to_string()), person, since_ms, until_ms };
+                list(&common, filter, last).await.map(|()| Exit::Done)
+            }
+            Self::Export { common, out, until, head_only, remove, even_unread } => {
+                let mut source =
+                    if remove { Source::Running(common.connect().await?) } else { source(&common).await? };
+                source.export(&out, until.map(|until| until.at), head_only).await?;
+                exported(&common, &mut source, &out, remove.then_some(even_unread)).await
+            }
+            Self::Verify { common, file: Some(file), gateway_key, .. } => {
+                verify_file(&common, &file, gateway_key)
+            }
+            Self::Verify { common, against, .. } => {
+                let (verdict, head) = source(&common).await?.verify(&against).await?;
+                tell(
+                    &common,
+                    &Told { verdict: &verdict, head: &head, file: None },
+                    &of_gateway(&verdict, &head, &against),
+                )
+            }
+        }
+    }
+}
+
+async fn source(common: &Common) -> Result<Source, Stop> {
+    match common.connect().await {
+        Err(stop) if Stop::exit_of(&stop) == Exit::Unavailable => {
+            Source::stopped(&common.target()).await?.ok_or(stop)
+        }
+        connected => connected.map(Source::Running),
+    }
+}
+
+async fn list(common: &Common, filter: Filter, last: u32) -> Result<(), Stop> {
+    let (mut source, mut rows, mut before) = (source(common).await?, Vec::<EntryView>::new(), None);
+    while let Some(last) = u32::try_from(rows.len()).ok().map(|had| last - had).filter(|left| *left > 0) {
+        let found: Found = source.ask(Request::AuditList { filter: filter.clone(), before, last }).await?;
+        rows.extend(found.rows);
+        before = found.before;
+        if before.is_none() {
+            break;
+        }
+    }
+    if common.json {
+        return json(&rows);
+    }
+    if rows.is_empty() {
+        return line("no row on the disk fits");
+    }
+    let now = Clock::start().now().wall;
+    let said = |EntryView { n, time, happening }: &EntryView| {
+        let said = happening.sentence(|device| device.to_string().chars().take(8).collect()).1;
+        behind(&format!("{n:>7}  {}  ", when::exactly(time)), &harmless(&when::localised(&said, now)))
+    };
+    let more =
+        before.filter(|before| *before > 1).map(|_| "there may be older ones: --last, --until".to_owned());
+    line(&rows.iter().map(said).chain(more).collect::<Vec<_>>().join("\n"))
+}
+
+/// Reads the file back; `remove`: and lets its rows go, with whether unread ones may.
+async fn exported(
+    common: &Common,
+    source: &mut Source,
+    path: &Path,
+    remove: Option<bool>,
+) -> Result<Exit, Stop> {
+    let (export, mut verdict) = (check::open(path)?, check::verify_file(path)?);
+    let (first, head) = (export.after() + 1, &export.head);
+    let mut removed = false;
+    if let Some(even_unread) = remove.filter(|_| verdict.findings.is_empty() && verdict.rows > 0) {
+        // What is evidence stays where it is.
+        verdict.findings = source.verify(&[path.to_owned()]).await?.0.findings;
+        verdict.findings.retain(|finding| finding.first <= head.size);
+        if verdict.findings.is_empty() {
+            let request =
+                Request::AuditArchive { last: head.size, root: hex::encode(head.root), even_unread };
+            source.ask::<()>(request).await.map_err(|stop| {
+                let said = format!("{} is written, but {stop}", path.display());
+                Stop::new(Stop::exit_of(&stop), said).coded(stop.code().unwrap_or("failed").to_owned())
+            })?;
+            removed = true;
+        }
+    }
+    let what = if first > head.size { "no rows".to_owned() } else { rows(first, head.size) };
+    let mut said =
+        format!("{} has {what} and the signed head of {}\n", path.display(), several(head.size, "row"));
+    said += match remove {
+        _ if removed => {
+            "they have left the gateway's disk, and leave its backup: keep the file, and a copy of it"
+        }
+        Some(_) => "nothing was removed",
+        None => "keep it elsewhere; later: gateway audit verify --against FILE",
+    };
+    let file = OfFile { first, gateway_key: Fingerprint::of(&export.key).to_string(), removed };
+    tell(common, &Told { verdict: &verdict, head, file: Some(file) }, &said)
+}
+
+fn verify_file(common: &Common, path: &Path, wanted: Option<Fingerprint>) -> Result<Exit, Stop> {
+    let export = check::open(path)?;
+    let (first, head, key) = (export.after() + 1, &export.head, Fingerprint::of(&export.key));
+    if let Some(wanted) = wanted.filter(|wanted| *wanted != key) {
+        let said = format!("NOT PROVED: {} is signed by the key {key}, not by {wanted}", path.display());
+        return Err(Stop::new(Exit::Failed, said));
+    }
+    let verdict = check::verify_file(path)?;
+    let what = if first > head.size {
+        format!("the head of {}", several(head.size, "row"))
+    } else {
+        rows(first, head.size)
+    };
+    let mut said = String::new();
+    if verdict.findings.is_empty() {
+        let proved = if wanted.is_some() { "PROVED" } else { "PROVED if the key below is your gateway's" };
+        said += &format!("{what}: {proved}, as signed {}\n", when::exactly(&rfc3339(head.time)));
+    }
+    said += &format!("gateway's key {key}");
+    let file = OfFile { first, gateway_key: key.to_string(), removed: false };
+    tell(common, &Told { verdict: &verdict, head, file: Some(file) }, &said)
+}
+
+fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
+    let Verdict { rows: read, archived, findings } = verdict;
+    let mut said = vec![match findings.len() {
+        0 => format!("all {} on the disk are as they were written", several(*read, "row")),
+        _ => format!("{} on the disk were read", several(*read, "row")),
+    }];
+    if *archived > 0 {
+        said.push(format!("{} left the disk for a file", rows(1, *archived)));
+    }
+    // A few may have come since the head.
+    if let Some(behind) = (read + archived).checked_sub(head.size).filter(|behind| *behind > 1_000) {
+        said.push(format!("{behind} rows are not in the tree yet; a running gateway takes them in"));
+    }
+    said.push(format!("head: {}, root {}", several(head.size, "row"), hex::encode(head.root)));
+    if against.is_empty() {
+        said.push(
+            "who has the database's key can rebuild it all: to see that, add --against FILE, an earlier `gateway audit export`".into(),
+        );
+    } else if findings.is_empty() {
+        said.push(format!("it has all that {} kept", several(against.len() as u64, "file")));
+    }
+    said.join("\n")
+}
+
+/// Prints the findings, then the rest; gives the exit code.
+fn tell(common: &Common, told: &Told<'_>, rest: &str) -> Result<Exit, Stop> {
+    let findings = &told.verdict.findings;
+    let (exit, heading) = match findings.iter().map(|finding| finding.what).min() {
+        None => (Exit::Done, None),
+        Some(What::Lost) => (Exit::InPart, Some("A RESTORE HAS LOST ROWS")),
+        Some(_) => (Exit::Failed, Some("THE AUDIT WAS CHANGED")),
+    };
+    if common.json {
+        return json(told).map(|()| exit);
+    }
+    let now = Clock::start().now().wall;
+    let listed =
+        findings.iter().take(LISTED).map(|finding| behind("  ", &when::localised(&said(finding), now)));
+    let more = findings.len().checked_sub(LISTED + 1).map(|more| format!("  and {} more: --json", more + 1));
+    let all: Vec<_> =
+        heading.map(str::to_owned).into_iter().chain(listed).chain(more).chain([rest.to_owned()]).collect();
+    line(&all.join("\n")).map(|()| exit)
+}
+
+fn rows(first: u64, last: u64) -> String {
+    if first == last { format!("row {first}") } else { format!("rows {first} to {last}") }
+}
+
+fn said(Finding { what, first, last, to, witness }: &Finding) -> String {
+    let what = match what {
+        What::Changed => "CHANGED".to_owned(),
+        What::Removed => "REMOVED".to_owned(),
+        What::Moved => {
+            format!("MOVED, now {}", to.map(|to| rows(to, to + (last - first))).unwrap_or_default())
+        }
+        What::CutOff => "CUT OFF the end".to_owned(),
+        What::Rebuilt => "REBUILT: not all are those of a signed head".to_owned(),
+        What::Tree => "the TREE does not fit itself from here on".to_owned(),
+        What::Lost => "LOST: the gateway was restored from a backup without them".to_owned(),
+    };
+    let witness = witness.as_ref().map(|witness| format!(" ({witness})")).unwrap_or_default();
+    format!("{}: {what}{witness}", rows(*first, *last))
+}

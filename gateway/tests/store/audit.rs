@@ -1,0 +1,262 @@
+//! Whatever is done to the journal on the disk is named, row by row; a past gets its tree; a segment leaves and stays provable.
+
+use std::{fs, path::PathBuf};
+
+use audit::{
+    tree::{self, Subtrees},
+    wire::Reply,
+};
+use gateway::{
+    api::By,
+    audit::{
+        check,
+        judge::{Verdict, What},
+        source::Source,
+    },
+    happening::{AuditStep, Happening, Shown},
+    store::{Ledger, Store, StoreError, audit::Filter},
+};
+use host::datadir::DataDir;
+
+use crate::{journal::told, support::*};
+
+const UNGUARDED: &str = "DROP TRIGGER journal_keeps; DROP TRIGGER journal_stays; DROP TRIGGER tree_keeps; DROP TRIGGER tree_stays;";
+
+struct Journal {
+    folder: Folder,
+    store: Store,
+    source: Source,
+}
+
+impl Journal {
+    async fn of(rows: u64) -> Self {
+        let journal = Self::at(Folder::new());
+        journal.store.write(|ledger| ledger.save_identity(&identity())).await.unwrap();
+        journal.add(rows).await;
+        journal
+    }
+
+    fn at(folder: Folder) -> Self {
+        let store = folder.open();
+        let lock = DataDir::open(&folder.path().join("lock")).unwrap();
+        Self { source: Source::Stopped(store.clone(), identity().keys.gateway, lock), folder, store }
+    }
+
+    async fn add(&self, rows: u64) {
+        let add = move |ledger: &Ledger<'_>| {
+            (1..=rows).try_for_each(|n| ledger.note(&told(&format!("<{n}>")), after(n)))
+        };
+        self.store.write(add).await.unwrap();
+    }
+
+    fn tamper(&self, sql: &str) {
+        self.folder.by_hand().execute_batch(&format!("{UNGUARDED} {sql}")).unwrap();
+    }
+
+    async fn export(&mut self, name: &str, until: Option<u64>, is_bare: bool) -> PathBuf {
+        let path = self.folder.path().join(name);
+        self.source.export(&path, until.map(after), is_bare).await.unwrap();
+        path
+    }
+
+    async fn named(&mut self, against: &[PathBuf]) -> Vec<Named> {
+        named(&self.source.verify(against).await.unwrap().0)
+    }
+}
+
+type Named = (What, u64, u64, Option<u64>);
+
+fn named(verdict: &Verdict) -> Vec<Named> {
+    verdict.findings.iter().map(|one| (one.what, one.first, one.last, one.to)).collect()
+}
+
+const fn one(what: What, n: u64) -> Named {
+    (what, n, n, None)
+}
+
+const fn moved(n: u64, to: u64) -> Named {
+    (What::Moved, n, n, Some(to))
+}
+
+/// As `gateway audit export --remove` does it.
+pub(crate) fn archive(ledger: &Ledger<'_>, last: u64) -> Result<(), StoreError> {
+    ledger.close_segment(last)?;
+    ledger.note(
+        &Happening::Audit { step: AuditStep::Archived { first: 1, last, by: By::program("a test") } },
+        NOW,
+    )?;
+    while ledger.drop_archived()? {}
+    Ok(())
+}
+
+#[tokio::test]
+async fn every_row_that_is_changed_removed_or_moved_is_named_and_no_other() {
+    use What::{Changed, Removed, Tree};
+    let swap = "UPDATE journal SET n = 99 WHERE n = 3; UPDATE journal SET n = 3 WHERE n = 7; UPDATE journal SET n = 7 WHERE n = 99";
+    for (sql, wanted) in [
+        ("", vec![]),
+        (
+            "UPDATE journal SET happening = '{}' WHERE n IN (2, 5, 6)",
+            vec![one(Changed, 2), (Changed, 5, 6, None)],
+        ),
+        ("UPDATE journal SET time = -1 WHERE n = 4", vec![one(Changed, 4)]),
+        ("UPDATE journal SET doctor = 'D002' WHERE n = 4", vec![one(Changed, 4)]),
+        ("UPDATE journal SET version = 999 WHERE n = 4", vec![one(Changed, 4)]),
+        ("UPDATE journal SET hash = zeroblob(32) WHERE n = 4", vec![one(Changed, 4)]),
+        (
+            "DELETE FROM journal WHERE n IN (1, 5, 9, 10)",
+            vec![one(Removed, 1), one(Removed, 5), (Removed, 9, 10, None)],
+        ),
+        ("DELETE FROM journal WHERE n = 5; DELETE FROM tree WHERE n = 5", vec![one(Removed, 5)]),
+        (swap, vec![moved(3, 7), moved(7, 3)]),
+        ("UPDATE journal SET n = 11 WHERE n = 3", vec![moved(3, 11)]),
+        (
+            "DELETE FROM journal WHERE n = 6; UPDATE journal SET n = n - 1 WHERE n > 6",
+            vec![one(Removed, 6), (What::Moved, 7, 10, Some(6))],
+        ),
+        ("DELETE FROM tree WHERE n = 4", vec![one(Tree, 4)]),
+        (
+            "INSERT INTO segments SELECT n, hash FROM journal WHERE n = 3; DELETE FROM journal WHERE n <= 3",
+            vec![(Removed, 1, 3, None)],
+        ),
+    ] {
+        let mut journal = Journal::of(10).await;
+        journal.tamper(sql);
+        assert_eq!(journal.named(&[]).await, wanted, "{sql}");
+        // The gateway goes on, and that hides nothing.
+        journal.add(3).await;
+        assert_eq!(journal.named(&[]).await, wanted, "{sql}, and more rows");
+    }
+}
+
+#[tokio::test]
+async fn what_was_kept_elsewhere_names_rows_under_a_tree_that_was_made_anew_and_rows_cut_off() {
+    let mut journal = Journal::of(10).await;
+    let (rows, head) = (journal.export("rows", None, false).await, journal.export("head", None, true).await);
+    assert_eq!(journal.named(&[rows.clone(), head.clone()]).await, []);
+    journal.tamper("DELETE FROM journal WHERE n > 7; DELETE FROM tree WHERE n > 7");
+    assert_eq!(journal.named(&[]).await, [], "nothing on the disk knows of them");
+    for kept in [&rows, &head] {
+        assert_eq!(journal.named(std::slice::from_ref(kept)).await, [(What::CutOff, 8, 10, None)]);
+    }
+    journal.add(4).await;
+    let rebuilt = (What::Rebuilt, 1, 10, None);
+    assert_eq!(journal.named(&[head]).await, [rebuilt]);
+    assert_eq!(journal.named(&[rows]).await, [(What::Changed, 8, 10, None), rebuilt]);
+}
+
+#[tokio::test]
+async fn a_restore_explains_the_end_that_it_lost_and_nothing_before() {
+    let mut journal = Journal::of(10).await;
+    let kept = [journal.export("rows", None, false).await];
+    journal.tamper("DELETE FROM journal WHERE n > 7; DELETE FROM tree WHERE n > 7");
+    let restore = |ledger: &Ledger<'_>| {
+        ledger.begin_life(after(60))?;
+        ledger.note(&Happening::Restored { reaches: None }, after(60))
+    };
+    journal.store.write(restore).await.unwrap();
+    let lost = (What::Lost, 8, 10, None);
+    assert_eq!(journal.named(&kept).await, [lost]);
+    journal.add(5).await;
+    journal.folder.by_hand().execute("UPDATE journal SET happening = '{}' WHERE n = 2", []).unwrap();
+    assert_eq!(journal.named(&kept).await, [one(What::Changed, 2), lost]);
+}
+
+#[tokio::test]
+async fn a_file_is_proved_alone_and_what_was_done_to_it_is_said() {
+    let mut journal = Journal::of(2_100).await;
+    let path = journal.export("rows", None, false).await;
+    let verdict = check::verify_file(&path).unwrap();
+    assert_eq!((verdict.rows, named(&verdict)), (2_100, vec![]));
+    assert!(
+        journal.source.export(&path, None, true).await.unwrap_err().to_string().contains("there already")
+    );
+    let text = fs::read_to_string(&path).unwrap();
+    let without =
+        |part: &str| text.lines().filter(|line| !line.contains(part)).collect::<Vec<_>>().join("\n");
+    for (text, wanted) in [
+        (text.replace("<7>", "<x>"), Ok(vec![one(What::Changed, 7)])),
+        (without("<7>"), Ok(vec![one(What::Removed, 7)])),
+        (without("<2100>"), Ok(vec![one(What::CutOff, 2_100)])),
+        (without("signature"), Err("cut off")),
+        (text.replace("\"size\":2100", "\"size\":2099"), Err("not signed")),
+        (text.replace("{\"n\":9,", "{\"n\":3,"), Err("after row 8")),
+        (text.repeat(2), Err("after row 2100")),
+        (String::new(), Err("no file of")),
+    ] {
+        fs::write(&path, text).unwrap();
+        match (check::verify_file(&path), wanted) {
+            (Ok(verdict), Ok(wanted)) => assert_eq!(named(&verdict), wanted),
+            (Err(error), Err(part)) => assert!(error.to_string().contains(part), "{error}"),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_past_gets_the_same_tree_later_while_rows_go_on_coming() {
+    let Journal { folder, store, source } = Journal::of(1_200).await;
+    let root = store.read(|view| Ok(view.frontier(1_200)?.root())).await.unwrap();
+    drop(source);
+    store.close().await;
+    // As the migration leaves it.
+    folder.by_hand().execute_batch("DROP TRIGGER tree_stays; DELETE FROM tree").unwrap();
+    let mut journal = Journal::at(folder);
+    let read =
+        Happening::Read { patient: Some(patient("P001")), what: Shown::Vitals, by: By::program("Ann") };
+    journal.store.write(move |ledger| ledger.note(&read, NOW)).await.unwrap();
+    assert_eq!(journal.store.read(|view| view.tree_size()).await, Ok(0), "nobody waited for it");
+    while journal.store.write(|ledger| ledger.grow_tree()).await.unwrap() {
+        journal.add(1).await;
+    }
+    assert_eq!(journal.store.read(|view| Ok(view.frontier(1_200)?.root())).await, Ok(root));
+    assert_eq!(journal.named(&[]).await, []);
+    let about =
+        async |id| journal.store.read(move |view| view.rows_about(&patient(id), 0, 1_201)).await.unwrap();
+    assert!(
+        matches!(about("P001").await, Reply::Page { entries, .. } if entries.len() == 1 && entries[0].n == 1_201)
+    );
+    assert!(matches!(about("P002").await, Reply::Page { entries, .. } if entries.is_empty()));
+}
+
+#[tokio::test]
+async fn a_segment_leaves_the_disk_and_old_heads_and_its_file_are_still_proved() {
+    let mut journal = Journal::of(10).await;
+    let path = journal.export("first", Some(7), false).await;
+    journal.store.write(|ledger| archive(ledger, 6)).await.unwrap();
+    assert!(journal.folder.by_hand().execute("DELETE FROM journal WHERE n = 7", []).is_err());
+    let next = journal.export("next", None, false).await;
+    let (verdict, head) = journal.source.verify(&[path.clone(), next.clone()]).await.unwrap();
+    assert_eq!((verdict.rows, verdict.archived, named(&verdict)), (5, 6, vec![]));
+    let (old, next) = (check::open(&path).unwrap().head, check::open(&next).unwrap());
+    assert_eq!((old.size, next.after()), (6, 6));
+    let read = journal
+        .store
+        .read(|view| Ok((view.consistency(6, 11)?, view.verify_journal()?.n, view.journal_after(0, 1)?)));
+    let (proof, end, first) = read.await.unwrap();
+    assert!(tree::continues(&old, &head, &proof));
+    assert_eq!((end, first[0].n), (11, 7));
+}
+
+#[tokio::test]
+async fn a_search_finds_by_patient_person_and_time_and_past_an_unreadable_row() {
+    let journal = Journal::of(2).await;
+    for (minute, whose, who) in [(10, "P001", "Ann"), (20, "P002", "Ann"), (30, "P001", "Bob")] {
+        let read =
+            Happening::Read { patient: Some(patient(whose)), what: Shown::Vitals, by: By::program(who) };
+        journal.store.write(move |ledger| ledger.note(&read, after(minute))).await.unwrap();
+    }
+    journal.tamper("UPDATE journal SET happening = '{}' WHERE n = 2");
+    let all = Filter::default;
+    for (filter, limit, wanted, more) in [
+        (all(), 9, vec![5, 4, 3, 2, 1], None),
+        (all(), 2, vec![5, 4], Some(4)),
+        (Filter { patient: Some("p001".into()), ..all() }, 9, vec![5, 3], None),
+        (Filter { person: Some("ann".into()), ..all() }, 9, vec![4, 3], None),
+        (Filter { since_ms: Some(after(10).0), until_ms: Some(after(30).0), ..all() }, 9, vec![4, 3], None),
+    ] {
+        let (rows, before) =
+            journal.store.read(move |view| view.search(&filter, u64::MAX, limit)).await.unwrap();
+        assert_eq!((rows.iter().map(|row| row.n).collect::<Vec<_>>(), before), (wanted, more));
+    }
+}

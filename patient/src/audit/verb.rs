@@ -1,0 +1,198 @@
+//! `patient audit`: asks the program that runs for each of the patient's clinics; where none does, it logs in itself for a moment.
+
+use std::{
+    io::{self, Write},
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use host::{
+    Clock,
+    command_line::parse_address,
+    control::Caller,
+    datadir,
+    exit::{Exit, Stop, written},
+    plain,
+};
+use protocol::{
+    endpoint::client::Event,
+    id::{DoctorId, PatientId},
+    message::{Farewell, FromClient},
+    opcode::Opcode,
+};
+use tokio::sync::{mpsc, oneshot};
+
+use super::{
+    Report, Verdict,
+    auditor::{Line, Order},
+    words,
+};
+use crate::{
+    agent::{AgentError, login::Login},
+    control::{self, Request},
+    conversation::scribe::Output,
+    link::{self, LinkSettings},
+    store::{Binding, Place, Store, StoreError, further, patients},
+};
+
+/// Longest wait for all proofs: longer than the auditor waits for one.
+const LIMIT: Duration = Duration::from_secs(300);
+
+/// Whose audit, and how to print it.
+#[derive(Debug, Clone, clap::Args)]
+#[command(
+    after_help = "Exit codes: 0 all is proved; 1 the record was changed, or is not proved any more; 3 a restore lost entries; \
+                        69 the clinic was not reached."
+)]
+pub struct Audit {
+    /// Whose, where there are several patients
+    #[arg(long, value_name = "ID")]
+    id: Option<PatientId>,
+    /// Only at this doctor's clinic
+    #[arg(long = "doctor_id", alias = "doctor-id", value_name = "ID")]
+    doctor: Option<DoctorId>,
+    /// The program's folder, if it is started with one
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Where the gateway is, if the program does not run [default: where it was last]
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
+    gateway: Option<String>,
+    /// Print JSON, a line for each clinic
+    #[arg(long)]
+    json: bool,
+}
+
+impl Audit {
+    /// Prints the audit of each clinic; the exit code is that of the worst.
+    ///
+    /// # Errors
+    /// [`Stop`] if this computer is not paired, or cannot read what it has kept.
+    pub async fn carry_out(self) -> Result<Exit, Stop> {
+        let mut exits = Vec::new();
+        for folder in self.folders()? {
+            let report = match Caller::connect(control::PROGRAM, &folder).await {
+                Ok(mut caller) => caller.request_within(LIMIT, &Request::Audit).await?,
+                Err(_) => Box::pin(alone(&folder, self.gateway.clone())).await?,
+            };
+            written(if self.json {
+                writeln!(io::stdout(), "{}", words::json(&report))
+            } else {
+                let gap = (!exits.is_empty()).then(String::new);
+                gap.iter()
+                    .chain(&words::printed(&report))
+                    .try_for_each(|line| writeln!(io::stdout(), "{}", plain::shown(line)))
+            })?;
+            exits.push(match report.verdict {
+                Verdict::Altered | Verdict::Unproved => Exit::Failed,
+                _ if report.unchecked.is_some() => Exit::Unavailable,
+                Verdict::Restored => Exit::InPart,
+                Verdict::Proved => Exit::Done,
+            });
+        }
+        let worst =
+            [Exit::Failed, Exit::Unavailable, Exit::InPart].into_iter().find(|exit| exits.contains(exit));
+        Ok(worst.unwrap_or(Exit::Done))
+    }
+
+    fn folders(&self) -> Result<Vec<PathBuf>, Stop> {
+        let place = match &self.data_dir {
+            Some(folder) => Place::Folder(folder.clone()),
+            None => Place::Home { home: datadir::home()?, create: false },
+        };
+        let first = place.folder(self.id.as_ref(), false);
+        if let (None, Place::Home { home, .. }) = (&first, &place)
+            && let several @ [_, _, ..] = &*patients(home)
+        {
+            let ids = several.iter().map(|(id, _)| id.clone()).collect();
+            return Err(Stop::new(Exit::Usage, StoreError::WhichOne(ids).to_string()));
+        }
+        let mut all: Vec<PathBuf> = first.iter().filter(|first| further::is_paired(first)).cloned().collect();
+        all.extend(first.iter().flat_map(|first| further::kept(first)).map(|(_, folder)| folder));
+        if let Some(wanted) = &self.doctor {
+            all.retain(|folder| {
+                further::doctor(folder).is_some_and(|id| id.as_str().eq_ignore_ascii_case(wanted.as_str()))
+            });
+        }
+        if all.is_empty() {
+            let said = "this computer is not paired with such a clinic; check --id, --doctor_id and --data-dir, or start patient to pair it";
+            return Err(Stop::new(Exit::Configuration, said));
+        }
+        Ok(all)
+    }
+}
+
+async fn alone(folder: &Path, gateway: Option<String>) -> Result<Report, Stop> {
+    let unusable = |error: StoreError| {
+        let error = AgentError::from(error);
+        Stop::new(error.exit(), error.to_string())
+    };
+    let store = Arc::new(Store::open(folder).map_err(unusable)?);
+    let binding = store.binding().map_err(unusable)?;
+    let binding =
+        binding.ok_or_else(|| Stop::new(Exit::Configuration, "this computer is not paired any more"))?;
+    let settings = LinkSettings::at(gateway.or_else(|| store.address()).or_else(|| binding.address()));
+    let (output, mut said) = mpsc::channel(16);
+    let mut line = Line::open(Arc::clone(&store), binding.clone(), Clock::start(), output);
+    let session =
+        tokio::time::timeout(LIMIT, Box::pin(session(&settings, &store, &binding, &mut line, &mut said)));
+    let why = match session.await {
+        Ok(Ok(report)) => return Ok(report),
+        Ok(Err(why)) => why,
+        Err(_) => "your clinic's computer does not come to an end".to_owned(),
+    };
+    drop(said);
+    let (to, report) = oneshot::channel();
+    line.lost();
+    line.order(Order::Report(to));
+    let report = report.await.map_err(|_| Stop::new(Exit::Failed, format!("{why}; try again")))?;
+    Ok(Report { unchecked: Some(why), ..report })
+}
+
+/// A session for the audit alone. It confirms no alert, so the gateway sends each again when the program is opened.
+async fn session(
+    settings: &LinkSettings,
+    store: &Store,
+    binding: &Binding,
+    line: &mut Line,
+    said: &mut mpsc::Receiver<Output>,
+) -> Result<Report, String> {
+    let connection = link::dial_as(settings, binding).await.map_err(|error| error.to_string())?;
+    let login = Login::begin(binding, connection, None, Clock::start());
+    let mut link = login.map_err(|error| error.to_string())?.link;
+    let (to, mut report) = oneshot::channel();
+    let (mut to, mut has_alert) = (Some(to), false);
+    loop {
+        let event = tokio::select! {
+            event = link.next_event() => event.map_err(|error| format!("the connection was lost ({error})"))?,
+            Some(output) = said.recv() => {
+                if let Output::Audit(body) = output {
+                    link.say(&FromClient::Audit(&body)).map_err(|fault| fault.to_string())?;
+                }
+                continue;
+            }
+            report = &mut report => {
+                Box::pin(link.close(Farewell::Shutdown)).await.ok();
+                return report.map_err(|_| "this computer is busy".to_owned());
+            }
+        };
+        let is_heartbeat = matches!(event, Event::GatewayTime(_)) && link.is_established();
+        let takes = link.takes(Opcode::Audit);
+        line.follow(takes, is_heartbeat);
+        if let Some(to) = to.take_if(|_| takes || is_heartbeat) {
+            line.order(Order::Report(to));
+        }
+        match event {
+            Event::Audit(body) => drop(line.order(Order::Heard(body, binding.gateway.alerts.clone()))),
+            // Or an old copy of the gateway would pass for one that has rewritten its journal.
+            Event::Life(life) => drop(store.update_binding(&Binding { life, ..binding.clone() })),
+            Event::Alert { .. } if !std::mem::replace(&mut has_alert, true) => {
+                writeln!(io::stderr(), "patient: a message of your clinic waits; start patient to read it")
+                    .ok();
+            }
+            Event::Disconnected(farewell) => return Err(format!("the connection ended ({farewell})")),
+            Event::Closed(fault) => return Err(format!("the login failed ({fault})")),
+            _ => {}
+        }
+    }
+}
