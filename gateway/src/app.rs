@@ -149,7 +149,7 @@ impl Gateway {
             let limits = Limits::new(descriptors - legacy_places * SOCKETS_EACH);
             let data_dir = DataDir::open(&config.data_dir).map_err(Stop::from)?;
             refuse_long_path(data_dir.path())?;
-            let key = keyfile::obtain(&data_dir)?;
+            let key = keyfile::unlock(&data_dir, config.secret.as_ref())?;
             let (path, doctor) = (data_dir.path().join(DATABASE), config.id.clone());
             if !path.exists() {
                 // Empty it is a new database, and the files beside it get its mode.
@@ -173,6 +173,11 @@ impl Gateway {
             let ward = Ward::new(Arc::new(identity.keys), store.clone(), clock);
             config.profile.into_iter().for_each(|profile| ward.run_for(profile));
             ward.take_over(&left).await?;
+            if keyfile::is_untold(&data_dir) {
+                let found = Happening::KeyProtected { protection: protection.into(), interrupted: true };
+                // A disk that does not take it is no reason to watch over nobody: the next start tries again.
+                ward.note_now(found).await.inspect(|()| keyfile::is_told(&data_dir)).ok();
+            }
             ward.learn_authority().await?;
             let tls = tls::server_config(Arc::clone(&ward), config.require_post_quantum)?;
             let context = Arc::new(Context {

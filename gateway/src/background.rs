@@ -12,7 +12,7 @@ use std::{
 
 use host::exit::{Exit, Stop};
 
-use crate::cli::Start;
+use crate::{cli::Start, keyfile::Password};
 
 /// In the data folder: what the gateway has to say to nobody.
 pub const LOG: &str = "gateway.log";
@@ -23,23 +23,27 @@ const LONGEST_LOG: u64 = 1 << 20;
 /// How often that is looked at.
 pub const LOG_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Starts a gateway and waits until it answers.
+/// Starts a gateway and waits until it answers. The secret of its database goes through a pipe.
 ///
 /// # Errors
 /// A [`Stop`] with what it says of why it cannot start.
-pub async fn start(start: &Start) -> Result<(), Stop> {
+pub async fn start(start: &Start, secret: Option<Password>) -> Result<(), Stop> {
     let line = start.command_line();
-    let started = tokio::task::spawn_blocking(move || spawn(&line));
+    let started = tokio::task::spawn_blocking(move || spawn(&line, secret.as_ref()));
     started.await.unwrap_or_else(|error| Err(Stop::new(Exit::Failed, error.to_string())))
 }
 
-fn spawn(line: &[std::ffi::OsString]) -> Result<(), Stop> {
+fn spawn(line: &[std::ffi::OsString], secret: Option<&Password>) -> Result<(), Stop> {
     let failed =
         |error: io::Error| Stop::new(Exit::Failed, format!("the gateway cannot be started: {error}"));
     let program = std::env::current_exe().map_err(failed)?;
     let mut command = Command::new(program);
-    command.args(line).arg("--background").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+    command.args(line).arg("--background").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut gateway = command.spawn().map_err(failed)?;
+    if let Some((mut stdin, secret)) = gateway.stdin.take().zip(secret) {
+        // One that has ended already says why.
+        stdin.write_all(secret.expose().as_bytes()).ok();
+    }
     let mut said = String::new();
     if let Some(stderr) = &mut gateway.stderr {
         stderr.read_to_string(&mut said).map_err(failed)?;

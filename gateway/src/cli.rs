@@ -37,6 +37,7 @@ mod run;
 mod service;
 mod staff;
 mod store;
+mod unlock;
 mod verb;
 mod vitals;
 mod wearables;
@@ -74,8 +75,10 @@ pub use self::{
     proof::AlertsVerb,
     provision::{CertVerb, ProvisionVerb},
     rehearsal::LimitsVerb,
+    rotate::{DatabaseKeyVerb, Stopped},
     run::{RunArgs, Settings, Start},
     staff::{StaffVerb, Switch, TokenVerb},
+    unlock::secret_of_start,
     verb::Verb,
     wearables::FirmwareVerb,
 };

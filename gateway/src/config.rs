@@ -52,6 +52,10 @@ pub struct Config {
     pub appliance: bool,
     /// The program that works that box's radio; `None`: it is simulated.
     pub radio: Option<PathBuf>,
+    /// A file with the passphrase, PIN or credential of the database key.
+    pub secret_file: Option<PathBuf>,
+    /// That secret, wherever the program got it.
+    pub secret: Option<crate::keyfile::Password>,
     /// How far a client's clock may be off.
     pub clock_tolerance: Duration,
     /// Whether patients whose TLS has no post-quantum key exchange and wearables without suite 4 are refused.
@@ -91,6 +95,8 @@ impl Config {
             web: None,
             appliance: false,
             radio: None,
+            secret_file: None,
+            secret: None,
             clock_tolerance: CLOCK_TOLERANCE,
             require_post_quantum: false,
             keep: Keep::default(),
@@ -123,6 +129,8 @@ pub struct ConfigFile {
     pub appliance: Option<bool>,
     /// `radio = "/usr/local/sbin/radio"`.
     pub radio: Option<PathBuf>,
+    /// `secret_file = "/run/keys/vitalward"`.
+    pub secret_file: Option<PathBuf>,
     /// `clock_tolerance = "30s"`.
     #[serde(default, deserialize_with = "length")]
     pub clock_tolerance: Option<String>,
@@ -290,6 +298,7 @@ impl ConfigFile {
         config.web = self.web.or(config.web);
         config.appliance = self.appliance.unwrap_or(config.appliance);
         config.radio = self.radio.clone().or_else(|| config.radio.take());
+        config.secret_file = self.secret_file.clone().or_else(|| config.secret_file.take());
         config.require_post_quantum = self.require_post_quantum.unwrap_or(config.require_post_quantum);
         if let Some(address) = &self.address {
             config.address = Some(parse_reached(address).map_err(|why| Stop::new(Exit::Configuration, why))?);

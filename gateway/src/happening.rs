@@ -543,6 +543,13 @@ pub enum Happening {
     },
     /// The database was encrypted anew.
     KeyRotated {},
+    /// What protects the database key was chosen.
+    KeyProtected {
+        /// What does now, in words.
+        protection: String,
+        /// A change of the key was cut off, and this is what the next start found.
+        interrupted: bool,
+    },
     /// The gateway has new keys of its own.
     OwnKeysRotated {
         /// Which.

@@ -55,11 +55,13 @@ async fn attach(target: &Target, form: Form) -> anyhow::Result<Exit> {
 /// Runs a gateway in this process, for scripts and services, and behind consoles.
 async fn run(args: RunArgs) -> anyhow::Result<Exit> {
     let start = args.start()?;
-    let config = start.config()?;
+    let mut config = start.config()?;
+    config.secret = cli::secret_of_start(&config, args.background)?;
     if args.background {
         background::leave_terminal().context("cannot leave the terminal")?;
     }
     let mut gateway = Gateway::start(&config, Clock::start()).await?;
+    config.secret = None;
     let facts = gateway.facts();
     start.keep(gateway.data_dir(), facts.patients, facts.wearables);
     let lines = EventLines::to_stdout();

@@ -370,6 +370,10 @@ impl Happening {
                 BackupStep::KeyMade { by } => (Tone::Plain, format!("{by} made a new recovery key")),
             },
             Self::KeyRotated {} => (Tone::Plain, "the database has a new key".into()),
+            Self::KeyProtected { protection, interrupted } => {
+                let cut = if *interrupted { "a change of the key was cut off; " } else { "" };
+                (Tone::Plain, format!("{cut}what protects the database key: {protection}"))
+            }
             Self::OwnKeysRotated { keys, by } => {
                 let keys: Vec<&str> = keys.iter().map(|key| key.as_str()).collect();
                 (Tone::Plain, format!("{by} gave the gateway new keys: {}", keys.join(", ")))

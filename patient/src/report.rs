@@ -8,7 +8,7 @@ use provision::{certificate::Status, state::State, view::View};
 use serde_json::{Value, json};
 
 use crate::{
-    agent::{AgentEvent, Call},
+    agent::{AgentEvent, AlertNotice, Call},
     audit::{Standing, words::alarm},
     conversation::Letter,
     wording,
@@ -19,8 +19,25 @@ use crate::{
 pub fn lines(event: &AgentEvent) -> Vec<Value> {
     match event {
         AgentEvent::Conversation(conversation) => conversation.changed.iter().map(message).collect(),
+        AgentEvent::Identified { kept, .. } => {
+            kept.iter().filter(|alert| !alert.acknowledged).map(unread).collect()
+        }
         event => line(event).into_iter().collect(),
     }
+}
+
+/// An alert from before this start, as a screen shows it again: its line may have died with the program that kept it and gave the
+/// receipt.
+fn unread(alert: &AlertNotice) -> Value {
+    json!({
+        "event": "unread",
+        "alert": alert.id.to_string(),
+        "text": alert.text,
+        "priority": priority(alert.priority),
+        "created": alert.created.0,
+        "cancels": alert.cancels.map(|id| id.to_string()),
+        "cancelled": alert.cancelled,
+    })
 }
 
 fn message(letter: &Letter) -> Value {

@@ -32,7 +32,10 @@ impl Source {
     ///
     /// # Errors
     /// A [`Stop`] if its database cannot be opened.
-    pub async fn stopped(target: &Target) -> Result<Option<Self>, Stop> {
+    pub async fn stopped(
+        target: &Target,
+        secret_of: impl FnOnce(&Path) -> Result<Option<keyfile::Password>, Stop>,
+    ) -> Result<Option<Self>, Stop> {
         let Some(folder) = folder_of(target).filter(|folder| folder.join(DATABASE).exists()) else {
             return Ok(None);
         };
@@ -42,7 +45,8 @@ impl Source {
         let failed =
             |error: store::StoreError| Stop::new(Exit::Failed, format!("{}: {error}", folder.display()));
         let data_dir = DataDir::open(&folder)?;
-        let (key, database) = (keyfile::obtain(&data_dir)?.key, data_dir.path().join(DATABASE));
+        let (key, database) =
+            (keyfile::unlock(&data_dir, secret_of(&folder)?.as_ref())?.key, data_dir.path().join(DATABASE));
         let open = |doctor: &DoctorId| Store::open(&database, &key, doctor);
         let store = match open(&target.id.clone().map_or_else(any_doctor, Ok)?) {
             Err(store::StoreError::OtherDoctor(found)) if target.id.is_none() => open(&found),

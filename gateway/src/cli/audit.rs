@@ -145,7 +145,7 @@ impl AuditVerb {
 async fn source(common: &Common) -> Result<Source, Stop> {
     match common.connect().await {
         Err(stop) if Stop::exit_of(&stop) == Exit::Unavailable => {
-            Source::stopped(&common.target()).await?.ok_or(stop)
+            Source::stopped(&common.target(), |folder| super::unlock::given(folder, None)).await?.ok_or(stop)
         }
         connected => connected.map(Source::Running),
     }

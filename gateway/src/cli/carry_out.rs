@@ -16,7 +16,7 @@ use super::{
     patient,
     print::{self, alerts, patients, refusals, status},
     proof, provision, rehearsal, restore,
-    rotate::rotate_database_key,
+    rotate::{protect_database_key, rotate_database_key},
     service, staff, store,
     vitals::{self, vitals},
     wearables, web, whom,
@@ -206,9 +206,8 @@ impl Verb {
                 Self::Hotspot { common, what, yes } => appliance::hotspot(&common, what, yes).await.map(done),
                 Self::Label { common, file } => appliance::label(&common, &file).await.map(done),
                 Self::Uninstall { common, yes } => service::uninstall(&common, yes).map(done),
-                Self::RotateDatabaseKey { id, data_dir } => {
-                    rotate_database_key(&id, data_dir.as_deref()).await.map(done)
-                }
+                Self::RotateDatabaseKey(gateway) => rotate_database_key(gateway).await.map(done),
+                Self::DatabaseKey(verb) => protect_database_key(verb).await.map(done),
                 Self::CheckDevice(args) => args.carry_out().await,
                 Self::Selftest { json, wide } => selftest::run(json, wide),
             }

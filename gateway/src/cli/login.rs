@@ -60,8 +60,9 @@ pub(super) fn unseen(question: &str) -> Result<Zeroizing<String>, Stop> {
     let failed =
         |error: io::Error| Stop::new(Exit::Failed, format!("nothing can be typed unseen here: {error}"));
     let mut out = io::stderr();
-    write!(out, "{question}").and_then(|()| out.flush()).ok();
+    // First: what is typed the moment the question stands there must not show either.
     enable_raw_mode().map_err(failed)?;
+    write!(out, "{question}").and_then(|()| out.flush()).ok();
     let typed = typed();
     disable_raw_mode().map_err(failed)?;
     writeln!(out).ok();
@@ -70,7 +71,7 @@ pub(super) fn unseen(question: &str) -> Result<Zeroizing<String>, Stop> {
 
 /// A line of keys; `None` if somebody gave it up.
 fn typed() -> io::Result<Option<Zeroizing<String>>> {
-    const MOST: usize = 64;
+    const MOST: usize = 1_024;
     let mut line = Zeroizing::new(String::with_capacity(MOST));
     loop {
         let Event::Key(KeyEvent { code, modifiers, kind, .. }) = event::read()? else { continue };

@@ -18,6 +18,7 @@ use super::{
     ask::{agreed, asked_for},
     run::{RunArgs, Settings, Start},
     service::service_of,
+    unlock,
 };
 use crate::{
     background, console,
@@ -25,6 +26,7 @@ use crate::{
         Request,
         client::{Client, NOT_YOURS, Target},
     },
+    keyfile::Password,
     ward::view::Status,
 };
 
@@ -49,7 +51,7 @@ pub async fn open(form: Form, args: &RunArgs) -> Result<Exit, Stop> {
         Ok(()) if start.is_changed => restart(&target, &start).await?,
         Ok(()) => return show(form, &target, None).await,
         Err(stop) if stop.code() == Some(NOT_YOURS) => return Err(stop),
-        Err(_) => begin(&start).await?,
+        Err(_) => begin(&start, None).await?,
     }
     let status: Status = target.connect().await?.ask(&Request::Status {}).await?;
     let waits = status.backup.as_ref().is_some_and(|backup| backup.recovery_key_waits);
@@ -162,12 +164,15 @@ fn service_of_machine(args: &RunArgs) -> Vec<String> {
 }
 
 /// Starts it, as the service that it is or by itself.
-async fn begin(start: &Start) -> Result<(), Stop> {
+async fn begin(start: &Start, secret: Option<Password>) -> Result<(), Stop> {
     // What is wrong is said here, not in a log.
-    start.config()?;
+    let config = start.config()?;
     writeln!(io::stdout(), "Starting the gateway of {} ..", start.id).ok();
     match service_of(start) {
-        None => background::start(start).await,
+        None if secret.is_some() => background::start(start, secret).await,
+        None => {
+            background::start(start, unlock::given(&config.data_dir, config.secret_file.as_deref())?).await
+        }
         Some(service) if start.is_changed => Err(settings_of(&service)),
         Some(service) => {
             service.start()?;
@@ -186,7 +191,7 @@ async fn restart(target: &Target, start: &Start) -> Result<(), Stop> {
     if let Some(service) = service_of(start) {
         return Err(settings_of(&service));
     }
-    start.config()?;
+    let config = start.config()?;
     agreed(false, || {
         format!(
             "The gateway of {} runs with other settings. Start it again with these? Nobody is watched over for some seconds, nothing is lost.",
@@ -194,10 +199,11 @@ async fn restart(target: &Target, start: &Start) -> Result<(), Stop> {
         )
     })?;
     let last = Settings::last(&start.data_dir)?.unwrap_or_default();
+    let secret = unlock::proven(&config)?;
     end(target.connect().await?).await?;
-    let Err(stop) = begin(start).await else { return Ok(()) };
+    let Err(stop) = begin(start, secret.clone()).await else { return Ok(()) };
     // Better as before than not at all.
-    begin(&Start { settings: last, ..start.clone() }).await?;
+    begin(&Start { settings: last, ..start.clone() }, secret).await?;
     Err(Stop::new(Stop::exit_of(&stop), format!("{stop}. The gateway runs as before")))
 }
 

@@ -41,7 +41,9 @@ pub(super) async fn rotate(
     without_backup: bool,
 ) -> Result<Exit, Stop> {
     match typed {
-        [name] if name == DATABASE => return rotate::rotate_database_key_of(common).await.map(done),
+        [name] if name == DATABASE => {
+            return rotate::rotate_database_key(rotate::Stopped::meant_by(common)?).await.map(done);
+        }
         [name] if name == RECOVERY => return backup::recovery_key(common, true).await.map(done),
         _ => {}
     }

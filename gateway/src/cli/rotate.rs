@@ -1,43 +1,183 @@
-//! The verb that gives the database of a stopped gateway a new key.
+//! The verbs that give the database of a stopped gateway a new key, under the same protection or another.
 
-use std::path::Path;
+use std::{
+    io::{self, IsTerminal},
+    path::{Path, PathBuf},
+};
 
+use clap::{Args, Subcommand};
 use host::{
     Clock,
     datadir::{self, DataDir},
     exit::{Exit, Stop},
 };
 use protocol::id::DoctorId;
+use serde_json::json;
 
-use super::line;
-use crate::{app::DATABASE, happening::Happening, keyfile, store::Store};
+use super::{line, login::unseen, unlock};
+use crate::{
+    app::DATABASE,
+    happening::Happening,
+    keyfile::{self, Guard, Password, Protection, Token},
+    store::Store,
+};
 
-pub(super) async fn rotate_database_key(id: &DoctorId, data_dir: Option<&Path>) -> Result<(), Stop> {
-    let folder = datadir::resolve("gateway", id.as_str(), data_dir, false)?;
+/// A gateway that does not run.
+#[derive(Debug, Clone, Args)]
+pub struct Stopped {
+    /// The gateway's doctor.
+    #[arg(long)]
+    pub id: DoctorId,
+    /// The gateway's data folder.
+    #[arg(long)]
+    pub data_dir: Option<PathBuf>,
+    /// A file with the passphrase, PIN or credential that opens the database now [default: it is asked for].
+    #[arg(long, value_name = "FILE")]
+    pub secret_file: Option<PathBuf>,
+    /// Print JSON.
+    #[arg(long)]
+    pub json: bool,
+}
+
+impl Stopped {
+    /// The one that verbs would ask; without an id, the only one of this user.
+    pub(super) fn meant_by(common: &super::Common) -> Result<Self, Stop> {
+        let only = || match &*datadir::existing(&datadir::home().ok()?, "gateway") {
+            [only] if common.data_dir.is_none() => only.parse().ok(),
+            _ => None,
+        };
+        let id = common.id.clone().or_else(only);
+        let id = id.ok_or_else(|| Stop::new(Exit::Usage, "say whose gateway it is, such as --id D001"))?;
+        Ok(Self { id, data_dir: common.data_dir.clone(), secret_file: None, json: common.json })
+    }
+}
+
+/// The same, and its next secret.
+#[derive(Debug, Clone, Args)]
+pub struct Resealed {
+    #[command(flatten)]
+    gateway: Stopped,
+    /// A file with the passphrase, PIN or credential from now on [default: it is asked for].
+    #[arg(long, value_name = "FILE")]
+    new_secret_file: Option<PathBuf>,
+}
+
+/// What protects the database key from now on.
+#[derive(Debug, Clone, Subcommand)]
+pub enum DatabaseKeyVerb {
+    /// A passphrase, which each start asks for.
+    Passphrase(Resealed),
+    /// A key that never leaves a PKCS#11 token; each start asks for its PIN.
+    Pkcs11 {
+        /// The library of the token's maker, such as /usr/lib/softhsm/libsofthsm2.so.
+        #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
+        module: PathBuf,
+        /// The token's label.
+        #[arg(long, value_name = "LABEL")]
+        token: String,
+        /// The label of an AES key in it, which is made if there is none [default: vitalward-ID].
+        #[arg(long, value_name = "LABEL")]
+        key: Option<String>,
+        /// Which gateway, and the PIN.
+        #[command(flatten)]
+        resealed: Resealed,
+    },
+    /// The systemd credential vitalward-database-key: 64 hexadecimal digits.
+    Credential(Resealed),
+    /// Nothing: it lies in a file beside the database.
+    File(Stopped),
+}
+
+pub(super) async fn rotate_database_key(gateway: Stopped) -> Result<(), Stop> {
+    rotate(
+        gateway,
+        || Ok(None),
+        "Done. Only copies of the data folder from before still need the old key.".into(),
+    )
+    .await
+}
+
+pub(super) async fn protect_database_key(verb: DatabaseKeyVerb) -> Result<(), Stop> {
+    let (guard, Resealed { gateway, new_secret_file }) = match verb {
+        DatabaseKeyVerb::File(gateway) => {
+            let done = "Done. Whoever has the data folder can read the database. Take a credential vitalward-database-key away from its service.";
+            return rotate(gateway, || Ok(Some(Protection::File)), done.into()).await;
+        }
+        DatabaseKeyVerb::Passphrase(resealed) => (Guard::Passphrase, resealed),
+        DatabaseKeyVerb::Credential(resealed) => (Guard::Credential, resealed),
+        DatabaseKeyVerb::Pkcs11 { module, token, key, resealed } => {
+            let key = key.unwrap_or_else(|| format!("vitalward-{}", resealed.gateway.id));
+            (Guard::Pkcs11(Token { module, token, key }), resealed)
+        }
+    };
+    guard.is_usable()?;
+    let done = format!(
+        "Done. Every start needs this secret now; a service gets it as the systemd credential {}, or with --secret-file. If it is lost, only the backup with its recovery key brings the records back.",
+        guard.credential()
+    );
+    let choose = move || {
+        let password = new_secret(&guard, new_secret_file.as_deref())?;
+        Ok(Some(Protection::Sealed(guard, password)))
+    };
+    rotate(gateway, choose, done).await
+}
+
+fn new_secret(guard: &Guard, file: Option<&Path>) -> Result<Password, Stop> {
+    let is_typed = file.is_none();
+    let password = match (file, guard.question().filter(|_| io::stdin().is_terminal())) {
+        (Some(file), _) => Password::of_file(file)?,
+        (None, Some(_)) if *guard == Guard::Passphrase => Password::typed(&unseen("New passphrase: ")?),
+        (None, Some(question)) => Password::typed(&unseen(&question)?),
+        (None, None) => {
+            return Err(Stop::new(Exit::Usage, "name a file with the new secret: --new-secret-file FILE"));
+        }
+    };
+    guard.accepts(&password)?;
+    if is_typed && *guard == Guard::Passphrase && unseen("Once more: ")?.trim() != password.expose() {
+        return Err(Stop::new(Exit::Failed, "the two differ; nothing is changed, try again"));
+    }
+    Ok(password)
+}
+
+async fn rotate(
+    Stopped { id, data_dir, secret_file, json }: Stopped,
+    choose: impl FnOnce() -> Result<Option<Protection>, Stop> + Send + 'static,
+    done: String,
+) -> Result<(), Stop> {
+    let folder = datadir::resolve("gateway", id.as_str(), data_dir.as_deref(), false)?;
     if !folder.join(DATABASE).exists() {
         let message = format!("there is no gateway of {id} in {}", folder.display());
         return Err(Stop::new(Exit::Usage, message));
     }
     let data_dir = DataDir::open(&folder)?;
-    // Who cannot read this wants the key all the same.
-    line("Encrypting the database anew; nothing is lost if this is interrupted.").ok();
     let failed = |error: &dyn std::fmt::Display| Stop::new(Exit::Failed, error.to_string());
-    let doctor = id.clone();
-    let rotated = tokio::task::spawn_blocking(move || -> Result<Store, Stop> {
-        keyfile::rotate(&data_dir)?;
-        let key = keyfile::obtain(&data_dir)?.key;
-        Store::open(&data_dir.path().join(DATABASE), &key, &doctor).map_err(|error| failed(&error))
+    let rotated = tokio::task::spawn_blocking(move || -> Result<_, Stop> {
+        let given = unlock::given(&folder, secret_file.as_deref())?;
+        // What an earlier one chose that was cut off, the journal does not have yet.
+        let mut is_chosen = keyfile::is_untold(&data_dir);
+        let key = keyfile::rotate(&data_dir, given.as_ref(), || {
+            let chosen = choose()?;
+            is_chosen |= chosen.is_some();
+            if !json {
+                // Who cannot read this wants the key all the same.
+                line("Encrypting the database anew; nothing is lost if this is interrupted.").ok();
+            }
+            Ok(chosen)
+        })?;
+        let store = Store::open(&folder.join(DATABASE), &key.key, &id).map_err(|error| failed(&error))?;
+        Ok((data_dir, store, key.protection, is_chosen))
     });
-    let store = rotated.await.map_err(|error| failed(&error))??;
+    let (data_dir, store, protection, is_chosen) = rotated.await.map_err(|error| failed(&error))??;
     let now = Clock::start().now().wall;
-    let noted = store.write(move |ledger| ledger.note(&Happening::KeyRotated {}, now));
+    let noted = store.write(move |ledger| {
+        if is_chosen {
+            ledger
+                .note(&Happening::KeyProtected { protection: protection.into(), interrupted: false }, now)?;
+        }
+        ledger.note(&Happening::KeyRotated {}, now)
+    });
     noted.await.map_err(|error| failed(&error))?;
+    keyfile::is_told(&data_dir);
     store.close().await;
-    line("Done. Only backups from before still need the old key.")
-}
-
-/// The same for the gateway that verbs would ask.
-pub(super) async fn rotate_database_key_of(common: &super::Common) -> Result<(), Stop> {
-    let id = common.id.as_ref().ok_or_else(|| Stop::new(Exit::Usage, "say which gateway: --id D001"))?;
-    rotate_database_key(id, common.data_dir.as_deref()).await
+    if json { super::json(&json!({ "key_protection": protection })) } else { line(&done) }
 }

@@ -86,6 +86,9 @@ pub struct SettingArgs {
     /// The program that works an appliance's radio [default: a SIMULATED radio].
     #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
     pub radio: Option<PathBuf>,
+    /// A file with the passphrase, PIN or credential of the database key [default: it is asked for].
+    #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
+    pub secret_file: Option<PathBuf>,
     /// How far a client's clock may be off [default: 30s].
     #[arg(long, value_parser = parse_duration)]
     pub clock_tolerance: Option<Duration>,
@@ -121,6 +124,7 @@ impl SettingArgs {
                 web: self.web,
                 appliance: self.appliance,
                 radio: self.radio.clone(),
+                secret_file: self.secret_file.clone(),
                 address: self.address.clone(),
                 mdns: self.mdns,
                 code_lifetime: typed(self.code_lifetime),
@@ -176,6 +180,7 @@ impl Settings {
                 web: flags.web.or(last_flags.web),
                 appliance: flags.appliance.or(last_flags.appliance),
                 radio: flags.radio.or(last_flags.radio),
+                secret_file: flags.secret_file.or(last_flags.secret_file),
                 address: flags.address.or(last_flags.address),
                 mdns: flags.mdns.or(last_flags.mdns),
                 code_lifetime: flags.code_lifetime.or(last_flags.code_lifetime),
@@ -394,7 +399,7 @@ mod tests {
     fn what_is_started_in_the_background_is_what_was_typed() {
         let parent = tempfile::tempdir().unwrap();
         let folder = parent.path().join("gateway-D001");
-        let line = "gateway --id D001 --lan --mdns no --clock-tolerance 5s --require-post-quantum --config x.toml --appliance --radio r";
+        let line = "gateway --id D001 --lan --mdns no --clock-tolerance 5s --require-post-quantum --config x.toml --appliance --radio r --secret-file s";
         let first = start(line, &folder);
         let line = ["gateway".into()].into_iter().chain(first.command_line());
         let second = Cli::try_parse_from(line).unwrap().run.start().unwrap();

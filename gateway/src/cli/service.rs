@@ -15,6 +15,7 @@ use super::{
     json, line,
     open::{end, wait_for},
     run::{RunArgs, SettingArgs, Start},
+    unlock,
 };
 use crate::{
     control::{Request, client::Target},
@@ -49,7 +50,11 @@ fn meant(common: &Common, settings: SettingArgs) -> Result<Start, Stop> {
 
 pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) -> Result<(), Stop> {
     let start = meant(common, settings)?;
-    start.config()?;
+    let config = start.config()?;
+    // One that is a service already may have been given a credential.
+    if service_of(&start).is_none() || config.secret_file.is_some() {
+        unlock::check_for_service(&config)?;
+    }
     let program = std::env::current_exe().map_err(|error| Stop::new(Exit::Failed, error.to_string()))?;
     let command: Vec<OsString> = [program.into_os_string()].into_iter().chain(start.command_line()).collect();
     let said = command.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");

@@ -3,11 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Subcommand, builder::BoolishValueParser};
-use protocol::{
-    id::{DoctorId, PatientId},
-    pairing::code::PairingCode,
-    waveform::Signal,
-};
+use protocol::{id::PatientId, pairing::code::PairingCode, waveform::Signal};
 
 use super::{
     AccessVerb, Common, EraseArgs, ExportArgs, MessageArgs, MessagesArgs,
@@ -22,6 +18,7 @@ use super::{
     proof::AlertsVerb,
     provision::{CertVerb, ProvisionVerb},
     rehearsal::LimitsVerb,
+    rotate::{DatabaseKeyVerb, Stopped},
     run::SettingArgs,
     staff::{StaffVerb, Switch, TokenVerb},
     wearables::{FirmwareVerb, parse_seconds, parse_signal},
@@ -578,14 +575,10 @@ pub enum Verb {
         yes: bool,
     },
     /// Encrypt the database of a stopped gateway anew, under a fresh key.
-    RotateDatabaseKey {
-        /// The gateway's doctor.
-        #[arg(long)]
-        id: DoctorId,
-        /// The gateway's data folder.
-        #[arg(long)]
-        data_dir: Option<PathBuf>,
-    },
+    RotateDatabaseKey(Stopped),
+    /// Choose what protects the database key of a stopped gateway. It gets a fresh key with that.
+    #[command(subcommand)]
+    DatabaseKey(DatabaseKeyVerb),
     /// Play one good gateway and many bad ones to a wearable, and tell how it took them; needs no running gateway.
     CheckDevice(check_device::CheckArgs),
     /// Check all cryptography of this program against known answers, and time it; needs no running gateway.

@@ -92,6 +92,7 @@ impl Entry {
                 | H::Firmware { .. }
                 | H::Pruned { .. }
                 | H::KeyRotated {}
+                | H::KeyProtected { .. }
                 | H::OwnKeysRotated { .. }
                 | H::Provisioning(_)
                 | H::CertificateRenewed { .. }

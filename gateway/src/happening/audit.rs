@@ -16,7 +16,7 @@ impl Happening {
             Self::Consultation { patient, step: Read { .. } | FileOpened { .. }, by: Some(_) } => {
                 Some(patient)
             }
-            Self::Access { patient, .. } => Some(patient),
+            Self::Access { patient, .. } | Self::RecordExported { patient, .. } => Some(patient),
             _ => None,
         }
     }

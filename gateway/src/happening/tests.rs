@@ -138,6 +138,7 @@ fn all() -> Vec<Happening> {
             trouble: None,
         },
         Happening::KeyRotated {},
+        Happening::KeyProtected { protection: "passphrase".into(), interrupted: false },
         Happening::OwnKeysRotated {
             keys: vec![crate::store::keys::KeyName::Login],
             by: By::program("a test"),

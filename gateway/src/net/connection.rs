@@ -580,8 +580,10 @@ impl Connection {
         };
         let rest = async {
             while let Some(task) = self.task.take() {
-                // There is nobody to answer any more.
-                drop(task.await);
+                // There is nobody to answer any more. What follows samples that the disk refused comes again behind them.
+                if let Ok(Done::NotStored(..)) = task.await {
+                    self.events.retain(|event| !matches!(event, Event::Vitals(_)));
+                }
                 self.go_on();
             }
         };

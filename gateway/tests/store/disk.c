@@ -1,12 +1,16 @@
 /* Stands between the store and the kernel (LD_PRELOAD): notes in the log that the test reads what is synced, and is a
  * full or failing disk while the test says so, one on which the user's quota is used up, or one that stalls once for 12 s.
- * DISK_LOG names the log; the files DISK_LOG.full, .failing, .quota and .stalling are the switches. */
+ * DISK_LOG names the log; the files DISK_LOG.full, .failing, .quota and .stalling are the switches. For the crash campaign:
+ * while there is .slow a sync takes 1.1 s, while there is .stalled none returns, and while there is .crammed no file grows.
+ * With DISK_KILL_AT=N the program is killed when it comes to its N-th sync. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <sys/types.h>
 #include <unistd.h>
 
@@ -17,6 +21,9 @@ static int switched_on(const char *name) {
 }
 
 static int sync_with(const char *name, int fd) {
+    static int syncs;
+    const char *last = getenv("DISK_KILL_AT");
+    if (last && __atomic_add_fetch(&syncs, 1, __ATOMIC_SEQ_CST) == atoi(last)) raise(SIGKILL);
     if (switched_on("failing")) {
         errno = EIO;
         return -1;
@@ -27,6 +34,8 @@ static int sync_with(const char *name, int fd) {
         unlink(path);
         sleep(12);
     }
+    if (switched_on("slow")) usleep(1100000);
+    while (switched_on("stalled")) usleep(20000);
     int (*real)(int) = (int (*)(int))dlsym(RTLD_NEXT, name);
     int result = real(fd);
     int log = open(getenv("DISK_LOG"), O_WRONLY | O_APPEND);
@@ -66,6 +75,12 @@ ssize_t pwrite64(int fd, const void *data, size_t size, off64_t place) {
 ssize_t write(int fd, const void *data, size_t size) {
     if (size >= 32768 && switched_on("quota")) {
         errno = EDQUOT;
+        return -1;
+    }
+    struct stat file;
+    if (switched_on("crammed") && fstat(fd, &file) == 0 && S_ISREG(file.st_mode) &&
+        ((fcntl(fd, F_GETFL) & O_APPEND) || lseek(fd, 0, SEEK_CUR) + (off_t)size > file.st_size)) {
+        errno = ENOSPC;
         return -1;
     }
     ssize_t (*real)(int, const void *, size_t) = (ssize_t (*)(int, const void *, size_t))dlsym(RTLD_NEXT, "write");

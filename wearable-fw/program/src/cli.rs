@@ -113,6 +113,10 @@ pub(crate) struct Args {
     #[arg(long, value_name = "N")]
     pub(crate) samples: Option<u64>,
 
+    /// Among the event lines, one for each sample with its number and values
+    #[arg(long)]
+    pub(crate) tell_samples: bool,
+
     /// Data folder and screen.
     #[command(flatten)]
     pub(crate) flags: ClientFlags,
@@ -205,6 +209,7 @@ impl Args {
             ("seed", Vitalward, self.seed.is_some()),
             ("suites", Vitalward, !self.suites.is_empty()),
             ("button", Vitalward, self.button),
+            ("tell-samples", Vitalward, self.tell_samples),
             ("radio", Vitalward, self.radio.is_some()),
             ("slide", Pico, self.pico.slide.is_some()),
             ("allow-old-form", Pico, self.pico.allow_old_form),

@@ -118,7 +118,7 @@ fn on_this_thread(device: impl Future<Output = anyhow::Result<()>>) -> anyhow::R
 }
 
 fn run_wearable(args: Args, form: Form) -> anyhow::Result<()> {
-    let headless = form == Form::Json;
+    let (headless, tells_samples) = (form == Form::Json, args.tell_samples);
     let (name, data_dir) = args.device()?;
     let pairing = match &args.pair {
         Some(given) => Some(Pairing::Enter(given.read(&mut io::stdin().lock())?)),
@@ -134,7 +134,7 @@ fn run_wearable(args: Args, form: Form) -> anyhow::Result<()> {
         if headless {
             let lines = EventLines::to_stdout();
             lines.emit(&headless::started(&name, device.id, device.is_new));
-            follow(device, &lines).await
+            follow(device, &lines, tells_samples).await
         } else {
             let (Ended::Stopped | Ended::Delivered) = screen::show(device, form).await?.map_err(explain)?;
             Ok(())
@@ -143,12 +143,15 @@ fn run_wearable(args: Args, form: Form) -> anyhow::Result<()> {
 }
 
 /// Events to lines until the device ends; signals end it.
-async fn follow(mut device: Device, lines: &EventLines) -> anyhow::Result<()> {
+async fn follow(mut device: Device, lines: &EventLines, tells_samples: bool) -> anyhow::Result<()> {
     let mut signals = Signals::listen(false).context("cannot wait for signals")?;
     loop {
         tokio::select! {
             event = device.events.recv() => match event {
-                Some(event) => headless::lines(&event).iter().for_each(|line| lines.emit(line)),
+                Some(event) => {
+                    let taken = tells_samples.then(|| headless::taken(&event)).flatten();
+                    headless::lines(&event).iter().chain(&taken).for_each(|line| lines.emit(line));
+                }
                 None => break,
             },
             () = signals.next() => device.order(Act::Stop).await,

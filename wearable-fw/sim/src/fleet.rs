@@ -417,7 +417,7 @@ async fn pass_on(device: usize, mut events: mpsc::Receiver<DeviceEvent>, news: m
 fn hear(tally: &mut Tally, waiting: &mut [VecDeque<(Seq, Instant)>], Heard { device, at, event }: Heard) {
     let Some(waiting) = waiting.get_mut(device) else { return };
     match event {
-        DeviceEvent::Taken(seq) => {
+        DeviceEvent::Taken(seq, _) => {
             tally.taken += 1;
             waiting.push_back((seq, at));
         }
@@ -547,7 +547,7 @@ mod tests {
             hear(&mut tally, &mut waiting, Heard { device: 1, at, event });
         };
         for number in 1..=3 {
-            heard(number, DeviceEvent::Taken(Seq(number)));
+            heard(number, DeviceEvent::Taken(Seq(number), vec![]));
         }
         for at in [10, 20] {
             heard(at, DeviceEvent::Device(Event::Acknowledged(Seq(2))));

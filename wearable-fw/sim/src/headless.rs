@@ -31,7 +31,7 @@ pub fn lines(event: &DeviceEvent) -> Vec<Value> {
         }
         DeviceEvent::Hotspot(view) => vec![json!(view)],
         // A device takes one a second; its number comes with the acknowledgement.
-        DeviceEvent::Taken(_) => vec![],
+        DeviceEvent::Taken(..) => vec![],
         DeviceEvent::NotStored(reason) => {
             vec![json!({"event": "gap", "reason": "storage", "lost": 1, "error": reason})]
         }
@@ -39,6 +39,14 @@ pub fn lines(event: &DeviceEvent) -> Vec<Value> {
         DeviceEvent::Did(act) => vec![json!({"event": "did", "what": act.to_string()})],
         DeviceEvent::Missed(events) => vec![json!({"event": "missed", "events": events})],
     }
+}
+
+/// The line of a sample that is kept, for who asks for it: its values as they are sent, null where there is none.
+#[must_use]
+pub fn taken(event: &DeviceEvent) -> Option<Value> {
+    let DeviceEvent::Taken(seq, quantities) = event else { return None };
+    let values = quantities.iter().map(|quantity| Some(quantity.reading.ok()?.value.to_string()));
+    Some(json!({"event": "taken", "seq": seq.0, "values": values.collect::<Vec<_>>()}))
 }
 
 /// The line of a view; with a name where several devices speak.

@@ -127,7 +127,7 @@ fn every_key_is_rotated_and_all_clients_come_back_without_a_pairing() {
 
     let words = ward.ask(&["keys", "rotate", "recovery"])["words"].as_str().unwrap().to_owned();
     stop(ward.take_gateway());
-    ward.verb(&["keys", "rotate", "database", "--id", "D001"]).ended(0, &[]);
+    ward.verb(&["keys", "rotate", "database"]).ended(0, &[]);
     ward.start();
     let after = current(&ward);
     assert!(before.len() == 9 && before.iter().all(|key| !after.contains(key)), "{before:#?} {after:#?}");

@@ -4,27 +4,20 @@
 use std::{
     fs::File,
     path::{Path, PathBuf},
-    process::Command,
 };
 
 use serde_json::json;
 
 use crate::{
     releases,
-    support::{Program, Spot, Ward, program::path_of, ward::in_group},
+    support::{Disk, Program, Spot, Ward, program::path_of, ward::in_group},
     vitals::more_acknowledgements,
 };
 
 /// A disk that can be made to stall: what stands in the environment of a program on it, and the file that does it.
 fn disk(spot: &Spot) -> ([String; 2], PathBuf) {
-    let (library, log) = (spot.path().join("disk.so"), spot.path().join("disk.log"));
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/store/disk.c");
-    let mut compiler = Command::new("cc");
-    compiler.args(["-shared", "-fPIC", "-o"]).arg(&library).args([source, "-ldl"]);
-    assert!(compiler.status().unwrap().success());
-    File::create(&log).unwrap();
-    let words = [format!("LD_PRELOAD={}", library.display()), format!("DISK_LOG={}", log.display())];
-    (words, log.with_extension("log.stalling"))
+    let disk = Disk::new(spot, "disk");
+    (disk.variables().map(|(name, path)| format!("{name}={}", path.display())), disk.switch("stalling"))
 }
 
 /// A gateway on a disk that can be made to stall.

@@ -117,7 +117,7 @@ function place(beds, told) {
 }
 
 /** What only concerns machines. */
-const OF_MACHINES = ["refused", "more_refused", "waveform_asked", "renumbered", "broken_chain", "firmware", "pruned", "key_rotated", "audited", "read"];
+const OF_MACHINES = ["refused", "more_refused", "waveform_asked", "renumbered", "broken_chain", "firmware", "pruned", "key_rotated", "key_protected", "own_keys_rotated", "audited", "read"];
 /** Whether somebody on the ward wants to read of it. @param {{event: string, stage?: string}} happening */
 export const isForWard = ({ event, stage }) => !OF_MACHINES.includes(event) && stage !== "decrypted";
 

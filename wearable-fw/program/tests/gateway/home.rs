@@ -61,7 +61,7 @@ pub(crate) async fn event<T>(device: &mut Device, wanted: impl Fn(&Event) -> Opt
             {
                 return found;
             }
-            if !matches!(event, DeviceEvent::Taken(_)) {
+            if !matches!(event, DeviceEvent::Taken(..)) {
                 seen.push(event);
             }
         }

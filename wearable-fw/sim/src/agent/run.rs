@@ -369,10 +369,11 @@ impl Runner {
     }
 
     fn record(&mut self, step: &Step) -> bool {
-        match self.device.record(quantities(&step.sensed.second), true, self.clock.now()) {
+        let measured = quantities(&step.sensed.second);
+        match self.device.record(measured.clone(), true, self.clock.now()) {
             Ok(_) => {
                 self.taken += 1;
-                self.wires.tell(DeviceEvent::Taken(self.device.uplink().taken()));
+                self.wires.tell(DeviceEvent::Taken(self.device.uplink().taken(), measured));
             }
             // What is measured before a pairing is nobody's. A power cut is told by the start that follows it.
             Err(RecordError::NotBound) => {}

@@ -4,6 +4,7 @@ use protocol::{
     cadence::Settings,
     id::{DeviceId, DoctorId, Seq, WearableName},
     pairing::code::PairingCode,
+    vitals::Quantity,
 };
 use provision::view::View;
 use tokio::sync::oneshot;
@@ -32,8 +33,8 @@ pub enum DeviceEvent {
     Found(BootReport),
     /// Its radio does something else.
     Hotspot(provision::hotspot::View),
-    /// A sample is kept.
-    Taken(Seq),
+    /// A sample is kept, with what was measured.
+    Taken(Seq, Vec<Quantity>),
     /// A sample could not be written down and is lost.
     NotStored(String),
     /// How its provisioning stands: at the start, and when more than the countdown changes.

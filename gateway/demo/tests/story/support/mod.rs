@@ -1,6 +1,7 @@
 //! What every story needs: the programs, a ward of them, and a wire to tamper with.
 
 pub(crate) mod clock;
+pub(crate) mod disk;
 pub(crate) mod hospital;
 pub(crate) mod https;
 pub(crate) mod legacy;
@@ -12,6 +13,7 @@ pub(crate) mod ward;
 
 pub(crate) use self::{
     clock::SetClock,
+    disk::Disk,
     program::{Program, Said, fits},
     proxy::Proxy,
     ward::{Spot, Ward},

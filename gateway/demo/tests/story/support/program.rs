@@ -16,8 +16,11 @@ use serde_json::Value;
 pub(crate) const PATIENCE: Duration = Duration::from_secs(45);
 
 /// The folder with the three programs; cargo builds no binaries of other packages. Named like this they have the features that
-/// they have in `cargo test --workspace`, and nothing is compiled twice.
-static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(|| built(&["--workspace", "--bins", "--test", "story"]));
+/// they have in `cargo test --workspace`, and nothing is compiled twice. `VITALWARD_PROGRAMS` names another folder.
+static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(|| match std::env::var_os("VITALWARD_PROGRAMS") {
+    Some(folder) => folder.into(),
+    None => built(&["--workspace", "--bins", "--test", "story"]),
+});
 
 /// Builds something in the profile of this test; the folder that it is in then.
 pub(crate) fn built(what: &[&str]) -> PathBuf {
@@ -226,6 +229,14 @@ impl Program {
     /// All lines so far that have what `wanted` has, taken or not.
     pub(crate) fn all(&self, wanted: &Value) -> Vec<Value> {
         self.log().lines.iter().filter(|(line, _)| fits(line, wanted)).map(|(line, _)| line.clone()).collect()
+    }
+
+    /// Takes out all lines so far, after a wait of at most `limit` for the first; `None` if it has ended and none is left.
+    pub(crate) fn drain(&self, limit: Duration) -> Option<Vec<Value>> {
+        let is_quiet = |log: &mut Log| log.lines.is_empty() && !log.closed;
+        let mut log = self.log.1.wait_timeout_while(self.log(), limit, is_quiet).unwrap().0;
+        let lines: Vec<Value> = log.lines.drain(..).map(|(line, _)| line).collect();
+        (!lines.is_empty() || !log.closed).then_some(lines)
     }
 
     /// Waits for its end.

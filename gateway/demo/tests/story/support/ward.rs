@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{
-    Said, SetClock,
+    Disk, Said, SetClock,
     program::{Program, path_of},
 };
 
@@ -26,21 +26,33 @@ fn own_address() -> String {
     format!("127.{}.{low}.{}", high.max(1), NEXT.fetch_add(1, Ordering::SeqCst))
 }
 
-/// A computer, as far as a program sees it: a home folder, and perhaps clocks that are set.
-#[derive(Debug)]
+/// A computer, as far as a program sees it: a home folder, and perhaps clocks that are set and a disk in trouble.
+#[derive(Debug, Clone)]
 pub(crate) struct Spot {
     home: Arc<TempDir>,
-    clock: Vec<(&'static str, PathBuf)>,
+    variables: Vec<(&'static str, PathBuf)>,
 }
 
 impl Spot {
     pub(crate) fn new() -> Self {
-        Self { home: Arc::new(tempfile::tempdir().unwrap()), clock: Vec::new() }
+        Self { home: Arc::new(tempfile::tempdir().unwrap()), variables: Vec::new() }
     }
 
     /// The same home, for programs that go by these clocks.
     pub(crate) fn with(&self, clock: &SetClock) -> Self {
-        Self { home: Arc::clone(&self.home), clock: clock.variables() }
+        Self { home: Arc::clone(&self.home), variables: clock.variables() }
+    }
+
+    /// The same, for programs on this disk.
+    pub(crate) fn on(&self, disk: &Disk) -> Self {
+        let mut spot = self.clone();
+        for (name, path) in disk.variables() {
+            match spot.variables.iter_mut().find(|(known, _)| *known == name) {
+                Some((_, list)) => *list = format!("{}:{}", list.display(), path.display()).into(),
+                None => spot.variables.push((name, path)),
+            }
+        }
+        spot
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -60,7 +72,7 @@ impl Spot {
             .env("VITALWARD_MACHINE_ID", "/proc/sys/kernel/random/boot_id")
             // Whoever runs the stories need not hear their emergencies.
             .env("PULSE_SERVER", "none")
-            .envs(self.clock.iter().cloned());
+            .envs(self.variables.iter().cloned());
         command
     }
 
@@ -150,6 +162,11 @@ impl Ward {
 
     pub(crate) const fn gateway(&self) -> &Program {
         self.gateway.as_ref().expect("the gateway runs")
+    }
+
+    /// The gateway process, unless it was taken.
+    pub(crate) const fn running(&self) -> Option<&Program> {
+        self.gateway.as_ref()
     }
 
     /// The gateway process, which no longer runs or soon will not.

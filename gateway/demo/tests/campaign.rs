@@ -1,0 +1,88 @@
+//! `cargo campaign --cycles 1000`: the command line of the crash campaign (docs/testing.md).
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a test that is a program"
+)]
+
+#[path = "story/campaign/mod.rs"]
+mod campaign;
+#[path = "story/support"]
+#[allow(dead_code, reason = "the stories use the rest")]
+mod support {
+    mod clock;
+    mod disk;
+    mod program;
+    mod ward;
+
+    pub(crate) use self::{
+        clock::SetClock,
+        disk::Disk,
+        program::{Program, Said},
+        ward::{Spot, Ward},
+    };
+}
+
+use std::{
+    process::ExitCode,
+    sync::atomic::{AtomicUsize, Ordering},
+};
+
+use clap::{CommandFactory, Parser, value_parser};
+
+use self::campaign::Campaign;
+
+/// Kills, stops and restores real programs, troubles their disks and clocks, and counts what that costs. Ends with 0 if nothing.
+#[derive(Debug, Parser)]
+#[command(bin_name = "cargo campaign")]
+struct Args {
+    /// How many cycles, each with one to three faults
+    #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u32).range(1..1 << 30))]
+    cycles: u32,
+    /// What the faults are drawn from [default: the time]
+    #[arg(long)]
+    seed: Option<u64>,
+    /// The number of the first cycle
+    #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..1 << 30))]
+    first: u32,
+    /// Wards side by side
+    #[arg(long, default_value_t = 8, value_parser = value_parser!(u32).range(1..=100))]
+    jobs: u32,
+    /// Print the result as one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+/// `cargo test` starts this program too, with what it has to say to tests.
+fn is_meant() -> bool {
+    let command = Args::command();
+    let mut flags = command.get_arguments().filter_map(clap::Arg::get_long).chain(["help"]);
+    flags.any(|flag| std::env::args().any(|word| word.starts_with(&format!("--{flag}"))))
+}
+
+fn main() -> ExitCode {
+    if !is_meant() {
+        eprintln!(
+            "The crash campaign's share runs with the stories. All of it: cargo campaign --cycles 1000"
+        );
+        return ExitCode::SUCCESS;
+    }
+    let Args { cycles, seed, first, jobs, json } = Args::parse();
+    let seed = seed.unwrap_or_else(|| host::Clock::start().now().wall.0);
+    eprintln!("seed {seed}, {cycles} cycles, {jobs} wards at once");
+    let printed = AtomicUsize::new(0);
+    let report = Campaign { seed, cycles: first..first + cycles, jobs }.run(|report, _| {
+        let known = printed.swap(report.failures.len(), Ordering::SeqCst);
+        report.failures[known..].iter().for_each(|failure| eprintln!("{failure}"));
+        eprintln!("{} of {cycles} cycles, {} wards failed", report.cycles, report.failures.len());
+    });
+    if json {
+        println!("{}", serde_json::json!(report));
+    } else {
+        print!("{report}");
+    }
+    if report.failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}

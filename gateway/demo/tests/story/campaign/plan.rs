@@ -1,0 +1,189 @@
+//! What goes wrong in a cycle. It follows from the seed and the cycle's number alone, so any stretch can be played again.
+
+use std::{fmt, time::Duration};
+
+use rand_chacha::{
+    ChaCha8Rng,
+    rand_core::{Rng, SeedableRng},
+};
+
+/// Patients of a ward; each has a computer and a wearable.
+pub(crate) const BEDS: usize = 2;
+
+/// A program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Who {
+    Gateway,
+    Patient(usize),
+    Wearable(usize),
+}
+
+/// What can be done to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Harm {
+    Kill,
+    Stop,
+    FullDisk,
+    SlowDisk,
+    StalledDisk,
+    /// By so many seconds; it is put right when the fault ends.
+    Clock(i64),
+    /// Killed, and its folder replaced: the gateway's from its backup, a client's by an older copy.
+    Restore,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Fault(pub(crate) Harm, pub(crate) Who);
+
+/// A wearable has no time of day, and its flash does not get full as a disk does.
+pub(crate) const KINDS: [Fault; 21] = {
+    use Harm::{Clock, FullDisk, Kill, Restore, SlowDisk, StalledDisk, Stop};
+    let (gateway, patient, wearable) = (Who::Gateway, Who::Patient(0), Who::Wearable(0));
+    [
+        Fault(Kill, gateway),
+        Fault(Kill, patient),
+        Fault(Kill, wearable),
+        Fault(Stop, gateway),
+        Fault(Stop, patient),
+        Fault(Stop, wearable),
+        Fault(FullDisk, gateway),
+        Fault(FullDisk, patient),
+        Fault(SlowDisk, gateway),
+        Fault(SlowDisk, patient),
+        Fault(SlowDisk, wearable),
+        Fault(StalledDisk, gateway),
+        Fault(StalledDisk, patient),
+        Fault(StalledDisk, wearable),
+        Fault(Clock(1), gateway),
+        Fault(Clock(-1), gateway),
+        Fault(Clock(1), patient),
+        Fault(Clock(-1), patient),
+        Fault(Restore, gateway),
+        Fault(Restore, patient),
+        Fault(Restore, wearable),
+    ]
+};
+
+/// Within the tolerance of a login, beyond it, a time zone, more than a day, more than a wearable's floor.
+const STEPS: [i64; 5] = [20, 90, 3 * 3_600, 25 * 3_600, 72 * 3_600];
+
+#[derive(Debug, Clone)]
+pub(crate) struct Cycle {
+    pub(crate) number: u32,
+    /// They begin in this order, and overlap.
+    pub(crate) faults: Vec<Fault>,
+    /// How long after the gateway has taken an emergency the first begins; `None`: while it is being raised.
+    pub(crate) after: Option<Duration>,
+    /// How long they last together.
+    pub(crate) lasts: Duration,
+    /// Whether the ward may come to rest before the next cycle.
+    pub(crate) rests: bool,
+    /// Whether somebody then has the backup brought up to date.
+    pub(crate) backs_up: bool,
+}
+
+struct Dice(ChaCha8Rng);
+
+impl Dice {
+    fn new(seed: u64, stream: u64) -> Self {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        rng.set_stream(stream);
+        Self(rng)
+    }
+
+    fn below(&mut self, limit: usize) -> usize {
+        self.0.next_u32() as usize % limit
+    }
+
+    fn millis(&mut self, least: usize, most: usize) -> Duration {
+        Duration::from_millis((least + self.below(most - least)) as u64)
+    }
+
+    /// A fault of this kind, with its bed and its size.
+    fn fault(&mut self, kind: usize) -> Fault {
+        let Fault(harm, who) = KINDS[kind];
+        let (bed, step) = (self.below(BEDS), STEPS[self.below(STEPS.len())]);
+        let harm = if let Harm::Clock(way) = harm { Harm::Clock(way * step) } else { harm };
+        let who = match who {
+            Who::Gateway => Who::Gateway,
+            Who::Patient(_) => Who::Patient(bed),
+            Who::Wearable(_) => Who::Wearable(bed),
+        };
+        Fault(harm, who)
+    }
+}
+
+impl Cycle {
+    /// Cycles count from 1. First faults are dealt like cards: cycles 1 to 21 have every kind, and so have 22 to 42.
+    pub(crate) fn drawn(seed: u64, number: u32) -> Self {
+        let (deal, card) = ((number as usize - 1) / KINDS.len(), (number as usize - 1) % KINDS.len());
+        let mut dealer = Dice::new(seed, 1 << 32 | deal as u64);
+        let mut deck: Vec<usize> = (0..KINDS.len()).collect();
+        deck.sort_by_cached_key(|_| dealer.0.next_u64());
+        let mut dice = Dice::new(seed, number.into());
+        let mut faults = vec![dice.fault(deck[card])];
+        for _ in 0..dice.below(3) {
+            let kind = dice.below(KINDS.len());
+            faults.push(dice.fault(kind));
+        }
+        Self {
+            number,
+            faults,
+            after: (dice.below(4) > 0).then(|| dice.millis(0, 20)),
+            // One in eight is longer than a peer may be silent, and than a client waits for its login.
+            lasts: if dice.below(8) == 0 { dice.millis(10_500, 13_000) } else { dice.millis(200, 2_500) },
+            rests: dice.below(3) > 0,
+            backs_up: dice.below(4) == 0,
+        }
+    }
+}
+
+impl Fault {
+    /// Its kind in words.
+    pub(crate) fn kind(self) -> String {
+        let harm = match self.0 {
+            Harm::Kill => "kill -9",
+            Harm::Stop => "SIGSTOP",
+            Harm::FullDisk => "full disk",
+            Harm::SlowDisk => "slow disk",
+            Harm::StalledDisk => "stalled disk",
+            Harm::Clock(1..) => "clock ahead",
+            Harm::Clock(_) => "clock back",
+            Harm::Restore => "restored copy",
+        };
+        format!("{harm}: {}", self.1.program())
+    }
+}
+
+impl Who {
+    pub(crate) const fn program(self) -> &'static str {
+        match self {
+            Self::Gateway => "gateway",
+            Self::Patient(_) => "patient",
+            Self::Wearable(_) => "wearable",
+        }
+    }
+}
+
+impl fmt::Display for Who {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Gateway => write!(f, "D001"),
+            Self::Patient(bed) => write!(f, "P00{}", bed + 1),
+            Self::Wearable(bed) => write!(f, "W00{}", bed + 1),
+        }
+    }
+}
+
+impl fmt::Display for Cycle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "cycle {}, {} ms", self.number, self.lasts.as_millis())?;
+        for fault in &self.faults {
+            write!(f, "; {} {}", fault.kind(), fault.1)?;
+            if let Harm::Clock(by) = fault.0 {
+                write!(f, " by {} s", by.abs())?;
+            }
+        }
+        if self.rests { Ok(()) } else { write!(f, "; no rest") }
+    }
+}

@@ -1,0 +1,212 @@
+//! The share of the crash campaign that every change passes, and that its counts can rise.
+
+use std::{collections::BTreeSet, fs, sync::Mutex};
+
+use serde_json::{Value, json};
+
+use crate::{
+    campaign::{
+        Campaign,
+        account::{Account, Answer, Emergency},
+        judge::{Count, Record, judge},
+        plan::KINDS,
+    },
+    support::{Disk, Program, Spot, Ward, ward::in_group},
+    vitals::{more_acknowledgements, numbers},
+};
+
+fn counts(account: &Account, record: &Record) -> BTreeSet<Count> {
+    judge(account, record).iter().map(|finding| finding.count).collect()
+}
+
+#[test]
+fn every_kind_of_fault_costs_no_sample_and_no_emergency() {
+    let rounds = Mutex::new(Vec::new());
+    let campaign = Campaign { seed: 1, cycles: 1..1 + u32::try_from(KINDS.len()).unwrap(), jobs: 3 };
+    let report = campaign.run(|_, round| rounds.lock().unwrap().extend(round.cloned()));
+    assert!(report.failures.is_empty(), "{report}");
+    assert_eq!((report.cycles as usize, report.faults.len()), (KINDS.len(), KINDS.len()));
+    // What real programs said is understood: taken away, it is missed.
+    for (mut account, mut record) in rounds.into_inner().unwrap() {
+        record.samples[0].truncate(record.samples[0].len() - 2);
+        account.patients[0].shown.clear();
+        assert!(counts(&account, &record).is_superset(&[Count::SamplesLost, Count::AlertsNeverShown].into()));
+    }
+}
+
+/// A wearable measures these and is told that they are stored, if it is.
+fn measure(account: &mut Account, record: &mut Record, numbers: &[u64], is_stored: bool) {
+    for seq in numbers {
+        let value = account.wearables[0].samples.len().to_string();
+        account.wearables[0].hear(1, &json!({"event": "taken", "seq": seq, "values": [value]}));
+        if is_stored {
+            account.wearables[0].hear(1, &json!({"event": "acknowledged", "seq": seq}));
+            record.samples[0].push((*seq, value));
+        }
+    }
+}
+
+fn fire() -> Value {
+    json!({"event": "alert", "text": "Fire", "repeated": false})
+}
+
+/// Five samples and an emergency, all as it should be; backup and copies were made after the third sample.
+fn sound() -> (Account, Record) {
+    let (mut account, mut record) = Default::default();
+    measure(&mut account, &mut record, &[1, 2, 3], true);
+    account.is_backed_up();
+    account.wearables[0].is_copied();
+    measure(&mut account, &mut record, &[4, 5], true);
+    account.emergencies.insert("Fire".into(), Emergency::raised(1));
+    account.emergencies.get_mut("Fire").unwrap().answer = Answer::Recorded;
+    account.patients.iter_mut().for_each(|patient| patient.hear(1, &fire()));
+    (account, record)
+}
+
+#[track_caller]
+fn rises(wanted: &[Count], tamper: impl FnOnce(&mut Account, &mut Record)) {
+    let (mut account, mut record) = sound();
+    tamper(&mut account, &mut record);
+    assert_eq!(counts(&account, &record), wanted.iter().copied().collect());
+}
+
+/// A sample is taken out of the record, with a gap that says so or without.
+fn lose(record: &mut Record, seq: u64, is_told: bool) {
+    record.samples[0].retain(|(stored, _)| *stored != seq);
+    let gap = json!({"event": "gap", "patient": "P001", "first": seq, "last": seq});
+    record.journal.extend(is_told.then_some(gap));
+}
+
+#[test]
+fn each_count_rises_when_account_or_record_is_tampered_with() {
+    rises(&[], |_, _| ());
+    rises(&[Count::SamplesLost], |_, record| lose(record, 2, true));
+    rises(&[Count::SamplesLost, Count::SamplesUntold], |_, record| lose(record, 2, false));
+    rises(&[Count::SamplesDoubled], |_, record| record.samples[0].extend_from_within(..1));
+    rises(&[Count::SamplesDisordered], |_, record| record.samples[0].swap(1, 2));
+    rises(&[Count::SamplesAltered], |_, record| record.samples[0].push((6, "made up".into())));
+    rises(&[Count::SamplesGivenUp], |account, record| {
+        account.wearables[0].hear(1, &json!({"event": "gap", "first": 2, "last": 2, "lost": 1}));
+        lose(record, 2, true);
+    });
+    rises(&[Count::AlertsShownTwice], |account, _| account.patients[0].hear(2, &fire()));
+    rises(&[Count::AlertsNeverShown], |account, _| account.patients[1].shown.clear());
+}
+
+#[test]
+fn a_fault_excuses_only_what_it_made_unavoidable_and_only_if_that_is_told() {
+    let restored = |account: &mut Account, record: &mut Record| {
+        account.gateway_is_restored();
+        record.journal.push(json!({"event": "restored", "reaches": "2026-01-01T00:00:00Z"}));
+    };
+    for (seq, is_told, wanted) in [
+        (4, true, &[Count::SamplesAfterBackup][..]),
+        (4, false, &[Count::SamplesAfterBackup, Count::SamplesUntold]),
+        (3, true, &[Count::SamplesLost]),
+    ] {
+        rises(wanted, |account, record| {
+            restored(account, record);
+            lose(record, seq, is_told);
+        });
+    }
+    rises(&[Count::SamplesLost, Count::SamplesUntold], |account, record| {
+        measure(account, record, &[6], false);
+        restored(account, record);
+    });
+    rises(&[Count::SamplesAfterBackup], |account, record| {
+        account.wearables[0].is_set_back(2);
+        measure(account, record, &[4], true);
+        restored(account, record);
+        record.samples[0].pop();
+    });
+    for (said, wanted) in [
+        (2, &[Count::SamplesOnReplacedFlash][..]),
+        (1, &[Count::SamplesOnReplacedFlash, Count::SamplesUntold]),
+    ] {
+        rises(wanted, |account, record| {
+            measure(account, record, &[6], false);
+            account.wearables[0].is_set_back(2);
+            record.renumbered[0].push(said);
+        });
+    }
+    rises(&[Count::SamplesWithoutTrace], |account, record| {
+        account.wearables[0].is_copied();
+        measure(account, record, &[6], false);
+        account.wearables[0].is_set_back(2);
+    });
+    rises(&[Count::AlertsAfterBackup], |account, record| {
+        restored(account, record);
+        account.patients[1].shown.clear();
+    });
+    for (answer, wanted) in
+        [(Answer::NotRecorded, Count::AlertsUnrecorded), (Answer::Recorded, Count::AlertsNeverShown)]
+    {
+        rises(&[wanted], |account, _| {
+            account.emergencies.get_mut("Fire").unwrap().answer = answer;
+            account.gateway_is_killed();
+            account.patients[1].shown.clear();
+        });
+    }
+    for (is_set_back, wanted) in [(true, Count::AlertsForgotten), (false, Count::AlertsShownTwice)] {
+        rises(&[wanted], |account, _| {
+            account.patients[0].is_killed();
+            if is_set_back {
+                account.patients[0].is_set_back();
+            }
+            account.patients[0].hear(2, &fire());
+        });
+    }
+}
+
+#[test]
+fn an_emergency_whose_line_died_with_the_patient_s_program_is_told_at_its_next_start() {
+    let ward = Ward::open();
+    let patient = ward.pair("P001", &[]);
+    // With its receipt the gateway sends it no more, whether or not anybody got the line.
+    let (exit, report) = ward.alert(&["Leave the building", "--wait", "30s"]);
+    assert_eq!(exit, 0, "{report:#}");
+    patient.kill();
+    let patient = ward.patient("P001", &[]);
+    patient.wait(&json!({"event": "unread", "alert": report["alert"], "text": "Leave the building"}));
+    in_group(&patient);
+    assert!(patient.all(&json!({"event": "alert"})).is_empty());
+}
+
+/// Room must come within a quarter of a second of a session's last try; of several sessions, one mostly meets that.
+#[test]
+fn a_session_that_ends_on_a_full_disk_stores_no_sample_before_those_that_were_refused() {
+    let spot = Spot::new();
+    let disk = Disk::new(&spot, "disk");
+    let ward = Ward::launched(spot.on(&disk), &[], &[]);
+    let flags = ["--speed", "4", "--tell-samples"];
+    let beds: Vec<(String, String)> = (1..=7).map(|n| (format!("W00{n}"), format!("P00{n}"))).collect();
+    let start = |name: &str, more: &[&str]| {
+        spot.start(
+            "wearable",
+            &[&["--name", name, "--gateway", &ward.wearables, "--headless"], &flags[..], more].concat(),
+        )
+    };
+    let pair = |(name, patient): &(String, String)| {
+        ward.ask(&["patient", "add", name, "--patient", patient]);
+        start(name, &["--pair", &ward.code(&["--wearable", "--patient", patient]), "--create"])
+    };
+    let measures = |wearable: &Program, more: usize| {
+        let taken = |lines: &[Value]| lines.iter().filter(|line| line["event"] == "taken").count();
+        let before = wearable.wait_until("its lines", |lines| Some(taken(lines)));
+        wearable.wait_until("more samples", |lines| (taken(lines) >= before + more).then_some(()));
+    };
+    let mut wearables: Vec<Program> = beds.iter().map(pair).collect();
+    wearables.iter().for_each(|wearable| more_acknowledgements(wearable, 1));
+    let stays = wearables.pop().unwrap();
+    fs::write(disk.switch("full"), "").unwrap();
+    measures(&stays, 8);
+    wearables.clear();
+    measures(&stays, 3);
+    fs::remove_file(disk.switch("full")).unwrap();
+    wearables.extend(beds.iter().take(6).map(|(name, _)| start(name, &[])));
+    for (wearable, (_, patient)) in wearables.iter().zip(&beds) {
+        more_acknowledgements(wearable, 2);
+        let stored = numbers(&ward.ask(&["vitals", patient, "--last", "1000"]));
+        assert!(stored.is_sorted_by(|later, earlier| later > earlier), "{patient}: {stored:?}");
+    }
+}

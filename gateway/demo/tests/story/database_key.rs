@@ -1,0 +1,319 @@
+//! The database key under a passphrase, a systemd credential and a PKCS#11 token; a change that is killed; a secret that is lost.
+
+use std::{
+    fs::{self, Permissions},
+    io::{Read, Write},
+    os::unix::fs::PermissionsExt,
+    path::Path,
+    process::{Child, Stdio},
+};
+
+use gateway::{
+    app::DATABASE,
+    keyfile::{self, Password},
+    store::Store,
+};
+use host::datadir::DataDir;
+use serde_json::json;
+
+use crate::{
+    restore::restoring,
+    support::{Disk, Program, Said, Ward, program::path_of},
+};
+
+const PASSPHRASE: &str = "five words drawn by chance, and then more of them than a PIN has room for";
+const SOFTHSM: &str = "/usr/lib/softhsm/libsofthsm2.so";
+const START: &str = "--id D001 --listen 127.0.0.1:0 --wearable-listen 127.0.0.1:0 --web off";
+
+/// A gateway that is stopped, with a patient in its database and in its backup.
+struct Clinic {
+    ward: Ward,
+    recovery_key: String,
+}
+
+impl Clinic {
+    fn new() -> Self {
+        let mut ward = Ward::open_with(&["--web", "off"]);
+        let stick = ward.spot.path().join("stick");
+        fs::create_dir(&stick).unwrap();
+        ward.ask(&["patient", "add", "Ada Quokka"]);
+        let recovery_key = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+        ward.ask(&["backup", stick.to_str().unwrap()]);
+        ward.gateway().signal("TERM");
+        ward.take_gateway().end().ended(0, &[]);
+        let clinic = Self { ward, recovery_key };
+        clinic.put("words", PASSPHRASE);
+        clinic
+    }
+
+    fn put(&self, name: &str, secret: &str) {
+        let path = self.ward.spot.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, format!("{secret}\n")).unwrap();
+        fs::set_permissions(path, Permissions::from_mode(0o600)).unwrap();
+    }
+
+    /// A command line in the home folder; variables may stand before it.
+    fn start(&self, line: &str) -> Program {
+        let gateway = path_of("gateway");
+        let word = |word| if word == "gateway" { gateway.to_str().unwrap() } else { word };
+        let mut command =
+            self.ward.spot.command("env", &line.split_whitespace().map(word).collect::<Vec<_>>());
+        command.current_dir(self.ward.spot.path()).env("SOFTHSM2_CONF", "softhsm.conf");
+        Program::start(command, None)
+    }
+
+    #[track_caller]
+    fn run(&self, line: &str) -> Said {
+        self.start(line).end()
+    }
+
+    /// Started like this, it has its patient and calls its protection so; gives its journal.
+    #[track_caller]
+    fn serves(&self, line: &str, protection: &str) -> String {
+        let gateway = self.start(&format!("{line} --headless {START}"));
+        gateway.wait(&json!({"event": "listening"}));
+        assert_eq!(self.ward.ask(&["status"])["key_protection"], protection);
+        assert!(self.ward.verb(&["patient", "list"]).text().contains("Ada Quokka"));
+        let journal = self.ward.verb(&["journal"]).text();
+        gateway.signal("TERM");
+        gateway.end().ended(0, &[]);
+        journal
+    }
+
+    #[track_caller]
+    fn refuses(&self, line: &str, parts: &[&str]) {
+        self.run(&format!("{line} --headless {START}")).ended(78, parts);
+    }
+
+    /// A rotation with this secret leaves a key that the sealed file of before does not give.
+    #[track_caller]
+    fn rotates(&self, before: &str, after: &str) {
+        let sealed = self.ward.folder().join("database.key.sealed");
+        let old = fs::read(&sealed).unwrap();
+        self.run(&format!("{before} gateway rotate-database-key --id D001 {after}")).ended(0, &[]);
+        let new = fs::read(&sealed).unwrap();
+        fs::write(&sealed, old).unwrap();
+        self.run(&format!("{before} gateway rotate-database-key --id D001 {after}"))
+            .ended(78, &["does not open"]);
+        fs::write(&sealed, new).unwrap();
+    }
+
+    /// The way out when the secret is lost.
+    fn is_restored(&self) {
+        fs::rename(self.ward.folder(), self.ward.spot.path().join("away")).unwrap();
+        restoring(&self.ward, &self.recovery_key, &[]).end().ended(0, &[]);
+        self.serves("gateway", "key file beside the database (does not protect a stolen data folder)");
+    }
+}
+
+#[test]
+fn under_a_passphrase_a_gateway_starts_with_it_alone_and_its_backup_is_the_way_out() {
+    let clinic = Clinic::new();
+    clinic.put("short", "clinic");
+    clinic.put("other", "five words drawn by choice");
+    let protect = |more: &str| clinic.run(&format!("gateway database-key passphrase --id D001 {more}"));
+    protect("").ended(64, &["--new-secret-file FILE"]);
+    protect("--new-secret-file short").ended(78, &["at least 12 characters"]);
+    assert_eq!(protect("--new-secret-file words --json").json(), &json!({"key_protection": "passphrase"}));
+    assert!(!clinic.ward.folder().join("database.key").exists());
+
+    clinic.refuses("gateway", &["needs its passphrase", "--secret-file", "vitalward-database-passphrase"]);
+    clinic.refuses("gateway --secret-file other", &["wrong passphrase", "gateway restore"]);
+    clinic.rotates("", "--secret-file words");
+    clinic.put("service/vitalward-database-passphrase", PASSPHRASE);
+    let journal = clinic.serves("CREDENTIALS_DIRECTORY=service gateway", "passphrase");
+    assert!(
+        journal.contains("what protects the database key: passphrase") && !journal.contains("cut off"),
+        "{journal}"
+    );
+    assert_eq!(journal.matches("the database has a new key").count(), 2, "{journal}");
+
+    protect("--secret-file words --new-secret-file other").ended(0, &[]);
+    clinic.refuses("gateway --secret-file words", &["wrong passphrase"]);
+    clinic.serves("gateway --secret-file other", "passphrase");
+    fs::set_permissions(clinic.ward.spot.path().join("other"), Permissions::from_mode(0o644)).unwrap();
+    clinic.refuses("gateway --secret-file other", &["can be read by others", "chmod"]);
+    clinic.is_restored();
+}
+
+/// A command in a terminal of its own.
+struct Window {
+    script: Child,
+    shown: String,
+}
+
+impl Window {
+    fn open(clinic: &Clinic, arguments: &str) -> Self {
+        let line = format!("exec {} {arguments}", path_of("gateway").display());
+        let mut script = clinic.ward.spot.command("timeout", &["90", "script", "-qec", &line, "/dev/null"]);
+        let script = script
+            .env("TERM", "xterm")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        Self { script, shown: String::new() }
+    }
+
+    #[track_caller]
+    fn shows(&mut self, text: &str) {
+        let (from, mut byte) = (self.shown.len(), [0]);
+        while !self.shown[from..].ends_with(text) {
+            let count = self.script.stdout.as_mut().unwrap().read(&mut byte).unwrap();
+            assert_eq!(count, 1, "{text:?} is not in {:?}", self.shown);
+            self.shown.push(byte[0].into());
+        }
+    }
+
+    #[track_caller]
+    fn answers(&mut self, question: &str, answer: &str) {
+        self.shows(question);
+        write!(self.script.stdin.as_mut().unwrap(), "{answer}\r").unwrap();
+    }
+}
+
+#[test]
+fn a_passphrase_is_typed_unseen_also_for_a_gateway_that_goes_into_the_background() {
+    let clinic = Clinic::new();
+    let mut window = Window::open(&clinic, "database-key passphrase --id D001");
+    window.answers("New passphrase: ", PASSPHRASE);
+    window.answers("Once more: ", PASSPHRASE);
+    window.shows("Done.");
+    assert!(window.script.wait().unwrap().success() && !window.shown.contains("five"), "{}", window.shown);
+
+    let mut window = Window::open(&clinic, &format!("--plain {START}"));
+    window.answers("Passphrase of the database: ", &PASSPHRASE[..64]);
+    window.shows("That is not it.");
+    window.answers("Passphrase of the database: ", PASSPHRASE);
+    let answers = std::iter::repeat_with(|| clinic.run("gateway status --json")).take(4_000);
+    let status = answers.into_iter().find(|said| said.code == Some(0)).expect("it answers").json().clone();
+    let seen =
+        ["cmdline", "environ"].map(|file| fs::read(format!("/proc/{}/{file}", status["pid"])).unwrap());
+    clinic.run("gateway stop --yes").ended(0, &[]);
+    clinic.run(&format!("kill {}", window.script.id()));
+    window.script.stdout.take().unwrap().read_to_string(&mut window.shown).ok();
+    window.script.wait().unwrap();
+    assert_eq!(status["key_protection"], "passphrase");
+    let seen = String::from_utf8_lossy(&seen.concat()).into_owned();
+    assert!(seen.contains("--background") && !seen.contains("five words") && !window.shown.contains("five"));
+}
+
+#[test]
+fn a_service_keeps_its_credential_when_the_key_is_rotated_and_can_be_given_another() {
+    let clinic = Clinic::new();
+    let (key, service) = (clinic.ward.folder().join("database.key"), "CREDENTIALS_DIRECTORY=service");
+    // As earlier releases have it: the credential is the key.
+    let first = fs::read_to_string(&key).unwrap();
+    clinic.put("service/vitalward-database-key", &first);
+    fs::remove_file(&key).unwrap();
+    clinic.serves(&format!("{service} gateway"), "systemd credential");
+    clinic.run("gateway rotate-database-key --id D001").ended(64, &["--secret-file FILE"]);
+    clinic
+        .run("gateway rotate-database-key --id D001 --secret-file service/vitalward-database-key")
+        .ended(0, &[]);
+    clinic.rotates(service, "");
+    clinic.serves(&format!("{service} gateway"), "systemd credential");
+    clinic.refuses("gateway", &["systemd credential vitalward-database-key"]);
+
+    let protect = |file: &str| {
+        clinic.run(&format!("{service} gateway database-key credential --id D001 --new-secret-file {file}"))
+    };
+    protect("words").ended(78, &["64 hexadecimal digits"]);
+    clinic.put("next/vitalward-database-key", &"7".repeat(64));
+    protect("next/vitalward-database-key").ended(0, &[]);
+    clinic.refuses(&format!("{service} gateway"), &["wrong credential"]);
+    clinic.serves("CREDENTIALS_DIRECTORY=next gateway", "systemd credential");
+    clinic.run("CREDENTIALS_DIRECTORY=next gateway database-key file --id D001").ended(0, &[]);
+    assert_ne!(fs::read_to_string(&key).unwrap(), first);
+    clinic.serves("gateway", "key file beside the database (does not protect a stolen data folder)");
+}
+
+#[test]
+fn under_a_token_a_gateway_needs_token_and_pin_and_its_backup_is_the_way_out() {
+    if !Path::new(SOFTHSM).exists() {
+        let skipped =
+            "\n*** SKIP: the story of the PKCS#11 token needs SoftHSM2 (apt-get install softhsm2) ***\n\n";
+        return std::io::stderr().write_all(skipped.as_bytes()).unwrap();
+    }
+    let clinic = Clinic::new();
+    let tokens = clinic.ward.spot.path().join("tokens");
+    let new_token = || {
+        fs::remove_dir_all(&tokens).ok();
+        fs::create_dir(&tokens).unwrap();
+        clinic
+            .run("softhsm2-util --init-token --free --label ward --so-pin 87654321 --pin 4071")
+            .ended(0, &[]);
+    };
+    clinic.put("softhsm.conf", &format!("directories.tokendir = {}", tokens.display()));
+    clinic.put("pin", "4071");
+    new_token();
+    let protect = |more: &str| clinic.run(&format!("gateway database-key pkcs11 --id D001 {more}"));
+    protect("--module none.so --token ward --new-secret-file pin").ended(78, &["no PKCS#11 module"]);
+    clinic.put("open.so", "");
+    fs::set_permissions(clinic.ward.spot.path().join("open.so"), Permissions::from_mode(0o666)).unwrap();
+    protect("--module open.so --token ward --new-secret-file pin").ended(78, &["others can change"]);
+    protect(&format!("--module {SOFTHSM} --token other --new-secret-file pin"))
+        .ended(78, &["no token \"other\""]);
+    protect(&format!("--module {SOFTHSM} --token ward --new-secret-file words")).ended(78, &["wrong PIN"]);
+    assert!(clinic.ward.folder().join("database.key").exists(), "nothing is changed");
+    protect(&format!("--module {SOFTHSM} --token ward --new-secret-file pin")).ended(0, &[]);
+    assert!(!clinic.ward.folder().join("database.key").exists());
+
+    clinic.refuses("gateway", &["the PIN of its token", "vitalward-database-pin"]);
+    clinic.refuses("gateway --secret-file words", &["wrong PIN"]);
+    clinic.rotates("", "--secret-file pin");
+    clinic.put("service/vitalward-database-pin", "4071");
+    let journal = clinic.serves("CREDENTIALS_DIRECTORY=service gateway", "PKCS#11 token");
+    assert!(journal.contains("what protects the database key: PKCS#11 token"), "{journal}");
+
+    // Another token of the same name and PIN.
+    new_token();
+    clinic.refuses("gateway --secret-file pin", &["has no key \"vitalward-D001\"", "gateway restore"]);
+    clinic.is_restored();
+}
+
+#[test]
+fn a_change_of_the_protection_that_is_killed_at_any_sync_leaves_a_database_that_opens_and_a_row_in_the_journal()
+ {
+    let clinic = Clinic::new();
+    let folder = clinic.ward.folder();
+    let disk = Disk::new(&clinic.ward.spot, "disk").variables();
+    let disk = disk.map(|(name, path)| format!("{name}={}", path.display())).join(" ");
+    let mut is_told = false;
+    for change in ["passphrase --new-secret-file words", "file --secret-file words"] {
+        clinic.run("cp -a gateway-D001 before").ended(0, &[]);
+        let (mut protections, mut syncs) = (std::collections::BTreeSet::new(), 1);
+        while clinic.run(&format!("{disk} DISK_KILL_AT={syncs} gateway database-key {change} --id D001")).code
+            != Some(0)
+        {
+            let data_dir = DataDir::open(&folder).unwrap();
+            let found = keyfile::unlock(&data_dir, Some(&Password::typed(PASSPHRASE))).unwrap();
+            let store = Store::open(&folder.join(DATABASE), &found.key, &"D001".parse().unwrap()).unwrap();
+            tokio::runtime::Runtime::new().unwrap().block_on(async {
+                assert_eq!(store.read(|view| view.present_people()).await.unwrap().len(), 1);
+                store.close().await;
+            });
+            let keys = ["database.key", "database.key.sealed", "database.key.next"];
+            assert_eq!(
+                keys.iter().filter(|name| folder.join(name).exists()).count(),
+                1,
+                "{change}, sync {syncs}"
+            );
+            drop(data_dir);
+            if found.protection.contains("key is that of before") && !std::mem::replace(&mut is_told, true) {
+                let journal = clinic.serves("gateway --secret-file words", found.protection);
+                assert!(journal.contains("a change of the key was cut off"), "{journal}");
+            }
+            protections.insert(found.protection);
+            fs::remove_dir_all(&folder).unwrap();
+            clinic.run("cp -a before gateway-D001").ended(0, &[]);
+            syncs += 1;
+            assert!(syncs < 100, "{change} never ends well");
+        }
+        assert!(protections.len() > 1, "it was killed before and after: {protections:?}");
+        clinic.run("rm -r before").ended(0, &[]);
+    }
+    assert!(is_told);
+}

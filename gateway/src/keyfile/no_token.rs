@@ -1,0 +1,26 @@
+//! In the place of `token.rs`, in a gateway that is built without the feature `pkcs11`: it says so.
+
+use std::path::PathBuf;
+
+use host::exit::Stop;
+use zeroize::Zeroizing;
+
+use super::{Password, Token, wrong};
+
+fn not_built() -> Stop {
+    wrong(
+        "this gateway is built without PKCS#11; build one with it: cargo install --path gateway --features pkcs11",
+    )
+}
+
+pub(super) fn module(_: &Token) -> Result<PathBuf, Stop> {
+    Err(not_built())
+}
+
+pub(super) fn seal(_: &Token, _: &Password, _: &[u8], _: &[u8]) -> Result<Vec<u8>, Stop> {
+    Err(not_built())
+}
+
+pub(super) fn open(_: &Token, _: &Password, _: &[u8], _: &[u8]) -> Result<Zeroizing<Vec<u8>>, Stop> {
+    Err(not_built())
+}

@@ -1,0 +1,176 @@
+//! Seals and opens the database key with an AES key that never leaves a PKCS#11 token. The token is needed for that moment only.
+
+use std::{ffi::c_ulong, fs, os::unix::fs::MetadataExt, path::PathBuf};
+
+use cryptoki::{
+    context::{CInitializeArgs, CInitializeFlags, Pkcs11},
+    error::{Error, RvError},
+    mechanism::{Mechanism, aead::GcmParams},
+    object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHandle},
+    session::{Session, UserType},
+    types::AuthPin,
+};
+use host::exit::Stop;
+use zeroize::Zeroizing;
+
+use super::{
+    Password, Token, WRONG_SECRET,
+    sealed::{LABEL, WAY_OUT},
+    wrong,
+};
+
+const TAG_BITS: c_ulong = 128;
+
+/// The library, if it may be loaded. The data folder names it, and root may be at work in the folder of another user.
+pub(super) fn module(Token { module, .. }: &Token) -> Result<PathBuf, Stop> {
+    let path = fs::canonicalize(module).map_err(|error| {
+        wrong(format!(
+            "there is no PKCS#11 module {} ({error}); install that of the token's maker",
+            module.display()
+        ))
+    })?;
+    // In a folder with the sticky bit, others replace nothing.
+    let is_safe = |file: fs::Metadata| {
+        let is_shared = file.mode() & 0o022 != 0 && !(file.is_dir() && file.mode() & 0o1000 != 0);
+        [0, rustix::process::geteuid().as_raw()].contains(&file.uid()) && !is_shared
+    };
+    match path.ancestors().find(|part| !fs::metadata(part).is_ok_and(is_safe)) {
+        Some(part) => Err(wrong(format!(
+            "the PKCS#11 module is not loaded, since others can change {}; give it to root, and: chmod go-w",
+            part.display()
+        ))),
+        None => Ok(path),
+    }
+}
+
+/// Seals with the key of this label, which is made if the token has none.
+pub(super) fn seal(token: &Token, pin: &Password, nonce: &[u8], key: &[u8]) -> Result<Vec<u8>, Stop> {
+    logged_in(token, pin, true, |session| {
+        let handle = match find(session, token)? {
+            Some(handle) => handle,
+            None => generate(session, token).map_err(|error| token.failed(&error))?,
+        };
+        let found = session.get_attributes(handle, &[AttributeType::Sensitive, AttributeType::Extractable]);
+        if found.map_err(|error| token.failed(&error))?
+            != [Attribute::Sensitive(true), Attribute::Extractable(false)]
+        {
+            return Err(wrong(format!(
+                "the key {:?} can be read out of its token; choose another label with --key",
+                token.key
+            )));
+        }
+        let sealed =
+            with_gcm(nonce, |gcm| session.encrypt(gcm, handle, key)).map_err(|error| token.failed(&error))?;
+        // Some tokens draw a nonce of their own.
+        match with_gcm(nonce, |gcm| session.decrypt(gcm, handle, &sealed)).map(Zeroizing::new) {
+            Ok(opened) if *opened == key => Ok(sealed),
+            _ => Err(wrong(format!(
+                "the token {:?} does not open what it has sealed with AES-GCM; take another",
+                token.token
+            ))),
+        }
+    })
+}
+
+pub(super) fn open(
+    token: &Token,
+    pin: &Password,
+    nonce: &[u8],
+    sealed: &[u8],
+) -> Result<Zeroizing<Vec<u8>>, Stop> {
+    let unfit = |why: String| {
+        wrong(format!("the token {:?} {why}. Plug the right one in; if it is lost, {WAY_OUT}", token.token))
+    };
+    logged_in(token, pin, false, |session| {
+        let handle = find(session, token)?.ok_or_else(|| unfit(format!("has no key {:?}", token.key)))?;
+        let opened = with_gcm(nonce, |gcm| session.decrypt(gcm, handle, sealed));
+        opened.map(Zeroizing::new).map_err(|error| unfit(format!("does not open the database key ({error})")))
+    })
+}
+
+fn with_gcm<T>(nonce: &[u8], work: impl FnOnce(&Mechanism<'_>) -> Result<T, Error>) -> Result<T, Error> {
+    let mut nonce = nonce.to_vec();
+    work(&Mechanism::AesGcm(GcmParams::new(&mut nonce, LABEL, TAG_BITS.into())?))
+}
+
+fn named(token: &Token) -> Vec<Attribute> {
+    vec![
+        Attribute::Class(ObjectClass::SECRET_KEY),
+        Attribute::KeyType(KeyType::AES),
+        Attribute::Label(token.key.clone().into()),
+    ]
+}
+
+fn find(session: &Session, token: &Token) -> Result<Option<ObjectHandle>, Stop> {
+    match *session.find_objects(&named(token)).map_err(|error| token.failed(&error))? {
+        [] => Ok(None),
+        [only] => Ok(Some(only)),
+        _ => Err(wrong(format!(
+            "the token has several keys {:?}; rename all but one with its maker's tools",
+            token.key
+        ))),
+    }
+}
+
+fn generate(session: &Session, token: &Token) -> Result<ObjectHandle, Error> {
+    let kept =
+        [Attribute::Token, Attribute::Private, Attribute::Sensitive, Attribute::Encrypt, Attribute::Decrypt];
+    let mut template = named(token);
+    template.extend(kept.map(|attribute| attribute(true)));
+    template.extend([Attribute::Extractable(false), Attribute::ValueLen(32.into())]);
+    session.generate_key(&Mechanism::AesKeyGen, &template)
+}
+
+fn logged_in<T>(
+    token: &Token,
+    pin: &Password,
+    writes: bool,
+    work: impl FnOnce(&Session) -> Result<T, Stop>,
+) -> Result<T, Stop> {
+    let library = Pkcs11::new(module(token)?).map_err(|error| token.failed(&error))?;
+    library
+        .initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK))
+        .map_err(|error| token.failed(&error))?;
+    let done = log_in(&library, token, pin, writes).and_then(|session| work(&session));
+    library.finalize().ok();
+    done
+}
+
+fn log_in(library: &Pkcs11, token: &Token, pin: &Password, writes: bool) -> Result<Session, Stop> {
+    let label = &token.token;
+    let slots = library.get_slots_with_token().map_err(|error| token.failed(&error))?;
+    let mut tokens = slots.into_iter().filter_map(|slot| Some((slot, library.get_token_info(slot).ok()?)));
+    let Some((slot, info)) = tokens.find(|(_, info)| info.label() == label) else {
+        return Err(wrong(format!(
+            "there is no token {label:?}; plug it in. If the database's token is lost, {WAY_OUT}"
+        )));
+    };
+    // A service with a wrong PIN is started again and again.
+    if info.user_pin_final_try() && !pin.is_typed {
+        return Err(wrong(format!(
+            "one more wrong PIN locks the token {label:?}; start the gateway in a terminal and type it"
+        )));
+    }
+    let session = if writes { library.open_rw_session(slot) } else { library.open_ro_session(slot) };
+    let session = session.map_err(|error| token.failed(&error))?;
+    match session.login(UserType::User, Some(&AuthPin::from(pin.expose()))) {
+        Ok(()) => Ok(session),
+        Err(Error::Pkcs11(RvError::PinIncorrect | RvError::PinInvalid | RvError::PinLenRange, _)) => {
+            Err(wrong(format!("wrong PIN for the token {label:?}; it may lock itself after a few"))
+                .coded(WRONG_SECRET))
+        }
+        Err(Error::Pkcs11(RvError::PinLocked, _)) => Err(wrong(format!(
+            "the token {label:?} is locked; unlock it with its maker's tools, or {WAY_OUT}"
+        ))),
+        Err(error) => Err(token.failed(&error)),
+    }
+}
+
+impl Token {
+    fn failed(&self, error: &Error) -> Stop {
+        let (token, module) = (&self.token, self.module.display());
+        wrong(format!(
+            "the token {token:?} cannot be used through {module} ({error}); try it with its maker's tools"
+        ))
+    }
+}
