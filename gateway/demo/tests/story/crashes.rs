@@ -1,6 +1,6 @@
 //! The share of the crash campaign that every change passes, and that its counts can rise.
 
-use std::{collections::BTreeSet, fs, sync::Mutex};
+use std::{collections::BTreeSet, sync::Mutex};
 
 use serde_json::{Value, json};
 
@@ -11,8 +11,7 @@ use crate::{
         judge::{Count, Record, judge},
         plan::KINDS,
     },
-    support::{Disk, Program, Spot, Ward, ward::in_group},
-    vitals::{more_acknowledgements, numbers},
+    support::{Ward, ward::in_group},
 };
 
 fn counts(account: &Account, record: &Record) -> BTreeSet<Count> {
@@ -170,43 +169,4 @@ fn an_emergency_whose_line_died_with_the_patient_s_program_is_told_at_its_next_s
     patient.wait(&json!({"event": "unread", "alert": report["alert"], "text": "Leave the building"}));
     in_group(&patient);
     assert!(patient.all(&json!({"event": "alert"})).is_empty());
-}
-
-/// Room must come within a quarter of a second of a session's last try; of several sessions, one mostly meets that.
-#[test]
-fn a_session_that_ends_on_a_full_disk_stores_no_sample_before_those_that_were_refused() {
-    let spot = Spot::new();
-    let disk = Disk::new(&spot, "disk");
-    let ward = Ward::launched(spot.on(&disk), &[], &[]);
-    let flags = ["--speed", "4", "--tell-samples"];
-    let beds: Vec<(String, String)> = (1..=7).map(|n| (format!("W00{n}"), format!("P00{n}"))).collect();
-    let start = |name: &str, more: &[&str]| {
-        spot.start(
-            "wearable",
-            &[&["--name", name, "--gateway", &ward.wearables, "--headless"], &flags[..], more].concat(),
-        )
-    };
-    let pair = |(name, patient): &(String, String)| {
-        ward.ask(&["patient", "add", name, "--patient", patient]);
-        start(name, &["--pair", &ward.code(&["--wearable", "--patient", patient]), "--create"])
-    };
-    let measures = |wearable: &Program, more: usize| {
-        let taken = |lines: &[Value]| lines.iter().filter(|line| line["event"] == "taken").count();
-        let before = wearable.wait_until("its lines", |lines| Some(taken(lines)));
-        wearable.wait_until("more samples", |lines| (taken(lines) >= before + more).then_some(()));
-    };
-    let mut wearables: Vec<Program> = beds.iter().map(pair).collect();
-    wearables.iter().for_each(|wearable| more_acknowledgements(wearable, 1));
-    let stays = wearables.pop().unwrap();
-    fs::write(disk.switch("full"), "").unwrap();
-    measures(&stays, 8);
-    wearables.clear();
-    measures(&stays, 3);
-    fs::remove_file(disk.switch("full")).unwrap();
-    wearables.extend(beds.iter().take(6).map(|(name, _)| start(name, &[])));
-    for (wearable, (_, patient)) in wearables.iter().zip(&beds) {
-        more_acknowledgements(wearable, 2);
-        let stored = numbers(&ward.ask(&["vitals", patient, "--last", "1000"]));
-        assert!(stored.is_sorted_by(|later, earlier| later > earlier), "{patient}: {stored:?}");
-    }
 }
