@@ -89,8 +89,11 @@ impl Api {
             | Right::Limits
             | Right::Order
             | Right::Admit
-            | Right::Record
             | Right::Unwatch => may.bed,
+            // An alarm shows the bed so that somebody comes, not so that they take years of it along.
+            Right::Record => {
+                may.bed && (by.role() == Role::Owner || self.ward.tie(by, patient) != Tie::Alarm)
+            }
             Right::Pair => self.may_pair(by, patient.as_str()),
             Right::Alert
             | Right::Duty

@@ -41,8 +41,10 @@ impl Api {
         without_backup: bool,
         by: &By,
     ) -> Result<RotationView, Stop> {
-        if names.is_empty() {
-            return Err(super::usage("name a key; `gateway keys list` lists them"));
+        if names.is_empty() || names.contains(&KeyName::Database) {
+            return Err(super::usage(
+                "name keys that change while the gateway runs; `gateway keys list` lists them",
+            ));
         }
         let is_pinned =
             names.iter().any(|name| !matches!(name, KeyName::Web | KeyName::Group | KeyName::Samples));

@@ -111,7 +111,8 @@ impl Source {
             along.advance()?;
             files.push(along);
         }
-        let (mut judge, mut after) = (Judge::new(Frontier::default(), &own.head, heads), 0);
+        let (mut judge, mut after) =
+            (Judge::new(Frontier::default(), &own.head, heads).after(own.restores), 0);
         loop {
             let Page { places, archived } = self.ask(Request::AuditRows { after }).await?;
             for place in &places {

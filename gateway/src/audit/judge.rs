@@ -122,6 +122,12 @@ impl Judge {
         judge
     }
 
+    /// With the rows that told of a restore and have left the disk.
+    #[must_use]
+    pub fn after(self, restores: Vec<(u64, UnixMillis)>) -> Self {
+        Self { restores, ..self }
+    }
+
     /// Takes the next number, which is higher than the last. `kept`: what files say of it, each with the life that it is of.
     pub fn take(&mut self, place: &Place, archived: u64, kept: &[(UnixMillis, Was)]) {
         let Place { n, row, .. } = place;
@@ -204,7 +210,8 @@ impl Judge {
 
     /// The first row that a restore wrote after this life began: from there on, a head of that life has other rows.
     fn restored_after(&self, life: UnixMillis) -> Option<u64> {
-        self.restores.iter().find(|(_, time)| life < self.life && *time > life).map(|(n, _)| *n)
+        let mut passed = self.restores.iter().filter(|(n, _)| *n <= self.at);
+        passed.find(|(_, time)| life < self.life && *time > life).map(|(n, _)| *n)
     }
 
     fn grow(&mut self, place: &Place, leaf: Option<Was>) {

@@ -50,6 +50,8 @@ pub struct HeadView {
     pub archived: u64,
     /// What patients hold against the journal.
     pub disputes: Vec<Dispute>,
+    /// Number and time of the archived rows that told of a restore.
+    pub restores: Vec<(u64, UnixMillis)>,
 }
 
 /// What lies on the disk, in the order of its numbers.
@@ -99,13 +101,14 @@ pub async fn answer(
                 Ok((view.frontier(head.size)?.to_bytes(), head, view.archived()?.n, view.disputes()?))
             });
             let (frontier, head, archived, mut disputes) = read.await?;
-            let own = store.list(|view| view.alert_keys()).await?;
+            let (own, restores) =
+                store.list(|view| Ok((view.alert_keys()?, view.archived_restores()?))).await?;
             let newest = own.first().ok_or_else(|| StoreError::Damaged("there is no identity".into()))?;
             let public: Vec<_> = own.iter().map(SigningKey::verifying_key).collect();
             disputes.retain(|dispute| signer(&dispute.head, gateway, &public).is_some());
             let (head, key) = (head.signed(newest), newest.verifying_key().to_bytes());
             let keys = public.iter().map(|key| hex::encode(key.to_bytes())).collect();
-            serde_json::to_value(HeadView { head, key, keys, frontier, archived, disputes })
+            serde_json::to_value(HeadView { head, key, keys, frontier, archived, disputes, restores })
         }
         _ => Ok(Value::Null),
     };

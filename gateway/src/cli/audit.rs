@@ -86,7 +86,7 @@ pub enum AuditVerb {
         common: Common,
         /// Check this export by itself instead, without any gateway.
         file: Option<PathBuf>,
-        /// What that file's key must be: `gateway status` shows it there.
+        /// What that file's key must be: `gateway keys list alert` shows it there.
         #[arg(long, value_name = "FINGERPRINT", requires = "file")]
         gateway_key: Option<Fingerprint>,
         /// An export that was kept elsewhere; may be given several times.

@@ -24,7 +24,7 @@ const MOST_NAMED: usize = 50;
 
 /// Whether a name is that of a key of the gateway, and not of a device.
 pub(super) fn is_own(name: &str) -> bool {
-    name.parse::<KeyName>().is_ok() || [DATABASE, RECOVERY].contains(&name)
+    name.parse::<KeyName>().is_ok() || name == RECOVERY
 }
 
 /// All, or those of one name.
@@ -44,13 +44,24 @@ pub(super) async fn rotate(
         [name] if name == DATABASE => {
             return rotate::rotate_database_key(rotate::Stopped::meant_by(common)?).await.map(done);
         }
-        [name] if name == RECOVERY => return backup::recovery_key(common, true).await.map(done),
+        [name] if name == RECOVERY => {
+            agreed(yes, || {
+                "The words on paper will not open the backup any more. Can you write down new ones now?"
+                    .into()
+            })?;
+            return backup::recovery_key(common, true).await.map(done);
+        }
         _ => {}
     }
+    let key = |name: &String| match name.parse() {
+        Ok(key) if key != KeyName::Database => Ok(key),
+        _ if is_own(name) => Err(format!("rotate {name} by itself")),
+        _ => Err(format!(
+            "the gateway has no key {name:?}; `gateway keys list` lists them. Rotate the keys of devices by themselves"
+        )),
+    };
     let keys: Vec<KeyName> =
-        typed.iter().map(|name| name.parse()).collect::<Result<_, _>>().map_err(|_| {
-            Stop::new(Exit::Usage, "rotate database, recovery and the keys of devices each by themselves")
-        })?;
+        typed.iter().map(key).collect::<Result<_, _>>().map_err(|said| Stop::new(Exit::Usage, said))?;
     let noticed: Vec<&str> = keys.iter().filter_map(|key| noticed(*key)).collect();
     agreed(yes || noticed.is_empty(), || format!("{} Go on?", noticed.join(" ")))?;
     let done: RotationView =
@@ -77,7 +88,12 @@ const fn noticed(key: KeyName) -> Option<&'static str> {
             Some("With a new alert key every browser has to sign in again, also screens on walls.")
         }
         KeyName::Web => Some("With a new web key browsers warn until they trust it: gateway web says how."),
-        KeyName::Login | KeyName::Tls | KeyName::Devices | KeyName::Group | KeyName::Samples => None,
+        KeyName::Login
+        | KeyName::Tls
+        | KeyName::Devices
+        | KeyName::Group
+        | KeyName::Samples
+        | KeyName::Database => None,
     }
 }
 
@@ -109,12 +125,12 @@ pub(super) fn said(keys: &[OwnKeyView]) -> String {
         [
             key.name.clone(),
             state.into(),
-            key.made.as_ref().map_or_else(|| "-".into(), |made| when::moment_of(made, now)),
+            key.made.as_ref().map_or_else(|| "first start".into(), |made| when::moment_of(made, now)),
             key.clients.map_or_else(|| "-".into(), |count| count.to_string()),
             key.note.clone().or_else(|| key.fingerprint.clone()).unwrap_or_default(),
         ]
     };
-    let mut said = table(["KEY", "STATE", "ROTATED", "CLIENTS", "FINGERPRINT"], keys.iter().map(row));
+    let mut said = table(["KEY", "STATE", "MADE", "CLIENTS", "FINGERPRINT"], keys.iter().map(row));
     let mut behind: BTreeMap<&Holder, Vec<&str>> = BTreeMap::new();
     for key in keys {
         key.held_by.iter().for_each(|holder| behind.entry(holder).or_default().push(&key.name));
@@ -139,10 +155,10 @@ pub(super) fn said(keys: &[OwnKeyView]) -> String {
         said += &format!("and {} more: --json names all\n", behind.len() - MOST_NAMED);
     }
     if behind.keys().any(|holder| !holder.takes_keys) {
-        said += "\nWhat cannot be updated gets the new keys by pairing anew.\n";
+        said += "\nWhat cannot be updated gets new login and alert keys by pairing anew.\n";
     }
     if behind.iter().any(|(holder, keys)| !holder.takes_keys && keys.contains(&"tls")) {
-        said += "For tls, revoke all such computers before the first of them pairs anew.\n";
+        said += "For tls, --replace is not enough: `gateway revoke ID` for all such computers, then `gateway pair ID` for each.\n";
     }
     said
 }

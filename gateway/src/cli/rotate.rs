@@ -19,7 +19,10 @@ use crate::{
     app::DATABASE,
     happening::Happening,
     keyfile::{self, Guard, Password, Protection, Token},
-    store::Store,
+    store::{
+        Store,
+        keys::{KeyMaterial, KeyName},
+    },
 };
 
 /// A gateway that does not run.
@@ -174,6 +177,7 @@ async fn rotate(
             ledger
                 .note(&Happening::KeyProtected { protection: protection.into(), interrupted: false }, now)?;
         }
+        ledger.add_key(KeyName::Database, &KeyMaterial::default(), now)?;
         ledger.note(&Happening::KeyRotated {}, now)
     });
     noted.await.map_err(|error| failed(&error))?;

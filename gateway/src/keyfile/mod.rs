@@ -116,7 +116,13 @@ fn find(data_dir: &DataDir, given: Option<&Password>) -> Result<(DatabaseKey, Fo
         return unseal(data_dir, &Sealed::read(&text)?, given);
     }
     let given = given.filter(|_| has(BY_CREDENTIAL)).cloned();
-    if let Some(credential) = Password::of_service(&Guard::Credential)?.or(given) {
+    // A service may have its credential before or after the time in which that is the key.
+    let is_another = |credential: &Password| {
+        let opens = || fits(data_dir, &parse(credential.expose().as_bytes())?);
+        has(FILE) && has(DATABASE) && matches!(opens(), Ok(false))
+    };
+    if let Some(credential) = Password::of_service(&Guard::Credential)?.or(given).filter(|it| !is_another(it))
+    {
         let key = parse(credential.expose().as_bytes())?;
         // A disk that takes no note of it is no reason to watch over nobody.
         data_dir.write(BY_CREDENTIAL, b"").ok();
@@ -164,6 +170,7 @@ fn unseal(
     {
         remove(data_dir, FILE)?;
     }
+    remove(data_dir, &format!("{FILE}.new")).ok();
     remove(data_dir, BY_CREDENTIAL).ok();
     let protection = Protection::Sealed(sealed.guard.clone(), password);
     let key = settle(data_dir, &protection, present.duplicate())?;

@@ -111,3 +111,13 @@ fn a_secret_is_one_line_and_is_never_printed() {
         assert!(Password::read(bad.as_bytes()).is_err(), "{bad}");
     }
 }
+
+#[test]
+fn a_credential_that_is_not_the_key_does_not_keep_the_key_file_out() {
+    let parent = tempfile::tempdir().unwrap();
+    let (data_dir, _) = gateway(&parent);
+    let key = obtain(&data_dir).unwrap().key;
+    data_dir.write(BY_CREDENTIAL, b"").unwrap();
+    assert_eq!(unlock(&data_dir, Some(&Password::typed(&"7".repeat(64)))).unwrap().key, key);
+    assert!(!takes_secret(data_dir.path()));
+}

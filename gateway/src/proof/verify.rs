@@ -82,7 +82,9 @@ pub enum NotProved {
     #[error("a later version made this file (form {0}); verify it with that version")]
     Version(u32),
     /// Another key signed it.
-    #[error("NOT PROVED: the file names the gateway whose key is {found}, not {expected}")]
+    #[error(
+        "NOT PROVED: the file names the gateway whose key is {found}, not {expected}. If it is older than that key, `gateway keys list alert` shows the earlier ones"
+    )]
     OtherGateway {
         /// The file's.
         found: Fingerprint,

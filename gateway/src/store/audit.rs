@@ -146,6 +146,12 @@ impl View<'_> {
         })
     }
 
+    /// Number and time of each row that told of a restore and has left the disk.
+    pub(crate) fn archived_restores(&self) -> Result<Vec<(u64, UnixMillis)>, StoreError> {
+        let sql = "SELECT n, time FROM restores WHERE n <= ?1 ORDER BY n";
+        self.all(sql, [integer(self.archived()?.n)], |row| Ok((unsigned(row, "n")?, time(row, "time")?)))
+    }
+
     /// Whether rows are still on the disk that have left it by the books.
     pub(crate) fn has_archived_rows(&self) -> Result<bool, StoreError> {
         let last = self.archived()?.n;

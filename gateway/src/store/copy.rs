@@ -93,6 +93,7 @@ const fn of_files(name: &'static str, key: &'static str, of: &'static str) -> Ta
 const TABLES: &[Table] = &[
     few("identity", "doctor"),
     few("own_keys", "n"),
+    few("restores", "n"),
     few("settings", "doctor, device"),
     few("high_water", "doctor, device"),
     few("readers", "doctor, reader, stream"),

@@ -28,7 +28,8 @@ const ROWS: [(&str, &str); 17] = [
     ("chunks", "attachment IN (SELECT n FROM attachments WHERE patient = ?1)"),
     ("attachments", "patient = ?1"),
     ("messages", "patient = ?1"),
-    ("grants", "patient = ?1"),
+    // That they were not the whole ward's stays, for their rows in the journal.
+    ("grants", "patient = ?1 AND holder != ''"),
     ("duty", "patient = ?1"),
     ("tokens", "client = ?1"),
     ("certificates", "client = ?1"),
@@ -249,7 +250,7 @@ mod tests {
         ),
         (
             "of the gateway",
-            "identity own_keys segments readers files in_files backup copied_files staff access sqlite_sequence",
+            "identity own_keys segments restores readers files in_files backup copied_files staff access sqlite_sequence",
         ),
     ];
 

@@ -206,6 +206,9 @@ impl Ledger<'_> {
             "INSERT INTO journal VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
             params![integer(n), row.doctor, Millis(now), VERSION, row.salt, row.text, leaf, hash],
         )?;
+        if let Happening::Restored { .. } = happening {
+            self.execute("INSERT INTO restores VALUES (?1, ?2)", params![integer(n), Millis(now)])?;
+        }
         // Otherwise the tree is still taking in the past, and comes to this row by itself.
         if planted + 1 == n { self.plant(n, Some(&row), happening.shown_to()) } else { Ok(()) }
     }

@@ -18,7 +18,7 @@ use super::{
     ledger::{Ledger, View},
 };
 
-/// A key of the gateway's own that changes while it runs.
+/// A key of the gateway's own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum KeyName {
@@ -36,12 +36,22 @@ pub enum KeyName {
     Group,
     /// Seal samples in files: one for each patient.
     Samples,
+    /// Opens the database. It changes only while the gateway is stopped.
+    Database,
 }
 
 impl KeyName {
     /// All of them.
-    pub const ALL: [Self; 7] =
-        [Self::Alert, Self::Login, Self::Tls, Self::Devices, Self::Web, Self::Group, Self::Samples];
+    pub const ALL: [Self; 8] = [
+        Self::Alert,
+        Self::Login,
+        Self::Tls,
+        Self::Devices,
+        Self::Web,
+        Self::Group,
+        Self::Samples,
+        Self::Database,
+    ];
 
     /// As people type it.
     #[must_use]
@@ -54,6 +64,7 @@ impl KeyName {
             Self::Web => "web",
             Self::Group => "group",
             Self::Samples => "samples",
+            Self::Database => "database",
         }
     }
 }
@@ -78,7 +89,7 @@ impl std::str::FromStr for KeyName {
 }
 
 /// What is secret of a key, and its certificate if it has one.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct KeyMaterial {
     /// A seed; of the login keys both seeds, the patients' first; for TLS PKCS #8. Empty for keys that are kept where they are used.
     pub secret: Zeroizing<Vec<u8>>,

@@ -16,8 +16,9 @@ use protocol::{
     time::{Monotonic, UnixMillis},
 };
 use thiserror::Error;
+use tokio::time::timeout;
 
-use super::{Ward, event::rfc3339};
+use super::{Ward, event::rfc3339, unwritten::DISK_LIMIT};
 use crate::{
     api::By,
     audit::signer,
@@ -97,12 +98,15 @@ impl Ward {
                 proved.await.map(|proved| proved.map(signed))
             }
             Request::Rows { after, size } => {
-                let page = self.store.read(move |view| {
+                let page = self.store.list(move |view| {
                     (size <= view.tree_size()?).then(|| view.rows_about(&patient, after, size)).transpose()
                 });
                 page.await
             }
-            Request::Show(head) => self.hear_head(patient, head).await.map(|()| None),
+            // Its receipts and calls wait behind this. What the disk takes late is written all the same.
+            Request::Show(head) => {
+                timeout(DISK_LIMIT, self.hear_head(patient, head)).await.unwrap_or(Ok(())).map(|()| None)
+            }
         };
         let reply =
             reply.inspect_err(|error| tracing::warn!(%error, "a patient waits for a proof of the journal"));
@@ -111,11 +115,16 @@ impl Ward {
 
     /// The gateway believes its own signature and its own tree, not the patient.
     async fn hear_head(&self, patient: PatientId, head: Head) -> Result<(), StoreError> {
-        let Some(key) = signer(&head, self.identity.gateway, &self.keyring().verifiers()).cloned() else {
+        let keyring = self.keyring();
+        let Some(key) = signer(&head, self.identity.gateway, &keyring.verifiers()).cloned() else {
             let fault = Fault::DeniedProof("signature of a head of AUDIT");
             self.refused("its session", Some(&ClientId::Patient(patient)), &fault);
             return Ok(());
         };
+        // A key that was retired may have been stolen.
+        if !keyring.served_logins().any(|login| login.key.alerts.verifying_key() == key) {
+            return Ok(());
+        }
         let dispute = Dispute { patient, head, shown: self.now().wall };
         let shown = dispute.shown;
         let told = self.store.write(move |ledger| {
@@ -208,7 +217,7 @@ impl Ward {
     async fn in_parts(&self, job: fn(&Ledger<'_>) -> Result<bool, StoreError>) -> Result<(), StoreError> {
         loop {
             let began = self.now().mono;
-            if !self.store.write(job).await? {
+            if !self.store.write_alone(job).await? {
                 return Ok(());
             }
             tokio::time::sleep(self.now().mono.since(began)).await;

@@ -83,9 +83,12 @@ impl Ward {
         let (id, of) = (patient.clone(), span.clone());
         let read = self.store.list(move |view| {
             view.refuse_if_erased(&id)?;
-            Ok((view.walk(&id, of)?, view.had(&id)?))
+            let first = view.journal_after(0, 1)?.pop().map(|first| first.time);
+            let is_archived = view.archived()?.n > 0;
+            let journal_since = first.filter(|first| is_archived && *first > of.start);
+            Ok((view.walk(&id, of)?, view.had(&id)?, journal_since))
         });
-        let (walk, had) = read.await?;
+        let (walk, had, journal_since) = read.await?;
         let (person, limits) = (self.refresh(&patient).await?, self.limits_of(&patient).await?);
         let since = (span.start.0 > 0).then(|| rfc3339(span.start));
         let until = (span.end.0 < u64::MAX).then(|| rfc3339(span.end));
@@ -113,6 +116,10 @@ impl Ward {
                 "a table has no room for them; html and jsonl have".into(),
             ));
         }
+        entries.extend(journal_since.map(|since| {
+            let why = format!("until {} they are in the files of gateway audit export", rfc3339(since));
+            left_out("any stays, earlier limits and gaps", why)
+        }));
         entries.extend(had.into_iter().map(|Had { client, name, since, until }| Entry::Device {
             device: matches!(client, ClientId::Wearable(_)).then(|| client.to_string()),
             name,

@@ -119,7 +119,7 @@ impl Keyring {
                     let key = Authority::new(first.gateway, &own.signing_key()?).map_err(damaged)?;
                     ring.authorities.push(Numbered { n, made, key });
                 }
-                KeyName::Alert | KeyName::Web | KeyName::Group | KeyName::Samples => {}
+                KeyName::Alert | KeyName::Web | KeyName::Group | KeyName::Samples | KeyName::Database => {}
             }
         }
         let patients = || clients.iter().filter(|client| client.id.kind() == ClientKind::Patient);

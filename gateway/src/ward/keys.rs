@@ -127,7 +127,9 @@ impl Ward {
                     tls::new_identity(doctor).map_err(|error| StoreError::Damaged(error.to_string()))?;
                 return Ok(KeyMaterial { secret: fresh.tls_key, certificate: Some(fresh.tls_certificate) });
             }
-            KeyName::Web | KeyName::Group | KeyName::Samples => Vec::new().into(),
+            KeyName::Web | KeyName::Group | KeyName::Samples | KeyName::Database => {
+                return Ok(KeyMaterial::default());
+            }
         };
         Ok(KeyMaterial { secret, certificate: None })
     }

@@ -385,13 +385,13 @@ impl Ward {
         own.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                           _ = tick.tick() => self.tick(),
-                           _ = second.tick() => {
-            self.watch_over();
-            self.hand_over_keys();
+                _ = tick.tick() => self.tick(),
+                _ = second.tick() => {
+                    self.watch_over();
+                    self.hand_over_keys();
+                }
+                _ = own.tick() => self.tell_own_vitals(),
             }
-                           _ = own.tick() => self.tell_own_vitals(),
-                       }
         }
     }
 

@@ -24,7 +24,7 @@ const WITHOUT_AUDIT: &str = "
     CREATE TRIGGER journal_appends BEFORE INSERT ON journal WHEN 0 BEGIN SELECT 1; END;
     CREATE TRIGGER journal_stays BEFORE DELETE ON journal WHEN 0 BEGIN SELECT 1; END;
     CREATE TRIGGER audit_stays BEFORE DELETE ON audit WHEN 0 BEGIN SELECT 1; END;
-    DROP TABLE tree; DROP TABLE segments; DROP TABLE disputes;";
+    DROP TABLE restores; DROP TABLE tree; DROP TABLE segments; DROP TABLE disputes;";
 const WITHOUT_CONSULTATIONS: &str =
     "DROP TABLE messages; DROP TABLE attachments; DROP TABLE chunks; DROP TABLE grants;";
 const WITHOUT_HOSPITAL: &str = "

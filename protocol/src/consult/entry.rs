@@ -176,6 +176,11 @@ impl From<&Entry> for UnverifiedEntry {
 }
 
 impl UnverifiedEntry {
+    /// Whether it says that it is the patient's.
+    pub(super) fn claims_the_patient(&self) -> bool {
+        Entry::from_store(&self.0).is_ok_and(|entry| entry.content.is_patients())
+    }
+
     /// The entry, if its author has signed it for this conversation.
     ///
     /// # Errors

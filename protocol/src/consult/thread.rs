@@ -447,13 +447,15 @@ impl Thread {
     fn hear_page(&mut self, page: Page) -> Result<Vec<Change>, Fault> {
         let mut changes = if page.is_rewound { vec![Change::Rewound] } else { Vec::new() };
         for (number, entry) in &page.entries {
-            let own_of_then = |gateway: &VerifyingKey| {
-                let verified = entry.verify(&Parties { gateway: gateway.clone(), ..self.parties.clone() });
-                verified.ok().filter(|entry| entry.content().is_patients())
+            let of_then = |gateway: &VerifyingKey| {
+                entry.verify(&Parties { gateway: gateway.clone(), ..self.parties.clone() }).ok()
             };
-            let entry = entry
-                .verify(&self.parties)
-                .or_else(|fault| self.former.iter().find_map(own_of_then).ok_or(fault))?;
+            let entry = match entry.verify(&self.parties) {
+                // It may name a key of the gateway that this computer has forgotten by a restore; that must not hold up what follows.
+                Err(_) if entry.claims_the_patient() => self.former.iter().find_map(of_then),
+                verified => Some(verified?),
+            };
+            let Some(entry) = entry else { continue };
             let id = entry.content().id;
             changes.extend((!self.places.contains_key(&id)).then(|| Change::Kept(Private(entry.encode()))));
             changes.push(Change::Numbered(id, *number));
@@ -489,9 +491,15 @@ mod tests {
             let (entries, cursor) = (vec![(1, (&entry).into())], Cursor::default());
             let page =
                 Page { is_rewound: false, entries, cursor, has_more: false, read: 0, lacks: Vec::new() };
-            thread.hear(&Private(codec::encode(&Reply::Page(page)))).is_ok()
+            thread
+                .hear(&Private(codec::encode(&Reply::Page(page))))
+                .ok()
+                .map(|heard| heard != Heard::Records(Vec::new()))
         };
-        assert!(is_taken(Author::Patient, &old, &own) && is_taken(Author::Staff("A".into()), &new, &new));
-        assert!(!is_taken(Author::Staff("A".into()), &old, &old));
+        assert_eq!(is_taken(Author::Patient, &old, &own), Some(true));
+        assert_eq!(is_taken(Author::Patient, &own, &own), Some(false), "passed over");
+        assert_eq!(is_taken(Author::Patient, &new, &new), Some(false), "nobody writes in the patient's name");
+        assert_eq!(is_taken(Author::Staff("A".into()), &new, &new), Some(true));
+        assert_eq!(is_taken(Author::Staff("A".into()), &old, &old), None);
     }
 }

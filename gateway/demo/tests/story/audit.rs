@@ -185,6 +185,14 @@ fn a_restore_is_told_as_what_it_is() {
     assert_eq!(ward.ask(&["status"])["audit_disputed"], Value::Null);
     assert_eq!(verified(&ward, &[], 0), json!([]));
     assert_eq!(verified(&ward, &["--against", &kept], 3)[0]["what"], "lost");
+    ward.ask(&["audit", "export", "--until", "2999-01-01", "--remove", "--out", &format!("{kept}.all")]);
+    assert_eq!(
+        verified(&ward, &["--against", &kept], 3)[0]["what"],
+        "lost",
+        "also without the restore's row"
+    );
+    let record = crate::export::exported(&ward, "P001", "record.jsonl", &[]);
+    assert!(crate::export::entries(&record, "left_out")[0]["why"].as_str().unwrap().contains("audit"));
 }
 
 #[test]

@@ -95,7 +95,7 @@ fn each_count_rises_when_account_or_record_is_tampered_with() {
 #[test]
 fn a_fault_excuses_only_what_it_made_unavoidable_and_only_if_that_is_told() {
     let restored = |account: &mut Account, record: &mut Record| {
-        account.gateway_is_restored();
+        account.gateway_is_restored(&record.samples);
         record.journal.push(json!({"event": "restored", "reaches": "2026-01-01T00:00:00Z"}));
     };
     for (seq, is_told, wanted) in [
@@ -110,6 +110,11 @@ fn a_fault_excuses_only_what_it_made_unavoidable_and_only_if_that_is_told() {
     }
     rises(&[Count::SamplesLost, Count::SamplesUntold], |account, record| {
         measure(account, record, &[6], false);
+        restored(account, record);
+    });
+    // Lost by something else, before the restore.
+    rises(&[Count::SamplesLost], |account, record| {
+        lose(record, 4, true);
         restored(account, record);
     });
     rises(&[Count::SamplesAfterBackup], |account, record| {

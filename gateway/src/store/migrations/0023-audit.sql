@@ -45,3 +45,9 @@ CREATE TABLE disputes (
     shown    INTEGER NOT NULL,
     PRIMARY KEY (patient, restored)
 ) STRICT, WITHOUT ROWID;
+
+-- The rows that tell of a restore: what an earlier head says beyond them is lost and not changed, also when they have left the disk.
+CREATE TABLE restores (
+    n    INTEGER PRIMARY KEY,
+    time INTEGER NOT NULL
+) STRICT;

@@ -1,5 +1,5 @@
 //! What wearables said they measured, what patients' programs showed, and which fault met what. Nothing in it comes from the gateway
-//! but the answer that whoever raised an emergency got.
+//! but the answer that whoever raised an emergency got, and what it had when it was thrown away.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -244,14 +244,19 @@ impl Account {
         }
     }
 
-    pub(crate) fn gateway_is_restored(&mut self) {
+    /// `had`: the samples of the gateway that is thrown away. What an earlier fault has lost, the backup does not excuse.
+    pub(crate) fn gateway_is_restored(&mut self, had: &[Vec<(u64, String)>; BEDS]) {
         self.restorations += 1;
-        for wearable in &mut self.wearables {
+        for (wearable, had) in self.wearables.iter_mut().zip(had) {
             wearable.has_old_gateway = true;
             for sample in wearable.samples.iter_mut().filter(|sample| !sample.is_backed_up) {
-                sample.is_after_backup |= sample.is_acknowledged || sample.may_be_acknowledged;
+                let was_there =
+                    had.iter().any(|(seq, values)| (*seq, values) == (sample.seq, &sample.values));
+                sample.is_after_backup |= was_there && (sample.is_acknowledged || sample.may_be_acknowledged);
             }
         }
-        self.emergencies.values_mut().for_each(|one| one.is_after_backup |= !one.is_backed_up);
+        self.emergencies
+            .values_mut()
+            .for_each(|one| one.is_after_backup |= !one.is_backed_up && !one.is_settled);
     }
 }

@@ -150,19 +150,24 @@ impl Clinic {
             let said = self.clients.remove(&who).unwrap().end();
             said.lines.iter().for_each(|line| self.hear(who, line));
             said.ended(0, &[]);
-            let patient = Who::Patient(bed).to_string();
-            let stored = self.ask(&["vitals", &patient, "--last", "1000000", "--json"]).remove(0);
-            let mut stored: Vec<&Value> = stored.as_array().unwrap().iter().collect();
-            stored.sort_by_key(|sample| sample["cursor"].as_u64().unwrap());
-            self.record.samples[bed].extend(stored.iter().map(|sample| {
-                let values =
-                    sample["quantities"].as_array().unwrap().iter().map(|quantity| &quantity["text"]);
-                (sample["seq"].as_u64().unwrap(), joined(values))
-            }));
+            self.record.samples[bed] = self.stored(bed);
         }
         self.record.journal = self.ask(&["follow", "--reader", "campaign", "--after", "0", "--once"]);
         clients().chain([Who::Gateway]).for_each(|who| self.kill(who));
         (self.account, self.record)
+    }
+
+    /// Number and values of a bed's samples, in the order in which they were stored.
+    fn stored(&self, bed: usize) -> Vec<(u64, String)> {
+        let patient = Who::Patient(bed).to_string();
+        let stored = self.ask(&["vitals", &patient, "--last", "1000000", "--json"]).remove(0);
+        let mut stored: Vec<&Value> = stored.as_array().unwrap().iter().collect();
+        stored.sort_by_key(|sample| sample["cursor"].as_u64().unwrap());
+        let sample = |sample: &&Value| {
+            let values = sample["quantities"].as_array().unwrap().iter().map(|quantity| &quantity["text"]);
+            (sample["seq"].as_u64().unwrap(), joined(values))
+        };
+        stored.iter().map(sample).collect()
     }
 
     // Faults.
@@ -274,14 +279,22 @@ impl Clinic {
         if std::mem::replace(&mut self.lacks_backup, true) {
             return;
         }
-        fs::remove_dir_all(self.folder(Who::Gateway)).unwrap();
         self.computers[&Who::Gateway].mend_disk();
-        let stick = self.home.path().join("stick");
+        // A last look, where it finds neither its clients nor its backup.
+        let (stick, away) = (self.home.path().join("stick"), self.home.path().join("stick away"));
+        fs::rename(&stick, &away).unwrap();
+        let ports = ["--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0", "--web", "off"];
+        let alone = self.ward.spot.start("gateway", &[&["--id", "D001", "--headless"], &ports[..]].concat());
+        alone.wait_within(RECOVERY, &serde_json::json!({"event": "listening"}));
+        let had = std::array::from_fn(|bed| self.stored(bed));
+        alone.kill();
+        fs::rename(&away, &stick).unwrap();
+        fs::remove_dir_all(self.folder(Who::Gateway)).unwrap();
         let restore =
             self.ward.spot.command("gateway", &["restore", stick.to_str().unwrap(), "--recovery-key", "-"]);
         Program::start(restore, Some(&self.recovery_key)).end().ended(0, &[]);
         self.listen(Duration::ZERO, |_| false);
-        self.account.gateway_is_restored();
+        self.account.gateway_is_restored(&had);
     }
 
     // What people do.
