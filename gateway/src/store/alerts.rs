@@ -109,6 +109,24 @@ impl View<'_> {
         Ok(due)
     }
 
+    /// The newest alerts that a patient's computer has opened and nobody has read, and that still hold; in order.
+    pub(crate) fn unread(
+        &self,
+        patient: &PatientId,
+        now: UnixMillis,
+        most: u32,
+    ) -> Result<Vec<Alert>, StoreError> {
+        let mut unread = self.verified_alerts(
+            "SELECT signed FROM alerts AS own INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?3 AND cancels IS NULL
+               AND (SELECT min(stage) FROM receipts AS r WHERE r.doctor = ?1 AND r.alert = own.alert AND r.patient = ?2) = 'decrypted'
+               AND NOT EXISTS (SELECT 1 FROM alerts AS later WHERE later.doctor = ?1 AND later.cancels = own.alert)
+             ORDER BY sequence DESC LIMIT ?4",
+            params![Text(self.doctor), Text(patient), Millis(now), most],
+        )?;
+        unread.reverse();
+        Ok(unread)
+    }
+
     /// How far an alert has come with each of its recipients; `None` if it is unknown.
     ///
     /// # Errors

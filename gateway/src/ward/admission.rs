@@ -6,6 +6,7 @@ use std::{sync::Arc, time::Duration};
 use crypto::identity::VerifyingKey;
 use host::entropy::system_rng;
 use protocol::{
+    alert::Priority,
     cadence::{Cadence, Settings},
     credential::GatewayIdentity,
     error::Fault,
@@ -47,6 +48,8 @@ use crate::{
 
 /// Longest that a login waits for the disk; the client gives up after 10 s.
 const DISK_LIMIT: Duration = Duration::from_secs(2);
+/// Unread alerts that are looked at after a full login; they leave room in its queue for those that it has missed.
+const SENT_AGAIN: u32 = 16;
 
 /// How a client came.
 #[derive(Debug, Clone)]
@@ -342,6 +345,9 @@ impl Ward {
         }
         self.publish(came(patient.clone()));
         if let ClientId::Patient(patient) = &client {
+            if !resumed {
+                self.send_unread(patient).await;
+            }
             self.catch_up(patient).await?;
             self.send_notice(patient).await;
             let state = self.state();
@@ -360,6 +366,20 @@ impl Ward {
             _seat: seat,
         };
         Ok((admitted, Welcome { session, token, token_expires }))
+    }
+
+    /// A computer without its token may be a new one, or put back from a copy: an emergency that it once opened, and nobody has read,
+    /// would be on no screen. One that still has it does not show it again.
+    async fn send_unread(&self, patient: &PatientId) {
+        let (id, now) = (patient.clone(), self.now().wall);
+        // The ward names who has not read it, also if this fails.
+        let unread = self.store.read(move |view| view.unread(&id, now, SENT_AGAIN)).await.unwrap_or_default();
+        let state = self.state();
+        for alert in unread.into_iter().filter(|alert| alert.priority() == Priority::High) {
+            if !state.unwritten.is_called_off(alert.id()) {
+                state.roster.direct_if_room(patient, &Arc::new(alert));
+            }
+        }
     }
 
     /// A revocation or replacement that was committed after the login was, but looked into the roster before the client

@@ -135,8 +135,11 @@ impl Unwritten {
 
     /// Whether a patient need not get an alert any more: they have it, or it was called off.
     pub(super) fn is_settled(&self, id: AlertId, patient: &PatientId) -> bool {
-        self.receipts.contains_key(&(id, patient.clone()))
-            || self.alerts.values().any(|later| later.alert.cancels() == Some(id))
+        self.receipts.contains_key(&(id, patient.clone())) || self.is_called_off(id)
+    }
+
+    pub(super) fn is_called_off(&self, id: AlertId) -> bool {
+        self.alerts.values().any(|later| later.alert.cancels() == Some(id))
     }
 
     /// Whether the disk lacks something of an alert.

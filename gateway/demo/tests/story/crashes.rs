@@ -175,3 +175,22 @@ fn an_emergency_whose_line_died_with_the_patient_s_program_is_told_at_its_next_s
     in_group(&patient);
     assert!(patient.all(&json!({"event": "alert"})).is_empty());
 }
+
+#[test]
+fn an_emergency_that_nobody_has_read_comes_again_to_a_computer_that_was_put_back_from_a_copy() {
+    let ward = Ward::open();
+    let [own, copy] = ["patient-P001", "copy"].map(|name| ward.spot.path().join(name).display().to_string());
+    ward.pair("P001", &[]).kill();
+    ward.spot.run("cp", &["-a", &own, &copy]).ended(0, &[]);
+    let reader = ward.patient("P001", &["--acknowledge"]);
+    assert_eq!(ward.alert(&["Read", "--wait", "60s"]).0, 0);
+    ward.gateway().wait(&json!({"event": "receipt", "stage": "acknowledged"}));
+    reader.kill();
+    let patient = ward.patient("P001", &[]);
+    assert_eq!(ward.alert(&["Unread", "--wait", "60s"]).0, 0);
+    patient.kill();
+
+    std::fs::remove_dir_all(&own).unwrap();
+    std::fs::rename(&copy, &own).unwrap();
+    assert_eq!(ward.patient("P001", &[]).wait(&json!({"event": "alert"}))["text"], "Unread");
+}
