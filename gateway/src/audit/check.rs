@@ -98,10 +98,13 @@ impl Source {
         let (mut heads, mut files): (Vec<_>, _) = (shown.collect(), Vec::new());
         for path in against {
             let export = open(path)?;
-            if export.head.gateway != own.head.gateway
-                || !own.keys.contains(&hex::encode(export.key.to_bytes()))
-            {
+            if export.head.gateway != own.head.gateway {
                 return Err(failed(path, &"this gateway has not signed it; give a file of its own"));
+            }
+            if !own.keys.contains(&hex::encode(export.key.to_bytes())) {
+                let said = "it names this gateway, under a key that this gateway does not know. Either the file is forged, or the gateway \
+                            WAS PUT BACK to a copy from before its keys were rotated, and lacks all since then";
+                return Err(failed(path, &said));
             }
             if !verify_file(path)?.findings.is_empty() {
                 return Err(failed(path, &"it is not sound itself; `gateway audit verify FILE` says where"));

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     audit::{
-        Found, check,
+        Found, HeadView, check,
         judge::{Finding, Verdict, What},
         source::Source,
     },
@@ -41,7 +41,7 @@ pub enum AuditVerb {
     List {
         /// Which gateway.
         #[command(flatten)]
-        common: Common,
+        gateway: Which,
         /// Only rows about this patient.
         #[arg(long, value_name = "ID")]
         patient: Option<PatientId>,
@@ -62,7 +62,7 @@ pub enum AuditVerb {
     Export {
         /// Which gateway.
         #[command(flatten)]
-        common: Common,
+        gateway: Which,
         /// The file.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
@@ -83,7 +83,7 @@ pub enum AuditVerb {
     Verify {
         /// Which gateway.
         #[command(flatten)]
-        common: Common,
+        gateway: Which,
         /// Check this export by itself instead, without any gateway.
         file: Option<PathBuf>,
         /// What that file's key must be: `gateway keys list alert` shows it there.
@@ -93,6 +93,16 @@ pub enum AuditVerb {
         #[arg(long, value_name = "FILE", conflicts_with = "file")]
         against: Vec<PathBuf>,
     },
+}
+
+/// A gateway, running or not.
+#[derive(Debug, clap::Args)]
+pub struct Which {
+    #[command(flatten)]
+    common: Common,
+    /// A file with the passphrase, PIN or credential of a gateway that is stopped [default: it is asked for].
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
 }
 
 /// What `verify` and `export` print with `--json`.
@@ -115,25 +125,31 @@ struct OfFile {
 impl AuditVerb {
     pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
         match self {
-            Self::List { common, patient, person, since, until, last } => {
+            Self::List { gateway, patient, person, since, until, last } => {
                 let (since_ms, until_ms) =
                     (since.map(|since| since.at.0), until.map(|until| until.after(since).0));
+                if since_ms.zip(until_ms).is_some_and(|(since, until)| until <= since) {
+                    return Err(Stop::new(Exit::Usage, "--until is a time before --since"));
+                }
                 let filter = Filter { patient: patient.map(|id| id.to_string()), person, since_ms, until_ms };
-                list(&common, filter, last).await.map(|()| Exit::Done)
+                list(&gateway, filter, last).await.map(|()| Exit::Done)
             }
-            Self::Export { common, out, until, head_only, remove, even_unread } => {
-                let mut source =
-                    if remove { Source::Running(common.connect().await?) } else { source(&common).await? };
+            Self::Export { gateway, out, until, head_only, remove, even_unread } => {
+                let mut source = if remove {
+                    Source::Running(gateway.common.connect().await?)
+                } else {
+                    source(&gateway).await?
+                };
                 source.export(&out, until.map(|until| until.at), head_only).await?;
-                exported(&common, &mut source, &out, remove.then_some(even_unread)).await
+                exported(&gateway.common, &mut source, &out, remove.then_some(even_unread)).await
             }
-            Self::Verify { common, file: Some(file), gateway_key, .. } => {
-                verify_file(&common, &file, gateway_key)
+            Self::Verify { gateway, file: Some(file), gateway_key, .. } => {
+                verify_file(&gateway.common, &file, gateway_key)
             }
-            Self::Verify { common, against, .. } => {
-                let (verdict, head) = source(&common).await?.verify(&against).await?;
+            Self::Verify { gateway, against, .. } => {
+                let (verdict, head) = source(&gateway).await?.verify(&against).await?;
                 tell(
-                    &common,
+                    &gateway.common,
                     &Told { verdict: &verdict, head: &head, file: None },
                     &of_gateway(&verdict, &head, &against),
                 )
@@ -142,17 +158,19 @@ impl AuditVerb {
     }
 }
 
-async fn source(common: &Common) -> Result<Source, Stop> {
+async fn source(Which { common, secret_file }: &Which) -> Result<Source, Stop> {
     match common.connect().await {
         Err(stop) if Stop::exit_of(&stop) == Exit::Unavailable => {
-            Source::stopped(&common.target(), |folder| super::unlock::given(folder, None)).await?.ok_or(stop)
+            Source::stopped(&common.target(), |folder| super::unlock::given(folder, secret_file.as_deref()))
+                .await?
+                .ok_or(stop)
         }
         connected => connected.map(Source::Running),
     }
 }
 
-async fn list(common: &Common, filter: Filter, last: u32) -> Result<(), Stop> {
-    let (mut source, mut rows, mut before) = (source(common).await?, Vec::<EntryView>::new(), None);
+async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
+    let (mut source, mut rows, mut before) = (source(gateway).await?, Vec::<EntryView>::new(), None);
     while let Some(last) = u32::try_from(rows.len()).ok().map(|had| last - had).filter(|left| *left > 0) {
         let found: Found = source.ask(Request::AuditList { filter: filter.clone(), before, last }).await?;
         rows.extend(found.rows);
@@ -161,12 +179,17 @@ async fn list(common: &Common, filter: Filter, last: u32) -> Result<(), Stop> {
             break;
         }
     }
-    if common.json {
+    if gateway.common.json {
         return json(&rows);
     }
-    if rows.is_empty() {
-        return line("no row on the disk fits");
-    }
+    let is_short = before.is_none_or(|before| before <= 1);
+    let archived =
+        if is_short { source.ask::<HeadView>(Request::AuditHead { size: None }).await?.archived } else { 0 };
+    let archived =
+        (archived > 0).then(|| format!("NOT SEARCHED: {} left the disk for a file", self::rows(1, archived)));
+    let none = rows
+        .is_empty()
+        .then(|| "no row fits; a name or an id must be written whole, as in the rows".to_owned());
     let now = Clock::start().now().wall;
     let said = |EntryView { n, time, happening }: &EntryView| {
         let said = happening.sentence(|device| device.to_string().chars().take(8).collect()).1;
@@ -174,7 +197,7 @@ async fn list(common: &Common, filter: Filter, last: u32) -> Result<(), Stop> {
     };
     let more =
         before.filter(|before| *before > 1).map(|_| "there may be older ones: --last, --until".to_owned());
-    line(&rows.iter().map(said).chain(more).collect::<Vec<_>>().join("\n"))
+    line(&rows.iter().map(said).chain(more).chain(none).chain(archived).collect::<Vec<_>>().join("\n"))
 }
 
 /// Reads the file back; `remove`: and lets its rows go, with whether unread ones may.
@@ -219,7 +242,10 @@ fn verify_file(common: &Common, path: &Path, wanted: Option<Fingerprint>) -> Res
     let export = check::open(path)?;
     let (first, head, key) = (export.after() + 1, &export.head, Fingerprint::of(&export.key));
     if let Some(wanted) = wanted.filter(|wanted| *wanted != key) {
-        let said = format!("NOT PROVED: {} is signed by the key {key}, not by {wanted}", path.display());
+        let said = format!(
+            "NOT PROVED: {} is signed by the key {key}, not by {wanted}. If it is older than that key, `gateway keys list alert` shows the earlier ones",
+            path.display()
+        );
         return Err(Stop::new(Exit::Failed, said));
     }
     let verdict = check::verify_file(path)?;
@@ -252,7 +278,13 @@ fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
         said.push(format!("{behind} rows are not in the tree yet; a running gateway takes them in"));
     }
     said.push(format!("head: {}, root {}", several(head.size, "row"), hex::encode(head.root)));
-    if against.is_empty() {
+    if findings.iter().any(|finding| finding.what != What::Lost) {
+        said.push(
+            "an older copy of the data folder that was put back looks like this, too. Next: take the backup's disk away, keep a \
+             `gateway audit export`, and verify --against every earlier one"
+                .into(),
+        );
+    } else if against.is_empty() {
         said.push(
             "who has the database's key can rebuild it all: to see that, add --against FILE, an earlier `gateway audit export`".into(),
         );
@@ -294,7 +326,7 @@ fn said(Finding { what, first, last, to, witness }: &Finding) -> String {
             format!("MOVED, now {}", to.map(|to| rows(to, to + (last - first))).unwrap_or_default())
         }
         What::CutOff => "CUT OFF the end".to_owned(),
-        What::Rebuilt => "REBUILT: not all are those of a signed head".to_owned(),
+        What::Rebuilt => "REBUILT: one or more of these are not those of a signed head".to_owned(),
         What::Tree => "the TREE does not fit itself from here on".to_owned(),
         What::Lost => "LOST: the gateway was restored from a backup without them".to_owned(),
     };

@@ -68,6 +68,9 @@ pub enum KeysVerb {
         /// For how long a device's old key is taken: 0s to 24h [default: 10m].
         #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         grace: Option<Duration>,
+        /// For `database`: a file with its passphrase, PIN or credential [default: it is asked for].
+        #[arg(long, value_name = "FILE")]
+        secret_file: Option<PathBuf>,
         /// Rotate a key of the gateway even if the backup cannot take it now.
         #[arg(long)]
         without_backup: bool,
@@ -134,14 +137,14 @@ impl KeysVerb {
             }
             Self::List { common, device: name } => list_all(&common, name.as_deref()).await.map(done),
             Self::Provision { output, devices } => output.give(&Request::KeysProvision { devices }, "").await,
-            Self::Rotate { output, devices, grace, without_backup, yes }
+            Self::Rotate { output, devices, grace, secret_file, without_backup, yes }
                 if devices.iter().any(|name| own_keys::is_own(name)) =>
             {
                 if grace.is_some() || output.out.is_some() {
                     let said = "--grace and --out are for the keys of devices: the gateway's own never leave it, and are served until the last client has the new ones";
                     return Err(Stop::new(Exit::Usage, said));
                 }
-                own_keys::rotate(&output.common, &devices, yes, without_backup).await
+                own_keys::rotate(&output.common, &devices, secret_file, yes, without_backup).await
             }
             Self::Rotate { output, devices, grace, .. } => {
                 let grace_ms = grace.map(|grace| u64::try_from(grace.as_millis()).unwrap_or(u64::MAX));

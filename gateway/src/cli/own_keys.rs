@@ -1,6 +1,6 @@
 //! The gateway's own keys in `gateway keys list` and `gateway keys rotate`.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use host::{
     Clock,
@@ -37,12 +37,15 @@ pub(super) async fn ask(common: &Common, name: Option<&str>) -> Result<Vec<OwnKe
 pub(super) async fn rotate(
     common: &Common,
     typed: &[String],
+    secret_file: Option<PathBuf>,
     yes: bool,
     without_backup: bool,
 ) -> Result<Exit, Stop> {
     match typed {
         [name] if name == DATABASE => {
-            return rotate::rotate_database_key(rotate::Stopped::meant_by(common)?).await.map(done);
+            return rotate::rotate_database_key(rotate::Stopped::meant_by(common, secret_file)?)
+                .await
+                .map(done);
         }
         [name] if name == RECOVERY => {
             agreed(yes, || {

@@ -172,7 +172,7 @@ fn on_screen(restored: &Restored, start: &str) -> String {
             &format!("\nVitals from before {until}, of the earlier version, were not in the backup yet.\n");
     }
     said += &format!(
-        "\nStart it:\n\n    {start}\n\nGive it the flags that the lost one had, such as --listen and --config (no settings file is in the backup), and a backup of its own: gateway backup DIR. Nobody who is in the backup has to be paired anew. What wearables still hold comes by itself, and what is missing is in the journal. If you have old devices or a hospital's, check whose each is and which keys are revoked: gateway keys list.\n"
+        "\nStart it:\n\n    {start}\n\nGive it the flags that the lost one had, such as --listen and --config (no settings file is in the backup), and a backup of its own: gateway backup DIR. Nobody who is in the backup has to be paired anew. Patients who were erased after it was made are back: erase them again. What wearables still hold comes by itself, and what is missing is in the journal. If you have old devices or a hospital's, check whose each is and which keys are revoked: gateway keys list.\n"
     );
     if !restored.let_in.is_empty() {
         said += "\nWho was shut out after the backup was made is let in again. See whether all of these still belong here:\n\n";

@@ -44,14 +44,14 @@ pub struct Stopped {
 
 impl Stopped {
     /// The one that verbs would ask; without an id, the only one of this user.
-    pub(super) fn meant_by(common: &super::Common) -> Result<Self, Stop> {
+    pub(super) fn meant_by(common: &super::Common, secret_file: Option<PathBuf>) -> Result<Self, Stop> {
         let only = || match &*datadir::existing(&datadir::home().ok()?, "gateway") {
             [only] if common.data_dir.is_none() => only.parse().ok(),
             _ => None,
         };
         let id = common.id.clone().or_else(only);
         let id = id.ok_or_else(|| Stop::new(Exit::Usage, "say whose gateway it is, such as --id D001"))?;
-        Ok(Self { id, data_dir: common.data_dir.clone(), secret_file: None, json: common.json })
+        Ok(Self { id, data_dir: common.data_dir.clone(), secret_file, json: common.json })
     }
 }
 
@@ -151,6 +151,10 @@ async fn rotate(
     if !folder.join(DATABASE).exists() {
         let message = format!("there is no gateway of {id} in {}", folder.display());
         return Err(Stop::new(Exit::Usage, message));
+    }
+    if datadir::is_in_use(&folder) {
+        let said = format!("{} is in use by another running program; first: gateway stop", folder.display());
+        return Err(Stop::new(Exit::Unavailable, said));
     }
     let data_dir = DataDir::open(&folder)?;
     let failed = |error: &dyn std::fmt::Display| Stop::new(Exit::Failed, error.to_string());

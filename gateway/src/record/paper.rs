@@ -173,7 +173,7 @@ impl<W: Write> Paper<W> {
                 @if !trend.signs.is_empty() {
                     figure {
                         (PreEscaped(chart::draw(&trend, &self.alarms, period.clone(), (720, height), true).unwrap_or_default()))
-                        figcaption { (said(period.start)) " to " (said(period.end)) ". Shaded: alarms. Empty: no value." }
+                        figcaption { (said(period.start)) " to " (said(period.end)) ". A band in a line's colour: lowest to highest. Shaded from top to bottom: an alarm. Empty: no value. Observations are not drawn." }
                     }
                 }
             }

@@ -94,7 +94,10 @@ pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &R
     }
     said.extend(memory.rows.iter().map(|(n, row)| format!("{n:>7}  {}", in_a_line(row))));
     if memory.rows.is_empty() {
-        said.push("No entry.".to_owned());
+        said.push(
+            if unchecked.is_some() { "No entry that this computer has seen." } else { "No entry." }
+                .to_owned(),
+        );
     }
     said.push(String::new());
     said.extend(memory.findings.iter().map(found));

@@ -146,7 +146,8 @@ impl Clinic {
         self.rest();
         for bed in 0..BEDS {
             let who = Who::Wearable(bed);
-            self.home.run("wearable", &["ctl", "--name", &who.to_string(), "finish"]).ended(0, &[]);
+            // It may have ended before its answer is out; how it ended counts.
+            self.home.run("wearable", &["ctl", "--name", &who.to_string(), "finish"]);
             let said = self.clients.remove(&who).unwrap().end();
             said.lines.iter().for_each(|line| self.hear(who, line));
             said.ended(0, &[]);
