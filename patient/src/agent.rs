@@ -107,8 +107,6 @@ pub struct Agent {
     woke: Option<Monotonic>,
     /// When a login was given up that the gateway had not answered.
     given_up: Option<Monotonic>,
-    /// Whether there was a session since the start.
-    has_met_gateway: bool,
     /// Where else the gateway may be.
     places: Places,
     /// The patient's call for help, until it is over.
@@ -188,7 +186,6 @@ impl Agent {
             gateway_clock: clock.now(),
             woke: None,
             given_up: None,
-            has_met_gateway: false,
             places: Places::default(),
             call: None,
             talk: Talk::default(),
@@ -366,7 +363,7 @@ impl Agent {
             self.begin_talk(member, &link, matches!(event, Event::GatewayTime(_))).await;
             match event {
                 Event::Established { session, resumed, gateway_time, .. } => {
-                    (was_in, self.has_met_gateway) = (true, true);
+                    was_in = true;
                     self.hear_time(gateway_time);
                     self.backoff.reset();
                     member.inbox.forget(self.gateway_now());

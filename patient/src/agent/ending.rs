@@ -120,8 +120,7 @@ impl Agent {
     pub(super) async fn not_the_gateway(&mut self, member: &Member) -> Result<After, Halt> {
         let reason = wording::not_the_gateway(&self.link.gateway, &member.binding.patient);
         self.tell_refusal(&reason, None).await;
-        // Where the gateway just was, it may be again: a copy from before its keys changed is a stranger, too.
-        if self.has_met_gateway || self.expects_keys() {
+        if self.expects_keys() {
             self.trial.again();
             return Ok(After::Slowly(reason));
         }

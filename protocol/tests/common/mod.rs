@@ -467,5 +467,5 @@ pub fn without_extensions(hello: &[u8]) -> &[u8] {
         let (body, extensions) = hello.split_at(hello.len() - 3 - abilities);
         (extensions[..2] == [1, 1] && usize::from(extensions[2]) == abilities).then_some(body)
     };
-    (1..10).find_map(body).expect("abilities at the end")
+    (1..=32).find_map(body).expect("abilities at the end")
 }

@@ -185,7 +185,16 @@ fn a_restore_is_told_as_what_it_is() {
     assert_eq!(ward.ask(&["status"])["audit_disputed"], Value::Null);
     assert_eq!(verified(&ward, &[], 0), json!([]));
     assert_eq!(verified(&ward, &["--against", &kept], 3)[0]["what"], "lost");
-    ward.ask(&["audit", "export", "--until", "2999-01-01", "--remove", "--out", &format!("{kept}.all")]);
+    ward.ask(&[
+        "audit",
+        "export",
+        "--until",
+        "2999-01-01",
+        "--remove",
+        "--even-unread",
+        "--out",
+        &format!("{kept}.all"),
+    ]);
     assert_eq!(
         verified(&ward, &["--against", &kept], 3)[0]["what"],
         "lost",

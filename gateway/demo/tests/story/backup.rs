@@ -23,7 +23,12 @@ fn paired(place: &Path, words: &str) -> Vec<String> {
     let key = words.parse::<RecoveryKey>().unwrap().copy_key();
     let database = place.join("vitalward-D001/ward.db");
     let copy = tempfile::tempdir().unwrap();
-    fs::copy(database, copy.path().join("ward.db")).unwrap();
+    // The gateway may be in the middle of a commit.
+    let at_rest = |read: &Vec<u8>| {
+        !database.with_extension("db-journal").exists() && *read == fs::read(&database).unwrap()
+    };
+    let read = std::iter::repeat_with(|| fs::read(&database).unwrap()).take(100_000).find(at_rest);
+    fs::write(copy.path().join("ward.db"), read.unwrap()).unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let store = Store::open(&copy.path().join("ward.db"), &key, &"D001".parse().unwrap()).unwrap();

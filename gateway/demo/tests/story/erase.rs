@@ -16,7 +16,7 @@ use crate::{
 
 const PAGE: usize = 4_096;
 /// How P001's row of `sample_keys` begins.
-const KEY_ROW: &[u8] = b"\x03\x15\x4cP001";
+const KEY_ROW: &[u8] = b"\x04\x15\x4c\x0cP001";
 
 /// Every page in a folder's database and its log, decrypted without SQLite: also what that would not show any more.
 fn decrypted(folder: &Path, key: &[u8]) -> Vec<u8> {

@@ -106,5 +106,5 @@ fn keys_go_into_a_private_file_and_from_there_to_another_gateway() {
     };
     fs::write(file, key_file(&[&Device::new(1), &twin])).unwrap();
     other.verb(&["keys", "import", file]).ended(64, &["would get a key of h_1"]);
-    assert_eq!(other.ask(&["keys", "list"]).as_array().unwrap().len(), 3, "all or none");
+    assert_eq!(other.ask(&["keys", "export"]).as_object().unwrap().len(), 3, "all or none");
 }

@@ -179,9 +179,9 @@ fn a_thief_of_the_old_keys_is_a_stranger_to_clients_that_have_the_new_ones() {
     fs::remove_dir_all(&own).unwrap();
     fs::rename(stolen, own).unwrap();
     ward.start();
-    wearable.wait(&json!({"event": "refused"}));
-    // It goes on trying: the right one may come back.
-    patient.wait(&json!({"event": "waiting", "retry_ms": 60_000}));
+    for client in [patient, wearable] {
+        client.wait(&json!({"event": "refused"}));
+    }
     assert!(ward.gateway().all(&json!({"event": "session"})).is_empty());
 }
 
