@@ -1,5 +1,5 @@
-//! The patient as a witness of the clinic's journal: at each login the [`auditor`] has the gateway prove that it has rewritten nothing,
-//! and fetches the rows about this patient; `patient audit` ([`verb`]) has all of them proved again and prints them, in [`words`].
+//! The patient as a witness of the clinic's journal: at each login the `auditor` has the gateway prove that it has rewritten nothing,
+//! and fetches the rows about this patient; `patient audit` ([`verb`]) has all of them proved again and prints them, in `words`.
 
 pub(crate) mod auditor;
 pub mod verb;

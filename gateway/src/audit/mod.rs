@@ -1,5 +1,5 @@
 //! The audit as `gateway audit` needs it. A gateway, running or not, only hands out what lies on its disk ([`answer`]); the [`judge`]
-//! compares that in the verb's own process with itself and with what was kept elsewhere, in a [`file`].
+//! compares that in the verb's own process with itself and with what was kept elsewhere, in a [`mod@file`].
 
 pub mod check;
 pub mod file;
