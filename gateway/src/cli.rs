@@ -45,7 +45,7 @@ mod web;
 mod whom;
 
 use std::{
-    io::{self, Write},
+    io::{self, IsTerminal, Write},
     path::PathBuf,
     sync::{Arc, OnceLock},
 };
@@ -185,6 +185,13 @@ fn done<T>(_: T) -> Exit {
 /// Prints what came of a request, for people.
 fn line(text: &str) -> Result<(), Stop> {
     answered(&plain::shown(text))
+}
+
+/// One line that is written over, for a person who waits.
+fn progress(said: &str) {
+    if io::stderr().is_terminal() {
+        write!(io::stderr(), "\r{said:<40}\r").ok();
+    }
 }
 
 /// The same for scripts.

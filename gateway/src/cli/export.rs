@@ -2,7 +2,7 @@
 
 use std::{
     fs::File,
-    io::{self, BufWriter, ErrorKind, IsTerminal, Write},
+    io::{self, BufWriter, ErrorKind},
     path::{Path, PathBuf},
 };
 
@@ -17,6 +17,7 @@ use serde::Serialize;
 use super::{
     Common, bytes, json, line,
     moment::{Moment, parse_moment},
+    progress,
 };
 use crate::{
     control::{Request, client::Client},
@@ -188,12 +189,5 @@ impl ExportArgs {
             _ => (&*error.to_string(), "file"),
         };
         Stop::new(Exit::Failed, format!("{} was not written: {why}", self.out.display())).coded(code)
-    }
-}
-
-/// One line that is written over, for a person who waits.
-fn progress(said: &str) {
-    if io::stderr().is_terminal() {
-        write!(io::stderr(), "\r{said:<40}\r").ok();
     }
 }

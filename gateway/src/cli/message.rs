@@ -1,10 +1,6 @@
 //! `gateway message`: to one patient into their conversation, which is confidential; to several an announcement.
 
-use std::{
-    io::{self, IsTerminal, Write},
-    path::PathBuf,
-    time::Duration,
-};
+use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
 use host::exit::{Exit, Stop};
@@ -13,7 +9,7 @@ use super::{
     Common,
     alert::{Asked, alert},
     ask::{Called, agreed, can_ask},
-    json, line,
+    json, line, progress,
 };
 use crate::{
     config::parse_duration,
@@ -125,15 +121,6 @@ impl MessageArgs {
 fn not_sent(stop: &Stop) -> Stop {
     let said = stop.to_string();
     Stop::new(Stop::exit_of(stop), format!("NOT SENT: {}", said.trim_start_matches("not done: ")))
-}
-
-/// One line that is written over, for who watches.
-fn progress(said: &str) {
-    let mut out = io::stderr();
-    if out.is_terminal() {
-        // Nobody needs it.
-        write!(out, "\r{said:20}\r").ok();
-    }
 }
 
 /// What became of a message that is stored.
