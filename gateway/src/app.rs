@@ -144,6 +144,10 @@ impl Gateway {
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
         Box::pin(async move {
             let brokers = Brokers::of(&config.mqtt)?;
+            #[cfg(feature = "chat")]
+            let channels = crate::bridge::channels::Channels::of(&config.channels)?;
+            #[cfg(not(feature = "chat"))]
+            config.channels.refuse()?;
             let descriptors = raise_descriptor_limit().saturating_sub(config.metrics.sockets());
             let legacy_places = config.legacy.places(descriptors);
             let limits = Limits::new(descriptors - legacy_places * SOCKETS_EACH);
@@ -197,6 +201,9 @@ impl Gateway {
                 bridges.push(Bridge::open(&ward, broker).await?);
             }
 
+            #[cfg(feature = "chat")]
+            let channels = channels.open(&ward).await?;
+
             tables.await?;
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
@@ -240,7 +247,8 @@ impl Gateway {
             } else {
                 None
             };
-            let first_events = (!config.mqtt.is_empty()).then(|| ward.subscribe());
+            let first_events =
+                (!config.mqtt.is_empty() || !config.channels.is_empty()).then(|| ward.subscribe());
             let mut gateway = Self {
                 ward,
                 store,
@@ -268,6 +276,10 @@ impl Gateway {
             }
             for bridge in bridges {
                 gateway.keep("an MQTT bridge", bridge.run());
+            }
+            #[cfg(feature = "chat")]
+            if !config.channels.is_empty() {
+                gateway.keep("the channels to phones", channels.run(Arc::clone(&api)));
             }
             if !subscribers.is_empty() {
                 gateway.keep("the care of the hospital's devices", Arc::clone(&gateway.ward).keep_hospital());

@@ -11,6 +11,7 @@ mod backup;
 mod batch;
 mod broker;
 mod carry_out;
+mod channels;
 mod erase;
 mod export;
 mod help;
@@ -63,6 +64,7 @@ pub use self::{
     access::AccessVerb,
     alarms::{AlarmVerb, TypedLimits},
     appliance::{Appliance, HotspotVerb},
+    channels::{ChannelArgs, HoursArgs},
     erase::EraseArgs,
     export::ExportArgs,
     help::{arranged, command},

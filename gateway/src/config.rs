@@ -20,7 +20,12 @@ use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
 pub use crate::metrics::MetricsSettings;
 use crate::{
-    api::scorers::ScoreSettings, bridge::mqtt::settings::MqttSettings, net::legacy::settings::LegacySettings,
+    api::scorers::ScoreSettings,
+    bridge::{
+        channel_settings::{ChannelSettings, MailSettings, NtfySettings, TelegramSettings, WebhookSettings},
+        mqtt::settings::MqttSettings,
+    },
+    net::legacy::settings::LegacySettings,
     store::retention::Keep,
 };
 
@@ -78,6 +83,8 @@ pub struct Config {
     pub metrics: MetricsSettings,
     /// MQTT brokers.
     pub mqtt: Vec<MqttSettings>,
+    /// Telegram, ntfy, mail and webhooks.
+    pub channels: ChannelSettings,
     /// Whether verbs find it wherever its data folder is. Not a demo's: nobody's alert shall go there.
     pub announced: bool,
 }
@@ -108,6 +115,7 @@ impl Config {
             legacy: LegacySettings::default(),
             metrics: MetricsSettings::default(),
             mqtt: Vec::new(),
+            channels: ChannelSettings::default(),
             announced: false,
         }
     }
@@ -159,6 +167,14 @@ pub struct ConfigFile {
     pub metrics: Option<MetricsSettings>,
     /// `[[mqtt]]`, likewise.
     pub mqtt: Option<Vec<MqttSettings>>,
+    /// `[telegram]`, likewise.
+    pub telegram: Option<TelegramSettings>,
+    /// `[ntfy]`, likewise.
+    pub ntfy: Option<NtfySettings>,
+    /// `[mail]`, likewise.
+    pub mail: Option<MailSettings>,
+    /// `[[webhook]]`, likewise.
+    pub webhook: Option<Vec<WebhookSettings>>,
 }
 
 /// What a gateway is run for.
@@ -259,11 +275,11 @@ impl ConfigFile {
                 return wrong("write [[mqtt]], with two brackets, once for each broker".into());
             }
             // Somebody may have written a broker's password into the line, and this goes to a log.
-            match error
-                .span()
-                .and_then(|span| text.get(..span.start))
-                .filter(|before| before.contains("mqtt") || before.contains("[score]"))
-            {
+            match error.span().and_then(|span| text.get(..span.start)).filter(|before| {
+                ["mqtt", "[score]", "telegram", "ntfy", "mail", "webhook"]
+                    .iter()
+                    .any(|table| before.contains(table))
+            }) {
                 Some(before) => wrong(format!("line {}: {}", before.split('\n').count(), error.message())),
                 None => wrong(error.to_string()),
             }
@@ -275,6 +291,7 @@ impl ConfigFile {
         for named in keys.chain(read.mqtt.iter_mut().flatten().flat_map(MqttSettings::files)) {
             *named = path.with_file_name("").join(&named);
         }
+        read.find_channel_files(path);
         Ok(read)
     }
 
@@ -319,6 +336,7 @@ impl ConfigFile {
         if let Some(mqtt) = &self.mqtt {
             config.mqtt.clone_from(mqtt);
         }
+        config.channels.take_from(self);
         Ok(())
     }
 }

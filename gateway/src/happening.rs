@@ -2,6 +2,7 @@
 //! is read back from a text.
 
 mod audit;
+mod channels;
 mod consultation;
 mod provisioning;
 mod steps;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     audit::{AuditStep, Shown},
+    channels::ChannelStep,
     consultation::{AccessStep, ConsultationStep},
     provisioning::{Provisioning, ProvisioningStep},
     steps::{BackupStep, Heart, KeyStep, LegacyStep, StaffStep, Stay, Step},
@@ -27,7 +29,7 @@ use crate::{
     ward::{
         alarms::{self, Condition, Limits, Priority, Times},
         observing::Observation,
-        view::UpdateView,
+        view::{HoursKind, UpdateView},
     },
 };
 
@@ -252,6 +254,25 @@ pub enum Happening {
         /// For whom alone; absent: for the whole ward, and if they do no more, for nobody.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         patient: Option<PatientId>,
+        /// By whom.
+        by: By,
+    },
+    /// Something became of a channel to a person or a program.
+    Channel {
+        /// Which: `telegram`, `Ann's telegram`, `webhook archive`.
+        channel: String,
+        /// What.
+        #[serde(flatten)]
+        step: ChannelStep,
+    },
+    /// Somebody has another rota, or other quiet hours.
+    Hours {
+        /// Who.
+        who: String,
+        /// Which.
+        kind: HoursKind,
+        /// What they are now; null: none.
+        hours: Option<String>,
         /// By whom.
         by: By,
     },

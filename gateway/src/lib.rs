@@ -17,6 +17,7 @@ pub mod config;
 pub mod console;
 pub mod control;
 pub mod happening;
+mod hours;
 pub mod keyfile;
 pub mod load;
 mod metrics;

@@ -65,6 +65,7 @@ pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
         unfit.extend(broker.unfit().map(|unfit| ("mqtt", number, unfit)));
     }
     unfit.extend(config.score.iter().filter_map(|score| Some(("score", 0, score.unfit()?))));
+    unfit.extend(config.channels.unfit());
     if unfit.is_empty() {
         return Ok(());
     }

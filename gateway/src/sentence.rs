@@ -232,6 +232,8 @@ impl Happening {
                 let state = if *on { "is on duty" } else { "is off duty" };
                 (Tone::Plain, format!("{who} {state}{whose}, by {by}"))
             }
+            Self::Channel { channel, step } => step.sentence(channel),
+            Self::Hours { who, kind, hours, by } => kind.sentence(who, hours.as_deref(), by),
             Self::Consultation { patient, step, by } => step.sentence(patient, by.as_ref()),
             Self::Access { patient, step, by } => step.sentence(patient, by),
             Self::ClinicNamed { by } => {
@@ -400,7 +402,8 @@ impl Happening {
 fn alarm_tone(priority: Priority, step: &AlarmStep) -> Tone {
     match step {
         AlarmStep::Ended {} | AlarmStep::Call { standing: Standing::Taken { .. } } => Tone::Good,
-        AlarmStep::Gone {} | AlarmStep::Dismissed {} => Tone::Plain,
+        AlarmStep::Gone {} | AlarmStep::Dismissed {} | AlarmStep::Told { .. } => Tone::Plain,
+        AlarmStep::NotTold { .. } => Tone::Warning,
         _ if priority == Priority::High => Tone::Severe,
         _ if priority == Priority::Medium => Tone::Warning,
         _ => Tone::Plain,
@@ -416,7 +419,10 @@ fn alarm(condition: Condition, step: &AlarmStep) -> String {
         AlarmStep::Gone {} | AlarmStep::Ended {} | AlarmStep::Dismissed {} => {
             format!("{what}: {}", alarm_step(step))
         }
-        AlarmStep::Call { .. } | AlarmStep::Passed { .. } => format!("{} ({what})", alarm_step(step)),
+        AlarmStep::Call { .. }
+        | AlarmStep::Passed { .. }
+        | AlarmStep::Told { .. }
+        | AlarmStep::NotTold { .. } => format!("{} ({what})", alarm_step(step)),
     }
 }
 
@@ -434,6 +440,8 @@ pub(crate) fn alarm_step(step: &AlarmStep) -> String {
         AlarmStep::Call { standing: Standing::Everybody {} } => "everybody is asked to take it".into(),
         AlarmStep::Call { standing: Standing::Unanswered {} } => "NOBODY ANSWERS the alarm".into(),
         AlarmStep::Passed { by } => format!("{by} passes it on"),
+        AlarmStep::Told { who, channel } => format!("{who} was told by {channel}"),
+        AlarmStep::NotTold { who, channel, why } => format!("{who} was NOT told by {channel}: {why}"),
     }
 }
 

@@ -97,6 +97,7 @@ impl Api {
             Right::Pair => self.may_pair(by, patient.as_str()),
             Right::Alert
             | Right::Duty
+            | Right::Phone
             | Right::Equip
             | Right::Keys
             | Right::Erase

@@ -86,6 +86,8 @@ pub enum Via {
     Process(i32),
     /// A browser, by its address.
     Browser(IpAddr),
+    /// A chat of Telegram, by its number.
+    Chat(i64),
     /// The program itself: the demo, a test.
     Program,
 }

@@ -5,6 +5,7 @@ mod access;
 mod audit;
 mod browser;
 mod by;
+pub(crate) mod channels;
 mod consultation;
 mod jwt;
 mod keys;
@@ -72,7 +73,7 @@ use crate::{
         event::rfc3339,
         lives::replaced,
         pairing::{Invitation, LONGEST_OFFER, OFFER_LIFETIME, PeopleError},
-        view::{AlertKind, LimitsView, ShiftsView},
+        view::{AlertKind, HoursKind, LimitsView, ShiftsView},
         wearables::WearableError,
     },
     web::handover,
@@ -97,6 +98,7 @@ pub struct Api {
     browsers: Browsers,
     old_peer: Option<jwt::OldPeer>,
     exports: record::Exports,
+    pub(crate) chats: channels::Chats,
     station: Arc<Station>,
     /// Who asked the gateway to stop.
     stopping: watch::Sender<Option<By>>,
@@ -117,6 +119,7 @@ impl Api {
             pictures,
             tries,
             browsers: Browsers::default(),
+            chats: channels::Chats::default(),
             stopping: watch::Sender::new(None),
         }
     }
@@ -210,6 +213,17 @@ impl Api {
                 };
                 value(&ward.set_duty(&name, on, patient, by).await.map_err(staff)?)
             }
+            Request::Channels {} => value(&self.channels(by)),
+            Request::AddChannel { name, kind, address, names } => {
+                self.add_channel(&name, (kind, address), names, by).await
+            }
+            Request::RemoveChannel { name, kind } => self.remove_channel(&name, kind, by).await,
+            Request::TestChannel { name } => self.test_channel(&name, by).await,
+            Request::Hours { kind } => {
+                value(&Vec::from_iter(ward.timetables().iter().filter(|one| one.kind == kind)))
+            }
+            Request::Rota { name, hours } => self.set_hours(&name, HoursKind::Rota, &hours, by).await,
+            Request::QuietHours { name, hours } => self.set_hours(&name, HoursKind::Quiet, &hours, by).await,
             Request::Tokens {} => value(&ward.tokens()),
             Request::CreateToken { role, valid_ms, label } => {
                 value(&self.create_token(&role, valid_ms, label, by).await?)

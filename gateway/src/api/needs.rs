@@ -12,6 +12,8 @@ impl Request {
             | Self::Trend { .. }
             | Self::Clinic { name: None, phone: None }
             | Self::Staff {}
+            | Self::Channels {}
+            | Self::Hours { .. }
             | Self::Alarms { .. }
             | Self::Alarm { .. }
             | Self::Rehearse { .. }
@@ -45,7 +47,11 @@ impl Request {
             Self::Alert { .. } | Self::Drill { .. } => Right::Alert,
             Self::Admit { .. } | Self::EditPatient { .. } => Right::Admit,
             Self::Standby { .. } | Self::Discharge { .. } => Right::Unwatch,
-            Self::Duty { .. } => Right::Duty,
+            Self::Duty { .. } | Self::Rota { .. } => Right::Duty,
+            Self::AddChannel { .. }
+            | Self::RemoveChannel { .. }
+            | Self::TestChannel { .. }
+            | Self::QuietHours { .. } => Right::Phone,
             Self::AddStaff { .. }
             | Self::RemoveStaff { .. }
             | Self::ChangePin { .. }

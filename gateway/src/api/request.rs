@@ -11,6 +11,7 @@ use crate::{
     ward::{
         alarms::{Profile, Range, Sign, Times},
         observing::Observation,
+        view::{ChannelKind, HoursKind},
     },
 };
 
@@ -108,6 +109,26 @@ pub enum Request {
         #[serde(default)]
         patient: Option<String>,
     },
+    /// List of [`ChannelView`](crate::ward::view::ChannelView).
+    Channels {},
+    /// [`AddedChannel`](crate::ward::view::AddedChannel). `address`: the mailbox, or the topic; `names`: of patients, not only initials.
+    AddChannel {
+        name: String,
+        kind: ChannelKind,
+        address: Option<String>,
+        #[serde(default)]
+        names: bool,
+    },
+    /// What the channel was called.
+    RemoveChannel { name: String, kind: ChannelKind },
+    /// List of [`ChannelTest`](crate::ward::view::ChannelTest): of a member's channels, or of a server.
+    TestChannel { name: String },
+    /// List of [`HoursView`](crate::ward::view::HoursView).
+    Hours { kind: HoursKind },
+    /// [`HoursView`](crate::ward::view::HoursView) after it; `hours`: such as `Mon-Fri 06:00-14:00`. With `off`: null.
+    Rota { name: String, hours: String },
+    /// The same for quiet hours.
+    QuietHours { name: String, hours: String },
     /// List of [`TokenView`](crate::ward::view::TokenView).
     Tokens {},
     /// [`TokenView`](crate::ward::view::TokenView) with the token, which nobody can see again.

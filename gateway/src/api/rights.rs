@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use self::Right::{
     Admit, Alarms, Alert, Backup, Consult, Duty, Equip, Erase, Export, Forget, Give, Keys, Limits, Maintain,
-    Observe, Open, Order, Pair, Record, See, Staff, Unwatch,
+    Observe, Open, Order, Pair, Phone, Record, See, Staff, Unwatch,
 };
 use super::{Api, By, Request, Role, people};
 
@@ -36,6 +36,8 @@ pub(crate) enum Right {
     Unwatch,
     /// To say who is on duty.
     Duty,
+    /// To say where and when somebody is told of alarms, as far as `channels` says who.
+    Phone,
     /// To decide which computers and wearables belong to whom.
     Pair,
     /// To provision devices, and to change what wearables do.
@@ -70,16 +72,16 @@ pub(crate) enum Whose {
 }
 
 impl Right {
-    const ALL: [Self; 22] = [
+    const ALL: [Self; 23] = [
         See, Alert, Consult, Give, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip, Keys,
-        Erase, Maintain, Staff, Export, Backup, Open, Record, Forget,
+        Erase, Maintain, Staff, Export, Backup, Open, Record, Forget, Phone,
     ];
 
     /// Whether it is about what only the gateway that all follow can do or remember.
     pub(super) const fn is_lost_in_an_old_copy(self) -> bool {
         match self {
             Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip | Erase
-            | Keys | Staff | Consult | Give | Forget => true,
+            | Keys | Staff | Consult | Give | Forget | Phone => true,
             See | Maintain | Export | Backup | Open | Record => false,
         }
     }
@@ -97,28 +99,28 @@ impl Role {
             Self::Owner => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip
                 | Keys | Erase | Maintain | Staff | Export | Backup | Open | Consult | Give | Record
-                | Forget => true,
+                | Forget | Phone => true,
             },
             Self::Doctor => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair
-                | Maintain | Consult | Give | Record => true,
+                | Maintain | Consult | Give | Record | Phone => true,
                 Erase | Equip | Keys | Staff | Export | Backup | Open | Forget => false,
             },
             Self::Nurse => match right {
-                See | Alert | Alarms | Observe | Admit | Consult => true,
+                See | Alert | Alarms | Observe | Admit | Consult | Phone => true,
                 Limits | Unwatch | Duty | Pair | Record => matches!(whose, Whose::Own),
                 Order | Equip | Keys | Erase | Maintain | Staff | Export | Backup | Open | Give | Forget => {
                     false
                 }
             },
             Self::Technician => match right {
-                See | Pair | Equip | Keys | Maintain => true,
+                See | Pair | Equip | Keys | Maintain | Phone => true,
                 Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Erase | Staff
                 | Export | Backup | Open | Consult | Give | Record | Forget => false,
             },
             Self::Administrator => match right {
                 See | Duty | Pair | Keys | Erase | Maintain | Staff | Export | Backup | Give | Record
-                | Forget => true,
+                | Forget | Phone => true,
                 Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Equip | Open | Consult => false,
             },
             Self::Scorer | Self::Stranger => false,
@@ -195,13 +197,14 @@ mod tests {
         Backup     +     -      -       -            +
         Open       +     -      -       -            -
         Record     +     +      o       -            +
-        Forget     +     -      -       -            +";
+        Forget     +     -      -       -            +
+        Phone      +     +      +       +            +";
 
     #[test]
     fn everybody_may_do_what_the_table_says_and_nothing_else() {
         let rights = [
             See, Alert, Consult, Give, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip,
-            Keys, Erase, Maintain, Staff, Export, Backup, Open, Record, Forget,
+            Keys, Erase, Maintain, Staff, Export, Backup, Open, Record, Forget, Phone,
         ];
         let roles = [Role::Owner, Role::Doctor, Role::Nurse, Role::Technician, Role::Administrator];
         let mut lines = TABLE.lines().skip(1);

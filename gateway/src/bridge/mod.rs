@@ -1,4 +1,7 @@
 //! What carries the ward to other systems. Each bridge follows the store's numbered streams by a cursor of its own, so nothing in
 //! the ward ever waits for one.
 
+pub mod channel_settings;
+#[cfg(feature = "chat")]
+pub(crate) mod channels;
 pub mod mqtt;

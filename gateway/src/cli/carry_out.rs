@@ -11,7 +11,7 @@ use super::{
     alert::{Asked, alert},
     appliance,
     ask::{Called, agreed},
-    backup, done, invite, journal, news2,
+    backup, channels, done, invite, journal, news2,
     pairing::{network, pair},
     patient,
     print::{self, alerts, patients, refusals, status},
@@ -25,7 +25,7 @@ use crate::{
     console::when,
     control::Request,
     selftest, sentence,
-    ward::view::{AlertReport, PatientView, RefusalView, WearableView},
+    ward::view::{AlertReport, HoursKind, PatientView, RefusalView, WearableView},
 };
 
 impl Verb {
@@ -96,6 +96,9 @@ impl Verb {
                 Self::Duty { common, name, switch, patient } => {
                     staff::duty(&common, name, switch, patient).await.map(done)
                 }
+                Self::Rota(typed) => channels::hours(typed, HoursKind::Rota).await.map(done),
+                Self::Quiet(typed) => channels::hours(typed, HoursKind::Quiet).await.map(done),
+                Self::Channel(typed) => channels::channel(typed).await,
                 Self::Token(verb) => staff::token(verb).await.map(done),
                 Self::DisconnectAll { common, yes } => {
                     agreed(yes, || {

@@ -24,7 +24,11 @@ const GROUPS: [(&str, &[&str], &str); 6] = [
         &["patient", "clinic", "export", "erase", "hold", "disconnect-all"],
         "gateway patient add \"NAME\" --room 12",
     ),
-    ("Staff", &["staff", "duty", "access", "token"], "gateway staff add \"NAME\" --role nurse"),
+    (
+        "Staff",
+        &["staff", "duty", "rota", "channel", "quiet", "access", "token"],
+        "gateway staff add \"NAME\" --role nurse",
+    ),
     (
         "Computers and devices",
         &[

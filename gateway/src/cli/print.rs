@@ -48,6 +48,8 @@ pub(super) fn status(status: &Status) -> String {
         Some(format!("\nbackup      {age} old, in {}", backup.folder.as_deref()?))
     });
     let brokers = status.mqtt.iter().map(|broker| format!("\nMQTT        {}", broker.said()));
+    let servers = status.channels.iter().filter(|channel| channel.who.is_none());
+    let brokers = brokers.chain(servers.map(|one| format!("\nchannel     {}: {}", one.channel, one.said())));
     let taking_over = (status.to_take_over > 0).then(|| {
         format!(
             "\ntaking over the record of the earlier version: {} left; the ward goes on meanwhile",

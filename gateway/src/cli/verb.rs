@@ -6,7 +6,7 @@ use clap::{Subcommand, builder::BoolishValueParser};
 use protocol::{id::PatientId, pairing::code::PairingCode, waveform::Signal};
 
 use super::{
-    AccessVerb, Common, EraseArgs, ExportArgs, MessageArgs, MessagesArgs,
+    AccessVerb, ChannelArgs, Common, EraseArgs, ExportArgs, HoursArgs, MessageArgs, MessagesArgs,
     alarms::{AlarmVerb, TypedLimits},
     appliance::HotspotVerb,
     broker::BrokerVerb,
@@ -93,6 +93,12 @@ pub enum Verb {
         #[command(flatten)]
         common: Common,
     },
+    /// Say when somebody comes on duty and goes, week by week. Alone it lists the rotas.
+    Rota(HoursArgs),
+    /// Say when somebody's phone stays quiet while they are off duty. Alone it lists those hours.
+    Quiet(HoursArgs),
+    /// Bring alarms to phones: by Telegram, ntfy or mail. Alone it lists the channels.
+    Channel(ChannelArgs),
     /// Say who is on duty, for the ward or for a single patient.
     Duty {
         /// Which gateway.

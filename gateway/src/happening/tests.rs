@@ -131,6 +131,8 @@ fn all() -> Vec<Happening> {
         Happening::Storage { health: StoreHealth::Failing, damaged: Some("samples".into()) },
         Happening::Replaced { since: "2026-01-01T00:00:00.000Z".into() },
         Happening::TookOver { by: By::program("a test") },
+        Happening::Channel { channel: "mail".into(), step: ChannelStep::Down { trouble: "no".into() } },
+        Happening::Hours { who: "Ann".into(), kind: HoursKind::Rota, hours: None, by: By::program("a test") },
         Happening::Mqtt {
             broker: "mqtt://a:1".into(),
             topics: "ward".into(),

@@ -104,6 +104,8 @@ const TABLES: &[Table] = &[
     few("duty", "member, patient"),
     few("access", "access"),
     few("grants", "patient, holder"),
+    few("channels", "member, kind"),
+    few("timetables", "member, kind"),
     few("certificates", "n"),
     few("manifests", "serial"),
     few("legacy_devices", "device"),

@@ -28,6 +28,7 @@
 //! | what people observed | [`observations`] |
 //! | conversations with patients, their files, and who was given which patient | [`messages`], [`attachments`], [`grants`] |
 //! | all of one patient: for an export, and erasing it | [`record`], [`erasure`], `wipe` |
+//! | where staff are told of alarms, and their rotas | `channels` |
 //! | the backup: a second database that is kept equal | [`copy`] |
 //! | what happened, and how far readers outside have come | [`journal`] |
 //! | the proofs of that; searching it, and what leaves the disk | `tree`, [`audit`] |
@@ -40,6 +41,7 @@ pub mod attachments;
 pub mod audit;
 mod blocks;
 pub mod certificates;
+pub(crate) mod channels;
 mod check;
 mod cipher;
 pub mod clients;

@@ -12,6 +12,7 @@
 //! - wearables without a login (`senders`): old devices, in `legacy`, and those behind a broker, in `hospital`
 //! - the gateway's own `keys` change; which of them answers whom: `keyring`
 //! - who works here, and who is on duty: [`staff`]
+//! - where they are told of alarms: `channels`; when: `rota`
 //! - conversations with patients: [`consultation`]; who was given which patient: [`access`]
 //! - how bridges stand with their MQTT `brokers`
 //! - a patient's whole record: [`export`], [`erasure`]
@@ -33,6 +34,7 @@ mod beds;
 mod brokers;
 pub(crate) mod census;
 mod certificates;
+pub(crate) mod channels;
 mod chart;
 pub(crate) mod clocks;
 pub mod consultation;
@@ -65,6 +67,7 @@ mod reach;
 mod refusals;
 pub mod rehearsal;
 mod roster;
+mod rota;
 pub(crate) mod senders;
 mod shifts;
 pub mod staff;
@@ -174,6 +177,7 @@ struct State {
     /// A hospital's devices.
     brokered: BTreeSet<DeviceId>,
     brokers: Vec<MqttStatus>,
+    channels: channels::Channels,
     clocks: Clocks,
     lives: Lives,
     /// Those whose upload is overdue, and was told to be.
@@ -243,6 +247,7 @@ impl Ward {
             legacy: Legacy::default(),
             brokered: BTreeSet::new(),
             brokers: Vec::new(),
+            channels: channels::Channels::default(),
             clocks: Clocks::default(),
             lives: Lives::FIRST,
             overdue: BTreeSet::new(),
@@ -407,6 +412,7 @@ impl Ward {
                 _ = second.tick() => {
                     self.write_late().await;
                     self.write_emergencies().await;
+                    self.follow_rotas().await;
                 }
                 _ = minute.tick() => self.each_minute().await,
                 Ok(()) = health.changed() => {

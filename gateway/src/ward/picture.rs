@@ -257,6 +257,7 @@ impl Ward {
             hospital,
             profile: self.profile(),
             mqtt: state.brokers.clone(),
+            channels: state.channel_views(|_| false),
             web: None,
             web_trouble: None,
             metrics: None,

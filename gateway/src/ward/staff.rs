@@ -125,6 +125,11 @@ impl State {
         members.map(|member| member.name.clone()).collect()
     }
 
+    /// What people call who has this key.
+    pub(super) fn name_of(&self, member: &str) -> Option<&str> {
+        self.staff.members.get(member).map(|member| member.name.as_str())
+    }
+
     fn member_view(&self, member: &Member) -> MemberView {
         let duties = self.staff.duties.iter().filter(|duty| duty.member == key(&member.name));
         let on_duty = |duty: &Duty| OnDuty {
@@ -148,8 +153,10 @@ impl Ward {
         let read =
             self.store.read(|view| Ok((view.staff()?, view.duties()?, view.access()?, view.grants()?)));
         let (members, duties, access, grants) = read.await?;
+        let channels = self.store.read(|view| Ok((view.contacts()?, view.timetables()?))).await?;
         let members = members.into_iter().map(|member| (key(&member.name), member)).collect();
         let mut state = self.state();
+        (state.channels.contacts, state.channels.timetables) = channels;
         (state.staff, state.grants) = (Staff { members, duties, access }, grants.into_iter().collect());
         Ok(())
     }
@@ -266,6 +273,7 @@ impl Ward {
             ledger.keep_member(&member)?;
             ledger.end_duty(&member.name, None)?;
             ledger.end_grants_of(&key(&member.name))?;
+            ledger.end_channels_of(&key(&member.name))?;
             let who = member.name.clone();
             Ok((member.name, Some(Happening::Staff { step: StaffStep::Removed {}, who, by })))
         });

@@ -2,6 +2,7 @@
 
 mod alarms;
 mod backup;
+mod channels;
 mod consultation;
 mod hospital;
 mod keys;
@@ -28,6 +29,7 @@ pub(crate) use self::legacy::SAMPLE_KEY_ADVICE;
 pub use self::{
     alarms::{AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView},
     backup::{BackupView, CopyProgress, RecoveryKeyView},
+    channels::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
     consultation::{
         AccessView, AttachmentView, Computer, ConversationView, GrantView, MessageKind, MessageState,
         MessageView, PieceView,
@@ -458,6 +460,9 @@ pub struct Status {
     /// The MQTT brokers of the settings.
     #[serde(default)]
     pub mqtt: Vec<MqttStatus>,
+    /// The channels to people and programs.
+    #[serde(default)]
+    pub channels: Vec<ChannelView>,
     /// Where browsers of this machine find the ward; null: they are not served.
     #[serde(default)]
     pub web: Option<String>,
@@ -563,6 +568,7 @@ impl Status {
                 format!("THE JOURNAL WAS REWRITTEN, as a patient's computer proved at {at}. See: gateway audit verify")
             }))
             .chain(consultation::unattended(&self.unattended))
+            .chain(ChannelView::worries(&self.channels))
             .chain(self.load.worries())
             .chain(self.legacy.iter().flat_map(LegacyStatus::worries))
             .chain(self.mqtt.iter().filter_map(MqttStatus::worry))

@@ -13,6 +13,7 @@ const WITHOUT_OBSERVATIONS: &str = "
     ALTER TABLE patients DROP COLUMN low_oxygen;
     DROP TABLE observations;";
 
+const WITHOUT_CHANNELS: &str = "DROP TABLE channels; DROP TABLE timetables;";
 const WITHOUT_KEYS: &str = "
     DROP TABLE own_keys;
     ALTER TABLE bindings DROP COLUMN pins_login;
@@ -131,6 +132,7 @@ pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
     let db = folder.by_hand();
     db.execute_batch(
         &[
+            WITHOUT_CHANNELS,
             WITHOUT_KEYS,
             "DROP TABLE erased; DROP INDEX journal_of_records;",
             WITHOUT_AUDIT,
@@ -215,7 +217,7 @@ async fn a_ward_from_before_the_newest_migrations_is_all_there_after_them() {
     assert_eq!((more.acknowledged, more.duplicates, more.chain_ok), (Seq(4), 1, true));
     store.close().await;
     let version: u32 = folder.by_hand().query_row("PRAGMA user_version", [], |row| row.get(0)).unwrap();
-    assert_eq!(version, 25);
+    assert_eq!(version, 26);
     let db = folder.by_hand();
     let indexes = "SELECT count(*) FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'batches'";
     for (question, answer) in [("PRAGMA integrity_check", "ok"), (indexes, "0")] {

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// A disk that can be made to stall: what stands in the environment of a program on it, and the file that does it.
-fn disk(spot: &Spot) -> ([String; 2], PathBuf) {
+pub(crate) fn disk(spot: &Spot) -> ([String; 2], PathBuf) {
     let disk = Disk::new(spot, "disk");
     (disk.variables().map(|(name, path)| format!("{name}={}", path.display())), disk.switch("stalling"))
 }

@@ -23,6 +23,7 @@ use crate::{
     happening::{Happening, Stay},
     store::{journal::Entry, vitals::StoredSample},
     ward::{
+        alarms::Step,
         event::rfc3339,
         view::{AlarmView, PatientView, Reading, Row},
     },
@@ -91,6 +92,8 @@ impl Tree {
 
     pub(super) fn happened(&mut self, link: &mut Link, Entry { n, time, happening }: &Entry) {
         match happening {
+            // Who was told says nothing of the alarm itself.
+            Happening::Alarm { step: Step::Told { .. } | Step::NotTold { .. }, .. } => {}
             Happening::Alarm { alarm, patient, condition, priority, step } => {
                 let told = json!({
                     "n": n, "time": rfc3339(*time), "alarm": alarm, "patient": patient,

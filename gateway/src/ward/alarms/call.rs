@@ -156,6 +156,11 @@ impl Call {
         self.owner.as_deref()
     }
 
+    /// Since when people are asked, and who has passed it on since.
+    pub(in crate::ward) const fn so_far(&self) -> (UnixMillis, &BTreeSet<String>) {
+        (self.since.wall, &self.passed)
+    }
+
     /// With whom it is now. `on_duty`: for the patient, in the order in which they are asked; `all`: who may take an alarm.
     #[must_use]
     pub fn standing(&self, on_duty: &[String], all: &[String], times: &Times, now: Monotonic) -> Standing {

@@ -175,6 +175,22 @@ pub enum Step {
         /// Who.
         by: String,
     },
+    /// The server of somebody's channel has confirmed it.
+    Told {
+        /// Whose.
+        who: String,
+        /// `telegram`, `ntfy` or `mail`.
+        channel: String,
+    },
+    /// It has not, or quiet hours hold it back.
+    NotTold {
+        /// Whose.
+        who: String,
+        /// As in `Told`.
+        channel: String,
+        /// Why.
+        why: String,
+    },
 }
 
 /// An alarm as it is after a step. The last of an alarm is what is kept of it.
@@ -472,6 +488,14 @@ impl Alarms {
             self.break_silence(passed.priority);
         }
         Ok(passed)
+    }
+
+    /// Takes down who was told, or was not. That changes nothing, and leaves half of the history to what does.
+    pub fn note(&mut self, number: u64, step: Step, now: Now) {
+        let Ok(alarm) = self.numbered(number) else { return };
+        let has_room = alarm.history.len() < HISTORY / 2;
+        let change = alarm.change(has_room.then(|| step.clone()), now);
+        self.changes.push(Change { step: Some(step), ..change });
     }
 
     /// Somebody goes off duty or leaves: what they took of patients for whom they do not answer any more is nobody's, and others are

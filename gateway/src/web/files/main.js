@@ -67,6 +67,7 @@ function header() {
   const [clinic, beds, urgent, looks, reach, simulated, clock, silent] = [
     h("a", { class: "clinic", href: "/" }), h("span"), h("span", { class: "badge high" }), h("span", { class: "badge" }),
     h("span"), h("span", { class: "badge" }, "SIMULATED"), h("span", { class: "clock" }), h("p", { class: "silent", role: "alert" })];
+  const phones = h("a", { class: "badge", href: "/gateway" }, t("phones.down"));
   const sound = h("button", { onclick: () => (live.silence() !== null && isOn() ? quiet(live.now()) : switchOn().then(draw)) });
   const who = h("span", {}, me.name);
   const out = h("button", { onclick: async () => { await call("/leave", {}); location.reload(); } }, t("sign_out"));
@@ -74,7 +75,7 @@ function header() {
   const tongue = h("button", { lang: other[0], onclick: () => speak(other[0] ?? "en") }, other[1]);
   const names = ["", "messages", "patients", "access", "devices", "settings", "staff", "events", "gateway"];
   const nav = h("nav", { "aria-label": t("parts") }, names.map((name) => h("a", { href: `/${name}` }, t(`part.${name}`))));
-  const top = h("header", {}, h("div", { class: "state" }, clinic, beds, urgent, looks, simulated, reach, clock),
+  const top = h("header", {}, h("div", { class: "state" }, clinic, beds, urgent, looks, phones, simulated, reach, clock),
     h("div", { class: "who" }, nav, sound, h("details", { class: "menu" }, h("summary", {}, who), h("div", {}, tongue, out))));
 
   function draw() {
@@ -87,6 +88,7 @@ function header() {
     say(looks, t("looks.count", { count: low }));
     looks.hidden = low === 0;
     simulated.hidden = ![...live.patients.values()].some((bed) => bed.readings.some((reading) => reading.simulated));
+    phones.hidden = !status?.channels?.some((/** @type {{ kind: string, trouble: ?string }} */ one) => one.trouble && one.kind !== "webhook");
     const reached = status?.reach;
     // What was proved before it fell silent is not known any more.
     say(reach, reached?.patients && silence === null ? t("reached", { proved: reached.proved, patients: reached.patients }) : "");

@@ -9,6 +9,8 @@ pub(crate) mod mosquitto;
 pub(crate) mod program;
 pub(crate) mod proxy;
 pub(crate) mod site;
+pub(crate) mod stand_in;
+pub(crate) mod telegram;
 pub(crate) mod ward;
 
 pub(crate) use self::{

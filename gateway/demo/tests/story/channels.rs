@@ -1,0 +1,179 @@
+//! ntfy and webhooks with stand-ins, mail with a real server; rotas and quiet hours.
+
+use std::{fs, process::Command};
+
+use aws_lc_rs::hmac;
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
+
+use crate::support::{
+    Program, SetClock, Spot, Ward,
+    stand_in::{Asked, StandIn},
+};
+
+/// Token, password and key.
+const SECRET: &str = "U0lNVUxBVEVEIHNlY3JldCBvZiBhIHN0b3J5";
+
+#[derive(Debug, Default)]
+struct Inbox {
+    taken: Vec<Asked>,
+    fails: Option<u16>,
+}
+
+fn take(server: &StandIn<Inbox>, asked: &Asked) -> (u16, Value) {
+    server.with(|inbox| {
+        inbox.taken.extend((inbox.fails.is_none() && !asked.text.is_empty()).then(|| asked.clone()));
+        (inbox.fails.unwrap_or(200), json!({"id": "m1", "healthy": true}))
+    })
+}
+
+fn settings(spot: &Spot, text: &str) -> String {
+    fs::write(spot.path().join("secret"), SECRET).unwrap();
+    fs::write(spot.path().join("ward.toml"), text).unwrap();
+    spot.path().join("ward.toml").display().to_string()
+}
+
+fn ward(spot: Spot, text: &str) -> Ward {
+    let settings = settings(&spot, text);
+    let ward = Ward::launched(spot, &["env", "TZ=UTC"], &["--config", &settings]);
+    ward.ask(&["staff", "add", "Ann", "--role", "nurse"]);
+    ward
+}
+
+/// Jörg calls for help; the alarm's number.
+fn call(ward: &Ward) -> (Program, String) {
+    ward.ask(&["patient", "add", "Jörg Müßig", "--room", "12"]);
+    let wearable = ward.pair_wearable("W1", "P001", &["--button"]);
+    ward.spot.run("wearable", &["ctl", "--name", "W1", "button", "twice"]).ended(0, &[]);
+    (wearable, ward.gateway().wait(&json!({"event": "alarm", "condition": "help"}))["alarm"].to_string())
+}
+
+#[test]
+fn quiet_hours_keep_ntfy_quiet_until_the_rota_puts_somebody_on_duty() {
+    let (ntfy, clock) = (StandIn::start(take), SetClock::new());
+    let ward =
+        ward(Spot::new().with(&clock), &format!("[ntfy]\nserver = '{}'\ntoken_file = 'secret'", ntfy.url));
+    ward.ask(&["staff", "add", "Bob", "--role", "nurse"]);
+    ward.ask(&["duty", "Bob", "on"]);
+    ward.ask(&["alarm", "times", "--next", "1s"]);
+    ward.verb(&["channel", "add", "Ann", "mail", "ann@ward.invalid"]).ended(1, &["no [mail]"]);
+    let topic = ward.ask(&["channel", "add", "Ann", "ntfy", "--names"])["address"].clone();
+    let token = ward.ask(&["token", "create", "--role", "nurse", "--expires", "1h"]);
+    for (verb, code) in [
+        (&["channel", "list"][..], 0),
+        (&["channel", "add", "Ann", "ntfy"], 1),
+        (&["quiet", "Ann", "0-24"], 1),
+    ] {
+        let mut command = ward.spot.command("gateway", verb);
+        command.env("VITALWARD_TOKEN", token["token"].as_str().unwrap());
+        let said = Program::start(command, None).end();
+        assert!(said.code == Some(code) && !said.text().contains(topic.as_str().unwrap()), "{said:?}");
+    }
+    assert_eq!(ward.ask(&["quiet", "Ann", "0-24"])["now"], true);
+    let (_wearable, alarm) = call(&ward);
+    ward.gateway().wait(&json!({"step": "not_told", "who": "Ann", "why": "quiet hours, and not on duty"}));
+    assert!(ntfy.with(|inbox| inbox.taken.is_empty()));
+
+    let hour = crate::support::telegram::now() / 3_600_000 % 24;
+    ward.ask(&["rota", "Ann", &format!("{hour}-{}", (hour + 2) % 24)]);
+    let rung = ntfy.wait("an alarm", |inbox| inbox.taken.first().cloned());
+    assert_eq!((&rung.body["topic"], &rung.body["priority"]), (&topic, &json!(5)));
+    assert!(rung.body["title"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALLS FOR HELP"));
+    assert_eq!(rung.headers["authorization"], format!("Bearer {SECRET}"));
+    ward.ask(&["alarm", "accept", &alarm, "--as", "Bob"]);
+    let settled = ntfy.wait("who has it", |inbox| inbox.taken.get(1).cloned()).body;
+    assert_eq!((&settled["sequence_id"], &settled["priority"]), (&rung.body["sequence_id"], &json!(2)));
+    println!("{}\n{settled}\n{}", rung.body, ward.verb(&["rota"]).text());
+    clock.set(2 * 3_600, 0);
+    ward.gateway().wait(&json!({"event": "duty", "who": "Ann", "on": false, "by": {"person": "the rota"}}));
+}
+
+#[test]
+fn a_webhook_gets_every_row_that_it_asked_for_in_order_and_signed_after_an_outage_and_a_crash() {
+    let hook = StandIn::start(take);
+    let text = format!(
+        "[[webhook]]\nname = 'archive'\nurl = '{}/in?a=b'\nsecret_file = 'secret'\nevents = ['staff']",
+        hook.url
+    );
+    hook.with(|inbox| inbox.fails = Some(307));
+    let mut ward = ward(Spot::new(), &text);
+    let down =
+        ward.gateway().wait(&json!({"event": "channel", "channel": "webhook archive", "step": "down"}));
+    assert!(down["trouble"].as_str().unwrap().contains("no redirect is followed"));
+    ward.ask(&["duty", "Ann", "on"]);
+    ward.ask(&["staff", "add", "Bob", "--role", "nurse"]);
+    ward.crash_and_restart();
+    ward.ask(&["staff", "add", "Cat", "--role", "nurse"]);
+    hook.with(|inbox| inbox.fails = None);
+    let rows = hook.wait("three rows", |inbox| (inbox.taken.len() >= 3).then(|| inbox.taken.clone()));
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| &row.body["data"]["who"])), ["Ann", "Bob", "Cat"]);
+    for Asked { path, headers, text, .. } in rows {
+        let signed = format!("{}.{}.{text}", headers["webhook-id"], headers["webhook-timestamp"]);
+        let tag = hmac::sign(
+            &hmac::Key::new(hmac::HMAC_SHA256, &STANDARD.decode(SECRET).unwrap()),
+            signed.as_bytes(),
+        );
+        assert_eq!(
+            (&*path, &headers["webhook-signature"]),
+            ("/in?a=b", &format!("v1,{}", STANDARD.encode(tag)))
+        );
+    }
+    assert_eq!(ward.ask(&["channel", "test", "archive"])[0]["answer"], "it answers 200 OK");
+}
+
+#[test]
+fn an_alarm_is_mailed_through_a_real_server_with_starttls_and_a_password() {
+    let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
+    if !Command::new(&python).args(["-c", "import aiosmtpd"]).output().is_ok_and(|ran| ran.status.success()) {
+        return eprintln!("SKIP: {python} cannot import aiosmtpd: pip install -r .ci/requirements.txt");
+    }
+    let (spot, own) = (Spot::new(), rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
+    let [certificate, key] = ["ca.pem", "key.pem"].map(|name| spot.path().join(name).display().to_string());
+    fs::write(&certificate, own.cert.pem()).unwrap();
+    fs::write(&key, own.signing_key.serialize_pem()).unwrap();
+    let server = spot.start(&python, &["-c", include_str!("support/smtp.py"), &certificate, &key, SECRET]);
+    let port = server.wait(&json!({}))["port"].clone();
+    let more = "from = 'ward@ward.invalid'\nuser = 'ward'\npassword_file = 'secret'\nca = 'ca.pem'";
+    let mut ward = ward(spot, &format!("[mail]\nserver = 'smtp+starttls://127.0.0.1:{port}'\n{more}"));
+    ward.verb(&["channel", "add", "Ann", "mail", "a@ward.invalid\r\nBcc: b@ward.invalid"])
+        .ended(64, &["one mailbox"]);
+    ward.ask(&["channel", "add", "Ann", "mail", "ann@ward.invalid", "--names"]);
+    assert_eq!(ward.ask(&["channel", "test", "Ann"])[0]["answer"], "the mail server says 250 queued");
+    server.wait(&json!({"subject": "Test"}));
+    let (_wearable, alarm) = call(&ward);
+    let mail = server.wait(&json!({"rcpt": ["ann@ward.invalid"]}));
+    assert!(
+        mail["subject"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALLS FOR HELP"),
+        "{mail}"
+    );
+    ward.ask(&["alarm", "accept", &alarm, "--as", "Ann"]);
+    println!("{mail}\n{}", server.wait(&json!({"in-reply-to": mail["message-id"]})));
+    fs::write(ward.spot.path().join("secret"), "another").unwrap();
+    ward.crash_and_restart();
+    let down = ward.gateway().wait(&json!({"event": "channel", "channel": "mail", "step": "down"}));
+    assert!(down["trouble"].as_str().unwrap().contains("535"), "{down}");
+}
+
+#[test]
+fn settings_that_cannot_work_or_are_unfit_for_patients_are_refused_without_showing_a_secret() {
+    let (spot, server) = (Spot::new(), StandIn::start(take));
+    let url = &server.url;
+    for (text, said) in [
+        (format!("[telegram]\napi = '{url}'\ntoken = '{SECRET}'"), "token_file"),
+        (format!("[telegram]\napi = '{url}'\ntoken_file = '{SECRET}'"), "names no file"),
+        (
+            format!("[[webhook]]\nname = 'a'\nurl = '{url}'\nsecret_file = 'secret'\nevents = ['alarms']"),
+            "events: ",
+        ),
+        (
+            format!("profile = 'production'\n[ntfy]\nserver = '{url}'\nallow_plain = true"),
+            "line 4: allow_plain",
+        ),
+    ] {
+        let line =
+            ["--id", "D001", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
+        let ended = spot.run("gateway", &[&line[..], &["--config", &settings(&spot, &text)]].concat());
+        ended.ended(78, &[said]);
+        assert!(!ended.err.contains(SECRET), "{ended:?}");
+    }
+}

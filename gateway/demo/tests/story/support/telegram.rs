@@ -1,0 +1,184 @@
+//! A stand-in for Telegram's Bot API and the phones behind it. It keeps messages and updates, and holds a bot to the documented limits.
+
+use std::{collections::BTreeMap, sync::LazyLock, time::Duration};
+
+use host::Clock;
+use serde_json::{Value, json};
+
+use super::stand_in::{Asked, StandIn};
+
+pub(crate) const TOKEN: &str = "4071:SIMULATED-token_of_a_story";
+
+pub(crate) type Telegram = StandIn<State>;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Message {
+    pub(crate) id: usize,
+    pub(crate) chat: i64,
+    pub(crate) text: String,
+    /// What each sends back.
+    pub(crate) buttons: Vec<String>,
+    pub(crate) rang: bool,
+    /// When it came, in milliseconds since 1970.
+    pub(crate) at: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    pub(crate) messages: Vec<Message>,
+    /// Limits that the bot broke.
+    pub(crate) broken: Vec<&'static str>,
+    /// Every call gets this error.
+    pub(crate) fails: Option<u16>,
+    pub(crate) blocked: Vec<i64>,
+    /// The next message gets a 429 with so many seconds.
+    pub(crate) retry_after: Option<u64>,
+    not_before: BTreeMap<i64, u64>,
+    sent: Vec<(i64, u64)>,
+    updates: Vec<Value>,
+    last_update: u64,
+    polls: u64,
+    answers: BTreeMap<String, String>,
+}
+
+pub(crate) fn now() -> u64 {
+    static CLOCK: LazyLock<Clock> = LazyLock::new(Clock::start);
+    CLOCK.now().wall.0
+}
+
+fn error(code: u16, description: &str) -> (u16, Value) {
+    (code, json!({"ok": false, "error_code": code, "description": description}))
+}
+
+fn ok(result: &Value) -> (u16, Value) {
+    (200, json!({"ok": true, "result": result}))
+}
+
+pub(crate) fn answer(server: &Telegram, Asked { path, body, .. }: &Asked) -> (u16, Value) {
+    let Some(method) = path.strip_prefix(&format!("/bot{TOKEN}/")) else { return error(401, "Unauthorized") };
+    // As a careless proxy would.
+    let failure = |state: &State| state.fails.map(|code| error(code, &format!("no way to {path}")));
+    if let Some(failure) = server.with(|state| failure(state)) {
+        return failure;
+    }
+    match method {
+        "getMe" => ok(&json!({"id": 4071, "is_bot": true, "first_name": "Ward", "username": "ward_bot"})),
+        "getUpdates" => {
+            let poll = server.with(|state| {
+                state.updates.retain(|update| update["update_id"].as_u64() >= body["offset"].as_u64());
+                state.polls += 1;
+                state.polls
+            });
+            let news = server.within(Duration::from_secs(body["timeout"].as_u64().unwrap()), |state| {
+                if state.polls != poll {
+                    return Some(error(409, "Conflict: terminated by other getUpdates request"));
+                }
+                let page: Vec<_> =
+                    state.updates.iter().take(body["limit"].as_u64()?.try_into().ok()?).collect();
+                failure(state).or_else(|| (!page.is_empty()).then(|| ok(&json!(page))))
+            });
+            news.unwrap_or_else(|| ok(&json!([])))
+        }
+        "answerCallbackQuery" => server.with(|state| {
+            let text = body["text"].as_str().unwrap();
+            state.broken.extend((text.chars().count() > 200).then_some("200 characters"));
+            state.answers.insert(body["callback_query_id"].as_str().unwrap().into(), text.into());
+            ok(&json!(true))
+        }),
+        "sendMessage" | "editMessageText" => server.with(|state| state.take(body)),
+        _ => error(404, "Not Found"),
+    }
+}
+
+impl State {
+    fn take(&mut self, body: &Value) -> (u16, Value) {
+        let (chat, text, at) = (body["chat_id"].as_i64().unwrap(), body["text"].as_str().unwrap(), now());
+        let row = body["reply_markup"]["inline_keyboard"][0].as_array().into_iter().flatten();
+        let buttons: Vec<String> =
+            row.map(|button| button["callback_data"].as_str().unwrap().into()).collect();
+        let lately = |ms| self.sent.iter().filter(move |(_, then)| at.saturating_sub(*then) < ms);
+        let limits = [
+            (400, "4096 characters", !(1..=4_096).contains(&text.encode_utf16().count())),
+            (400, "64 bytes", buttons.iter().any(|data| !(1..=64).contains(&data.len()))),
+            (400, "text that is parsed", !body["parse_mode"].is_null()),
+            // One a second, with short bursts.
+            (429, "the rate of a chat", lately(2_000).filter(|(to, _)| *to == chat).count() >= 3),
+            (429, "30 a second", lately(1_000).count() >= 30),
+            (429, "retry_after", self.not_before.get(&chat).is_some_and(|then| at < *then)),
+        ];
+        if let Some((code, limit, _)) = limits.into_iter().find(|(.., is_broken)| *is_broken) {
+            self.broken.push(limit);
+            return error(code, limit);
+        }
+        if let Some(seconds) = self.retry_after.take() {
+            self.not_before.insert(chat, at + seconds * 1_000);
+            let (code, mut said) = error(429, "Too Many Requests");
+            said["parameters"] = json!({"retry_after": seconds});
+            return (code, said);
+        }
+        if self.blocked.contains(&chat) {
+            return error(403, "Forbidden: bot was blocked by the user");
+        }
+        self.sent.push((chat, at));
+        let id = self.messages.len() + 1;
+        if body["message_id"].is_null() {
+            self.messages.push(Message {
+                id,
+                chat,
+                text: text.into(),
+                buttons,
+                rang: body["disable_notification"] != true,
+                at,
+            });
+            return ok(&json!({"message_id": id}));
+        }
+        match self.messages.iter_mut().find(|old| old.chat == chat && body["message_id"] == old.id) {
+            None => error(400, "Bad Request: message to edit not found"),
+            Some(old) if old.text == text && old.buttons == buttons => {
+                error(400, "Bad Request: message is not modified")
+            }
+            Some(old) => {
+                (old.text, old.buttons) = (text.into(), buttons);
+                ok(&json!({"message_id": old.id}))
+            }
+        }
+    }
+}
+
+/// Groups have numbers below 0.
+fn place(chat: i64) -> Value {
+    json!({"id": chat, "type": if chat < 0 { "group" } else { "private" }})
+}
+
+impl Telegram {
+    fn happens(&self, kind: &str, mut what: Value) -> String {
+        self.with(|state| {
+            state.last_update += 1;
+            what["id"] = state.last_update.to_string().into();
+            state.updates.push(json!({"update_id": state.last_update, kind: what}));
+            state.last_update.to_string()
+        })
+    }
+
+    pub(crate) fn types(&self, kind: &str, chat: i64, text: &str) {
+        self.happens(kind, json!({"chat": place(chat), "from": {"id": chat.abs()}, "text": text}));
+    }
+
+    /// What the phone shows after the press.
+    #[track_caller]
+    pub(crate) fn presses(&self, chat: i64, user: i64, data: &str) -> String {
+        let id = self.happens(
+            "callback_query",
+            json!({"message": {"chat": place(chat)}, "from": {"id": user}, "data": data}),
+        );
+        self.wait("an answer to a button", |state| state.answers.get(&id).cloned())
+    }
+
+    /// The newest message of a chat that has this in it, once there is one.
+    #[track_caller]
+    pub(crate) fn shows(&self, chat: i64, part: &str) -> Message {
+        self.wait(part, |state| {
+            state.messages.iter().rfind(|one| one.chat == chat && one.text.contains(part)).cloned()
+        })
+    }
+}

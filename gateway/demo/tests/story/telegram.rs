@@ -1,0 +1,185 @@
+//! Alarms on phones, with a stand-in for Telegram: taken there, also with a full disk; and all that can go wrong on the way.
+
+use std::{fs, sync::Arc};
+
+use serde_json::{Value, json};
+
+use crate::{
+    stall::disk,
+    support::{
+        Program, Spot, Ward,
+        telegram::{self, TOKEN, Telegram},
+    },
+};
+
+const ANN: i64 = 11;
+const BOB: i64 = 22;
+
+/// Jörg Müßig in room 12, Ann and Bob on duty and signed in; and the file that fills the disk.
+fn ward() -> (Ward, Arc<Telegram>, std::path::PathBuf) {
+    let (spot, phones) = (Spot::new(), Telegram::start(telegram::answer));
+    let (settings, (words, switch)) = (spot.path().join("ward.toml"), disk(&spot));
+    fs::write(spot.path().join("token"), format!("{TOKEN}\n")).unwrap();
+    fs::write(&settings, format!("[telegram]\ntoken_file = 'token'\napi = '{}'", phones.url)).unwrap();
+    let ward =
+        Ward::launched(spot, &["env", &words[0], &words[1]], &["--config", settings.to_str().unwrap()]);
+    ward.ask(&["patient", "add", "Jörg Müßig", "--room", "12"]);
+    for (nurse, chat) in [("Ann", ANN), ("Bob", BOB)] {
+        ward.ask(&["staff", "add", nurse, "--role", "nurse"]);
+        ward.ask(&["duty", nurse, "on"]);
+        let added = ward.ask(&["channel", "add", nurse, "telegram"]);
+        let start = format!("/start {}", added["code"].as_str().unwrap());
+        phones.types("message", -chat, &start);
+        phones.types("message", chat, &start);
+        phones.shows(chat, &format!("signed in as {nurse}"));
+        phones.types("message", chat + 1, &start);
+        phones.shows(chat + 1, "wrong, used or too old");
+    }
+    (ward, phones, switch.with_extension("full"))
+}
+
+/// The patient's computer, which has called for help.
+fn calls(ward: &Ward) -> Program {
+    let code = ward.code(&["--patient", "P001"]);
+    let line = ward.patient_line("P001", &["--pair", &code, "--create"]);
+    let mut patient = Program::attended(ward.spot.command("patient", &line));
+    crate::support::ward::in_group(&patient);
+    patient.types("help");
+    patient
+}
+
+fn step(step: &str, who: &str) -> Value {
+    json!({"event": "alarm", "step": step, "who": who, "channel": "telegram"})
+}
+
+/// No limit was broken, and no secret or name went where it should not. With `--nocapture` it shows the phones.
+fn all_was_proper(mut ward: Ward, phones: &Telegram) {
+    let said = ward.take_gateway().kill();
+    assert!(!format!("{said:?}").contains("token_of_a_story"), "{said:?}");
+    let (broken, messages) = phones.with(|state| (state.broken.clone(), state.messages.clone()));
+    assert_eq!(broken, [""; 0]);
+    for message in messages {
+        println!("--- {}\n{}", message.chat, message.text);
+        assert!(!message.text.contains("Müßig") && message.chat > 0);
+    }
+}
+
+#[test]
+fn a_stopped_heart_is_on_a_phone_within_five_seconds_of_a_full_disk_and_the_ward_shows_who_took_it_there() {
+    let (ward, phones, full) = ward();
+    let mut screen = Program::attended(ward.spot.command("gateway", &["console", "--plain"]));
+    let stops = ward.spot.path().join("stops.toml");
+    let scenario =
+        "format = 'vitalward-scenario 1'\ntitle = 'Stop'\n[[timeline]]\nat = 1\ndo = 'heart stop'\n";
+    fs::write(&stops, scenario).unwrap();
+    let _wearable = ward.pair_wearable("W1", "P001", &["--scenario", stops.to_str().unwrap()]);
+    fs::write(&full, "").unwrap();
+    let first = phones.shows(ANN, "!!! room 12, J.M.: NO HEARTBEAT (SIMULATED)\nYou are asked");
+    assert!(first.rang);
+    assert_eq!(phones.presses(ANN, ANN, &first.buttons[1]), "Passed on. Asking Bob.");
+    let second = phones.shows(BOB, "NO HEARTBEAT");
+    // Somebody else's button, one in a group, a stranger, and none at all.
+    assert!(phones.presses(ANN, ANN, &second.buttons[0]).starts_with("Nothing was done"));
+    assert!(phones.presses(-5, BOB, &second.buttons[0]).contains("not signed in"));
+    assert!(phones.presses(99, 99, &second.buttons[0]).contains("not signed in"));
+    assert!(phones.presses(BOB, BOB, "take:1").starts_with("Nothing was done"));
+    assert_eq!([(); 2].map(|()| phones.presses(BOB, BOB, &second.buttons[0])), ["You have it."; 2]);
+    assert_eq!(phones.presses(ANN, ANN, &first.buttons[0]), "Bob has it.");
+    let edited = phones.shows(ANN, "Bob has it: room 12, J.M.: NO HEARTBEAT");
+    assert_eq!((edited.id, edited.buttons.len()), (first.id, 0));
+    fs::remove_file(full).unwrap();
+    let alarm = &ward.ask(&["alarms"])[0];
+    assert_eq!(alarm["owner"], "Bob");
+    screen.types("");
+    screen.wait_for("who has it", |line| line.as_str().is_some_and(|line| line.contains("Bob has")));
+    ward.has_recorded(&step("told", "Bob"));
+    let shown = ward.ask(&["alarm", "show", &alarm["alarm"].to_string()]);
+    let began: jiff::Timestamp = shown["history"][0]["time"].as_str().unwrap().parse().unwrap();
+    let took = first.at.abs_diff(began.as_millisecond().unsigned_abs());
+    println!(
+        "on the phone after {took} ms\n{}",
+        ward.verb(&["alarm", "show", &alarm["alarm"].to_string()]).text()
+    );
+    assert!(took < 5_000);
+
+    for (command, part) in [("/status", "1 of 1 wearables"), ("/bed 12", " old)"), ("/log", "taken by Bob")] {
+        phones.types("message", BOB, command);
+        phones.shows(BOB, part);
+    }
+    phones.types("message", ANN, "/help");
+    phones.wait("help", |state| {
+        (state.messages.iter().filter(|one| one.text.contains("signed in as Ann")).count() == 2).then_some(())
+    });
+    phones.types("edited_message", ANN, "/status");
+    phones.shows(ANN, "An edit does nothing");
+    ward.ask(&["patient", "add", "Other Person", "--room", "13"]);
+    ward.pair_wearable("W2", "P002", &[]).kill();
+    ward.ask(&["access", "grant", "Bob", "P002"]);
+    phones.types("message", ANN, "/bed 13");
+    phones.shows(ANN, "no such bed that you may see");
+    all_was_proper(ward, &phones);
+}
+
+#[test]
+fn a_restart_rings_nobody_again_and_neither_an_old_press_nor_who_has_left_takes_an_alarm() {
+    let (mut ward, phones, _) = ward();
+    phones.with(|state| state.retry_after = Some(2));
+    let mut patient = calls(&ward);
+    let before = phones.shows(ANN, "CALLS FOR HELP");
+    ward.has_recorded(&step("told", "Ann"));
+    // Later on the disk than what the chat remembers.
+    ward.ask(&["clinic", "--name", "West"]);
+    ward.crash_and_restart();
+    assert!(phones.presses(ANN, ANN, &before.buttons[0]).contains("this button is old"));
+    let renewed = |state: &mut telegram::State| {
+        Some(state.messages[before.id - 1].buttons.clone()).filter(|now| *now != before.buttons)
+    };
+    let buttons = phones.wait("new buttons", renewed);
+    ward.ask(&["staff", "remove", "Ann", "--yes"]);
+    ward.ask(&["staff", "add", "Ann", "--role", "nurse", "--again"]);
+    assert!(phones.presses(ANN, ANN, &buttons[0]).contains("not signed in"));
+    let bobs = phones.shows(BOB, "CALLS FOR HELP");
+    assert_eq!(phones.presses(BOB, BOB, &bobs.buttons[0]), "You have it.");
+    patient.wait(&json!({"event": "help", "state": "coming", "by": "Bob"}));
+    patient.types("over");
+    assert!(phones.shows(BOB, "Over: ").buttons.is_empty());
+    assert_eq!(phones.presses(BOB, BOB, &bobs.buttons[1]), "This alarm is over.");
+    assert_eq!(phones.with(|state| state.messages.iter().filter(|one| one.rang).count()), 2);
+    all_was_proper(ward, &phones);
+}
+
+#[test]
+fn who_cannot_be_told_is_said_not_to_be_while_the_alarm_goes_on_and_hears_later_how_many_it_were() {
+    let (ward, phones, _) = ward();
+    ward.ask(&["alarm", "times", "--next", "3s"]);
+    phones.with(|state| state.blocked.push(ANN));
+    let _patient = calls(&ward);
+    assert!(ward.gateway().wait(&step("not_told", "Ann"))["why"].as_str().unwrap().contains("blocked"));
+    phones.presses(BOB, BOB, &phones.shows(BOB, "CALLS FOR HELP").buttons[0]);
+    for verb in [&["status"][..], &["channel", "list"], &["channel", "test", "Ann"]] {
+        let said = ward.verb(verb).text();
+        println!("{said}");
+        assert!(said.contains("Ann's telegram") && said.contains("unblock"), "{said}");
+    }
+    phones.with(|state| state.blocked.clear());
+    assert!(!phones.shows(ANN, "1 alarm asked for you").rang);
+    assert_eq!(ward.ask(&["channel", "test", "ann"])[0]["confirmed"], true);
+    for (code, advice) in [(401, "the token is wrong"), (409, "a bot of its own")] {
+        phones.with(|state| state.fails = Some(code));
+        let said = ward.verb(&["channel", "test", "telegram"]);
+        assert!(
+            said.code == Some(1) && said.text().contains(advice) && said.text().contains("[secret]"),
+            "{said:?}"
+        );
+    }
+    ward.gateway().wait(&json!({"event": "channel", "channel": "telegram", "step": "down"}));
+    phones.with(|state| state.fails = None);
+
+    // Strangers fill no journal, and keep nobody from being heard.
+    (1_000..1_200).for_each(|chat| phones.types("message", chat, "/start AAAA-AAAA-AAAA"));
+    phones.types("message", BOB, "/status");
+    phones.shows(BOB, "You have it");
+    phones.shows(BOB, "wearables connected");
+    assert_eq!(ward.gateway().all(&json!({"event": "refused"})).len(), 10);
+    all_was_proper(ward, &phones);
+}

@@ -1,0 +1,252 @@
+//! What one person was told on one channel, against how the alarms stand: the difference is what is due. A value without clock or
+//! socket; it has an entry for each call that matters now, and of all earlier ones a count.
+
+use host::entropy::system_rng;
+use rand_core::Rng;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    wire::Note,
+    words::{self, Reader},
+};
+use crate::ward::channels::Calling;
+
+pub(super) const TAKE: &str = "take";
+pub(super) const PASS: &str = "pass";
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Told {
+    /// The oldest first.
+    entries: Vec<Entry>,
+    /// Alarms that asked for them in vain, and do not any more.
+    missed: u64,
+}
+
+/// One message that rings.
+#[derive(Debug, Serialize, Deserialize)]
+struct Entry {
+    id: String,
+    alarm: (u64, u64),
+    /// Since when people are asked, and whether nobody answers: when either changes, it rings again.
+    round: (u64, bool),
+    /// The message, and how it says that the alarm stands; `None`: it is owed.
+    sent: Option<(i32, String)>,
+    /// The last reason for which the alarm's history says that they were not told.
+    excuse: Option<Excuse>,
+    /// What its buttons must send back. It is never kept: no press of before a restart counts.
+    #[serde(skip)]
+    ticket: String,
+    /// What it was about. Never kept either: the table has nothing of a patient.
+    #[serde(skip)]
+    about: Option<String>,
+    #[serde(skip)]
+    owner: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Excuse {
+    Quiet,
+    Down,
+}
+
+/// What is to be sent next, and what it is when it is confirmed.
+#[derive(Debug)]
+pub(super) struct Due {
+    pub(super) note: Note,
+    pub(super) what: What,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum What {
+    /// The entry is sent, and shows this. `is_new`: it has not failed yet.
+    Ring {
+        alarm: u64,
+        shows: String,
+        is_new: bool,
+    },
+    Change {
+        shows: String,
+    },
+    Close,
+    Missed(u64),
+}
+
+/// What nobody can guess.
+pub(super) fn drawn() -> String {
+    format!("{:016x}", system_rng().next_u64())
+}
+
+const fn key(call: &Calling) -> (u64, u64) {
+    (call.alarm.alarm, call.began.0)
+}
+
+fn is_due(call: &Calling, reader: &Reader, is_quiet: bool) -> bool {
+    call.asks(&reader.name) && (!is_quiet || call.breaks_quiet_of(&reader.name))
+}
+
+impl Entry {
+    fn call<'a>(&self, calls: &'a [Calling]) -> Option<&'a Calling> {
+        calls.iter().find(|call| key(call) == self.alarm)
+    }
+
+    /// The message as it should be, and what of that is worth an edit: a value that moves is not.
+    fn note(&self, call: &Calling, reader: &Reader) -> (Note, String) {
+        let (owner, name) = (call.alarm.owner.as_deref(), reader.name.as_str());
+        let mut note = Note { thread: Some(self.id.clone()), ..words::alarm(call, reader) };
+        if !reader.has_buttons {
+            return (note, if owner.is_some() { SETTLED } else { "open" }.into());
+        }
+        let button =
+            |label, what| (label, format!("{what}:{}:{}:{}", self.alarm.0, self.alarm.1, self.ticket));
+        note.buttons.extend(owner.is_none().then(|| button("I take it", TAKE)));
+        note.buttons.extend(may_pass(call, name).then(|| button("Pass on", PASS)));
+        let shows = json_of(&(&call.alarm.call, call.alarm.state, call.alarm.priority, &note.buttons));
+        (note, shows)
+    }
+}
+
+/// Of a channel that cannot edit: it has said that nobody needs to come.
+const SETTLED: &str = "settled";
+
+/// Passing on by who is not asked would take the turn from who is.
+pub(super) fn may_pass(call: &Calling, name: &str) -> bool {
+    call.alarm.owner.as_deref() == Some(name) || call.asks(name) && !call.passed.contains(name)
+}
+
+pub(super) fn json_of(value: &impl Serialize) -> String {
+    serde_json::to_string(value).unwrap_or_default()
+}
+
+impl Told {
+    /// Takes note of how the alarms stand.
+    pub(super) fn look(&mut self, calls: &[Calling], reader: &Reader) {
+        for call in calls.iter().filter(|call| call.asks(&reader.name)) {
+            let (alarm, round) = (key(call), (call.asked_since.0, call.is_unanswered()));
+            match self.entries.iter_mut().rfind(|entry| entry.alarm == alarm) {
+                Some(last) if last.round == round => {}
+                Some(owed) if owed.sent.is_none() => owed.round = round,
+                _ => {
+                    let (id, ticket) = (drawn(), drawn());
+                    self.entries.push(Entry {
+                        id,
+                        alarm,
+                        round,
+                        sent: None,
+                        excuse: None,
+                        ticket,
+                        about: None,
+                        owner: None,
+                    });
+                }
+            }
+        }
+        let shown: Vec<_> =
+            self.entries.iter().filter(|entry| entry.sent.is_some()).map(|entry| entry.alarm).collect();
+        self.entries.retain_mut(|entry| {
+            let call = entry.call(calls);
+            if let Some(call) = call {
+                (entry.about, entry.owner) = (Some(words::about(call, reader)), call.alarm.owner.clone());
+            }
+            if entry.ticket.is_empty() {
+                entry.ticket = drawn();
+            }
+            let stays = entry.sent.is_some() || call.is_some_and(|call| call.alarm.owner.is_none());
+            self.missed += u64::from(!stays && entry.excuse.is_some() && !shown.contains(&entry.alarm));
+            stays
+        });
+    }
+
+    /// What asks for them comes first, the most urgent before all; then what has changed; then what they missed.
+    pub(super) fn next(&mut self, calls: &[Calling], reader: &Reader, is_quiet: bool) -> Option<Due> {
+        for call in calls.iter().filter(|call| is_due(call, reader, is_quiet)) {
+            if let Some(owed) =
+                self.entries.iter().find(|entry| entry.alarm == key(call) && entry.sent.is_none())
+            {
+                let (note, shows) = owed.note(call, reader);
+                let what =
+                    What::Ring { alarm: owed.alarm.0, shows, is_new: owed.excuse != Some(Excuse::Down) };
+                return Some(Due { note: Note { rings: Some(call.alarm.priority), ..note }, what });
+            }
+        }
+        let mut at = 0;
+        while let Some(entry) = self.entries.get(at) {
+            at += 1;
+            let Some((message, shown)) = &entry.sent else { continue };
+            let is_again =
+                self.entries.iter().skip(at).any(|later| later.alarm == entry.alarm && later.sent.is_some());
+            let (note, what) = match entry.call(calls).filter(|_| !is_again) {
+                Some(call) => match entry.note(call, reader) {
+                    (_, shows) if shows == *shown => continue,
+                    (note, shows) => (note, What::Change { shows }),
+                },
+                None if !reader.has_buttons && (is_again || shown == SETTLED) => {
+                    at -= 1;
+                    self.entries.remove(at);
+                    continue;
+                }
+                None => (
+                    words::closed(entry.alarm.0, entry.about.as_deref(), entry.owner.as_deref(), is_again),
+                    What::Close,
+                ),
+            };
+            return Some(Due {
+                note: Note { thread: Some(entry.id.clone()), replaces: Some(*message), ..note },
+                what,
+            });
+        }
+        (self.missed > 0 && !is_quiet)
+            .then(|| Due { note: words::missed(self.missed, calls.len()), what: What::Missed(self.missed) })
+    }
+
+    /// The other side has confirmed it, as this message.
+    pub(super) fn confirm(&mut self, Due { note, what }: Due, message: i32) {
+        let is_it = |entry: &Entry| note.thread.as_ref() == Some(&entry.id);
+        match what {
+            What::Ring { shows, .. } | What::Change { shows } => {
+                if let Some(entry) = self.entries.iter_mut().find(|entry| is_it(entry)) {
+                    entry.sent = Some((message, shows));
+                }
+            }
+            What::Close => self.entries.retain(|entry| !is_it(entry)),
+            What::Missed(count) => self.missed -= count,
+        }
+    }
+
+    /// The alarms that ask for them and of which it is news that they are not told for this reason.
+    pub(super) fn excuse(
+        &mut self,
+        why: Excuse,
+        calls: &[Calling],
+        reader: &Reader,
+        is_quiet: bool,
+    ) -> Vec<u64> {
+        let is_so = |call: &Calling| {
+            call.asks(&reader.name) && is_due(call, reader, is_quiet) == (why == Excuse::Down)
+        };
+        let owed = self
+            .entries
+            .iter_mut()
+            .filter(|entry| entry.sent.is_none() && entry.call(calls).is_some_and(is_so));
+        owed.filter_map(|entry| (entry.excuse.replace(why) != Some(why)).then_some(entry.alarm.0)).collect()
+    }
+
+    /// Whether a button is one of now. It works once; then the message gets new ones.
+    pub(super) fn spend(&mut self, alarm: (u64, u64), ticket: &str) -> bool {
+        let mut of_alarm = self.entries.iter().filter(|entry| entry.alarm == alarm);
+        let is_good = !ticket.is_empty() && of_alarm.any(|entry| entry.ticket == ticket);
+        self.entries
+            .iter_mut()
+            .filter(|entry| is_good && entry.alarm == alarm)
+            .for_each(|entry| entry.ticket = drawn());
+        is_good
+    }
+
+    /// No press so far counts.
+    pub(super) fn void_buttons(&mut self) {
+        self.entries.iter_mut().for_each(|entry| entry.ticket = drawn());
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,128 @@
+//! What is due, by how alarms stand.
+
+use protocol::time::UnixMillis;
+use serde_json::{Value, json};
+
+use super::*;
+
+fn ann(has_buttons: bool) -> Reader {
+    Reader { name: "Ann".into(), names: false, has_buttons, now: UnixMillis(0) }
+}
+
+fn call(number: u64, priority: &str, with: &Value) -> Calling {
+    let alarm = json!({
+        "alarm": number, "patient": "P001", "name": "Jörg Müßig", "room": "12", "condition": "help", "priority": priority, "state": "on",
+        "since": "", "for_ms": 0, "owner": with["by"], "call": with, "text": "CALLS FOR HELP",
+    });
+    Calling {
+        alarm: serde_json::from_value(alarm).unwrap(),
+        began: UnixMillis(u64::MAX),
+        asked_since: UnixMillis(1),
+        passed: [].into(),
+        on_duty: vec!["Bob".into()],
+        simulated: false,
+    }
+}
+
+fn with(how: &str) -> Value {
+    json!({"with": how, "who": "Ann", "by": (how == "taken").then_some("Bob")})
+}
+
+/// All that is due, each confirmed.
+fn sent(told: &mut Told, calls: &[Calling], reader: &Reader, is_quiet: bool) -> Vec<Note> {
+    told.look(calls, reader);
+    told.excuse(Excuse::Quiet, calls, reader, is_quiet);
+    let next = || {
+        let due = told.next(calls, reader, is_quiet)?;
+        let note = due.note.clone();
+        told.confirm(due, 1);
+        Some(note)
+    };
+    std::iter::from_fn(next).collect()
+}
+
+#[test]
+fn after_a_thousand_alarms_in_vain_a_chat_gets_the_one_that_stands_and_a_count() {
+    let (mut told, ann) = (Told::default(), ann(true));
+    for number in 1..=1_001 {
+        let calls = [call(number, "high", &with("asked"))];
+        told.look(&calls, &ann);
+        assert_eq!(told.excuse(Excuse::Down, &calls, &ann, false), [number]);
+        assert!(told.excuse(Excuse::Down, &calls, &ann, false).is_empty(), "the history hears it once");
+    }
+    let kept = json_of(&told);
+    assert!(kept.len() < 200 && !kept.contains("J.M."), "{kept}");
+    let mut told: Told = serde_json::from_str(&kept).unwrap();
+    let calls = [call(1_001, "high", &with("asked"))];
+    let [alarm, missed] = &sent(&mut told, &calls, &ann, false)[..] else { panic!() };
+    assert_eq!(alarm.title, "!!! room 12, J.M.: CALLS FOR HELP");
+    assert!(missed.title.contains("1000 alarms"), "{missed:?}");
+    assert!(sent(&mut told, &calls, &ann, false).is_empty());
+}
+
+#[test]
+fn a_phone_rings_when_it_is_asked_when_nobody_answers_and_when_all_are_asked_anew() {
+    let (mut told, ann) = (Told::default(), ann(true));
+    let mut rings = |call: Calling| {
+        sent(&mut told, &[call], &ann, false).iter().filter(|note| note.rings.is_some()).count()
+    };
+    assert_eq!(rings(call(1, "high", &json!({"with": "asked", "who": "Bob"}))), 0);
+    assert_eq!(
+        ["asked", "everybody", "unanswered", "taken"].map(|how| rings(call(1, "high", &with(how)))),
+        [1, 0, 1, 0]
+    );
+    assert_eq!(rings(Calling { asked_since: UnixMillis(2), ..call(1, "high", &with("asked")) }), 1);
+    assert_eq!(told.entries.len(), 1);
+}
+
+#[test]
+fn quiet_hours_hold_back_nothing_on_duty_and_nothing_urgent_for_which_there_is_nobody_else() {
+    for (priority, how, on_duty, rings) in [
+        ("medium", "asked", &["Ann"][..], true),
+        ("medium", "everybody", &["Bob", "Ann"], true),
+        ("high", "everybody", &["Bob"], false),
+        ("high", "everybody", &[], true),
+        ("high", "unanswered", &["Bob"], true),
+        ("medium", "unanswered", &[], false),
+    ] {
+        let (mut told, ann) = (Told::default(), ann(false));
+        let calls = [Calling {
+            on_duty: on_duty.iter().map(ToString::to_string).collect(),
+            ..call(1, priority, &with(how))
+        }];
+        assert_eq!(
+            sent(&mut told, &calls, &ann, true).len(),
+            usize::from(rings),
+            "{priority} {how} {on_duty:?}"
+        );
+        assert_eq!(sent(&mut told, &[], &ann, true).len(), usize::from(rings), "that it is over");
+        assert_eq!(sent(&mut told, &[], &ann, false).len(), usize::from(!rings), "the count, in the morning");
+    }
+}
+
+#[test]
+fn a_mailbox_hears_once_that_nobody_needs_to_come() {
+    let (mut told, ann) = (Told::default(), ann(false));
+    let counts = ["asked", "everybody", "taken"]
+        .map(|how| sent(&mut told, &[call(1, "high", &with(how))], &ann, false).len());
+    assert_eq!((counts, sent(&mut told, &[], &ann, false).len(), told.entries.len()), ([1, 0, 1], 0, 0));
+}
+
+#[test]
+fn a_button_works_once_for_its_own_alarm_and_not_after_a_restart() {
+    let (mut told, ann) = (Told::default(), ann(true));
+    let (calls, alarm) = ([call(u64::MAX, "high", &with("asked"))], (u64::MAX, u64::MAX));
+    let ticket = |told: &mut Told| {
+        let data = sent(told, &calls, &ann, false).remove(0).buttons.remove(0).1;
+        assert!(data.len() <= 64, "{data}");
+        data.rsplit_once(':').unwrap().1.to_owned()
+    };
+    let first = ticket(&mut told);
+    assert!(!told.spend((u64::MAX, 5), &first), "its number again, after a restore");
+    assert!(told.spend(alarm, &first) && !told.spend(alarm, &first));
+    let second = ticket(&mut told);
+    let mut told: Told = serde_json::from_str(&json_of(&told)).unwrap();
+    assert!(!told.spend(alarm, "") && !told.spend(alarm, &second));
+    let third = ticket(&mut told);
+    assert!(told.spend(alarm, &third));
+}

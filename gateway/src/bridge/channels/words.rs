@@ -1,0 +1,206 @@
+//! What phones say. Of a patient that is room and initials, unless the reader chose names.
+
+use std::time::Duration;
+
+use host::text::harmless;
+use protocol::time::{Readable, UnixMillis};
+
+use super::wire::Note;
+use crate::{
+    console::when,
+    sentence::{begin, several},
+    ward::{
+        alarms::{Priority, Standing},
+        channels::Calling,
+        view::{AlarmView, PatientView, Reading, Status},
+    },
+};
+
+pub(super) const HELP: &str = "/status  alarms, and how the gateway is
+/bed  all beds; /bed 12: that room or id
+/log  what happened last
+An alarm that asks you comes with two buttons. Not a medical device.";
+
+/// Who reads, where and when.
+#[derive(Debug)]
+pub(super) struct Reader {
+    pub(super) name: String,
+    pub(super) names: bool,
+    pub(super) has_buttons: bool,
+    pub(super) now: UnixMillis,
+}
+
+impl Reader {
+    /// `room 12, J.M.`; without a room, the id.
+    fn patient(&self, id: &str, room: Option<&str>, name: Option<&str>) -> String {
+        let initial =
+            |word: &str| Some(format!("{}.", word.chars().find(|c| c.is_alphanumeric())?.to_uppercase()));
+        let name = name.map(|name| {
+            if self.names {
+                name.into()
+            } else {
+                name.split_whitespace().filter_map(initial).collect::<String>()
+            }
+        });
+        let place = room.map_or_else(|| id.into(), |room| format!("room {room}"));
+        harmless(&name.into_iter().fold(place, |place, name| format!("{place}, {name}")))
+    }
+
+    fn of_bed(&self, bed: &PatientView) -> String {
+        self.patient(&bed.id, bed.room.as_deref(), bed.name.as_deref())
+    }
+
+    /// Whose alarm, and what of.
+    fn told_of(&self, alarm: &AlarmView) -> String {
+        let whose =
+            alarm.patient.as_ref().map(|id| self.patient(id, alarm.room.as_deref(), alarm.name.as_deref()));
+        format!("{}: {}{}", whose.as_deref().unwrap_or("the gateway"), harmless(&alarm.text), alarm.whence())
+    }
+
+    /// With whom it is.
+    pub(super) fn with(&self, alarm: &AlarmView) -> String {
+        match &alarm.call {
+            Some(Standing::Taken { by }) if *by == self.name => "You have it".into(),
+            Some(Standing::Asked { who }) if *who == self.name => "You are asked".into(),
+            _ => begin(&alarm.with().unwrap_or_default()),
+        }
+    }
+
+    fn line(&self, alarm: &AlarmView) -> String {
+        let with = alarm.call.as_ref().map(|_| format!(". {}", self.with(alarm))).unwrap_or_default();
+        format!("{} {}{with}", mark(alarm.priority), self.told_of(alarm))
+    }
+}
+
+const fn mark(priority: Priority) -> &'static str {
+    match priority {
+        Priority::High => "!!!",
+        Priority::Medium => "!!",
+        Priority::Low => "!",
+    }
+}
+
+const fn simulated(is_so: bool) -> &'static str {
+    if is_so { " (SIMULATED)" } else { "" }
+}
+
+pub(super) fn about(call: &Calling, reader: &Reader) -> String {
+    reader.told_of(&call.alarm) + simulated(call.simulated)
+}
+
+pub(super) fn alarm(call: &Calling, reader: &Reader) -> Note {
+    let (alarm, with) = (&call.alarm, reader.with(&call.alarm));
+    let head = match &alarm.owner {
+        Some(_) => format!("{with}:"),
+        None if call.is_unanswered() => format!("{} {with}:", mark(alarm.priority)),
+        None => mark(alarm.priority).into(),
+    };
+    let with =
+        if alarm.owner.is_some() || call.is_unanswered() { String::new() } else { format!("{with}. ") };
+    let how =
+        if reader.has_buttons || alarm.owner.is_some() { "" } else { " Take it at a screen of the ward." };
+    let text =
+        format!("{with}Alarm {}, since {}.{how}", alarm.alarm, when::moment_of(&alarm.since, reader.now));
+    Note { title: format!("{head} {}", about(call, reader)), text, ..Note::default() }
+}
+
+/// A message whose alarm is over, or has rung again.
+pub(super) fn closed(number: u64, about: Option<&str>, owner: Option<&str>, is_again: bool) -> Note {
+    let about = about.map_or_else(|| format!("alarm {number}"), str::to_owned);
+    let (title, text) = match owner {
+        _ if is_again => {
+            (format!("Earlier: {about}"), format!("A newer message says how alarm {number} stands."))
+        }
+        Some(owner) => (format!("Over: {about}"), format!("{owner} had alarm {number}.")),
+        None => (format!("Over: {about}"), format!("Alarm {number} needs nobody any more.")),
+    };
+    Note { title, text, ..Note::default() }
+}
+
+pub(super) fn missed(count: u64, standing: usize) -> Note {
+    Note {
+        title: format!("{} asked for you and did not reach you here", several(count, "alarm")),
+        text: format!("That is over, or somebody has it. On the ward now: {}.", several(standing, "alarm")),
+        ..Note::default()
+    }
+}
+
+pub(super) fn test() -> Note {
+    let text = "This is a test of the gateway, and no alarm. Nothing is to be done.".into();
+    Note { title: "Test".into(), text, rings: Some(Priority::Low), ..Note::default() }
+}
+
+/// ` (SIMULATED)` if that is so of this patient.
+fn mark_of(patient: Option<&str>, beds: &[PatientView]) -> &'static str {
+    simulated(
+        beds.iter()
+            .any(|bed| Some(&*bed.id) == patient && bed.readings.iter().any(|reading| reading.simulated)),
+    )
+}
+
+pub(super) fn status(status: &Status, alarms: &[AlarmView], beds: &[PatientView], reader: &Reader) -> String {
+    let head = format!(
+        "{}: {}, {} of {} wearables connected",
+        when::clock(reader.now),
+        several(alarms.len(), "alarm"),
+        status.wearables_connected,
+        status.wearables_paired
+    );
+    let alarms = alarms.iter().map(|alarm| reader.line(alarm) + mark_of(alarm.patient.as_deref(), beds));
+    let worries =
+        status.worries.iter().map(|worry| format!("WARNING: {}", when::localised(worry, reader.now)));
+    [head].into_iter().chain(alarms).chain(worries).collect::<Vec<_>>().join("\n")
+}
+
+/// All beds in a line each, or those of a room or an id with their values.
+pub(super) fn beds(beds: &[PatientView], wanted: &str, reader: &Reader) -> String {
+    let is_wanted = |bed: &&PatientView| {
+        [Some(&bed.id), bed.room.as_ref()].into_iter().flatten().any(|own| own.eq_ignore_ascii_case(wanted))
+    };
+    let head = |bed: &PatientView| reader.of_bed(bed) + mark_of(Some(&bed.id), std::slice::from_ref(bed));
+    let without =
+        |bed: &PatientView| bed.without.map(|why| why.sentence(bed.vitals_age_ms.map(Duration::from_millis)));
+    let brief = |bed: &PatientView| {
+        let need = bed.needs.first().map(|alarm| format!("{} {}", mark(alarm.priority), alarm.text));
+        format!("{}: {}", head(bed), need.or_else(|| without(bed)).unwrap_or_else(|| "no alarm".into()))
+    };
+    let whole = |bed: &PatientView| {
+        let needs = bed
+            .needs
+            .iter()
+            .map(|alarm| format!("{} {}  {}", mark(alarm.priority), alarm.text, reader.with(alarm)));
+        let value = |Reading { quantity, age_ms, current, origin, .. }: &Reading| {
+            let said = if *current { quantity.said() } else { format!("{} --", quantity.name) };
+            let origin = origin.as_ref().map(|origin| format!(", {origin}")).unwrap_or_default();
+            format!("{said} ({} old{origin})", Readable(Duration::from_millis(*age_ms)))
+        };
+        let lines =
+            [head(bed)].into_iter().chain(needs).chain(without(bed)).chain(bed.readings.iter().map(value));
+        lines.map(|line| harmless(line.trim_end())).collect::<Vec<_>>().join("\n")
+    };
+    let said: Vec<String> = if wanted.is_empty() {
+        beds.iter().map(brief).collect()
+    } else {
+        beds.iter().filter(is_wanted).map(whole).collect()
+    };
+    if said.is_empty() {
+        return "There is no such bed that you may see. /bed lists them.".into();
+    }
+    format!("At {}\n{}", when::clock(reader.now), said.join("\n"))
+}
+
+/// The last alarms, the newest first.
+pub(super) fn log(alarms: &[AlarmView], beds: &[PatientView], reader: &Reader) -> String {
+    let line = |alarm: &AlarmView| {
+        let owner = alarm.owner.as_ref().map(|owner| format!(", taken by {owner}")).unwrap_or_default();
+        let over = if alarm.ended.is_some() { ", over" } else { "" };
+        let (since, mark) =
+            (when::shortly(&alarm.since, reader.now), mark_of(alarm.patient.as_deref(), beds));
+        format!("{since} {}{mark}{owner}{over}", reader.told_of(alarm))
+    };
+    if alarms.is_empty() {
+        "There was no alarm yet.".into()
+    } else {
+        alarms.iter().map(line).collect::<Vec<_>>().join("\n")
+    }
+}

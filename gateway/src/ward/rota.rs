@@ -1,0 +1,105 @@
+//! Rotas, which put people on and off duty by themselves, and quiet hours.
+
+use host::plain::local;
+use jiff::civil::DateTime;
+use protocol::time::UnixMillis;
+
+use super::{
+    Ward,
+    event::rfc3339,
+    staff::{StaffError, known},
+    view::{HoursKind, HoursView},
+};
+use crate::{
+    api::By,
+    happening::Happening,
+    hours::Hours,
+    store::{channels::Timetable, staff::key},
+};
+
+/// When the hours began that it is in now.
+fn began(timetable: &Timetable, now: UnixMillis) -> Option<DateTime> {
+    timetable.hours.began(local(now)?.datetime())
+}
+
+impl Ward {
+    /// All rotas and quiet hours.
+    pub(crate) fn timetables(&self) -> Vec<HoursView> {
+        let (now, all) = (self.now().wall, self.state().channels.timetables.clone());
+        let view = |timetable: Timetable| {
+            Some(HoursView {
+                who: self.member(&timetable.member)?.name,
+                kind: timetable.kind,
+                hours: timetable.hours.to_string(),
+                now: began(&timetable, now).is_some(),
+                changed: rfc3339(timetable.changed),
+                by: timetable.changed_by,
+            })
+        };
+        all.into_iter().filter_map(view).collect()
+    }
+
+    #[cfg(feature = "chat")]
+    pub(crate) fn has_quiet_hours_now(&self, member: &str) -> bool {
+        let (now, state) = (self.now().wall, self.state());
+        let mut theirs = state.channels.timetables.iter().filter(|timetable| timetable.member == member);
+        theirs.any(|timetable| timetable.kind == HoursKind::Quiet && began(timetable, now).is_some())
+    }
+
+    /// Somebody has these hours from now on, or none. Who is on duty stays so.
+    pub(crate) async fn set_hours(
+        &self,
+        name: &str,
+        kind: HoursKind,
+        hours: Option<Hours>,
+        by: &By,
+    ) -> Result<(), StaffError> {
+        let (name, by) = (name.to_owned(), by.clone());
+        let changed = self.change_staff(move |ledger, changed| {
+            let known = known(ledger, &name)?;
+            if !known.role.is_clinical() {
+                return Err(StaffError::NotClinical { name: known.name, role: known.role });
+            }
+            let (member, said) = (key(&known.name), hours.as_ref().map(Hours::to_string));
+            match hours {
+                None => ledger.end_timetable(&member, kind)?,
+                Some(hours) => {
+                    // A shift that is under way ends by the new hours.
+                    let mut before = ledger.timetables()?.into_iter();
+                    let shift =
+                        before.find(|old| old.member == member && old.kind == kind).and_then(|old| old.shift);
+                    let changed_by = by.to_string();
+                    ledger.keep_timetable(&Timetable { member, kind, hours, changed, changed_by, shift })?;
+                }
+            }
+            Ok(((), Some(Happening::Hours { who: known.name, kind, hours: said, by })))
+        });
+        changed.await?;
+        self.follow_rotas().await;
+        Ok(())
+    }
+
+    /// Acts where a shift has begun or ended, and only there: what people say in between holds until then.
+    pub(super) async fn follow_rotas(&self) {
+        let mut due: Vec<(String, Option<String>)> = {
+            let (now, state) = (self.now().wall, self.state());
+            let rotas =
+                state.channels.timetables.iter().filter(|timetable| timetable.kind == HoursKind::Rota);
+            let due = rotas.filter(|_| !state.is_off()).filter_map(|rota| {
+                let shift = began(rota, now).map(|began| began.to_string());
+                (shift != rota.shift).then(|| (rota.member.clone(), shift))
+            });
+            due.collect()
+        };
+        // Who comes is there before who goes gives their alarms back.
+        due.sort_by_key(|(_, shift)| shift.is_none());
+        for (member, shift) in due {
+            // A disk that takes nothing is an alarm of its own, and is tried again in a second.
+            if self.set_duty(&member, shift.is_some(), None, &By::program("the rota")).await.is_ok() {
+                let kept = self
+                    .change_staff(move |ledger, _| Ok((ledger.keep_shift(&member, shift.as_deref())?, None)));
+                kept.await.ok();
+            }
+        }
+    }
+}
