@@ -77,9 +77,12 @@ pub struct ChannelSettings {
 }
 
 impl ChannelSettings {
+    /// What it does not name stays: flags come as such a file, too.
     pub(crate) fn take_from(&mut self, file: &ConfigFile) {
-        let (telegram, ntfy, mail) = (file.telegram.clone(), file.ntfy.clone(), file.mail.clone());
-        *self = Self { telegram, ntfy, mail, webhooks: file.webhook.clone().unwrap_or_default() };
+        self.telegram = file.telegram.clone().or_else(|| self.telegram.take());
+        self.ntfy = file.ntfy.clone().or_else(|| self.ntfy.take());
+        self.mail = file.mail.clone().or_else(|| self.mail.take());
+        file.webhook.iter().for_each(|webhooks| self.webhooks.clone_from(webhooks));
     }
 
     pub(crate) fn is_empty(&self) -> bool {
