@@ -257,11 +257,9 @@ pub enum Happening {
         /// By whom.
         by: By,
     },
-    /// Something became of a channel to a person or a program.
+    /// Something became of a channel: `telegram`, `Ann's telegram`, `webhook archive`.
     Channel {
-        /// Which: `telegram`, `Ann's telegram`, `webhook archive`.
         channel: String,
-        /// What.
         #[serde(flatten)]
         step: ChannelStep,
     },

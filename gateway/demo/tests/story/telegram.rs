@@ -53,6 +53,7 @@ fn step(step: &str, who: &str) -> Value {
 }
 
 /// No limit was broken, and no secret or name went where it should not. With `--nocapture` it shows the phones.
+#[expect(clippy::print_stdout, reason = "for whoever wants to read the real texts")]
 fn all_was_proper(mut ward: Ward, phones: &Telegram) {
     let said = ward.take_gateway().kill();
     assert!(!format!("{said:?}").contains("token_of_a_story"), "{said:?}");

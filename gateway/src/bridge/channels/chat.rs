@@ -153,7 +153,7 @@ impl Chats {
             }
             (_, Some(_)) if self.commands.check_key(&chat).is_err() => {}
             ("edited_message", Some(_)) => {
-                self.say(chat, "An edit does nothing. Send it as a new message.".into())
+                self.say(chat, "An edit does nothing. Send it as a new message.".into());
             }
             (_, Some((reader, by))) => {
                 let (api, bot, rest) = (Arc::clone(&self.api), Arc::clone(&self.bot), rest.trim().to_owned());

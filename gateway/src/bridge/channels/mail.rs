@@ -64,7 +64,7 @@ impl Mail {
         let password = password_file.as_ref().map(|path| secret("password_file", path)).transpose()?;
         match (user, &password) {
             (Some(user), Some(password)) => {
-                transport = transport.credentials(Credentials::new(user.clone(), password.to_string()))
+                transport = transport.credentials(Credentials::new(user.clone(), password.to_string()));
             }
             (None, None) => {}
             _ => return Err("user and password_file go together; name both, or neither".into()),

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use host::text::harmless;
-use protocol::time::{Readable, UnixMillis};
+use protocol::{
+    time::{Readable, UnixMillis},
+    vitals::KnownQuantity,
+};
 
 use super::wire::Note;
 use crate::{
@@ -20,6 +23,20 @@ pub(super) const HELP: &str = "/status  alarms, and how the gateway is
 /bed  all beds; /bed 12: that room or id
 /log  what happened last
 An alarm that asks you comes with two buttons. Not a medical device.";
+
+/// What `/bed` shows: nothing that a device says of itself.
+const SIGNS: &[KnownQuantity] = &[
+    KnownQuantity::HEART_RATE,
+    KnownQuantity::PULSE_RATE,
+    KnownQuantity::SPO2,
+    KnownQuantity::RESPIRATION,
+    KnownQuantity::BODY_TEMPERATURE,
+    KnownQuantity::SKIN_TEMPERATURE,
+    KnownQuantity::SYSTOLIC,
+    KnownQuantity::DIASTOLIC,
+    KnownQuantity::ETCO2,
+    KnownQuantity::MEAN_PRESSURE,
+];
 
 /// Who reads, where and when.
 #[derive(Debug)]
@@ -174,8 +191,9 @@ pub(super) fn beds(beds: &[PatientView], wanted: &str, reader: &Reader) -> Strin
             let origin = origin.as_ref().map(|origin| format!(", {origin}")).unwrap_or_default();
             format!("{said} ({} old{origin})", Readable(Duration::from_millis(*age_ms)))
         };
-        let lines =
-            [head(bed)].into_iter().chain(needs).chain(without(bed)).chain(bed.readings.iter().map(value));
+        let signs =
+            SIGNS.iter().filter_map(|sign| bed.readings.iter().find(|one| one.quantity.name == sign.name));
+        let lines = [head(bed)].into_iter().chain(needs).chain(without(bed)).chain(signs.map(value));
         lines.map(|line| harmless(line.trim_end())).collect::<Vec<_>>().join("\n")
     };
     let said: Vec<String> = if wanted.is_empty() {
@@ -196,7 +214,10 @@ pub(super) fn log(alarms: &[AlarmView], beds: &[PatientView], reader: &Reader) -
         let over = if alarm.ended.is_some() { ", over" } else { "" };
         let (since, mark) =
             (when::shortly(&alarm.since, reader.now), mark_of(alarm.patient.as_deref(), beds));
-        format!("{since} {}{mark}{owner}{over}", reader.told_of(alarm))
+        // Its own text is for the moment, and may ask somebody to look.
+        let worst = alarm.worst.map(|worst| format!(" ({worst})")).unwrap_or_default();
+        let alarm = AlarmView { text: alarm.condition.said() + &worst, ..alarm.clone() };
+        format!("{since} {}{mark}{owner}{over}", reader.told_of(&alarm))
     };
     if alarms.is_empty() {
         "There was no alarm yet.".into()
