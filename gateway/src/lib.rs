@@ -16,6 +16,7 @@ pub mod cli;
 pub mod config;
 pub mod console;
 pub mod control;
+pub mod fhir;
 pub mod happening;
 mod hours;
 pub mod keyfile;

@@ -7,6 +7,7 @@ mod browser;
 mod by;
 pub(crate) mod channels;
 mod consultation;
+mod fhir;
 mod jwt;
 mod keys;
 mod legacy;
@@ -500,6 +501,9 @@ impl Api {
             }
             Request::ExportMore { patient, export } => {
                 value(&Box::pin(self.export_more(&patient, export, by)).await?)
+            }
+            Request::Fhir { kind, patient, parameters } => {
+                value(&Box::pin(self.fhir(kind, patient, &parameters, by)).await?)
             }
             Request::Erase { patient, confirmed } => {
                 value(&Box::pin(self.erase(&patient, confirmed, by)).await?)

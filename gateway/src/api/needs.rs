@@ -102,6 +102,8 @@ impl Request {
             Self::FactoryReset { .. } => Right::Erase,
             Self::Export { .. } | Self::ExportMore { .. } => Right::Record,
             Self::Erase { .. } => Right::Forget,
+            Self::Fhir { kind: crate::fhir::Kind::AuditEvent, .. } => Right::Export,
+            Self::Fhir { .. } => Right::See,
             Self::Compact {} | Self::Holds {} | Self::Hold { .. } | Self::TakeOver {} | Self::Stop {} => {
                 Right::Maintain
             }
@@ -204,6 +206,7 @@ impl Request {
             | Self::Hold { patient, .. } => Some(patient),
             Self::Alarms { patient, .. }
             | Self::News2 { patient }
+            | Self::Fhir { patient, .. }
             | Self::Admit { patient, .. }
             | Self::Duty { patient, .. } => patient.as_deref(),
             _ => None,

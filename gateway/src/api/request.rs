@@ -590,6 +590,17 @@ pub enum Request {
     Export { patient: String, since_ms: Option<u64>, until_ms: Option<u64>, files: bool },
     /// The next one, by the number that the last one named.
     ExportMore { patient: String, export: u64 },
+    /// A page of a FHIR search: its `resources`, and in `next` the `_page` of the one after it.
+    Fhir {
+        /// Of which resources.
+        #[schema(inline)]
+        kind: crate::fhir::Kind,
+        /// Whose.
+        patient: Option<String>,
+        /// Names and values, as in an address.
+        #[serde(default)]
+        parameters: Vec<(String, String)>,
+    },
     /// [`ErasureView`](crate::ward::erasure::ErasureView): what would go; `confirmed`: it goes, for good.
     Erase { patient: String, confirmed: bool },
     /// [`Compacted`](crate::ward::view::Compacted): does a part of what the store does by itself in time.

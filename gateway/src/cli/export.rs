@@ -1,8 +1,10 @@
 //! `gateway export`: asks for a patient's record part by part, and writes it into a file that gets its name when it is whole.
 
 use std::{
-    fs::File,
+    collections::BTreeSet,
+    fs::{DirBuilder, File},
     io::{self, BufWriter, ErrorKind},
+    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
 
@@ -21,8 +23,10 @@ use super::{
 };
 use crate::{
     control::{Request, client::Client},
+    fhir::Resources,
     record::{Decimals, Entry, Lines, Paper, Part, Table, Writer},
     sentence::several,
+    ward::view::PersonView,
 };
 
 /// Rows that Excel and Calc have.
@@ -34,8 +38,12 @@ pub struct ExportArgs {
     #[command(flatten)]
     common: Common,
     /// Whose.
-    patient: PatientId,
-    /// Where to; only you can read the file.
+    #[arg(value_name = "PATIENT", required_unless_present = "all")]
+    patients: Vec<PatientId>,
+    /// Of all who are or were patients here.
+    #[arg(long, conflicts_with = "patients")]
+    all: bool,
+    /// Where to; only you can read the file. For several patients a folder, with a file for each.
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     /// What kind of file [default: as its name ends].
@@ -66,6 +74,25 @@ enum Format {
     /// A page to read and to print.
     #[value(alias = "htm")]
     Html,
+    /// FHIR R4 resources, one a line, for a hospital's systems.
+    Fhir,
+}
+
+impl Format {
+    const fn ending(self) -> &'static str {
+        match self {
+            Self::Csv => "csv",
+            Self::Jsonl => "jsonl",
+            Self::Html => "html",
+            Self::Fhir => "fhir.ndjson",
+        }
+    }
+
+    fn of(file: &Path) -> Option<Self> {
+        let name = file.file_name()?.to_string_lossy().to_lowercase();
+        let ending = if name.ends_with(".fhir.ndjson") { "fhir" } else { file.extension()?.to_str()? };
+        Self::from_str(ending, true).ok()
+    }
 }
 
 /// What was written.
@@ -87,6 +114,13 @@ impl Exported {
         self.entries += 1;
         match entry {
             Entry::Record(head) => self.patient.clone_from(&head.patient),
+            Entry::Limits(_) if self.format == Some(Format::Fhir) => {
+                self.left_out.push(
+                    "limits, stays, alarms but their ECG, and the conversation: html and jsonl have them"
+                        .into(),
+                );
+            }
+            Entry::LeftOut { damaged: false, .. } if self.format == Some(Format::Fhir) => {}
             Entry::Sample(_) => self.samples += 1,
             Entry::LeftOut { what, why, damaged } => {
                 self.left_out.push(format!("{what}: {why}"));
@@ -111,60 +145,103 @@ impl Exported {
 
 impl ExportArgs {
     pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
-        let ending = self.out.extension().and_then(|ending| Format::from_str(ending.to_str()?, true).ok());
-        let format = self.format.or(ending).ok_or_else(|| {
-            Stop::new(Exit::Usage, "let the file's name end with .csv, .jsonl or .html, or say --format")
-        })?;
-        // A device or a pipe would be replaced, not written to.
-        if self.out == Path::new("-") || self.out.metadata().is_ok_and(|there| !there.is_file()) {
-            return Err(Stop::new(Exit::Usage, "--out is the name of a file, such as record.html"));
+        let is_folder = self.all || self.patients.len() > 1;
+        let format =
+            self.format.or_else(|| Format::of(&self.out).filter(|_| !is_folder)).ok_or_else(|| {
+                let said = if is_folder {
+                    "for several patients --out is a folder: say --format csv, jsonl, html or fhir"
+                } else {
+                    "let the file's name end with .csv, .jsonl, .html or .fhir.ndjson, or say --format"
+                };
+                Stop::new(Exit::Usage, said)
+            })?;
+        if self.out == Path::new("-") || is_folder && self.out.is_file() {
+            let said = "--out is the name of a file, such as record.html; for several patients, of a folder";
+            return Err(Stop::new(Exit::Usage, said));
         }
-        if !self.overwrite && self.out.symlink_metadata().is_ok() {
-            return Err(self.not_written(&ErrorKind::AlreadyExists.into()));
+        if !is_folder {
+            self.is_free(&self.out)?;
         }
         let mut gateway = self.common.connect().await?;
-        let mut signals = Signals::listen(true).map_err(|error| self.not_written(&error))?;
-        // What was begun is deleted when it is dropped.
-        let exported = tokio::select! {
-            exported = Box::pin(self.write(&mut gateway, format)) => exported,
-            () = signals.next() => Err(Stop::new(Exit::Failed, "given up; no file was written")),
+        let mut patients = BTreeSet::from_iter(self.patients.iter().cloned());
+        if self.all {
+            let people: Vec<PersonView> = gateway.ask(&Request::People { all: true }).await?;
+            patients.extend(people.iter().filter_map(|person| person.id.parse::<PatientId>().ok()));
+        }
+        let file = |patient: &PatientId| {
+            if is_folder { self.out.join(format!("{patient}.{}", format.ending())) } else { self.out.clone() }
         };
-        progress("");
-        let exported = exported?;
-        if self.common.json { json(&exported) } else { line(&exported.said()) }?;
-        Ok(if exported.damaged { Exit::InPart } else { Exit::Done })
+        if is_folder {
+            patients.iter().try_for_each(|patient| self.is_free(&file(patient)))?;
+            let made = DirBuilder::new().recursive(true).mode(0o700).create(&self.out);
+            made.map_err(|error| not_written(&self.out, &error))?;
+        }
+        let mut signals = Signals::listen(true).map_err(|error| not_written(&self.out, &error))?;
+        let mut exit = Exit::Done;
+        for patient in &patients {
+            let file = file(patient);
+            // What was begun is deleted when it is dropped.
+            let exported = tokio::select! {
+                exported = Box::pin(self.write(&mut gateway, patient, &file, format)) => exported,
+                () = signals.next() => Err(Stop::new(Exit::Failed, format!("given up; no file was written of {patient}"))),
+            };
+            progress("");
+            let exported = exported?;
+            if self.common.json { json(&exported) } else { line(&exported.said()) }?;
+            if exported.damaged {
+                exit = Exit::InPart;
+            }
+        }
+        Ok(exit)
     }
 
-    async fn write(&self, gateway: &mut Client, format: Format) -> Result<Exported, Stop> {
-        let failed = |error: io::Error| self.not_written(&error);
-        let path = std::path::absolute(&self.out).map_err(failed)?;
+    fn is_free(&self, file: &Path) -> Result<(), Stop> {
+        // A device or a pipe would be replaced, not written to.
+        if file.metadata().is_ok_and(|there| !there.is_file()) {
+            return Err(Stop::new(Exit::Usage, "--out is the name of a file, such as record.html"));
+        }
+        if !self.overwrite && file.symlink_metadata().is_ok() {
+            return Err(not_written(file, &ErrorKind::AlreadyExists.into()));
+        }
+        Ok(())
+    }
+
+    async fn write(
+        &self,
+        gateway: &mut Client,
+        patient: &PatientId,
+        out: &Path,
+        format: Format,
+    ) -> Result<Exported, Stop> {
+        let failed = |error: io::Error| not_written(out, &error);
+        let path = std::path::absolute(out).map_err(failed)?;
         let folder = path.parent().unwrap_or(&path);
         let draft =
             tempfile::Builder::new().prefix("unfinished-export-").tempfile_in(folder).map_err(failed)?;
         let mut to = BufWriter::with_capacity(1 << 18, draft.as_file());
         let mut writer: Box<dyn Writer> = match format {
             Format::Csv => Box::new(Table::new(&mut to, self.decimals).map_err(failed)?),
+            Format::Fhir => Box::new(Resources::new(&mut to)),
             Format::Jsonl => Box::new(Lines(&mut to)),
             Format::Html => Box::new(Paper::new(&mut to, tempfile::tempfile_in(folder).map_err(failed)?)),
         };
         let mut exported =
             Exported { file: path.display().to_string(), format: Some(format), ..Exported::default() };
         let mut next = Some(Request::Export {
-            patient: self.patient.to_string(),
+            patient: patient.to_string(),
             since_ms: self.since.map(|since| since.at.0),
             until_ms: self.until.map(|until| until.after(self.since).0),
-            files: format != Format::Csv,
+            files: matches!(format, Format::Jsonl | Format::Html),
         });
         while let Some(request) = next {
             let part: Part = gateway.ask(&request).await?;
-            next =
-                part.export.map(|export| Request::ExportMore { patient: self.patient.to_string(), export });
-            let written = part.unpack(&self.patient, |entry| {
+            next = part.export.map(|export| Request::ExportMore { patient: patient.to_string(), export });
+            let written = part.unpack(patient, |entry| {
                 exported.count(entry);
                 writer.write(entry)
             });
             written.map_err(failed)?;
-            progress(&format!("exporting: {}", several(exported.samples, "sample")));
+            progress(&format!("exporting {patient}: {}", several(exported.samples, "sample")));
         }
         drop(writer);
         let file = to.into_inner().map_err(|error| failed(error.into_error()))?;
@@ -175,19 +252,17 @@ impl ExportArgs {
         File::open(folder).and_then(|folder| folder.sync_all()).ok();
         Ok(exported)
     }
+}
 
-    fn not_written(&self, error: &io::Error) -> Stop {
-        let (why, code) = match error.kind() {
-            ErrorKind::AlreadyExists => {
-                ("it is there already; give another name, or add --overwrite", "exists")
-            }
-            ErrorKind::NotFound => ("its folder is not there; make it, or choose another", "file"),
-            ErrorKind::PermissionDenied => ("you may not write there; choose another folder", "file"),
-            ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => {
-                ("its disk has no room for it; choose another, or less with --since and --until", "file")
-            }
-            _ => (&*error.to_string(), "file"),
-        };
-        Stop::new(Exit::Failed, format!("{} was not written: {why}", self.out.display())).coded(code)
-    }
+fn not_written(file: &Path, error: &io::Error) -> Stop {
+    let (why, code) = match error.kind() {
+        ErrorKind::AlreadyExists => ("it is there already; give another name, or add --overwrite", "exists"),
+        ErrorKind::NotFound => ("its folder is not there; make it, or choose another", "file"),
+        ErrorKind::PermissionDenied => ("you may not write there; choose another folder", "file"),
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => {
+            ("its disk has no room for it; choose another, or less with --since and --until", "file")
+        }
+        _ => (&*error.to_string(), "file"),
+    };
+    Stop::new(Exit::Failed, format!("{} was not written: {why}", file.display())).coded(code)
 }

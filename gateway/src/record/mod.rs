@@ -4,6 +4,7 @@
 //! | format | file |
 //! |---|---|
 //! | JSON lines | here |
+//! | FHIR | [`fhir`](crate::fhir) |
 //! | CSV | `table` |
 //! | HTML | `paper`, with `summary`; what both say in words: `words` |
 
@@ -55,7 +56,7 @@ pub enum Entry {
         happening: Happening,
     },
     /// What somebody observed, and the score that it gave.
-    Observation { time: String, by: String, observation: Observation, news2: Option<u8> },
+    Observation { number: u64, time: String, by: String, observation: Observation, news2: Option<u8> },
     /// With all that became of it.
     Alarm(EpisodeView),
     /// An emergency or an announcement; `delivered` and `read` say when its receipts came.

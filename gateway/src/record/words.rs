@@ -75,7 +75,7 @@ impl Words {
                 let (_, said) = happening.sentence(|device| self.device(&device.to_string()));
                 row("event", time, "", said, String::new())
             }
-            Entry::Observation { time, by, observation, news2 } => {
+            Entry::Observation { time, by, observation, news2, .. } => {
                 let score = news2.map(|points| format!("NEWS2 {points}"));
                 row("observation", time, by, observation.to_string(), score.unwrap_or_default())
             }

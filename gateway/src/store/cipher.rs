@@ -41,6 +41,7 @@ const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0024-erasure.sql")),
     M::up(include_str!("migrations/0025-keys.sql")),
     M::up(include_str!("migrations/0026-channels.sql")),
+    M::up(include_str!("migrations/0027-ecg.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

@@ -72,6 +72,7 @@ mod piece;
 pub mod record;
 mod reserve;
 pub mod retention;
+mod search;
 pub mod staff;
 pub mod tokens;
 mod tree;

@@ -7,7 +7,7 @@ use protocol::{
     id::{AlertId, ClientId, PatientId},
     time::UnixMillis,
 };
-use rusqlite::{params, types::FromSqlError};
+use rusqlite::{Row, params, types::FromSqlError};
 
 use super::{
     alarms::{Episode, episode},
@@ -142,16 +142,7 @@ impl View<'_> {
     ) -> Result<Vec<(u64, Observed)>, StoreError> {
         let sql = "SELECT * FROM observations WHERE patient = ?1 AND (time, n) > (?2, ?3) AND time < ?4 ORDER BY time, n LIMIT ?5";
         self.all(sql, params![Text(patient), Millis(after.0), integer(after.1), Millis(until), PAGE], |row| {
-            let observation = serde_json::from_str(row.get_ref("observed")?.as_str()?);
-            let score = row.get::<_, Option<String>>("score")?;
-            let observed = Observed {
-                patient: patient.clone(),
-                at: time(row, "time")?,
-                by: row.get("who")?,
-                observation: observation.map_err(FromSqlError::other)?,
-                score: score.and_then(|score| serde_json::from_str(&score).ok()),
-            };
-            Ok((unsigned(row, "n")?, observed))
+            observed(patient, row)
         })
     }
 
@@ -179,8 +170,13 @@ impl View<'_> {
         let mut ids: Vec<AlertId> =
             self.all(sql, params![Text(self.doctor), Text(after), PAGE], |row| text(row, "alert"))?;
         ids.retain(|id| id.made() < until);
+        Ok((self.sent_to(patient, &ids)?, ids.last().copied()))
+    }
+
+    /// Those of these alerts that were for a patient.
+    pub(crate) fn sent_to(&self, patient: &PatientId, ids: &[AlertId]) -> Result<Vec<Sent>, StoreError> {
         let mut sent = Vec::new();
-        for id in &ids {
+        for id in ids {
             let sql =
                 "SELECT min(received) AS came, min(received) FILTER (WHERE stage = 'acknowledged') AS read
                        FROM recipients LEFT JOIN receipts USING (doctor, alert, patient)
@@ -192,6 +188,20 @@ impl View<'_> {
                 sent.extend(self.alert(*id)?.map(|alert| (alert, came, read)));
             }
         }
-        Ok((sent, ids.last().copied()))
+        Ok(sent)
     }
+}
+
+/// A row of `observations`, with its number.
+pub(super) fn observed(patient: &PatientId, row: &Row<'_>) -> rusqlite::Result<(u64, Observed)> {
+    let observation = serde_json::from_str(row.get_ref("observed")?.as_str()?);
+    let score = row.get::<_, Option<String>>("score")?;
+    let observed = Observed {
+        patient: patient.clone(),
+        at: time(row, "time")?,
+        by: row.get("who")?,
+        observation: observation.map_err(FromSqlError::other)?,
+        score: score.and_then(|score| serde_json::from_str(&score).ok()),
+    };
+    Ok((unsigned(row, "n")?, observed))
 }

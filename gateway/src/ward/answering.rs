@@ -241,7 +241,7 @@ impl Ward {
         Ok(alarm.map(|alarm| state.alarm_view(alarm, now)).ok_or(NotTaken::Over(number))?)
     }
 
-    pub(super) async fn written_soon(&self) {
+    pub(crate) async fn written_soon(&self) {
         // What the disk does not take in time, it takes later.
         timeout(DISK_LIMIT, self.journal_is_written()).await.ok();
     }

@@ -22,7 +22,7 @@ use crate::{
     record::{Entry, Head, Part},
     store::{
         Store, StoreError, View,
-        record::{Had, Span, Walk},
+        record::{Had, Sent, Span, Walk},
     },
 };
 
@@ -171,6 +171,19 @@ impl Ward {
     }
 }
 
+pub(super) fn alert_entry((alert, delivered, read): &Sent) -> Entry {
+    Entry::Alert {
+        alert: alert.id().to_string(),
+        time: rfc3339(alert.created()),
+        emergency: AlertKind::of(alert.priority()) == AlertKind::Emergency,
+        to_all: alert.audience() == Audience::Ward,
+        text: alert.text().to_owned(),
+        cancels: alert.cancels().map(|id| id.to_string()),
+        delivered: delivered.map(rfc3339),
+        read: read.map(rfc3339),
+    }
+}
+
 fn damaged(what: String, why: &str) -> Entry {
     Entry::LeftOut { what, why: why.into(), damaged: true }
 }
@@ -224,7 +237,8 @@ fn entries(view: &View<'_>, wanted: &Wanted, next: Next) -> Result<(Vec<Entry>, 
         Next::Observations(time, n) => {
             let observed = view.observed_of(patient, (time, n), span.end)?;
             let next = observed.last().map_or(Next::Alarms(0), |(n, last)| Next::Observations(last.at, *n));
-            let entries = observed.into_iter().map(|(_, one)| Entry::Observation {
+            let entries = observed.into_iter().map(|(number, one)| Entry::Observation {
+                number,
                 time: rfc3339(one.at),
                 by: one.by,
                 observation: one.observation,
@@ -234,16 +248,7 @@ fn entries(view: &View<'_>, wanted: &Wanted, next: Next) -> Result<(Vec<Entry>, 
         }
         Next::Alerts(after) => {
             let (sent, last) = view.alerts_of(patient, after, span.end)?;
-            let entries = sent.into_iter().map(|(alert, delivered, read)| Entry::Alert {
-                alert: alert.id().to_string(),
-                time: rfc3339(alert.created()),
-                emergency: AlertKind::of(alert.priority()) == AlertKind::Emergency,
-                to_all: alert.audience() == Audience::Ward,
-                text: alert.text().to_owned(),
-                cancels: alert.cancels().map(|id| id.to_string()),
-                delivered: delivered.map(rfc3339),
-                read: read.map(rfc3339),
-            });
+            let entries = sent.iter().map(alert_entry);
             let after_all = if wanted.conversation { Next::Messages(0) } else { Next::Samples };
             (entries.collect(), last.map_or(after_all, Next::Alerts))
         }

@@ -68,6 +68,7 @@ mod refusals;
 pub mod rehearsal;
 mod roster;
 mod rota;
+pub(crate) mod search;
 pub(crate) mod senders;
 mod shifts;
 pub mod staff;

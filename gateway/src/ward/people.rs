@@ -451,7 +451,7 @@ impl Ward {
     }
 }
 
-fn person_view(
+pub(super) fn person_view(
     person: &Person,
     (has_computer, wearables): (bool, Vec<String>),
     now: UnixMillis,

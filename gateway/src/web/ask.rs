@@ -96,7 +96,7 @@ impl IntoResponse for Refusal {
 }
 
 impl Refusal {
-    fn coded(&self) -> (StatusCode, &str) {
+    pub(super) fn coded(&self) -> (StatusCode, &str) {
         let Self(stop) = self;
         let code = stop.code().unwrap_or("failed");
         let status = match code {

@@ -39,6 +39,9 @@ const DISCARDED: usize = 16 << 10;
 
 pub(super) async fn guard(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
     let mut response = match refusal(&api, &request) {
+        Some((status, said)) if request.uri().path().starts_with("/fhir") => {
+            super::fhir::Failure(status, said, None).into_response()
+        }
         Some(refusal) => refusal.into_response(),
         None if request.version() == Version::HTTP_2 && request.method() == Method::POST => {
             hear_out(request, next).await

@@ -9,6 +9,7 @@
 //! | how everything stands, as it changes | `live` |
 //! | the QR code that a phone sees | `camera` |
 //! | the anomaly score of a program's own values | `predict` |
+//! | FHIR, for other systems | `fhir` |
 //! | the file of a message | `attachment` |
 //! | signals | `signals` |
 //! | charts, and tables for spreadsheets | `chart`, `table` |
@@ -20,6 +21,7 @@ mod attachment;
 mod camera;
 mod certificate;
 pub(crate) mod chart;
+mod fhir;
 mod guard;
 pub(crate) mod handover;
 mod live;
@@ -303,6 +305,9 @@ fn routes(api: Arc<Api>) -> Router {
         .route(ask::PAIR, post(ask::pair))
         .route("/predict", post(predict::predict))
         .route("/predict/training.csv", get(predict::training))
+        .route("/fhir", any(fhir::fhir))
+        .route("/fhir/", any(fhir::fhir))
+        .route("/fhir/{*rest}", any(fhir::fhir))
         .route("/camera", camera::route())
         .route("/openapi.json", get(openapi::document))
         .route("/live", get(live::live))

@@ -1,6 +1,7 @@
 //! What the port answers, to whom.
 
 mod access;
+mod fhir;
 
 use std::path::Path;
 
@@ -140,6 +141,7 @@ fn fields(verb: &str) -> Value {
         "vitals" => json!({ "patient": "P001", "last": 1 }),
         "export" => json!({ "patient": "P001", "files": true }),
         "export_more" => json!({ "patient": "P001", "export": 1 }),
+        "fhir" => json!({ "kind": "Patient" }),
         "erase" => json!({ "patient": "P001", "confirmed": false }),
         "hold" => json!({ "patient": "P001", "held": true }),
         "revoke" => json!({ "kind": "wearable", "name": "W" }),

@@ -122,7 +122,7 @@ async fn every_door_shows_what_the_matrix_says_and_nothing_else() {
         let mut browser = Browser::new(&api);
         assert_eq!(browser.post("/enter", &login).await.0, StatusCode::OK);
         let mut lists = vec![watched(&api, &login).await];
-        for path in ["/live", "/handover?hours=1"] {
+        for path in ["/live", "/handover?hours=1", "/fhir/Patient"] {
             lists.push(browser.text(path).await.unwrap());
         }
         for verb in ["people", "news2", "access"] {
@@ -142,6 +142,13 @@ async fn every_door_shows_what_the_matrix_says_and_nothing_else() {
                     browser.text(&format!("{path}patient={patient}&since=0&until=9000")).await.is_some(),
                     bed,
                     "{case}"
+                );
+            }
+            for path in ["Patient/", "Observation?patient=", "Communication?subject=", "Device?patient="] {
+                assert_eq!(
+                    browser.text(&format!("/fhir/{path}{patient}")).await.is_some(),
+                    bed,
+                    "{case}: {path}"
                 );
             }
             let file = browser.text(&format!("/attachment?patient={patient}&message=1")).await;
