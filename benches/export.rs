@@ -1,4 +1,4 @@
-//! What it takes to export samples as CSV.
+//! What it takes to export samples as CSV and as FHIR.
 //!
 //! ```text
 //! cargo bench -p benches --bench export               1.7 million samples; some minutes, most of them to make them
