@@ -188,12 +188,10 @@ impl<'a> Origin<'a> {
 
     fn frame(&self, profile: Option<String>) -> Value {
         let tag = |is: bool, code| is.then(|| json!({ "system": "urn:vitalward:tag", "code": code }));
-        let (first, last) = (instant(self.time.0), self.time.1.map(instant));
-        let when = match last {
-            Some(last) => json!({ "effectivePeriod": { "start": first, "end": last } }),
-            None => json!({ "effectiveDateTime": first }),
-        };
-        let frame = json!({
+        // Not a period: R4's rule vs-1 is written so that validators refuse one.
+        let last =
+            self.time.1.map(|last| json!({ "url": "urn:vitalward:last", "valueDateTime": instant(last) }));
+        json!({
             "resourceType": "Observation",
             "id": self.place.id(self.patient),
             "meta": {
@@ -203,8 +201,9 @@ impl<'a> Origin<'a> {
             "status": "final",
             "subject": id::reference(self.patient),
             "device": { "reference": self.device.as_ref().map(|device| format!("Device/{device}")) },
-        });
-        joined(frame, when)
+            "effectiveDateTime": instant(self.time.0),
+            "extension": [last],
+        })
     }
 }
 
