@@ -29,6 +29,7 @@ mod crowd;
 mod database_key;
 mod erase;
 mod export;
+mod fhir;
 mod firmware;
 mod first_day;
 mod help;
