@@ -4,7 +4,7 @@ use host::exit::{Exit, Stop};
 use serde_json::Value;
 
 use super::{Api, By, Request, store, usage};
-use crate::{audit, happening::Shown, store::journal::Stream, ward::audit::ArchiveError};
+use crate::{audit, fhir::Kind, happening::Shown, store::journal::Stream, ward::audit::ArchiveError};
 
 impl Request {
     /// What its answer shows, and of whom, as they typed it. Conversations journal their own readers; an alarm, a rehearsal and a
@@ -16,6 +16,11 @@ impl Request {
             Self::Alarms { patient: Some(_), .. } => Shown::Alarms,
             Self::News2 { patient: Some(_) } => Shown::Score,
             Self::Limits { profile: None, own: None, .. } => Shown::Limits,
+            Self::Fhir { kind: Kind::AuditEvent, .. } => return None,
+            Self::Fhir { patient: None, .. } => Shown::Ward,
+            Self::Fhir { kind: Kind::Patient | Kind::Device, .. } => Shown::Details,
+            Self::Fhir { kind: Kind::Observation, .. } => Shown::Vitals,
+            Self::Fhir { kind: Kind::Communication, .. } => Shown::Alerts,
             Self::Patients {}
             | Self::People { .. }
             | Self::Alarms { .. }

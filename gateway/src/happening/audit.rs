@@ -32,6 +32,8 @@ pub enum Shown {
     Vitals,
     /// Alarms, with their ECG.
     Alarms,
+    /// Emergencies and announcements that were sent to them, with their receipts.
+    Alerts,
     /// The early warning score, with observations.
     Score,
     /// Limits of alarms.
@@ -50,6 +52,7 @@ impl Shown {
             Self::Details => "details",
             Self::Vitals => "vitals",
             Self::Alarms => "alarms",
+            Self::Alerts => "alerts",
             Self::Score => "score",
             Self::Limits => "limits",
             Self::Handover => "handover",

@@ -42,6 +42,7 @@ fn deed(row: &Row) -> (String, String) {
     let what = match (event, &*detail) {
         ("read", "details") => "read your personal details".to_owned(),
         ("read", "vitals") => "read your vital signs".to_owned(),
+        ("read", "alerts") => "read which messages of the clinic reached you".to_owned(),
         ("read", "score") => "read your early warning score".to_owned(),
         ("read", "limits") => "read the limits of your alarms".to_owned(),
         ("read", "handover") => "read your part of a shift's handover".to_owned(),
