@@ -1,6 +1,6 @@
 //! The command line.
 
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
 use clap::Parser;
 use host::plain::Form;
@@ -38,6 +38,10 @@ pub struct Args {
     /// Print one JSON object per line: of each program the lines that it prints when it runs alone
     #[arg(long)]
     pub json: bool,
+
+    /// Take the demo's alarm on your phone; FILE is a gateway's settings file with a Telegram bot. Needs `--features chat`
+    #[arg(long, value_name = "FILE")]
+    pub phone: Option<PathBuf>,
 }
 
 impl Args {

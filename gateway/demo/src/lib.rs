@@ -11,6 +11,7 @@ pub mod cable;
 pub mod cli;
 mod cost;
 pub mod news;
+pub mod phone;
 pub mod story;
 pub mod telling;
 pub mod ward;

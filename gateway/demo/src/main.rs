@@ -13,6 +13,7 @@ use demo::{
     Ward,
     cli::Args,
     news::Board,
+    phone,
     story::Story,
     telling::{Summary, Teller, Voice},
 };
@@ -61,20 +62,30 @@ fn main() -> ExitCode {
 
 async fn run(args: &Args, form: Form) -> anyhow::Result<Exit> {
     let patients = usize::from(args.patients);
+    let settings = args.phone.as_deref().map(phone::settings).transpose()?.unwrap_or_default();
     let (voice, board) = (Voice::new(form), Board::default());
     if form == Form::Plain {
         voice.print("SIMULATED: invented patients, recorded signals. Not a medical device.\n");
     }
     let vitals_every = (args.length() / 5).clamp(Duration::from_secs(2), Duration::from_secs(10));
     let telling = tokio::spawn(Teller::new(voice.clone(), patients).listen(board.subscribe(), vitals_every));
-    let mut ward = Ward::open(board.clone()).await?;
+    let mut ward = Ward::open(board.clone(), &settings).await?;
     let link = link(&ward).await?;
     if form == Form::Plain {
         voice.print(&format!("The same in a browser of this machine: {link}\n"));
     }
+    let story = Story { patients, length: None, phone: args.phone.is_some() };
+    if story.phone {
+        let mut terminate = signal(SignalKind::terminate())?;
+        tokio::select! {
+            signed_in = phone::sign_in(&ward, &voice) => signed_in?,
+            _ = tokio::signal::ctrl_c() => return Ok(Exit::Done),
+            _ = terminate.recv() => return Ok(Exit::Done),
+        }
+    }
     let told = match form {
-        Form::Screen => on_screen(&mut ward, patients, &link).await?,
-        Form::Plain | Form::Json => in_lines(&mut ward, patients, args.length()).await?,
+        Form::Screen => on_screen(&mut ward, story, &link).await?,
+        Form::Plain | Form::Json => in_lines(&mut ward, story, args.length()).await?,
     };
     let alerts = ward.gateway().alerts(ALERTS).await?;
     let stocks = ward.stop().await;
@@ -108,29 +119,29 @@ struct Told {
     interrupted: bool,
 }
 
-async fn in_lines(ward: &mut Ward, patients: usize, length: Duration) -> anyhow::Result<Told> {
+async fn in_lines(ward: &mut Ward, story: Story, length: Duration) -> anyhow::Result<Told> {
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let failed = ward.failed();
-    let story = Story { patients, length: Some(length) }.tell(ward);
+    let limit = length + if story.phone { phone::PERSON } else { OVERTIME };
+    let story = Story { length: Some(length), ..story }.tell(ward);
     let told = tokio::select! {
-        told = tokio::time::timeout(length + OVERTIME, story) => told,
+        told = tokio::time::timeout(limit, story) => told,
         failure = failed => return Ok(Told { broken: Some(failure.into()), interrupted: false }),
         _ = interrupt.recv() => return Ok(Told { broken: None, interrupted: true }),
         _ = terminate.recv() => return Ok(Told { broken: None, interrupted: true }),
     };
-    let late =
-        || format!("this machine was too slow to tell the story in {} s", (length + OVERTIME).as_secs());
+    let late = || format!("this machine was too slow to tell the story in {} s", limit.as_secs());
     Ok(Told { broken: told.with_context(late).and_then(|told| told).err(), interrupted: false })
 }
 
 /// The doctor's console, while the story is told behind it.
-async fn on_screen(ward: &mut Ward, patients: usize, link: &str) -> anyhow::Result<Told> {
+async fn on_screen(ward: &mut Ward, story: Story, link: &str) -> anyhow::Result<Told> {
     let target = Target { id: None, data_dir: Some(ward.data_dir().to_owned()) };
     let welcome = format!("A SIMULATED ward; its patients come in now; q ends it. In a browser: {link}");
     let mut console = pin!(console::run(Form::Screen, &target, Some(welcome)));
     let mut failed = pin!(ward.failed());
     let mut stopped = pin!(ward.asked_to_stop());
-    let mut story = pin!(Story { patients, length: None }.tell(ward));
+    let mut story = pin!(story.tell(ward));
     let mut told = Told::default();
     let mut is_told = false;
     loop {

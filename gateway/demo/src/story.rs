@@ -21,6 +21,7 @@ use wearable::act::{Act, Body};
 use crate::{
     bed::{Bed, Plan},
     news::{News, What},
+    phone::PERSON,
     ward::Ward,
 };
 
@@ -29,7 +30,7 @@ const ABSENCE_NEEDS: Duration = Duration::from_secs(14);
 /// Shorter ones leave the story of the heart out: a device takes some seconds to be sure.
 const HEART_NEEDS: Duration = Duration::from_secs(20);
 /// Who works in this clinic.
-const NURSES: [&str; 2] = ["Nurse A", "Nurse B"];
+pub(crate) const NURSES: [&str; 2] = ["Nurse A", "Nurse B"];
 /// Kept free at the end for the goodbyes.
 const GOODBYES: Duration = Duration::from_millis(700);
 /// Patients who are seen coming.
@@ -47,6 +48,8 @@ pub struct Story {
     pub patients: usize,
     /// How long it lasts altogether; without, it is told at leisure and ends when nothing more is to be shown.
     pub length: Option<Duration>,
+    /// Whether the second nurse is a person who has [signed in](crate::phone::sign_in), and answers there.
+    pub phone: bool,
 }
 
 impl Story {
@@ -80,7 +83,7 @@ impl Story {
                 self.pause(4).await;
                 self.a_nurse_takes_an_alarm(ward).await?;
             }
-            Some(_) if has_time(HEART_NEEDS) => {
+            Some(_) if self.phone || has_time(HEART_NEEDS) => {
                 tokio::try_join!(absence, self.a_nurse_takes_an_alarm(ward))?;
             }
             Some(_) => absence.await?,
@@ -111,47 +114,39 @@ impl Story {
     async fn a_nurse_takes_an_alarm(self, ward: &Ward) -> anyhow::Result<()> {
         let bed = ward.beds().first().context("there is no patient")?;
         let mut desk = Client::connect(ward.data_dir()).await?;
+        let [first, second] = NURSES;
+        employ(&mut desk, first).await?;
+        if !self.phone {
+            employ(&mut desk, second).await?;
+        }
         for name in NURSES.map(str::to_owned) {
-            let role = Role::Nurse.to_string();
-            let member = Request::AddStaff { name: name.clone(), role, pin: None, again: false };
-            desk.request::<MemberView>(&member).await?;
             desk.request::<DutyView>(&Request::Duty { name, on: true, patient: None }).await?;
         }
         let mut news = ward.subscribe();
         bed.wearable.orders.send(Act::Body(Body::Heart(false)).into()).await?;
-        let mut is_asked = async |nurse: &str| {
-            let mut alarm = 0;
-            let asked = heard(&mut news, PATIENCE, |what| {
-                let What::Gateway(WardEvent::Happened(Happening::Alarm {
-                    alarm: number,
-                    condition,
-                    step,
-                    ..
-                })) = what
-                else {
-                    return false;
-                };
-                let is_it = *condition == Condition::NoHeartbeat
-                    && *step == Step::Call { standing: Standing::Asked { who: nurse.to_owned() } };
-                if is_it {
-                    alarm = *number;
+        let mut stands = async |wanted: Standing, limit| {
+            let (wanted, mut found) = (Step::Call { standing: wanted }, 0);
+            let is_it = |what: &What| match what {
+                What::Gateway(WardEvent::Happened(Happening::Alarm { alarm, condition, step, .. })) => {
+                    found = *alarm;
+                    *condition == Condition::NoHeartbeat && *step == wanted
                 }
-                is_it
-            });
-            asked.await.with_context(|| format!("{nurse} was not asked to take the alarm"))?;
-            anyhow::Ok(alarm)
+                _ => false,
+            };
+            heard(&mut news, limit, is_it).await.map(|()| found)
         };
-        let [first, second] = NURSES;
-        let alarm = is_asked(first).await?;
+        let not_asked = |nurse| format!("{nurse} was not asked to take the alarm");
+        let alarm =
+            stands(Standing::Asked { who: first.into() }, PATIENCE).await.context(not_asked(first))?;
         self.pause(3).await;
         desk.request::<AlarmView>(&Request::PassAlarm { alarm, name: Some(first.into()) }).await?;
-        is_asked(second).await?;
-        self.pause(3).await;
-        let taken: AlarmView = desk.request(&Request::TakeAlarm { alarm, name: Some(second.into()) }).await?;
-        ensure!(
-            taken.owner.as_deref() == Some(second),
-            "{second} said \"I take it\", and it is with {taken:?}"
-        );
+        stands(Standing::Asked { who: second.into() }, PATIENCE).await.context(not_asked(second))?;
+        if !self.phone {
+            self.pause(3).await;
+            desk.request::<AlarmView>(&Request::TakeAlarm { alarm, name: Some(second.into()) }).await?;
+        }
+        let taken = stands(Standing::Taken { by: second.into() }, PERSON).await;
+        taken.with_context(|| format!("{second} has not taken the alarm"))?;
         bed.wearable.orders.send(Act::Body(Body::Heart(true)).into()).await?;
         Ok(())
     }
@@ -195,6 +190,13 @@ impl Story {
     }
 }
 
+pub(crate) async fn employ(desk: &mut Client, nurse: &str) -> anyhow::Result<()> {
+    let member =
+        Request::AddStaff { name: nurse.into(), role: Role::Nurse.to_string(), pin: None, again: false };
+    desk.request::<MemberView>(&member).await?;
+    Ok(())
+}
+
 /// Every wearable has had at least two samples acknowledged.
 async fn vitals_are_stored(ward: &Ward) -> anyhow::Result<()> {
     for Bed { wearable, .. } in ward.beds() {
@@ -228,7 +230,7 @@ fn is_complete(report: &AlertReport) -> anyhow::Result<()> {
 }
 
 /// Waits for news.
-async fn heard(
+pub(crate) async fn heard(
     news: &mut Receiver<News>,
     limit: Duration,
     mut is_it: impl FnMut(&What) -> bool,

@@ -75,7 +75,7 @@ impl Voice {
     }
 
     /// An event of one of the programs, for scripts only.
-    fn emit(&self, at: Duration, from: &str, mut event: Value) {
+    pub(crate) fn emit(&self, at: Duration, from: &str, mut event: Value) {
         if let Some(fields) = event.as_object_mut() {
             fields.insert("from".into(), from.into());
             fields.insert("at_ms".into(), u64::try_from(at.as_millis()).unwrap_or(u64::MAX).into());

@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 use gateway::{
     api::{By, Details},
     app::Gateway,
-    config::Config,
+    config::{Config, ConfigFile},
     happening::Happening,
     ward::{
         Ward as GatewayWard,
@@ -70,7 +70,7 @@ impl Ward {
     ///
     /// # Errors
     /// The gateway's, or no temporary folder.
-    pub async fn open(board: Board) -> anyhow::Result<Self> {
+    pub async fn open(board: Board, settings: &ConfigFile) -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new()
             .prefix("vitalward-demo-")
             .permissions(Permissions::from_mode(0o700))
@@ -78,6 +78,7 @@ impl Ward {
             .context("no temporary folder; set TMPDIR to a place where this user may write")?;
         let doctor: DoctorId = DOCTOR.parse()?;
         let mut config = Config::new(doctor, folder.path().join(format!("gateway-{DOCTOR}")));
+        settings.apply(&mut config)?;
         config.listen.set_port(0);
         config.wearable_listen.set_port(0);
         let gateway = Gateway::start(&config, board.clock()).await?;
@@ -94,7 +95,7 @@ impl Ward {
     /// # Errors
     /// See [`Self::open`] and [`Self::admit`].
     pub async fn start(patients: usize) -> anyhow::Result<Self> {
-        let mut ward = Self::open(Board::default()).await?;
+        let mut ward = Self::open(Board::default(), &ConfigFile::default()).await?;
         let plans = (1..=patients).map(Plan::usual).collect::<anyhow::Result<Vec<_>>>()?;
         ward.admit(plans).await?;
         Ok(ward)

@@ -1,4 +1,4 @@
-//! `[telegram]`, `[ntfy]`, `[mail]` and `[[webhook]]` of the settings file. Their files lie beside it. A build without `channels`
+//! `[telegram]`, `[ntfy]`, `[mail]` and `[[webhook]]` of the settings file. Their files lie beside it. A build without the feature `chat`
 //! reads them, too, to say that it cannot follow them.
 
 use std::path::{Path, PathBuf};
@@ -91,7 +91,7 @@ impl ChannelSettings {
 
     #[cfg(not(feature = "chat"))]
     pub(crate) fn refuse(&self) -> Result<(), host::exit::Stop> {
-        let said = "this gateway was built without Telegram, ntfy, mail and webhooks; take them out of the settings file, or build it with the feature chat: cargo build --release";
+        let said = "this program was built without Telegram, ntfy, mail and webhooks; take them out of the settings file, or build it with --features chat";
         if self.is_empty() {
             Ok(())
         } else {

@@ -1,4 +1,4 @@
-// node validate.cjs FILE: judges a resource a line with both validators, and prints how many of each kind there were and what is wrong.
+// node fhir.cjs FILE: judges a resource a line with both validators, and prints how many of each kind there were and what is wrong.
 const { createReadStream } = require("node:fs");
 const { createInterface } = require("node:readline");
 const { indexStructureDefinitionBundle, validateResource } = require("@medplum/core");

@@ -1,4 +1,4 @@
-//! ntfy and webhooks with stand-ins, mail with a real server; rotas and quiet hours.
+//! ntfy and mail with real servers, webhooks with a stand-in; rotas and quiet hours.
 
 use std::{fs, process::Command};
 
@@ -8,11 +8,13 @@ use serde_json::{Value, json};
 
 use crate::support::{
     Program, SetClock, Spot, Ward,
+    site::free_port,
     stand_in::{Asked, StandIn},
 };
 
 /// Token, password and key.
 const SECRET: &str = "U0lNVUxBVEVEIHNlY3JldCBvZiBhIHN0b3J5";
+const NTFY_TOKEN: &str = "tk_simulated0token0of0a0story000";
 
 #[derive(Debug, Default)]
 struct Inbox {
@@ -23,7 +25,7 @@ struct Inbox {
 fn take(server: &StandIn<Inbox>, asked: &Asked) -> (u16, Value) {
     server.with(|inbox| {
         inbox.taken.extend((inbox.fails.is_none() && !asked.text.is_empty()).then(|| asked.clone()));
-        (inbox.fails.unwrap_or(200), json!({"id": "m1", "healthy": true}))
+        (inbox.fails.unwrap_or(200), json!({}))
     })
 }
 
@@ -48,16 +50,41 @@ fn call(ward: &Ward) -> (Program, String) {
     (wearable, ward.gateway().wait(&json!({"event": "alarm", "condition": "help"}))["alarm"].to_string())
 }
 
+/// A server that lets in nobody but who has the token in `ntfy.token`, and its address.
+fn ntfy(spot: &Spot) -> Option<(Program, String)> {
+    if Command::new("ntfy").arg("--help").output().is_err() {
+        eprintln!("SKIP: there is no ntfy on the path: micromamba create -p DIR -c conda-forge ntfy");
+        return None;
+    }
+    let (address, folder) = (format!("127.0.0.1:{}", free_port()), spot.path().display());
+    // The hash is of no password.
+    let settings = json!({
+        "listen-http": address, "log-format": "json", "log-file": "/dev/stdout",
+        "auth-file": format!("{folder}/users.db"), "auth-default-access": "deny-all",
+        "auth-users": [format!("ward:$2a$10${}:admin", "a".repeat(53))], "auth-tokens": [format!("ward:{NTFY_TOKEN}")],
+    });
+    fs::write(spot.path().join("ntfy.yml"), settings.to_string()).unwrap();
+    fs::write(spot.path().join("ntfy.token"), NTFY_TOKEN).unwrap();
+    let server = spot.start("ntfy", &["serve", "--config", &format!("{folder}/ntfy.yml")]);
+    server.wait_for("it listens", |line| line.to_string().contains("Listening on"));
+    Some((server, format!("http://{address}")))
+}
+
 #[test]
 fn quiet_hours_keep_ntfy_quiet_until_the_rota_puts_somebody_on_duty() {
-    let (ntfy, clock) = (StandIn::start(take), SetClock::new());
-    let ward =
-        ward(Spot::new().with(&clock), &format!("[ntfy]\nserver = '{}'\ntoken_file = 'secret'", ntfy.url));
+    let (spot, clock) = (Spot::new(), SetClock::new());
+    let Some((_server, url)) = ntfy(&spot) else { return };
+    let ward = ward(spot.with(&clock), &format!("[ntfy]\nserver = '{url}'\ntoken_file = 'ntfy.token'"));
     ward.ask(&["staff", "add", "Bob", "--role", "nurse"]);
     ward.ask(&["duty", "Bob", "on"]);
     ward.ask(&["alarm", "times", "--next", "1s"]);
     ward.verb(&["channel", "add", "Ann", "mail", "ann@ward.invalid"]).ended(1, &["no [mail]"]);
     let topic = ward.ask(&["channel", "add", "Ann", "ntfy", "--names"])["address"].clone();
+    let (bearer, stream) =
+        (format!("Authorization: Bearer {NTFY_TOKEN}"), format!("{url}/{}/json", topic.as_str().unwrap()));
+    let phone = spot.start("curl", &["-sN", "--retry", "9", "--retry-connrefused", "-H", &bearer, &stream]);
+    phone.wait(&json!({"event": "open"}));
+    let message = json!({"event": "message"});
     let token = ward.ask(&["token", "create", "--role", "nurse", "--expires", "1h"]);
     for (verb, code) in [
         (&["channel", "list"][..], 0),
@@ -72,18 +99,16 @@ fn quiet_hours_keep_ntfy_quiet_until_the_rota_puts_somebody_on_duty() {
     assert_eq!(ward.ask(&["quiet", "Ann", "0-24"])["now"], true);
     let (_wearable, alarm) = call(&ward);
     ward.gateway().wait(&json!({"step": "not_told", "who": "Ann", "why": "quiet hours, and not on duty"}));
-    assert!(ntfy.with(|inbox| inbox.taken.is_empty()));
+    assert!(phone.all(&message).is_empty());
 
     let hour = crate::support::telegram::now() / 3_600_000 % 24;
     ward.ask(&["rota", "Ann", &format!("{hour}-{}", (hour + 2) % 24)]);
-    let rung = ntfy.wait("an alarm", |inbox| inbox.taken.first().cloned());
-    assert_eq!((&rung.body["topic"], &rung.body["priority"]), (&topic, &json!(5)));
-    assert!(rung.body["title"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALLS FOR HELP"));
-    assert_eq!(rung.headers["authorization"], format!("Bearer {SECRET}"));
+    let rung = phone.wait(&message);
+    assert_eq!(rung["priority"], 5);
+    assert!(rung["title"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALLS FOR HELP"));
     ward.ask(&["alarm", "accept", &alarm, "--as", "Bob"]);
-    let settled = ntfy.wait("who has it", |inbox| inbox.taken.get(1).cloned()).body;
-    assert_eq!((&settled["sequence_id"], &settled["priority"]), (&rung.body["sequence_id"], &json!(2)));
-    println!("{}\n{settled}\n{}", rung.body, ward.verb(&["rota"]).text());
+    let settled = phone.wait(&json!({"priority": 2, "sequence_id": rung["sequence_id"].as_str().unwrap()}));
+    assert!(settled["title"].as_str().unwrap().starts_with("Bob has it"), "{settled}");
     clock.set(2 * 3_600, 0);
     ward.gateway().wait(&json!({"event": "duty", "who": "Ann", "on": false, "by": {"person": "the rota"}}));
 }

@@ -91,15 +91,11 @@ fn keep(folder: &Path, devices: [DeviceId; 2], samples: &[Sample], alarm: u64) {
 }
 
 /// How many of each kind or profile, and what is wrong; `None`: the validators are not here.
-#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
 fn judged(ward: &Ward, resources: &[Value]) -> Option<Value> {
-    let Ok(tools) = std::env::var("VITALWARD_FHIR") else {
-        eprintln!("SKIP: no validator of FHIR is asked; run with VITALWARD_FHIR=$(.ci/fhir)");
-        return None;
-    };
+    let tools = crate::support::validators()?;
     let file = ward.spot.path().join("judged.ndjson");
     fs::write(&file, resources.iter().map(|one| one.to_string() + "\n").collect::<String>()).unwrap();
-    let script = tools + "/validate.cjs";
+    let script = tools + "/fhir.cjs";
     let ran = ward.spot.command("node", &[&script, file.to_str().unwrap()]).output().unwrap();
     assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
     Some(serde_json::from_slice(&ran.stdout).unwrap())

@@ -9,20 +9,26 @@ use crate::{
     support::{
         Program, Spot, Ward,
         telegram::{self, TOKEN, Telegram},
+        validators,
     },
 };
 
 const ANN: i64 = 11;
 const BOB: i64 = 22;
 
-/// Jörg Müßig in room 12, Ann and Bob on duty and signed in; and the file that fills the disk.
-fn ward() -> (Ward, Arc<Telegram>, std::path::PathBuf) {
-    let (spot, phones) = (Spot::new(), Telegram::start(telegram::answer));
-    let (settings, (words, switch)) = (spot.path().join("ward.toml"), disk(&spot));
+/// The stand-in, and a settings file that names it.
+fn bot(spot: &Spot) -> (Arc<Telegram>, String) {
+    let (phones, settings) = (Telegram::start(telegram::answer), spot.path().join("ward.toml"));
     fs::write(spot.path().join("token"), format!("{TOKEN}\n")).unwrap();
     fs::write(&settings, format!("[telegram]\ntoken_file = 'token'\napi = '{}'", phones.url)).unwrap();
-    let ward =
-        Ward::launched(spot, &["env", &words[0], &words[1]], &["--config", settings.to_str().unwrap()]);
+    (phones, settings.display().to_string())
+}
+
+/// Jörg Müßig in room 12, Ann and Bob on duty and signed in; and the file that fills the disk.
+fn ward() -> (Ward, Arc<Telegram>, std::path::PathBuf) {
+    let spot = Spot::new();
+    let ((phones, settings), (words, switch)) = (bot(&spot), disk(&spot));
+    let ward = Ward::launched(spot, &["env", &words[0], &words[1]], &["--config", &settings]);
     ward.ask(&["patient", "add", "Jörg Müßig", "--room", "12"]);
     for (nurse, chat) in [("Ann", ANN), ("Bob", BOB)] {
         ward.ask(&["staff", "add", nurse, "--role", "nurse"]);
@@ -63,6 +69,34 @@ fn all_was_proper(mut ward: Ward, phones: &Telegram) {
         println!("--- {}\n{}", message.chat, message.text);
         assert!(!message.text.contains("Müßig") && message.chat > 0);
     }
+}
+
+/// What TypeScript's compiler has against it, by somebody else's description of the Bot API; `None`: that is not here.
+fn judged(spot: &Spot, traffic: &[(String, Value)]) -> Option<String> {
+    let (tools, file) = (validators()?, spot.path().join("traffic.ts"));
+    let lines = traffic.iter().map(|(kind, value)| format!("({value}) satisfies {kind};"));
+    let head = format!("import type {{ Opts, Update }} from '{tools}/node_modules/@grammyjs/types/mod';");
+    fs::write(&file, Vec::from_iter([head].into_iter().chain(lines)).join("\n")).unwrap();
+    let flags = ["--noEmit", "--strict", "--skipLibCheck", "--lib", "es2020", file.to_str().unwrap()];
+    let said = spot.run(&format!("{tools}/node_modules/.bin/tsc"), &flags);
+    assert_eq!(said.code == Some(0), said.text().trim().is_empty(), "{said:?}");
+    Some(said.text().trim().to_owned())
+}
+
+#[test]
+fn the_alarm_of_the_demo_is_taken_on_a_phone_and_the_ward_says_who_has_it() {
+    let spot = Spot::new();
+    let (phones, settings) = bot(&spot);
+    let flags = ["--json", "--patients", "1", "--seconds", "3", "--phone", &settings];
+    let demo = spot.start(env!("CARGO_BIN_EXE_demo"), &flags);
+    let code = demo.wait(&json!({"event": "chat_invited"}))["code"].clone();
+    phones.types("message", BOB, &format!("/start {}", code.as_str().unwrap()));
+    let alarm = phones.shows(BOB, "!!! room 1, P.1.: NO HEARTBEAT (SIMULATED)\nYou are asked");
+    let taken = json!({"from": "gateway", "event": "alarm", "with": "taken", "by": "Nurse B"});
+    assert!(demo.all(&taken).is_empty());
+    assert_eq!(phones.presses(BOB, BOB, &alarm.buttons[0]), "You have it.");
+    demo.wait(&taken);
+    demo.end().ended(0, &[]);
 }
 
 #[test]
@@ -118,6 +152,12 @@ fn a_stopped_heart_is_on_a_phone_within_five_seconds_of_a_full_disk_and_the_ward
     ward.ask(&["access", "grant", "Bob", "P002"]);
     phones.types("message", ANN, "/bed 13");
     phones.shows(ANN, "no such bed that you may see");
+
+    let traffic = phones.with(|state| state.traffic.clone());
+    assert_eq!(judged(&ward.spot, &traffic).unwrap_or_default(), "");
+    let misspelt =
+        ("Opts<never>['sendMessage']".into(), json!({"chat_id": 1, "text": "", "protected": true}));
+    assert!(judged(&ward.spot, &[misspelt]).is_none_or(|said| said.contains("'\"protected\"'")));
     all_was_proper(ward, &phones);
 }
 

@@ -20,3 +20,11 @@ pub(crate) use self::{
     proxy::Proxy,
     ward::{Spot, Ward},
 };
+
+/// The folder with other people's descriptions of FHIR and of Telegram's Bot API.
+#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+pub(crate) fn validators() -> Option<String> {
+    let skip =
+        |_: &_| eprintln!("SKIP: no validator is asked; run with VITALWARD_VALIDATORS=$(.ci/validators)");
+    std::env::var("VITALWARD_VALIDATORS").inspect_err(skip).ok()
+}

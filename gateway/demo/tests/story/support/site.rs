@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::{Program, Said, Spot, Ward, mosquitto::installed};
 
 /// Below those that the system hands out, so that it is still free after a restart.
-fn free_port() -> u16 {
+pub(crate) fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = 12_000 + u16::try_from(std::process::id() % 300).unwrap() * 60;
     let mut ports = std::iter::repeat_with(|| first + NEXT.fetch_add(1, Ordering::SeqCst));

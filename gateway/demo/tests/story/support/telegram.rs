@@ -33,6 +33,8 @@ pub(crate) struct State {
     pub(crate) blocked: Vec<i64>,
     /// The next message gets a 429 with so many seconds.
     pub(crate) retry_after: Option<u64>,
+    /// All that went either way, each with the name of its type in `@grammyjs/types`.
+    pub(crate) traffic: Vec<(String, Value)>,
     not_before: BTreeMap<i64, u64>,
     sent: Vec<(i64, u64)>,
     updates: Vec<Value>,
@@ -56,6 +58,7 @@ fn ok(result: &Value) -> (u16, Value) {
 
 pub(crate) fn answer(server: &Telegram, Asked { path, body, .. }: &Asked) -> (u16, Value) {
     let Some(method) = path.strip_prefix(&format!("/bot{TOKEN}/")) else { return error(401, "Unauthorized") };
+    server.with(|state| state.traffic.push((format!("Opts<never>[{method:?}]"), body.clone())));
     // As a careless proxy would.
     let failure = |state: &State| state.fails.map(|code| error(code, &format!("no way to {path}")));
     if let Some(failure) = server.with(|state| failure(state)) {
@@ -147,30 +150,46 @@ impl State {
 
 /// Groups have numbers below 0.
 fn place(chat: i64) -> Value {
-    json!({"id": chat, "type": if chat < 0 { "group" } else { "private" }})
+    if chat < 0 {
+        json!({"id": chat, "type": "group", "title": "Group"})
+    } else {
+        json!({"id": chat, "type": "private", "first_name": "Somebody"})
+    }
+}
+
+fn person(id: i64) -> Value {
+    json!({"id": id, "is_bot": false, "first_name": "Somebody"})
 }
 
 impl Telegram {
-    fn happens(&self, kind: &str, mut what: Value) -> String {
+    /// `what` is given the update's number.
+    fn happens(&self, kind: &str, what: impl FnOnce(u64) -> Value) -> u64 {
         self.with(|state| {
             state.last_update += 1;
-            what["id"] = state.last_update.to_string().into();
-            state.updates.push(json!({"update_id": state.last_update, kind: what}));
-            state.last_update.to_string()
+            let update = json!({"update_id": state.last_update, kind: what(state.last_update)});
+            state.traffic.push(("Update".into(), update.clone()));
+            state.updates.push(update);
+            state.last_update
         })
     }
 
     pub(crate) fn types(&self, kind: &str, chat: i64, text: &str) {
-        self.happens(kind, json!({"chat": place(chat), "from": {"id": chat.abs()}, "text": text}));
+        self.happens(kind, |id| {
+            let mut message =
+                json!({"message_id": id, "date": 1, "chat": place(chat), "from": person(chat.abs()), "text": text});
+            if kind == "edited_message" {
+                message["edit_date"] = 2.into();
+            }
+            message
+        });
     }
 
     /// What the phone shows after the press.
     #[track_caller]
     pub(crate) fn presses(&self, chat: i64, user: i64, data: &str) -> String {
-        let id = self.happens(
-            "callback_query",
-            json!({"message": {"chat": place(chat)}, "from": {"id": user}, "data": data}),
-        );
+        let message = json!({"message_id": 1, "date": 1, "chat": place(chat)});
+        let press = |id: u64| json!({"id": id.to_string(), "message": message, "from": person(user), "chat_instance": "1", "data": data});
+        let id = self.happens("callback_query", press).to_string();
         self.wait("an answer to a button", |state| state.answers.get(&id).cloned())
     }
 
