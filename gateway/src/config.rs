@@ -274,6 +274,9 @@ impl ConfigFile {
             if text.lines().any(|line| line.trim() == "[mqtt]") {
                 return wrong("write [[mqtt]], with two brackets, once for each broker".into());
             }
+            if text.lines().any(|line| line.trim() == "[webhook]") {
+                return wrong("write [[webhook]], with two brackets, once for each".into());
+            }
             // Somebody may have written a broker's password into the line, and this goes to a log.
             match error.span().and_then(|span| text.get(..span.start)).filter(|before| {
                 ["mqtt", "[score]", "telegram", "ntfy", "mail", "webhook"]

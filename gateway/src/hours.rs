@@ -54,7 +54,15 @@ impl FromStr for Hours {
     type Err = NoHours;
 
     fn from_str(typed: &str) -> Result<Self, NoHours> {
-        let spans: Option<Vec<Span>> = typed.split(',').take(MOST + 1).map(span).collect();
+        let typed = typed.replace('–', "-").replace(" -", "-").replace("- ", "-");
+        let parts: Vec<&str> = typed.split(',').take(MOST + 1).collect();
+        // In `Mon, Wed 6-14` Monday has Wednesday's times.
+        let with_times = |at: usize| {
+            let (days, times) = (parts.get(at)?, parts.get(at..)?.iter().find(|part| span(part).is_some())?);
+            span(&format!("{days} {}", times.split_whitespace().last()?)).filter(|_| !days.trim().is_empty())
+        };
+        let spans: Option<Vec<Span>> =
+            parts.iter().enumerate().map(|(at, part)| span(part).or_else(|| with_times(at))).collect();
         spans.filter(|spans| spans.len() <= MOST).map(Self).ok_or(NoHours)
     }
 }
@@ -102,6 +110,7 @@ mod tests {
         let hours: Hours = "sat-mon 22-6,Wed 8:30-24".parse().unwrap();
         assert_eq!(hours.to_string(), "Sat-Mon 22:00-06:00, Wed 08:30-24:00");
         assert_eq!(hours.to_string().parse(), Ok(hours.clone()));
+        assert_eq!("Mon,Wed 22:00 – 06:00".parse::<Hours>(), "Mon 22-6, Wed 22-6".parse());
         // 1 June 2026 is a Monday.
         for (now, began) in [
             ("06-01T05:59", Some("05-31T22:00")),
@@ -119,9 +128,19 @@ mod tests {
 
     #[test]
     fn what_are_no_hours_is_refused() {
-        for bad in
-            ["", "22", "25-6", "24-6", "6:60-7", "Mo 6-7", "Mon", "6-7,", "-1-2", &["6-7"; 22].join(",")]
-        {
+        for bad in [
+            "",
+            "22",
+            "25-6",
+            "24-6",
+            "6:60-7",
+            "Mo 6-7",
+            "Mon",
+            "6-7,",
+            ",6-7",
+            "-1-2",
+            &["6-7"; 22].join(","),
+        ] {
             assert_eq!(bad.parse::<Hours>(), Err(NoHours), "{bad}");
         }
     }

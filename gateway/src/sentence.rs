@@ -217,7 +217,7 @@ impl Happening {
                 ),
                 StaffStep::Removed {} => (Tone::Plain, format!("{who} does not work here any more, by {by}")),
                 StaffStep::TokenMade { role, expires } => {
-                    (Tone::Plain, format!("{who} may do what a {role} may, until {expires}, by {by}"))
+                    (Tone::Plain, format!("{who} has the role {role} until {expires}, by {by}"))
                 }
                 StaffStep::TokenRevoked {} => {
                     (Tone::Plain, format!("{who} is worth nothing any more, by {by}"))
@@ -439,7 +439,8 @@ pub(crate) fn alarm_step(step: &AlarmStep) -> String {
         AlarmStep::Call { standing: Standing::Asked { who } } => format!("{who} is asked to take it"),
         AlarmStep::Call { standing: Standing::Everybody {} } => "everybody is asked to take it".into(),
         AlarmStep::Call { standing: Standing::Unanswered {} } => "NOBODY ANSWERS the alarm".into(),
-        AlarmStep::Passed { by } => format!("{by} passes it on"),
+        AlarmStep::Passed { by, left: true } => format!("{by} is off duty, and has it no more"),
+        AlarmStep::Passed { by, .. } => format!("{by} passes it on"),
         AlarmStep::Told { who, channel } => format!("{who} was told by {channel}"),
         AlarmStep::NotTold { who, channel, why } => format!("{who} was NOT told by {channel}: {why}"),
     }

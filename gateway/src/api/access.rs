@@ -44,6 +44,11 @@ impl Api {
         May::of(by.role(), by.is_member(), self.ward.tie(by, patient))
     }
 
+    /// An alarm shows the bed so that somebody comes, not so that they take years of it along.
+    pub(super) fn may_copy(&self, by: &By, patient: &PatientId) -> bool {
+        self.may(by, patient).bed && (by.role() == Role::Owner || self.ward.tie(by, patient) != Tie::Alarm)
+    }
+
     /// Whether nothing need be left out for somebody.
     pub(super) fn sees_all(&self, by: &By) -> bool {
         by.role() == Role::Owner || !self.ward.is_divided()
@@ -83,6 +88,7 @@ impl Api {
             Right::Consult if matches!(request, Request::EmergencyAccess { .. }) => by.is_member(),
             Right::Consult => may.conversation,
             Right::Give => may.give,
+            Right::See if matches!(request, Request::Fhir { .. }) => self.may_copy(by, patient),
             Right::See
             | Right::Alarms
             | Right::Observe
@@ -90,10 +96,7 @@ impl Api {
             | Right::Order
             | Right::Admit
             | Right::Unwatch => may.bed,
-            // An alarm shows the bed so that somebody comes, not so that they take years of it along.
-            Right::Record => {
-                may.bed && (by.role() == Role::Owner || self.ward.tie(by, patient) != Tie::Alarm)
-            }
+            Right::Record => self.may_copy(by, patient),
             Right::Pair => self.may_pair(by, patient.as_str()),
             Right::Alert
             | Right::Duty

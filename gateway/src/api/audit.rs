@@ -47,7 +47,7 @@ impl Api {
     }
 
     /// Whether somebody may see the patient of this id; if so, the journal says that they were shown this.
-    pub(super) fn shows(&self, patient: &str, what: Shown, by: &By) -> bool {
+    pub(crate) fn shows(&self, patient: &str, what: Shown, by: &By) -> bool {
         let sees = self.sees(by, patient);
         if sees && let Ok(patient) = patient.parse() {
             self.ward.was_read(Some(patient), what, by);

@@ -130,15 +130,24 @@ impl Api {
                 return Err(usage("a webhook is a [[webhook]] in the settings file"));
             }
         };
-        if !self.channels(by).iter().any(|server| server.kind == kind && server.who.is_none()) {
+        let Some(server) = self.channels(by).into_iter().find(|one| one.kind == kind && one.who.is_none())
+        else {
             let said = format!(
                 "the settings file has no [{kind}]; add it as docs/integrations.md shows, and start the gateway again"
             );
             return Err(refused("not_set_up", said));
-        }
+        };
         if let Some(address) = &added.address {
+            added.link =
+                server.address.filter(|_| kind == ChannelKind::Ntfy).map(|at| format!("{at}/{address}"));
             self.ward.add_contact(&who, (kind, address.clone()), names, by).await.map_err(staff)?;
             return value(&added);
+        }
+        if let Some(trouble) = server.trouble {
+            return Err(refused(
+                "down",
+                format!("no code was made, as the bot would not hear it: {trouble}"),
+            ));
         }
         let (letters, now) = (drawn::<12>(), self.ward.now());
         let code = [..4, ..8, ..12].map(|to| letters.get(to.end - 4..to.end).unwrap_or_default()).join("-");
@@ -167,7 +176,9 @@ impl Api {
         };
         let views: Vec<ChannelView> = self.channels(by).into_iter().filter(is_it).collect();
         if views.is_empty() {
-            let said = format!("{name} has no channel, and is none; gateway channel list says what there is");
+            let said = format!(
+                "there is no channel of {name}; a chat counts once it has sent its code. gateway channel lists all"
+            );
             return Err(refused("unknown", said));
         }
         let mut tests = Vec::new();
@@ -243,6 +254,11 @@ fn drawn<const N: usize>() -> String {
 fn code_hash(typed: &str) -> [u8; 32] {
     let letters: String = typed.chars().filter(char::is_ascii_alphanumeric).collect();
     sha256("chat code", &[letters.to_ascii_uppercase().as_bytes()])
+}
+
+/// Whether it has the form in which a code is shown.
+pub(crate) fn is_code(typed: &str) -> bool {
+    typed.trim().split('-').map(str::len).eq([4; 3])
 }
 
 fn is_topic(typed: &str) -> bool {

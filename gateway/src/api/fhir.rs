@@ -1,10 +1,12 @@
 //! A FHIR search. The request names its patient, so rights and the matrix have been looked at when it comes here.
 
 use host::exit::Stop;
+use serde_json::Value;
 
 use super::{Api, By, people, usage};
 use crate::{
     fhir::{Kind, id::Place, query::Query},
+    happening::Shown,
     store::StoreError,
     ward::{
         pairing::PeopleError,
@@ -49,7 +51,7 @@ impl Api {
             (Kind::Patient | Kind::Device, patient) => {
                 let list = if kind == Kind::Patient { search::patients } else { search::devices };
                 let listed = store.list(move |view| list(view, patient.as_ref(), &asked)).await;
-                listed.map(|listed| listed.seen(&query, |whose| self.sees(by, whose.as_str())))
+                listed.map(|listed| listed.seen(&query, |whose| self.may_copy(by, whose)))
             }
             (Kind::AuditEvent, patient) => {
                 self.ward.written_soon().await;
@@ -63,6 +65,12 @@ impl Api {
             }
             (_, None) => return Err(usage(format!("say whose: {kind:?}?patient=P001"))),
         };
-        found.map_err(failed)
+        let found = found.map_err(failed)?;
+        // A list has the name and birth date of each.
+        for one in found.resources.iter().filter(|_| kind == Kind::Patient) {
+            let id = one.pointer("/identifier/0/value").and_then(Value::as_str);
+            self.shows(id.unwrap_or_default(), Shown::Details, by);
+        }
+        Ok(found)
     }
 }

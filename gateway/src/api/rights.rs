@@ -141,7 +141,7 @@ impl Api {
         if !role.may(right, Whose::Own) {
             let who = Role::OF_STAFF.iter().filter(|role| role.may(right, Whose::Own));
             let who = who.map(ToString::to_string).collect::<Vec<_>>().join(" or ");
-            let said = format!("not done: {by} is {role} here, and this may only be done by: {who}");
+            let said = format!("not done: {by} has the role {role}, and this may only be done by: {who}");
             return Err(Stop::new(Exit::Failed, said).coded("not_allowed"));
         }
         let patient = match (request, request.patient()) {
@@ -162,9 +162,15 @@ impl Api {
         }
         let whose = patient.as_ref().map_or_else(|| "the ward".into(), ToString::to_string);
         let flag = patient.map_or_else(String::new, |patient| format!(" --patient {patient}"));
-        let said = format!(
-            "not done: {by} is not on duty for {whose}. Nurses and doctors come on duty with: gateway duty NAME on{flag}"
-        );
+        let next = if by.is_member() {
+            format!(
+                "A doctor, an administrator or a nurse on duty can change that: gateway duty {:?} on{flag}",
+                by.to_string()
+            )
+        } else {
+            "That needs a nurse's name and PIN, or the role doctor".into()
+        };
+        let said = format!("not done: {by} is not on duty for {whose}. {next}");
         Err(Stop::new(Exit::Failed, said).coded("not_allowed"))
     }
 }

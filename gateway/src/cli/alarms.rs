@@ -268,9 +268,10 @@ fn of(alarm: &AlarmView) -> String {
 }
 
 fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
-    let ended = alarm.ended.as_deref().map_or_else(|| "not yet".into(), when::exactly);
+    let ended =
+        alarm.ended.as_deref().map_or_else(|| "not over".into(), |at| format!("ended {}", when::exactly(at)));
     let mut said = format!(
-        "alarm {}, {}: {}\nbegan {}, ended {ended}, {}",
+        "alarm {}, {}: {}\nbegan {}, {ended}, {}",
         alarm.alarm,
         priority(alarm.priority),
         of(alarm),

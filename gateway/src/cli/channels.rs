@@ -5,15 +5,19 @@ use host::exit::{Exit, Stop};
 use provision::qr;
 
 use super::{
-    Common,
+    Common, json, line,
     print::{behind, table},
 };
 use crate::{
     console::when,
     control::Request,
     sentence::short,
+    store::staff::key,
     ward::view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
 };
+
+/// A topic with fewer letters is easily guessed.
+const GUESSED: usize = 16;
 
 /// `gateway channel`.
 #[derive(Debug, Args)]
@@ -73,7 +77,6 @@ pub struct HoursArgs {
     #[command(flatten)]
     common: Common,
     /// Whose.
-    #[arg(requires = "hours")]
     name: Option<String>,
     /// Such as 22:00-06:00, or "Mon-Fri 06:00-14:00, Sat 08:00-12:00", in the gateway's local time; off: none.
     hours: Option<String>,
@@ -85,7 +88,7 @@ pub(super) async fn channel(ChannelArgs { verb, common }: ChannelArgs) -> Result
             common.print(&Request::Channels {}, |all: &Vec<ChannelView>| list(all)).await?;
         }
         ChannelVerb::Add { common, name, kind, address, names } => {
-            common.print(&Request::AddChannel { name, kind, address, names }, |one| added(one, kind)).await?;
+            common.print(&Request::AddChannel { name, kind, address, names }, added).await?;
         }
         ChannelVerb::Remove { common, name, kind } => {
             let said = |channel: &String| format!("{channel} is told nothing any more");
@@ -102,9 +105,14 @@ pub(super) async fn channel(ChannelArgs { verb, common }: ChannelArgs) -> Result
 }
 
 pub(super) async fn hours(HoursArgs { common, name, hours }: HoursArgs, kind: HoursKind) -> Result<(), Stop> {
-    let Some((name, hours)) = name.zip(hours) else {
-        let request = Request::Hours { kind };
-        return common.print(&request, |all: &Vec<HoursView>| timetables(all, kind)).await.map(drop);
+    let Some((name, hours)) = name.clone().zip(hours) else {
+        let mut all: Vec<HoursView> = common.connect().await?.ask(&Request::Hours { kind }).await?;
+        all.retain(|one| name.as_ref().is_none_or(|name| key(name.trim()) == key(&one.who)));
+        return if common.json {
+            json(&all)
+        } else {
+            line(timetables(&all, name.as_deref(), kind).trim_end())
+        };
     };
     let said = |set: &Option<HoursView>| match (set, kind) {
         (None, HoursKind::Rota) => {
@@ -115,7 +123,7 @@ pub(super) async fn hours(HoursArgs { common, name, hours }: HoursArgs, kind: Ho
             format!("{who} is on duty {hours}{}", if *now { "; that is now" } else { "" })
         }
         (Some(HoursView { who, hours, .. }), HoursKind::Quiet) => format!(
-            "{who} has quiet hours {hours}\non duty, every alarm comes all the same; off duty, an urgent one for which there is nobody else"
+            "{who} has quiet hours {hours}\non duty, every alarm comes all the same; off duty, an urgent one that nobody on duty has taken"
         ),
     };
     let request = match kind {
@@ -149,7 +157,7 @@ fn list(all: &[ChannelView]) -> String {
     table(["CHANNEL", "STATE", "LAST CONFIRMED", "GETS", "ADDRESS"], rows).trim_end().to_owned() + &worries
 }
 
-fn added(AddedChannel { who, address, code, link, .. }: &AddedChannel, kind: ChannelKind) -> String {
+fn added(AddedChannel { who, address, code, link, .. }: &AddedChannel) -> String {
     let address = address.as_deref().unwrap_or_default();
     let said = match (code, link) {
         (Some(code), Some(link)) => format!(
@@ -157,8 +165,11 @@ fn added(AddedChannel { who, address, code, link, .. }: &AddedChannel, kind: Cha
             qr::printed(link).unwrap_or_default().trim_end()
         ),
         (Some(code), None) => format!("{who} sends the bot: /start {code}"),
-        _ if kind == ChannelKind::Ntfy => format!("{who} subscribes in the ntfy app to the topic {address}"),
-        _ => format!("{who} is told of alarms at {address}"),
+        (None, Some(link)) if address.len() < GUESSED => format!(
+            "{who} subscribes in the ntfy app to {link}\nWARNING: so short a topic can be guessed; leave it out, and one is made up"
+        ),
+        (None, Some(link)) => format!("{who} subscribes in the ntfy app to {link}"),
+        (None, None) => format!("{who} is told of alarms at {address}, and at no other mailbox"),
     };
     let once = code
         .as_ref()
@@ -171,10 +182,10 @@ fn tested(ChannelTest { channel, confirmed, answer, after_ms }: &ChannelTest) ->
     format!("{channel}: {how} after {}: {answer}\n", short(*after_ms))
 }
 
-fn timetables(all: &[HoursView], kind: HoursKind) -> String {
+fn timetables(all: &[HoursView], whose: Option<&str>, kind: HoursKind) -> String {
     if all.is_empty() {
         let example = if kind == HoursKind::Rota { "\"Mon-Fri 06:00-14:00\"" } else { "22:00-06:00" };
-        return format!("nobody has any. To begin: gateway {kind} \"NAME\" {example}");
+        return format!("none are set. To begin: gateway {kind} {:?} {example}", whose.unwrap_or("NAME"));
     }
     let rows = all.iter().map(|one| {
         let set = format!("{}, by {}", when::exactly(&one.changed), one.by);

@@ -69,7 +69,6 @@ enum Format {
     /// A table, for spreadsheets.
     Csv,
     /// JSON lines with everything, for programs.
-    #[value(alias = "ndjson")]
     Jsonl,
     /// A page to read and to print.
     #[value(alias = "htm")]
@@ -123,7 +122,8 @@ impl Exported {
             Entry::LeftOut { damaged: false, .. } if self.format == Some(Format::Fhir) => {}
             Entry::Sample(_) => self.samples += 1,
             Entry::LeftOut { what, why, damaged } => {
-                self.left_out.push(format!("{what}: {why}"));
+                let said = format!("{what}: {why}");
+                self.left_out.extend((self.left_out.last() != Some(&said)).then_some(said));
                 self.damaged |= damaged;
             }
             _ => {}
@@ -145,11 +145,11 @@ impl Exported {
 
 impl ExportArgs {
     pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
-        let is_folder = self.all || self.patients.len() > 1;
+        let is_folder = self.all || self.patients.len() > 1 || self.out.to_string_lossy().ends_with('/');
         let format =
             self.format.or_else(|| Format::of(&self.out).filter(|_| !is_folder)).ok_or_else(|| {
                 let said = if is_folder {
-                    "for several patients --out is a folder: say --format csv, jsonl, html or fhir"
+                    "--out is a folder here: say --format csv, jsonl, html or fhir"
                 } else {
                     "let the file's name end with .csv, .jsonl, .html or .fhir.ndjson, or say --format"
                 };

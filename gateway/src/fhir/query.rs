@@ -149,6 +149,10 @@ impl Query {
             {
                 return Err(format!("{name}: modifiers and chains are not supported; leave it out"));
             }
+            // Who looks for a name and gets everybody may take the wrong one.
+            _ if kind == Kind::Patient && !name.starts_with('_') => {
+                return Err(format!("a patient is not found by {name}; search by identifier or _id"));
+            }
             _ => return Ok(false),
         }
         Ok(true)

@@ -1,5 +1,7 @@
 //! Patient, Device, Communication, AuditEvent and OperationOutcome.
 
+use std::net::{IpAddr, SocketAddr};
+
 use protocol::id::AlertId;
 use serde_json::{Value, json};
 
@@ -81,14 +83,18 @@ pub(crate) fn audit_event(row: &journal::Entry, doctor: &str) -> Value {
     let application =
         json!({ "coding": [{ "system": "http://dicom.nema.org/resources/ontology/DCM", "code": "110150" }] });
     let person = text("/by/person").or_else(|| text("/by")).or_else(|| text("/standing/by"));
+    // Such as the rota.
+    let (itself, person) = if text("/by/via") == Some("program") { (person, None) } else { (None, person) };
     let (browser, process) = (text("/by/via/browser"), told.pointer("/by/via/process"));
-    let program = match (browser, process, text("/client")) {
+    let program = match (browser, process, itself.or_else(|| text("/client"))) {
+        _ if told.pointer("/by/via/chat").is_some() => json!({ "display": "a chat in Telegram" }),
         (Some(_), ..) => json!({ "display": "a browser or program over HTTPS" }),
         (_, Some(process), _) => json!({ "display": format!("process {process} at the control socket") }),
         (.., Some(client)) if person.is_none() => json!({ "display": client }),
         _ => gateway.clone(),
     };
     let address = browser.or_else(|| text("/source")).filter(|address| !address.is_empty());
+    let is_ip = |address: &str| address.parse::<IpAddr>().is_ok() || address.parse::<SocketAddr>().is_ok();
     let person = person.map(|person| {
         json!({ "who": { "display": person }, "role": [{ "text": text("/by/role") }], "requestor": true })
     });
@@ -96,7 +102,7 @@ pub(crate) fn audit_event(row: &journal::Entry, doctor: &str) -> Value {
         "type": application,
         "who": program,
         "requestor": person.is_none(),
-        "network": address.map(|address| json!({ "address": address, "type": "2" })),
+        "network": address.map(|address| json!({ "address": address, "type": is_ip(address).then_some("2") })),
     });
     let action = match (event, step) {
         ("read" | "record_exported", _) | (_, Some("read" | "file_opened")) => "R",

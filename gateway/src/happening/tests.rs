@@ -59,7 +59,7 @@ fn all() -> Vec<Happening> {
         alarm(alarms::Step::Began {}),
         alarm(alarms::Step::Call { standing: Standing::Asked { who: "Nurse A".into() } }),
         alarm(alarms::Step::Call { standing: Standing::Unanswered {} }),
-        alarm(alarms::Step::Passed { by: "Nurse A".into() }),
+        alarm(alarms::Step::Passed { by: "Nurse A".into(), left: false }),
         Happening::Silenced { seconds: 120, by: by.clone() },
         Happening::Limits { patient: patient.clone(), limits: Limits::default(), by: by.clone() },
         Happening::Observed {

@@ -75,10 +75,9 @@ impl Calling {
         }
     }
 
-    /// Quiet hours hold nothing back from who is on duty, and nothing urgent for which there is nobody else.
+    /// Quiet hours hold nothing back from who is on duty, and nothing urgent: who is off duty is asked only when all others were.
     pub(crate) fn breaks_quiet_of(&self, name: &str) -> bool {
-        let has_nobody = self.is_unanswered() || self.on_duty.is_empty();
-        self.on_duty.iter().any(|known| known == name) || self.alarm.priority == Priority::High && has_nobody
+        self.alarm.priority == Priority::High || self.on_duty.iter().any(|known| known == name)
     }
 }
 

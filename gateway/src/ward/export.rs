@@ -79,7 +79,7 @@ impl Ward {
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`]: nothing leaves that the journal cannot tell of.
     pub async fn export(&self, wanted: Wanted, by: &By) -> Result<(Export, Part), PeopleError> {
         self.written_soon().await;
-        let Wanted { patient, span, conversation, files } = wanted.clone();
+        let Wanted { patient, span, conversation, .. } = wanted.clone();
         let (id, of) = (patient.clone(), span.clone());
         let read = self.store.list(move |view| {
             view.refuse_if_erased(&id)?;
@@ -110,11 +110,6 @@ impl Ward {
         let left_out = |what: &str, why| Entry::LeftOut { what: what.into(), why, damaged: false };
         if !conversation {
             entries.push(left_out("the conversation", format!("{by} may not read it")));
-        } else if !files {
-            entries.push(left_out(
-                "files of messages",
-                "a table has no room for them; html and jsonl have".into(),
-            ));
         }
         entries.extend(journal_since.map(|since| {
             let why = format!("until {} they are in the files of gateway audit export", rfc3339(since));
@@ -279,6 +274,9 @@ fn messages(view: &View<'_>, wanted: &Wanted, after: u64) -> Result<(Vec<Entry>,
         entries.push(Entry::Message(shown));
         if has_file && wanted.files {
             return Ok((entries, Next::File { message: number, id: message.entry.content().id, offset: 0 }));
+        } else if has_file {
+            let why = "a table has no room for them; html and jsonl have".into();
+            entries.push(Entry::LeftOut { what: "files of messages".into(), why, damaged: false });
         }
     }
     Ok((entries, Next::Messages(after + MESSAGES)))

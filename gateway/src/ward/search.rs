@@ -20,7 +20,7 @@ use crate::{
         resources,
     },
     person::Person,
-    store::{StoreError, View, clients::Standing, journal::Stream},
+    store::{StoreError, View, audit::Filter, clients::Standing},
 };
 
 /// Rows that are looked at for a page: of samples and the journal, of alerts, and of ECGs, which are some 30 kB each.
@@ -172,18 +172,18 @@ pub(crate) fn audit_events(
 ) -> Result<Found, StoreError> {
     let number = |text: &Option<String>| text.as_deref().and_then(|text| text.parse::<u64>().ok());
     let last = number(&query.id).or_else(|| number(&query.page)).unwrap_or(u64::MAX);
-    let last = last.min(view.end_of(Stream::Journal)?);
-    let is_all = patient.is_none() && !query.is_narrow() && query.span == (0..u64::MAX);
-    let limit = query.id.as_ref().map_or_else(|| if is_all { enough(query) } else { ROWS }, |_| 1);
-    let after = last.saturating_sub(limit.into());
-    let mut rows = view.journal_after(after, limit)?;
-    rows.retain(|row| row.n <= last);
-    // Rows may have left the disk, the oldest first.
-    let end = (after > 0 && !rows.is_empty()).then(|| after.to_string());
-    let whose = patient.map(|patient| id::reference(patient.as_str()));
-    let all = rows.iter().rev().filter(|row| query.span.contains(&row.time.0));
-    let all = all.map(|row| ((row.n - 1).to_string(), resources::audit_event(row, doctor)));
-    let all = all.filter(|(_, one)| whose.is_none() || one.pointer("/entity/0/what") == whose.as_ref());
+    let filter = Filter {
+        patient: patient.map(ToString::to_string),
+        since_ms: Some(query.span.start),
+        until_ms: Some(query.span.end),
+        person: None,
+    };
+    let limit = if query.is_narrow() { ROWS } else { enough(query) };
+    let (rows, before) =
+        view.search(&filter, last.saturating_add(1), query.id.as_ref().map_or(limit, |_| 1))?;
+    let end = before.map(|before| before.saturating_sub(1).to_string());
+    let all =
+        rows.iter().map(|row| (row.n.saturating_sub(1).to_string(), resources::audit_event(row, doctor)));
     Ok(Found::of(all, query, end))
 }
 

@@ -51,6 +51,7 @@ fn call(ward: &Ward) -> (Program, String) {
 }
 
 /// A server that lets in nobody but who has the token in `ntfy.token`, and its address.
+#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
 fn ntfy(spot: &Spot) -> Option<(Program, String)> {
     if Command::new("ntfy").arg("--help").output().is_err() {
         eprintln!("SKIP: there is no ntfy on the path: micromamba create -p DIR -c conda-forge ntfy");

@@ -36,7 +36,7 @@ fn ward() -> (Ward, Arc<Telegram>, std::path::PathBuf) {
         let added = ward.ask(&["channel", "add", nurse, "telegram"]);
         let start = format!("/start {}", added["code"].as_str().unwrap());
         phones.types("message", -chat, &start);
-        phones.types("message", chat, &start);
+        phones.types("message", chat, if chat == ANN { &start } else { start.trim_start_matches("/start ") });
         phones.shows(chat, &format!("signed in as {nurse}"));
         phones.types("message", chat + 1, &start);
         phones.shows(chat + 1, "wrong, used or too old");
@@ -141,6 +141,9 @@ fn a_stopped_heart_is_on_a_phone_within_five_seconds_of_a_full_disk_and_the_ward
         phones.types("message", BOB, command);
         phones.shows(BOB, part);
     }
+    ward.has_recorded(
+        &json!({"event": "read", "what": "vitals", "patient": "P001", "by": {"person": "Bob"}}),
+    );
     phones.types("message", ANN, "/help");
     phones.wait("help", |state| {
         (state.messages.iter().filter(|one| one.text.contains("signed in as Ann")).count() == 2).then_some(())

@@ -19,9 +19,9 @@ use super::{
     words::{self, Reader},
 };
 use crate::{
-    api::{Api, By, Request},
+    api::{Api, By, Request, channels::is_code},
     console::when,
-    happening::Happening,
+    happening::{Happening, Shown},
     ward::{
         channels::called,
         view::{AlarmView, ChannelKind, EntryView, PatientView},
@@ -125,7 +125,7 @@ impl Chats {
         let reader = |by: &By, names| Reader {
             name: by.to_string(),
             names,
-            has_buttons: true,
+            kind: ChannelKind::Telegram,
             now: self.api.ward.now().wall,
         };
         let member = member.map(|(by, names)| (reader(&by, names), by));
@@ -150,6 +150,9 @@ impl Chats {
             }
             ("message", member) if is_private && command == "/start" && !rest.is_empty() => {
                 self.sign_in(chat, rest, member.map(|(_, by)| by)).await;
+            }
+            ("message", None) if is_private && is_code(text(what, "/text")) => {
+                self.sign_in(chat, text(what, "/text"), None).await;
             }
             (_, Some(_)) if self.commands.check_key(&chat).is_err() => {}
             ("edited_message", Some(_)) => {
@@ -294,15 +297,24 @@ async fn answer(api: &Api, command: &str, rest: &str, reader: &Reader, by: &By) 
             &ask(api, Request::Status {}, by).await?,
             &alarms(None).await?,
             &beds().await?,
+            api.ward.is_on_duty(&reader.name, None),
             reader,
         ),
-        "/bed" => words::beds(&beds().await?, rest, reader),
+        "/bed" => {
+            let mut beds = beds().await?;
+            beds.retain(|bed| !words::is_meant(bed, rest, reader) || api.shows(&bed.id, Shown::Vitals, by));
+            words::beds(&beds, rest, reader)
+        }
         "/log" => match ask::<Vec<EntryView>>(api, Request::Journal { last: LOG_LINES }, by).await {
             Ok(rows) => rows.iter().map(|row| journal_line(row, reader)).collect::<Vec<_>>().join("\n"),
             // The journal is for administrators.
             Err(_) => words::log(&alarms(Some(LOG_LINES)).await?, &beds().await?, reader),
         },
-        _ => format!("This chat is signed in as {by}.\n{}", words::HELP),
+        "/help" | "/start" => format!("This chat is signed in as {by}.\n{}", words::HELP),
+        _ => format!(
+            "Nothing was done: nobody reads this chat. An alarm is taken with its button.\n{}",
+            words::HELP
+        ),
     })
 }
 

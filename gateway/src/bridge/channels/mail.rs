@@ -1,6 +1,6 @@
 //! A mail server, by SMTP. A mail cannot be changed, so what became of an alarm is an answer to it.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use lettre::{
     Message, SmtpTransport, Transport,
@@ -22,6 +22,8 @@ use crate::bridge::channel_settings::MailSettings;
 
 /// Connections at once; each has a thread.
 const AT_ONCE: usize = 4;
+/// For a whole mail; each step has [`PATIENCE`]. A mail that is given up on its way still arrives, and would with every try.
+const IN_ALL: Duration = Duration::from_secs(120);
 
 pub(super) struct Mail {
     pub(super) shown: String,
@@ -123,11 +125,11 @@ impl Mail {
             thread.ok()?;
             told.await.ok()
         };
-        timeout(PATIENCE, done).await.ok().flatten().ok_or_else(|| Trouble::silence(&self.shown))?.map_err(
+        timeout(IN_ALL, done).await.ok().flatten().ok_or_else(|| Trouble::silence(&self.shown))?.map_err(
             |error| {
                 let error = quote(&error.to_string(), &[&self.password]);
                 Trouble::new(format!(
-                    "{}: {error}; check the mailbox, the network and [mail] in the settings",
+                    "{}: {error}; check the network, [mail] in the settings, and the mailbox",
                     self.shown
                 ))
             },

@@ -78,7 +78,7 @@ impl Channel {
         }
     }
 
-    /// Returns when the other side has confirmed it, or has not within [`wire::PATIENCE`].
+    /// Returns when the other side has confirmed it, or is silent for [`wire::PATIENCE`].
     async fn send(&self, to: &str, note: &Note) -> Result<Sent, Trouble> {
         match self {
             Self::Telegram(bot) => bot.send(to.parse().unwrap_or_default(), note).await,

@@ -38,7 +38,9 @@ impl Ntfy {
 
     pub(super) async fn probe(&self) -> Result<String, Trouble> {
         match &*self.ask("/v1/health", None, "healthy", "").await? {
-            "true" => Ok("ntfy says that it is healthy".into()),
+            "true" => {
+                Ok("ntfy is up; whether it takes messages shows a test of somebody who has a topic".into())
+            }
             _ => Err(Trouble::new("ntfy says that it is not healthy; look at its log")),
         }
     }

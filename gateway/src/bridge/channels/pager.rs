@@ -22,7 +22,6 @@ use crate::{
     ward::{
         Ward,
         channels::{Calling, called},
-        view::ChannelKind,
     },
 };
 
@@ -86,8 +85,7 @@ impl Pager {
                 news.changed().await.ok();
                 continue;
             };
-            let has_buttons = *kind == ChannelKind::Telegram;
-            let reader = Reader { name: self.name.clone(), names: *names, has_buttons, now: ward.now().wall };
+            let reader = Reader { name: self.name.clone(), names: *names, kind: *kind, now: ward.now().wall };
             let is_quiet = ward.has_quiet_hours_now(member);
             let excuse = |excuse, why: &str| {
                 let alarms = self.told().excuse(excuse, &calls, &reader, is_quiet);

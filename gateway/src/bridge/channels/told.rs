@@ -9,7 +9,11 @@ use super::{
     wire::Note,
     words::{self, Reader},
 };
-use crate::ward::channels::Calling;
+use crate::ward::{
+    alarms::{Priority, Standing},
+    channels::Calling,
+    view::ChannelKind,
+};
 
 pub(super) const TAKE: &str = "take";
 pub(super) const PASS: &str = "pass";
@@ -27,8 +31,12 @@ pub(super) struct Told {
 struct Entry {
     id: String,
     alarm: (u64, u64),
-    /// Since when people are asked, and whether nobody answers: when either changes, it rings again.
-    round: (u64, bool),
+    /// Since when people are asked, and how far that has come: when either changes, it rings again.
+    round: (u64, Option<Standing>),
+    /// As it was last seen: what was over and comes back rings again.
+    priority: Priority,
+    /// After a restart the ward knows it only when the device is back.
+    simulated: bool,
     /// The message, and how it says that the alarm stands; `None`: it is owed.
     sent: Option<(i32, String)>,
     /// The last reason for which the alarm's history says that they were not told.
@@ -93,9 +101,9 @@ impl Entry {
     /// The message as it should be, and what of that is worth an edit: a value that moves is not.
     fn note(&self, call: &Calling, reader: &Reader) -> (Note, String) {
         let (owner, name) = (call.alarm.owner.as_deref(), reader.name.as_str());
-        let mut note = Note { thread: Some(self.id.clone()), ..words::alarm(call, reader) };
-        if !reader.has_buttons {
-            return (note, if owner.is_some() { SETTLED } else { "open" }.into());
+        let mut note = Note { thread: Some(self.id.clone()), ..words::alarm(call, self.simulated, reader) };
+        if !reader.has_buttons() {
+            return (note, json_of(&owner));
         }
         let button =
             |label, what| (label, format!("{what}:{}:{}:{}", self.alarm.0, self.alarm.1, self.ticket));
@@ -105,9 +113,6 @@ impl Entry {
         (note, shows)
     }
 }
-
-/// Of a channel that cannot edit: it has said that nobody needs to come.
-const SETTLED: &str = "settled";
 
 /// Passing on by who is not asked would take the turn from who is.
 pub(super) fn may_pass(call: &Calling, name: &str) -> bool {
@@ -122,16 +127,21 @@ impl Told {
     /// Takes note of how the alarms stand.
     pub(super) fn look(&mut self, calls: &[Calling], reader: &Reader) {
         for call in calls.iter().filter(|call| call.asks(&reader.name)) {
-            let (alarm, round) = (key(call), (call.asked_since.0, call.is_unanswered()));
+            let (alarm, round) = (key(call), (call.asked_since.0, call.alarm.call.clone()));
+            let priority = call.alarm.priority;
             match self.entries.iter_mut().rfind(|entry| entry.alarm == alarm) {
-                Some(last) if last.round == round => {}
-                Some(owed) if owed.sent.is_none() => owed.round = round,
-                _ => {
+                Some(last) if last.sent.is_none() || last.round == round && last.priority >= priority => {
+                    (last.round, last.priority) = (round, priority);
+                }
+                last => {
+                    let simulated = last.is_some_and(|last| last.simulated);
                     let (id, ticket) = (drawn(), drawn());
                     self.entries.push(Entry {
                         id,
                         alarm,
                         round,
+                        priority,
+                        simulated,
                         sent: None,
                         excuse: None,
                         ticket,
@@ -146,7 +156,9 @@ impl Told {
         self.entries.retain_mut(|entry| {
             let call = entry.call(calls);
             if let Some(call) = call {
-                (entry.about, entry.owner) = (Some(words::about(call, reader)), call.alarm.owner.clone());
+                entry.simulated |= call.simulated;
+                entry.about = Some(words::about(&call.alarm, entry.simulated, reader));
+                entry.owner.clone_from(&call.alarm.owner);
             }
             if entry.ticket.is_empty() {
                 entry.ticket = drawn();
@@ -180,7 +192,8 @@ impl Told {
                     (_, shows) if shows == *shown => continue,
                     (note, shows) => (note, What::Change { shows }),
                 },
-                None if !reader.has_buttons && (is_again || shown == SETTLED) => {
+                // A mail cannot be changed, and the newer one says it all.
+                None if is_again && reader.kind == ChannelKind::Mail => {
                     at -= 1;
                     self.entries.remove(at);
                     continue;

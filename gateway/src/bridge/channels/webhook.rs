@@ -57,8 +57,12 @@ impl Webhook {
             let read = serde_json::from_value::<Happening>(json!({ "event": event }));
             *event != "*" && read.is_err_and(|error| error.to_string().starts_with("unknown variant"))
         };
-        if events.is_empty() || events.iter().any(|event| is_unknown(&event)) {
-            return Err("events: name them as `event` of gateway journal --json does, such as [\"alarm\"], or [\"*\"] for all".into());
+        let unknown = events.iter().find(is_unknown).map(|event| format!("there is no {event:?}; "));
+        if events.is_empty() || unknown.is_some() {
+            return Err(format!(
+                "events: {}name them as `event` of gateway journal --json does, such as [\"alarm\"], or [\"*\"] for all",
+                unknown.unwrap_or_default()
+            ));
         }
         Ok(Self {
             name: name.clone(),

@@ -71,6 +71,8 @@ pub(super) fn pause(failures: u32, longest_s: u64) -> Duration {
 pub(super) fn quote(said: &str, secrets: &[&str]) -> String {
     let secrets = secrets.iter().filter(|secret| !secret.is_empty());
     let said = secrets.fold(said.to_owned(), |said, secret| said.replace(secret, "[secret]"));
+    // What rustls says when plain text answers it.
+    let said = said.replace("received corrupt message of type InvalidContentType", "this port speaks no TLS");
     harmless(&said).trim().chars().take(160).collect()
 }
 

@@ -15,7 +15,7 @@ use crate::{
     ward::{
         alarms::{Priority, Standing},
         channels::Calling,
-        view::{AlarmView, PatientView, Reading, Status},
+        view::{AlarmView, ChannelKind, PatientView, Reading, Status},
     },
 };
 
@@ -43,11 +43,15 @@ const SIGNS: &[KnownQuantity] = &[
 pub(super) struct Reader {
     pub(super) name: String,
     pub(super) names: bool,
-    pub(super) has_buttons: bool,
+    pub(super) kind: ChannelKind,
     pub(super) now: UnixMillis,
 }
 
 impl Reader {
+    pub(super) fn has_buttons(&self) -> bool {
+        self.kind == ChannelKind::Telegram
+    }
+
     /// `room 12, J.M.`; without a room, the id.
     fn patient(&self, id: &str, room: Option<&str>, name: Option<&str>) -> String {
         let initial =
@@ -101,11 +105,11 @@ const fn simulated(is_so: bool) -> &'static str {
     if is_so { " (SIMULATED)" } else { "" }
 }
 
-pub(super) fn about(call: &Calling, reader: &Reader) -> String {
-    reader.told_of(&call.alarm) + simulated(call.simulated)
+pub(super) fn about(alarm: &AlarmView, is_simulated: bool, reader: &Reader) -> String {
+    reader.told_of(alarm) + simulated(is_simulated)
 }
 
-pub(super) fn alarm(call: &Calling, reader: &Reader) -> Note {
+pub(super) fn alarm(call: &Calling, is_simulated: bool, reader: &Reader) -> Note {
     let (alarm, with) = (&call.alarm, reader.with(&call.alarm));
     let head = match &alarm.owner {
         Some(_) => format!("{with}:"),
@@ -115,10 +119,10 @@ pub(super) fn alarm(call: &Calling, reader: &Reader) -> Note {
     let with =
         if alarm.owner.is_some() || call.is_unanswered() { String::new() } else { format!("{with}. ") };
     let how =
-        if reader.has_buttons || alarm.owner.is_some() { "" } else { " Take it at a screen of the ward." };
+        if reader.has_buttons() || alarm.owner.is_some() { "" } else { " Take it at a screen of the ward." };
     let text =
         format!("{with}Alarm {}, since {}.{how}", alarm.alarm, when::moment_of(&alarm.since, reader.now));
-    Note { title: format!("{head} {}", about(call, reader)), text, ..Note::default() }
+    Note { title: format!("{head} {}", about(alarm, is_simulated, reader)), text, ..Note::default() }
 }
 
 /// A message whose alarm is over, or has rung again.
@@ -155,25 +159,40 @@ fn mark_of(patient: Option<&str>, beds: &[PatientView]) -> &'static str {
     )
 }
 
-pub(super) fn status(status: &Status, alarms: &[AlarmView], beds: &[PatientView], reader: &Reader) -> String {
+pub(super) fn status(
+    status: &Status,
+    alarms: &[AlarmView],
+    beds: &[PatientView],
+    is_on_duty: bool,
+    reader: &Reader,
+) -> String {
     let head = format!(
-        "{}: {}, {} of {} wearables connected",
+        "{}: {}, {} of {} wearables connected. You are {} duty for the ward.",
         when::clock(reader.now),
         several(alarms.len(), "alarm"),
         status.wearables_connected,
-        status.wearables_paired
+        status.wearables_paired,
+        if is_on_duty { "on" } else { "not on" }
     );
     let alarms = alarms.iter().map(|alarm| reader.line(alarm) + mark_of(alarm.patient.as_deref(), beds));
-    let worries =
-        status.worries.iter().map(|worry| format!("WARNING: {}", when::localised(worry, reader.now)));
-    [head].into_iter().chain(alarms).chain(worries).collect::<Vec<_>>().join("\n")
+    // The gravest is the first. The others are for who looks after the gateway, and would push the alarms off a phone's screen.
+    let worry =
+        status.worries.first().map(|worry| format!("WARNING: {}", when::localised(worry, reader.now)));
+    let more = status.worries.len().checked_sub(1).filter(|more| *more > 0);
+    let more = more.map(|more| format!("The ward's screen has {more} more."));
+    [head].into_iter().chain(alarms).chain(worry).chain(more).collect::<Vec<_>>().join("\n")
+}
+
+/// Whether somebody means this bed: by its id, its room, or where they see names, a word of that.
+pub(super) fn is_meant(bed: &PatientView, wanted: &str, reader: &Reader) -> bool {
+    let names =
+        bed.name.iter().filter(|_| reader.names).flat_map(|name| name.split(' ').chain([name.as_str()]));
+    let mut all = [bed.id.as_str()].into_iter().chain(bed.room.as_deref()).chain(names);
+    !wanted.is_empty() && all.any(|own| own.to_lowercase() == wanted.to_lowercase())
 }
 
 /// All beds in a line each, or those of a room or an id with their values.
 pub(super) fn beds(beds: &[PatientView], wanted: &str, reader: &Reader) -> String {
-    let is_wanted = |bed: &&PatientView| {
-        [Some(&bed.id), bed.room.as_ref()].into_iter().flatten().any(|own| own.eq_ignore_ascii_case(wanted))
-    };
     let head = |bed: &PatientView| reader.of_bed(bed) + mark_of(Some(&bed.id), std::slice::from_ref(bed));
     let without =
         |bed: &PatientView| bed.without.map(|why| why.sentence(bed.vitals_age_ms.map(Duration::from_millis)));
@@ -199,7 +218,7 @@ pub(super) fn beds(beds: &[PatientView], wanted: &str, reader: &Reader) -> Strin
     let said: Vec<String> = if wanted.is_empty() {
         beds.iter().map(brief).collect()
     } else {
-        beds.iter().filter(is_wanted).map(whole).collect()
+        beds.iter().filter(|bed| is_meant(bed, wanted, reader)).map(whole).collect()
     };
     if said.is_empty() {
         return "There is no such bed that you may see. /bed lists them.".into();

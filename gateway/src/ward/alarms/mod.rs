@@ -174,6 +174,9 @@ pub enum Step {
     Passed {
         /// Who.
         by: String,
+        /// They did nothing but go off duty, or leave.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        left: bool,
     },
     /// The server of somebody's channel has confirmed it.
     Told {
@@ -481,7 +484,7 @@ impl Alarms {
         }
         let was_quiet = alarm.call.owner().is_some();
         alarm.call.pass(by, now);
-        let change = alarm.change(Some(Step::Passed { by: by.to_owned() }), now);
+        let change = alarm.change(Some(Step::Passed { by: by.to_owned(), left: false }), now);
         let passed = change.alarm.clone();
         self.changes.push(change);
         if was_quiet {
@@ -506,7 +509,7 @@ impl Alarms {
         let mut loudest = None;
         for alarm in self.active.values_mut().filter(is_theirs) {
             alarm.call.renew(now);
-            let step = Some(Step::Passed { by: owner.to_owned() });
+            let step = Some(Step::Passed { by: owner.to_owned(), left: true });
             self.changes.push(alarm.change(step, now));
             loudest = loudest.max(Some(alarm.priority));
         }

@@ -87,7 +87,10 @@ pub struct ChannelView {
 impl ChannelView {
     /// What a person should know of all of them. A server that is down speaks for all who are behind it.
     pub(crate) fn worries(all: &[Self]) -> impl Iterator<Item = String> {
-        all.iter().filter_map(|one| {
+        let mut sorted = Vec::from_iter(all);
+        // A screen has room for the first few.
+        sorted.sort_by_key(|one| (one.kind == ChannelKind::Webhook, one.kind != ChannelKind::Telegram));
+        sorted.into_iter().filter_map(|one| {
             let is_its_server = |other: &Self| other.kind == one.kind && other.who.is_none();
             let is_said =
                 one.who.is_some() && all.iter().any(|other| is_its_server(other) && other.trouble.is_some());
@@ -136,7 +139,7 @@ pub struct AddedChannel {
     pub code: Option<String>,
     /// Until when it works, RFC 3339.
     pub expires: Option<String>,
-    /// The link that sends it; null also while the bot's name is not known.
+    /// The link that sends it, or that of the topic; null also while the bot's name is not known.
     pub link: Option<String>,
 }
 

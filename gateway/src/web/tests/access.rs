@@ -9,14 +9,14 @@ use tokio::net::UnixStream;
 use super::*;
 use crate::{control, ward::event::WardEvent};
 
-/// `b`: the bed, `c`: the conversation, `g`: may give access. Each column is one patient, from P001 on.
+/// `b`: the bed, `f`: all of it as FHIR, `c`: the conversation, `g`: may give access. Each column is one patient, from P001 on.
 const MATRIX: &str = "
                    ward given emergency alarm other
-    doctor         bcg  bcg   bc        b     -
-    nurse          bc   bc    bc        b     -
-    technician     b    b     -         -     -
-    administrator  bg   bg    g         g     g
-    token          b    b     -         b     -";
+    doctor         bfcg bfcg  bfc       b     -
+    nurse          bfc  bfc   bfc       b     -
+    technician     bf   bf    -         -     -
+    administrator  bfg  bfg   g         g     g
+    token          bf   bf    -         b     -";
 const ALL: [usize; 5] = [1, 2, 3, 4, 5];
 
 /// Patient `n` is called `NAMEn`, and was written `WORDSn` with the file `FILEn`. Gives a doctor's token, too.
@@ -122,16 +122,17 @@ async fn every_door_shows_what_the_matrix_says_and_nothing_else() {
         let mut browser = Browser::new(&api);
         assert_eq!(browser.post("/enter", &login).await.0, StatusCode::OK);
         let mut lists = vec![watched(&api, &login).await];
-        for path in ["/live", "/handover?hours=1", "/fhir/Patient"] {
+        for path in ["/live", "/handover?hours=1"] {
             lists.push(browser.text(path).await.unwrap());
         }
         for verb in ["people", "news2", "access"] {
             lists.push(browser.post(&format!("/api/{verb}"), &json!({})).await.1.to_string());
             lists.push(at_socket(&api, &login, json!({ "verb": verb })).await.unwrap().to_string());
         }
+        let as_fhir = browser.text("/fhir/Patient").await.unwrap();
         for (n, may) in ALL.into_iter().zip(&line[1..]) {
             let (patient, case) = (format!("P00{n}"), format!("{who} and P00{n}"));
-            let [bed, conversation, give] = ['b', 'c', 'g'].map(|letter| may.contains(letter));
+            let [bed, fhir, conversation, give] = ['b', 'f', 'c', 'g'].map(|letter| may.contains(letter));
             for list in &lists {
                 assert_eq!(list.contains(&format!("NAME{n}")), bed, "{case}: {list}");
                 assert!(!list.contains("WORDS"), "{list}");
@@ -144,10 +145,11 @@ async fn every_door_shows_what_the_matrix_says_and_nothing_else() {
                     "{case}"
                 );
             }
+            assert_eq!(as_fhir.contains(&format!("NAME{n}")), fhir, "{case}");
             for path in ["Patient/", "Observation?patient=", "Communication?subject=", "Device?patient="] {
                 assert_eq!(
                     browser.text(&format!("/fhir/{path}{patient}")).await.is_some(),
-                    bed,
+                    fhir,
                     "{case}: {path}"
                 );
             }

@@ -175,6 +175,8 @@ async fn the_journal_is_for_who_may_read_it_and_who_was_erased_is_gone() {
     }
     let rows = program.all("AuditEvent?_count=3", async || {}).await;
     assert_eq!(rows[0]["id"], rows.len().to_string());
+    let read = program.all("AuditEvent?patient=P004&type=read&_count=1", async || {}).await;
+    assert_eq!(read.len(), 1, "who was in a list was read");
     let erased = program.all("AuditEvent?patient=P002&type=patient_erased&date=ge2020", async || {}).await;
     assert_eq!((erased.len(), &erased[0]["agent"][0]["who"]["display"]), (1, &json!("a test")));
 }
@@ -185,11 +187,12 @@ async fn what_is_unknown_is_ignored_or_refused_as_fhir_says_and_what_is_known_is
     let api = ward(folder.path()).await;
     let (nurse, stranger) = (Program::new(&api, "nurse").await, Program(Arc::clone(&api), "Bearer x".into()));
     assert_eq!([stranger.get("metadata").await.0, stranger.get("Patient").await.0], [200, 401]);
-    let (_, lenient) = nurse.get("Patient?colour=red&_count=5").await;
-    assert_eq!(lenient["link"][0]["url"], format!("https://{HERE}/fhir/Patient?_count=5"));
+    let (_, lenient) = nurse.get("Device?colour=red&_count=5").await;
+    assert_eq!(lenient["link"][0]["url"], format!("https://{HERE}/fhir/Device?_count=5"));
     let any = ["accept", "*/*"];
     for (method, path, header, status) in [
-        (Method::GET, "Patient?colour=red", ["prefer", "handling=strict"], 400),
+        (Method::GET, "Patient?name=A", any, 400),
+        (Method::GET, "Device?colour=red", ["prefer", "handling=strict"], 400),
         (Method::GET, "Patient", ["accept", "application/fhir+xml"], 406),
         (Method::GET, "Patient", ["host", "elsewhere.example"], 421),
         (Method::PUT, "Patient/P001", any, 405),

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use super::*;
 
 fn ann(has_buttons: bool) -> Reader {
-    Reader { name: "Ann".into(), names: false, has_buttons, now: UnixMillis(0) }
+    let kind = if has_buttons { ChannelKind::Telegram } else { ChannelKind::Mail };
+    Reader { name: "Ann".into(), names: false, kind, now: UnixMillis(0) }
 }
 
 fn call(number: u64, priority: &str, with: &Value) -> Calling {
@@ -51,7 +52,7 @@ fn after_a_thousand_alarms_in_vain_a_chat_gets_the_one_that_stands_and_a_count()
         assert!(told.excuse(Excuse::Down, &calls, &ann, false).is_empty(), "the history hears it once");
     }
     let kept = json_of(&told);
-    assert!(kept.len() < 200 && !kept.contains("J.M."), "{kept}");
+    assert!(kept.len() < 300 && !kept.contains("J.M."), "{kept}");
     let mut told: Told = serde_json::from_str(&kept).unwrap();
     let calls = [call(1_001, "high", &with("asked"))];
     let [alarm, missed] = &sent(&mut told, &calls, &ann, false)[..] else { panic!() };
@@ -61,7 +62,7 @@ fn after_a_thousand_alarms_in_vain_a_chat_gets_the_one_that_stands_and_a_count()
 }
 
 #[test]
-fn a_phone_rings_when_it_is_asked_when_nobody_answers_and_when_all_are_asked_anew() {
+fn a_phone_rings_when_it_is_asked_when_all_are_when_nobody_answers_and_when_all_are_asked_anew() {
     let (mut told, ann) = (Told::default(), ann(true));
     let mut rings = |call: Calling| {
         sent(&mut told, &[call], &ann, false).iter().filter(|note| note.rings.is_some()).count()
@@ -69,18 +70,19 @@ fn a_phone_rings_when_it_is_asked_when_nobody_answers_and_when_all_are_asked_ane
     assert_eq!(rings(call(1, "high", &json!({"with": "asked", "who": "Bob"}))), 0);
     assert_eq!(
         ["asked", "everybody", "unanswered", "taken"].map(|how| rings(call(1, "high", &with(how)))),
-        [1, 0, 1, 0]
+        [1, 1, 1, 0]
     );
     assert_eq!(rings(Calling { asked_since: UnixMillis(2), ..call(1, "high", &with("asked")) }), 1);
     assert_eq!(told.entries.len(), 1);
 }
 
 #[test]
-fn quiet_hours_hold_back_nothing_on_duty_and_nothing_urgent_for_which_there_is_nobody_else() {
+fn quiet_hours_hold_back_nothing_on_duty_and_nothing_urgent() {
     for (priority, how, on_duty, rings) in [
         ("medium", "asked", &["Ann"][..], true),
         ("medium", "everybody", &["Bob", "Ann"], true),
-        ("high", "everybody", &["Bob"], false),
+        ("high", "everybody", &["Bob"], true),
+        ("medium", "everybody", &["Bob"], false),
         ("high", "everybody", &[], true),
         ("high", "unanswered", &["Bob"], true),
         ("medium", "unanswered", &[], false),
@@ -101,11 +103,38 @@ fn quiet_hours_hold_back_nothing_on_duty_and_nothing_urgent_for_which_there_is_n
 }
 
 #[test]
-fn a_mailbox_hears_once_that_nobody_needs_to_come() {
+fn a_heart_that_stops_again_rings_again() {
     let (mut told, ann) = (Told::default(), ann(false));
-    let counts = ["asked", "everybody", "taken"]
-        .map(|how| sent(&mut told, &[call(1, "high", &with(how))], &ann, false).len());
-    assert_eq!((counts, sent(&mut told, &[], &ann, false).len(), told.entries.len()), ([1, 0, 1], 0, 0));
+    let rings = ["high", "medium", "medium", "high"].map(|priority| {
+        let notes = sent(&mut told, &[call(1, priority, &with("asked"))], &ann, false);
+        notes.first().and_then(|note| note.rings)
+    });
+    assert_eq!(rings, [Some(Priority::High), None, None, Some(Priority::High)]);
+}
+
+#[test]
+fn no_channel_is_left_with_what_is_no_longer_so() {
+    for (kind, earlier) in [(ChannelKind::Mail, &[][..]), (ChannelKind::Ntfy, &["Earlier"])] {
+        let (mut told, ann) = (Told::default(), Reader { kind, ..ann(false) });
+        let calls = ["asked", "everybody", "taken"].map(|how| vec![call(1, "high", &with(how))]);
+        let notes = calls
+            .iter()
+            .chain([&Vec::new()])
+            .flat_map(|calls| sent(&mut told, calls, &ann, false))
+            .collect::<Vec<_>>();
+        let heads = Vec::from_iter(notes.iter().map(|note| note.title.split([' ', ':']).next().unwrap()));
+        assert_eq!(heads, [&["!!!", "!!!"], earlier, &["Bob", "Over"]].concat());
+        assert!(told.entries.is_empty());
+    }
+}
+
+#[test]
+fn what_was_simulated_stays_so_after_a_restart() {
+    let (mut told, ann) = (Told::default(), ann(true));
+    sent(&mut told, &[Calling { simulated: true, ..call(1, "high", &with("asked")) }], &ann, false);
+    let mut told: Told = serde_json::from_str(&json_of(&told)).unwrap();
+    let notes = sent(&mut told, &[call(1, "high", &with("everybody"))], &ann, false);
+    assert!(notes.len() == 2 && notes.iter().all(|note| note.title.ends_with("(SIMULATED)")), "{notes:?}");
 }
 
 #[test]
