@@ -7,6 +7,7 @@ mod browser;
 mod by;
 pub(crate) mod channels;
 mod consultation;
+mod errors;
 mod fhir;
 mod jwt;
 mod keys;
@@ -46,6 +47,7 @@ pub(crate) use self::viewer::Viewer;
 use self::{
     browser::Browsers,
     consultation::{message_id, piece},
+    errors::{alarms, alerts, backup, people, store, usage, wearables},
     keys::keys,
     legacy::legacy,
     login::Tries,
@@ -63,19 +65,16 @@ pub use self::{
 pub use crate::person::Details;
 use crate::{
     app::Facts,
-    backup::{Backup, BackupError},
+    backup::Backup,
     happening::Shown,
     net::{limits::Limits, station::Station},
-    store::StoreError,
     ward::{
         Ward,
-        alerts::{AlertError, AlertRequest},
-        answering::AlarmError,
+        alerts::AlertRequest,
         event::rfc3339,
         lives::replaced,
-        pairing::{Invitation, LONGEST_OFFER, OFFER_LIFETIME, PeopleError},
+        pairing::{Invitation, LONGEST_OFFER, OFFER_LIFETIME},
         view::{AlertKind, HoursKind, LimitsView, ShiftsView},
-        wearables::WearableError,
     },
     web::handover,
 };
@@ -577,129 +576,5 @@ fn maker_key(text: &str) -> Result<VerifyingKey, Stop> {
     VerifyingKey::from_bytes(&bytes).map_err(|_| usage("this is no public key"))
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
-fn usage(error: impl ToString) -> Stop {
-    Stop::new(Exit::Usage, error.to_string()).coded("usage")
-}
-
-fn people(error: PeopleError) -> Stop {
-    let code = error.code();
-    match error {
-        _ if code == "usage" => Stop::new(Exit::Usage, error.to_string()),
-        PeopleError::NotRecorded(_) => Stop::new(Exit::InPart, error.to_string()),
-        PeopleError::Store(cause) => Stop::new(Exit::Failed, format!("not done: {cause}")),
-        other => Stop::new(Exit::Failed, other.to_string()),
-    }
-    .coded(code)
-}
-
-fn wearables(error: WearableError) -> Stop {
-    let code = error.code();
-    match error {
-        WearableError::People(error) => people(error),
-        WearableError::Image(_) => Stop::new(Exit::Failed, format!("not published: {error}")).coded(code),
-        other => Stop::new(Exit::Failed, other.to_string()).coded(code),
-    }
-}
-
-fn alarms(error: AlarmError) -> Stop {
-    let code = error.code();
-    match error {
-        AlarmError::People(error) => people(error),
-        AlarmError::Nameless | AlarmError::Times | AlarmError::Senseless(_) => {
-            Stop::new(Exit::Usage, error.to_string()).coded(code)
-        }
-        other => Stop::new(Exit::Failed, other.to_string()).coded(code),
-    }
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
-fn alerts(error: AlertError) -> Stop {
-    let exit = if matches!(error, AlertError::Text) { Exit::Usage } else { Exit::Failed };
-    Stop::new(exit, error.to_string()).coded(error.code())
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
-fn backup(error: BackupError) -> Stop {
-    Stop::new(Exit::Failed, error.to_string()).coded(error.code())
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
-fn store(error: StoreError) -> Stop {
-    Stop::new(Exit::Failed, format!("not done: {error}")).coded("storage")
-}
-
 #[cfg(test)]
-pub(crate) mod tests {
-    use std::path::Path;
-
-    use protocol::{life::Life, time::UnixMillis};
-
-    use super::*;
-    use crate::{unrecorded::Unrecorded, ward::tests::ward};
-
-    pub(crate) async fn api(folder: &Path) -> Api {
-        let facts = Facts {
-            patients: "127.0.0.1:1".parse().unwrap(),
-            wearables: "127.0.0.1:2".parse().unwrap(),
-            metrics: None,
-            address: None,
-            data_dir: folder.to_owned(),
-            key_protection: "",
-            left_unrecorded: Unrecorded::default(),
-            is_only_shown: false,
-            code_lifetime: provision::device::CODE_LIFETIME,
-            mdns: false,
-            profile: None,
-        };
-        let ward = ward(folder);
-        let backup = Backup::open(Arc::clone(&ward), folder).await.unwrap();
-        Api::new(ward, facts, Limits::new(100), backup)
-    }
-
-    #[tokio::test]
-    async fn a_refusal_has_a_code_beside_its_sentence() {
-        let folder = tempfile::tempdir().unwrap();
-        let api = api(folder.path()).await;
-        for (request, code) in [
-            (Request::Revoke { kind: "patient".into(), name: "P009".into() }, "unknown"),
-            (Request::Revoke { kind: "nurse".into(), name: "P009".into() }, "usage"),
-            (Request::WithdrawFirmware { image: 7 }, "unknown"),
-        ] {
-            let stop = api.carry_out(request, &By::program("a test")).await.unwrap_err();
-            assert_eq!(stop.code(), Some(code), "{stop}");
-        }
-    }
-
-    #[tokio::test]
-    async fn an_old_copy_changes_and_sends_nothing_before_it_takes_over() {
-        let folder = tempfile::tempdir().unwrap();
-        let api = api(folder.path()).await;
-        let code = async |request| {
-            let done = api.carry_out(request, &By::program("a test")).await;
-            done.err().and_then(|stop| stop.code().map(str::to_owned))
-        };
-        assert_eq!(code(Request::TakeOver {}).await.as_deref(), Some("not_replaced"));
-        let later = Life::sign(UnixMillis(9), &api.ward.identity().alerts);
-        api.ward.hear_life(&later).await.unwrap();
-        let fire = || Request::Alert {
-            text: "Fire".into(),
-            to: None,
-            wait_ms: 0,
-            expires_ms: 1,
-            cancels: None,
-            message: false,
-        };
-        assert_eq!(code(fire()).await.as_deref(), Some("old_copy"));
-        let enter = Request::Admit { patient: None, person: Details::default() };
-        let leave = Request::Discharge { patient: "P001".into() };
-        for changes in [Request::DisconnectAll {}, enter, leave] {
-            assert_eq!(code(changes).await.as_deref(), Some("old_copy"));
-        }
-        for seen in
-            [Request::Offers {}, Request::Patients {}, Request::People { all: true }, Request::Status {}]
-        {
-            assert_eq!(code(seen).await, None);
-        }
-    }
-}
+pub(crate) mod tests;
