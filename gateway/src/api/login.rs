@@ -363,7 +363,7 @@ mod tests {
         for request in [discharge("P001"), duty()] {
             let refused = api.carry_out(request, &nurse).await.unwrap_err();
             assert_eq!(refused.code(), Some("not_allowed"));
-            assert!(refused.to_string().contains("gateway duty NAME on --patient P001"), "{refused}");
+            assert!(refused.to_string().contains("gateway duty \"Nurse A\" on --patient P001"), "{refused}");
         }
         api.carry_out(duty(), &By::program("a test")).await.unwrap();
         assert!(api.carry_out(discharge("P002"), &nurse).await.is_err());

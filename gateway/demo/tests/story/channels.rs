@@ -42,12 +42,15 @@ fn ward(spot: Spot, text: &str) -> Ward {
     ward
 }
 
-/// Jörg calls for help; the alarm's number.
-fn call(ward: &Ward) -> (Program, String) {
+fn wears(ward: &Ward) -> Program {
     ward.ask(&["patient", "add", "Jörg Müßig", "--room", "12"]);
-    let wearable = ward.pair_wearable("W1", "P001", &["--button"]);
+    ward.pair_wearable("W1", "P001", &["--button"])
+}
+
+/// Jörg calls for help; the alarm's number.
+fn call(ward: &Ward) -> String {
     ward.spot.run("wearable", &["ctl", "--name", "W1", "button", "twice"]).ended(0, &[]);
-    (wearable, ward.gateway().wait(&json!({"event": "alarm", "condition": "help"}))["alarm"].to_string())
+    ward.gateway().wait(&json!({"event": "alarm", "condition": "help"}))["alarm"].to_string()
 }
 
 /// A server that lets in nobody but who has the token in `ntfy.token`, and its address.
@@ -98,20 +101,27 @@ fn quiet_hours_keep_ntfy_quiet_until_the_rota_puts_somebody_on_duty() {
         assert!(said.code == Some(code) && !said.text().contains(topic.as_str().unwrap()), "{said:?}");
     }
     assert_eq!(ward.ask(&["quiet", "Ann", "0-24"])["now"], true);
-    let (_wearable, alarm) = call(&ward);
-    ward.gateway().wait(&json!({"step": "not_told", "who": "Ann", "why": "quiet hours, and not on duty"}));
+    let _wearable = wears(&ward);
+    ward.ask(&["limits", "P001", "--hr", "45..80"]);
+    let held = ward
+        .gateway()
+        .wait(&json!({"step": "not_told", "who": "Ann", "why": "quiet hours, and not on duty"}));
     assert!(phone.all(&message).is_empty());
 
     let hour = crate::support::telegram::now() / 3_600_000 % 24;
     ward.ask(&["rota", "Ann", &format!("{hour}-{}", (hour + 2) % 24)]);
     let rung = phone.wait(&message);
-    assert_eq!(rung["priority"], 5);
-    assert!(rung["title"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALLS FOR HELP"));
-    ward.ask(&["alarm", "accept", &alarm, "--as", "Bob"]);
+    assert_eq!(rung["priority"], 4, "{rung}");
+    assert!(rung["title"].as_str().unwrap().starts_with("!! room 12, Jörg Müßig: HR"), "{rung}");
+    ward.ask(&["alarm", "accept", &held["alarm"].to_string(), "--as", "Bob"]);
     let settled = phone.wait(&json!({"priority": 2, "sequence_id": rung["sequence_id"].as_str().unwrap()}));
     assert!(settled["title"].as_str().unwrap().starts_with("Bob has it"), "{settled}");
     clock.set(2 * 3_600, 0);
     ward.gateway().wait(&json!({"event": "duty", "who": "Ann", "on": false, "by": {"person": "the rota"}}));
+
+    // What is urgent wakes her.
+    call(&ward);
+    assert!(phone.wait(&json!({"priority": 5}))["title"].as_str().unwrap().contains("CALLS FOR HELP"));
 }
 
 #[test]
@@ -166,7 +176,7 @@ fn an_alarm_is_mailed_through_a_real_server_with_starttls_and_a_password() {
     ward.ask(&["channel", "add", "Ann", "mail", "ann@ward.invalid", "--names"]);
     assert_eq!(ward.ask(&["channel", "test", "Ann"])[0]["answer"], "the mail server says 250 queued");
     server.wait(&json!({"subject": "Test"}));
-    let (_wearable, alarm) = call(&ward);
+    let (_wearable, alarm) = (wears(&ward), call(&ward));
     let mail = server.wait(&json!({"rcpt": ["ann@ward.invalid"]}));
     assert!(
         mail["subject"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALLS FOR HELP"),

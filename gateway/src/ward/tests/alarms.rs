@@ -356,7 +356,7 @@ async fn an_alarm_goes_from_one_to_the_next_until_a_person_has_it_and_a_restart_
             "Ann passes it on (NO HEARTBEAT)",
             "Bob is asked to take it (NO HEARTBEAT)",
             "Bob takes it (NO HEARTBEAT)",
-            "Bob passes it on (NO HEARTBEAT)",
+            "Bob is off duty, and has it no more (NO HEARTBEAT)",
             "Ann is asked to take it (NO HEARTBEAT)",
         ]
     );
