@@ -192,7 +192,7 @@ fn stopped(mut quantities: Vec<Quantity>) -> Vec<Quantity> {
     quantities
 }
 
-async fn log_in(
+pub(crate) async fn log_in(
     address: SocketAddr,
     identity: Arc<ClientIdentity>,
     pinned: PinnedGateway,

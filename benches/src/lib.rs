@@ -22,6 +22,7 @@ pub mod groups;
 pub mod hospital;
 pub mod lab;
 pub mod legacy;
+pub mod load;
 mod mosquitto;
 pub mod parties;
 pub mod past;

@@ -1,11 +1,13 @@
 //! A real broker on a free port, for as long as it is kept.
 
 use std::{
-    fs,
-    io::{BufRead, BufReader},
+    fs::{self, File},
+    io::{self, BufRead, BufReader},
     net::TcpListener,
+    os::fd::AsFd,
     path::Path,
     process::{Child, ChildStderr, Command, Stdio},
+    thread,
 };
 
 pub(crate) struct Mosquitto {
@@ -33,6 +35,16 @@ impl Mosquitto {
         let mut broker = Self { port, log: BufReader::new(process.stderr.take()?), process };
         broker.says("running");
         Some(broker)
+    }
+
+    pub(crate) fn pid(&self) -> u32 {
+        self.process.id()
+    }
+
+    /// Nobody waits for its log any more, and it must not wait for a reader.
+    pub(crate) fn drain_log(&self) {
+        let mut log = File::from(self.log.get_ref().as_fd().try_clone_to_owned().unwrap());
+        thread::spawn(move || io::copy(&mut log, &mut io::sink()));
     }
 
     /// Waits for a line of its log that ends so; that of a subscription ends with the filter.

@@ -4,7 +4,7 @@
 
 mod goals;
 mod signals;
-mod start;
+pub(crate) mod start;
 
 use std::{
     fmt, fs,

@@ -4,7 +4,7 @@
 use std::{
     fs,
     io::{BufRead, BufReader},
-    path::Path,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
@@ -16,18 +16,18 @@ const STARTS: usize = 3;
 /// Milliseconds in a clock tick of `/proc`, which Linux fixes for user space.
 const TICK_MS: f64 = 10.0;
 
+/// Builds the release program.
+pub(crate) fn program() -> PathBuf {
+    let build = escargot::CargoBuild::new().package("gateway").bin("gateway").release();
+    build.target_dir(crate::table::target()).run().unwrap().path().to_owned()
+}
+
 pub(super) fn measure() -> [Outcome; 2] {
-    let gateway = escargot::CargoBuild::new()
-        .package("gateway")
-        .bin("gateway")
-        .release()
-        .target_dir(crate::table::target())
-        .run()
-        .unwrap();
+    let gateway = program();
     let starts: Vec<[f64; 2]> = (0..STARTS)
         .map(|_| {
             let folder = tempfile::tempdir().unwrap();
-            [(); 2].map(|()| start(gateway.path(), folder.path()))
+            [(); 2].map(|()| start(&gateway, folder.path()))
         })
         .collect();
     [(0, "new data folder"), (1, "existing one")].map(|(index, folder)| Outcome {

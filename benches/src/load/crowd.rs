@@ -1,0 +1,197 @@
+//! Patients' computers by the thousand: the product's endpoint over its TLS, with heartbeats, probes, tickets, receipts and its waits
+//! between tries. They share one core where real ones have one each. So the first who gets a broadcast opens it for all, whose bytes are the
+//! same; each signs a receipt of their own.
+
+use std::{
+    collections::HashMap,
+    error::Error,
+    ops::Range,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
+
+use host::{Clock, entropy::system_rng};
+use patient::{
+    link::{Connection, LinkSettings, dial},
+    trust::Trust,
+};
+use protocol::{
+    alert::{Alert, Receipt, Stage},
+    backoff::Backoff,
+    credential::{ClientIdentity, ClientKind, PinnedGateway},
+    endpoint::client::{ClientEndpoint, Event},
+    frame::{self, Frame, FrameReader, MAX_BODY},
+    handshake::{Terms, resume::Ticket},
+    id::ClientId,
+    message::FromClient,
+    opcode::Opcode,
+    time::ClockFlag,
+};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    runtime::Handle,
+    sync::{Semaphore, SemaphorePermit, watch},
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+use super::{marks::Marks, site::Door};
+
+type Lost = Box<dyn Error + Send + Sync>;
+
+/// How far patients go with an emergency that comes. Held back, their work is in no figure of the gateway's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Step {
+    Note,
+    Sign,
+    Send,
+}
+
+pub(super) struct Crowd {
+    settings: LinkSettings,
+    pinned: PinnedGateway,
+    clients: Vec<Arc<ClientIdentity>>,
+    clock: Clock,
+    tickets: Mutex<HashMap<usize, Ticket>>,
+    /// By the bodies of their frames.
+    opened: Mutex<HashMap<Vec<u8>, Alert>>,
+    pub(super) step: watch::Sender<Step>,
+    /// Who has the group key.
+    pub(super) entered: Marks,
+    pub(super) alerted: Marks,
+    pub(super) signed: Marks,
+    pub(super) full_logins: AtomicUsize,
+    /// Sessions that ended though nobody wanted that.
+    pub(super) lost: AtomicUsize,
+}
+
+impl Crowd {
+    pub(super) fn new(door: &Door, clock: Clock) -> Arc<Self> {
+        Arc::new(Self {
+            settings: LinkSettings::to(door.address.to_string()),
+            pinned: door.pinned.clone(),
+            clients: door.clients.clone(),
+            clock,
+            tickets: Mutex::default(),
+            opened: Mutex::default(),
+            step: watch::Sender::new(Step::Send),
+            entered: Marks::new("have logged in", clock),
+            alerted: Marks::new("have the alert", clock),
+            signed: Marks::new("have signed a receipt", clock),
+            full_logins: AtomicUsize::new(0),
+            lost: AtomicUsize::new(0),
+        })
+    }
+
+    /// Some log in, so many at once, with their tickets if they have some. Their links break when the tasks are ended.
+    pub(super) fn come(self: &Arc<Self>, who: Range<usize>, at_once: usize, on: &Handle) -> JoinSet<()> {
+        let (places, mut tasks) = (Arc::new(Semaphore::new(at_once)), JoinSet::new());
+        for number in who {
+            let (crowd, places) = (Arc::clone(self), Arc::clone(&places));
+            let stay = async move {
+                let mut backoff = Backoff::default();
+                loop {
+                    let mut place = places.acquire().await.ok();
+                    Box::pin(crowd.attend(number, &mut place)).await.ok();
+                    if place.take().is_none() {
+                        crowd.lost.fetch_add(1, Ordering::Relaxed);
+                        backoff.reset();
+                    }
+                    let wait = backoff.wait(&mut system_rng());
+                    sleep(wait).await;
+                }
+            };
+            tasks.spawn_on(stay, on);
+        }
+        tasks
+    }
+
+    /// One connection to its end. The place is given back when the patient is in.
+    async fn attend(&self, number: usize, place: &mut Option<SemaphorePermit<'_>>) -> Result<(), Lost> {
+        let Connection { mut stream, secured } =
+            dial(&self.settings, Trust::Pinned(self.pinned.tls_spki)).await?;
+        stream.get_ref().0.set_zero_linger()?;
+        let terms = Terms::of(ClientKind::Patient, secured.channel, ClockFlag::Synced);
+        let (identity, pinned) = (Arc::clone(&self.clients[number]), self.pinned.clone());
+        let ticket = self.tickets.lock().unwrap().remove(&number);
+        let endpoint =
+            ClientEndpoint::connect(identity, pinned, ticket, terms, self.clock.now(), &mut system_rng())?;
+        let mut computer = Computer { crowd: self, number, endpoint };
+        let (mut frames, mut buffer) = (FrameReader::new(MAX_BODY), [0; 2_048]);
+        while let Some(due) = computer.endpoint.poll_timeout() {
+            while let Some(bytes) = computer.endpoint.poll_transmit() {
+                stream.write_all(&bytes).await?;
+                stream.flush().await?;
+            }
+            match timeout(due.since(self.clock.now().mono), stream.read(&mut buffer)).await {
+                Ok(Ok(count @ 1..)) => frames.push(&buffer[..count]),
+                Ok(_) => break,
+                Err(_) => computer.endpoint.handle_timeout(self.clock.now()),
+            }
+            while let Some(frame) = frames.next_frame()? {
+                computer.take(frame, place).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn may(&self, step: Step) {
+        self.step.subscribe().wait_for(|now| *now >= step).await.map(drop).ok();
+    }
+}
+
+struct Computer<'a> {
+    crowd: &'a Crowd,
+    number: usize,
+    endpoint: ClientEndpoint,
+}
+
+impl Computer<'_> {
+    async fn take(&mut self, frame: Frame, place: &mut Option<SemaphorePermit<'_>>) -> Result<(), Lost> {
+        let (crowd, number) = (self.crowd, self.number);
+        let is_alert = matches!(frame.opcode, Opcode::EncMsg | Opcode::DirectMsg);
+        if is_alert {
+            crowd.alerted.set(number);
+            crowd.may(Step::Sign).await;
+        }
+        let mut told = crowd.opened.lock().unwrap().get(&frame.body).cloned();
+        if told.is_none() {
+            self.endpoint.handle_bytes(
+                &frame::encode(frame.opcode, &frame.body),
+                crowd.clock.now(),
+                &mut system_rng(),
+            );
+        }
+        while let Some(event) = self.endpoint.poll_event() {
+            match event {
+                Event::Established { resumed: false, .. } => {
+                    drop(crowd.full_logins.fetch_add(1, Ordering::Relaxed))
+                }
+                Event::Ticket { ticket, .. } => drop(crowd.tickets.lock().unwrap().insert(number, ticket)),
+                Event::GroupKey(_) if place.take().is_some() => crowd.entered.set(number),
+                Event::Alert { alert, epoch: None } => told = Some(alert),
+                Event::Alert { alert, .. } | Event::Probe(alert) => {
+                    crowd.opened.lock().unwrap().insert(frame.body.clone(), alert.clone());
+                    told = Some(alert);
+                }
+                Event::AlertRefused(fault) => return Err(fault.into()),
+                _ => {}
+            }
+        }
+        let identity = &crowd.clients[number];
+        if let (Some(alert), ClientId::Patient(patient), Some(key)) = (told, &identity.id, &identity.receipts)
+        {
+            let now = crowd.clock.now();
+            let receipt =
+                Receipt::sign(&alert, Stage::Decrypted, now.wall, patient, &crowd.pinned.alerts, key);
+            self.endpoint.say(&FromClient::Receipt(&receipt), now)?;
+        }
+        if is_alert {
+            crowd.signed.set(number);
+            crowd.may(Step::Send).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! What is asked of the gateway under load.
+
+use std::hint::black_box;
+
+use crypto::identity::SigningKey;
+use host::entropy::system_rng;
+
+use super::{Figures, median, ms, rows::Row, ward::Measured};
+use crate::{cpu_time, reference};
+
+/// What the gateway cannot do without, in this run.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Units {
+    /// Of 256 bits, modulo 3072.
+    pub(super) exponentiation_ms: f64,
+    /// Of an Ed25519 signature.
+    pub(super) verification_us: f64,
+}
+
+impl Units {
+    pub(super) fn measure() -> Self {
+        let (mut power, key) = (reference::exponentiation_256(), SigningKey::generate(&mut system_rng()));
+        let (public, signature) = (key.verifying_key(), key.sign("receipt", &[&[1; 100]]));
+        Self {
+            exponentiation_ms: time_ms(|| power.run()),
+            verification_us: 1e3
+                * time_ms(|| black_box(&public).verify("receipt", &[&[1; 100]], &signature).unwrap()),
+        }
+    }
+}
+
+fn time_ms(mut work: impl FnMut()) -> f64 {
+    let once = |_| {
+        let begin = cpu_time::now();
+        work();
+        ms(cpu_time::now() - begin)
+    };
+    median((0..300).map(once).collect())
+}
+
+/// `peers`: the bare server, mosquitto and nats-server.
+pub(super) fn of_patients(ours: &Measured, peers: &[Option<Figures>; 3], units: Units) -> Vec<Row> {
+    let all = |figure: fn(&Figures) -> f64| peers.each_ref().map(|peer| peer.as_ref().map(figure));
+    let common = |what, unit, figure: fn(&Figures) -> f64| {
+        Row::new(what, figure(&ours.common), unit).beside(all(figure))
+    };
+    let bare = peers[0].as_ref().unwrap();
+    let only = |bare| [Some(bare), None, None];
+    vec![
+        common("broadcast, CPU for each patient", "us", |of| of.broadcast_us).times(1.3),
+        common("broadcast, until the last has it", "ms", |of| of.last_ms).times(1.3),
+        Row::new("with receipts stored and reported, CPU for each", ours.receipt_us, "us")
+            .beside(only(bare.broadcast_us))
+            .times(3.0)
+            .held(bare.broadcast_us + 3.0 * units.verification_us, "TODO"),
+        Row::new("until they are reported", ours.reported_ms, "ms").beside(only(bare.last_ms)).times(3.0),
+        common("full login, CPU", "ms", |of| of.login_ms)
+            .goal(bare.login_ms + 3.3 * units.exponentiation_ms, "bare and 3.3 exponentiations"),
+        Row::new("resumed login, CPU", ours.resumed_ms, "ms").beside(only(bare.login_ms)).times(1.5),
+        common("memory of an idle patient", "KiB", |of| of.idle_kib).goal(16.0, ""),
+        Row::new("CPU of an idle patient in a second", ours.idle_us, "us"),
+        Row::new(
+            "broadcast while half of them come back: p99 of those in session",
+            ours.disturbed.p99_ms,
+            "ms",
+        )
+        .goal(1e3, ""),
+        Row::new("the longest after a login of the others", ours.disturbed.after_login_ms, "ms")
+            .goal(1e3, ""),
+        Row::new("all back at once from one address, with tickets", ours.all_back_s, "s").goal(60.0, ""),
+        Row::new("all in from one address by full logins", ours.all_in_s, "s").goal(60.0, ""),
+        Row::new("sessions lost in all this", super::number(ours.lost), "").goal(0.0, ""),
+    ]
+}
+
+/// Of the gateway and of the bare server: microseconds for a sample, and samples in a second.
+pub(super) fn of_samples([ours, bare]: [[f64; 2]; 2]) -> Vec<Row> {
+    vec![
+        Row::new("sample stored, CPU", ours[0], "us").beside([Some(bare[0]), None, None]).times(1.3),
+        Row::new("samples stored in a second", ours[1], "").beside([Some(bare[1]), None, None]),
+    ]
+}

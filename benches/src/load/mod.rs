@@ -1,0 +1,137 @@
+//! The gateway under load, beside servers that do less. Each is a process of its own and has its turn; this process is all their clients, on one
+//! thread, from one address.
+
+pub mod bare;
+mod crowd;
+mod goals;
+mod marks;
+mod peers;
+mod process;
+mod rows;
+mod samples;
+mod site;
+mod slope;
+mod ward;
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use gateway::net::limits::raise_descriptor_limit;
+use host::Clock;
+use tokio::runtime::{Builder, Runtime};
+
+use self::{
+    goals::Units,
+    peers::{Kind, Peer},
+};
+pub use self::{rows::Table, slope::slope};
+use crate::{check, table};
+
+/// Bytes of a broadcast.
+const MESSAGE: usize = 256;
+/// Clients that log in at once where logins are timed.
+const AT_ONCE: usize = 64;
+/// Before a measurement, so that a server has done with the last.
+const PAUSE: Duration = Duration::from_millis(300);
+
+/// How much load.
+#[derive(Debug, Clone, Copy)]
+pub struct Size {
+    /// In session.
+    pub patients: usize,
+    /// That send samples.
+    pub wearables: usize,
+    /// Of each wearable in a round.
+    pub samples: u64,
+    /// Of broadcasts and of samples; the median counts.
+    pub rounds: usize,
+}
+
+/// A part of the table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Part {
+    /// Logins, memory and broadcasts
+    Patients,
+    /// Samples
+    Wearables,
+}
+
+/// What every server is asked.
+#[derive(Debug, Clone, Copy)]
+struct Figures {
+    /// CPU time for each client.
+    login_ms: f64,
+    broadcast_us: f64,
+    idle_kib: f64,
+    /// Until the last client has a broadcast.
+    last_ms: f64,
+}
+
+/// Builds the gateway of this tree.
+#[must_use]
+pub fn gateway() -> PathBuf {
+    check::start::program()
+}
+
+/// Measures a build of the gateway and the others.
+#[must_use]
+pub fn measure(program: &Path, size: Size, only: Option<Part>) -> Table {
+    let (most, needed) = (raise_descriptor_limit(), size.patients.max(2 * size.wearables) + 500);
+    assert!(
+        most >= needed,
+        "{most} files may be open, and it takes {needed}: raise `ulimit -n`, or lower --patients"
+    );
+    let (clock, runtime, mut table) = (Clock::start(), runtime(), Table::default());
+    let folder = tempfile::tempdir_in(table::target()).unwrap();
+    if only != Some(Part::Wearables) {
+        let peers = [Kind::Bare, Kind::Mosquitto, Kind::Nats].map(|kind| {
+            let Some(peer) = Peer::start(kind, folder.path()) else {
+                table.notes.push(format!("SKIP {0}: it is not installed; apt-get install {0}", kind.name()));
+                return None;
+            };
+            Some(runtime.block_on(peer.measure(size, clock)))
+        });
+        let (units, beside) =
+            (Units::measure(), Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap());
+        let ours = runtime.block_on(ward::measure(program, size, clock, beside.handle()));
+        table.rows.extend(goals::of_patients(&ours, &peers, units));
+        let Units { exponentiation_ms, verification_us } = units;
+        table.notes.push(format!(
+            "{} patients. An exponentiation takes {exponentiation_ms:.2} ms, an Ed25519 verification {verification_us:.0} us.",
+            size.patients
+        ));
+    }
+    if only != Some(Part::Patients) {
+        table.rows.extend(goals::of_samples(runtime.block_on(samples::measure(
+            program,
+            folder.path(),
+            size,
+            clock,
+        ))));
+        table.notes.push(format!("{} wearables, each with one sample on its way.", size.wearables));
+    }
+    table
+}
+
+fn runtime() -> Runtime {
+    Builder::new_current_thread().enable_all().build().unwrap()
+}
+
+fn ms(time: Duration) -> f64 {
+    time.as_secs_f64() * 1e3
+}
+
+fn number(count: usize) -> f64 {
+    u32::try_from(count).unwrap().into()
+}
+
+fn each(all: f64, count: usize) -> f64 {
+    all / number(count)
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}

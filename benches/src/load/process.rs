@@ -1,0 +1,65 @@
+//! A server as a process of its own, and what the kernel says that it uses.
+
+use std::{
+    collections::BTreeMap,
+    ffi::OsString,
+    fs,
+    io::{self, BufRead, BufReader},
+    process::{Child, Command, Stdio},
+    thread,
+    time::Duration,
+};
+
+/// Ends when it is dropped.
+pub(super) struct Process(Child);
+
+impl Process {
+    /// Starts a program and reads its output until `ready` finds something in a line. `None`: it is not installed.
+    pub(super) fn start<T>(command: &mut Command, ready: impl Fn(&str) -> Option<T>) -> Option<(Self, T)> {
+        let mut process = Self(command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().ok()?);
+        let mut output = BufReader::new(process.0.stdout.take()?);
+        let found = (&mut output).lines().map_while(Result::ok).find_map(|line| ready(&line));
+        thread::spawn(move || io::copy(&mut output, &mut io::sink()));
+        Some((process, found.expect("a server says where it listens")))
+    }
+
+    pub(super) fn usage(&self) -> Usage {
+        Usage(self.0.id())
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.0.kill().and_then(|()| self.0.wait()).ok();
+    }
+}
+
+/// Of the process with this id.
+#[derive(Clone, Copy)]
+pub(super) struct Usage(pub(super) u32);
+
+impl Usage {
+    /// Its resident memory, without the pages of its program.
+    pub(super) fn kib(self) -> f64 {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.0)).unwrap();
+        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
+        line.trim_end_matches("kB").trim().parse().unwrap()
+    }
+
+    /// Its CPU time while something is done.
+    pub(super) async fn during(self, work: impl Future) -> Duration {
+        let before = self.threads();
+        work.await;
+        let spent = |(thread, ns): (_, u64)| ns.saturating_sub(before.get(&thread).copied().unwrap_or(0));
+        Duration::from_nanos(self.threads().into_iter().map(spent).sum())
+    }
+
+    /// Nanoseconds of each thread. The figure of the whole process counts hundredths of a second.
+    fn threads(self) -> BTreeMap<OsString, u64> {
+        let time = |thread: fs::DirEntry| {
+            let figures = fs::read_to_string(thread.path().join("schedstat")).ok()?;
+            Some((thread.file_name(), figures.split(' ').next()?.parse().ok()?))
+        };
+        fs::read_dir(format!("/proc/{}/task", self.0)).unwrap().flatten().filter_map(time).collect()
+    }
+}

@@ -1,0 +1,150 @@
+//! The table: each figure beside those of the other servers, its goal, and what `--check` holds where the goal is not reached.
+
+use std::fmt::Write;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+/// A limit, and how it comes about.
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct Bound {
+    pub(super) at_most: f64,
+    pub(super) is: String,
+}
+
+#[derive(Debug, Clone, Default, Serialize)]
+pub(super) struct Row {
+    what: String,
+    unit: &'static str,
+    gateway: f64,
+    bare: Option<f64>,
+    mosquitto: Option<f64>,
+    nats: Option<f64>,
+    goal: Option<Bound>,
+    /// Stands in for a goal that lies below what the gateway cannot do without.
+    held: Option<Bound>,
+}
+
+impl Row {
+    pub(super) fn new(what: &str, gateway: f64, unit: &'static str) -> Self {
+        Self { what: what.into(), unit, gateway, ..Self::default() }
+    }
+
+    pub(super) fn beside(self, [bare, mosquitto, nats]: [Option<f64>; 3]) -> Self {
+        Self { bare, mosquitto, nats, ..self }
+    }
+
+    pub(super) fn goal(self, at_most: f64, is: &str) -> Self {
+        Self { goal: Some(Bound { at_most, is: is.into() }), ..self }
+    }
+
+    /// A goal of so many times the bare server's figure.
+    pub(super) fn times(self, ratio: f64) -> Self {
+        let at_most = self.bare.unwrap() * ratio;
+        self.goal(at_most, &format!("{ratio} x bare"))
+    }
+
+    pub(super) fn held(self, at_most: f64, is: &str) -> Self {
+        Self { held: Some(Bound { at_most, is: is.into() }), ..self }
+    }
+
+    fn is_within(&self, bound: Option<&Bound>) -> Option<bool> {
+        bound.map(|bound| self.gateway <= bound.at_most)
+    }
+
+    fn is_met(&self) -> Option<bool> {
+        self.is_within(self.goal.as_ref())
+    }
+
+    fn holds(&self) -> bool {
+        self.is_met() != Some(false) || self.is_within(self.held.as_ref()) == Some(true)
+    }
+
+    fn line(&self) -> String {
+        let figure = |value: f64| {
+            let digits = usize::from(value < 100.0) + usize::from(value < 10.0);
+            format!("{value:.*} {}", if self.unit.is_empty() { 0 } else { digits }, self.unit)
+                .trim_end()
+                .to_owned()
+        };
+        let bound = |bound: Option<&Bound>, [within, beyond]: [&str; 2]| {
+            bound.map_or_else(String::new, |Bound { at_most, is }| {
+                let verdict = if self.gateway <= *at_most { within } else { beyond };
+                let why = if is.is_empty() { String::new() } else { format!(" ({is})") };
+                format!("{}{why}: {verdict}", figure(*at_most))
+            })
+        };
+        let [bare, mosquitto, nats] =
+            [self.bare, self.mosquitto, self.nats].map(|value| value.map(figure).unwrap_or_default());
+        let ratio = self.bare.map(|bare| format!("{:.2}", self.gateway / bare)).unwrap_or_default();
+        let (goal, held) = (
+            bound(self.goal.as_ref(), ["met", "**missed**"]),
+            bound(self.held.as_ref(), ["holds", "**broken**"]),
+        );
+        format!(
+            "| {} | {} | {bare} | {ratio} | {mosquitto} | {nats} | {goal} | {held} |\n",
+            self.what,
+            figure(self.gateway)
+        )
+    }
+}
+
+/// All that was measured in one run.
+#[derive(Debug, Default)]
+pub struct Table {
+    pub(super) rows: Vec<Row>,
+    /// What it was measured with, and what was skipped.
+    pub(super) notes: Vec<String>,
+}
+
+impl Table {
+    /// Whether each figure meets its goal, or the bound that stands in for it.
+    #[must_use]
+    pub fn holds(&self) -> bool {
+        self.rows.iter().all(Row::holds)
+    }
+
+    /// For people.
+    #[must_use]
+    pub fn markdown(&self) -> String {
+        let mut table = String::from(
+            "| | gateway | bare | ratio | mosquitto | nats-server | goal, at most | held instead |\n",
+        );
+        table += "|---|---:|---:|---:|---:|---:|---|---|\n";
+        table.extend(self.rows.iter().map(Row::line));
+        self.notes.iter().for_each(|note| write!(table, "\n{note}\n").unwrap());
+        table
+    }
+
+    /// For programs.
+    #[must_use]
+    pub fn json(&self) -> Value {
+        let row = |row: &Row| {
+            let mut value = json!(row);
+            (value["met"], value["holds"]) = (row.is_met().into(), row.holds().into());
+            value
+        };
+        json!({ "rows": self.rows.iter().map(row).collect::<Value>(), "notes": self.notes })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_goal_that_is_missed_is_called_so_though_the_check_holds() {
+        let table = |gateway, held: Option<f64>| {
+            let row = Row::new("x", gateway, "us").beside([Some(10.0), None, None]).times(1.3);
+            Table {
+                rows: vec![held.into_iter().fold(row, |row, held| row.held(held, "floor"))],
+                notes: Vec::new(),
+            }
+        };
+        assert!(table(12.0, None).holds() && !table(14.0, None).holds());
+        let missed = table(14.0, Some(20.0));
+        assert!(missed.holds() && missed.markdown().contains("**missed**"));
+        assert_eq!(missed.json()["rows"][0]["met"], false);
+        assert!(!table(21.0, Some(20.0)).holds());
+    }
+}

@@ -1,0 +1,182 @@
+//! Wearables that send the 17 quantities of somebody who is well, the next batch when the last is acknowledged.
+
+use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
+
+use host::{Clock, drive::ClientLink};
+use protocol::{
+    endpoint::client::Event,
+    frame::{self, HEADER_LEN},
+    id::{BootId, Seq},
+    message::FromClient,
+    opcode::Opcode,
+    vitals::{Quantity, Sample, SampleTime, VitalsBatch},
+};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    sync::{Semaphore, watch},
+    task::JoinSet,
+    time::{interval, sleep},
+};
+
+use super::{
+    AT_ONCE, PAUSE, Size, each,
+    marks::Marks,
+    median, ms,
+    peers::{Kind, Peer, connect},
+    process::Usage,
+    site::{Door, Site},
+};
+use crate::clinic;
+
+/// Devices that each send until they have so many samples acknowledged as are wanted.
+pub(super) struct Devices {
+    count: usize,
+    clock: Clock,
+    wanted: watch::Sender<u64>,
+    done: Arc<Marks>,
+    tasks: JoinSet<()>,
+}
+
+/// What one of them needs.
+struct Device {
+    number: usize,
+    clock: Clock,
+    wanted: watch::Receiver<u64>,
+    done: Arc<Marks>,
+    quantities: Vec<Quantity>,
+    sent: u64,
+    previous: [u8; 32],
+}
+
+impl Devices {
+    fn start<F: Future<Output = ()> + Send + 'static>(
+        count: usize,
+        clock: Clock,
+        run: impl Fn(Device) -> F,
+    ) -> Self {
+        let (wanted, quantities) = (watch::Sender::new(0), clinic::calm());
+        let done = Arc::new(Marks::new("wearables have all acknowledged", clock));
+        let device = |number| Device {
+            number,
+            clock,
+            wanted: wanted.subscribe(),
+            done: Arc::clone(&done),
+            quantities: quantities.clone(),
+            sent: 0,
+            previous: [0; 32],
+        };
+        let tasks = (0..count).map(device).map(run).collect();
+        Self { count, clock, wanted, done, tasks }
+    }
+
+    /// In session with the gateway; `most`: samples that a batch may have.
+    pub(super) async fn at(door: &Door, most: u64, clock: Clock) -> Self {
+        let places = Arc::new(Semaphore::new(AT_ONCE));
+        let devices = Self::start(door.clients.len(), clock, |device| {
+            let login = clinic::log_in(
+                door.address,
+                Arc::clone(&door.clients[device.number]),
+                door.pinned.clone(),
+                clock,
+            );
+            let places = Arc::clone(&places);
+            async move {
+                let place = places.acquire().await;
+                let link = Box::pin(login).await;
+                drop(place);
+                device.wear(link, most).await;
+            }
+        });
+        devices.done.of(devices.count).await;
+        devices
+    }
+
+    /// Each sends so many more, each in a batch of its own; CPU time in microseconds for one, and how many were stored in a second.
+    async fn round(&self, samples: u64, usage: Usage) -> [f64; 2] {
+        sleep(PAUSE).await;
+        self.done.clear();
+        let (begin, count) = (self.clock.elapsed(), self.count * usize::try_from(samples).unwrap());
+        let spent = usage.during(async {
+            self.wanted.send_modify(|wanted| *wanted += samples);
+            self.done.of(self.count).await
+        });
+        [each(ms(spent.await) * 1e3, count), 1e3 / each(ms(self.clock.elapsed() - begin), count)]
+    }
+
+    /// Each takes a sample whenever so long has passed, until one of them has lost its session.
+    pub(super) async fn keep_sending(&mut self, every: Duration) {
+        let mut tick = interval(every);
+        while self.tasks.try_join_next().is_none() {
+            tick.tick().await;
+            self.wanted.send_modify(|wanted| *wanted += 1);
+        }
+    }
+}
+
+impl Device {
+    /// At most so many of the samples that are wanted; `None`: there are none.
+    fn batch(&mut self, most: u64) -> Option<VitalsBatch> {
+        let (now, last) = (self.clock.now(), (*self.wanted.borrow_and_update()).min(self.sent + most));
+        if last == self.sent {
+            self.done.set(self.number);
+            return None;
+        }
+        let sample = |seq| Sample {
+            seq: Seq(seq),
+            boot: BootId(1),
+            taken: SampleTime { since_boot_ms: now.mono.0, wall: Some(now.wall) },
+            simulated: true,
+            quantities: self.quantities.clone(),
+        };
+        let batch =
+            VitalsBatch { previous: self.previous, samples: (self.sent + 1..=last).map(sample).collect() };
+        (self.sent, self.previous) = (last, batch.hash());
+        Some(batch)
+    }
+
+    async fn wear(mut self, mut link: ClientLink<TcpStream>, most: u64) {
+        loop {
+            let is_sent =
+                self.batch(most).map(|batch| link.say(&FromClient::Vitals(&batch)).unwrap()).is_some();
+            loop {
+                tokio::select! {
+                    _ = self.wanted.changed(), if !is_sent => break,
+                    event = link.next_event() => match event {
+                        Ok(Event::VitalsAcked(_)) => break,
+                        Ok(Event::Closed(_) | Event::Disconnected(_)) | Err(_) => return,
+                        Ok(_) => {}
+                    },
+                }
+            }
+        }
+    }
+
+    /// The same bytes to the bare server.
+    async fn insert(mut self, address: SocketAddr) {
+        let mut stream = connect(address).await.unwrap();
+        loop {
+            while let Some(batch) = self.batch(1) {
+                stream.write_all(&frame::encode(Opcode::Vitals, &batch.encode())).await.unwrap();
+                stream.read_exact(&mut [0; HEADER_LEN]).await.unwrap();
+            }
+            self.wanted.changed().await.unwrap();
+        }
+    }
+}
+
+/// CPU time in microseconds for a sample, and samples in a second: of the gateway, and of the bare server. They take turns.
+pub(super) async fn measure(program: &Path, folder: &Path, size: Size, clock: Clock) -> [[f64; 2]; 2] {
+    let (site, bare) =
+        (Site::open(program, 0, size.wearables).await, Peer::start(Kind::Bare, folder).unwrap());
+    let mut ours = Devices::at(&site.wearables, 1, clock).await;
+    let mut theirs = Devices::start(size.wearables, clock, |device| device.insert(bare.plain.unwrap()));
+    theirs.done.of(size.wearables).await;
+    let mut rounds = Vec::new();
+    for _ in 0..size.rounds {
+        rounds
+            .push([ours.round(size.samples, site.usage).await, theirs.round(size.samples, bare.usage).await]);
+    }
+    tokio::join!(ours.tasks.shutdown(), theirs.tasks.shutdown());
+    [0, 1].map(|side| [0, 1].map(|figure| median(rounds.iter().map(|round| round[side][figure]).collect())))
+}

@@ -1,0 +1,124 @@
+//! The program `gateway` on a folder in which many are paired. Each has keys of their own; the pairings are written into the store
+//! before it starts.
+
+use std::{net::SocketAddr, path::Path, process::Command, sync::Arc};
+
+use crypto::identity::SigningKey;
+use gateway::{
+    app::DATABASE,
+    control::{Request, client::Client},
+    keyfile,
+    net::tls::new_identity,
+    store::Store,
+    ward::view::AlertReport,
+};
+use host::{datadir::DataDir, entropy::system_rng};
+use protocol::{
+    credential::{ClientIdentity, ClientKind, LoginKey, PinnedClient, PinnedGateway},
+    id::{ClientId, DeviceId, PatientId},
+};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::process::{Process, Usage};
+use crate::{past, table};
+
+/// With all that an alert has besides, its frame is as long as the message of the other servers.
+const TEXT: &str = "Fire in the east wing. Leave by the west stairs. Nurses will meet you at the door of the garden, by the old oak.";
+
+/// A port, and those who may come there.
+pub(super) struct Door {
+    pub(super) address: SocketAddr,
+    pub(super) pinned: PinnedGateway,
+    pub(super) clients: Vec<Arc<ClientIdentity>>,
+}
+
+pub(super) struct Site {
+    pub(super) patients: Door,
+    pub(super) wearables: Door,
+    pub(super) usage: Usage,
+    _process: Process,
+    folder: TempDir,
+}
+
+impl Site {
+    /// With so many patients' computers and so many wearables; the first of each are the first patient's.
+    pub(super) async fn open(program: &Path, computers: usize, wearables: usize) -> Self {
+        // Not in memory, where commits cost nothing.
+        let folder = tempfile::tempdir_in(table::target()).unwrap();
+        let home = folder.path().join("data");
+        let (doctor, data_dir) = ("D001".parse().unwrap(), DataDir::open(&home).unwrap());
+        let store =
+            Store::open(&home.join(DATABASE), &keyfile::obtain(&data_dir).unwrap().key, &doctor).unwrap();
+        let own = new_identity(&doctor).unwrap();
+        let pinned = [ClientKind::Patient, ClientKind::Wearable].map(|kind| own.keys.pinned(kind));
+        store.write(move |ledger| ledger.save_identity(&own)).await.unwrap();
+        crypto::elgamal::prepare();
+        let computers = pair(&store, computers, |number| ClientId::Patient(patient(number))).await;
+        let device = |number| ClientId::Wearable(DeviceId::from_random((number as u128).to_be_bytes()));
+        let wearables = pair(&store, wearables, device).await;
+        store.close().await;
+        drop(data_dir);
+
+        let mut command = Command::new(program);
+        command.args([
+            "--id",
+            "D001",
+            "--headless",
+            "--mdns",
+            "no",
+            "--web",
+            "off",
+            "--listen",
+            "127.0.0.1:0",
+        ]);
+        command.args(["--wearable-listen", "127.0.0.1:0", "--data-dir"]).arg(&home);
+        let listening = |line: &str| {
+            let event: Value = serde_json::from_str(line).ok()?;
+            Some((event["patients"].as_str()?.parse().ok()?, event["wearables"].as_str()?.parse().ok()?))
+        };
+        let (process, (tls, plain)) = Process::start(&mut command, listening).expect("the gateway starts");
+        let [of_patients, of_wearables] = pinned;
+        Self {
+            patients: Door { address: tls, pinned: of_patients, clients: computers },
+            wearables: Door { address: plain, pinned: of_wearables, clients: wearables },
+            usage: process.usage(),
+            _process: process,
+            folder,
+        }
+    }
+
+    /// What `gateway alert` does: an emergency to all, and the report when all receipts are stored.
+    pub(super) async fn alert(&self) -> AlertReport {
+        let (text, wait_ms, expires_ms) = (TEXT.into(), 120_000, 3_600_000);
+        let request = Request::Alert { text, to: None, wait_ms, expires_ms, cancels: None, message: false };
+        let mut control = Client::connect(&self.folder.path().join("data")).await.unwrap();
+        let report: AlertReport = control.request(&request).await.unwrap();
+        assert_eq!(report.decrypted, self.patients.clients.len(), "every receipt is stored");
+        report
+    }
+}
+
+fn patient(number: usize) -> PatientId {
+    format!("P{number:05}").parse().unwrap()
+}
+
+async fn pair(store: &Store, count: usize, id: impl Fn(usize) -> ClientId) -> Vec<Arc<ClientIdentity>> {
+    let identity = |id: ClientId| ClientIdentity {
+        login: LoginKey::generate(id.kind(), &mut system_rng()).unwrap(),
+        receipts: (id.kind() == ClientKind::Patient).then(|| SigningKey::generate(&mut system_rng())),
+        id,
+    };
+    let clients: Vec<_> = (0..count).map(id).map(identity).map(Arc::new).collect();
+    let paired = clients.clone();
+    let write = store.write(move |ledger| {
+        paired.iter().enumerate().try_for_each(|(number, client)| {
+            let receipts = client.receipts.as_ref().map(SigningKey::verifying_key);
+            let pinned =
+                PinnedClient { id: client.id.clone(), login: client.login.verifying_key(), receipts };
+            past::enrol(ledger, &pinned, &patient(number))
+        })
+    });
+    write.await.unwrap();
+    clients
+}

@@ -1,0 +1,65 @@
+//! Whether the gateway's memory grows while it works: each patient's computer is in session, and each wearable sends ten samples a second.
+
+use std::{path::Path, sync::atomic::Ordering::Relaxed, time::Duration};
+
+use host::Clock;
+use tokio::{runtime::Handle, time::interval};
+
+use super::{AT_ONCE, crowd::Crowd, median, runtime, samples::Devices, site::Site};
+
+const READINGS: u32 = 60;
+/// KiB in an hour that count as none: an allocator's own ups and downs. A leak of one byte for each sample of 200 patients is seven times as much.
+const NONE: f64 = 1_024.0;
+
+/// Tells each reading and the slope; whether that is none.
+pub fn slope(program: &Path, patients: usize, long: Duration, mut tell: impl FnMut(&str)) -> bool {
+    let clock = Clock::start();
+    let readings = runtime().block_on(async {
+        let site = Site::open(program, patients, patients).await;
+        let crowd = Crowd::new(&site.patients, clock);
+        let _computers = crowd.come(0..patients, AT_ONCE, &Handle::current());
+        let mut wearables = Devices::at(&site.wearables, 32, clock).await;
+        let (mut tick, mut readings) = (interval(long / READINGS), Vec::new());
+        let read = async {
+            for reading in 0..=READINGS {
+                tick.tick().await;
+                let (after, kib) = ((long / READINGS * reading).as_secs_f64(), site.usage.kib());
+                tell(&format!("{:5.1} min {kib:8.0} KiB", after / 60.0));
+                readings.push((after / 3_600.0, kib));
+            }
+        };
+        tokio::select! {
+            () = read => {}
+            () = wearables.keep_sending(Duration::from_millis(100)) => panic!("a wearable lost its session"),
+        }
+        assert_eq!(crowd.lost.load(Relaxed), 0, "no patient lost a session");
+        readings
+    });
+    // Caches fill in the first half.
+    let slope = median_slope(&readings[readings.len() / 2..]);
+    let verdict = if slope <= NONE { "met" } else { "MISSED" };
+    tell(&format!(
+        "slope of the second half: {slope:.0} KiB an hour; up to {NONE} counts as none: {verdict}"
+    ));
+    slope <= NONE
+}
+
+/// The median of the slopes between any two points (Theil and Sen): one moment at which much is held does not move it.
+fn median_slope(points: &[(f64, f64)]) -> f64 {
+    let from = |(at, (x, y)): (usize, &(f64, f64))| {
+        points[..at].iter().map(|(before_x, before_y)| (y - before_y) / (x - before_x)).collect::<Vec<_>>()
+    };
+    median(points.iter().enumerate().flat_map(from).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peak_is_no_slope_and_steady_growth_is() {
+        let points = |values: [f64; 6]| (0..6).map(f64::from).zip(values).collect::<Vec<_>>();
+        assert_eq!(median_slope(&points([5.0, 5.0, 5.0, 5.0, 5.0, 90.0])), 0.0);
+        assert_eq!(median_slope(&points([5.0, 7.0, 9.0, 90.0, 13.0, 15.0])), 2.0);
+    }
+}
