@@ -1,25 +1,17 @@
-//! Samples on the whole way of `gateway export` but the socket, beside what it takes merely to read them out of their files.
+//! `gateway export` against a gateway that runs, beside what it takes merely to read the same samples out of their files.
 
-use std::{
-    io::{BufWriter, Seek},
-    time::Duration,
-};
+use std::{fs, path::Path, process::Command, time::Duration};
 
-use gateway::{
-    fhir::Resources,
-    record::{Decimals, Entry, Part, Table, Writer},
-    store::Store,
-    ward::export::samples,
-};
+use gateway::store::Store;
 use host::Clock;
 use protocol::{id::PatientId, time::UnixMillis};
 use serde_json::Value;
 
 use crate::{
+    load::{self, process::Process},
     past::cpu_time,
     rehearsal::a_past,
-    table,
-    years::{memory, patient},
+    years::{field, patient},
 };
 
 /// A table of what so many hours of so many wearables take.
@@ -28,38 +20,37 @@ use crate::{
 /// If the store or the disk fails, or a sample is missing.
 #[must_use]
 pub fn measure(beds: u8, hours: u64) -> String {
-    let (ward, count) = (a_past(beds, hours), u64::from(beds) * hours * 3_600);
-    let timed = |work: &mut dyn FnMut(PatientId) -> u64| {
-        let (clock, cpu) = (Clock::start(), cpu_time());
-        let begin = clock.now().mono;
-        assert_eq!((1..=beds).map(patient).map(work).sum::<u64>(), count);
-        (clock.now().mono.since(begin), cpu_time().saturating_sub(cpu))
+    let (program, ward, count) = (load::gateway(), a_past(beds, hours), u64::from(beds) * hours * 3_600);
+    let before = cpu_time();
+    let read = (1..=beds).map(|bed| ward.runtime.block_on(read(ward.store(), patient(bed))));
+    assert_eq!(read.sum::<u64>(), count);
+    let reading = cpu_time().saturating_sub(before).as_secs_f64();
+    let mut said = format!(
+        "| {count} samples of {beds} wearables | measured | over reading | goal |\n|---|---:|---:|---:|\n| read | {reading:.1} s | | |\n"
+    );
+
+    let folder = ward.close();
+    let (settings, out) = (folder.path().join("keep.toml"), folder.path().join("out/"));
+    // The simulated day is long ago.
+    fs::write(&settings, "thin_vitals_after = '3650d'\nkeep_vitals = '3650d'").unwrap();
+    let gateway = |words: &str| {
+        let mut command = Command::new(&program);
+        command.args(words.split(' ')).arg("--data-dir").arg(folder.path());
+        command
     };
-    let read = timed(&mut |patient| ward.runtime.block_on(read(ward.store(), patient)));
-    let row = |what: &str, (wall, cpu): (Duration, Duration)| {
-        format!("| {what} | {:.2} s | {:.2} s |\n", cpu.as_secs_f64(), wall.as_secs_f64())
-    };
-    let mut said = format!("| {count} samples of {beds} wearables | CPU time | took |\n|---|---:|---:|\n")
-        + &row("read", read);
-    let (before, mut most) = (memory(), 0);
-    for (is_fhir, format, goal) in [(false, "CSV", "30 s"), (true, "FHIR", "2 min")] {
-        let mut bytes = 0;
-        let exported = timed(&mut |patient| {
-            let (samples, size) = ward.runtime.block_on(export(ward.store(), patient, is_fhir, &mut most));
-            bytes += size;
-            samples
-        });
-        said += &row(
-            &format!("exported as {format}, {} MB (goal: 1.7 million in {goal})", bytes >> 20),
-            exported,
-        );
+    let mut start = gateway(
+        "--id D001 --headless --mdns no --web off --listen 127.0.0.1:0 --wearable-listen 127.0.0.1:0",
+    );
+    let listens = |line: &str| line.contains("\"listening\"").then_some(());
+    let (running, ()) = Process::start(start.arg("--config").arg(&settings), listens).unwrap();
+    for (format, goal) in [("csv", "30 s"), ("fhir", "2 min")] {
+        let (took, bytes) = export(gateway(&format!("export --all --json --format {format}")), &out, count);
+        let took = took.as_secs_f64();
         said +=
-            &format!("| that over reading | {:.1} | |\n", exported.1.as_secs_f64() / read.1.as_secs_f64());
+            &format!("| as {format}, {} MB | {took:.1} s | {:.1} | {goal} |\n", bytes >> 20, took / reading);
     }
-    said + &format!(
-        "| more memory meanwhile, gateway and verb together | {} MB | |\n",
-        most.saturating_sub(before) >> 20
-    )
+    let most = field(&format!("/proc/{}/status", running.usage().0), "VmHWM:");
+    said + &format!("| the gateway's memory, at most | {} MB | | 100 MB |\n", most >> 10)
 }
 
 async fn read(store: &Store, patient: PatientId) -> u64 {
@@ -73,32 +64,17 @@ async fn read(store: &Store, patient: PatientId) -> u64 {
     counted.await.unwrap()
 }
 
-/// How many samples, and bytes.
-async fn export(store: &Store, patient: PatientId, is_fhir: bool, most_memory: &mut u64) -> (u64, u64) {
-    let whose = patient.clone();
-    let mut walk =
-        store.list(move |view| view.walk(&whose, UnixMillis(0)..UnixMillis(u64::MAX))).await.unwrap();
-    let mut file = BufWriter::with_capacity(1 << 18, tempfile::tempfile_in(table::target()).unwrap());
-    let mut writer: Box<dyn Writer> = if is_fhir {
-        Box::new(Resources::new(&mut file))
-    } else {
-        Box::new(Table::new(&mut file, Decimals::Any).unwrap())
-    };
-    let mut count = 0;
-    while !walk.is_over() {
-        let mut part = samples(store, &mut walk).await.unwrap();
-        part.export = (!walk.is_over()).then_some(1);
-        let line = serde_json::to_value(part).unwrap().to_string();
-        let part: Part = serde_json::from_value(serde_json::from_str::<Value>(&line).unwrap()).unwrap();
-        *most_memory = memory().max(*most_memory);
-        let written = part.unpack(&patient, |entry| {
-            count += u64::from(matches!(entry, Entry::Sample(_)));
-            writer.write(entry)
-        });
-        written.unwrap();
-    }
-    drop(writer);
-    let bytes = file.stream_position().unwrap();
-    file.into_inner().unwrap().sync_all().unwrap();
-    (count, bytes)
+/// How long it took, and how many bytes it wrote.
+fn export(mut verb: Command, out: &Path, samples: u64) -> (Duration, u64) {
+    let clock = Clock::start();
+    let begin = clock.now().mono;
+    let said = verb.arg("--out").arg(out).output().unwrap();
+    let took = clock.now().mono.since(begin);
+    assert!(said.status.success(), "{said:?}");
+    let files: Vec<Value> =
+        serde_json::Deserializer::from_slice(&said.stdout).into_iter().flatten().collect();
+    let sum = |field: &str| files.iter().map(|file| file[field].as_u64().unwrap()).sum::<u64>();
+    assert_eq!(sum("samples"), samples);
+    fs::remove_dir_all(out).unwrap();
+    (took, sum("bytes"))
 }

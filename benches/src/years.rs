@@ -1,9 +1,15 @@
 //! The store over a long time: simulated wearables with all their quantities, by a simulated clock.
 
-use std::{fmt::Write, fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
+use std::{
+    fmt::Write,
+    fs,
+    os::unix::fs::{MetadataExt, PermissionsExt},
+    path::Path,
+    time::Duration,
+};
 
-use crypto::Secret;
-use gateway::store::Store;
+use gateway::{app::DATABASE, keyfile, store::Store};
+use host::datadir::DataDir;
 use protocol::{
     id::{BootId, ClientId, DeviceId, DoctorId, PatientId, Seq},
     time::UnixMillis,
@@ -87,11 +93,11 @@ fn written() -> u64 {
     field("/proc/self/io", "write_bytes:")
 }
 
-pub(crate) fn memory() -> u64 {
+fn memory() -> u64 {
     field("/proc/self/status", "VmRSS:") * 1_024
 }
 
-fn field(file: &str, name: &str) -> u64 {
+pub(crate) fn field(file: &str, name: &str) -> u64 {
     let content = fs::read_to_string(file).unwrap();
     let line = content.lines().find_map(|line| line.strip_prefix(name)).unwrap();
     line.split_whitespace().next().unwrap().parse().unwrap()
@@ -118,7 +124,8 @@ pub(crate) struct Ward {
 
 fn open(folder: &Path) -> Store {
     let doctor: DoctorId = "D001".parse().unwrap();
-    Store::open(&folder.join("ward.db"), &Secret::new([7; 32]), &doctor).unwrap()
+    let key = keyfile::obtain(&DataDir::open(folder).unwrap()).unwrap().key;
+    Store::open(&folder.join(DATABASE), &key, &doctor).unwrap()
 }
 
 pub(crate) fn patient(number: u8) -> PatientId {
@@ -129,6 +136,7 @@ impl Ward {
     pub(crate) fn new(wearables: u8) -> Self {
         // Not in memory, where nothing is written.
         let folder = tempfile::tempdir_in(table::target()).unwrap();
+        fs::set_permissions(&folder, PermissionsExt::from_mode(0o700)).unwrap();
         let (store, runtime) = (open(folder.path()), Builder::new_current_thread().build().unwrap());
         let mut rng = ChaCha20Rng::seed_from_u64(1);
         let mut devices = Vec::new();
@@ -225,6 +233,15 @@ impl Ward {
         let mut times: Vec<Duration> = (0..5).map(read).collect();
         times.sort_unstable();
         times[2]
+    }
+
+    /// A gateway can be started on it.
+    pub(crate) fn close(self) -> TempDir {
+        let store = self.store.unwrap();
+        let own = gateway::net::tls::new_identity(&"D001".parse().unwrap()).unwrap();
+        self.runtime.block_on(store.write(move |ledger| ledger.save_identity(&own))).unwrap();
+        self.runtime.block_on(store.close());
+        self.folder
     }
 
     fn restart(&mut self) -> Duration {

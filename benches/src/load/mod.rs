@@ -6,7 +6,7 @@ mod crowd;
 mod goals;
 mod marks;
 mod peers;
-mod process;
+pub(crate) mod process;
 mod rows;
 mod samples;
 mod site;

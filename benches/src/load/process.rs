@@ -11,11 +11,11 @@ use std::{
 };
 
 /// Ends when it is dropped.
-pub(super) struct Process(Child);
+pub(crate) struct Process(Child);
 
 impl Process {
     /// Starts a program and reads its output until `ready` finds something in a line. `None`: it is not installed.
-    pub(super) fn start<T>(command: &mut Command, ready: impl Fn(&str) -> Option<T>) -> Option<(Self, T)> {
+    pub(crate) fn start<T>(command: &mut Command, ready: impl Fn(&str) -> Option<T>) -> Option<(Self, T)> {
         let mut process = Self(command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().ok()?);
         let mut output = BufReader::new(process.0.stdout.take()?);
         let found = (&mut output).lines().map_while(Result::ok).find_map(|line| ready(&line));
@@ -23,7 +23,7 @@ impl Process {
         Some((process, found.expect("a server says where it listens")))
     }
 
-    pub(super) fn usage(&self) -> Usage {
+    pub(crate) fn usage(&self) -> Usage {
         Usage(self.0.id())
     }
 }
@@ -36,7 +36,7 @@ impl Drop for Process {
 
 /// Of the process with this id.
 #[derive(Clone, Copy)]
-pub(super) struct Usage(pub(super) u32);
+pub(crate) struct Usage(pub(crate) u32);
 
 impl Usage {
     /// Its resident memory, without the pages of its program.

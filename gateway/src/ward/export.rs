@@ -184,10 +184,8 @@ fn damaged(what: String, why: &str) -> Entry {
 }
 
 /// The next samples. Files are opened beside the store, so that other lists do not wait.
-///
-/// # Errors
-/// The store's. A file that is damaged is an entry.
-pub async fn samples(store: &Store, walk: &mut Walk) -> Result<Part, StoreError> {
+/// A file that is damaged is an entry.
+async fn samples(store: &Store, walk: &mut Walk) -> Result<Part, StoreError> {
     let (mut entries, mut packed, mut count) = (Vec::new(), Vec::new(), 0);
     for _ in 0..FILES {
         if walk.is_over() || count >= SAMPLES {
