@@ -227,20 +227,27 @@ impl ExportArgs {
         };
         let mut exported =
             Exported { file: path.display().to_string(), format: Some(format), ..Exported::default() };
-        let mut next = Some(Request::Export {
+        let first = Request::Export {
             patient: patient.to_string(),
             since_ms: self.since.map(|since| since.at.0),
             until_ms: self.until.map(|until| until.after(self.since).0),
             files: matches!(format, Format::Jsonl | Format::Html),
-        });
-        while let Some(request) = next {
-            let part: Part = gateway.ask(&request).await?;
-            next = part.export.map(|export| Request::ExportMore { patient: patient.to_string(), export });
-            let written = part.unpack(patient, |entry| {
+        };
+        let mut next: Option<Part> = Some(gateway.ask(&first).await?);
+        while let Some(part) = next {
+            let more = part.export.map(|export| Request::ExportMore { patient: patient.to_string(), export });
+            let asked = async {
+                let Some(more) = more else { return Ok(None) };
+                gateway.ask(&more).await.map(Some)
+            };
+            let each = |entry: &Entry| {
                 exported.count(entry);
                 writer.write(entry)
-            });
+            };
+            // Asked first, so that the gateway reads the next part while this one is written.
+            let (asked, written) = tokio::join!(biased; asked, async { part.unpack(patient, each) });
             written.map_err(failed)?;
+            next = asked?;
             progress(&format!("exporting {patient}: {}", several(exported.samples, "sample")));
         }
         drop(writer);

@@ -26,9 +26,11 @@ use crate::{
     },
 };
 
-/// Samples of a part, some 2 MB; and files that are opened for one.
+/// Samples of a part, some 2 MB at most; and files that are opened for one.
 const SAMPLES: usize = 10_000;
 const FILES: usize = 100;
+/// With so many no further file is begun: one that is cut is read twice.
+const ENOUGH: usize = 3_000;
 /// Messages of a part.
 const MESSAGES: u64 = 200;
 /// Bytes of a file in a part: a multiple of three, so that pieces in base64 can be joined.
@@ -188,7 +190,7 @@ fn damaged(what: String, why: &str) -> Entry {
 async fn samples(store: &Store, walk: &mut Walk) -> Result<Part, StoreError> {
     let (mut entries, mut packed, mut count) = (Vec::new(), Vec::new(), 0);
     for _ in 0..FILES {
-        if walk.is_over() || count >= SAMPLES {
+        if walk.is_over() || count >= ENOUGH {
             break;
         }
         let from = walk.clone();
