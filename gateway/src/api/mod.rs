@@ -27,7 +27,10 @@ mod viewer;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use crypto::identity::VerifyingKey;
-use host::exit::{Exit, Stop};
+use host::{
+    Boxed,
+    exit::{Exit, Stop},
+};
 use protocol::{
     cadence::{Interval, Settings},
     id::PatientId,
@@ -137,7 +140,11 @@ impl Api {
     ///
     /// # Errors
     /// A [`Stop`] with a code for programs and a sentence for people.
-    pub async fn carry_out(&self, request: Request, by: &By) -> Result<Value, Stop> {
+    pub fn carry_out<'a>(&'a self, request: Request, by: &'a By) -> Boxed<'a, Result<Value, Stop>> {
+        Box::pin(self.answer(request, by))
+    }
+
+    async fn answer(&self, request: Request, by: &By) -> Result<Value, Stop> {
         if let Err(refusal) = self.allow(&request, by).await {
             if request.is_provisioning() {
                 self.station.note_refusal(&refusal, by);

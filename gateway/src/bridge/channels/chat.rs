@@ -285,7 +285,7 @@ impl Chats {
 }
 
 async fn ask<T: DeserializeOwned>(api: &Api, request: Request, by: &By) -> Result<T, Stop> {
-    let answer = Box::pin(api.carry_out(request, by)).await?;
+    let answer = api.carry_out(request, by).await?;
     serde_json::from_value(answer).map_err(|error| Stop::new(host::exit::Exit::Failed, error.to_string()))
 }
 
