@@ -16,9 +16,12 @@ const STARTS: usize = 3;
 /// Milliseconds in a clock tick of `/proc`, which Linux fixes for user space.
 const TICK_MS: f64 = 10.0;
 
-/// Builds the release program.
+/// Builds the release program, as `cargo build --release` does: with the package named it would be compiled once more.
 pub(crate) fn program() -> PathBuf {
-    let build = escargot::CargoBuild::new().package("gateway").bin("gateway").release();
+    let build = escargot::CargoBuild::new()
+        .manifest_path(concat!(env!("CARGO_MANIFEST_DIR"), "/../Cargo.toml"))
+        .bin("gateway")
+        .release();
     build.target_dir(crate::table::target()).run().unwrap().path().to_owned()
 }
 
