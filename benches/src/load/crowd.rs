@@ -167,7 +167,7 @@ impl Computer<'_> {
         while let Some(event) = self.endpoint.poll_event() {
             match event {
                 Event::Established { resumed: false, .. } => {
-                    drop(crowd.full_logins.fetch_add(1, Ordering::Relaxed))
+                    crowd.full_logins.fetch_add(1, Ordering::Relaxed);
                 }
                 Event::Ticket { ticket, .. } => drop(crowd.tickets.lock().unwrap().insert(number, ticket)),
                 Event::GroupKey(_) if place.take().is_some() => crowd.entered.set(number),

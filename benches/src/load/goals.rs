@@ -74,9 +74,14 @@ pub(super) fn of_patients(ours: &Measured, peers: &[Option<Figures>; 3], units: 
 }
 
 /// Of the gateway and of the bare server: microseconds for a sample, and samples in a second.
-pub(super) fn of_samples([ours, bare]: [[f64; 2]; 2]) -> Vec<Row> {
+pub(super) fn of_samples([ours, heard, bare]: [[f64; 2]; 3]) -> Vec<Row> {
     vec![
         Row::new("sample stored, CPU", ours[0], "us").beside([Some(bare[0]), None, None]).times(1.3),
+        Row::new("the same if a script reads its event line", heard[0], "us").beside([
+            Some(bare[0]),
+            None,
+            None,
+        ]),
         Row::new("samples stored in a second", ours[1], "").beside([Some(bare[1]), None, None]),
     ]
 }

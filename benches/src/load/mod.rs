@@ -78,7 +78,7 @@ pub fn gateway() -> PathBuf {
 /// Measures a build of the gateway and the others.
 #[must_use]
 pub fn measure(program: &Path, size: Size, only: Option<Part>) -> Table {
-    let (most, needed) = (raise_descriptor_limit(), size.patients.max(2 * size.wearables) + 500);
+    let (most, needed) = (raise_descriptor_limit(), size.patients.max(3 * size.wearables) + 500);
     assert!(
         most >= needed,
         "{most} files may be open, and it takes {needed}: raise `ulimit -n`, or lower --patients"

@@ -2,6 +2,7 @@
 
 use std::{any::Any, env, fs, io, net::SocketAddr, path::Path, process::Command, sync::Arc};
 
+use aws_lc_rs::signature::Ed25519KeyPair;
 use host::Clock;
 use patient::trust::{Trust, client_config};
 use tokio::{
@@ -42,7 +43,9 @@ impl Peer {
     /// `None`: it is not installed.
     pub(super) fn start(kind: Kind, folder: &Path) -> Option<Self> {
         // Of the same kind as the gateway's.
-        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
+        let key = Ed25519KeyPair::generate().unwrap().to_pkcs8v1().unwrap();
+        // Made by rcgen, it would be in a form that OpenSSL 3.0 does not read.
+        let key = rcgen::KeyPair::try_from(key.as_ref()).unwrap();
         let certificate = rcgen::CertificateParams::new(["localhost".into()]).unwrap().self_signed(&key);
         fs::write(folder.join("cert.pem"), certificate.unwrap().pem()).unwrap();
         fs::write(folder.join("key.pem"), key.serialize_pem()).unwrap();

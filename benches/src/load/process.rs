@@ -23,6 +23,15 @@ impl Process {
         Some((process, found.expect("a server says where it listens")))
     }
 
+    /// Starts a program whose output goes nowhere.
+    pub(super) fn unheard(command: &mut Command) -> Self {
+        Self(command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap())
+    }
+
+    pub(super) fn has_ended(&mut self) -> bool {
+        self.0.try_wait().unwrap().is_some()
+    }
+
     pub(crate) fn usage(&self) -> Usage {
         Usage(self.0.id())
     }

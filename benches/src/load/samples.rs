@@ -25,7 +25,7 @@ use super::{
     median, ms,
     peers::{Kind, Peer, connect},
     process::Usage,
-    site::{Door, Site},
+    site::{Door, Lines, Site},
 };
 use crate::clinic;
 
@@ -165,18 +165,27 @@ impl Device {
     }
 }
 
-/// CPU time in microseconds for a sample, and samples in a second: of the gateway, and of the bare server. They take turns.
-pub(super) async fn measure(program: &Path, folder: &Path, size: Size, clock: Clock) -> [[f64; 2]; 2] {
-    let (site, bare) =
-        (Site::open(program, 0, size.wearables).await, Peer::start(Kind::Bare, folder).unwrap());
-    let mut ours = Devices::at(&site.wearables, 1, clock).await;
-    let mut theirs = Devices::start(size.wearables, clock, |device| device.insert(bare.plain.unwrap()));
-    theirs.done.of(size.wearables).await;
-    let mut rounds = Vec::new();
-    for _ in 0..size.rounds {
-        rounds
-            .push([ours.round(size.samples, site.usage).await, theirs.round(size.samples, bare.usage).await]);
+/// CPU time in microseconds for a sample, and samples in a second: of the gateway, of one whose event lines are read, and of the bare
+/// server. They take turns.
+pub(super) async fn measure(program: &Path, folder: &Path, size: Size, clock: Clock) -> [[f64; 2]; 3] {
+    let (mut sites, mut sides) = (Vec::new(), Vec::new());
+    for lines in [Lines::Discarded, Lines::Read] {
+        let site = Site::open(program, 0, size.wearables, lines).await;
+        sides.push((Devices::at(&site.wearables, 1, clock).await, site.usage, Vec::new()));
+        sites.push(site);
     }
-    tokio::join!(ours.tasks.shutdown(), theirs.tasks.shutdown());
-    [0, 1].map(|side| [0, 1].map(|figure| median(rounds.iter().map(|round| round[side][figure]).collect())))
+    let bare = Peer::start(Kind::Bare, folder).unwrap();
+    let theirs = Devices::start(size.wearables, clock, |device| device.insert(bare.plain.unwrap()));
+    theirs.done.of(size.wearables).await;
+    sides.push((theirs, bare.usage, Vec::new()));
+    for _ in 0..size.rounds {
+        for (devices, usage, rounds) in &mut sides {
+            rounds.push(devices.round(size.samples, *usage).await);
+        }
+    }
+    for (devices, ..) in &mut sides {
+        devices.tasks.shutdown().await;
+    }
+    [0, 1, 2]
+        .map(|side| [0, 1].map(|figure| median(sides[side].2.iter().map(|round| round[figure]).collect())))
 }

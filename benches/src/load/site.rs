@@ -1,7 +1,7 @@
 //! The program `gateway` on a folder in which many are paired. Each has keys of their own; the pairings are written into the store
 //! before it starts.
 
-use std::{net::SocketAddr, path::Path, process::Command, sync::Arc};
+use std::{net::SocketAddr, path::Path, process::Command, sync::Arc, time::Duration};
 
 use crypto::identity::SigningKey;
 use gateway::{
@@ -10,15 +10,15 @@ use gateway::{
     keyfile,
     net::tls::new_identity,
     store::Store,
-    ward::view::AlertReport,
+    ward::view::{AlertReport, Status},
 };
 use host::{datadir::DataDir, entropy::system_rng};
 use protocol::{
     credential::{ClientIdentity, ClientKind, LoginKey, PinnedClient, PinnedGateway},
     id::{ClientId, DeviceId, PatientId},
 };
-use serde_json::Value;
 use tempfile::TempDir;
+use tokio::time::sleep;
 
 use super::process::{Process, Usage};
 use crate::{past, table};
@@ -33,6 +33,14 @@ pub(super) struct Door {
     pub(super) clients: Vec<Arc<ClientIdentity>>,
 }
 
+/// What becomes of the gateway's event lines.
+#[derive(Clone, Copy)]
+pub(super) enum Lines {
+    /// As with a service, and with a gateway that was started in a terminal.
+    Discarded,
+    Read,
+}
+
 pub(super) struct Site {
     pub(super) patients: Door,
     pub(super) wearables: Door,
@@ -43,7 +51,7 @@ pub(super) struct Site {
 
 impl Site {
     /// With so many patients' computers and so many wearables; the first of each are the first patient's.
-    pub(super) async fn open(program: &Path, computers: usize, wearables: usize) -> Self {
+    pub(super) async fn open(program: &Path, computers: usize, wearables: usize, lines: Lines) -> Self {
         // Not in memory, where commits cost nothing.
         let folder = tempfile::tempdir_in(table::target()).unwrap();
         let home = folder.path().join("data");
@@ -73,11 +81,19 @@ impl Site {
             "127.0.0.1:0",
         ]);
         command.args(["--wearable-listen", "127.0.0.1:0", "--data-dir"]).arg(&home);
-        let listening = |line: &str| {
-            let event: Value = serde_json::from_str(line).ok()?;
-            Some((event["patients"].as_str()?.parse().ok()?, event["wearables"].as_str()?.parse().ok()?))
+        let mut process = match lines {
+            Lines::Discarded => Process::unheard(&mut command),
+            Lines::Read => Process::start(&mut command, |_| Some(())).unwrap().0,
         };
-        let (process, (tls, plain)) = Process::start(&mut command, listening).expect("the gateway starts");
+        let status: Status = loop {
+            match Client::connect(&home).await {
+                Ok(mut control) => break control.request(&Request::Status {}).await.unwrap(),
+                Err(_) => sleep(Duration::from_millis(50)).await,
+            }
+            assert!(!process.has_ended(), "the gateway starts");
+        };
+        let (tls, plain) =
+            (status.patients_listen.parse().unwrap(), status.wearables_listen.parse().unwrap());
         let [of_patients, of_wearables] = pinned;
         Self {
             patients: Door { address: tls, pinned: of_patients, clients: computers },

@@ -5,7 +5,13 @@ use std::{path::Path, sync::atomic::Ordering::Relaxed, time::Duration};
 use host::Clock;
 use tokio::{runtime::Handle, time::interval};
 
-use super::{AT_ONCE, crowd::Crowd, median, runtime, samples::Devices, site::Site};
+use super::{
+    AT_ONCE,
+    crowd::Crowd,
+    median, runtime,
+    samples::Devices,
+    site::{Lines, Site},
+};
 
 const READINGS: u32 = 60;
 /// KiB in an hour that count as none: an allocator's own ups and downs. A leak of one byte for each sample of 200 patients is seven times as much.
@@ -15,7 +21,7 @@ const NONE: f64 = 1_024.0;
 pub fn slope(program: &Path, patients: usize, long: Duration, mut tell: impl FnMut(&str)) -> bool {
     let clock = Clock::start();
     let readings = runtime().block_on(async {
-        let site = Site::open(program, patients, patients).await;
+        let site = Site::open(program, patients, patients, Lines::Read).await;
         let crowd = Crowd::new(&site.patients, clock);
         let _computers = crowd.come(0..patients, AT_ONCE, &Handle::current());
         let mut wearables = Devices::at(&site.wearables, 32, clock).await;

@@ -13,7 +13,7 @@ use super::{
     AT_ONCE, Figures, PAUSE, Size,
     crowd::{Crowd, Step},
     each, median, ms,
-    site::Site,
+    site::{Lines, Site},
 };
 
 /// Logins whose CPU time is taken. With more, it would include what those in session cost meanwhile.
@@ -50,7 +50,7 @@ pub(super) struct Disturbed {
 pub(super) async fn measure(program: &Path, size: Size, clock: Clock, beside: &Handle) -> Measured {
     let (count, here) = (size.patients, Handle::current());
     let (half, timed) = (count / 2, TIMED_LOGINS.min(count / 2));
-    let site = Site::open(program, count, 0).await;
+    let site = Site::open(program, count, 0, Lines::Discarded).await;
     let (crowd, usage) = (Crowd::new(&site.patients, clock), site.usage);
     sleep(PAUSE).await;
     let (empty, begin) = (usage.kib(), clock.elapsed());
