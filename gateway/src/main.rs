@@ -1,6 +1,11 @@
 //! The program `gateway`: parses the command line, runs a gateway or asks a running one, and ends with an exit code.
 
-use std::{io::Write, pin::pin, process::ExitCode};
+use std::{
+    io::{Write, stdout},
+    os::fd::AsFd,
+    pin::pin,
+    process::ExitCode,
+};
 
 use anyhow::Context;
 use gateway::{
@@ -18,8 +23,9 @@ use host::{
     plain::Form,
     signals::Signals,
 };
+use rustix::fs::{fstat, stat};
 use tokio::sync::broadcast::{
-    Receiver,
+    Receiver, Sender,
     error::{RecvError, TryRecvError},
 };
 
@@ -66,6 +72,11 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
     start.keep(gateway.data_dir(), facts.patients, facts.wearables);
     let lines = EventLines::to_stdout();
     let mut events = gateway.events();
+    let nothing = Sender::new(1);
+    if is_discarded(stdout()) {
+        // As for a service. Wording a sample for nobody would be a third of all that it costs.
+        events = nothing.subscribe();
+    }
     let appliance = Appliance::start(&config, &lines);
     let log = args.background.then(|| background::tell_ready(&config.data_dir)).transpose()?;
     let ended = serve(&gateway, &lines, &mut events, log.as_ref()).await;
@@ -82,6 +93,12 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
         }
     }
     ended.map(|()| Exit::Done)
+}
+
+/// Whether what is written there goes to `/dev/null`: by the number of the device, since a service may have a `/dev` of its own.
+fn is_discarded(output: impl AsFd) -> bool {
+    let both = fstat(output).ok().zip(stat("/dev/null").ok());
+    both.is_some_and(|(output, null)| output.st_rdev == null.st_rdev && output.st_rdev != 0)
 }
 
 async fn serve(
@@ -121,5 +138,17 @@ fn ended(result: anyhow::Result<Exit>) -> ExitCode {
             writeln!(std::io::stderr(), "gateway: {error:#}").ok();
             Stop::exit_of(error.as_ref()).into()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn event_lines_are_left_out_only_where_nobody_can_read_them() {
+        assert!(is_discarded(std::fs::File::create("/dev/null").unwrap()));
+        assert!(!is_discarded(tempfile::tempfile().unwrap()));
+        assert!(!is_discarded(std::io::pipe().unwrap().1));
     }
 }
