@@ -361,7 +361,7 @@ impl Node {
         self.run(async |program| {
             let (ours, theirs) = tokio::io::duplex(PIPE);
             let (reader, writer) = tokio::io::split(ours);
-            // Each from an address of its own: how often one may try goes by the real time.
+            // Each from an address of its own: how many codes one may try goes by the real time.
             let source = IpAddr::from(Ipv4Addr::from_bits(u32::try_from(id.0).unwrap()));
             let place = program.context.limits.place(kind).await.unwrap();
             let context = Arc::clone(&program.context);

@@ -2,7 +2,9 @@
 
 use std::{
     collections::VecDeque,
+    future::poll_fn,
     io,
+    mem::MaybeUninit,
     net::{IpAddr, SocketAddr},
     pin::{Pin, pin},
     sync::Arc,
@@ -25,7 +27,7 @@ use protocol::{
 };
 use rand_core::Rng;
 use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf},
     time::Instant,
 };
 
@@ -53,8 +55,8 @@ const EVENTS: usize = 16;
 /// Bytes that may wait for the socket before the queue is left alone and nothing more is read.
 const HIGH_WATER: usize = 256 * 1024;
 
-/// Serves one connection to its end.
-pub async fn serve<S: AsyncRead + AsyncWrite>(
+/// Serves one connection to its end. Not an `async fn`, whose future would keep room for its arguments as long as the session lasts.
+pub fn serve<S: AsyncRead + AsyncWrite>(
     stream: S,
     source: SocketAddr,
     place: Place,
@@ -62,11 +64,11 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(
     channel: Channel,
     tls: Agreed,
     context: Arc<Context>,
-) {
+) -> impl Future<Output = ()> {
     let now = context.ward.now();
     let keyring = context.ward.keyring();
     let shown = keyring.tls_for(tls.name.as_deref()).filter(|_| kind == ClientKind::Patient);
-    let connection = Connection {
+    let mut connection = Connection {
         endpoint: GatewayEndpoint::new(kind, channel, now),
         arrival: Arrival {
             source: source.to_string(),
@@ -94,7 +96,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(
     };
     drop(keyring);
     let (reader, writer) = tokio::io::split(stream);
-    connection.run(reader, writer).await;
+    async move { connection.run(reader, writer).await }
 }
 
 /// What the ward does for a connection, which goes on meanwhile: a slow disk holds up neither heartbeats nor alerts.
@@ -145,8 +147,7 @@ struct Connection {
 }
 
 impl Connection {
-    async fn run(mut self, mut reader: impl AsyncRead + Unpin, mut writer: impl AsyncWrite + Unpin) {
-        let mut buffer = vec![0; 16 * 1024];
+    async fn run(&mut self, mut reader: impl AsyncRead + Unpin, mut writer: impl AsyncWrite + Unpin) {
         let mut unflushed = false;
         let mut last_progress = self.context.ward.now().mono;
         // Set anew only when something else is due: most that happens changes nothing about that.
@@ -199,13 +200,12 @@ impl Connection {
                     }
                     Err(error) => self.lost(&error),
                 },
-                read = reader.read(&mut buffer), if waiting < HIGH_WATER && has_room => match read {
-                    Ok(0) => self.lost(&io::ErrorKind::UnexpectedEof.into()),
-                    Ok(count) => {
-                        let bytes = buffer.get(..count).unwrap_or_default();
-                        self.endpoint.handle_bytes(bytes, self.context.ward.now());
+                read = read(&mut reader), if waiting < HIGH_WATER && has_room => match read {
+                    Ok(bytes) if bytes.is_empty() => self.lost(&io::ErrorKind::UnexpectedEof.into()),
+                    Ok(bytes) => {
+                        self.endpoint.handle_bytes(&bytes, self.context.ward.now());
                         if let Some(Admitted { client, session_id, .. }) = &self.admitted {
-                            self.context.ward.hear(client, *session_id, count);
+                            self.context.ward.hear(client, *session_id, bytes.len());
                         }
                     }
                     Err(error) => self.lost(&error),
@@ -233,7 +233,8 @@ impl Connection {
             writer.shutdown().await
         };
         // A peer that is gone cannot be told.
-        tokio::join!(self.finish(), tokio::time::timeout(FLUSH_LIMIT, farewell)).1.ok();
+        let farewell = Box::pin(tokio::time::timeout(FLUSH_LIMIT, farewell));
+        tokio::join!(Box::pin(self.finish()), farewell).1.ok();
     }
 
     fn collect(&mut self) {
@@ -368,6 +369,10 @@ impl Connection {
             && let Some(event) = self.events.pop_front()
         {
             self.begin(event);
+        }
+        if self.events.is_empty() {
+            // Room for four events is 3 KiB, and most sessions have none most of the time.
+            self.events.shrink_to_fit();
         }
     }
 
@@ -539,13 +544,13 @@ impl Connection {
         Entry { admitted, welcome, frame, instruction, notice }: Entry,
         now: Now,
     ) -> Result<(), Fault> {
-        let life = self.context.ward.life(&admitted.gateway.alerts);
+        let (life, client) = (self.context.ward.life(&admitted.gateway.alerts), admitted.client.clone());
         self.admitted = Some(admitted);
         self.endpoint.proceed(Next::Session(welcome.session), frame, now);
         self.endpoint.welcome(welcome.token, welcome.token_expires, now)?;
         self.endpoint.say(&FromGateway::Life(life), now)?;
         notice.map_or(Ok(()), |why| self.endpoint.say(&FromGateway::Notice(why), now))?;
-        self.place.known();
+        self.context.limits.known(&mut self.place, &client);
         instruction.map_or(Ok(()), |instruction| self.instruct(&instruction))
     }
 
@@ -597,6 +602,16 @@ fn is_said_again(before: &Event, now: &Event) -> bool {
         (Event::FirmwareRequest(before), Event::FirmwareRequest(now)) => before == now,
         _ => false,
     }
+}
+
+/// What has come; nothing: the end of the stream. No room is kept for it while nothing comes.
+async fn read(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+    poll_fn(|context| {
+        let mut room = [MaybeUninit::uninit(); 16 * 1024];
+        let mut room = ReadBuf::uninit(&mut room);
+        Pin::new(&mut *reader).poll_read(context, &mut room).map_ok(|()| room.filled().to_vec())
+    })
+    .await
 }
 
 /// What a task came to; never, while there is none.

@@ -1,5 +1,6 @@
 //! How much strangers may ask for: connections at once, login attempts per source, full logins computed at once. A
-//! source over its rate is made to wait, never banned: a clinic behind one address must get in.
+//! source over its rate is made to wait, never banned, and an attempt that ends in a session is given back: a clinic behind one address
+//! must get in.
 
 use std::{
     collections::HashMap,
@@ -7,12 +8,16 @@ use std::{
     num::NonZeroU32,
     sync::{Arc, Mutex, PoisonError},
     thread::available_parallelism,
+    time::Duration,
 };
 
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
-use protocol::credential::ClientKind;
+use protocol::{credential::ClientKind, id::ClientId};
 use rustix::process::Resource;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    task::AbortHandle,
+};
 
 /// Connections at once, over both ports. Beyond, a connection waits in the listener's backlog.
 const MAX_CONNECTIONS: usize = 12_000;
@@ -23,8 +28,11 @@ const RESERVED_DESCRIPTORS: usize = 40;
 pub const MAX_STRANGERS: usize = 2_000;
 /// The share of them that one source may have: one host cannot keep all others out.
 pub const MAX_STRANGERS_PER_SOURCE: usize = 1_500;
-/// Login attempts per source and second, and as many in a burst.
-const ATTEMPTS_PER_SECOND: NonZeroU32 = NonZeroU32::new(200).expect("200 is not zero");
+/// Attempts that a source has. A connection takes one, which comes back a second later, or when its client is in.
+const ATTEMPTS: usize = 200;
+const ATTEMPT_IS_BACK: Duration = Duration::from_secs(1);
+/// So often a minute one client's attempt comes back early. Each login is written down: who does nothing else counts as a stranger.
+const LOGINS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(6).expect("6 is not zero");
 /// Codes that a source may try a minute, and at once: a thousand devices that are paired together. The first three characters of a
 /// code are soon found by trying, and an invitation that lives for days has few guesses.
 const CODES_PER_MINUTE: NonZeroU32 = NonZeroU32::new(30).expect("30 is not zero");
@@ -63,7 +71,8 @@ pub struct Limits {
     strange_wearables: Arc<Semaphore>,
     sources: Arc<Mutex<HashMap<IpAddr, usize>>>,
     full_logins: Arc<Semaphore>,
-    attempts: Arc<DefaultKeyedRateLimiter<IpAddr>>,
+    attempts: Arc<Mutex<HashMap<IpAddr, Arc<Semaphore>>>>,
+    logins: Arc<DefaultKeyedRateLimiter<ClientId>>,
     codes: Arc<DefaultKeyedRateLimiter<IpAddr>>,
 }
 
@@ -82,7 +91,8 @@ impl Limits {
             strange_wearables: Arc::new(Semaphore::new(MAX_STRANGERS)),
             sources: Arc::default(),
             full_logins: Arc::new(Semaphore::new(login_cores)),
-            attempts: Arc::new(RateLimiter::keyed(Quota::per_second(ATTEMPTS_PER_SECOND))),
+            attempts: Arc::default(),
+            logins: Arc::new(RateLimiter::keyed(Quota::per_minute(LOGINS_PER_MINUTE))),
             codes: Arc::new(RateLimiter::keyed(
                 Quota::per_minute(CODES_PER_MINUTE).allow_burst(CODES_AT_ONCE),
             )),
@@ -96,6 +106,8 @@ pub struct Place {
     _connection: OwnedSemaphorePermit,
     stranger: Option<OwnedSemaphorePermit>,
     source: Option<SourceShare>,
+    /// The task that keeps its attempt for a second, also when the connection is gone.
+    attempt: Option<AbortHandle>,
 }
 
 /// One of a source's places among strangers; given back when dropped.
@@ -117,14 +129,6 @@ impl Drop for SourceShare {
     }
 }
 
-impl Place {
-    /// The connection is in session: its place among strangers is free again.
-    pub fn known(&mut self) {
-        self.stranger = None;
-        self.source = None;
-    }
-}
-
 impl Limits {
     /// Places that are free, besides one that each port holds for the next who comes.
     #[must_use]
@@ -140,7 +144,7 @@ impl Limits {
         };
         let stranger = Arc::clone(strangers).acquire_owned().await.ok()?;
         let connection = Arc::clone(&self.connections).acquire_owned().await.ok()?;
-        Some(Place { _connection: connection, stranger: Some(stranger), source: None })
+        Some(Place { _connection: connection, stranger: Some(stranger), source: None, attempt: None })
     }
 
     /// Takes one of the places of a source; false if it has its share of them already.
@@ -157,8 +161,27 @@ impl Limits {
     }
 
     /// Waits until this source may try once more.
-    pub async fn attempt(&self, source: IpAddr) {
-        self.attempts.until_key_ready(&network_of(source)).await;
+    pub async fn attempt(&self, place: &mut Place, source: IpAddr) {
+        let attempts = {
+            let mut all = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
+            Arc::clone(all.entry(network_of(source)).or_insert_with(|| Arc::new(Semaphore::new(ATTEMPTS))))
+        };
+        let attempt = attempts.acquire_owned().await;
+        let keep = async move {
+            tokio::time::sleep(ATTEMPT_IS_BACK).await;
+            drop(attempt);
+        };
+        place.attempt = Some(tokio::spawn(keep).abort_handle());
+    }
+
+    /// A connection is in session: its place among strangers is free again, and its source has the attempt back.
+    pub fn known(&self, place: &mut Place, client: &ClientId) {
+        (place.stranger, place.source) = (None, None);
+        if let Some(attempt) = place.attempt.take()
+            && self.logins.check_key(client).is_ok()
+        {
+            attempt.abort();
+        }
     }
 
     /// Waits until this source may try one more code.
@@ -184,7 +207,10 @@ impl Limits {
 
     /// Forgets sources that were quiet.
     pub fn forget_quiet_sources(&self) {
-        self.attempts.retain_recent();
+        let mut attempts = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
+        // An attempt that is out, or waited for, holds its semaphore.
+        attempts.retain(|_, attempts| Arc::strong_count(attempts) > 1);
+        self.logins.retain_recent();
     }
 }
 
@@ -198,7 +224,56 @@ pub(crate) fn network_of(source: IpAddr) -> IpAddr {
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::Instant;
+
     use super::*;
+
+    const CLINIC: IpAddr = IpAddr::V6(Ipv6Addr::LOCALHOST);
+
+    fn patient(number: usize) -> ClientId {
+        ClientId::Patient(format!("P{number}").parse().unwrap())
+    }
+
+    /// Simulated seconds that five times a source's attempts take; `who` logs in with each, if somebody does.
+    async fn seconds_for(who: impl Fn(usize) -> Option<ClientId>) -> u64 {
+        let (limits, begin) = (Limits::new(20_000), Instant::now());
+        for number in 0..5 * ATTEMPTS {
+            let mut place = limits.place(ClientKind::Patient).await.unwrap();
+            limits.attempt(&mut place, CLINIC).await;
+            who(number).inspect(|client| limits.known(&mut place, client));
+            limits.forget_quiet_sources();
+        }
+        begin.elapsed().as_secs()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_clinic_behind_one_address_waits_for_no_limit() {
+        assert_eq!(seconds_for(|number| Some(patient(number))).await, 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn attempts_that_come_to_nothing_are_limited_though_their_connections_are_gone() {
+        assert_eq!(seconds_for(|_| None).await, 4);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_client_that_logs_in_again_and_again_is_limited_like_a_stranger() {
+        assert_eq!(seconds_for(|_| Some(patient(1))).await, 4);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_source_without_attempts_holds_up_no_other_and_is_forgotten_when_it_is_quiet() {
+        let (limits, begin) = (Limits::new(20_000), Instant::now());
+        let mut place = limits.place(ClientKind::Patient).await.unwrap();
+        for source in [CLINIC; ATTEMPTS].into_iter().chain([IpAddr::from([192, 0, 2, 1])]) {
+            limits.attempt(&mut place, source).await;
+        }
+        assert_eq!(begin.elapsed(), Duration::ZERO);
+        // Simulated: no time passes.
+        tokio::time::sleep(2 * ATTEMPT_IS_BACK).await;
+        limits.forget_quiet_sources();
+        assert!(limits.attempts.lock().unwrap().is_empty());
+    }
 
     #[tokio::test]
     async fn one_source_has_its_share_and_gives_it_back() {
@@ -213,7 +288,7 @@ mod tests {
         let mut one_more = limits.place(ClientKind::Patient).await.unwrap();
         assert!(!limits.take_share(&mut one_more, greedy));
         assert!(limits.take_share(&mut one_more, other));
-        places.pop().unwrap().known();
+        limits.known(places.last_mut().unwrap(), &patient(1));
         assert!(limits.take_share(&mut limits.place(ClientKind::Patient).await.unwrap(), greedy));
     }
 

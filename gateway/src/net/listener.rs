@@ -1,6 +1,6 @@
 //! Accepts connections and gives each a task. A port takes one kind of client.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
 use protocol::{
     credential::ClientKind, endpoint::LOGIN_LIMIT, error::Fault, handshake::Channel, mistake::Mistake,
@@ -44,7 +44,12 @@ impl Port {
                 accepted = accept(listener.as_ref(), kind, &context) => match accepted {
                     Ok((stream, source, place)) => {
                         let span = tracing::info_span!("connection", %source, %kind);
-                        let serving = serve_one(stream, source, place, kind, acceptor.clone(), Arc::clone(&context));
+                        // In a box of its own, so that a session does not keep the room of its handshake.
+                        let opening = Box::pin(open(stream, source, place, kind, acceptor.clone(), Arc::clone(&context)));
+                        let serving = async move {
+                            let Some(serving) = opening.await else { return };
+                            serving.await;
+                        };
                         connections.spawn(serving.instrument(span));
                     }
                     Err(error) => {
@@ -78,30 +83,34 @@ async fn accept(
     Ok((stream, source, place))
 }
 
-async fn serve_one(
+/// A connection that is served until this ends.
+type Serving = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// What comes before the first frame: the source's limits, and TLS. `None`: it came to nothing.
+async fn open(
     stream: TcpStream,
     source: SocketAddr,
     mut place: Place,
     kind: ClientKind,
     acceptor: Option<TlsAcceptor>,
     context: Arc<Context>,
-) {
+) -> Option<Serving> {
     if !context.limits.take_share(&mut place, source.ip()) {
         tracing::debug!("this source has too many connections that are not in session");
-        return;
+        return None;
     }
-    context.limits.attempt(source.ip()).await;
+    context.limits.attempt(&mut place, source.ip()).await;
     let Some(acceptor) = acceptor else {
-        return connection::serve(
+        let agreed = tls::Agreed::default();
+        return Some(Box::pin(connection::serve(
             stream,
             source,
             place,
             kind,
             Channel::Plain,
-            tls::Agreed::default(),
+            agreed,
             context,
-        )
-        .await;
+        )));
     };
     let accepted =
         timeout(LOGIN_LIMIT, acceptor.accept(stream)).await.unwrap_or_else(|late| Err(late.into()));
@@ -110,13 +119,14 @@ async fn serve_one(
         Err(error) => Err(io::Error::other(error)),
     }) {
         Ok((stream, channel, agreed)) => {
-            connection::serve(stream, source, place, kind, channel, agreed, context).await;
+            Some(Box::pin(connection::serve(stream, source, place, kind, channel, agreed, context)))
         }
         Err(error) => {
             tracing::debug!(%error, "TLS handshake failed");
             if let Some(fault) = fault_of(&error) {
                 context.ward.refused(&source.to_string(), None, &fault);
             }
+            None
         }
     }
 }

@@ -63,7 +63,6 @@ pub(super) async fn step(
             if context.replays().contains(&login.fingerprint()) {
                 return Err(Fault::DeniedReplay.into());
             }
-            context.limits.attempt(source).await;
             let asked_for = ward.keyring().served_logins().find(|keys| login.is_for(&keys.key)).cloned();
             let (keys, ward) = (asked_for.ok_or(Fault::DeniedOtherGateway)?, Arc::clone(ward));
             let number = keys.n;
@@ -101,7 +100,6 @@ pub(super) async fn step(
             Ok(admit(&context, established, Arrival { is_first: is_new, ..arrival }, frame).await?)
         }
         Work::Resume(resumption) => {
-            context.limits.attempt(source).await;
             let token = resumption.token_hash();
             let record = ward.token(token).await?;
             let verified = resumption.verify(record)?;
@@ -117,7 +115,6 @@ pub(super) async fn step(
             resumed.await.map_err(|fault| Refused { fault, client })
         }
         Work::Pair(pairing) => {
-            context.limits.attempt(source).await;
             context.limits.code(source).await;
             let offer = ward.spend_guess(pairing.selector()).await?;
             if offer.kind != pairing.kind() {

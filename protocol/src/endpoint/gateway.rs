@@ -439,6 +439,10 @@ impl GatewayEndpoint {
 
     /// The next event.
     pub fn poll_event(&mut self) -> Option<Event> {
+        if self.events.is_empty() {
+            // An event is large, and thousands of sessions wait for their next one.
+            self.events.shrink_to_fit();
+        }
         self.events.pop_front()
     }
 
