@@ -58,8 +58,9 @@ fn ahead(a: u64, b: u64) -> i64 {
 }
 
 impl Clocks {
-    /// Looks whether this gateway's clock was set; several times a second.
+    /// Looks whether this gateway's clock was set, and forgets what is old; several times a second.
     pub(super) fn watch(&mut self, now: Now) {
+        self.said.retain(|_, said| now.mono.since(said.at.mono) < MEMORY);
         if let Some(before) = self.own.replace(now) {
             let expected = before.wall + now.mono.since(before.mono);
             if expected.abs_diff(now.wall) > Duration::from_secs(1) {
@@ -74,7 +75,6 @@ impl Clocks {
     }
 
     fn hear(&mut self, client: &ClientId, ahead: i64, now: Now) {
-        self.said.retain(|_, said| now.mono.since(said.at.mono) < MEMORY);
         let refused = self.said.get(client).and_then(|said| said.refused);
         self.said.insert(client.clone(), Said { at: now, ahead, refused });
     }
@@ -113,10 +113,10 @@ impl Ward {
         let (client, now) = (&established.client, self.now());
         let mut state = self.state();
         state.clocks.hear(client, ahead(established.peer_time.0, gateway.0), now);
-        let wrong = established.check_clock(tolerance);
-        let is_own = state.clocks.own_error(now).is_some();
+        // All other clocks are looked at only for one that is wrong.
+        let wrong = established.check_clock(tolerance).filter(|_| state.clocks.own_error(now).is_none());
         let Some(said) = state.clocks.said.get_mut(client) else { return Ok(None) };
-        let Some(fault) = wrong.filter(|_| !is_own) else { return Ok(None) };
+        let Some(fault) = wrong else { return Ok(None) };
         let is_told = said.refused.is_some_and(|refused| !is_wrong(said.ahead.saturating_sub(refused)));
         if is_told || established.session.peer().takes(Opcode::Notice) {
             return Ok(fault.refusal());
@@ -210,6 +210,15 @@ mod tests {
         ] {
             clocks.watch(at(mono, wall));
             assert_eq!(clocks.was_just_set(at(mono, wall)), was_set, "{mono}");
+        }
+    }
+
+    #[test]
+    fn what_a_client_said_is_forgotten_after_a_day_also_if_nobody_logs_in() {
+        let (mut clocks, day) = (heard(&[HOUR, HOUR]), 24 * 3_600_000);
+        for (now, expected) in [(at(day - 1, day - 1), Some(-HOUR)), (at(day, day), None)] {
+            clocks.watch(now);
+            assert_eq!(clocks.own_error(now), expected);
         }
     }
 
