@@ -4,7 +4,7 @@
 use std::{fs, io::ErrorKind, path::Path, sync::Once, time::Duration};
 
 use crypto::{Secret, purpose};
-use rusqlite::{Connection, ErrorCode, OpenFlags};
+use rusqlite::{Connection, ErrorCode, OpenFlags, config::DbConfig};
 use rusqlite_migration::{M, Migrations, SchemaVersion};
 use zeroize::Zeroizing;
 
@@ -160,6 +160,8 @@ fn open(path: &Path, key: &Secret<purpose::DatabaseKey>, more: OpenFlags) -> Res
     db.execute_batch("PRAGMA temp_store = MEMORY; PRAGMA trusted_schema = OFF")?;
     db.busy_timeout(BUSY_LIMIT)?;
     db.set_prepared_statement_cache_capacity(64);
+    // Otherwise SQLite compiles a statement anew at each call if a bound value might choose a partial index, or is a LIMIT.
+    db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
     // The key is first used by the first read.
     match db.query_row("SELECT count(*) FROM sqlite_schema", [], |_| Ok(())) {
         Err(error) if error.sqlite_error_code() == Some(ErrorCode::NotADatabase) => Err(StoreError::WrongKey),
@@ -188,5 +190,17 @@ mod tests {
     #[test]
     fn the_migrations_are_valid() {
         MIGRATIONS.validate().unwrap();
+    }
+
+    #[test]
+    fn a_statement_is_compiled_once_whatever_is_bound() {
+        let folder = tempfile::tempdir().unwrap();
+        let db = writer(&folder.path().join("ward.db"), &Secret::new([7; 32])).unwrap();
+        let sql = "SELECT * FROM bindings WHERE doctor = 'D001' AND kind = ?1 AND client = 'P1' AND state = 'active'";
+        let mut statement = db.prepare(sql).unwrap();
+        for kind in ["patient", "wearable"] {
+            assert!(!statement.exists([kind]).unwrap());
+        }
+        assert_eq!(statement.get_status(rusqlite::StatementStatus::RePrepare), 0);
     }
 }
