@@ -28,6 +28,12 @@ impl View<'_> {
         self.all(sql, [], person)
     }
 
+    /// Their ids alone: an emergency waits for it.
+    pub(crate) fn present_patients(&self) -> Result<Vec<PatientId>, StoreError> {
+        let sql = "SELECT patient FROM patients INDEXED BY present_patients WHERE discharged IS NULL";
+        self.all(sql, [], |row| text(row, "patient"))
+    }
+
     /// Up to `limit` of all who are or were patients, by id, after this one (empty: from the first).
     ///
     /// # Errors

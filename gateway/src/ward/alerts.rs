@@ -232,7 +232,7 @@ impl Ward {
             // Who has no computer yet gets it with the first one; so does who was admitted while the disk was slow.
             let mut concerned = &recipients | &without;
             if alert.audience() == Audience::Ward && alert.cancels().is_none() {
-                concerned.extend(ledger.present_people()?.into_iter().map(|person| person.patient));
+                concerned.extend(ledger.present_patients()?);
             }
             ledger.record_alert(&alert, &concerned)?;
             ledger.note(&raised(&alert, recipients.len(), by), alert.created())
