@@ -99,8 +99,8 @@ impl fmt::Debug for SigningKey {
     }
 }
 
-/// A public key y that lies in the subgroup of order q and is not its neutral element: there is no way to have
-/// one that does not.
+/// A public key y that lies in the subgroup of order q and is not its neutral element: [`Self::from_bytes`] reads
+/// no other.
 #[derive(Clone, PartialEq, Eq)]
 pub struct VerifyingKey {
     y: U3072,
@@ -115,6 +115,15 @@ impl VerifyingKey {
         let group = SignatureGroup::get();
         let y = group.element(bytes).filter(|y| group.has_order_q(y)).ok_or(InvalidKey)?;
         Ok(Self { y })
+    }
+
+    /// Reads back what [`Self::to_bytes`] gave and was kept where nobody else can change it, without the exponentiation. Never
+    /// for bytes from a peer.
+    ///
+    /// # Errors
+    /// [`InvalidKey`] unless the length is exact and 1 < y < p - 1.
+    pub fn from_kept_bytes(bytes: &[u8]) -> Result<Self, InvalidKey> {
+        Ok(Self { y: SignatureGroup::get().element(bytes).ok_or(InvalidKey)? })
     }
 
     /// The 384-byte big-endian encoding.

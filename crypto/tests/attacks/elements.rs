@@ -23,6 +23,8 @@ fn no_public_key_lies_outside_the_subgroup() {
     assert_eq!(VerifyingKey::from_bytes(&good[1..]), Err(InvalidKey));
     assert_eq!(VerifyingKey::from_bytes(&[&[0], good.as_slice()].concat()), Err(InvalidKey));
     assert_eq!(VerifyingKey::from_bytes(&[]), Err(InvalidKey));
+    assert_eq!(VerifyingKey::from_kept_bytes(&good), VerifyingKey::from_bytes(&good));
+    assert_eq!(VerifyingKey::from_kept_bytes(&[0; 384]), Err(InvalidKey), "the range is checked even then");
 }
 
 #[test]

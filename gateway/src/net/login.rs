@@ -3,9 +3,9 @@
 
 use std::{net::IpAddr, sync::Arc};
 
+use crypto::identity::VerifyingKey;
 use host::entropy::system_rng;
 use protocol::{
-    credential::LoginVerifyingKey,
     endpoint::gateway::{Next, Work},
     error::{Fault, Refusal},
     handshake::Established,
@@ -75,15 +75,14 @@ pub(super) async fn step(
             let fingerprint = proof.fingerprint();
             let enrolled = ward.enrolled(proof.client(), proof.key()).await?;
             let is_new = enrolled.as_ref().is_some_and(|enrolled| enrolled.standing == Standing::Pending);
-            let (now, kind) = (ward.now(), proof.client().kind());
-            let keys = Arc::clone(ward);
+            let (now, keys) = (ward.now(), Arc::clone(ward));
             let verify = move || {
-                // Reading a key costs as much as verifying with it: somebody who is not enrolled costs the same.
                 let pinned = match enrolled.map(|enrolled| enrolled.pinned()) {
                     Some(pinned) => Some(pinned.map_err(|_| Fault::LocalStorage)?),
                     None => {
-                        let decoy = keys.identity().pinned(kind).login;
-                        LoginVerifyingKey::from_bytes(decoy.kind(), &decoy.to_bytes())?;
+                        // Somebody who is not enrolled costs the same: reading an Ed25519 key, which either kind of client has one of.
+                        VerifyingKey::from_bytes(&keys.identity().alerts.verifying_key().to_bytes())
+                            .map_err(|_| Fault::DeniedKey)?;
                         None
                     }
                 };

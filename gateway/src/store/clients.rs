@@ -6,9 +6,9 @@ use std::{
     time::Duration,
 };
 
-use crypto::identity::VerifyingKey;
+use crypto::{elgamal, identity::VerifyingKey};
 use protocol::{
-    credential::{LoginVerifyingKey, PinnedClient, Suite},
+    credential::{ClientKind, LoginVerifyingKey, PinnedClient, Suite},
     id::{ClientId, KeyId, PatientId, WearableName},
     pairing::code::Selector,
     time::UnixMillis,
@@ -36,8 +36,7 @@ pub enum Standing {
     Revoked(UnixMillis),
 }
 
-/// A client and what the gateway knows of it. Its keys stay bytes until [`Self::pinned`] is called: checking an ElGamal
-/// key costs an exponentiation, which lists and the store's threads must not pay.
+/// A client and what the gateway knows of it. Its keys stay bytes until [`Self::pinned`] is called: lists need none.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnrolledClient {
     /// Who it is.
@@ -80,12 +79,20 @@ impl EnrolledClient {
         self.login_key.is_empty()
     }
 
-    /// Its id and keys, checked.
+    /// Its id and keys. That an ElGamal key lies in the subgroup was checked at the pairing, and every page of the store has a MAC: to
+    /// check it again would be a sixth of a login.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if a key is none.
     pub fn pinned(&self) -> Result<PinnedClient, StoreError> {
-        let login = LoginVerifyingKey::from_bytes(self.id.kind(), &self.login_key).map_err(damaged)?;
+        let login = match self.id.kind() {
+            ClientKind::Patient => LoginVerifyingKey::ElGamal(
+                elgamal::VerifyingKey::from_kept_bytes(&self.login_key).map_err(damaged)?,
+            ),
+            kind @ ClientKind::Wearable => {
+                LoginVerifyingKey::from_bytes(kind, &self.login_key).map_err(damaged)?
+            }
+        };
         Ok(PinnedClient { id: self.id.clone(), login, receipts: self.receipt_key()? })
     }
 
