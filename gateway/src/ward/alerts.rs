@@ -23,7 +23,7 @@ use super::{
     State, Ward,
     event::rfc3339,
     local,
-    unwritten::{DISK_LIMIT, Raised, Received},
+    unwritten::{DISK_LIMIT, Raised, Received, while_committing},
     view::{AlertKind, AlertReport, Missing},
 };
 use crate::{
@@ -365,7 +365,7 @@ impl Ward {
                 let (id, received) = (patient.clone(), received.clone());
                 let stored = self.store.write(move |ledger| record_receipt(ledger, &id, &received));
                 // It may still be written; then it was written once.
-                tokio::time::timeout(DISK_LIMIT, stored).await.unwrap_or(Err(StoreError::Reserved))
+                while_committing(self.store.commits(), stored).await.unwrap_or(Err(StoreError::Reserved))
             }
         };
         let outcome = match stored {
@@ -423,9 +423,13 @@ impl Ward {
         if let Some(unwritten) = self.unwritten(id) {
             return Ok(self.tell(unwritten));
         }
+        // First: what is written down meanwhile would be in neither.
+        let late = self.state().unwritten.receipts_of(id);
         let found =
             self.store.read(move |view| view.alert(id)?.map(|alert| history(view, alert)).transpose());
-        found.await?.map(|history| self.tell(history)).ok_or(AlertError::NoSuchAlert(id))
+        let mut history = found.await?.ok_or(AlertError::NoSuchAlert(id))?;
+        late.complete(id, &mut history.progress);
+        Ok(self.tell(history))
     }
 
     /// The last `limit` alerts, the newest first.

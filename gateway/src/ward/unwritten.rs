@@ -3,6 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
@@ -12,6 +13,7 @@ use protocol::{
     id::{AlertId, ClientId, KeyId, PatientId},
     time::UnixMillis,
 };
+use tokio::{sync::watch, time::timeout};
 
 use crate::{
     api::By,
@@ -22,6 +24,23 @@ use crate::{
 
 /// Longest wait for the disk, of what must not wait for it.
 pub(super) const DISK_LIMIT: Duration = Duration::from_millis(400);
+
+/// Waits for a write as long as the disk goes on committing: ten thousand receipts at once make a long queue, not a disk that fails.
+/// `None`: nothing was committed for [`DISK_LIMIT`].
+pub(super) async fn while_committing<T>(
+    mut commits: watch::Receiver<()>,
+    write: impl Future<Output = T>,
+) -> Option<T> {
+    let mut write = pin!(write);
+    loop {
+        commits.mark_unchanged();
+        match timeout(DISK_LIMIT, &mut write).await {
+            Ok(written) => return Some(written),
+            Err(_) if commits.has_changed().unwrap_or(false) => {}
+            Err(_) => return None,
+        }
+    }
+}
 
 /// Whose key was revoked, by whom and when.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -165,6 +184,15 @@ impl Unwritten {
             last_seen: None,
         };
         Some(AlertProgress { recipients: recipients.union(without).map(recipient).collect() })
+    }
+
+    /// A copy that has an alert's receipts and nothing else.
+    pub(super) fn receipts_of(&self, id: AlertId) -> Self {
+        let receipts = self.receipts.iter().filter(|((alert, _), _)| *alert == id);
+        Self {
+            receipts: receipts.map(|(key, received)| (key.clone(), received.clone())).collect(),
+            ..Self::default()
+        }
     }
 
     /// Adds what the store does not know of an alert's receipts.

@@ -1,7 +1,12 @@
 //! Alerts and receipts that the disk does not take at once.
 
+use futures_util::FutureExt;
+
 use super::*;
-use crate::ward::view::AlertKind;
+use crate::ward::{
+    unwritten::{DISK_LIMIT, while_committing},
+    view::AlertKind,
+};
 
 #[tokio::test]
 async fn an_alert_does_not_wait_for_the_disk_and_is_recorded_once_when_that_works() {
@@ -67,4 +72,55 @@ fn a_receipt_is_not_written_before_its_alert() {
     assert_eq!(unwritten.receipts().len(), 0, "to the store it would be nobody's, and lost");
     unwritten.is_written(alert.id());
     assert_eq!(unwritten.receipts().len(), 1);
+}
+
+#[tokio::test]
+async fn a_receipt_that_is_written_late_while_the_report_is_read_is_in_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = started(folder.path()).await;
+    let (patient, now): (PatientId, _) = ("P001".parse().unwrap(), ward.now().wall);
+    let key = SigningKey::generate(&mut system_rng());
+    let login = LoginKey::generate(ClientKind::Patient, &mut system_rng()).unwrap().verifying_key();
+    let computer =
+        PinnedClient { id: ClientId::Patient(patient.clone()), login, receipts: Some(key.verifying_key()) };
+    open_offer(&ward, "ABC-DEF-GH2", ClientKind::Patient).await;
+    let paired = ward.store.write(move |ledger| {
+        ledger.enrol_pending(&computer, None, offer("ABC-DEF-GH2").code.selector, now)?;
+        ledger.confirm_enrolment(&computer.id, computer.login.key_id(), now)
+    });
+    paired.await.unwrap();
+    let (text, expires_in, by) = ("Fire".into(), Duration::from_secs(60), By::program("a test"));
+    let request = AlertRequest { kind: AlertKind::Emergency, text, to: None, expires_in, cancels: None, by };
+    let id = ward.raise_alert(request).await.unwrap();
+    ward.write_late().await;
+    let alert = ward.store.read(move |view| view.alert(id)).await.unwrap().unwrap();
+    let receipt =
+        Receipt::sign(&alert, Stage::Decrypted, now, &patient, &ward.identity().alerts.verifying_key(), &key);
+    ward.state().unwritten.receive(patient, Received { receipt, at: now, happenings: Vec::new() });
+
+    // The store answers the report before the receipt is written, and the report goes on after that.
+    let (hold, held) = std::sync::mpsc::channel::<()>();
+    let mut busy = Box::pin(ward.store.read(move |_| Ok(held.recv().is_err())));
+    let mut report = Box::pin(ward.report(id));
+    assert!((&mut busy).now_or_never().is_none() && (&mut report).now_or_never().is_none());
+    drop(hold);
+    ward.store.read(|_| Ok(())).await.unwrap();
+    ward.write_late().await;
+    assert_eq!(ward.unrecorded(), Left::default());
+    assert_eq!(report.await.unwrap().decrypted, 1);
+}
+
+/// In simulated time.
+#[tokio::test(start_paused = true)]
+async fn a_receipt_waits_in_a_long_queue_but_not_for_a_disk_that_stands_still() {
+    for (commits, expected) in [(true, Some(())), (false, None)] {
+        let (committed, seen) = tokio::sync::watch::channel(());
+        let queue = async {
+            for _ in 0..10 {
+                tokio::time::sleep(DISK_LIMIT / 3).await;
+                committed.send_if_modified(|()| commits);
+            }
+        };
+        assert_eq!(while_committing(seen, queue).await, expected);
+    }
 }
