@@ -192,6 +192,15 @@ mod tests {
         MIGRATIONS.validate().unwrap();
     }
 
+    /// `.cargo/config.toml` sees to it.
+    #[test]
+    fn each_connection_has_a_cache_of_its_own() {
+        let sql = "SELECT sqlite_compileoption_used('ENABLE_MEMORY_MANAGEMENT')";
+        assert!(
+            !Connection::open_in_memory().unwrap().query_row(sql, [], |row| row.get::<_, bool>(0)).unwrap()
+        );
+    }
+
     #[test]
     fn a_statement_is_compiled_once_whatever_is_bound() {
         let folder = tempfile::tempdir().unwrap();
