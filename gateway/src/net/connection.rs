@@ -638,7 +638,7 @@ async fn next_word(admitted: &mut Option<Admitted>, takes_more: bool) -> Word {
     tokio::select! {
         biased;
         Some(end) = ended => Word::End(end),
-        Some(outbound) = queue.recv(), if takes_more => Word::Say(outbound),
+        Some(outbound) = queue.recv(), if takes_more => Word::Say(*outbound),
         else => std::future::pending().await,
     }
 }

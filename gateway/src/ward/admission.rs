@@ -93,7 +93,7 @@ pub(crate) struct Admitted {
     /// When it was first paired for that patient.
     pub(crate) paired: UnixMillis,
     pub(crate) session_id: SessionId,
-    pub(crate) queue: mpsc::Receiver<Outbound>,
+    pub(crate) queue: mpsc::Receiver<Box<Outbound>>,
     pub(crate) end: watch::Receiver<Option<End>>,
     _seat: Seat,
 }

@@ -81,13 +81,14 @@ pub(crate) struct SessionHandle {
     pub(crate) trusts: Option<Trusted>,
     /// Whether it was handed newer ones.
     pub(crate) has_next_keys: bool,
-    pub(crate) queue: mpsc::Sender<Outbound>,
+    /// Of boxes: an empty queue keeps room for up to 64 of what it carries.
+    pub(crate) queue: mpsc::Sender<Box<Outbound>>,
     pub(crate) end: watch::Sender<Option<End>>,
 }
 
 impl SessionHandle {
     fn send(&self, outbound: Outbound) -> bool {
-        let queued = self.queue.try_send(outbound).is_ok();
+        let queued = self.queue.try_send(Box::new(outbound)).is_ok();
         if !queued {
             self.end.send_replace(Some(End::NotReading));
         }
@@ -240,7 +241,7 @@ impl Roster {
         let due =
             waiting.filter_map(|(client, handle)| Some((next(client, handle.trusts.as_ref()?)?, handle)));
         for (keys, handle) in due.take(most) {
-            handle.has_next_keys = handle.queue.try_send(Outbound::Keys(keys)).is_ok();
+            handle.has_next_keys = handle.queue.try_send(Box::new(Outbound::Keys(keys))).is_ok();
         }
     }
 
@@ -388,7 +389,7 @@ mod tests {
     const NOW: Monotonic = Monotonic(0);
 
     struct Inbox {
-        queue: mpsc::Receiver<Outbound>,
+        queue: mpsc::Receiver<Box<Outbound>>,
         end: watch::Receiver<Option<End>>,
         session: SessionId,
     }
@@ -396,7 +397,7 @@ mod tests {
     impl Inbox {
         fn drain(&mut self) -> Vec<&'static str> {
             std::iter::from_fn(|| self.queue.try_recv().ok())
-                .map(|outbound| match outbound {
+                .map(|outbound| match *outbound {
                     Outbound::GroupKey(_) => "key",
                     Outbound::Broadcast(_) => "broadcast",
                     Outbound::Probe(_) => "probe",

@@ -38,7 +38,7 @@ pub(crate) struct Seated {
 /// What the ward wants of a session.
 #[derive(Debug)]
 pub(crate) struct Orders {
-    pub(crate) queue: mpsc::Receiver<Outbound>,
+    pub(crate) queue: mpsc::Receiver<Box<Outbound>>,
     pub(crate) end: watch::Receiver<Option<End>>,
 }
 

@@ -257,7 +257,7 @@ impl Device {
             None => {}
         }
         while let Ok(order) = session.orders.queue.try_recv() {
-            if let Outbound::Instruction(Instruction::Waveform(request)) = order
+            if let Outbound::Instruction(Instruction::Waveform(request)) = *order
                 && let Some(none) = session.wave.ask(request, now)
             {
                 self.ward.tell_waveform(self.id, &none, Some(Method::INSECURE_LINK));

@@ -289,7 +289,7 @@ async fn a_fast_heart_is_an_alarm_after_its_while_and_asks_for_an_ecg() {
         (alarm.condition, alarm.priority, &*alarm.text),
         (Condition::TooHigh(Sign::HeartRate), Priority::Medium, "HR 130 > 120")
     );
-    let asked = std::iter::from_fn(|| bed.session.queue.try_recv().ok());
+    let asked = std::iter::from_fn(|| bed.session.queue.try_recv().ok()).map(|said| *said);
     assert!(asked.into_iter().any(|said| {
         matches!(said, Outbound::Instruction(Instruction::Waveform(asked)) if asked.signal == Signal::ECG)
     }));

@@ -140,7 +140,10 @@ async fn a_client_that_may_have_taken_new_keys_is_not_resumed_with_the_old_ones(
     assert!(!ward.rotate_own_keys(&login_key, &By::program("a test"), while_backing_up).await.unwrap());
     ward.hand_over_keys();
     ward.hand_over_keys();
-    assert!(matches!(first.queue.try_recv(), Ok(Outbound::Keys(_))) && first.queue.is_empty(), "once");
+    assert!(
+        matches!(first.queue.try_recv().as_deref(), Ok(Outbound::Keys(_))) && first.queue.is_empty(),
+        "once"
+    );
     let resuming = proved(&ward, ClientIdentity { id: DEVICE, login, receipts: None }).await;
     let resumed = ward.admit(resuming, Arrival { token: Some(token_hash(&welcome.token)), ..here(2) }).await;
     assert_eq!(resumed.err(), Some(Fault::DeniedToken));

@@ -42,7 +42,9 @@ async fn of_settings_that_two_people_make_at_once_the_device_is_told_last_what_i
             assert!(person.await.unwrap().unwrap().told);
         }
         let mut told = None;
-        while let Ok(Outbound::Instruction(Instruction::Settings(settings))) = device.queue.try_recv() {
+        while let Ok(Outbound::Instruction(Instruction::Settings(settings))) =
+            device.queue.try_recv().map(|said| *said)
+        {
             told = Some(settings);
         }
         let kept = ward.store.read(move |view| view.settings(id)).await.unwrap();

@@ -16,7 +16,7 @@ use crate::person::Details;
 struct Computer {
     patient: PatientId,
     key: SigningKey,
-    queue: mpsc::Receiver<Outbound>,
+    queue: mpsc::Receiver<Box<Outbound>>,
 }
 
 async fn enter(ward: &Ward, id: &str, session: u8, takes_probes: bool, now: Monotonic) -> Computer {
@@ -45,7 +45,7 @@ async fn enter(ward: &Ward, id: &str, session: u8, takes_probes: bool, now: Mono
 
 impl Computer {
     fn was_asked(&mut self) -> bool {
-        std::iter::from_fn(|| self.queue.try_recv().ok()).any(|said| matches!(said, Outbound::Probe(_)))
+        std::iter::from_fn(|| self.queue.try_recv().ok()).any(|said| matches!(*said, Outbound::Probe(_)))
     }
 
     fn answer(&self, ward: &Ward, probe: &Alert, now: Monotonic) -> bool {

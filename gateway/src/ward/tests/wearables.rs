@@ -145,7 +145,7 @@ async fn an_image_that_found_the_battery_low_is_offered_again_while_the_device_i
         .await
         .unwrap();
     let mut offers = || {
-        let queued = std::iter::from_fn(|| device.queue.try_recv().ok());
+        let queued = std::iter::from_fn(|| device.queue.try_recv().ok()).map(|said| *said);
         queued.filter(|said| matches!(said, Outbound::Instruction(Instruction::Offer(_)))).count()
     };
     assert_eq!(offers(), 1, "when it is published");
