@@ -11,10 +11,7 @@
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
-use benches::{
-    load::{self, Part, Size, bare},
-    table,
-};
+use benches::load::{self, Part, Size, bare};
 use clap::Parser;
 
 #[derive(Debug, Parser)]
@@ -77,9 +74,6 @@ fn main() -> ExitCode {
         };
         let measured = load::measure(&gateway, size, options.only);
         println!("{}", if options.json { measured.json().to_string() } else { measured.markdown() });
-        if !options.test && options.only.is_none() && options.patients.is_none() {
-            table::save("load", &measured.markdown());
-        }
         measured.holds()
     };
     if holds || !options.check { ExitCode::SUCCESS } else { ExitCode::FAILURE }

@@ -38,26 +38,45 @@ fn time_ms(mut work: impl FnMut()) -> f64 {
     median((0..300).map(once).collect())
 }
 
-/// `peers`: the bare server, mosquitto and nats-server.
-pub(super) fn of_patients(ours: &Measured, peers: &[Option<Figures>; 3], units: Units) -> Vec<Row> {
+/// `peers`: the bare server, mosquitto and nats-server. Why goals are missed, and what the floors are, is in docs/load.md.
+pub(super) fn of_patients(
+    ours: &Measured,
+    peers: &[Option<Figures>; 3],
+    units: Units,
+    count: usize,
+) -> Vec<Row> {
     let all = |figure: fn(&Figures) -> f64| peers.each_ref().map(|peer| peer.as_ref().map(figure));
     let common = |what, unit, figure: fn(&Figures) -> f64| {
         Row::new(what, figure(&ours.common), unit).beside(all(figure))
     };
     let bare = peers[0].as_ref().unwrap();
     let only = |bare| [Some(bare), None, None];
+    let verifications_ms = units.verification_us * super::number(count) / 1e3;
     vec![
-        common("broadcast, CPU for each patient", "us", |of| of.broadcast_us).times(1.3),
-        common("broadcast, until the last has it", "ms", |of| of.last_ms).times(1.3),
+        common("broadcast, CPU for each patient", "us", |of| of.broadcast_us)
+            .times(1.3)
+            .held(3.5 * bare.broadcast_us, "3.5 x bare"),
+        common("broadcast, until the last has it", "ms", |of| of.last_ms)
+            .times(1.3)
+            .held(6.0 * bare.last_ms, "6 x bare"),
         Row::new("with receipts stored and reported, CPU for each", ours.receipt_us, "us")
             .beside(only(bare.broadcast_us))
             .times(3.0)
-            .held(bare.broadcast_us + 3.0 * units.verification_us, "TODO"),
-        Row::new("until they are reported", ours.reported_ms, "ms").beside(only(bare.last_ms)).times(3.0),
+            .held(5.0 * (bare.broadcast_us + units.verification_us), "5 x bare with a verification"),
+        Row::new("until they are reported", ours.reported_ms, "ms")
+            .beside(only(bare.last_ms))
+            .times(3.0)
+            .held(6.0 * (bare.last_ms + verifications_ms), "6 x bare with the verifications"),
         common("full login, CPU", "ms", |of| of.login_ms)
-            .goal(bare.login_ms + 3.3 * units.exponentiation_ms, "bare and 3.3 exponentiations"),
-        Row::new("resumed login, CPU", ours.resumed_ms, "ms").beside(only(bare.login_ms)).times(1.5),
-        common("memory of an idle patient", "KiB", |of| of.idle_kib).goal(16.0, ""),
+            .goal(bare.login_ms + 3.3 * units.exponentiation_ms, "bare and 3.3 exponentiations")
+            .held(bare.login_ms + 6.0 * units.exponentiation_ms, "bare and 6"),
+        Row::new("resumed login, CPU", ours.resumed_ms, "ms")
+            .beside(only(bare.login_ms))
+            .times(1.5)
+            .held(6.0 * bare.login_ms, "6 x bare"),
+        common("memory of an idle patient", "KiB", |of| of.idle_kib)
+            .goal(16.0, "")
+            .held(2.0 * bare.idle_kib, "2 x bare"),
         Row::new("CPU of an idle patient in a second", ours.idle_us, "us"),
         Row::new(
             "broadcast while half of them come back: p99 of those in session",
@@ -76,7 +95,10 @@ pub(super) fn of_patients(ours: &Measured, peers: &[Option<Figures>; 3], units: 
 /// Of the gateway and of the bare server: microseconds for a sample, and samples in a second.
 pub(super) fn of_samples([ours, heard, bare]: [[f64; 2]; 3]) -> Vec<Row> {
     vec![
-        Row::new("sample stored, CPU", ours[0], "us").beside([Some(bare[0]), None, None]).times(1.3),
+        Row::new("sample stored, CPU", ours[0], "us")
+            .beside([Some(bare[0]), None, None])
+            .times(1.3)
+            .held(5.0 * bare[0], "5 x bare"),
         Row::new("the same if a script reads its event line", heard[0], "us").beside([
             Some(bare[0]),
             None,

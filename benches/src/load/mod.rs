@@ -96,7 +96,7 @@ pub fn measure(program: &Path, size: Size, only: Option<Part>) -> Table {
         let (units, beside) =
             (Units::measure(), Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap());
         let ours = runtime.block_on(ward::measure(program, size, clock, beside.handle()));
-        table.rows.extend(goals::of_patients(&ours, &peers, units));
+        table.rows.extend(goals::of_patients(&ours, &peers, units, size.patients));
         let Units { exponentiation_ms, verification_us } = units;
         table.notes.push(format!(
             "{} patients. An exponentiation takes {exponentiation_ms:.2} ms, an Ed25519 verification {verification_us:.0} us.",

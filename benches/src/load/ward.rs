@@ -7,12 +7,17 @@ use std::{
 };
 
 use host::Clock;
-use tokio::{runtime::Handle, time::sleep};
+use tokio::{
+    runtime::Handle,
+    time::{sleep, timeout},
+};
 
 use super::{
     AT_ONCE, Figures, PAUSE, Size,
     crowd::{Crowd, Step},
-    each, median, ms,
+    each,
+    marks::PATIENCE,
+    median, ms,
     site::{Lines, Site},
 };
 
@@ -93,7 +98,7 @@ pub(super) async fn measure(program: &Path, size: Size, clock: Clock, beside: &H
     crowd.entered.clear();
     let begin = clock.elapsed();
     let mut all = crowd.come(0..count, count, &here);
-    let all_back = crowd.entered.last_of(count).await - begin;
+    let all_back = timeout(PATIENCE / 2, crowd.entered.last_of(count)).await;
     all.shutdown().await;
     Measured {
         common: Figures { login_ms: each(ms(full), timed), idle_kib, broadcast_us, last_ms },
@@ -103,7 +108,7 @@ pub(super) async fn measure(program: &Path, size: Size, clock: Clock, beside: &H
         receipt_us,
         reported_ms,
         disturbed,
-        all_back_s: all_back.as_secs_f64(),
+        all_back_s: all_back.map_or(f64::INFINITY, |last| (last - begin).as_secs_f64()),
         lost: crowd.lost.load(Relaxed),
     }
 }
