@@ -59,7 +59,8 @@ impl FromStr for Hours {
         // In `Mon, Wed 6-14` Monday has Wednesday's times.
         let with_times = |at: usize| {
             let (days, times) = (parts.get(at)?, parts.get(at..)?.iter().find(|part| span(part).is_some())?);
-            span(&format!("{days} {}", times.split_whitespace().last()?)).filter(|_| !days.trim().is_empty())
+            // `Mon-Fri, 6-14` would also be every day.
+            span(&format!("{days} {}", times.split_whitespace().nth(1)?)).filter(|_| !days.trim().is_empty())
         };
         let spans: Option<Vec<Span>> =
             parts.iter().enumerate().map(|(at, part)| span(part).or_else(|| with_times(at))).collect();
@@ -137,7 +138,8 @@ mod tests {
             "Mo 6-7",
             "Mon",
             "6-7,",
-            ",6-7",
+            ",Mon 6-7",
+            "Mon-Fri, 6-14",
             "-1-2",
             &["6-7"; 22].join(","),
         ] {

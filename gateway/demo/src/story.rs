@@ -124,30 +124,37 @@ impl Story {
         }
         let mut news = ward.subscribe();
         bed.wearable.orders.send(Act::Body(Body::Heart(false)).into()).await?;
-        let mut stands = async |wanted: Standing, limit| {
-            let (wanted, mut found) = (Step::Call { standing: wanted }, 0);
+        let mut stands = async |wanted: &(dyn Fn(&Standing) -> bool + Sync), limit| {
+            let mut found = 0;
             let is_it = |what: &What| match what {
                 What::Gateway(WardEvent::Happened(Happening::Alarm { alarm, condition, step, .. })) => {
                     found = *alarm;
-                    *condition == Condition::NoHeartbeat && *step == wanted
+                    *condition == Condition::NoHeartbeat
+                        && matches!(step, Step::Call { standing } if wanted(standing))
                 }
                 _ => false,
             };
             heard(&mut news, limit, is_it).await.map(|()| found)
         };
+        let asks = |nurse| move |now: &Standing| matches!(now, Standing::Asked { who } if who == nurse);
         let not_asked = |nurse| format!("{nurse} was not asked to take the alarm");
-        let alarm =
-            stands(Standing::Asked { who: first.into() }, PATIENCE).await.context(not_asked(first))?;
+        let alarm = stands(&asks(first), PATIENCE).await.context(not_asked(first))?;
         self.pause(3).await;
         desk.request::<AlarmView>(&Request::PassAlarm { alarm, name: Some(first.into()) }).await?;
-        stands(Standing::Asked { who: second.into() }, PATIENCE).await.context(not_asked(second))?;
+        stands(&asks(second), PATIENCE).await.context(not_asked(second))?;
         if !self.phone {
             self.pause(3).await;
             desk.request::<AlarmView>(&Request::TakeAlarm { alarm, name: Some(second.into()) }).await?;
         }
-        let taken = stands(Standing::Taken { by: second.into() }, PERSON).await;
-        taken.with_context(|| format!("{second} has not taken the alarm"))?;
+        let limit = if self.phone { PERSON } else { PATIENCE };
+        stands(&|now| matches!(now, Standing::Taken { .. }), limit)
+            .await
+            .context("nobody has taken the alarm")?;
         bed.wearable.orders.send(Act::Body(Body::Heart(true)).into()).await?;
+        if self.phone {
+            // However long the person took, they see what becomes of it.
+            self.pause(15).await;
+        }
         Ok(())
     }
 

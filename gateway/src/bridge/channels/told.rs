@@ -17,6 +17,8 @@ use crate::ward::{
 
 pub(super) const TAKE: &str = "take";
 pub(super) const PASS: &str = "pass";
+/// What comes and goes rings for that once in so many milliseconds.
+const COMES_BACK_MS: u64 = 60_000;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Told {
@@ -33,8 +35,9 @@ struct Entry {
     alarm: (u64, u64),
     /// Since when people are asked, and how far that has come: when either changes, it rings again.
     round: (u64, Option<Standing>),
-    /// As it was last seen: what was over and comes back rings again.
+    /// The lowest since it rang: what was over and comes back rings again. And when it last did for that.
     priority: Priority,
+    came_back: Option<u64>,
     /// After a restart the ward knows it only when the device is back.
     simulated: bool,
     /// The message, and how it says that the alarm stands; `None`: it is owed.
@@ -128,11 +131,14 @@ impl Told {
     pub(super) fn look(&mut self, calls: &[Calling], reader: &Reader) {
         for call in calls.iter().filter(|call| call.asks(&reader.name)) {
             let (alarm, round) = (key(call), (call.asked_since.0, call.alarm.call.clone()));
-            let priority = call.alarm.priority;
-            match self.entries.iter_mut().rfind(|entry| entry.alarm == alarm) {
-                Some(last) if last.sent.is_none() || last.round == round && last.priority >= priority => {
-                    (last.round, last.priority) = (round, priority);
-                }
+            let (priority, now) = (call.alarm.priority, reader.now.0);
+            let last = self.entries.iter_mut().rfind(|entry| entry.alarm == alarm);
+            let came_back = last.as_ref().and_then(|last| last.came_back);
+            let is_back = last.as_ref().is_some_and(|last| priority > last.priority)
+                && came_back.is_none_or(|then| now.abs_diff(then) >= COMES_BACK_MS);
+            match last {
+                Some(owed) if owed.sent.is_none() => (owed.round, owed.priority) = (round, priority),
+                Some(last) if last.round == round && !is_back => last.priority = last.priority.min(priority),
                 last => {
                     let simulated = last.is_some_and(|last| last.simulated);
                     let (id, ticket) = (drawn(), drawn());
@@ -141,6 +147,7 @@ impl Told {
                         alarm,
                         round,
                         priority,
+                        came_back: is_back.then_some(now).or(came_back),
                         simulated,
                         sent: None,
                         excuse: None,
@@ -156,6 +163,10 @@ impl Told {
         self.entries.retain_mut(|entry| {
             let call = entry.call(calls);
             if let Some(call) = call {
+                if !call.asks(&reader.name) {
+                    // So that it rings when the turn comes back.
+                    entry.round.1.clone_from(&call.alarm.call);
+                }
                 entry.simulated |= call.simulated;
                 entry.about = Some(words::about(&call.alarm, entry.simulated, reader));
                 entry.owner.clone_from(&call.alarm.owner);

@@ -103,13 +103,33 @@ fn quiet_hours_hold_back_nothing_on_duty_and_nothing_urgent() {
 }
 
 #[test]
-fn a_heart_that_stops_again_rings_again() {
+fn a_heart_that_stops_again_rings_again_and_one_that_comes_and_goes_once_a_minute() {
+    let mut told = Told::default();
+    for (second, priority, rings) in [
+        (0, "high", 1),
+        (9, "medium", 0),
+        (20, "high", 1),
+        (25, "medium", 0),
+        (30, "high", 0),
+        (80, "high", 1),
+        (200, "high", 0),
+    ] {
+        let ann = Reader { now: UnixMillis(second * 1_000), ..ann(false) };
+        assert_eq!(
+            sent(&mut told, &[call(1, priority, &with("asked"))], &ann, false).len(),
+            rings,
+            "{second}"
+        );
+    }
+}
+
+#[test]
+fn a_phone_rings_when_the_turn_comes_back() {
     let (mut told, ann) = (Told::default(), ann(false));
-    let rings = ["high", "medium", "medium", "high"].map(|priority| {
-        let notes = sent(&mut told, &[call(1, priority, &with("asked"))], &ann, false);
-        notes.first().and_then(|note| note.rings)
+    let rings = ["Ann", "Bob", "Ann"].map(|who| {
+        sent(&mut told, &[call(1, "high", &json!({"with": "asked", "who": who}))], &ann, false).len()
     });
-    assert_eq!(rings, [Some(Priority::High), None, None, Some(Priority::High)]);
+    assert_eq!(rings, [1, 0, 1]);
 }
 
 #[test]
