@@ -35,6 +35,8 @@ use crate::{
     },
 };
 
+/// Receipts that wait for one commit.
+pub(super) const RECEIPTS_AT_ONCE: usize = 512;
 /// What the doctor asks for.
 #[derive(Debug, Clone)]
 pub struct AlertRequest {
@@ -363,7 +365,10 @@ impl Ward {
             Some(false) => Err(StoreError::OtherContent),
             None => {
                 let (id, received) = (patient.clone(), received.clone());
-                let stored = self.store.write(move |ledger| record_receipt(ledger, &id, &received));
+                let stored = async {
+                    let _place = self.receipts.acquire().await;
+                    self.store.write(move |ledger| record_receipt(ledger, &id, &received)).await
+                };
                 // It may still be written; then it was written once.
                 while_committing(self.store.commits(), stored).await.unwrap_or(Err(StoreError::Reserved))
             }
@@ -445,7 +450,10 @@ impl Ward {
         // One by one: other lists come between, and no two alerts' recipients are held at once.
         let stored = self.store.list(move |view| view.alerts(limit)).await?.into_iter();
         for alert in stored.filter(|alert| !known.contains(&alert.id().to_string())) {
-            reports.push(self.tell(self.store.list(move |view| history(view, alert)).await?));
+            let (id, late) = (alert.id(), self.state().unwritten.receipts_of(alert.id()));
+            let mut history = self.store.list(move |view| history(view, alert)).await?;
+            late.complete(id, &mut history.progress);
+            reports.push(self.tell(history));
         }
         reports.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
         Ok(reports)

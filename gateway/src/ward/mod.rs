@@ -162,6 +162,8 @@ pub struct Ward {
     taking: tokio::sync::Mutex<()>,
     /// Held while its devices are given sessions.
     seating: tokio::sync::Mutex<()>,
+    /// Places in the store's queue: the next emergency must not wait behind ten thousand receipts of the last.
+    receipts: tokio::sync::Semaphore,
     state: Mutex<State>,
 }
 
@@ -292,6 +294,7 @@ impl Ward {
             hospital: Mutex::default(),
             taking: tokio::sync::Mutex::default(),
             seating: tokio::sync::Mutex::default(),
+            receipts: tokio::sync::Semaphore::new(alerts::RECEIPTS_AT_ONCE),
             state: Mutex::new(state),
         })
     }
