@@ -83,7 +83,9 @@ fn a_ward_without_staff_works_and_says_how_to_begin_and_then_each_may_do_their_p
     let created = gateway.answer("", &["token", "create", "--role", "technician", "--expires", "1d"]);
     let token = created["token"].as_str();
     assert!(gateway.ask(token, "", &["wearables"]).status.success());
-    assert!(said(gateway.ask(token, "", &["staff", "remove", "B"])).contains("token 1 is technician here"));
+    assert!(
+        said(gateway.ask(token, "", &["staff", "remove", "B"])).contains("token 1 has the role technician")
+    );
     gateway.answer("", &["token", "revoke", "1"]);
     assert!(said(gateway.ask(token, "", &["wearables"])).contains("gateway token create"));
 }
