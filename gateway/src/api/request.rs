@@ -593,7 +593,6 @@ pub enum Request {
     /// A page of a FHIR search: its `resources`, and in `next` the `_page` of the one after it.
     Fhir {
         /// Of which resources.
-        #[schema(inline)]
         kind: crate::fhir::Kind,
         /// Whose.
         patient: Option<String>,

@@ -21,6 +21,7 @@ const LONGEST: usize = 1_000;
 
 /// The resources that there are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[schema(as = FhirKind)]
 pub enum Kind {
     Patient,
     Device,
