@@ -97,7 +97,7 @@ impl Peer {
                 }
             });
         }
-        let logins = self.usage.during(marks[0].of(count)).await;
+        let logins = self.usage.during("peer logins", marks[0].of(count)).await;
         let mut publisher = Box::pin(kind.subscribe(address)).await.unwrap();
         let (mut cpu, mut last) = (Vec::new(), Vec::new());
         sleep(PAUSE).await;
@@ -105,7 +105,7 @@ impl Peer {
         for _ in 0..size.rounds {
             sleep(PAUSE).await;
             marks[1].clear();
-            let spent = self.usage.during(async {
+            let spent = self.usage.during("peer broadcast", async {
                 let begin = clock.elapsed();
                 publisher.write_all(&kind.message()).await.unwrap();
                 publisher.flush().await.unwrap();

@@ -10,6 +10,8 @@ use std::{
     time::Duration,
 };
 
+use rustix::time::{ClockId, clock_gettime};
+
 /// Ends when it is dropped.
 pub(crate) struct Process(Child);
 
@@ -55,12 +57,17 @@ impl Usage {
         line.trim_end_matches("kB").trim().parse().unwrap()
     }
 
-    /// Its CPU time while something is done.
-    pub(super) async fn during(self, work: impl Future) -> Duration {
-        let before = self.threads();
+    /// Its CPU time while something is done. That is told, as `perf report` takes it of a recording by the monotonic clock.
+    #[expect(clippy::print_stderr, reason = "progress")]
+    pub(super) async fn during(self, what: &str, work: impl Future) -> Duration {
+        let now = || Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap().as_secs_f64();
+        let (before, begin) = (self.threads(), now());
         work.await;
+        let (after, end) = (self.threads(), now());
         let spent = |(thread, ns): (_, u64)| ns.saturating_sub(before.get(&thread).copied().unwrap_or(0));
-        Duration::from_nanos(self.threads().into_iter().map(spent).sum())
+        let spent = Duration::from_nanos(after.into_iter().map(spent).sum());
+        eprintln!("{what:<16}{:>6} ms   --pid {} --time {begin:.3},{end:.3}", spent.as_millis(), self.0);
+        spent
     }
 
     /// Nanoseconds of each thread. The figure of the whole process counts hundredths of a second.

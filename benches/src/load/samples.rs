@@ -97,7 +97,7 @@ impl Devices {
         sleep(PAUSE).await;
         self.done.clear();
         let (begin, count) = (self.clock.elapsed(), self.count * usize::try_from(samples).unwrap());
-        let spent = usage.during(async {
+        let spent = usage.during("samples", async {
             self.wanted.send_modify(|wanted| *wanted += samples);
             self.done.of(self.count).await
         });

@@ -110,7 +110,8 @@ impl Site {
         let request = Request::Alert { text, to: None, wait_ms, expires_ms, cancels: None, message: false };
         let mut control = Client::connect(&self.folder.path().join("data")).await.unwrap();
         let report: AlertReport = control.request(&request).await.unwrap();
-        assert_eq!(report.decrypted, self.patients.clients.len(), "every receipt is stored");
+        assert_eq!(report.decrypted, self.patients.clients.len(), "every receipt has come");
+        assert!(report.recorded, "the alert is on the disk");
         report
     }
 }

@@ -61,13 +61,13 @@ pub(super) async fn measure(program: &Path, size: Size, clock: Clock, beside: &H
     let (empty, begin) = (usage.kib(), clock.elapsed());
 
     let mut first = crowd.come(0..timed, AT_ONCE, &here);
-    let full = usage.during(crowd.entered.of(timed)).await;
+    let full = usage.during("full logins", crowd.entered.of(timed)).await;
     let first_in = clock.elapsed() - begin;
     first.shutdown().await;
     sleep(PAUSE).await;
     crowd.entered.clear();
     first = crowd.come(0..timed, AT_ONCE, &here);
-    let resumed = usage.during(crowd.entered.of(timed)).await;
+    let resumed = usage.during("resumed logins", crowd.entered.of(timed)).await;
     assert_eq!(crowd.full_logins.load(Relaxed), timed, "each has resumed");
 
     let begin = clock.elapsed();
@@ -76,7 +76,7 @@ pub(super) async fn measure(program: &Path, size: Size, clock: Clock, beside: &H
     let mut others = crowd.come(half..count, AT_ONCE, &here);
     let all_in = first_in + crowd.entered.last_of(count).await - begin;
     let rest = if count < TIMED_LOGINS { PAUSE } else { REST };
-    let idle = usage.during(sleep(rest)).await;
+    let idle = usage.during("idle", sleep(rest)).await;
     let idle_kib = each(usage.kib() - empty, count);
 
     let mut rounds = Vec::new();
@@ -121,7 +121,7 @@ async fn broadcast(site: &Site, crowd: &Arc<Crowd>, clock: Clock) -> [f64; 4] {
     crowd.step.send_replace(Step::Note);
     let (begin, mut alert) = (clock.elapsed(), Box::pin(site.alert()));
     let until_signed = async {
-        let out = site.usage.during(crowd.alerted.of(count)).await;
+        let out = site.usage.during("broadcast", crowd.alerted.of(count)).await;
         let last = crowd.alerted.last_of(count).await - begin;
         crowd.step.send_replace(Step::Sign);
         crowd.signed.of(count).await;
@@ -134,7 +134,7 @@ async fn broadcast(site: &Site, crowd: &Arc<Crowd>, clock: Clock) -> [f64; 4] {
     };
     let begin = clock.elapsed();
     crowd.step.send_replace(Step::Send);
-    let back = site.usage.during(alert).await;
+    let back = site.usage.during("receipts", alert).await;
     let reported = last + clock.elapsed() - begin;
     [each(ms(out) * 1e3, count), ms(last), each(ms(out + back) * 1e3, count), ms(reported)]
 }
