@@ -1,9 +1,9 @@
 //! Identifiers as newtypes, parsed once. Owns their alphabet and length; knows nothing of what they name.
 
-use alloc::string::{String, ToString};
-use core::{fmt, str::FromStr};
+use alloc::string::String;
+use core::{cmp::Ordering, fmt, str::FromStr};
 
-use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use thiserror::Error;
 
 /// Longest text id, in characters.
@@ -14,18 +14,40 @@ pub const MAX_TEXT_ID: usize = 32;
 #[error("an id has 1 to 32 characters of A-Z a-z 0-9 - _ . (for example P001)")]
 pub struct InvalidId;
 
+/// The order of bytes, without a call for it: a large ward looks ids up millions of times a second.
+macro_rules! ordered {
+    ($name:ident) => {
+        impl Ord for $name {
+            #[inline]
+            fn cmp(&self, other: &Self) -> Ordering {
+                let number = |bytes: &[u8; 16]| u128::from_be_bytes(*bytes);
+                self.0.as_chunks().0.iter().map(number).cmp(other.0.as_chunks().0.iter().map(number))
+            }
+        }
+
+        impl PartialOrd for $name {
+            #[inline]
+            fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+                Some(self.cmp(other))
+            }
+        }
+    };
+}
+
 macro_rules! text_id {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
         /// 1 to 32 characters of `A-Z a-z 0-9 - _ .`, and neither `.` nor `..` (ids name folders).
-        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-        pub struct $name(String);
+        // Filled up with zeros, and not on the heap: a map holds its keys where it compares them.
+        #[derive(Clone, PartialEq, Eq, Hash)]
+        pub struct $name([u8; MAX_TEXT_ID]);
+        ordered!($name);
 
         impl $name {
             /// The id as text.
             #[must_use]
             pub fn as_str(&self) -> &str {
-                &self.0
+                text_of(&self.0)
             }
 
             /// Whether it is such an id.
@@ -40,7 +62,13 @@ macro_rules! text_id {
         impl FromStr for $name {
             type Err = InvalidId;
             fn from_str(text: &str) -> Result<Self, InvalidId> {
-                if Self::is_valid(text) { Ok(Self(text.to_string())) } else { Err(InvalidId) }
+                if Self::is_valid(text) { Ok(Self(filled_up(text))) } else { Err(InvalidId) }
+            }
+        }
+
+        impl Serialize for $name {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.serialize_str(self.as_str())
             }
         }
 
@@ -52,16 +80,26 @@ macro_rules! text_id {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.pad(&self.0)
+                f.pad(self.as_str())
             }
         }
 
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "{}({})", stringify!($name), self.0)
+                write!(f, "{}({})", stringify!($name), self.as_str())
             }
         }
     };
+}
+
+fn filled_up(text: &str) -> [u8; MAX_TEXT_ID] {
+    let mut bytes = [0; MAX_TEXT_ID];
+    bytes.iter_mut().zip(text.bytes()).for_each(|(place, byte)| *place = byte);
+    bytes
+}
+
+fn text_of(filled_up: &[u8]) -> &str {
+    filled_up.split(|byte| *byte == 0).next().and_then(|text| str::from_utf8(text).ok()).unwrap_or_default()
 }
 
 text_id! {
@@ -84,8 +122,9 @@ text_id! {
 macro_rules! byte_id {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
         pub struct $name(#[serde(deserialize_with = "crate::codec::array")] [u8; 16]);
+        ordered!($name);
 
         impl $name {
             /// The id of these 16 bytes.
@@ -218,6 +257,8 @@ pub struct BootId(pub u64);
 
 #[cfg(test)]
 mod tests {
+    use alloc::string::ToString;
+
     use super::*;
 
     #[test]
@@ -227,6 +268,15 @@ mod tests {
         }
         for bad in ["", ".", "..", "a b", "../x", "ä", "P001\n", &"x".repeat(33)] {
             assert_eq!(bad.parse::<PatientId>(), Err(InvalidId), "{bad:?}");
+        }
+    }
+
+    #[test]
+    fn text_ids_sort_as_their_texts_do() {
+        let long = "x".repeat(16);
+        let texts = ["-", "P", "P1", "P10", "P2", "a", &long, &[&long, "A"].concat(), &long.repeat(2), "y"];
+        for (one, other) in texts.iter().flat_map(|one| texts.map(|other| (*one, other))) {
+            assert_eq!(one.parse::<PatientId>().unwrap().cmp(&other.parse().unwrap()), one.cmp(other));
         }
     }
 
