@@ -87,6 +87,7 @@ pub(super) fn of_patients(
         Row::new("the longest after a login of the others", ours.disturbed.after_login_ms, "ms")
             .goal(1e3, ""),
         Row::new("all back at once from one address, with tickets", ours.all_back_s, "s").goal(60.0, ""),
+        Row::new("of them by a full login after all", super::number(ours.back_by_full_login), ""),
         Row::new("all in from one address by full logins", ours.all_in_s, "s").goal(60.0, ""),
         Row::new("sessions lost in all this", super::number(ours.lost), "").goal(0.0, ""),
     ]

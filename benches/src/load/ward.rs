@@ -40,6 +40,8 @@ pub(super) struct Measured {
     pub(super) reported_ms: f64,
     pub(super) disturbed: Disturbed,
     pub(super) all_back_s: f64,
+    /// How many of them did not get in with their ticket.
+    pub(super) back_by_full_login: usize,
     pub(super) lost: usize,
 }
 
@@ -96,7 +98,7 @@ pub(super) async fn measure(program: &Path, size: Size, clock: Clock, beside: &H
     tokio::join!(first.shutdown(), second.shutdown(), others.shutdown());
     sleep(PAUSE).await;
     crowd.entered.clear();
-    let begin = clock.elapsed();
+    let (begin, full_logins) = (clock.elapsed(), crowd.full_logins.load(Relaxed));
     let mut all = crowd.come(0..count, count, &here);
     let all_back = timeout(PATIENCE / 2, crowd.entered.last_of(count)).await;
     all.shutdown().await;
@@ -109,6 +111,7 @@ pub(super) async fn measure(program: &Path, size: Size, clock: Clock, beside: &H
         reported_ms,
         disturbed,
         all_back_s: all_back.map_or(f64::INFINITY, |last| (last - begin).as_secs_f64()),
+        back_by_full_login: crowd.full_logins.load(Relaxed) - full_logins,
         lost: crowd.lost.load(Relaxed),
     }
 }
