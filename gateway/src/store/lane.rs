@@ -26,6 +26,7 @@ use super::{
     holes::Holes,
     ledger::{Ledger, View},
     pace::Pace,
+    reserve,
 };
 
 /// Most jobs in one transaction: what a fast disk syncs at once, and the longest that the first of them waits.
@@ -266,7 +267,7 @@ impl Writer {
             committed.send_replace(());
         }
         match &outcome {
-            Ok(()) if ledger.leave_reserve().is_err() => vitality.publish(StoreHealth::Full),
+            Ok(()) if reserve::is_short(ledger.path()) => vitality.publish(StoreHealth::Full),
             // A commit that changed nothing did not ask the disk.
             Ok(()) if db.total_changes() == changes && vitality.failing.is_empty() => {}
             Ok(()) => {

@@ -2,7 +2,7 @@
 //! beside their tables (`clients`, `vitals`, `alerts`, ...); here is only what they share.
 
 use std::{
-    cell::Cell,
+    cell::{Cell, OnceCell},
     ops::Deref,
     panic::{AssertUnwindSafe, catch_unwind},
     path::Path,
@@ -28,6 +28,8 @@ pub struct Ledger<'a> {
     device: Cell<Option<DeviceId>>,
     /// Whether a job deleted much, so that it is worth a look what the disk can have back.
     frees_pages: Cell<bool>,
+    /// Whether only the reserve of the disk was left when a job first asked: little reaches the disk before the commit.
+    is_short: OnceCell<bool>,
 }
 
 impl<'a> View<'a> {
@@ -96,7 +98,12 @@ impl<'a> View<'a> {
 
 impl<'a> Ledger<'a> {
     pub(super) const fn new(db: &'a Connection, doctor: &'a DoctorId) -> Self {
-        Self { view: View::new(db, doctor), device: Cell::new(None), frees_pages: Cell::new(false) }
+        Self {
+            view: View::new(db, doctor),
+            device: Cell::new(None),
+            frees_pages: Cell::new(false),
+            is_short: OnceCell::new(),
+        }
     }
 
     /// The device whose samples the last job stored, if it did so: they lie apart from those of others, and may be damaged alone.
@@ -141,7 +148,11 @@ impl<'a> Ledger<'a> {
     /// # Errors
     /// [`StoreError::Reserved`].
     pub fn leave_reserve(&self) -> Result<(), StoreError> {
-        if reserve::is_short(self.path()) { Err(StoreError::Reserved) } else { Ok(()) }
+        if *self.is_short.get_or_init(|| reserve::is_short(self.path())) {
+            Err(StoreError::Reserved)
+        } else {
+            Ok(())
+        }
     }
 
     /// Executes a statement; gives the number of rows that it changed.

@@ -150,8 +150,8 @@ pub struct Appended {
     pub acknowledged: Seq,
     /// Who wears the device now.
     pub patient: PatientId,
-    /// The samples of that patient that are new, in order.
-    pub stored: Vec<Sample>,
+    /// The numbers of that patient's samples that are new, in order.
+    pub stored: Vec<Seq>,
     /// How many new samples were stored for each patient who wore the device earlier.
     pub earlier: BTreeMap<PatientId, usize>,
     /// Samples without a time from a device that more than one patient has worn: nobody can say whose they are. They were
@@ -331,7 +331,7 @@ impl Ledger<'_> {
             match &wearer {
                 _ if is_stored => appended.duplicates += 1,
                 None => appended.nobodys += 1,
-                Some(patient) if *patient == appended.patient => appended.stored.push(sample.clone()),
+                Some(patient) if *patient == appended.patient => appended.stored.push(sample.seq),
                 Some(patient) => *appended.earlier.entry(patient.clone()).or_default() += 1,
             }
             if let Some(Seq(last)) = sender.newest().filter(|Seq(last)| sample.seq.0 > last + 1) {

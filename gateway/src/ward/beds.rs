@@ -124,21 +124,22 @@ impl Beds {
         if !kept.first().is_none_or(|newest| gives_way(newest) && is_news(newest)) {
             return;
         }
-        let sample = sample.clone();
-        let newest = Newest { device, sample, dated, received: now.wall, taken, at: now.mono, lag, limit };
-        match kept.first_mut() {
-            // Most devices measure the same each time.
-            Some(before) if before.codes().eq(newest.codes()) => *before = newest,
-            _ => {
-                kept.insert(0, newest);
-                let mut known = BTreeSet::new();
-                kept.retain(|newest| {
-                    let codes = newest.codes().cloned();
-                    codes.fold(known.is_empty(), |has_news, code| known.insert(code) || has_news)
-                });
-                kept.truncate(KEPT);
-            }
+        let newest =
+            |sample| Newest { device, sample, dated, received: now.wall, taken, at: now.mono, lag, limit };
+        // Most devices measure the same each time: its codes and units need not be copied.
+        if let Some(before) = kept.first_mut().filter(|before| kinds(&before.sample).eq(kinds(sample))) {
+            let mut quantities = std::mem::take(&mut before.sample.quantities);
+            quantities.iter_mut().zip(&sample.quantities).for_each(|(kept, new)| kept.reading = new.reading);
+            *before = newest(Sample { quantities, ..*sample });
+            return;
         }
+        kept.insert(0, newest(sample.clone()));
+        let mut known = BTreeSet::new();
+        kept.retain(|newest| {
+            let codes = newest.codes().cloned();
+            codes.fold(known.is_empty(), |has_news, code| known.insert(code) || has_news)
+        });
+        kept.truncate(KEPT);
     }
 
     /// A wearable is nobody's any more, or somebody else's.
@@ -229,6 +230,11 @@ impl Beds {
         }
         best.into_iter().map(|(_, reading)| reading).collect()
     }
+}
+
+/// What a sample measures, and in which units.
+fn kinds(sample: &Sample) -> impl Iterator<Item = (&Code, &String)> {
+    sample.quantities.iter().map(|quantity| (&quantity.code, &quantity.unit))
 }
 
 /// A monitor says with a 0 that it finds none.

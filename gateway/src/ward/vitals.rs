@@ -103,6 +103,7 @@ impl Ward {
             sender.late_from.get_or_insert(now.mono + SLOW);
             sender.uptime.switched_on(now)
         };
+        let written = Arc::clone(&batches);
         let appended = self.store.write_within(patience, move |ledger| {
             ledger.leave_reserve()?;
             with_them(ledger)?;
@@ -112,7 +113,7 @@ impl Ward {
                 remarks.iter().try_for_each(|remark| ledger.note(remark, now.wall))?;
                 Ok(appended)
             };
-            batches.iter().map(append).collect::<Result<Vec<_>, _>>()
+            written.iter().map(append).collect::<Result<Vec<_>, _>>()
         });
         let appended = appended.await;
         let is_refused = appended.as_ref().is_err_and(StoreError::is_of_the_disk);
@@ -121,7 +122,9 @@ impl Ward {
             return Ok(None);
         }
         let appended = appended.map_err(|error| local(&error))?;
-        appended.iter().for_each(|appended| self.tell_vitals(device, appended, self.now()));
+        for (batch, appended) in batches.iter().zip(&appended) {
+            self.tell_vitals(device, batch, appended, self.now());
+        }
         Ok(Some(appended.iter().map(|appended| appended.acknowledged).max().unwrap_or(Seq(0))))
     }
 
@@ -138,7 +141,7 @@ impl Ward {
     }
 
     /// Samples that are stored are told.
-    fn tell_vitals(&self, device: DeviceId, appended: &Appended, now: Now) {
+    fn tell_vitals(&self, device: DeviceId, batch: &VitalsBatch, appended: &Appended, now: Now) {
         for remark in remarks(device, appended) {
             tracing::warn!(?remark, "samples");
             if let Some(mistake) = mistake(&remark) {
@@ -149,7 +152,8 @@ impl Ward {
             }
             self.publish(remark);
         }
-        if let Some(newest) = appended.stored.last() {
+        if let Some(newest) = batch.samples.iter().rfind(|sample| appended.stored.last() == Some(&sample.seq))
+        {
             let dated = {
                 let mut state = self.state();
                 state.samples_stored += u64::try_from(appended.stored.len()).unwrap_or(u64::MAX);

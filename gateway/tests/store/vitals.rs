@@ -34,7 +34,7 @@ async fn samples_come_back_as_they_were_measured() {
     sent.samples[1].taken.wall = None;
     let appended = append(&store, &sent).await;
     assert_eq!(appended.patient, patient("P001"));
-    assert_eq!(appended.stored, sent.samples);
+    assert_eq!(appended.stored, sent.samples.iter().map(|sample| sample.seq).collect::<Vec<_>>());
     let found = store.read(|view| view.last_vitals(&patient("P001"), 10)).await.unwrap();
     assert_eq!([&found[1].sample, &found[0].sample], [&sent.samples[0], &sent.samples[1]]);
     assert_eq!((found[0].device, found[0].received), (device(1), NOW));
@@ -104,7 +104,7 @@ async fn a_device_that_begins_its_numbers_again_loses_nothing() {
     restored.samples.extend(run(2, 6..=7).samples);
     let first = append(&store, &restored).await;
     assert_eq!((first.acknowledged, first.duplicates, first.counted_anew), (Seq(7), 2, 2));
-    assert_eq!(first.stored, run(2, 6..=7).samples);
+    assert_eq!(first.stored, [Seq(6), Seq(7)]);
     let next = append(&store, &run(3, 8..=9)).await;
     assert_eq!((next.stored.len(), next.counted_anew, next.gaps), (2, 0, vec![]), "told once");
     assert_eq!(append(&store, &run(3, [10, 13])).await.gaps, [(Seq(11), Seq(12))]);
