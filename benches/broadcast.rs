@@ -37,7 +37,7 @@ fn broadcasts(c: &mut Criterion<CpuTime>) {
             b.iter(|| {
                 let sealed = owner.seal(&alert, NOW.mono, &mut rng).unwrap();
                 let frame: Arc<[u8]> = sealed.frame.into();
-                sealed.members.iter().map(|_| Arc::clone(&frame)).collect::<Vec<_>>()
+                owner.members().map(|_| Arc::clone(&frame)).collect::<Vec<_>>()
             });
         });
     });

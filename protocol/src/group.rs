@@ -83,8 +83,6 @@ pub struct Broadcast {
     pub frame: Vec<u8>,
     /// Its epoch.
     pub epoch: Epoch,
-    /// The members at the moment of sealing.
-    pub members: Vec<(PatientId, SessionId)>,
 }
 
 /// Header of ENC_MSG and PROBE, in clear before the ciphertext.
@@ -252,8 +250,7 @@ impl GroupOwner {
             .map_err(|_| Fault::LocalSessionSpent)?;
         let mut body = codec::encode(&header);
         body.extend_from_slice(&sealed);
-        let members = self.members().map(|(patient, session)| (patient.clone(), session)).collect();
-        Ok(Broadcast { rekeys, frame: frame::encode(opcode, &body), epoch, members })
+        Ok(Broadcast { rekeys, frame: frame::encode(opcode, &body), epoch })
     }
 }
 

@@ -25,7 +25,7 @@ use protocol::{
 use provision::certificate::Certificate;
 use rand_core::Rng;
 use tokio::{
-    sync::{mpsc, watch},
+    sync::{SetOnce, mpsc},
     time::timeout,
 };
 
@@ -94,7 +94,7 @@ pub(crate) struct Admitted {
     pub(crate) paired: UnixMillis,
     pub(crate) session_id: SessionId,
     pub(crate) queue: mpsc::Receiver<Box<Outbound>>,
-    pub(crate) end: watch::Receiver<Option<End>>,
+    pub(crate) end: Arc<SetOnce<End>>,
     _seat: Seat,
 }
 
@@ -284,7 +284,8 @@ impl Ward {
         };
 
         let (queue, inbox) = mpsc::channel(QUEUE);
-        let (end, ended) = watch::channel(None);
+        let ended = Arc::new(SetOnce::new());
+        let end = Arc::clone(&ended);
         let handle = SessionHandle {
             session: session.id(),
             since: now.wall,
@@ -292,6 +293,7 @@ impl Ward {
             order: (paired, arrival.connected),
             post_quantum,
             takes_probes: session.peer().takes(Opcode::Probe),
+            asked: None,
             trusts: Some(trusts),
             has_next_keys: false,
             queue,

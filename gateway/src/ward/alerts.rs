@@ -350,7 +350,7 @@ impl Ward {
         let now = self.now();
         let (after, is_unwritten) = {
             let mut state = self.state();
-            if state.reach.hear(&patient, &receipt, now.mono) {
+            if state.hear_probe(&patient, &receipt, now.mono) {
                 return Ok(());
             }
             let unwritten = state.unwritten.alert(alert);
@@ -395,7 +395,7 @@ impl Ward {
     pub(crate) fn take_no_receipt(&self, alert: AlertId, patient: &PatientId, why: NoReceipt) {
         let mut state = self.state();
         state.deliveries.explain(alert, patient, why);
-        state.reach.explain(patient, alert, why);
+        state.explain_probe(patient, alert, why);
     }
 
     /// Waits until every recipient's device has opened the alert, at most `wait`, and reports.

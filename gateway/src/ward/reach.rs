@@ -10,7 +10,7 @@ use std::{
 use host::entropy::system_rng;
 use protocol::{
     alert::{Alert, Audience, Draft, NoReceipt, Priority, Receipt},
-    id::{AlertId, ClientId, PatientId, SessionId},
+    id::{AlertId, ClientId, PatientId},
     time::{Monotonic, Now},
 };
 use rand_core::Rng;
@@ -35,8 +35,7 @@ struct Probe {
 
 /// How it stands with a patient's program in its present session.
 #[derive(Debug)]
-struct Asked {
-    session: SessionId,
+pub(super) struct Asked {
     /// When it was asked first, and last.
     first: Monotonic,
     last: Monotonic,
@@ -61,42 +60,12 @@ pub(super) struct Drill {
 /// What is known of who can be reached.
 #[derive(Debug, Default)]
 pub(super) struct Reach {
-    asked: BTreeMap<PatientId, Asked>,
     /// The newest last.
     probes: VecDeque<Probe>,
     drills: BTreeMap<AlertId, Drill>,
 }
 
 impl Reach {
-    /// A receipt came. False: it is of no probe.
-    pub(super) fn hear(&mut self, patient: &PatientId, receipt: &Receipt, now: Monotonic) -> bool {
-        let (id, content) = (receipt.alert(), receipt.content_hash());
-        let Some(probe) = self.probes.iter().find(|probe| probe.id == id && probe.content == content) else {
-            return false;
-        };
-        if let Some(asked) = self.asked.get_mut(patient).filter(|asked| asked.first <= probe.at) {
-            asked.proved = asked.proved.max(Some(probe.at));
-        }
-        if let Some(drill) = self.drills.get_mut(&id).filter(|drill| drill.waiting.contains(patient)) {
-            let after = u64::try_from(now.since(drill.since).as_millis()).unwrap_or(u64::MAX);
-            drill.receipts.insert(patient.clone(), (receipt.clone(), after));
-            drill.heard(patient);
-        }
-        true
-    }
-
-    /// A patient's program says why there is no receipt.
-    pub(super) fn explain(&mut self, patient: &PatientId, alert: AlertId, why: NoReceipt) {
-        let probe = self.probes.iter().find(|probe| probe.id == alert && why == NoReceipt::NOT_KEPT);
-        if let (Some(probe), Some(asked)) = (probe, self.asked.get_mut(patient)) {
-            asked.cannot_keep = Some(probe.at);
-            if let Some(drill) = self.drills.get_mut(&alert) {
-                drill.cannot_keep.insert(patient.clone());
-                drill.heard(patient);
-            }
-        }
-    }
-
     /// Takes a drill that is over.
     pub(super) fn end_drill(&mut self, drill: AlertId) -> Option<Drill> {
         self.drills.remove(&drill)
@@ -113,17 +82,50 @@ impl Drill {
 }
 
 impl State {
+    /// A receipt came. False: it is of no probe.
+    pub(super) fn hear_probe(&mut self, patient: &PatientId, receipt: &Receipt, now: Monotonic) -> bool {
+        let (id, content) = (receipt.alert(), receipt.content_hash());
+        let Reach { probes, drills } = &mut self.reach;
+        let Some(probe) = probes.iter().rfind(|probe| probe.id == id && probe.content == content) else {
+            return false;
+        };
+        if let Some(Some(asked)) = self.roster.asked(patient)
+            && asked.first <= probe.at
+        {
+            asked.proved = asked.proved.max(Some(probe.at));
+        }
+        if let Some(drill) = drills.get_mut(&id).filter(|drill| drill.waiting.contains(patient)) {
+            let after = u64::try_from(now.since(drill.since).as_millis()).unwrap_or(u64::MAX);
+            drill.receipts.insert(patient.clone(), (receipt.clone(), after));
+            drill.heard(patient);
+        }
+        true
+    }
+
+    /// A patient's program says why there is no receipt.
+    pub(super) fn explain_probe(&mut self, patient: &PatientId, alert: AlertId, why: NoReceipt) {
+        let probe = self.reach.probes.iter().rfind(|probe| probe.id == alert && why == NoReceipt::NOT_KEPT);
+        if let (Some(probe), Some(Some(asked))) = (probe, self.roster.asked(patient)) {
+            asked.cannot_keep = Some(probe.at);
+            if let Some(drill) = self.reach.drills.get_mut(&alert) {
+                drill.cannot_keep.insert(patient.clone());
+                drill.heard(patient);
+            }
+        }
+    }
+
     /// Patients in session whose programs can answer, by whether they are due.
     fn can_answer(&self, now: Option<Monotonic>) -> BTreeSet<PatientId> {
-        let able = self.roster.sessions().filter_map(|(client, session)| match client {
-            ClientId::Patient(patient) if session.takes_probes => Some((patient, session.session)),
+        let is_due = |asked: &Asked| now.is_none_or(|now| now.since(asked.last) >= EVERY);
+        let due = self.roster.sessions().filter_map(|(client, session)| match client {
+            ClientId::Patient(patient)
+                if session.takes_probes && session.asked.as_ref().is_none_or(is_due) =>
+            {
+                Some(patient.clone())
+            }
             _ => None,
         });
-        let is_due = |(patient, session): &(&PatientId, SessionId)| {
-            let asked = self.reach.asked.get(*patient).filter(|asked| asked.session == *session);
-            now.is_none_or(|now| asked.is_none_or(|asked| now.since(asked.last) >= EVERY))
-        };
-        able.filter(is_due).map(|(patient, _)| patient.clone()).collect()
+        due.collect()
     }
 
     /// Sends a probe to these. Who has no room for it now has been asked, too: that is no sign of life.
@@ -132,14 +134,10 @@ impl State {
             tracing::error!(%fault, "a probe could not be sealed");
         }
         let Self { roster, reach, .. } = self;
-        let session = |patient: &PatientId| roster.session(&ClientId::Patient(patient.clone()));
-        reach.asked.retain(|patient, _| session(patient).is_some());
         for patient in patients {
-            let Some(session) = session(patient).map(|handle| handle.session) else { continue };
-            let new = Asked { session, first: now, last: now, proved: None, cannot_keep: None };
-            match reach.asked.get_mut(patient).filter(|asked| asked.session == session) {
-                Some(asked) => asked.last = now,
-                None => drop(reach.asked.insert(patient.clone(), new)),
+            if let Some(asked) = roster.asked(patient) {
+                asked.get_or_insert(Asked { first: now, last: now, proved: None, cannot_keep: None }).last =
+                    now;
             }
         }
         if reach.probes.len() == REMEMBERED {
@@ -152,9 +150,9 @@ impl State {
     pub(super) fn reach(&self, now: Monotonic) -> ReachView {
         let is_fresh = |at: &Monotonic| now.since(*at) < PROVED_FOR;
         let mut view = ReachView { patients: self.people.len(), ..ReachView::default() };
-        for (client, handle) in self.roster.sessions() {
-            let ClientId::Patient(patient) = client else { continue };
-            let asked = self.reach.asked.get(patient).filter(|asked| asked.session == handle.session);
+        for (_, handle) in self.roster.sessions().filter(|(client, _)| matches!(client, ClientId::Patient(_)))
+        {
+            let asked = handle.asked.as_ref();
             // A disk that has filled up since takes it back.
             let proved =
                 asked.and_then(|asked| asked.proved.filter(|proved| asked.cannot_keep < Some(*proved)));

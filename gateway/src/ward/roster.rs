@@ -22,9 +22,9 @@ use protocol::{
     time::{Monotonic, UnixMillis},
 };
 use rand_core::CryptoRng;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{SetOnce, mpsc};
 
-use super::keyring::Trusted;
+use super::{keyring::Trusted, reach::Asked};
 
 /// Messages that may wait for one session. A patient's client reads one in microseconds; one that does not read for
 /// this long is gone, and must not make others wait.
@@ -77,20 +77,22 @@ pub(crate) struct SessionHandle {
     pub(crate) post_quantum: bool,
     /// Whether its program can say that it would get an emergency.
     pub(crate) takes_probes: bool,
+    /// What it has said of that.
+    pub(super) asked: Option<Asked>,
     /// By which keys it knows the gateway; `None`: it has no login.
     pub(crate) trusts: Option<Trusted>,
     /// Whether it was handed newer ones.
     pub(crate) has_next_keys: bool,
     /// Of boxes: an empty queue keeps room for up to 64 of what it carries.
     pub(crate) queue: mpsc::Sender<Box<Outbound>>,
-    pub(crate) end: watch::Sender<Option<End>>,
+    pub(crate) end: Arc<SetOnce<End>>,
 }
 
 impl SessionHandle {
     fn send(&self, outbound: Outbound) -> bool {
         let queued = self.queue.try_send(Box::new(outbound)).is_ok();
         if !queued {
-            self.end.send_replace(Some(End::NotReading));
+            self.end.set(End::NotReading).ok();
         }
         queued
     }
@@ -170,7 +172,7 @@ impl Roster {
             return Err(Fault::DeniedOvertaken);
         }
         if let Some(earlier) = self.sessions.insert(client, handle) {
-            earlier.end.send_replace(Some(End::Farewell(Farewell::Displaced)));
+            earlier.end.set(End::Farewell(Farewell::Displaced)).ok();
         }
         Ok(())
     }
@@ -202,7 +204,7 @@ impl Roster {
     /// joins.
     pub(crate) fn expel(&mut self, client: &ClientId, farewell: Farewell) {
         if let Some(handle) = self.sessions.remove(client) {
-            handle.end.send_replace(Some(End::Farewell(farewell)));
+            handle.end.set(End::Farewell(farewell)).ok();
             if let ClientId::Patient(patient) = client {
                 self.group.remove(patient, handle.session);
             }
@@ -214,16 +216,14 @@ impl Roster {
         }
     }
 
-    /// Expels those whose grace is over, and gives the others a fresh key if one is due.
+    /// Expels those whose links are lost when the grace of one is over, and gives the others a fresh key if one is due. They would not
+    /// get that key anyway, and each by themselves would cost the whole ward another one.
     pub(crate) fn tick(&mut self, now: Monotonic, rng: &mut (impl CryptoRng + ?Sized)) {
-        let group = &mut self.group;
-        self.lost.retain(|patient, (session, since)| {
-            let in_grace = now.since(*since) < GRACE;
-            if !in_grace {
-                group.remove(patient, *session);
+        if self.lost.values().any(|(_, since)| now.since(*since) >= GRACE) {
+            for (patient, (session, _)) in std::mem::take(&mut self.lost) {
+                self.group.remove(&patient, session);
             }
-            in_grace
-        });
+        }
         if self.group.is_due(now) {
             self.rekey(now, rng);
         }
@@ -280,14 +280,14 @@ impl Roster {
         let sealed = self.group.seal(alert, now, rng)?;
         self.deliver(sealed.rekeys);
         let frames = self.frames(alert, sealed.frame, now, rng)?;
-        let members = sealed
-            .members
-            .into_iter()
+        let members = self
+            .group
+            .members()
             .filter(|(patient, session)| {
                 self.current(patient, *session)
                     .is_some_and(|handle| handle.send(Outbound::Broadcast(frames.of(handle))))
             })
-            .map(|(patient, _)| patient)
+            .map(|(patient, _)| patient.clone())
             .collect();
         Ok(Sent { epoch: sealed.epoch, members })
     }
@@ -362,6 +362,11 @@ impl Roster {
         self.sessions.get(client)
     }
 
+    /// What a patient's program has answered to probes in its present session.
+    pub(super) fn asked(&mut self, patient: &PatientId) -> Option<&mut Option<Asked>> {
+        self.sessions.get_mut(&ClientId::Patient(patient.clone())).map(|handle| &mut handle.asked)
+    }
+
     pub(crate) fn sessions(&self) -> impl Iterator<Item = (&ClientId, &SessionHandle)> {
         self.sessions.iter()
     }
@@ -390,7 +395,7 @@ mod tests {
 
     struct Inbox {
         queue: mpsc::Receiver<Box<Outbound>>,
-        end: watch::Receiver<Option<End>>,
+        end: Arc<SetOnce<End>>,
         session: SessionId,
     }
 
@@ -424,7 +429,8 @@ mod tests {
 
     fn enter(roster: &mut Roster, rng: &mut ChaCha20Rng, n: u8, session: u8, depth: usize) -> Inbox {
         let (queue, inbox) = mpsc::channel(depth);
-        let (end, ended) = watch::channel(None);
+        let ended = Arc::new(SetOnce::new());
+        let end = Arc::clone(&ended);
         let session = SessionId::from_bytes([session; 16]);
         let handle = SessionHandle {
             session,
@@ -433,6 +439,7 @@ mod tests {
             source: String::new(),
             post_quantum: true,
             takes_probes: true,
+            asked: None,
             trusts: None,
             has_next_keys: false,
             queue,
@@ -481,13 +488,27 @@ mod tests {
     }
 
     #[test]
+    fn links_that_are_lost_one_after_the_other_cost_the_ward_one_key() {
+        let (mut roster, mut rng) = roster();
+        let mut stays = enter(&mut roster, &mut rng, 99, 99, QUEUE);
+        let second = |n: u8| NOW + Duration::from_secs(n.into());
+        for n in 1..=20 {
+            let inbox = enter(&mut roster, &mut rng, n, n, QUEUE);
+            roster.leave(&client(n), inbox.session, false, second(n));
+        }
+        stays.drain();
+        (21..=90).for_each(|n| roster.tick(second(n), &mut rng));
+        assert_eq!((stays.drain(), roster.group.members().count()), (vec!["key"], 1));
+    }
+
+    #[test]
     fn one_who_does_not_read_is_ended_and_the_others_get_the_broadcast() {
         let (mut roster, mut rng) = roster();
         let stuck = enter(&mut roster, &mut rng, 1, 1, 1);
         let mut reader = enter(&mut roster, &mut rng, 2, 2, QUEUE);
         let sent = roster.broadcast(&alert(), NOW, &mut rng).unwrap();
         assert_eq!(sent.members, ["P2".parse().unwrap()].into());
-        assert_eq!(*stuck.end.borrow(), Some(End::NotReading));
+        assert_eq!(stuck.end.get().copied(), Some(End::NotReading));
         assert_eq!(reader.drain(), ["key", "broadcast"]);
     }
 
@@ -496,7 +517,7 @@ mod tests {
         let (mut roster, mut rng) = roster();
         let older = enter(&mut roster, &mut rng, 1, 1, QUEUE);
         let _newer = enter(&mut roster, &mut rng, 1, 2, QUEUE);
-        assert_eq!(*older.end.borrow(), Some(End::Farewell(Farewell::Displaced)));
+        assert_eq!(older.end.get().copied(), Some(End::Farewell(Farewell::Displaced)));
         assert!(!roster.leave(&client(1), older.session, false, NOW), "its end does not touch the newer one");
         assert_eq!(roster.sessions().count(), 1);
     }
@@ -515,14 +536,15 @@ mod tests {
             source: String::new(),
             post_quantum: true,
             takes_probes: true,
+            asked: None,
             trusts: None,
             has_next_keys: false,
             queue,
-            end: watch::channel(None).0,
+            end: Arc::default(),
         };
         let entered = roster.enter(client(1), given_up, Secret::generate(&mut rng), NOW, &mut rng);
         assert_eq!(entered, Err(Fault::DeniedOvertaken));
-        assert_eq!(*inbox.end.borrow(), None);
+        assert_eq!(inbox.end.get().copied(), None);
         assert_eq!(roster.session(&client(1)).unwrap().session, inbox.session);
     }
 
@@ -534,7 +556,7 @@ mod tests {
         roster.expel(&client(1), Farewell::Revoked);
         let _new = enter(&mut roster, &mut rng, 1, 2, QUEUE);
         assert_eq!(roster.epoch().generation, before + 1, "a fresh key, not a step of the old one");
-        assert_eq!(*old.end.borrow(), Some(End::Farewell(Farewell::Revoked)));
+        assert_eq!(old.end.get().copied(), Some(End::Farewell(Farewell::Revoked)));
     }
 
     #[test]
@@ -547,7 +569,7 @@ mod tests {
             roster.probe(&alert(), &all, NOW, &mut rng).unwrap();
         }
         assert_eq!(asked.drain().iter().filter(|said| **said == "probe").count(), QUEUE / 2 - 1);
-        assert_eq!((other.drain(), *asked.end.borrow()), (vec!["key"], None));
+        assert_eq!((other.drain(), asked.end.get().copied()), (vec!["key"], None));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use protocol::{
     time::UnixMillis,
 };
 use rand_core::Rng;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{SetOnce, mpsc};
 
 use super::{
     End, LeavingSession, Outbound, State, Ward,
@@ -39,7 +39,7 @@ pub(crate) struct Seated {
 #[derive(Debug)]
 pub(crate) struct Orders {
     pub(crate) queue: mpsc::Receiver<Box<Outbound>>,
-    pub(crate) end: watch::Receiver<Option<End>>,
+    pub(crate) end: Arc<SetOnce<End>>,
 }
 
 impl Seated {
@@ -75,7 +75,8 @@ impl Ward {
             enrolled.only_sends() && !self.state().unwritten.is_revoked(&client, enrolled.key_id)
         });
         let Some(enrolled) = enrolled else { return Ok(None) };
-        let ((queue, inbox), (end, ended)) = (mpsc::channel(QUEUE), watch::channel(None));
+        let ((queue, inbox), ended) = (mpsc::channel(QUEUE), Arc::new(SetOnce::new()));
+        let end = Arc::clone(&ended);
         let session = SessionId::from_bytes(random());
         let handle = SessionHandle {
             session,
@@ -84,6 +85,7 @@ impl Ward {
             source: source.into(),
             post_quantum: false,
             takes_probes: false,
+            asked: None,
             trusts: None,
             has_next_keys: false,
             queue,

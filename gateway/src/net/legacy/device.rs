@@ -249,7 +249,7 @@ impl Device {
     /// Shows what came in this turn, and hands on what is due; why the ward has ended the session, if it has.
     fn tend_session(&mut self) -> Option<SessionEnd> {
         let (session, now) = (self.session.as_mut()?, self.ward.now().mono);
-        match *session.orders.end.borrow() {
+        match session.orders.end.get().copied() {
             Some(End::Farewell(farewell)) => return Some(SessionEnd::ByWard(farewell)),
             Some(End::NotReading) => {
                 return Some(SessionEnd::Lost("it was asked for too much at once".into()));

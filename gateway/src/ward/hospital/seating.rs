@@ -43,7 +43,7 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) fn is_open(&self) -> bool {
-        self.orders.end.borrow().is_none()
+        self.orders.end.get().is_none()
     }
 }
 
@@ -257,7 +257,7 @@ impl Ward {
             !session.is_open() || now.since(session.heard) > session.limit + SILENCE
         };
         for (_, Session { seated, orders, .. }) in self.hospital().sessions.extract_if(.., is_over) {
-            let end = match *orders.end.borrow() {
+            let end = match orders.end.get().copied() {
                 Some(End::Farewell(farewell)) => SessionEnd::ByWard(farewell),
                 Some(End::NotReading) | None => {
                     SessionEnd::Lost("nothing of it comes through the broker".into())

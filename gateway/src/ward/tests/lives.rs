@@ -10,7 +10,11 @@ async fn a_gateway_that_is_shown_a_later_life_serves_nobody_until_a_person_says_
     let device = admitted(&ward, "ABC-DEF-GH2").await;
     let forged = Life::sign(UnixMillis(9), &SigningKey::from_secret(&Secret::new([9; 32])));
     assert_eq!(ward.hear_life(&forged).await, Err(Fault::DeniedProof("signature of LIFE")));
-    assert_eq!((ward.replaced_since(), *device.end.borrow()), (None, None), "anybody can claim a number");
+    assert_eq!(
+        (ward.replaced_since(), device.end.get().copied()),
+        (None, None),
+        "anybody can claim a number"
+    );
 
     let later = Life::sign(UnixMillis(9), &ward.identity().alerts);
     let client = pair(&ward, "BCD-EFG-HJ3").await;
@@ -19,7 +23,7 @@ async fn a_gateway_that_is_shown_a_later_life_serves_nobody_until_a_person_says_
         ward.hear_life(&later).await.unwrap();
     }
     assert_eq!(
-        *device.end.borrow(),
+        device.end.get().copied(),
         Some(End::Farewell(Farewell::Shutdown)),
         "it comes back, to the other one"
     );

@@ -84,7 +84,7 @@ async fn a_revocation_holds_before_the_disk_has_it() {
     let held = hold_disk(&ward).await;
     let said = ward.revoke(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test")).await;
     assert!(matches!(said, Err(PeopleError::NotRecorded(_))), "{said:?}");
-    assert_eq!(*session.0.end.borrow(), Some(End::Farewell(Farewell::Revoked)));
+    assert_eq!(session.0.end.get().copied(), Some(End::Farewell(Farewell::Revoked)));
     let refused = ward.admit(proved(&ward, again()).await, here(2)).await.err();
     assert_eq!(refused, Some(Fault::DeniedUnknown));
 

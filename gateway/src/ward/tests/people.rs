@@ -131,7 +131,7 @@ async fn a_discharge_frees_the_bed_and_shuts_the_wearable_out() {
     assert_eq!((person.id.as_str(), beds().await), ("P001", 1));
     let id = ward.named("p001").await.unwrap();
     ward.discharge(&id, &by()).await.unwrap();
-    assert!(session.end.wait_for(Option::is_some).await.is_ok());
+    session.end.wait().await;
     assert_eq!(beds().await, 0);
     assert_eq!(ward.discharge(&id, &by()).await.unwrap_err().code(), "discharged");
     assert!(ward.people(true).await.unwrap()[0].discharged.is_some(), "but known still");

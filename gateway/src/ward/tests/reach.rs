@@ -4,7 +4,7 @@ use protocol::{
     alert::{Alert, NoReceipt},
     id::SessionId,
 };
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 use super::{
     super::{reach::Drill, roster::SessionHandle, view::ReachView},
@@ -28,10 +28,11 @@ async fn enter(ward: &Ward, id: &str, session: u8, takes_probes: bool, now: Mono
         source: String::new(),
         post_quantum: true,
         takes_probes,
+        asked: None,
         trusts: None,
         has_next_keys: false,
         queue,
-        end: watch::channel(None).0,
+        end: Arc::default(),
     };
     let patient: PatientId = id.parse().unwrap();
     if !ward.state().people.contains_key(&patient) {
@@ -52,7 +53,7 @@ impl Computer {
         let gateway = ward.identity.alerts.verifying_key();
         let stage = Stage::Decrypted;
         let receipt = Receipt::sign(probe, stage, UnixMillis(0), &self.patient, &gateway, &self.key);
-        ward.state().reach.hear(&self.patient, &receipt, now)
+        ward.state().hear_probe(&self.patient, &receipt, now)
     }
 }
 
