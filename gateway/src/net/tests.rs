@@ -1,8 +1,11 @@
 //! Which suites a connection gets, seen from the wearable at its other end.
 
 use std::{
+    io,
     net::{Ipv4Addr, SocketAddr},
+    pin::Pin,
     sync::{Arc, Mutex},
+    task::{self, Poll},
     time::Duration,
 };
 
@@ -27,7 +30,8 @@ use protocol::{
     vitals::{Sample, SampleTime, VitalsBatch},
 };
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt, DuplexStream},
+    io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream},
+    sync::mpsc,
     task::JoinHandle,
 };
 
@@ -340,4 +344,44 @@ async fn one_code_typed_into_two_devices_at_once_is_granted_to_the_first_only() 
         let again = try_code(&context, code, first.clone()).await;
         assert_eq!(again.is_ok(), first.kind() == ClientKind::Wearable);
     }
+}
+
+/// Hands on each write by itself.
+struct Writes(mpsc::UnboundedSender<Vec<u8>>);
+
+impl AsyncWrite for Writes {
+    fn poll_write(self: Pin<&mut Self>, _: &mut task::Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Poll::Ready(self.0.send(bytes.into()).map(|()| bytes.len()).map_err(io::Error::other))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut task::Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut task::Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+}
+
+#[tokio::test]
+async fn the_answer_to_a_login_and_its_token_leave_in_one_write() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let (context, kind) = (context(&ward, false), ClientKind::Wearable);
+    let identity = Arc::new(pair(&ward, "ABC-DEF-GH2").await);
+    let ((mut wire, theirs), (writer, mut writes)) = (tokio::io::duplex(4096), mpsc::unbounded_channel());
+    let (stream, place) =
+        (tokio::io::join(theirs, Writes(writer)), context.limits.place(kind).await.unwrap());
+    let (source, agreed) = (SocketAddr::from((Ipv4Addr::LOCALHOST, 1)), super::tls::Agreed::default());
+    tokio::spawn(connection::serve(stream, source, place, kind, Channel::Plain, agreed, context));
+    let (terms, rng) = (Terms::of(kind, Channel::Plain, ClockFlag::None), &mut system_rng());
+    let pinned = ward.identity().pinned(kind);
+    let mut device = ClientEndpoint::connect(identity, pinned, None, terms, ward.now(), rng).unwrap();
+    while !device.is_established() {
+        while let Some(bytes) = device.poll_transmit() {
+            wire.write_all(&bytes).await.unwrap();
+        }
+        device.handle_bytes(&writes.recv().await.unwrap(), ward.now(), rng);
+    }
+    assert!(std::iter::from_fn(|| device.poll_event()).any(|event| matches!(event, Event::Ticket { .. })));
 }

@@ -324,6 +324,17 @@ mod tests {
     }
 
     #[test]
+    fn a_value_is_never_shown_in_the_unit_of_the_one_before() {
+        let (mut live, patient) = live(Some(at(0).wall), Cadence::UNTOLD, at(0));
+        for (n, value, unit) in [(2, 90, "mg/dL"), (3, 95, "mg/dL"), (4, 5, "mmol/L")] {
+            let glucose = Quantity { unit: unit.into(), ..KnownQuantity::GLUCOSE.measured(value, 0) };
+            let sample = Sample { quantities: vec![glucose], ..sample(n, Some(at(n).wall)) };
+            live.update(&patient, DEVICE, &sample, None, Cadence::UNTOLD, at(n));
+            assert_eq!(of(&live).sample, sample);
+        }
+    }
+
+    #[test]
     fn a_sample_without_a_time_is_never_current() {
         let (live, _) = live(None, Cadence::UNTOLD, at(0));
         assert!(!of(&live).is_current(Monotonic(0)));

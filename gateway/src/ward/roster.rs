@@ -30,7 +30,7 @@ use super::{keyring::Trusted, reach::Asked};
 /// this long is gone, and must not make others wait.
 pub(crate) const QUEUE: usize = 64;
 
-/// A lost link may come back for this long without a new group key: its holder is still an authorised member.
+/// For this long, a lost link causes no new group key: its holder is still an authorised member.
 pub(crate) const GRACE: Duration = Duration::from_secs(30);
 
 /// Something for a session to send.
@@ -216,8 +216,8 @@ impl Roster {
         }
     }
 
-    /// Expels those whose links are lost when the grace of one is over, and gives the others a fresh key if one is due. They would not
-    /// get that key anyway, and each by themselves would cost the whole ward another one.
+    /// Gives the members a fresh key if one is due. When the grace of one lost link is over, all lost ones are expelled: none of them
+    /// gets that key, and one by one each would cost the whole ward another.
     pub(crate) fn tick(&mut self, now: Monotonic, rng: &mut (impl CryptoRng + ?Sized)) {
         if self.lost.values().any(|(_, since)| now.since(*since) >= GRACE) {
             for (patient, (session, _)) in std::mem::take(&mut self.lost) {

@@ -126,12 +126,12 @@ async fn a_discharge_frees_the_bed_and_shuts_the_wearable_out() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     let person = enter(&ward, "A").await;
-    let mut session = admitted(&ward, "ABC-DEF-GH2").await;
+    let session = admitted(&ward, "ABC-DEF-GH2").await;
     let beds = || async { beds(&ward).await.len() };
     assert_eq!((person.id.as_str(), beds().await), ("P001", 1));
     let id = ward.named("p001").await.unwrap();
     ward.discharge(&id, &by()).await.unwrap();
-    session.end.wait().await;
+    assert!(session.end.initialized());
     assert_eq!(beds().await, 0);
     assert_eq!(ward.discharge(&id, &by()).await.unwrap_err().code(), "discharged");
     assert!(ward.people(true).await.unwrap()[0].discharged.is_some(), "but known still");
