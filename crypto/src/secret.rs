@@ -132,6 +132,8 @@ pub mod purpose {
         RecoveryKey,
         /// Encrypts a wearable's configuration at rest; its board keeps it.
         StorageKey,
+        /// By which two machines of one gateway know each other.
+        PartnerKey,
     }
 }
 

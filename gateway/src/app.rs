@@ -13,7 +13,7 @@ use host::{
     command_line::parse_address,
     datadir::{DataDir, advice},
     exit::{Exit, Stop},
-    nearby::{self, Announced},
+    nearby,
 };
 use protocol::{credential::ClientKind, replay::ReplayCache, time::UnixMillis};
 use tokio::{
@@ -38,6 +38,7 @@ use crate::{
         listener::Port,
         tls,
     },
+    second,
     store::Store,
     unrecorded::{Left, Note, Unrecorded},
     ward::{Ward, event::WardEvent},
@@ -71,8 +72,6 @@ pub struct Gateway {
     bridges: Vec<Arc<Bridge>>,
     /// What bridges tell before anybody can have subscribed.
     first_events: Option<broadcast::Receiver<WardEvent>>,
-    /// Lets clients of the network find it.
-    _announced: Option<Announced>,
     data_dir: DataDir,
 }
 
@@ -183,6 +182,11 @@ impl Gateway {
                 ward.note_now(found).await.inspect(|()| keyfile::is_told(&data_dir)).ok();
             }
             ward.learn_authority().await?;
+            let second = Box::pin(second::keep(&ward, config)).await?;
+            // It runs from now on: what is written below may wait for it.
+            let mut tasks = JoinSet::new();
+            let dead = watch::Sender::new(None);
+            keep(&mut tasks, &dead, "the care of the second machine", second);
             let tls = tls::server_config(Arc::clone(&ward), config.require_post_quantum)?;
             let context = Arc::new(Context {
                 ward: Arc::clone(&ward),
@@ -234,19 +238,8 @@ impl Gateway {
             let wearables = Port { listener: wearables, kind: ClientKind::Wearable, tls: None };
             let (closing, closed) = watch::channel(false);
             let (ticking, threads) = (Arc::clone(&ward), store.clone());
-            let (tasks, dead) = (JoinSet::new(), watch::Sender::new(None));
             let (unrecorded, noting) = (Arc::clone(&ward), note.clone());
             let copying = Arc::clone(&backup);
-            let announced = if config.mdns && config.announced {
-                let announced =
-                    nearby::announce(ward.identity().gateway, patients_address, wearables_address);
-                announced.unwrap_or_else(|error| {
-                    tracing::warn!("clients do not find this gateway if it moves: {error}");
-                    None
-                })
-            } else {
-                None
-            };
             let first_events =
                 (!config.mqtt.is_empty() || !config.channels.is_empty()).then(|| ward.subscribe());
             let mut gateway = Self {
@@ -263,11 +256,15 @@ impl Gateway {
                 legacy: legacy.as_ref().map(|port| port.address),
                 bridges: bridges.clone(),
                 first_events,
-                _announced: announced,
                 data_dir,
             };
             gateway.keep("the patients' port", patients.serve(Arc::clone(&context), closed.clone()));
             gateway.keep("the wearables' port", wearables.serve(context, closed));
+            if config.mdns && config.announced {
+                let announced =
+                    keep_announced(Arc::clone(&gateway.ward), patients_address, wearables_address);
+                gateway.keep("the answer to who looks for the gateway", announced);
+            }
             if let Some(legacy) = legacy {
                 gateway.keep("the old devices' port", legacy.serve());
             }
@@ -305,11 +302,7 @@ impl Gateway {
 
     /// Starts a part that the gateway cannot do without.
     fn keep(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        let part = Part { name, dead: self.dead.clone() };
-        self.tasks.spawn(async move {
-            let _part = part;
-            task.await;
-        });
+        keep(&mut self.tasks, &self.dead, name, Box::pin(task));
     }
 
     /// Waits until a part of the gateway has ended, which none does by itself. What is left would watch over nobody, and
@@ -451,6 +444,40 @@ impl Shown {
         let mut control = JoinSet::new();
         control.spawn(server.serve());
         Ok(Self { _control: control, _data_dir: data_dir })
+    }
+}
+
+fn keep(
+    tasks: &mut JoinSet<()>,
+    dead: &watch::Sender<Option<&'static str>>,
+    name: &'static str,
+    task: Boxed<'static, ()>,
+) {
+    let part = Part { name, dead: dead.clone() };
+    tasks.spawn(async move {
+        let _part = part;
+        task.await;
+    });
+}
+
+/// Lets clients of the network find the gateway, but not an old copy: they take the first that answers. Never returns.
+async fn keep_announced(ward: Arc<Ward>, patients: SocketAddr, wearables: SocketAddr) {
+    let mut happenings = ward.happenings();
+    let mut announced = None;
+    loop {
+        if ward.replaced_since().is_some() {
+            announced = None;
+        } else if announced.is_none() {
+            let said = nearby::announce(ward.identity().gateway, patients, wearables);
+            announced = Some(said.inspect_err(|error| {
+                tracing::warn!("clients do not find this gateway if it moves: {error}")
+            }));
+        }
+        while happenings
+            .recv()
+            .await
+            .is_ok_and(|it| !matches!(it, Happening::Replaced { .. } | Happening::TookOver { .. }))
+        {}
     }
 }
 

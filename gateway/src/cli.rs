@@ -35,6 +35,7 @@ mod rehearsal;
 mod restore;
 mod rotate;
 mod run;
+mod second;
 mod service;
 mod staff;
 mod store;
@@ -79,6 +80,7 @@ pub use self::{
     rehearsal::LimitsVerb,
     rotate::{DatabaseKeyVerb, Stopped},
     run::{RunArgs, Settings, Start},
+    second::SecondVerb,
     staff::{StaffVerb, Switch, TokenVerb},
     unlock::secret_of_start,
     verb::Verb,
@@ -263,6 +265,11 @@ mod tests {
             "gateway compact --json",
             "gateway restore /media/stick --data-dir new --recovery-key - --json",
             "gateway restore /media/stick --try",
+            "gateway second --json",
+            "gateway second follow --id D001 --on 0.0.0.0:7302 --config gateway.toml",
+            "gateway second add 192.0.2.2 ABC-DEF-GH2",
+            "gateway second remove --yes",
+            "gateway take-over --yes",
             "gateway hold P001 --release",
             "gateway patient list --json",
             "gateway patient add NAME --patient P007 --room 12 --phone 030 --born 1950-02-01 --json",

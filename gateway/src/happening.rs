@@ -5,6 +5,7 @@ mod audit;
 mod channels;
 mod consultation;
 mod provisioning;
+mod second;
 mod steps;
 mod text;
 
@@ -20,6 +21,7 @@ pub use self::{
     channels::ChannelStep,
     consultation::{AccessStep, ConsultationStep},
     provisioning::{Provisioning, ProvisioningStep},
+    second::SecondStep,
     steps::{BackupStep, Heart, KeyStep, LegacyStep, StaffStep, Stay, Step},
 };
 use crate::{
@@ -538,10 +540,19 @@ pub enum Happening {
         /// By whom.
         by: By,
     },
-    /// The gateway was made out of its backup.
+    /// The gateway was made out of its backup, or of the copy on its second machine.
     Restored {
         /// What was so then came back, RFC 3339.
         reaches: Option<String>,
+        /// Whether it was the latter.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        second: bool,
+    },
+    /// The second machine: added, behind, in step.
+    Second {
+        /// Which of these.
+        #[serde(flatten)]
+        step: SecondStep,
     },
     /// The backup: set up, failing, well again.
     Backup {

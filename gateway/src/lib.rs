@@ -29,6 +29,7 @@ mod production;
 pub mod proof;
 pub mod record;
 pub mod recovery;
+pub mod second;
 mod selftest;
 mod sentence;
 pub mod store;

@@ -12,7 +12,9 @@ use gateway::{
     app::Gateway,
     background::{self, Log},
     cli::{self, Appliance, Cli, RunArgs, Verb},
+    config::Config,
     control::client::Target,
+    second::{self, Following},
     ward::event::WardEvent,
 };
 use host::{
@@ -66,11 +68,22 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
     if args.background {
         background::leave_terminal().context("cannot leave the terminal")?;
     }
+    let lines = EventLines::to_stdout();
+    let mut log = None;
+    if second::follows(&config.data_dir)
+        && let Some(following) = Following::start(&config, Clock::start()).await?
+    {
+        log = args.background.then(|| background::tell_ready(&config.data_dir)).transpose()?;
+        if !following.run(&lines).await? {
+            return Ok(Exit::Done);
+        }
+        // The first machine's settings have come since.
+        config = Config { secret: config.secret, ..start.config()? };
+    }
     let mut gateway = Gateway::start(&config, Clock::start()).await?;
     config.secret = None;
     let facts = gateway.facts();
     start.keep(gateway.data_dir(), facts.patients, facts.wearables);
-    let lines = EventLines::to_stdout();
     let mut events = gateway.events();
     let nothing = Sender::new(1);
     if is_discarded(stdout()) {
@@ -78,7 +91,9 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
         events = nothing.subscribe();
     }
     let appliance = Appliance::start(&config, &lines);
-    let log = args.background.then(|| background::tell_ready(&config.data_dir)).transpose()?;
+    if args.background && log.is_none() {
+        log = Some(background::tell_ready(&config.data_dir)?);
+    }
     let ended = serve(&gateway, &lines, &mut events, log.as_ref()).await;
     if let Some(appliance) = appliance {
         appliance.stop().await;

@@ -352,10 +352,12 @@ impl Happening {
             },
             Self::Replaced { since } => (Tone::Severe, replaced(since)),
             Self::TookOver { by } => (Tone::Warning, format!("this copy of the gateway took over, by {by}")),
-            Self::Restored { reaches } => {
+            Self::Second { step } => step.sentence(),
+            Self::Restored { reaches, second } => {
                 let reaches = reaches.as_deref().unwrap_or("a time that is not known");
+                let how = if *second { "goes on on its second machine" } else { "was restored" };
                 let said = format!(
-                    "the gateway was restored as it was at {reaches}; who was shut out after that is let in again"
+                    "the gateway {how} as it was at {reaches}; who was shut out after that is let in again"
                 );
                 (Tone::Warning, said)
             }

@@ -259,7 +259,7 @@ impl Agent {
                     self.trial.again();
                     (reason, self.backoff.wait(&mut system_rng()))
                 }
-                After::Slowly(reason) => (reason, self.link.patience),
+                After::Slowly(reason) => (reason, self.slowly()),
                 After::Out => {
                     self.stay_out(&mut member).await?;
                     continue;
@@ -275,6 +275,15 @@ impl Agent {
 
     /// One try: dial, log in, stay until the session ends.
     async fn connect(&mut self, member: &mut Member) -> Result<After, Halt> {
+        if std::mem::take(&mut self.places.met_old_copy) {
+            match self.elsewhere(member).await? {
+                Meanwhile::Done(Some(connection)) => {
+                    return Box::pin(self.converse(member, connection)).await;
+                }
+                Meanwhile::Left => return self.out(member).await,
+                Meanwhile::Done(None) | Meanwhile::Return => {}
+            }
+        }
         self.tell(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
         let (settings, binding) = (self.link.clone(), member.binding.clone());
         let dialling = link::dial_as(&settings, &binding);

@@ -71,6 +71,7 @@ use crate::{
     backup::Backup,
     happening::Shown,
     net::{limits::Limits, station::Station},
+    second,
     ward::{
         Ward,
         alerts::AlertRequest,
@@ -557,6 +558,11 @@ impl Api {
             Request::BackUp { folder: Some(folder) } => {
                 value(&self.backup.set_up(folder.into(), by).await.map_err(backup)?)
             }
+            Request::Second {} => value(&ward.second_view()),
+            Request::AddSecond { address, code } => {
+                value(&Box::pin(second::add(ward, &address, &code, by)).await?)
+            }
+            Request::RemoveSecond {} => value(&Box::pin(second::remove(ward, by)).await?),
             Request::RecoveryKey { new } => value(&self.backup.recovery_key(new, by).await.map_err(backup)?),
             Request::Handover { since_ms, german } => {
                 let sees = |patient: &str| self.shows(patient, Shown::Handover, by);

@@ -35,6 +35,7 @@ impl Request {
             | Self::Certificates {}
             | Self::Waveform { .. }
             | Self::Backup { .. }
+            | Self::Second {}
             | Self::Web { link: false, network: None }
             | Self::Access {}
             | Self::Watch { .. } => Right::See,
@@ -109,7 +110,7 @@ impl Request {
             }
             Self::Journal { .. } | Self::VerifyJournal {} | Self::Follow { .. } => Right::Export,
             Self::AuditList { .. } | Self::AuditRows { .. } | Self::AuditHead { .. } => Right::Export,
-            Self::AuditArchive { .. } => Right::Backup,
+            Self::AuditArchive { .. } | Self::AddSecond { .. } | Self::RemoveSecond {} => Right::Backup,
             Self::BackUp { .. } | Self::RecoveryKey { .. } | Self::ForgetRecoveryKey {} => Right::Backup,
         }
     }
@@ -137,6 +138,8 @@ impl Request {
             self,
             Self::Stop {}
                 | Self::TakeOver {}
+                | Self::AddSecond { .. }
+                | Self::RemoveSecond {}
                 | Self::RotateOwnKeys { .. }
                 | Self::Compact {}
                 | Self::Export { .. }

@@ -688,6 +688,17 @@ pub enum Request {
         /// Where copies are kept from now on, an absolute path; absent: where they are.
         folder: Option<String>,
     },
+    /// [`SecondView`](crate::ward::view::SecondView); null: there is no second machine.
+    Second {},
+    /// The same, of the machine that shows this code, which gets all records from now on.
+    AddSecond {
+        /// Its name or address, with a port or without.
+        address: String,
+        /// What it shows.
+        code: String,
+    },
+    /// Whether the second machine has heard that it is that no more.
+    RemoveSecond {},
     /// [`RecoveryKeyView`](crate::ward::view::RecoveryKeyView). It is shown until somebody has it.
     RecoveryKey {
         /// Make another one.

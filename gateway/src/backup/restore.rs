@@ -155,7 +155,7 @@ impl Found {
                 .read(|view| Ok(view.backup()?.and_then(|backup| backup.copied)))
                 .await
                 .map_err(failed)?;
-            let happening = Happening::Restored { reaches: reaches.map(rfc3339) };
+            let happening = Happening::Restored { reaches: reaches.map(rfc3339), second: false };
             let gone = lost.clone();
             let begun = store.write(move |ledger| {
                 ledger.is_restored(&gone)?;

@@ -17,7 +17,7 @@ use super::{
     print::{self, alerts, patients, refusals, status},
     proof, provision, rehearsal, restore,
     rotate::{protect_database_key, rotate_database_key},
-    service, staff, store,
+    second, service, staff, store,
     vitals::{self, vitals},
     wearables, web, whom,
 };
@@ -190,12 +190,8 @@ impl Verb {
                     };
                     common.print(&request, said).await.map(done)
                 }
-                Self::TakeOver { common } => {
-                    let said = |_: &String| {
-                        "this is the gateway again: patients and wearables follow it as they come back, and the other copy says that it is old".into()
-                    };
-                    common.print(&Request::TakeOver {}, said).await.map(done)
-                }
+                Self::Second { verb, common } => Box::pin(second::second(verb, common)).await,
+                Self::TakeOver { common, yes } => Box::pin(second::take_over(&common, yes)).await.map(done),
                 Self::Restore { folder, data_dir, recovery_key, only_look, json } => {
                     let from_stdin = recovery_key.is_some();
                     restore::restore(&restore::Typed { folder, data_dir, from_stdin, only_look, json }).await

@@ -15,7 +15,10 @@ use crate::{
     control::Request,
     sentence::several,
     store::erasure::Amounts,
-    ward::{erasure::ErasureView, view::BackupView},
+    ward::{
+        erasure::ErasureView,
+        view::{BackupView, SecondState, SecondView},
+    },
 };
 
 /// What is typed.
@@ -42,13 +45,21 @@ impl EraseArgs {
             writeln!(io::stderr(), "erasing, and waiting for the backup if there is one ...").ok();
         }
         let after: ErasureView = gateway.ask(&request(true)).await?;
+        // A gateway of an earlier version has none.
+        let second: Option<SecondView> = gateway.ask(&Request::Second {}).await.unwrap_or_default();
+        let behind = second.filter(|second| second.state != SecondState::InStep);
         if self.common.json {
             json(&after)?;
         } else {
             let backup = gateway.ask(&Request::Backup { copy: 0, wait_ms: 0 }).await.unwrap_or_default();
             line(&said(&after, &backup))?;
+            if behind.is_some() {
+                line(
+                    "second      STILL HAS the record, unless it was in step since; it loses it as it catches up",
+                )?;
+            }
         }
-        Ok(if after.wiped && !after.in_backup { Exit::Done } else { Exit::InPart })
+        Ok(if after.wiped && !after.in_backup && behind.is_none() { Exit::Done } else { Exit::InPart })
     }
 }
 

@@ -27,6 +27,7 @@ use crate::{
         client::{Client, NOT_YOURS, Target},
     },
     keyfile::Password,
+    second,
     ward::view::Status,
 };
 
@@ -51,7 +52,10 @@ pub async fn open(form: Form, args: &RunArgs) -> Result<Exit, Stop> {
         Ok(()) if start.is_changed => restart(&target, &start).await?,
         Ok(()) => return show(form, &target, None).await,
         Err(stop) if stop.code() == Some(NOT_YOURS) => return Err(stop),
-        Err(_) => begin(&start, None).await?,
+        Err(_) => begin(&start, None, false).await?,
+    }
+    if second::follows(&start.data_dir) {
+        return show(form, &target, None).await;
     }
     let status: Status = target.connect().await?.ask(&Request::Status {}).await?;
     let waits = status.backup.as_ref().is_some_and(|backup| backup.recovery_key_waits);
@@ -92,6 +96,12 @@ async fn reach(target: &Target, start: &Start) -> Result<(), Stop> {
 /// # Errors
 /// A [`Stop`]: nobody answers, or the terminal cannot be used.
 pub async fn show(form: Form, target: &Target, welcome: Option<String>) -> Result<Exit, Stop> {
+    // A second machine has no ward to show, and says so.
+    if let Ok(mut client) = target.connect().await
+        && let Some(view) = super::second::here(&mut client).await
+    {
+        return super::second::show(false, Some(view));
+    }
     let closed = console::run(form, target, welcome).await?;
     let said = match closed {
         console::Closed::View => {
@@ -164,10 +174,13 @@ fn service_of_machine(args: &RunArgs) -> Vec<String> {
 }
 
 /// Starts it, as the service that it is or by itself.
-async fn begin(start: &Start, secret: Option<Password>) -> Result<(), Stop> {
+pub(super) async fn begin(start: &Start, secret: Option<Password>, is_quiet: bool) -> Result<(), Stop> {
     // What is wrong is said here, not in a log.
     let config = start.config()?;
-    writeln!(io::stdout(), "Starting the gateway of {} ..", start.id).ok();
+    if !is_quiet {
+        let what = if second::follows(&start.data_dir) { "second machine" } else { "gateway" };
+        writeln!(io::stdout(), "Starting the {what} of {} ..", start.id).ok();
+    }
     match service_of(start) {
         None if secret.is_some() => background::start(start, secret).await,
         None => {
@@ -201,22 +214,25 @@ async fn restart(target: &Target, start: &Start) -> Result<(), Stop> {
     let last = Settings::last(&start.data_dir)?.unwrap_or_default();
     let secret = unlock::proven(&config)?;
     end(target.connect().await?).await?;
-    let Err(stop) = begin(start, secret.clone()).await else { return Ok(()) };
+    let Err(stop) = begin(start, secret.clone(), false).await else { return Ok(()) };
     // Better as before than not at all.
-    begin(&Start { settings: last, ..start.clone() }, secret).await?;
+    begin(&Start { settings: last, ..start.clone() }, secret, false).await?;
     Err(Stop::new(Stop::exit_of(&stop), format!("{stop}. The gateway runs as before")))
 }
 
 /// Ends a gateway and waits until its folder is free.
 pub(super) async fn end(mut client: Client) -> Result<(), Stop> {
-    let status: Status = client.ask(&Request::Status {}).await?;
+    let data_dir = match super::second::here(&mut client).await {
+        Some(second) => second.data_dir.unwrap_or_default(),
+        None => client.ask::<Status>(&Request::Status {}).await?.data_dir,
+    };
     // It may be gone before it has answered.
     match client.ask::<()>(&Request::Stop {}).await {
         Err(stop) if Stop::exit_of(&stop) != Exit::Unavailable => return Err(stop),
         _ => {}
     }
     let ended = async {
-        while datadir::is_in_use(Path::new(&status.data_dir)) {
+        while datadir::is_in_use(Path::new(&data_dir)) {
             sleep(LOOK).await;
         }
     };

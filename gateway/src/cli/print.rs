@@ -47,6 +47,10 @@ pub(super) fn status(status: &Status) -> String {
         let age = Readable(Duration::from_millis(backup.age_ms?));
         Some(format!("\nbackup      {age} old, in {}", backup.folder.as_deref()?))
     });
+    let second = status
+        .second
+        .iter()
+        .map(|one| format!("\nsecond      {}: {}", one.address, when::localised(&one.said(), now)));
     let brokers = status.mqtt.iter().map(|broker| format!("\nMQTT        {}", broker.said()));
     let servers = status.channels.iter().filter(|channel| channel.who.is_none());
     let brokers = brokers.chain(servers.map(|one| format!("\nchannel     {}: {}", one.channel, one.said())));
@@ -105,7 +109,7 @@ pub(super) fn status(status: &Status) -> String {
         status.key_protection,
         status.epoch,
         status.refused,
-        backup.into_iter().chain(brokers).collect::<String>(),
+        backup.into_iter().chain(second).chain(brokers).collect::<String>(),
         checking.unwrap_or_default(),
         taking_over.unwrap_or_default(),
         worries

@@ -20,7 +20,7 @@ use crate::{
     happening::Happening,
     keyfile::{self, Guard, Password, Protection, Token},
     store::{
-        Store,
+        Ledger, Store,
         keys::{KeyMaterial, KeyName},
     },
 };
@@ -171,21 +171,25 @@ async fn rotate(
             }
             Ok(chosen)
         })?;
-        let store = Store::open(&folder.join(DATABASE), &key.key, &id).map_err(|error| failed(&error))?;
+        // The journal of a second machine is the first's to write.
+        let open = || Store::open(&folder.join(DATABASE), &key.key, &id).map_err(|error| failed(&error));
+        let store = (!crate::second::follows(&folder)).then(open).transpose()?;
         Ok((data_dir, store, key.protection, is_chosen))
     });
     let (data_dir, store, protection, is_chosen) = rotated.await.map_err(|error| failed(&error))??;
     let now = Clock::start().now().wall;
-    let noted = store.write(move |ledger| {
+    let note = move |ledger: &Ledger<'_>| {
         if is_chosen {
             ledger
                 .note(&Happening::KeyProtected { protection: protection.into(), interrupted: false }, now)?;
         }
         ledger.add_key(KeyName::Database, &KeyMaterial::default(), now)?;
         ledger.note(&Happening::KeyRotated {}, now)
-    });
-    noted.await.map_err(|error| failed(&error))?;
+    };
+    if let Some(store) = store {
+        store.write(note).await.map_err(|error| failed(&error))?;
+        store.close().await;
+    }
     keyfile::is_told(&data_dir);
-    store.close().await;
     if json { super::json(&json!({ "key_protection": protection })) } else { line(&done) }
 }

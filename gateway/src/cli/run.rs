@@ -302,6 +302,7 @@ impl Start {
     /// A [`Stop`] for a settings file that is wrong or missing.
     pub fn config(&self) -> Result<Config, Stop> {
         let mut config = Config::new(self.id.clone(), self.data_dir.clone());
+        crate::second::inherit(&mut config)?;
         if let Some(path) = &self.settings.config {
             let read = ConfigFile::read(path).and_then(|file| file.apply(&mut config));
             read.map_err(|error| match self.is_changed || !self.data_dir.join(LAST_START).exists() {

@@ -76,8 +76,9 @@ pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) 
         };
         return json(&installed);
     }
+    let what = if crate::second::follows(&start.data_dir) { "second machine" } else { "gateway" };
     line(&format!(
-        "The gateway of {} runs, and starts with this machine. To see it: gateway. To end it: gateway stop. Its log: {}",
+        "The {what} of {} runs, and starts with this machine. To see it: gateway. To end it: gateway stop. Its log: {}",
         start.id,
         service.log()
     ))
@@ -100,6 +101,14 @@ pub(super) fn uninstall(common: &Common, yes: bool) -> Result<(), Stop> {
 /// Ends a gateway. A service starts again with the machine, or with `gateway`.
 pub(super) async fn stop(common: &Common, yes: bool) -> Result<(), Stop> {
     let mut client = common.connect().await?;
+    if let Some(second) = super::second::here(&mut client).await {
+        agreed(yes, || "Stop the second machine? The first goes on alone, and says so.".into())?;
+        end(client).await?;
+        if common.json {
+            return json(&json!({ "stopped_second": second.address }));
+        }
+        return line("The second machine is stopped. To start it again: gateway");
+    }
     let status: Status = client.ask(&Request::Status {}).await?;
     agreed(yes, || {
         let watched = sentence::patients(status.patients_connected.max(status.wearables_connected));

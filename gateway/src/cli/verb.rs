@@ -484,11 +484,24 @@ pub enum Verb {
         #[arg(long)]
         yes: bool,
     },
-    /// Of two copies of a gateway, make this one the gateway: it was switched off, or restored from a backup that is worth less.
+    /// Say how the second machine stands, or set one up. Exit code 3: it is not in step.
+    #[command(args_conflicts_with_subcommands = true)]
+    Second {
+        /// What to do.
+        #[command(subcommand)]
+        verb: Option<super::SecondVerb>,
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Make this machine the gateway: the second one, or of two copies the one that says that it is old.
     TakeOver {
         /// Which gateway.
         #[command(flatten)]
         common: Common,
+        /// Do not ask, though the first machine still answers.
+        #[arg(long)]
+        yes: bool,
     },
     /// Say where the backup is and how old, or have everything copied to a folder on another disk from now on, by itself.
     Backup {

@@ -371,6 +371,7 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
         audit_disputed: None,
         left_unrecorded: None,
         last_backup: None,
+        second: None,
         backup: Some(BackupView {
             folder: Some("/backup".into()),
             age_ms: Some(180_000),

@@ -211,6 +211,10 @@ impl Client {
             Request::Rehearse { .. } | Request::Handover { .. } => Duration::from_secs(600),
             // The backup is copied before and after.
             Request::RotateOwnKeys { .. } => Duration::from_secs(180),
+            // They call another machine, or wait for a large copy to reach the disk.
+            Request::AddSecond { .. } | Request::RemoveSecond {} | Request::TakeOver {} => {
+                Duration::from_secs(60)
+            }
             // They wait for other lists, and for the disks.
             Request::Export { .. } | Request::ExportMore { .. } | Request::Erase { .. } => {
                 Duration::from_secs(600)

@@ -122,6 +122,13 @@ fn collect(census: &Census, page: &mut Vec<Family>) {
         Family::single("vitalward_samples_stored_total", "Samples of all devices.", census.samples_stored),
         Family::single("vitalward_storage_bytes", "What the store takes on the disk.", census.store_bytes),
     ]);
+    page.extend(census.second_is_in_step.map(|is_so| {
+        Family::single(
+            "vitalward_second_in_step",
+            "1: the second machine has all that was acknowledged.",
+            u8::from(is_so),
+        )
+    }));
     page.extend(census.days_left.map(|days| {
         Family::single(
             "vitalward_storage_left_seconds",

@@ -395,7 +395,7 @@ pub(super) fn folder(database: &Path) -> PathBuf {
 }
 
 /// Under its name there is the whole file or none.
-fn write_file(folder: &Path, file: u64, content: &[u8]) -> io::Result<()> {
+pub(super) fn write_file(folder: &Path, file: u64, content: &[u8]) -> io::Result<()> {
     if !folder.exists() {
         DirBuilder::new().mode(0o700).create(folder)?;
     }

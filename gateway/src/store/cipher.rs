@@ -14,7 +14,7 @@ use super::error::StoreError;
 pub(super) const BUSY_LIMIT: Duration = Duration::from_secs(5);
 
 /// Each runs once, in order; one that was released never changes.
-const STEPS: &[M<'_>] = &[
+pub(super) const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0001-first.sql")),
     M::up(include_str!("migrations/0002-wearables.sql")),
     M::up(include_str!("migrations/0003-suite.sql")),
@@ -42,6 +42,7 @@ const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0025-keys.sql")),
     M::up(include_str!("migrations/0026-channels.sql")),
     M::up(include_str!("migrations/0027-ecg.sql")),
+    M::up(include_str!("migrations/0028-partners.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

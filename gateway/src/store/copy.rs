@@ -2,7 +2,7 @@
 //! changed since; once a night all are. The gateway's side is read in short snapshots into memory and never waits for the other disk;
 //! the copy changes in one transaction, so a disk that is pulled out holds the last whole state.
 //!
-//! Left out are session tokens, how hours went (which follows from the samples), and samples in the tables of earlier versions (`samples`, `batches`), which the gateway moves into files.
+//! Left out are session tokens, the second machine, how hours went (which follows from the samples), and samples in the tables of earlier versions (`samples`, `batches`), which the gateway moves into files.
 
 use std::{
     collections::BTreeSet,
@@ -682,8 +682,8 @@ mod tests {
     #[test]
     fn no_table_is_forgotten() {
         // A copy writes `erased` itself, when it erases.
-        const LEFT_OUT: [&str; 7] =
-            ["tokens", "samples", "batches", "copied_files", "drawn", "undrawn", "erased"];
+        const LEFT_OUT: [&str; 8] =
+            ["tokens", "samples", "batches", "copied_files", "drawn", "undrawn", "erased", "partners"];
         let folder = tempfile::tempdir().unwrap();
         let db = cipher::writer(&folder.path().join("ward.db"), &Secret::new([1; 32])).unwrap();
         let mut names = db.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'").unwrap();

@@ -250,7 +250,7 @@ mod tests {
         ),
         (
             "of the gateway",
-            "identity own_keys segments restores readers files in_files backup copied_files staff access channels timetables sqlite_sequence",
+            "identity own_keys segments restores readers files in_files backup copied_files staff access channels timetables partners sqlite_sequence",
         ),
     ];
 

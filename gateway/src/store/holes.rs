@@ -68,7 +68,7 @@ fn open(db: &Connection) -> Result<File, StoreError> {
 }
 
 /// At least so many of the pages that became free last. Some pages of the list hold the numbers of the others, and are left.
-fn newest_free(db: &Connection, count: u64) -> Result<Vec<u64>, StoreError> {
+pub(super) fn newest_free(db: &Connection, count: u64) -> Result<Vec<u64>, StoreError> {
     let mut page = db.prepare_cached("SELECT data FROM sqlite_dbpage WHERE pgno = ?1")?;
     let mut read = |number: u32| page.query_row([number], |row| row.get::<_, Vec<u8>>(0));
     let number = |page: &[u8], at: usize| {

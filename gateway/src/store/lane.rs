@@ -25,6 +25,7 @@ use super::{
     error::StoreError,
     holes::Holes,
     ledger::{Ledger, View},
+    mirror::Mirror,
     pace::Pace,
     reserve,
 };
@@ -133,6 +134,7 @@ pub(super) struct Writer {
     pub(super) committed: Sender<()>,
     pub(super) pace: Arc<Pace>,
     pub(super) holes: Holes,
+    pub(super) mirror: Arc<Mirror>,
 }
 
 /// Starts the writer's thread. It ends like the readers', after it has done what waited, and closes the database
@@ -242,7 +244,7 @@ pub(super) fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<
 impl Writer {
     /// Runs the jobs in one transaction, commits it, and then answers them. False if nothing of it is stored.
     fn commit(&mut self, jobs: impl Iterator<Item = Write>) -> bool {
-        let Self { db, doctor, vitality, committed, pace, holes } = self;
+        let Self { db, doctor, vitality, committed, pace, holes, mirror } = self;
         let ledger = &Ledger::new(db, doctor);
         let full = |error| cipher::told_full(error, db.path().unwrap_or_default().as_ref());
         let changes = db.total_changes();
@@ -261,7 +263,8 @@ impl Writer {
             }
             answers.push(done.answer);
         }
-        let commit = || pace.measure(|| db.execute_batch("COMMIT")).map_err(|error| full(error.into()));
+        let commit =
+            || pace.measure(|| mirror.commit(db, ledger.frees_pages())).map_err(|error| full(error.into()));
         let outcome = fault.map_or_else(commit, Err);
         if outcome.is_ok() {
             committed.send_replace(());

@@ -30,6 +30,7 @@
 //! | all of one patient: for an export, and erasing it | [`record`], [`erasure`], `wipe` |
 //! | where staff are told of alarms, and their rotas | `channels` |
 //! | the backup: a second database that is kept equal | [`copy`] |
+//! | a second machine: its pages, who waits for it, and its secret | `mirror`, `partners` |
 //! | what happened, and how far readers outside have come | [`journal`] |
 //! | the proofs of that; searching it, and what leaves the disk | `tree`, [`audit`] |
 //!
@@ -64,9 +65,11 @@ mod ledger;
 pub mod legacy;
 pub mod lives;
 pub mod messages;
+pub(crate) mod mirror;
 pub mod observations;
 pub mod offers;
 mod pace;
+pub(crate) mod partners;
 pub mod patients;
 mod piece;
 pub mod record;
@@ -97,6 +100,7 @@ use self::{
     check::Check,
     holes::Holes,
     lane::{Done, Read, Running, Vitality, Write},
+    mirror::{Mirror, Step},
     pace::Pace,
     retention::Keep,
 };
@@ -111,6 +115,15 @@ pub use self::{
 const QUEUE: usize = 1024;
 /// How many of them may be samples: for what is urgent there is always a place.
 const SAMPLES: usize = QUEUE / 2;
+
+/// What a write is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sort {
+    Usual,
+    Samples,
+    IfAwaited,
+    Here,
+}
 
 /// While it exists, a simulation's time stands still.
 pub type Stillness = Box<dyn Send>;
@@ -127,6 +140,7 @@ pub struct Store {
     integrity: watch::Receiver<Integrity>,
     commits: watch::Receiver<()>,
     pace: Arc<Pace>,
+    mirror: Arc<Mirror>,
     still: Option<fn() -> Stillness>,
     /// Places for jobs that have time.
     places: Arc<Semaphore>,
@@ -170,6 +184,7 @@ impl Store {
         let (integrity_sender, integrity) = watch::channel(begin);
         let (committed, commits) = watch::channel(());
         let pace = Arc::new(Pace::new());
+        let mirror = Arc::new(Mirror::default());
         let closing = Arc::new(AtomicBool::new(false));
         let mut beside = vec![
             lane::read("store-reader", reader.clone(), doctor.clone(), read_queue)?,
@@ -189,6 +204,7 @@ impl Store {
             committed,
             pace: Arc::clone(&pace),
             holes: Holes::default(),
+            mirror: Arc::clone(&mirror),
         };
         let running = lane::write(writer, renew, write_queue, beside, closing)?;
         Ok(Self {
@@ -200,6 +216,7 @@ impl Store {
             integrity,
             commits,
             pace,
+            mirror,
             still: None,
             places: Arc::new(Semaphore::new(SAMPLES)),
             keep: Keep::default(),
@@ -221,8 +238,8 @@ impl Store {
         Self { keep, ..self }
     }
 
-    /// Runs `job` in the next transaction and returns what it gave, **after** that transaction is on the disk. A
-    /// job that fails leaves nothing behind and does not touch those beside it. A caller who stops waiting does not
+    /// Runs `job` in the next transaction and returns what it gave, **after** that transaction is on the disk, and
+    /// on that of a second machine that is in step. A job that fails leaves nothing behind and does not touch those beside it. A caller who stops waiting does not
     /// stop the job.
     ///
     /// # Errors
@@ -233,7 +250,16 @@ impl Store {
         F: FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
         T: Send + 'static,
     {
-        self.submit(job, false, Duration::ZERO).await
+        self.submit(job, Sort::Usual, Duration::ZERO).await
+    }
+
+    /// As [`Self::write`], for an emergency: it does not wait for a second machine, which gets it as soon as anything else.
+    pub(crate) async fn write_here<T, F>(&self, job: F) -> Result<T, StoreError>
+    where
+        F: FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
+        T: Send + 'static,
+    {
+        self.submit(job, Sort::Here, Duration::ZERO).await
     }
 
     /// As [`Self::write`], but up to `patience` may pass before the job begins, so that others join its transaction: what a commit
@@ -248,7 +274,7 @@ impl Store {
         T: Send + 'static,
     {
         let _place = self.places.acquire().await;
-        self.submit(job, false, patience).await
+        self.submit(job, Sort::Samples, patience).await
     }
 
     /// As [`Self::write`], but a job whose caller went away before it began is not begun: behind a slow disk, a login that was
@@ -261,10 +287,10 @@ impl Store {
         F: FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
         T: Send + 'static,
     {
-        self.submit(job, true, Duration::ZERO).await
+        self.submit(job, Sort::IfAwaited, Duration::ZERO).await
     }
 
-    async fn submit<T, F>(&self, job: F, needs_caller: bool, patience: Duration) -> Result<T, StoreError>
+    async fn submit<T, F>(&self, job: F, sort: Sort, patience: Duration) -> Result<T, StoreError>
     where
         F: FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
         T: Send + 'static,
@@ -272,7 +298,7 @@ impl Store {
         let _still = self.still.map(|still| still());
         let (sender, answer) = oneshot::channel();
         let job = Box::new(move |ledger: Result<&Ledger<'_>, StoreError>| {
-            if needs_caller && sender.is_closed() {
+            if sort == Sort::IfAwaited && sender.is_closed() {
                 return Done { kind: None, fault: None, answer: Box::new(|_| ()) };
             }
             let beside = ledger.as_ref().ok().copied();
@@ -287,7 +313,16 @@ impl Store {
         let is_urgent = patience.is_zero() || self.still.is_some();
         let due = if is_urgent { Duration::ZERO } else { self.pace.now() + patience };
         self.enqueue(Some(Write { due, job })).await?;
-        answer.await.map_err(|_| StoreError::Closed)?
+        let done = answer.await.map_err(|_| StoreError::Closed)??;
+        if sort != Sort::Here
+            && let Some(both) = self.mirror.both()
+            && both.await == Step::Refused
+            && sort == Sort::Samples
+        {
+            // Their device keeps them for the machine that is the gateway now.
+            return Err(StoreError::Unavailable("the second machine has taken over".into()));
+        }
+        Ok(done)
     }
 
     /// The writer rests while all that wait have time and there is room for more: only who changes that wakes it.

@@ -105,8 +105,12 @@ impl Store {
         }
         for _ in 0..TRIES {
             if self.empty_log().await? {
-                self.write(|ledger| ledger.execute("UPDATE erased SET wiped = 1 WHERE NOT wiped", []))
-                    .await?;
+                let wiped = self.write(|ledger| {
+                    // At this a second machine empties its log, too.
+                    ledger.freed_pages();
+                    ledger.execute("UPDATE erased SET wiped = 1 WHERE NOT wiped", [])
+                });
+                wiped.await?;
                 return Ok(true);
             }
             tokio::time::sleep(WAIT).await;

@@ -226,7 +226,7 @@ impl Ward {
 
     /// Records an alert, unless that was done.
     async fn record(&self, Raised { alert, recipients, without, by }: Raised) -> Result<(), StoreError> {
-        let recorded = self.store.write(move |ledger| {
+        let recorded = self.store.write_here(move |ledger| {
             let id = alert.id();
             if ledger.alert(id)?.is_some() {
                 return Ok(());

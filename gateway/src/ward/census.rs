@@ -27,6 +27,8 @@ pub(crate) struct Census {
     pub(crate) samples_stored: u64,
     pub(crate) unanswered: usize,
     pub(crate) is_replaced: bool,
+    /// `None`: there is no second machine.
+    pub(crate) second_is_in_step: Option<bool>,
 }
 
 #[derive(Debug)]
@@ -62,6 +64,9 @@ impl Ward {
             samples_stored: state.samples_stored,
             unanswered: state.watching.alarms.iter().filter(|alarm| alarm.is_unanswered()).count(),
             is_replaced: state.lives.replaced_since().is_some(),
+            second_is_in_step: self
+                .second_view()
+                .map(|second| second.state == super::view::SecondState::InStep),
         }
     }
 

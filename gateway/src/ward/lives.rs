@@ -29,10 +29,21 @@ impl Ward {
         let by_older =
             |fault| keyring.served_logins().find_map(|login| verify(&login.key.alerts).ok()).ok_or(fault);
         let began = verify(keyring.alert_key()).or_else(by_older)?;
+        self.yield_to(began).await;
+        Ok(())
+    }
+
+    /// When the life began that is lived here.
+    pub(crate) fn own_life(&self) -> UnixMillis {
+        self.state().lives.own
+    }
+
+    /// Another copy has proved that it lives a life which began then.
+    pub(crate) async fn yield_to(&self, began: UnixMillis) {
         {
             let mut state = self.state();
             if began <= state.lives.own.max(state.lives.latest) {
-                return Ok(());
+                return;
             }
             state.lives.latest = began;
             state.roster.end_all(Farewell::Shutdown, |_| true);
@@ -48,7 +59,6 @@ impl Ward {
             tracing::warn!(%error, "that this gateway is an old copy could not be kept; after a restart clients say it again");
             self.note_later(replaced);
         }
-        Ok(())
     }
 
     /// Makes this copy the one that clients follow. Returns since when it is, RFC 3339.

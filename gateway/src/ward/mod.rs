@@ -164,6 +164,7 @@ pub struct Ward {
     seating: tokio::sync::Mutex<()>,
     /// Places in the store's queue: the next emergency must not wait behind ten thousand receipts of the last.
     receipts: tokio::sync::Semaphore,
+    pub(crate) second: crate::second::Second,
     state: Mutex<State>,
 }
 
@@ -295,6 +296,7 @@ impl Ward {
             taking: tokio::sync::Mutex::default(),
             seating: tokio::sync::Mutex::default(),
             receipts: tokio::sync::Semaphore::new(alerts::RECEIPTS_AT_ONCE),
+            second: crate::second::Second::default(),
             state: Mutex::new(state),
         })
     }

@@ -288,6 +288,7 @@ impl Ward {
             left_unrecorded: None,
             last_backup: None,
             backup: None,
+            second: self.second_view(),
             load: Load::on_disk(self.store.longest_commit()),
         }
     }

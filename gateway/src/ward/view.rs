@@ -14,6 +14,7 @@ mod patients;
 mod provisioning;
 mod reach;
 mod rehearsal;
+mod second;
 mod shifts;
 mod staff;
 
@@ -44,6 +45,7 @@ pub use self::{
     provisioning::{CertificateView, DeviceView, JobView, ManifestView, Offered, ResetView},
     reach::{DrillView, LastDrillView, ReachView},
     rehearsal::{CountView, RehearsalView, SpellView},
+    second::{SecondProgress, SecondState, SecondView},
     shifts::{BedCallsView, CallsView, ConditionCallsView, ShiftView, ShiftsView},
     staff::{DutyView, MemberView, OnDuty, TokenView},
 };
@@ -543,6 +545,9 @@ pub struct Status {
     /// How the backup stands; absent: an earlier version, which has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupView>,
+    /// How the second machine stands; absent: there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second: Option<SecondView>,
     /// How near it is to its limits.
     #[serde(flatten)]
     pub load: Load,
@@ -569,6 +574,7 @@ impl Status {
             }))
             .chain(consultation::unattended(&self.unattended))
             .chain(ChannelView::worries(&self.channels))
+            .chain(self.second.iter().flat_map(SecondView::worries))
             .chain(self.load.worries())
             .chain(self.legacy.iter().flat_map(LegacyStatus::worries))
             .chain(self.mqtt.iter().filter_map(MqttStatus::worry))

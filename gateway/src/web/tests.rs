@@ -150,6 +150,7 @@ fn fields(verb: &str) -> Value {
         "audit_rows" => json!({ "after": 0 }),
         "audit_archive" => json!({ "last": 1, "root": "" }),
         "follow" => json!({ "reader": "r", "stream": "journal", "done": null, "limit": 1, "wait_ms": 0 }),
+        "add_second" => json!({ "address": "", "code": "" }),
         "back_up" => json!({ "folder": null }),
         "recovery_key" => json!({ "new": false }),
         // None of these can be read as a code, so that nobody is looked for or called.

@@ -152,7 +152,7 @@ async fn a_restore_explains_the_end_that_it_lost_and_nothing_before() {
     journal.tamper("DELETE FROM journal WHERE n > 7; DELETE FROM tree WHERE n > 7");
     let restore = |ledger: &Ledger<'_>| {
         ledger.begin_life(after(60))?;
-        ledger.note(&Happening::Restored { reaches: None }, after(60))
+        ledger.note(&Happening::Restored { reaches: None, second: false }, after(60))
     };
     journal.store.write(restore).await.unwrap();
     let lost = (What::Lost, 8, 10, None);

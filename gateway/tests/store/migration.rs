@@ -13,6 +13,7 @@ const WITHOUT_OBSERVATIONS: &str = "
     ALTER TABLE patients DROP COLUMN low_oxygen;
     DROP TABLE observations;";
 
+const WITHOUT_PARTNERS: &str = "DROP TABLE partners;";
 const WITHOUT_CHANNELS: &str = "DROP TABLE channels; DROP TABLE timetables;";
 const WITHOUT_KEYS: &str = "
     DROP TABLE own_keys;
@@ -132,6 +133,7 @@ pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
     let db = folder.by_hand();
     db.execute_batch(
         &[
+            WITHOUT_PARTNERS,
             WITHOUT_CHANNELS,
             WITHOUT_KEYS,
             "DROP TABLE erased; DROP INDEX journal_of_records;",

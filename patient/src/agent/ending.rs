@@ -79,6 +79,8 @@ impl Agent {
             self.try_pending(member).await?;
             self.provisioner.stand(None);
         }
+        self.places.met_old_copy =
+            matches!(fault, Fault::Refused(Refusal::OldCopy { .. }) | Fault::DeniedOldCopy { .. });
         let patient = Some(&member.binding.patient);
         match fault {
             Fault::DeniedGateway | Fault::Refused(Refusal::OtherGateway) => {

@@ -24,6 +24,8 @@ pub(super) struct Places {
     asked_for_any: Option<Monotonic>,
     /// Where nobody has tried the code yet.
     untried: Vec<String>,
+    /// What answered last was an old copy of the gateway, so the right one is looked for first.
+    pub(super) met_old_copy: bool,
 }
 
 impl Places {
@@ -34,6 +36,16 @@ impl Places {
 }
 
 impl Agent {
+    /// How long to wait after a refusal that will not change soon. Beside an old copy the network may know the right one.
+    pub(super) fn slowly(&self) -> Duration {
+        let said = self.places.said(&self.link);
+        if !self.places.met_old_copy || nearby::is_this_machine(said) || !nearby::is_allowed() {
+            return self.link.patience;
+        }
+        let since = |asked| SEARCH_AGAIN.saturating_sub(self.clock.now().mono.since(asked));
+        self.places.asked.map_or(Duration::ZERO, since)
+    }
+
     /// A connection with the pinned gateway at another place than where it was last. A gateway of this machine has not moved to
     /// another one.
     pub(super) async fn elsewhere(

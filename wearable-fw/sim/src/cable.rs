@@ -74,6 +74,10 @@ pub(crate) struct Cable {
     leads_to: String,
     /// When the network was last asked where the gateway is.
     asked: Option<Instant>,
+    /// Who took the last connection gave no session: a gateway that hangs, or an old copy of it.
+    was_in_vain: bool,
+    /// There was one since the last dialling.
+    had_session: bool,
     condition: Condition,
     corrupt: bool,
     state: State,
@@ -100,6 +104,8 @@ impl Cable {
             reached,
             leads_to,
             asked: None,
+            was_in_vain: false,
+            had_session: false,
             condition: Condition::GOOD,
             corrupt: false,
             state: State::Idle,
@@ -140,6 +146,7 @@ impl Cable {
     /// It was the right gateway: it is looked for there first, for as long as this program runs. Where it was said to be.
     pub(crate) fn is_right(&mut self) -> &str {
         self.reached.clone_from(&self.leads_to);
+        (self.was_in_vain, self.had_session) = (false, true);
         &self.address
     }
 
@@ -172,9 +179,12 @@ impl Cable {
     fn dial_among(&mut self, address: String, reached: String, pinned: Option<GatewayId>) {
         let was_asked = self.asked.is_some_and(|asked| asked.elapsed() < SEARCH_AGAIN);
         let pinned = pinned.filter(|_| !was_asked && !nearby::is_this_machine(&address));
-        if pinned.is_some() {
+        let asks_first = self.was_in_vain;
+        // After a session the usual place is tried, and the network is still to be asked if that is in vain.
+        if pinned.is_some() && (asks_first || !self.had_session) {
             self.asked = Some(Instant::now());
         }
+        self.had_session = false;
         self.state = State::Dialing(match self.condition {
             Condition { plugged: false, .. } => {
                 Box::pin(async { Err(io::Error::other("the network is switched off")) })
@@ -185,19 +195,17 @@ impl Cable {
                 Ok((Box::new(near) as BoxedStream, reached))
             }),
             _ => Box::pin(async move {
+                if let Some(found) = elsewhere(pinned.filter(|_| asks_first)).await {
+                    return Ok(found);
+                }
                 let mut connected = connect(&reached).await;
                 if connected.is_err() && reached != address {
                     connected = connect(&address).await;
                 }
-                if let (Err(_), Some(pinned)) = (&connected, pinned) {
-                    for place in nearby::search(ClientKind::Wearable, Some(pinned), SEARCH).await {
-                        if let Ok(found) = connect(&place.to_string()).await {
-                            connected = Ok(found);
-                            break;
-                        }
-                    }
+                match connected {
+                    Err(error) => elsewhere(pinned.filter(|_| !asks_first)).await.ok_or(error),
+                    connected => connected,
                 }
-                connected
             }),
         });
     }
@@ -235,7 +243,7 @@ impl Cable {
             State::Idle => std::future::pending().await,
             State::Dialing(dial) => match dial.as_mut().await {
                 Ok((stream, leads_to)) => {
-                    self.leads_to = leads_to;
+                    (self.leads_to, self.was_in_vain) = (leads_to, true);
                     self.state = State::Up(Connection::new(stream));
                     Arrival::Connected
                 }
@@ -253,6 +261,16 @@ impl Cable {
             }
         }
     }
+}
+
+/// A connection to where the network says that this gateway is.
+async fn elsewhere(pinned: Option<GatewayId>) -> Option<(BoxedStream, String)> {
+    for place in nearby::search(ClientKind::Wearable, Some(pinned?), SEARCH).await {
+        if let Ok(found) = connect(&place.to_string()).await {
+            return Some(found);
+        }
+    }
+    None
 }
 
 async fn connect(address: &str) -> io::Result<(BoxedStream, String)> {

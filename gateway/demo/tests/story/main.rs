@@ -59,6 +59,7 @@ mod restore;
 mod rotation;
 mod score;
 mod second_day;
+mod second_machine;
 mod secrecy;
 mod stall;
 mod storage;

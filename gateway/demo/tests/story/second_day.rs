@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// A machine of its own beside this one, as far as some of its parts go; see `unshare`(1).
-struct Machine {
+pub(crate) struct Machine {
     first: Program,
     parts: &'static str,
     spot: Spot,
@@ -21,12 +21,21 @@ struct Machine {
 
 impl Machine {
     /// `None` where `script`, which sets it up, does not work here.
-    fn new(parts: &'static str, script: &str) -> Option<Self> {
+    pub(crate) fn new(parts: &'static str, script: &str) -> Option<Self> {
         let script = format!("{{ {script}; }} && echo ready || echo none; exec sleep 600");
         let spot = Spot::new();
         let first = spot.start("unshare", &[parts, "bash", "-c", &script]);
         let said = first.wait_for("whether it is there", |line| line == "ready" || line == "none");
         (said == "ready").then_some(Self { first, parts, spot })
+    }
+
+    /// By which others name its namespaces.
+    pub(crate) fn id(&self) -> u32 {
+        self.first.id()
+    }
+
+    pub(crate) const fn spot(&self) -> &Spot {
+        &self.spot
     }
 
     fn command(&self, program: &str, arguments: &[&str]) -> Command {
@@ -38,7 +47,7 @@ impl Machine {
         self.spot.command("nsenter", &[&["-t", &id, self.parts, &program], arguments].concat())
     }
 
-    fn start(&self, program: &str, arguments: &[&str]) -> Program {
+    pub(crate) fn start(&self, program: &str, arguments: &[&str]) -> Program {
         let mut command = self.command(program, arguments);
         command.env_remove("VITALWARD_MDNS");
         Program::start(command, None)
@@ -46,7 +55,7 @@ impl Machine {
 
     /// The one object that a verb says.
     #[track_caller]
-    fn ask(&self, arguments: &[&str]) -> Value {
+    pub(crate) fn ask(&self, arguments: &[&str]) -> Value {
         let said = self.start("gateway", &[arguments, &["--json"]].concat()).end();
         assert_eq!(said.code, Some(0), "{said:?}");
         said.json().clone()

@@ -36,6 +36,7 @@ export function gateway(main) {
       [t("version"), status.version], [t("runs_for"), duration(status.uptime_ms)], [t("computers"), `${status.patients_connected} / ${status.patients_paired}`],
       [t("part.devices"), `${status.wearables_connected} / ${status.wearables_paired}`], [t("samples"), status.samples], [t("store"), size(status.store_bytes)],
       [t("days_left"), status.days_left ?? t("unknown")], [t("memory"), size(status.memory_bytes ?? 0)], [t("backup"), status.last_backup ? moment(status.last_backup) : t("nothing")],
+      ...status.second ? [[t("second"), `${status.second.address}: ${t(status.second.state === "in_step" ? "second.in_step" : "second.behind")}`]] : [],
       [t("drill.last"), status.last_drill ? `${moment(status.last_drill.time)}: ${status.last_drill.reached} / ${status.last_drill.recipients}` : t("nothing")],
       [t("refused"), status.refused], [t("alert_key"), status.alert_key], [t("data_dir"), status.data_dir]];
     refill(facts, lines, () => lines.flatMap(([key, value]) => [h("dt", {}, key), h("dd", {}, value)]));

@@ -1,0 +1,178 @@
+//! A second machine follows the gateway, and takes its place when a person says so.
+
+mod bad_days;
+mod network;
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::{
+    support::{Program, Spot, Ward, ward::in_group},
+    vitals::{acknowledged, more_acknowledgements, numbers},
+};
+
+const ALL_VITALS: [&str; 5] = ["vitals", "--patient", "P001", "--last", "1000000"];
+const HEART_STOPS: &str = "format = \"vitalward-scenario 1\"\ntitle = \"The heart stops\"\n[[timeline]]\nat = 1\ndo = \"heart stop\"\n";
+
+/// What a verb says with `--json` on a machine.
+#[track_caller]
+fn ask(spot: &Spot, arguments: &[&str]) -> Value {
+    let said = spot.run("gateway", &[arguments, &["--json"]].concat());
+    assert_eq!(said.code, Some(0), "{arguments:?}: {said:?}");
+    said.json().clone()
+}
+
+fn step(step: &str) -> Value {
+    json!({"event": "second", "step": step})
+}
+
+/// A second machine on loopback. Its program becomes the gateway.
+struct Second {
+    spot: Spot,
+    program: Program,
+}
+
+impl Second {
+    /// It waits to be added; as the gateway it listens at these addresses.
+    fn waiting(spot: Spot, [patients, wearables]: [&str; 2]) -> Self {
+        let on = format!("127.0.0.1:{}", crate::support::site::free_port());
+        let follow = ["second", "follow", "--id", "D001", "--on", &on, "--no-start"];
+        ask(&spot, &[&follow[..], &["--listen", patients, "--wearable-listen", wearables]].concat());
+        Self::start(spot)
+    }
+
+    fn start(spot: Spot) -> Self {
+        let program = spot.start("gateway", &["--headless"]);
+        program.wait(&json!({"event": "following"}));
+        Self { spot, program }
+    }
+
+    /// In step with a ward, whose addresses it will take.
+    fn of(ward: &Ward) -> Self {
+        let second = Self::waiting(Spot::new(), [&ward.patients, &ward.wearables]);
+        second.is_added(&ward.spot, ward.gateway());
+        second
+    }
+
+    /// The same for one with addresses of its own.
+    fn beside(ward: &Ward) -> Self {
+        let second = Self::waiting(Spot::new(), ["127.0.0.1:0"; 2]);
+        second.is_added(&ward.spot, ward.gateway());
+        second
+    }
+
+    /// Address and code.
+    fn shows(&self) -> [String; 2] {
+        let shown = ask(&self.spot, &["second", "follow"]);
+        ["address", "code"].map(|field| shown[field].as_str().unwrap().to_owned())
+    }
+
+    fn is_added(&self, first: &Spot, gateway: &Program) {
+        let [address, code] = self.shows();
+        assert_eq!(ask(first, &["second", "add", &address, &code])["state"], "in_step");
+        gateway.wait(&step("in_step"));
+    }
+}
+
+/// Prints and checks that each sample which a wearable saw acknowledged is among these, once.
+#[track_caller]
+fn none_is_lost(story: &str, acknowledged: u64, vitals: &Value) {
+    let found = numbers(vitals);
+    let once: BTreeSet<u64> = found.iter().copied().collect();
+    let (lost, doubled) =
+        ((1..=acknowledged).filter(|seq| !once.contains(seq)).count(), found.len() - once.len());
+    println!(
+        "{story}: acknowledged {acknowledged}, found on the second {}, lost {lost}, doubled {doubled}",
+        once.len()
+    );
+    assert_eq!((lost, doubled), (0, 0));
+}
+
+fn acknowledged_to(wearable: &Program) -> u64 {
+    acknowledged(&wearable.all(&json!({"event": "acknowledged"})))
+}
+
+/// Ann is on duty, and the heart of P001 will stop; the options for that wearable.
+fn with_an_alarm_to_come(ask: &dyn Fn(&[&str]) -> Value, spot: &Spot) -> String {
+    ask(&["patient", "add", "Patient A", "--room", "9"]);
+    ask(&["staff", "add", "Ann", "--role", "nurse"]);
+    ask(&["duty", "Ann", "on"]);
+    let stops = spot.path().join("stops.toml");
+    std::fs::write(&stops, HEART_STOPS).unwrap();
+    stops.display().to_string()
+}
+
+/// Ann takes the alarm when it comes; its number.
+fn ann_takes_it(ask: &dyn Fn(&[&str]) -> Value, gateway: &Program) -> Value {
+    let asked = json!({"event": "alarm", "condition": "no_heartbeat", "with": "asked", "who": "Ann"});
+    let number = gateway.wait(&asked)["alarm"].clone();
+    assert_eq!(ask(&["alarm", "accept", &number.to_string(), "--as", "Ann"])["state"], "ack");
+    number
+}
+
+#[track_caller]
+fn ann_has_it(alarms: &Value, number: &Value) {
+    let alarm = alarms.as_array().unwrap().iter().find(|alarm| alarm["condition"] == "no_heartbeat");
+    let alarm = alarm.unwrap_or_else(|| panic!("it is gone: {alarms}"));
+    assert_eq!((&alarm["alarm"], &alarm["owner"], &alarm["state"]), (number, &json!("Ann"), &json!("ack")));
+}
+
+#[test]
+fn a_machine_is_killed_in_the_middle_of_an_alarm_and_on_the_second_the_alarm_still_has_its_owner() {
+    let mut ward = Ward::open();
+    let second = Second::of(&ward);
+    let stops = with_an_alarm_to_come(&|line| ward.ask(line), &ward.spot);
+    let patient = ward.pair("P001", &[]);
+    let wearable = ward.pair_wearable("W1", "P001", &["--scenario", &stops]);
+    more_acknowledgements(&wearable, 1);
+    second.spot.run("gateway", &["alarms"]).ended(69, &["this is the second machine of D001", "in step"]);
+    let number = ann_takes_it(&|line| ward.ask(line), ward.gateway());
+    ward.take_gateway().kill();
+
+    let took = ask(&second.spot, &["take-over"]);
+    assert_eq!((&took["was_in_step"], &took["patients"]), (&json!(true), &json!(ward.patients)));
+    ann_has_it(&ask(&second.spot, &["alarms"]), &number);
+    in_group(&patient);
+    wearable.wait(&json!({"event": "session"}));
+    more_acknowledgements(&wearable, 2);
+    ann_has_it(&ask(&second.spot, &["alarms"]), &number);
+    ask(&second.spot, &["alert", "We go on", "--yes"]);
+    patient.wait(&json!({"event": "alert", "text": "We go on"}));
+    none_is_lost("killed in an alarm", acknowledged_to(&wearable), &ask(&second.spot, &ALL_VITALS));
+    ask(&second.spot, &["audit", "verify"]);
+}
+
+#[test]
+fn only_the_gateway_that_was_given_the_code_is_followed_and_until_it_is_removed() {
+    let (ward, stranger) = (Ward::open(), Ward::open());
+    let second = Second::waiting(Spot::new(), ["127.0.0.1:0"; 2]);
+    assert_eq!(ward.ask(&["second"]), Value::Null);
+    second.spot.run("gateway", &["take-over"]).ended(1, &["no whole copy yet"]);
+    ward.verb(&["second", "follow", "--no-start"]).ended(69, &["first: gateway stop"]);
+    let [address, code] = second.shows();
+    for tried in ["ABC-DEF-GH2", "ABC-DEF-GH3", "ABC-DEF-GH4", &code] {
+        stranger.verb(&["second", "add", &address, tried]).ended(1, &["the code is wrong, used or too old"]);
+    }
+    ward.verb(&["second", "add", &ward.patients, &code]).ended(1, &["is not the second machine"]);
+
+    let [_, code] = second.shows();
+    ward.ask(&["second", "add", &address, &code]);
+    stranger.verb(&["second", "add", &address, &code]).ended(1, &["the code is wrong, used or too old"]);
+    assert_eq!(stranger.ask(&["second"]), Value::Null);
+    assert!(ward.verb(&["status"]).text().contains(&format!("second      {address}: in step")));
+
+    // Not even with a code are one gateway's records written over with another's.
+    let [_, code] = second.shows();
+    let said = stranger.verb(&["second", "add", &address, &code]);
+    assert!(said.code == Some(3) && said.text().contains("it knows what this gateway does not"), "{said:?}");
+    ward.gateway().wait(&step("behind"));
+    ward.gateway().wait(&step("in_step"));
+    second.is_added(&ward.spot, ward.gateway());
+
+    assert_eq!(ward.ask(&["second", "remove"])["was_told"], true);
+    assert_eq!(ward.ask(&["status"])["second"], Value::Null);
+    second.program.wait(&json!({"second": {"state": "removed"}}));
+    ask(&second.spot, &["stop"]);
+    second.program.end().ended(0, &[]);
+}

@@ -1,0 +1,135 @@
+//! Two machines and a home on a network of their own, where nobody tells patients and wearables where the second is.
+
+use serde_json::{Value, json};
+
+use super::{
+    ALL_VITALS, acknowledged_to, ann_has_it, ann_takes_it, none_is_lost, step, with_an_alarm_to_come,
+};
+use crate::{
+    second_day::Machine,
+    support::{Program, ward::in_group},
+    vitals::more_acknowledgements,
+};
+
+/// The first at 192.0.2.1, the second at .2, in step; at home the switch between them.
+struct Clinic {
+    first: Machine,
+    second: Machine,
+    home: Machine,
+    gateway: Program,
+    follower: Program,
+}
+
+#[track_caller]
+fn run(machine: &Machine, script: &str) {
+    machine.start("sh", &["-ec", script]).end().ended(0, &[]);
+}
+
+impl Clinic {
+    fn open() -> Option<Self> {
+        let switch = "ip link set lo up && nft list ruleset && ip link add switch type bridge mcast_snooping 0 && \
+                      ip link set switch up && ip address add 192.0.2.100/24 dev switch && ip route add 224.0.0.0/4 dev switch";
+        let alone = || Machine::new("--net", "ip link set lo up");
+        let (Some(home), Some(first), Some(second)) = (Machine::new("--net", switch), alone(), alone())
+        else {
+            eprintln!(
+                "SKIP: no network of its own here; it needs root and: apt-get install iproute2 nftables"
+            );
+            return None;
+        };
+        for (n, machine) in [(1, &first), (2, &second)] {
+            let id = machine.id();
+            run(
+                &home,
+                &format!(
+                    "ip link add to{n} type veth peer name card netns {id}; ip link set to{n} master switch up"
+                ),
+            );
+            run(
+                machine,
+                &format!(
+                    "ip link set card up; ip address add 192.0.2.{n}/24 dev card; ip route add 224.0.0.0/4 dev card"
+                ),
+            );
+        }
+        let gateway = first.start("gateway", &["--id", "D001", "--headless", "--lan"]);
+        second.ask(&["second", "follow", "--id", "D001", "--no-start"]);
+        let follower = second.start("gateway", &["--headless"]);
+        follower.wait(&json!({"event": "following"}));
+        gateway.wait(&json!({"event": "listening"}));
+        let shown = second.ask(&["second", "follow"]);
+        assert_eq!(shown["address"], "192.0.2.2:7302");
+        first.ask(&["second", "add", "192.0.2.2", shown["code"].as_str().unwrap()]);
+        gateway.wait(&step("in_step"));
+        Some(Self { first, second, home, gateway, follower })
+    }
+
+    fn patient_and_wearable(&self, options: &[&str]) -> [Program; 2] {
+        let code = |line: &[&str]| self.first.ask(line)["code"].as_str().unwrap().to_owned();
+        let patient = self.home.start("patient", &["--invite", &code(&["invite", "P001"])]);
+        let pair =
+            ["--gateway", "192.0.2.1:7301", "--pair", &code(&["pair", "--wearable", "--patient", "P001"])];
+        let wearable = self.home.start("wearable", &[&pair, options].concat());
+        in_group(&patient);
+        more_acknowledgements(&wearable, 1);
+        [patient, wearable]
+    }
+}
+
+fn both_come_to(gateway: &Program) {
+    for kind in ["patient", "wearable"] {
+        gateway.wait(&json!({"event": "connected", "kind": kind}));
+    }
+}
+
+#[test]
+fn patients_and_wearables_find_the_second_machine_by_themselves_and_the_alarm_has_its_owner() {
+    let Some(clinic) = Clinic::open() else { return };
+    let stops = with_an_alarm_to_come(&|line| clinic.first.ask(line), clinic.home.spot());
+    let [patient, wearable] = clinic.patient_and_wearable(&["--scenario", &stops]);
+    let number = ann_takes_it(&|line| clinic.first.ask(line), &clinic.gateway);
+    clinic.gateway.kill();
+
+    assert_eq!(clinic.second.ask(&["take-over"])["patients"], "0.0.0.0:7300");
+    both_come_to(&clinic.follower);
+    in_group(&patient);
+    more_acknowledgements(&wearable, 2);
+    ann_has_it(&clinic.second.ask(&["alarms"]), &number);
+    none_is_lost("at another address", acknowledged_to(&wearable), &clinic.second.ask(&ALL_VITALS));
+}
+
+#[test]
+fn in_a_split_the_first_goes_on_alone_and_says_so_and_after_a_take_over_its_clients_leave_it() {
+    let Some(clinic) = Clinic::open() else { return };
+    let (first, second, gateway) = (&clinic.first, &clinic.second, &clinic.gateway);
+    let [patient, wearable] = clinic.patient_and_wearable(&[]);
+    let split = || {
+        let chain = "nft add chain inet split in '{ type filter hook input priority 0; }'";
+        run(
+            second,
+            &format!("nft add table inet split; {chain}; nft add rule inet split in ip saddr 192.0.2.1 drop"),
+        );
+        gateway.wait(&step("behind"));
+        more_acknowledgements(&wearable, 2);
+    };
+    split();
+    run(second, "nft delete table inet split");
+    gateway.wait(&step("in_step"));
+    let in_step = acknowledged_to(&wearable);
+
+    split();
+    let took = second.ask(&["take-over"]);
+    assert!(
+        took["whole_until"].as_str() < first.ask(&["journal", "--last", "1"])[0]["time"].as_str(),
+        "{took}"
+    );
+    none_is_lost("split, up to the time that the take-over names", in_step, &second.ask(&ALL_VITALS));
+    assert_eq!(first.ask(&["status"])["replaced_since"], Value::Null, "it cannot know yet");
+    run(second, "nft delete table inet split");
+    gateway.wait(&json!({"event": "replaced"}));
+    // The first still runs, and takes their connections.
+    both_come_to(&clinic.follower);
+    in_group(&patient);
+    more_acknowledgements(&wearable, 2);
+    second.ask(&["audit", "verify"]);
+}

@@ -1,0 +1,273 @@
+//! The verbs of a second machine: setting it up on both machines, how it stands, and taking over.
+
+use std::{net::SocketAddr, path::Path, time::Duration};
+
+use clap::Subcommand;
+use host::{
+    Clock,
+    control::Caller,
+    datadir::{self, DataDir},
+    exit::{Exit, Stop},
+    nearby,
+};
+use serde_json::json;
+use tokio::time::{sleep, timeout};
+
+use super::{
+    Common,
+    ask::agreed,
+    json, line,
+    open::{PATIENCE, begin},
+    progress,
+    run::{RunArgs, SettingArgs},
+};
+use crate::{
+    config::parse_listen,
+    console::when,
+    control::{
+        Request,
+        client::{Client, Target},
+    },
+    second::{self, TookOver},
+    ward::view::{SecondState, SecondView, Status},
+};
+
+const LOOK: Duration = Duration::from_millis(100);
+
+/// What is done about a second machine.
+#[derive(Debug, Clone, Subcommand)]
+pub enum SecondVerb {
+    /// On the second machine: wait for the gateway, and show a code for it.
+    Follow {
+        /// Of which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// Where the gateway calls it [default: 0.0.0.0:7302].
+        #[arg(long, value_name = "ADDRESS", value_parser = |text: &str| parse_listen(text, second::PORT))]
+        on: Option<SocketAddr>,
+        /// Only make its folder; a script starts it with `gateway --headless`, and then asks for the code.
+        #[arg(long)]
+        no_start: bool,
+        /// What it runs with when it has taken over [default: as the first].
+        #[command(flatten)]
+        settings: Box<SettingArgs>,
+    },
+    /// On the gateway: copy everything to the machine that shows this code, and keep it in step.
+    Add {
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// Its name or address, which must stay the same.
+        #[arg(value_name = "HOST[:PORT]")]
+        address: String,
+        /// The code that it shows.
+        code: String,
+    },
+    /// On the gateway: go on without a second machine.
+    Remove {
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// Do not ask.
+        #[arg(long)]
+        yes: bool,
+    },
+}
+
+fn say(text: &str) -> Result<(), Stop> {
+    line(&when::localised(text, Clock::start().now().wall))
+}
+
+pub(super) async fn second(verb: Option<SecondVerb>, common: Common) -> Result<Exit, Stop> {
+    match verb {
+        None => show(common.json, common.ask(&Request::Second {}).await?),
+        Some(SecondVerb::Follow { common, on, no_start, settings }) => {
+            follow(&common, on, no_start, *settings).await.map(|()| Exit::Done)
+        }
+        Some(SecondVerb::Add { common, address, code }) => add(&common, address, code).await,
+        Some(SecondVerb::Remove { common, yes }) => remove(&common, yes).await.map(|()| Exit::Done),
+    }
+}
+
+pub(super) fn show(as_json: bool, view: Option<SecondView>) -> Result<Exit, Stop> {
+    match &view {
+        _ if as_json => json(&view)?,
+        None => line(
+            "This gateway has no second machine. To set one up, type on that machine: gateway second follow",
+        )?,
+        Some(view) => {
+            let which =
+                if view.is_this_machine { "This is the second machine" } else { "The second machine" };
+            let lacks = if view.lacks.is_empty() { String::new() } else { lacking(&view.lacks) };
+            say(&format!("{which}, at {}: {}.{lacks}", view.address, view.said()))?;
+        }
+    }
+    Ok(if view.is_none_or(|view| view.state == SecondState::InStep) { Exit::Done } else { Exit::InPart })
+}
+
+fn lacking(lacks: &[String]) -> String {
+    format!("\nUnlike the first it LACKS {}.", lacks.join(", "))
+}
+
+/// How it stands, if it is a second machine that answers.
+pub(super) async fn here(client: &mut Client) -> Option<SecondView> {
+    let view: Option<SecondView> = client.ask(&Request::Second {}).await.ok()?;
+    view.filter(|view| view.is_this_machine)
+}
+
+async fn follow(
+    common: &Common,
+    on: Option<SocketAddr>,
+    no_start: bool,
+    settings: SettingArgs,
+) -> Result<(), Stop> {
+    let args =
+        RunArgs { id: common.id.clone(), data_dir: common.data_dir.clone(), settings, ..RunArgs::default() };
+    let start = args.start()?;
+    let config = start.config()?;
+    let is_running = datadir::is_in_use(&start.data_dir);
+    if is_running && (on.is_some() || start.is_changed || !second::follows(&start.data_dir)) {
+        let said = format!("something runs on {} already; first: gateway stop", start.data_dir.display());
+        return Err(Stop::new(Exit::Unavailable, said));
+    }
+    if !is_running {
+        let data_dir = DataDir::open(&start.data_dir)?;
+        if on.is_some() || !second::follows(&start.data_dir) {
+            second::begin_following(&data_dir, on.unwrap_or_else(|| ([0; 4], second::PORT).into()))?;
+        }
+        start.keep(&data_dir, config.listen, config.wearable_listen);
+        drop(data_dir);
+        match (no_start, common.json) {
+            (true, true) => return json(&json!({ "data_dir": start.data_dir })),
+            (true, false) => {
+                return line(&format!("{} is the folder of a second machine.", start.data_dir.display()));
+            }
+            (false, is_quiet) => begin(&start, None, is_quiet).await?,
+        }
+    }
+    let gone = |error| Stop::new(Exit::Unavailable, format!("it does not answer ({error}); type this again"));
+    let mut caller = Caller::connect("gateway", &start.data_dir).await.map_err(gone)?;
+    let view: SecondView = caller.request(&Request::Second {}).await?;
+    let code: String = caller.request(&json!({ "verb": "second_code" })).await?;
+    let address = view.address.parse().ok().and_then(nearby::reached_at);
+    let address = address.map_or(view.address, |address| address.to_string());
+    if common.json {
+        return json(&json!({ "address": address, "code": code }));
+    }
+    line(&format!(
+        "This machine waits for the gateway of {}. Within ten minutes, type there:\n\n    gateway second add {address} {code}\n\n\
+         It goes on without this window. To have it start with this machine: gateway install",
+        start.id
+    ))
+}
+
+async fn add(common: &Common, address: String, code: String) -> Result<Exit, Stop> {
+    let mut gateway = common.connect().await?;
+    let mut view: Option<SecondView> = gateway.ask(&Request::AddSecond { address, code }).await?;
+    while let Some(copying) =
+        view.as_ref().filter(|view| view.state == SecondState::Behind && view.trouble.is_none())
+    {
+        let done = copying.copying.and_then(|so_far| (so_far.done * 100).checked_div(so_far.all));
+        progress(&format!("copying, also after Ctrl-C: {} %", done.unwrap_or(0)));
+        sleep(LOOK).await;
+        view = gateway.ask(&Request::Second {}).await?;
+    }
+    progress("");
+    show(common.json, view)
+}
+
+async fn remove(common: &Common, yes: bool) -> Result<(), Stop> {
+    let mut gateway = common.connect().await?;
+    let view: Option<SecondView> = gateway.ask(&Request::Second {}).await?;
+    agreed(yes || view.is_none(), || "Go on without the second machine? It gets nothing new.".into())?;
+    let was_told: bool = gateway.ask(&Request::RemoveSecond {}).await?;
+    if common.json {
+        return json(&json!({ "was_told": was_told }));
+    }
+    line(match (view, was_told) {
+        (None, _) => "The machine that was the gateway before this one is answered no more.",
+        (Some(_), true) => {
+            "The second machine is removed. It STILL HAS all records: there, type gateway stop and delete its data folder."
+        }
+        (Some(_), false) => {
+            "The second machine is removed, but could not be told. It STILL HAS all records: there, type gateway stop and delete its data folder."
+        }
+    })
+}
+
+/// On a second machine, whether its program runs or not; and on a gateway that was replaced.
+pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
+    let mut client = match common.connect().await {
+        Ok(client) => client,
+        Err(stop) => {
+            let args =
+                RunArgs { id: common.id.clone(), data_dir: common.data_dir.clone(), ..RunArgs::default() };
+            let start = args.start().ok().filter(|start| second::follows(&start.data_dir)).ok_or(stop)?;
+            begin(&start, None, common.json).await?;
+            Target { id: None, data_dir: Some(start.data_dir) }.connect().await?
+        }
+    };
+    let Some(view) = here(&mut client).await else {
+        let said = |_: &String| {
+            "this is the gateway again: patients and wearables follow it as they come back, and the other copy says that it is old".into()
+        };
+        return common.print(&Request::TakeOver {}, said).await.map(drop);
+    };
+    let is_meant = view.state == SecondState::Waiting || view.trouble.is_some();
+    agreed(yes || is_meant, || match view.state {
+        SecondState::Removed => format!("This second machine is {}. Take over all the same?", view.said()),
+        _ => "The first machine STILL ANSWERS. Take its place? It then serves nobody any more.".into(),
+    })?;
+    let took: TookOver = client.ask(&Request::TakeOver {}).await?;
+    let status = running(Path::new(&view.data_dir.unwrap_or_default())).await?;
+    if common.json {
+        let TookOver { since, whole_until, was_in_step, lacks } = took;
+        let (patients, wearables) = (status.patients_listen, status.wearables_listen);
+        return json(&json!({
+            "since": since, "whole_until": whole_until, "was_in_step": was_in_step, "lacks": lacks,
+            "patients": patients, "wearables": wearables,
+        }));
+    }
+    say(&took_over(&took, &status))
+}
+
+/// Waits until the gateway that a second machine becomes answers.
+async fn running(folder: &Path) -> Result<Status, Stop> {
+    let answered = async {
+        // Its folder is free for a moment in between.
+        let mut unused = 0;
+        while unused < 20 {
+            if let Ok(mut client) = Client::connect(folder).await
+                && let Ok(status) = client.ask(&Request::Status {}).await
+            {
+                return Some(status);
+            }
+            unused = if datadir::is_in_use(folder) { 0 } else { unused + 1 };
+            sleep(LOOK).await;
+        }
+        None
+    };
+    timeout(PATIENCE, answered).await.ok().flatten().ok_or_else(|| {
+        let said = "this machine has taken over, but its gateway does NOT RUN; to start it, or to hear why it cannot: gateway";
+        Stop::new(Exit::Unavailable, said)
+    })
+}
+
+fn took_over(took: &TookOver, status: &Status) -> String {
+    let until = took.whole_until.as_deref().map_or_else(|| "a time that is not known".into(), when::exactly);
+    let later = if took.was_in_step {
+        "The two were in step then. If the first went on alone after that, what it took is MISSING here."
+    } else {
+        "This machine was BEHIND then: what the first took after that is MISSING here."
+    };
+    let lacks = if took.lacks.is_empty() { String::new() } else { lacking(&took.lacks) };
+    let at = status.patients_address.as_ref().unwrap_or(&status.patients_listen);
+    format!(
+        "This machine is the gateway of {} now, at {at}.\n\
+         It has everything up to {until}.\n{later}{lacks}\n\n\
+         Patients and wearables on this network come by themselves. For those elsewhere, lead the clinic's name or forwarded ports here.\n\n    \
+         gateway               shows the ward\n    \
+         gateway backup DIR    this machine has no backup yet",
+        status.doctor
+    )
+}

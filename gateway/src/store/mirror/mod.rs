@@ -1,0 +1,230 @@
+//! The database page by page on a second machine. The writer only notes which pages a commit has changed; a [`Tap`] reads them beside
+//! it, and a [`Replica`] writes them over there in a transaction of its own, under its own key. Who was promised something waits here
+//! until the second has confirmed it, or has had its time. It knows no socket, and no table but those of files and journal.
+
+mod replica;
+mod tap;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    cell::Cell,
+    collections::BTreeSet,
+    fs::File,
+    io,
+    os::unix::fs::FileExt,
+    sync::{
+        Condvar, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use host::Boxed;
+use rusqlite::{Connection, hooks::Wal};
+use tokio::{sync::watch, time::timeout};
+
+pub(crate) use self::{
+    replica::Replica,
+    tap::{Snapshot, Tap},
+};
+use super::error::StoreError;
+
+const PAGE: usize = 4_096;
+/// What of a page is SQLite's. The rest is the cipher's, and differs between two machines.
+pub(crate) const CONTENT: usize = PAGE - 80;
+/// The page at 1 GiB, where SQLite takes its locks: it is never read or written.
+const LOCKS: u32 = (1 << 18) + 1;
+/// How long a promise waits for the second.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
+/// It is counted in parts, so that a sleep of this machine uses up only one: who wakes first hears whether it was replaced.
+const PARTS: u32 = 10;
+/// Frames after which SQLite by itself moves its log into the database.
+const CHECKPOINT: i32 = 1_000;
+
+/// By which two machines find out whether they have the same page.
+pub(crate) type PageHash = [u8; 16];
+/// Number and hash of the newest row of a journal.
+pub(crate) type JournalEnd = (i64, [u8; 32]);
+
+/// Whether promises wait for a second machine.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// There is none, or it is behind.
+    #[default]
+    Alone,
+    /// They do, and it is still getting what was promised without it.
+    Joining,
+    /// It has all that was promised.
+    Together,
+    /// It has taken over: no sample is acknowledged here.
+    Refused,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Standing {
+    pub(crate) step: Step,
+    /// The last commit that is on both disks.
+    confirmed: u64,
+}
+
+impl Standing {
+    const fn waits_for(&self, commit: u64) -> bool {
+        matches!(self.step, Step::Joining | Step::Together) && self.confirmed < commit
+    }
+}
+
+/// What the tap has not taken yet. However long that lasts, it is no more than the numbers of all pages.
+#[derive(Debug, Default)]
+struct Changed {
+    pages: BTreeSet<u32>,
+    /// Something was deleted for good: free pages may be holes here, and the second's log must not keep it.
+    is_tidied: bool,
+}
+
+/// What writer, tap and those who wait share.
+#[derive(Debug, Default)]
+pub(crate) struct Mirror {
+    /// `None`: nobody taps, or not all was noted. Held across a commit, so that a snapshot and the changes up to it are taken at once.
+    changed: Mutex<Option<Changed>>,
+    news: Condvar,
+    commits: AtomicU64,
+    standing: watch::Sender<Standing>,
+}
+
+thread_local! {
+    /// How many frames the log had after the last commit of this thread. SQLite's hook takes no closure.
+    static FRAMES: Cell<u64> = const { Cell::new(0) };
+}
+
+impl Mirror {
+    fn changed(&self) -> MutexGuard<'_, Option<Changed>> {
+        self.changed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Commits the writer's transaction, and notes what it has changed.
+    pub(super) fn commit(&self, db: &Connection, is_tidied: bool) -> rusqlite::Result<()> {
+        let mut noted = self.changed();
+        let Some(changed) = &mut *noted else {
+            self.commits.fetch_add(1, Ordering::AcqRel);
+            return db.execute_batch("COMMIT");
+        };
+        // Each time, since the connection may be a new one.
+        db.wal_hook(Some(count_frames));
+        FRAMES.set(0);
+        db.execute_batch("COMMIT")?;
+        if FRAMES.get() == 0 && !is_tidied {
+            return Ok(());
+        }
+        changed.is_tidied |= is_tidied;
+        if let Err(error) = last_transaction(db, FRAMES.get(), &mut changed.pages) {
+            // An erasure has just emptied the log. The tap ends, and the next one compares all pages.
+            tracing::debug!(%error, "which pages were changed is not known");
+            *noted = None;
+        }
+        self.commits.fetch_add(1, Ordering::AcqRel);
+        self.news.notify_one();
+        Ok(())
+    }
+
+    /// `None` where nothing waits for a second machine.
+    pub(super) fn both(&self) -> Option<Boxed<'_, Step>> {
+        (self.step() != Step::Alone).then(|| Box::pin(self.confirmed()) as Boxed<'_, Step>)
+    }
+
+    /// Waits until the second has all that is committed, or goes on without it. All, since a job that changed nothing may promise
+    /// what an earlier one wrote.
+    async fn confirmed(&self) -> Step {
+        let (commit, mut standing) = (self.commits.load(Ordering::Acquire), self.watch());
+        for _ in 0..PARTS {
+            if timeout(PATIENCE / PARTS, standing.wait_for(|now| !now.waits_for(commit))).await.is_ok() {
+                return self.step();
+            }
+        }
+        self.standing.send_if_modified(|now| {
+            let is_late = now.waits_for(commit);
+            if is_late {
+                now.step = Step::Alone;
+            }
+            is_late
+        });
+        self.step()
+    }
+
+    pub(crate) fn step(&self) -> Step {
+        self.standing.borrow().step
+    }
+
+    pub(crate) fn watch(&self) -> watch::Receiver<Standing> {
+        self.standing.subscribe()
+    }
+
+    pub(crate) fn go(&self, step: Step) {
+        self.standing.send_modify(|now| now.step = step);
+    }
+
+    /// The second has this commit on its disk. Whoever says [`Step::Joining`] does so before it takes the snapshot that it confirms.
+    pub(crate) fn confirm(&self, commit: u64) {
+        self.standing.send_modify(|now| {
+            now.confirmed = commit;
+            if now.step == Step::Joining {
+                now.step = Step::Together;
+            }
+        });
+    }
+
+    /// Nothing is noted any more.
+    fn untap(&self) {
+        *self.changed() = None;
+    }
+
+    /// Ends the wait of a tap.
+    pub(crate) fn wake(&self) {
+        self.news.notify_one();
+    }
+}
+
+/// Takes the place of SQLite's own hook, and so does its work, too.
+#[expect(clippy::unnecessary_wraps, reason = "the form of a hook")]
+fn count_frames(log: &Wal, frames: i32) -> rusqlite::Result<()> {
+    FRAMES.set(frames.unsigned_abs().into());
+    if frames >= CHECKPOINT {
+        // The commit stands; the next one tries again.
+        log.checkpoint().ok();
+    }
+    Ok(())
+}
+
+/// The pages of the transaction that ends with this frame of the log: <https://www.sqlite.org/fileformat2.html#wal_file_format>.
+/// SQLite has no locks on that file, which closing it would take away.
+fn last_transaction(db: &Connection, frames: u64, pages: &mut BTreeSet<u32>) -> io::Result<()> {
+    const HEAD: u64 = 32;
+    const FRAME: u64 = 24 + PAGE as u64;
+    let log = File::open(format!("{}-wal", db.path().unwrap_or_default()))?;
+    for frame in (0..frames).rev() {
+        let mut head = [[0; 4]; 2];
+        log.read_exact_at(head.as_flattened_mut(), HEAD + frame * FRAME)?;
+        let [page, size_after_commit] = head.map(u32::from_be_bytes);
+        if size_after_commit != 0 && frame + 1 < frames {
+            break;
+        }
+        pages.insert(page);
+    }
+    Ok(())
+}
+
+fn page_count(db: &Connection) -> Result<u32, StoreError> {
+    Ok(db.prepare_cached("PRAGMA page_count")?.query_row([], |row| row.get(0))?)
+}
+
+/// [`CONTENT`] bytes.
+fn content(db: &Connection, number: u32) -> Result<Vec<u8>, StoreError> {
+    let mut page = db.prepare_cached("SELECT data FROM sqlite_dbpage WHERE pgno = ?1")?;
+    let mut page: Vec<u8> = page.query_row([number], |row| row.get(0))?;
+    page.truncate(CONTENT);
+    Ok(page)
+}
+
+pub(crate) fn hash(content: &[u8]) -> PageHash {
+    crypto::sha256("page", &[content]).first_chunk().copied().unwrap_or_default()
+}

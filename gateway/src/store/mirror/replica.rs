@@ -1,0 +1,158 @@
+//! The second machine's side: a database that is written page by page. What comes between two commits is one transaction of SQLite, so
+//! whenever either machine dies, this one holds a state that the first has had.
+
+use std::{
+    fs, io,
+    ops::RangeInclusive,
+    path::{Path, PathBuf},
+};
+
+use crypto::{Secret, purpose};
+use protocol::id::DoctorId;
+use rusqlite::{Connection, OptionalExtension, params};
+
+use super::{CONTENT, JournalEnd, LOCKS, PAGE, PageHash, content, hash, page_count};
+use crate::store::{
+    StoreError, blocks, cipher,
+    column::damaged,
+    ledger::{Ledger, View},
+};
+
+/// All of it blocks. Dropping it takes back what was not committed.
+#[derive(Debug)]
+pub(crate) struct Replica {
+    /// For pages alone: what it has learnt of tables is wrong after the first commit.
+    db: Connection,
+    path: PathBuf,
+    key: Secret<purpose::DatabaseKey>,
+    doctor: DoctorId,
+    /// Its length in pages, with those that are not committed.
+    size: u32,
+    /// It says which tables there are, so it is written last: every statement looks there.
+    first_page: Option<Vec<u8>>,
+    is_new: bool,
+}
+
+impl Replica {
+    /// How many migrations this program knows: it could not run on a database that has had more.
+    pub(crate) const SCHEMA: usize = cipher::STEPS.len();
+
+    /// Makes the tables of an empty file, and brings those of an earlier version up to date.
+    pub(crate) fn prepare(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<(), StoreError> {
+        cipher::writer(path, key).map(drop)
+    }
+
+    pub(crate) fn open(
+        path: &Path,
+        key: &Secret<purpose::DatabaseKey>,
+        doctor: &DoctorId,
+    ) -> Result<Self, StoreError> {
+        let db = connect(path, key)?;
+        let (size, path, key, doctor) = (page_count(&db)?, path.to_owned(), key.duplicate(), doctor.clone());
+        Ok(Self { db, path, key, doctor, size, first_page: None, is_new: true })
+    }
+
+    /// Reads or writes its tables as of the last commit.
+    pub(crate) fn tables<T>(
+        &self,
+        job: impl FnOnce(&Ledger<'_>) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        job(&Ledger::new(&connect(&self.path, &self.key)?, &self.doctor))
+    }
+
+    pub(crate) fn journal_end(&self) -> Result<Option<JournalEnd>, StoreError> {
+        let sql = "SELECT n, hash FROM journal ORDER BY n DESC LIMIT 1";
+        let db = connect(&self.path, &self.key)?;
+        Ok(db.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?))).optional()?)
+    }
+
+    pub(crate) const fn size(&self) -> u32 {
+        self.size
+    }
+
+    pub(crate) fn hashes(&self, pages: RangeInclusive<u32>) -> Result<Vec<PageHash>, StoreError> {
+        pages.map(|number| Ok(hash(&content(&self.db, number)?))).collect()
+    }
+
+    /// Numbers and sizes of the files of samples that are here.
+    pub(crate) fn files(&self) -> Vec<(u64, u64)> {
+        let files = fs::read_dir(blocks::folder(&self.path)).into_iter().flatten().flatten();
+        let file = |file: fs::DirEntry| {
+            Some((file.file_name().to_str()?.parse().ok()?, file.metadata().ok()?.len()))
+        };
+        files.filter_map(file).collect()
+    }
+
+    /// It is on the disk when this returns, and so before the row that names it.
+    pub(crate) fn put_file(&self, file: u64, content: &[u8]) -> Result<(), StoreError> {
+        let failed = |error: io::Error| StoreError::Unavailable(error.to_string());
+        blocks::write_file(&blocks::folder(&self.path), file, content)
+            .map_err(|error| cipher::told_full(failed(error), &self.path))
+    }
+
+    /// Removes the files of samples that no row names.
+    pub(crate) fn sweep(&self) -> Result<(), StoreError> {
+        View::new(&connect(&self.path, &self.key)?, &self.doctor).sweep()
+    }
+
+    /// A page that there is, or the next one.
+    pub(crate) fn put(&mut self, number: u32, content: &[u8; CONTENT]) -> Result<(), StoreError> {
+        let next = self.size.saturating_add(if self.size == LOCKS - 1 { 2 } else { 1 });
+        if number == 0 || number == LOCKS || number > next {
+            return Err(damaged(format!("page {number} came for a database of {}", self.size)));
+        }
+        if self.db.is_autocommit() {
+            self.db.execute_batch("BEGIN IMMEDIATE")?;
+        }
+        let mut page = content.to_vec();
+        page.resize(PAGE, 0);
+        if number == 1 {
+            self.first_page = Some(page);
+            return Ok(());
+        }
+        let mut put = self.db.prepare_cached("INSERT INTO sqlite_dbpage (pgno, data) VALUES (?1, ?2)")?;
+        put.execute(params![number, page])?;
+        self.size = self.size.max(number);
+        Ok(())
+    }
+
+    /// What was put is on the disk when this returns, and the database has so many pages.
+    pub(crate) fn commit(&mut self, size: u32, empties_log: bool) -> Result<(), StoreError> {
+        let first_page = self.first_page.take();
+        if size == 0 || size > self.size || size < self.size && first_page.is_none() {
+            return Err(damaged(format!("{size} pages should be there, and {} are", self.size)));
+        }
+        match first_page {
+            // No data for a page cuts the database off before it.
+            Some(page) if size < self.size => {
+                let sql = "INSERT INTO sqlite_dbpage (pgno, data) VALUES (1, ?1), (?2, NULL)";
+                self.db.execute(sql, params![page, size + 1])?
+            }
+            Some(page) => self
+                .db
+                .prepare_cached("INSERT INTO sqlite_dbpage (pgno, data) VALUES (1, ?1)")?
+                .execute([page])?,
+            None => 0,
+        };
+        if !self.db.is_autocommit() {
+            self.db.execute_batch("COMMIT").map_err(|error| cipher::told_full(error.into(), &self.path))?;
+        }
+        self.size = size;
+        if std::mem::take(&mut self.is_new) {
+            self.db = connect(&self.path, &self.key)?;
+        }
+        if empties_log {
+            self.db.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)")?;
+        }
+        Ok(())
+    }
+}
+
+/// Without migrations: the tables are as the first has them.
+fn connect(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<Connection, StoreError> {
+    let db = cipher::reader(path, key)?;
+    db.execute_batch(
+        "PRAGMA query_only = OFF; PRAGMA synchronous = FULL; PRAGMA journal_size_limit = 67108864",
+    )?;
+    Ok(db)
+}
