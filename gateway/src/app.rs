@@ -70,7 +70,7 @@ pub struct Gateway {
     web: Option<String>,
     legacy: Option<SocketAddr>,
     bridges: Vec<Arc<Bridge>>,
-    /// What bridges tell before anybody can have subscribed.
+    /// What bridges and the second machine tell before anybody can have subscribed.
     first_events: Option<broadcast::Receiver<WardEvent>>,
     data_dir: DataDir,
 }
@@ -182,11 +182,6 @@ impl Gateway {
                 ward.note_now(found).await.inspect(|()| keyfile::is_told(&data_dir)).ok();
             }
             ward.learn_authority().await?;
-            let second = Box::pin(second::keep(&ward, config)).await?;
-            // It runs from now on: what is written below may wait for it.
-            let mut tasks = JoinSet::new();
-            let dead = watch::Sender::new(None);
-            keep(&mut tasks, &dead, "the care of the second machine", second);
             let tls = tls::server_config(Arc::clone(&ward), config.require_post_quantum)?;
             let context = Arc::new(Context {
                 ward: Arc::clone(&ward),
@@ -209,6 +204,10 @@ impl Gateway {
             let channels = channels.open(&ward).await?;
 
             tables.await?;
+            // Before any port: the second machine may have taken over meanwhile.
+            let (mut tasks, dead, since_then) = (JoinSet::new(), watch::Sender::new(None), ward.subscribe());
+            let second = Box::pin(second::keep(&ward, config)).await?;
+            keep(&mut tasks, &dead, "the care of the second machine", second);
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
             let legacy = LegacyPort::open(&config.legacy, legacy_places, &ward).await?;
@@ -241,7 +240,8 @@ impl Gateway {
             let (unrecorded, noting) = (Arc::clone(&ward), note.clone());
             let copying = Arc::clone(&backup);
             let first_events =
-                (!config.mqtt.is_empty() || !config.channels.is_empty()).then(|| ward.subscribe());
+                (!config.mqtt.is_empty() || !config.channels.is_empty() || ward.second_view().is_some())
+                    .then_some(since_then);
             let mut gateway = Self {
                 ward,
                 store,
@@ -259,7 +259,7 @@ impl Gateway {
                 data_dir,
             };
             gateway.keep("the patients' port", patients.serve(Arc::clone(&context), closed.clone()));
-            gateway.keep("the wearables' port", wearables.serve(context, closed));
+            gateway.keep("the wearables' port", second::serve_wearables(wearables, context, closed));
             if config.mdns && config.announced {
                 let announced =
                     keep_announced(Arc::clone(&gateway.ward), patients_address, wearables_address);

@@ -93,7 +93,7 @@ pub(super) fn show(as_json: bool, view: Option<SecondView>) -> Result<Exit, Stop
     match &view {
         _ if as_json => json(&view)?,
         None => line(
-            "This gateway has no second machine. To set one up, type on that machine: gateway second follow",
+            "This gateway has no second machine. To set one up, type on that machine: gateway second follow --id ID",
         )?,
         Some(view) => {
             let which =
@@ -121,9 +121,19 @@ async fn follow(
     no_start: bool,
     settings: SettingArgs,
 ) -> Result<(), Stop> {
-    let args =
-        RunArgs { id: common.id.clone(), data_dir: common.data_dir.clone(), settings, ..RunArgs::default() };
-    let start = args.start()?;
+    let args = RunArgs {
+        id: common.id.clone(),
+        data_dir: common.data_dir.clone(),
+        settings,
+        create: true,
+        ..RunArgs::default()
+    };
+    let whose = || {
+        Stop::new(Exit::Usage, "say whose gateway to follow, for example: gateway second follow --id D001")
+    };
+    let start = args.start().map_err(|stop| {
+        if args.id.is_none() && Stop::exit_of(&stop) == Exit::Usage { whose() } else { stop }
+    })?;
     let config = start.config()?;
     let is_running = datadir::is_in_use(&start.data_dir);
     if is_running && (on.is_some() || start.is_changed || !second::follows(&start.data_dir)) {

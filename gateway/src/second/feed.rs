@@ -20,8 +20,9 @@ const HURRIED: Duration = Duration::from_millis(100);
 /// So many rounds in a row must be quick before promises wait again: a second that is just too slow would be in and out each second.
 const QUICK_ROUNDS: u32 = 3;
 const QUICK: Duration = Duration::from_millis(mirror::PATIENCE.as_secs() * 500);
-/// For a disk that takes a whole database, or a large file.
-const LONG: Duration = Duration::from_secs(300);
+/// For a disk that takes a large file; and for one that takes a whole database, a second more for so many pages.
+const LONG: Duration = Duration::from_secs(20);
+const PAGES_A_SECOND: u32 = 500;
 /// Pages that are compared between two signs of life.
 const AT_ONCE: usize = 1_024;
 /// Of a second's lists no more is read: a century of files, and 256 GiB of pages.
@@ -104,6 +105,7 @@ impl<'a> Feed<'a> {
         }
         let snapshot = tap.next(Duration::ZERO)?;
         self.progress.iter_mut().for_each(|so_far| so_far.all += u64::from(snapshot.size) * CONTENT as u64);
+        self.wire.wait_up_to(LONG + Duration::from_secs((snapshot.size / PAGES_A_SECOND).into()));
         self.round(snapshot, &hashes)?;
         self.progress = None;
         Ok(())

@@ -1,5 +1,4 @@
-//! The gateway's side: whether it has a second machine, calling that for as long as it runs, and telling people how it stands. A gateway
-//! that was a second machine itself also tells the one before it that it has been replaced.
+//! The gateway's side: whether it has a second machine, calling that for as long as it runs, and telling people how it stands.
 
 use std::{
     io::ErrorKind,
@@ -8,29 +7,22 @@ use std::{
     time::Duration,
 };
 
-use host::{
-    Boxed,
-    command_line::parse_address,
-    exit::{Exit, Stop},
-};
-use protocol::{pairing::code::PairingCode, time::UnixMillis};
+use host::Boxed;
+use protocol::time::UnixMillis;
 use tokio::{
-    net::TcpListener,
-    runtime::Handle,
     sync::{Notify, watch},
     task::spawn_blocking,
-    time::{sleep, timeout},
+    time::timeout,
 };
 
 use super::{
-    PORT,
     feed::Feed,
     folder::Inherited,
-    message::{Ended, Equipment, FromFirst, FromSecond},
-    wire::{self, Met, Wire},
+    message::{Ended, Equipment, FromFirst},
+    replaced::refuse_former,
+    wire::{Met, Wire},
 };
 use crate::{
-    api::By,
     config::Config,
     happening::{Happening, SecondStep},
     store::{
@@ -56,10 +48,10 @@ pub(crate) struct Second {
     /// Held while it is called.
     turn: tokio::sync::Mutex<()>,
     /// Held while somebody adds or removes it.
-    changing: tokio::sync::Mutex<()>,
+    pub(super) changing: tokio::sync::Mutex<()>,
     /// A call has shown whether it is still the second.
     asked: Notify,
-    former_is_forgotten: Notify,
+    pub(super) former_is_forgotten: Notify,
     seen: Mutex<Seen>,
 }
 
@@ -87,8 +79,14 @@ impl Second {
         (seen.whole_until, seen.copying, seen.trouble) = (Some(time), None, None);
     }
 
+    /// This one is called from now on, and nothing is known of it yet.
+    pub(super) fn want(&self, second: Option<Arc<Partner>>) {
+        *self.seen() = Seen::default();
+        self.wanted.send_replace(second);
+    }
+
     /// Ends the calling; nobody calls until the guard is dropped and one is wanted again.
-    async fn hang_up(&self) -> (Option<Arc<Partner>>, tokio::sync::MutexGuard<'_, ()>) {
+    pub(super) async fn hang_up(&self) -> (Option<Arc<Partner>>, tokio::sync::MutexGuard<'_, ()>) {
         (self.wanted.send_replace(None), self.turn.lock().await)
     }
 }
@@ -132,7 +130,7 @@ pub(crate) async fn keep(ward: &Arc<Ward>, config: &Config) -> Result<Boxed<'sta
     let read = ward.store().read(|view| Ok((view.partner(Role::Second)?, view.partner(Role::Former)?)));
     let (second, former) = read.await?;
     let has_second = second.is_some();
-    ward.second.wanted.send_replace(second.map(Arc::new));
+    ward.second.want(second.map(Arc::new));
     let own = Arc::new((Inherited::of(config), Equipment::of(config)));
     let keeping = Arc::clone(ward);
     let mut kept: Boxed<'static, ()> = Box::pin(async move {
@@ -225,7 +223,7 @@ impl Drop for HangUp {
     }
 }
 
-async fn dial(address: &str) -> std::io::Result<TcpStream> {
+pub(super) async fn dial(address: &str) -> std::io::Result<TcpStream> {
     let dialled = timeout(DIAL, tokio::net::TcpStream::connect(address)).await;
     dialled.map_err(|_| ErrorKind::TimedOut)??.into_std()
 }
@@ -262,126 +260,4 @@ async fn call(
         }
     };
     ended.map_or_else(|error| Ended::said(error.to_string()), |Err(ended)| ended)
-}
-
-/// Tells the machine whose place this one took, whenever it calls, which life is lived here; and hears of a later one. Never returns.
-async fn refuse_former(ward: &Arc<Ward>, former: Option<Partner>) {
-    if let Some(Partner { address, secret }) = former {
-        let (answering, runtime) = (Arc::clone(ward), Handle::current());
-        let answer = move |socket| {
-            let known = |by_code: bool| (!by_code).then(|| secret.expose().to_vec().into());
-            let Met { mut wire, .. } = Wire::answer(socket, &answering.identity().doctor, &known)?;
-            if let FromFirst::Hello { life, .. } = wire.receive()?.0 {
-                runtime.block_on(answering.yield_to(life));
-            }
-            wire.send(&FromSecond::Lives(answering.own_life()), &[])
-        };
-        let listening = async {
-            // The ward comes first: where the port is taken, clients still tell the old machine.
-            let listener = loop {
-                match TcpListener::bind(&address).await {
-                    Ok(listener) => break listener,
-                    Err(error) => {
-                        tracing::warn!(%error, address, "the former first machine cannot call here")
-                    }
-                }
-                sleep(60 * AGAIN).await;
-            };
-            wire::listen(listener, Arc::new(move |socket| drop(answer(socket)))).await;
-        };
-        tokio::select! {
-            () = listening => {}
-            () = ward.second.former_is_forgotten.notified() => {}
-        }
-    }
-    std::future::pending::<()>().await;
-}
-
-/// Says one thing to a second machine, or by a code nothing; gives the secret that the two have then.
-async fn visit(ward: &Ward, address: &str, known: wire::Known, by_code: bool) -> Result<Met, Ended> {
-    let (socket, doctor) = (dial(address).await?, ward.identity().doctor.clone());
-    let visited = spawn_blocking(move || {
-        let mut met = Wire::call(socket, &doctor, &known, by_code)?;
-        if !by_code {
-            met.wire.send(&FromFirst::Dismissed, &[])?;
-        }
-        met.wire.done().map(|()| met)
-    });
-    visited.await.map_err(|error| Ended::said(error.to_string()))?
-}
-
-/// Whether it has heard that.
-async fn dismiss(ward: &Ward, second: &Partner) -> bool {
-    visit(ward, &second.address, second.secret.expose().to_vec().into(), false).await.is_ok()
-}
-
-/// Makes the machine that shows this code the second, in the place of one that there is.
-pub(crate) async fn add(ward: &Ward, address: &str, code: &str, by: &By) -> Result<Option<SecondView>, Stop> {
-    let usage = |why: String| Stop::new(Exit::Usage, why);
-    let address =
-        parse_address(address).or_else(|why| parse_address(&format!("{address}:{PORT}")).or(Err(why)));
-    let address = address.map_err(usage)?;
-    let code = code.parse::<PairingCode>().map_err(|error| usage(error.to_string()))?;
-    let _changing = ward.second.changing.lock().await;
-    let secret = match visit(ward, &address, code.to_string().into_bytes().into(), true).await {
-        Ok(Met { secret: Some(secret), .. }) => secret,
-        Err(Ended::Trouble(why)) => {
-            let said = format!("{address} is not the second machine: {why}");
-            return Err(Stop::new(Exit::Failed, said).coded("second_refused"));
-        }
-        Ok(_) | Err(Ended::Lives(_)) => return Err(usage(format!("{address} is a gateway itself"))),
-    };
-    let step = SecondStep::Added { address: address.clone(), by: by.clone() };
-    if let Some(before) = replace(ward, Some(Arc::new(Partner { address, secret })), step).await? {
-        // If it is the same machine, it knows that secret no more.
-        dismiss(ward, &before).await;
-    }
-    Ok(ward.second_view())
-}
-
-/// Goes on without a second machine; whether that has heard of it. Where there is none, the former first is answered no more.
-pub(crate) async fn remove(ward: &Ward, by: &By) -> Result<bool, Stop> {
-    let _changing = ward.second.changing.lock().await;
-    if ward.second_view().is_some() {
-        let before = replace(ward, None, SecondStep::Removed { by: by.clone() }).await?;
-        return Ok(match before {
-            Some(before) => dismiss(ward, &before).await,
-            None => false,
-        });
-    }
-    let forgotten = ward.store().write(|ledger| {
-        let was_there = ledger.partner(Role::Former)?.is_some();
-        ledger.forget_partner(Role::Former).map(|()| was_there)
-    });
-    if !forgotten.await.map_err(|error| Stop::new(Exit::Failed, error.to_string()))? {
-        return Err(Stop::new(Exit::Failed, "this gateway has no second machine").coded("no_second"));
-    }
-    ward.second.former_is_forgotten.notify_one();
-    Ok(true)
-}
-
-/// Gives the one before. That is not fed while the row changes, in which it finds its own secret.
-async fn replace(
-    ward: &Ward,
-    next: Option<Arc<Partner>>,
-    step: SecondStep,
-) -> Result<Option<Arc<Partner>>, Stop> {
-    let (before, _turn) = ward.second.hang_up().await;
-    let (happening, now) = (Happening::Second { step }, ward.now().wall);
-    let (kept, noted) = (next.clone(), happening.clone());
-    let written = ward.store().write(move |ledger| {
-        match &kept {
-            Some(second) => ledger.keep_partner(Role::Second, second)?,
-            None => ledger.forget_partner(Role::Second)?,
-        }
-        ledger.note(&noted, now)
-    });
-    if let Err(error) = written.await {
-        ward.second.wanted.send_replace(before);
-        return Err(Stop::new(Exit::Failed, error.to_string()));
-    }
-    *ward.second.seen() = Seen::default();
-    ward.second.wanted.send_replace(next);
-    ward.publish(happening);
-    Ok(before)
 }

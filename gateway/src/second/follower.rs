@@ -10,7 +10,7 @@ use std::{
 use crypto::{Secret, purpose};
 use host::{
     Boxed, Clock,
-    control::{ControlSocket, Desk},
+    control::ControlSocket,
     datadir::DataDir,
     entropy::system_rng,
     events::EventLines,
@@ -23,18 +23,14 @@ use protocol::{
     time::{Monotonic, UnixMillis},
 };
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
-use tokio::{
-    net::{TcpListener, unix::UCred},
-    runtime::Handle,
-    sync::{Notify, broadcast},
-    task::spawn_blocking,
-};
+use serde_json::json;
+use tokio::{net::TcpListener, runtime::Handle, sync::Notify, task::spawn_blocking};
 
 use super::{
     folder::Follows,
     follow,
     message::{Ended, Equipment},
+    verbs::Verbs,
     wire::{self, Known},
 };
 use crate::{
@@ -80,7 +76,7 @@ pub(super) struct Follower {
     /// Taken before `seen`.
     holding: Mutex<Holding>,
     seen: Mutex<Seen>,
-    ends: Notify,
+    pub(super) ends: Notify,
 }
 
 /// Who may write the folder.
@@ -137,7 +133,7 @@ impl Seen {
     }
 }
 
-fn failed(error: impl ToString) -> Stop {
+pub(super) fn failed(error: impl ToString) -> Stop {
     Stop::new(Exit::Failed, error.to_string())
 }
 
@@ -253,6 +249,14 @@ impl Follower {
         }
     }
 
+    /// The one before is worth nothing any more. Only a person asks for one, so nobody gets more guesses by waiting.
+    pub(super) fn new_code(&self) -> String {
+        let code = PairingCode::generate(&mut system_rng());
+        let shown = code.to_string();
+        self.seen().code = Some((code, self.clock.now().mono + CODE_LIFETIME, GUESSES));
+        shown
+    }
+
     /// What a caller must know. Asking for the code spends a guess.
     pub(super) fn known(&self, by_code: bool) -> Option<Known> {
         let mut seen = self.seen();
@@ -264,7 +268,7 @@ impl Follower {
         Some(code.to_string().into_bytes().into())
     }
 
-    fn view(&self) -> SecondView {
+    pub(super) fn view(&self) -> SecondView {
         let seen = self.seen();
         let is_heard = seen.is_connected && self.clock.now().mono.since(seen.heard) < SILENT;
         let state = match &seen.follows {
@@ -300,7 +304,7 @@ impl Follower {
     }
 
     /// Begins a life in the copy. The first is answered nothing meanwhile, and then that it is replaced.
-    fn take_over(&self, by: By, runtime: &Handle) -> Result<TookOver, Stop> {
+    pub(super) fn take_over(&self, by: By, runtime: &Handle) -> Result<TookOver, Stop> {
         let mut holding = self.holding();
         holding.is_open().map_err(|_| failed("it is taking over already, or being stopped"))?;
         if self.replica().and_then(|copy| copy.journal_end()).map_err(failed)?.is_none() {
@@ -335,62 +339,5 @@ impl Follower {
         self.ends.notify_one();
         let SecondView { whole_until, lacks, .. } = self.view();
         Ok(TookOver { since: rfc3339(began), whole_until, was_in_step: was_waited_for, lacks })
-    }
-}
-
-/// What a second machine can be asked, in the form of a gateway's requests.
-#[derive(Deserialize)]
-#[serde(tag = "verb", rename_all = "snake_case")]
-enum Asked {
-    Second,
-    SecondCode,
-    TakeOver,
-    Stop,
-    #[serde(other)]
-    OfAGateway,
-}
-
-struct Verbs(Arc<Follower>);
-
-impl Desk for Verbs {
-    type Request = Asked;
-    type Event = ();
-    const PROGRAM: &'static str = "gateway";
-
-    fn watches(_: &Asked) -> bool {
-        false
-    }
-
-    fn subscribe(&self, _: &Asked) -> broadcast::Receiver<()> {
-        broadcast::channel(1).1
-    }
-
-    async fn carry_out(&self, asked: Asked, caller: &UCred) -> Result<Value, Stop> {
-        let follower = Arc::clone(&self.0);
-        match asked {
-            Asked::Second => Ok(json!(follower.view())),
-            Asked::SecondCode => {
-                let code = PairingCode::generate(&mut system_rng());
-                let shown = json!(code.to_string());
-                follower.seen().code = Some((code, follower.clock.now().mono + CODE_LIFETIME, GUESSES));
-                Ok(shown)
-            }
-            Asked::TakeOver => {
-                let (by, runtime) = (By::process(caller), Handle::current());
-                Ok(json!(spawn_blocking(move || follower.take_over(by, &runtime)).await.map_err(failed)??))
-            }
-            Asked::Stop => {
-                follower.ends.notify_one();
-                Ok(Value::Null)
-            }
-            Asked::OfAGateway => {
-                let said = format!(
-                    "this is the second machine of {}, and serves nobody: {}. If the first is gone: gateway take-over",
-                    follower.doctor,
-                    follower.view().said()
-                );
-                Err(Stop::new(Exit::Unavailable, said).coded("is_second"))
-            }
-        }
     }
 }

@@ -5,26 +5,33 @@
 //! |---|---|
 //! | the connection, and who is at its other end | `wire`, `tls` |
 //! | what is said there | `message` |
-//! | on the gateway: whether there is a second, calling it, what people are told | `first` |
+//! | on the gateway: adding and removing a second | `change` |
+//! | on the gateway: calling it, and what people are told | `first` |
 //! | on the gateway: bringing it up to date and keeping it so | `feed` |
-//! | on the second: its folder and its verbs, and taking over | `follower`, `folder` |
+//! | on the second: its folder and its verbs, and taking over | `follower`, `folder`, `verbs` |
 //! | on the second: writing what comes | `follow` |
+//! | on both, after a take-over | `replaced` |
 //!
 //! What pages are, and who waits for the second's disk, is in `store::mirror`.
 
+mod change;
 mod feed;
 mod first;
 mod folder;
 mod follow;
 mod follower;
 mod message;
+mod replaced;
 mod tls;
+mod verbs;
 mod wire;
 
 pub(crate) use self::{
-    first::{Second, add, keep, remove},
+    change::{add, remove},
+    first::{Second, keep},
     folder::{begin_following, inherit},
     follower::TookOver,
+    replaced::serve_wearables,
 };
 pub use self::{folder::follows, follower::Following};
 

@@ -19,6 +19,7 @@ use crate::{
 #[test]
 fn under_a_stream_of_samples_either_machine_is_killed_and_none_that_was_acknowledged_is_lost() {
     let mut ward = Ward::open();
+    ward.ask(&["patient", "add", "Patient A"]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
     more_acknowledgements(&wearable, 2);
     // One file of samples from before there was a second, and one that comes while it follows.
@@ -99,6 +100,7 @@ fn a_promise_waits_for_the_second_until_the_ward_says_that_it_is_behind_and_then
 fn a_first_machine_that_wakes_or_is_started_again_hears_from_the_second_that_it_is_replaced() {
     let mut ward = Ward::open_with(&["--keep-vitals", "9000d"]);
     let second = Second::beside(&ward);
+    let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
     more_acknowledgements(&wearable, 2);
     ward.gateway().signal("STOP");
@@ -112,9 +114,10 @@ fn a_first_machine_that_wakes_or_is_started_again_hears_from_the_second_that_it_
     // No client knows of the new life, and samples wait in its socket.
     ward.gateway().signal("CONT");
     ward.gateway().wait(&json!({"event": "replaced"}));
-    wearable.wait_for("that it is refused", |line| {
+    patient.wait_for("that it has met an old copy", |line| {
         line["reason"].as_str().is_some_and(|why| why.contains("old copy"))
     });
+    wearable.wait(&json!({"event": "disconnected"}));
     none_is_lost("woken", acknowledged_to(&wearable), &ask(&second.spot, &ALL_VITALS));
     assert!(ward.verb(&["status"]).text().contains("WARNING     this gateway is an OLD COPY"));
     assert_eq!(ward.gateway().all(&step("behind")), Vec::<Value>::new(), "it never went on alone");
@@ -126,6 +129,12 @@ fn a_first_machine_that_wakes_or_is_started_again_hears_from_the_second_that_it_
     gateway.wait(&json!({"event": "listening"}));
     let off = Ward::launched(off, &[], &[]);
     assert!(off.ask(&["status"])["replaced_since"].is_string());
+    // A person can still say that it is the right one.
+    off.ask(&["take-over"]);
+    gateway.wait(&json!({"event": "replaced"}));
+    wearable.kill();
+    let wearable = ward.spot.start("wearable", &["--name", "W1", "--gateway", &off.wearables, "--headless"]);
+    more_acknowledgements(&wearable, 1);
     let start = gateway::cli::RunArgs {
         data_dir: Some(second.spot.path().join("gateway-D001")),
         ..Default::default()

@@ -158,6 +158,7 @@ fn only_the_gateway_that_was_given_the_code_is_followed_and_until_it_is_removed(
 
     let [_, code] = second.shows();
     ward.ask(&["second", "add", &address, &code]);
+    ward.gateway().wait(&step("in_step"));
     stranger.verb(&["second", "add", &address, &code]).ended(1, &["the code is wrong, used or too old"]);
     assert_eq!(stranger.ask(&["second"]), Value::Null);
     assert!(ward.verb(&["status"]).text().contains(&format!("second      {address}: in step")));
@@ -167,7 +168,6 @@ fn only_the_gateway_that_was_given_the_code_is_followed_and_until_it_is_removed(
     let said = stranger.verb(&["second", "add", &address, &code]);
     assert!(said.code == Some(3) && said.text().contains("it knows what this gateway does not"), "{said:?}");
     ward.gateway().wait(&step("behind"));
-    ward.gateway().wait(&step("in_step"));
     second.is_added(&ward.spot, ward.gateway());
 
     assert_eq!(ward.ask(&["second", "remove"])["was_told"], true);

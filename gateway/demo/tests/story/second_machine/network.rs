@@ -78,7 +78,7 @@ impl Clinic {
 
 fn both_come_to(gateway: &Program) {
     for kind in ["patient", "wearable"] {
-        gateway.wait(&json!({"event": "connected", "kind": kind}));
+        gateway.wait(&json!({"event": "session", "kind": kind}));
     }
 }
 
@@ -102,6 +102,7 @@ fn patients_and_wearables_find_the_second_machine_by_themselves_and_the_alarm_ha
 fn in_a_split_the_first_goes_on_alone_and_says_so_and_after_a_take_over_its_clients_leave_it() {
     let Some(clinic) = Clinic::open() else { return };
     let (first, second, gateway) = (&clinic.first, &clinic.second, &clinic.gateway);
+    first.ask(&["patient", "add", "Patient A"]);
     let [patient, wearable] = clinic.patient_and_wearable(&[]);
     let split = || {
         let chain = "nft add chain inet split in '{ type filter hook input priority 0; }'";

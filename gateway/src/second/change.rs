@@ -1,0 +1,111 @@
+//! A person gives the gateway a second machine, or takes it away.
+
+use std::sync::Arc;
+
+use host::{
+    command_line::parse_address,
+    exit::{Exit, Stop},
+};
+use protocol::pairing::code::PairingCode;
+use tokio::task::spawn_blocking;
+
+use super::{
+    PORT,
+    first::dial,
+    message::{Ended, FromFirst},
+    wire::{self, Met, Wire},
+};
+use crate::{
+    api::By,
+    happening::{Happening, SecondStep},
+    store::partners::{Partner, Role},
+    ward::{Ward, view::SecondView},
+};
+
+/// Meets a second machine by its code, or by its secret to tell it that it is removed.
+async fn visit(ward: &Ward, address: &str, known: wire::Known, by_code: bool) -> Result<Met, Ended> {
+    let (socket, doctor) = (dial(address).await?, ward.identity().doctor.clone());
+    let visited = spawn_blocking(move || {
+        let mut met = Wire::call(socket, &doctor, &known, by_code)?;
+        if !by_code {
+            met.wire.send(&FromFirst::Dismissed, &[])?;
+        }
+        met.wire.done().map(|()| met)
+    });
+    visited.await.map_err(|error| Ended::said(error.to_string()))?
+}
+
+/// Whether it has heard that.
+async fn dismiss(ward: &Ward, second: &Partner) -> bool {
+    visit(ward, &second.address, second.secret.expose().to_vec().into(), false).await.is_ok()
+}
+
+/// Makes the machine that shows this code the second, in the place of one that there is.
+pub(crate) async fn add(ward: &Ward, address: &str, code: &str, by: &By) -> Result<Option<SecondView>, Stop> {
+    let usage = |why: String| Stop::new(Exit::Usage, why);
+    let address =
+        parse_address(address).or_else(|why| parse_address(&format!("{address}:{PORT}")).or(Err(why)));
+    let address = address.map_err(usage)?;
+    let code = code.parse::<PairingCode>().map_err(|error| usage(error.to_string()))?;
+    let _changing = ward.second.changing.lock().await;
+    let secret = match visit(ward, &address, code.to_string().into_bytes().into(), true).await {
+        Ok(Met { secret: Some(secret), .. }) => secret,
+        Err(Ended::Trouble(why)) => {
+            let said = format!("{address} is not the second machine: {why}");
+            return Err(Stop::new(Exit::Failed, said).coded("second_refused"));
+        }
+        Ok(_) | Err(Ended::Lives(_)) => return Err(usage(format!("{address} is a gateway itself"))),
+    };
+    let step = SecondStep::Added { address: address.clone(), by: by.clone() };
+    if let Some(before) = replace(ward, Some(Arc::new(Partner { address, secret })), step).await? {
+        // If it is the same machine, it knows that secret no more.
+        dismiss(ward, &before).await;
+    }
+    Ok(ward.second_view())
+}
+
+/// Goes on without a second machine; whether that has heard of it. Where there is none, the former first is answered no more.
+pub(crate) async fn remove(ward: &Ward, by: &By) -> Result<bool, Stop> {
+    let _changing = ward.second.changing.lock().await;
+    if ward.second_view().is_some() {
+        let before = replace(ward, None, SecondStep::Removed { by: by.clone() }).await?;
+        return Ok(match before {
+            Some(before) => dismiss(ward, &before).await,
+            None => false,
+        });
+    }
+    let forgotten = ward.store().write(|ledger| {
+        let was_there = ledger.partner(Role::Former)?.is_some();
+        ledger.forget_partner(Role::Former).map(|()| was_there)
+    });
+    if !forgotten.await.map_err(|error| Stop::new(Exit::Failed, error.to_string()))? {
+        return Err(Stop::new(Exit::Failed, "this gateway has no second machine").coded("no_second"));
+    }
+    ward.second.former_is_forgotten.notify_one();
+    Ok(true)
+}
+
+/// Gives the one before. That is not fed while the row changes, in which it finds its own secret.
+async fn replace(
+    ward: &Ward,
+    next: Option<Arc<Partner>>,
+    step: SecondStep,
+) -> Result<Option<Arc<Partner>>, Stop> {
+    let (before, _turn) = ward.second.hang_up().await;
+    let (happening, now) = (Happening::Second { step }, ward.now().wall);
+    let (kept, noted) = (next.clone(), happening.clone());
+    let written = ward.store().write(move |ledger| {
+        match &kept {
+            Some(second) => ledger.keep_partner(Role::Second, second)?,
+            None => ledger.forget_partner(Role::Second)?,
+        }
+        ledger.note(&noted, now)
+    });
+    if let Err(error) = written.await {
+        ward.second.want(before);
+        return Err(Stop::new(Exit::Failed, error.to_string()));
+    }
+    ward.second.want(next);
+    ward.publish(happening);
+    Ok(before)
+}
