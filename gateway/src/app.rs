@@ -470,7 +470,7 @@ async fn keep_announced(ward: Arc<Ward>, patients: SocketAddr, wearables: Socket
         } else if announced.is_none() {
             let said = nearby::announce(ward.identity().gateway, patients, wearables);
             announced = Some(said.inspect_err(|error| {
-                tracing::warn!("clients do not find this gateway if it moves: {error}")
+                tracing::warn!("clients do not find this gateway if it moves: {error}");
             }));
         }
         while happenings

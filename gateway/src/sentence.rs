@@ -355,7 +355,7 @@ impl Happening {
             Self::Second { step } => step.sentence(),
             Self::Restored { reaches, second } => {
                 let reaches = reaches.as_deref().unwrap_or("a time that is not known");
-                let how = if *second { "goes on on its second machine" } else { "was restored" };
+                let how = if *second { "moved to its second machine" } else { "was restored" };
                 let said = format!(
                     "the gateway {how} as it was at {reaches}; who was shut out after that is let in again"
                 );

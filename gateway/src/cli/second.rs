@@ -217,12 +217,20 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
             Target { id: None, data_dir: Some(start.data_dir) }.connect().await?
         }
     };
-    let Some(view) = here(&mut client).await else {
+    let Some(mut view) = here(&mut client).await else {
         let said = |_: &String| {
             "this is the gateway again: patients and wearables follow it as they come back, and the other copy says that it is old".into()
         };
         return common.print(&Request::TakeOver {}, said).await.map(drop);
     };
+    // One that has just started does not know yet whether the first is there, and has more for it.
+    for _ in 0..40 {
+        if view.state != SecondState::Behind || view.trouble.is_some() {
+            break;
+        }
+        sleep(LOOK).await;
+        view = client.ask(&Request::Second {}).await?;
+    }
     let is_meant = view.state == SecondState::Waiting || view.trouble.is_some();
     agreed(yes || is_meant, || match view.state {
         SecondState::Removed => format!("This second machine is {}. Take over all the same?", view.said()),

@@ -125,7 +125,7 @@ fn all() -> Vec<Happening> {
             sent: Some(1),
             cancels: Some(alert),
             recorded: false,
-            by: Some(by),
+            by: Some(by.clone()),
         },
         Happening::Receipt { alert, patient, stage: Stage::Decrypted, after_ms: 4 },
         Happening::Storage { health: StoreHealth::Failing, damaged: Some("samples".into()) },

@@ -98,7 +98,7 @@ impl<'a> Feed<'a> {
             match self.wire.answered()? {
                 (FromSecond::Hashes, bytes) if bytes.is_empty() => break,
                 (FromSecond::Hashes, bytes) if hashes.len() < MOST_PAGES => {
-                    hashes.extend(bytes.as_chunks().0)
+                    hashes.extend(bytes.as_chunks().0);
                 }
                 _ => return Err(Ended::nonsense()),
             }

@@ -133,7 +133,7 @@ impl Seen {
     }
 }
 
-pub(super) fn failed(error: impl ToString) -> Stop {
+pub(super) fn failed(error: impl std::fmt::Display) -> Stop {
     Stop::new(Exit::Failed, error.to_string())
 }
 
@@ -270,7 +270,10 @@ impl Follower {
 
     pub(super) fn view(&self) -> SecondView {
         let seen = self.seen();
-        let is_heard = seen.is_connected && self.clock.now().mono.since(seen.heard) < SILENT;
+        let now = self.clock.now().mono;
+        let is_heard = seen.is_connected && now.since(seen.heard) < SILENT;
+        // A first that lives calls within that time of this program's start.
+        let is_silent = !is_heard && now.since(Monotonic(0)) >= SILENT;
         let state = match &seen.follows {
             _ if seen.secret.is_none() => SecondState::Waiting,
             Follows { is_dismissed: true, .. } => SecondState::Removed,
@@ -282,7 +285,7 @@ impl Follower {
             address: seen.follows.listen.to_string(),
             state,
             whole_until: seen.follows.whole_until.map(rfc3339),
-            trouble: (state == SecondState::Behind && !is_heard)
+            trouble: (state == SecondState::Behind && is_silent)
                 .then(|| "the first machine is silent".into()),
             copying: None,
             lacks: Equipment::lacking(&seen.follows.first_has, &self.has),

@@ -32,7 +32,7 @@ pub(super) async fn refuse_former(ward: &Arc<Ward>, former: Option<Partner>) {
                 match TcpListener::bind(&address).await {
                     Ok(listener) => break listener,
                     Err(error) => {
-                        tracing::warn!(%error, address, "the former first machine cannot call here")
+                        tracing::warn!(%error, address, "the former first machine cannot call here");
                     }
                 }
                 sleep(Duration::from_secs(60)).await;

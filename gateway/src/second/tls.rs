@@ -21,7 +21,7 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(provider)
 }
 
-fn general(error: impl ToString) -> Error {
+fn general(error: impl std::fmt::Display) -> Error {
     Error::General(error.to_string())
 }
 

@@ -413,6 +413,6 @@ pub(super) fn write_file(folder: &Path, file: u64, content: &[u8]) -> io::Result
     folder.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
 }
 
-fn unavailable(error: &io::Error) -> StoreError {
+pub(super) fn unavailable(error: &io::Error) -> StoreError {
     StoreError::Unavailable(error.to_string())
 }

@@ -36,7 +36,7 @@ const WORRIES: usize = 3;
 /// Draws all that there is room for.
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette, now: Now) {
     let width = usize::from(area.width);
-    let worries = worries(state, palette, width);
+    let worries = worries(state, palette, width, now);
     let [above, area] =
         Layout::vertical([Constraint::Length(rows(worries.len())), Constraint::Fill(1)]).areas(area);
     frame.render_widget(Paragraph::new(worries), above);
@@ -78,7 +78,7 @@ pub(super) fn titled(title: &str, palette: Palette) -> Block<'static> {
 }
 
 /// What is wrong with the gateway itself. It takes its lines from what is below the beds: they stay where they are.
-fn worries(state: &State, palette: Palette, width: usize) -> Vec<Line<'static>> {
+fn worries(state: &State, palette: Palette, width: usize, now: Now) -> Vec<Line<'static>> {
     /// For so long after a start the screen says what the last run could not record. `gateway status` always does.
     const LOSS_SHOWN_MS: u64 = 3_600_000;
     let Some(status) = &state.status else { return Vec::new() };
@@ -87,7 +87,8 @@ fn worries(state: &State, palette: Palette, width: usize) -> Vec<Line<'static>> 
     let is_severe = status.storage != StoreHealth::Ok || status.replaced_since.is_some();
     let style = if is_severe { palette.severe() } else { palette.warning() };
     let old = status.legacy.as_mut().map(for_nurses).unwrap_or_default();
-    let mut said = status.all_worries();
+    let mut said: Vec<_> =
+        status.all_worries().iter().map(|worry| when::localised(worry, now.wall)).collect();
     let at = if is_severe { said.len() } else { 0 };
     said.splice(at..at, old);
     said.extend(state.trouble.as_ref().map(|trouble| format!("messages may be old: {trouble}")));

@@ -2,7 +2,7 @@
 //! whenever either machine dies, this one holds a state that the first has had.
 
 use std::{
-    fs, io,
+    fs,
     ops::RangeInclusive,
     path::{Path, PathBuf},
 };
@@ -13,10 +13,14 @@ use rusqlite::{Connection, OptionalExtension, params};
 
 use super::{CONTENT, JournalEnd, LOCKS, PAGE, PageHash, content, hash, page_count};
 use crate::store::{
-    StoreError, blocks, cipher,
+    StoreError,
+    blocks::{self, unavailable},
+    cipher,
     column::damaged,
     ledger::{Ledger, View},
 };
+
+const PUT: &str = "INSERT INTO sqlite_dbpage (pgno, data) VALUES (?1, ?2)";
 
 /// All of it blocks. Dropping it takes back what was not committed.
 #[derive(Debug)]
@@ -85,9 +89,8 @@ impl Replica {
 
     /// It is on the disk when this returns, and so before the row that names it.
     pub(crate) fn put_file(&self, file: u64, content: &[u8]) -> Result<(), StoreError> {
-        let failed = |error: io::Error| StoreError::Unavailable(error.to_string());
         blocks::write_file(&blocks::folder(&self.path), file, content)
-            .map_err(|error| cipher::told_full(failed(error), &self.path))
+            .map_err(|error| cipher::told_full(unavailable(&error), &self.path))
     }
 
     /// Removes the files of samples that no row names.
@@ -110,8 +113,7 @@ impl Replica {
             self.first_page = Some(page);
             return Ok(());
         }
-        let mut put = self.db.prepare_cached("INSERT INTO sqlite_dbpage (pgno, data) VALUES (?1, ?2)")?;
-        put.execute(params![number, page])?;
+        self.db.prepare_cached(PUT)?.execute(params![number, page])?;
         self.size = self.size.max(number);
         Ok(())
     }
@@ -122,23 +124,19 @@ impl Replica {
         if size == 0 || size > self.size || size < self.size && first_page.is_none() {
             return Err(damaged(format!("{size} pages should be there, and {} are", self.size)));
         }
-        match first_page {
-            // No data for a page cuts the database off before it.
-            Some(page) if size < self.size => {
-                let sql = "INSERT INTO sqlite_dbpage (pgno, data) VALUES (1, ?1), (?2, NULL)";
-                self.db.execute(sql, params![page, size + 1])?
-            }
-            Some(page) => self
-                .db
-                .prepare_cached("INSERT INTO sqlite_dbpage (pgno, data) VALUES (1, ?1)")?
-                .execute([page])?,
-            None => 0,
-        };
+        if let Some(page) = first_page {
+            self.db.prepare_cached(PUT)?.execute(params![1, page])?;
+        }
         if !self.db.is_autocommit() {
             self.db.execute_batch("COMMIT").map_err(|error| cipher::told_full(error.into(), &self.path))?;
         }
         self.size = size;
         if std::mem::take(&mut self.is_new) {
+            // Closing it empties the log. The first page says where the database ends; what lies beyond no erasure would reach.
+            self.db = Connection::open_in_memory()?;
+            let file = fs::File::options().write(true).open(&self.path);
+            file.and_then(|file| file.set_len(u64::from(size) * PAGE as u64))
+                .map_err(|error| unavailable(&error))?;
             self.db = connect(&self.path, &self.key)?;
         }
         if empties_log {

@@ -77,6 +77,7 @@ impl Second {
 
 /// Prints and checks that each sample which a wearable saw acknowledged is among these, once.
 #[track_caller]
+#[expect(clippy::print_stdout, reason = "the counts are for whoever runs the story")]
 fn none_is_lost(story: &str, acknowledged: u64, vitals: &Value) {
     let found = numbers(vitals);
     let once: BTreeSet<u64> = found.iter().copied().collect();

@@ -26,6 +26,7 @@ fn run(machine: &Machine, script: &str) {
 }
 
 impl Clinic {
+    #[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
     fn open() -> Option<Self> {
         let switch = "ip link set lo up && nft list ruleset && ip link add switch type bridge mcast_snooping 0 && \
                       ip link set switch up && ip address add 192.0.2.100/24 dev switch && ip route add 224.0.0.0/4 dev switch";
@@ -99,6 +100,20 @@ fn patients_and_wearables_find_the_second_machine_by_themselves_and_the_alarm_ha
 }
 
 #[test]
+fn they_also_leave_a_first_machine_that_hangs_and_still_takes_their_connections() {
+    let Some(clinic) = Clinic::open() else { return };
+    clinic.first.ask(&["patient", "add", "Patient A"]);
+    let [_patient, wearable] = clinic.patient_and_wearable(&[]);
+    clinic.gateway.signal("STOP");
+    clinic.second.ask(&["take-over"]);
+    let since = host::Clock::start();
+    both_come_to(&clinic.follower);
+    println!("hanging: both are on the second after {:.0?}", since.elapsed());
+    more_acknowledgements(&wearable, 1);
+    none_is_lost("hanging", acknowledged_to(&wearable), &clinic.second.ask(&ALL_VITALS));
+}
+
+#[test]
 fn in_a_split_the_first_goes_on_alone_and_says_so_and_after_a_take_over_its_clients_leave_it() {
     let Some(clinic) = Clinic::open() else { return };
     let (first, second, gateway) = (&clinic.first, &clinic.second, &clinic.gateway);
@@ -128,7 +143,7 @@ fn in_a_split_the_first_goes_on_alone_and_says_so_and_after_a_take_over_its_clie
     assert_eq!(first.ask(&["status"])["replaced_since"], Value::Null, "it cannot know yet");
     run(second, "nft delete table inet split");
     gateway.wait(&json!({"event": "replaced"}));
-    // The first still runs, and takes their connections.
+    // The first still runs, and answers the patient.
     both_come_to(&clinic.follower);
     in_group(&patient);
     more_acknowledgements(&wearable, 2);
