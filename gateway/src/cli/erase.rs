@@ -49,7 +49,11 @@ impl EraseArgs {
         let second: Option<SecondView> = gateway.ask(&Request::Second {}).await.unwrap_or_default();
         let behind = second.filter(|second| second.state != SecondState::InStep);
         if self.common.json {
-            json(&after)?;
+            let mut said = serde_json::json!(after);
+            if let Some((said, _)) = said.as_object_mut().zip(behind.as_ref()) {
+                said.insert("second_is_behind".into(), true.into());
+            }
+            json(&said)?;
         } else {
             let backup = gateway.ask(&Request::Backup { copy: 0, wait_ms: 0 }).await.unwrap_or_default();
             line(&said(&after, &backup))?;

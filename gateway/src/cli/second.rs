@@ -239,11 +239,11 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
     let took: TookOver = client.ask(&Request::TakeOver {}).await?;
     let status = running(Path::new(&view.data_dir.unwrap_or_default())).await?;
     if common.json {
-        let TookOver { since, whole_until, was_in_step, lacks } = took;
+        let TookOver { since, whole_until, was_in_step, lacks, lost_files } = took;
         let (patients, wearables) = (status.patients_listen, status.wearables_listen);
         return json(&json!({
             "since": since, "whole_until": whole_until, "was_in_step": was_in_step, "lacks": lacks,
-            "patients": patients, "wearables": wearables,
+            "patients": patients, "wearables": wearables, "lost_files": lost_files,
         }));
     }
     say(&took_over(&took, &status))
@@ -278,7 +278,12 @@ fn took_over(took: &TookOver, status: &Status) -> String {
     } else {
         "This machine was BEHIND then: what the first took after that is MISSING here."
     };
-    let lacks = if took.lacks.is_empty() { String::new() } else { lacking(&took.lacks) };
+    let mut lacks = if took.lacks.is_empty() { String::new() } else { lacking(&took.lacks) };
+    if took.lost_files > 0 {
+        let files = crate::sentence::several(took.lost_files, "file");
+        lacks +=
+            &format!("\nMISSING here: {files} of older vitals. The backup's folder `samples` may have them.");
+    }
     let at = status.patients_address.as_ref().unwrap_or(&status.patients_listen);
     format!(
         "This machine is the gateway of {} now, at {at}.\n\

@@ -19,7 +19,12 @@ use crate::{
     api::By,
     happening::{Happening, SecondStep},
     store::partners::{Partner, Role},
-    ward::{Ward, view::SecondView},
+    ward::{
+        Ward,
+        event::rfc3339,
+        lives::replaced,
+        view::{SecondState, SecondView},
+    },
 };
 
 /// Meets a second machine by its code, or by its secret to tell it that it is removed.
@@ -40,6 +45,12 @@ async fn dismiss(ward: &Ward, second: &Partner) -> bool {
     visit(ward, &second.address, second.secret.expose().to_vec().into(), false).await.is_ok()
 }
 
+fn refuse_if_replaced(ward: &Ward) -> Result<(), Stop> {
+    let refusal =
+        |since| Stop::new(Exit::Failed, format!("not done: {}", replaced(&rfc3339(since)))).coded("old_copy");
+    ward.replaced_since().map(refusal).map_or(Ok(()), Err)
+}
+
 /// Makes the machine that shows this code the second, in the place of one that there is.
 pub(crate) async fn add(ward: &Ward, address: &str, code: &str, by: &By) -> Result<Option<SecondView>, Stop> {
     let usage = |why: String| Stop::new(Exit::Usage, why);
@@ -48,13 +59,23 @@ pub(crate) async fn add(ward: &Ward, address: &str, code: &str, by: &By) -> Resu
     let address = address.map_err(usage)?;
     let code = code.parse::<PairingCode>().map_err(|error| usage(error.to_string()))?;
     let _changing = ward.second.changing.lock().await;
+    refuse_if_replaced(ward)?;
+    if let Some(second) =
+        ward.second_view().filter(|it| it.state == SecondState::InStep && it.address != address)
+    {
+        let said =
+            format!("{} is the second machine, and in step; first: gateway second remove", second.address);
+        return Err(Stop::new(Exit::Failed, said).coded("has_second"));
+    }
     let secret = match visit(ward, &address, code.to_string().into_bytes().into(), true).await {
         Ok(Met { secret: Some(secret), .. }) => secret,
         Err(Ended::Trouble(why)) => {
             let said = format!("{address} is not the second machine: {why}");
             return Err(Stop::new(Exit::Failed, said).coded("second_refused"));
         }
-        Ok(_) | Err(Ended::Lives(_)) => return Err(usage(format!("{address} is a gateway itself"))),
+        Ok(_) | Err(Ended::HoldOn | Ended::Lives(_)) => {
+            return Err(usage(format!("{address} is a gateway itself")));
+        }
     };
     let step = SecondStep::Added { address: address.clone(), by: by.clone() };
     if let Some(before) = replace(ward, Some(Arc::new(Partner { address, secret })), step).await? {
@@ -67,6 +88,7 @@ pub(crate) async fn add(ward: &Ward, address: &str, code: &str, by: &By) -> Resu
 /// Goes on without a second machine; whether that has heard of it. Where there is none, the former first is answered no more.
 pub(crate) async fn remove(ward: &Ward, by: &By) -> Result<bool, Stop> {
     let _changing = ward.second.changing.lock().await;
+    refuse_if_replaced(ward)?;
     if ward.second_view().is_some() {
         let before = replace(ward, None, SecondStep::Removed { by: by.clone() }).await?;
         return Ok(match before {

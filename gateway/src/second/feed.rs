@@ -1,9 +1,11 @@
 //! One connection on the first machine: it brings the second up to date, and keeps it so in rounds. A round carries all that was committed
 //! since the last, so a slow second gets fewer and larger ones, and nothing piles up here.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, io::ErrorKind, time::Duration};
 
 use host::Clock;
+use protocol::time::UnixMillis;
+use tokio::runtime::Handle;
 
 use super::{
     message::{CHUNK, Commit, Ended, Equipment, FromFirst, FromSecond},
@@ -23,11 +25,35 @@ const QUICK: Duration = Duration::from_millis(mirror::PATIENCE.as_secs() * 500);
 /// For a disk that takes a large file; and for one that takes a whole database, a second more for so many pages.
 const LONG: Duration = Duration::from_secs(20);
 const PAGES_A_SECOND: u32 = 500;
+/// A second that has not taken over by then may have died at it.
+const TAKE_OVER: Duration = Duration::from_secs(60);
+/// Longest that a second is left out which falls behind again and again; one that was in step for so long begins anew.
+const LONGEST_REST: Duration = Duration::from_secs(300);
 /// Pages that are compared between two signs of life.
 const AT_ONCE: usize = 1_024;
 /// Of a second's lists no more is read: a century of files, and 256 GiB of pages.
 const MOST_FILES: usize = 1 << 20;
 const MOST_PAGES: usize = 1 << 26;
+
+/// How long a second that fell behind is left out. Rounds without pages are quick on any disk, so one that is too slow would be in and out
+/// for ever, and each time the ward would wait for it.
+#[derive(Default)]
+struct Rests {
+    joined: Option<Duration>,
+    until: Duration,
+    next: Duration,
+}
+
+impl Rests {
+    /// Asked while it is out.
+    fn is_over(&mut self, now: Duration) -> bool {
+        if let Some(joined) = self.joined.take() {
+            let rest = if now - joined < LONGEST_REST { self.next } else { Duration::ZERO };
+            (self.until, self.next) = (now + rest, LONGEST_REST.min(2 * rest + BEAT));
+        }
+        now >= self.until
+    }
+}
 
 pub(super) struct Feed<'a> {
     wire: Wire,
@@ -48,13 +74,29 @@ impl<'a> Feed<'a> {
         mut self,
         hello: impl FnOnce(u32) -> FromFirst,
         welcomed: impl FnOnce(&[Equipment]),
+    ) -> Ended {
+        let Err(ended) = self.feed(hello, welcomed);
+        if !matches!(ended, Ended::HoldOn) {
+            return ended;
+        }
+        self.ward.store().mirror().go(Step::Held);
+        self.wire.wait_up_to(TAKE_OVER);
+        self.wire.answered().err().unwrap_or_else(Ended::nonsense)
+    }
+
+    fn feed(
+        &mut self,
+        hello: impl FnOnce(u32) -> FromFirst,
+        welcomed: impl FnOnce(&[Equipment]),
     ) -> Result<std::convert::Infallible, Ended> {
         let mut tap = self.ward.store().tap()?;
         self.wire.send(&hello(tap.schema()?), &[])?;
-        let FromSecond::Welcome { journal, has } = self.wire.answered()?.0 else {
+        let FromSecond::Welcome { past, has } = self.wire.answered()?.0 else {
             return Err(Ended::nonsense());
         };
-        if !journal.map_or(Ok(true), |end| tap.has_passed(end))? {
+        let is_earlier =
+            self.ward.store().read(move |view| past.map_or(Ok(true), |past| view.has_passed(&past)));
+        if !Handle::current().block_on(is_earlier)? {
             return Err(Ended::said(
                 "it knows what this gateway does not, so it is left as it is. If older data was put back here, type there: gateway take-over",
             ));
@@ -64,8 +106,10 @@ impl<'a> Feed<'a> {
         self.catch_up(&mut tap)?;
         self.wire.wait_up_to(USUAL);
         let (mirror, clock, mut quick) = (self.ward.store().mirror(), Clock::start(), 0);
+        let mut rests = Rests::default();
         loop {
-            if quick >= QUICK_ROUNDS && mirror.step() == Step::Alone {
+            if mirror.step() == Step::Alone && rests.is_over(clock.elapsed()) && quick >= QUICK_ROUNDS {
+                rests.joined = Some(clock.elapsed());
                 mirror.go(Step::Joining);
             }
             let snapshot = tap.next(if mirror.step() == Step::Together { BEAT } else { HURRIED })?;
@@ -113,7 +157,8 @@ impl<'a> Feed<'a> {
 
     /// Brings the second to a snapshot; `there`: the pages that it has, from the first on, if it has said so.
     fn round(&mut self, snapshot: Snapshot<'_>, there: &[PageHash]) -> Result<(), Ended> {
-        let (mirror, time) = (self.ward.store().mirror(), self.ward.now().wall);
+        let (mirror, now) = (self.ward.store().mirror(), self.ward.now().wall);
+        let time = UnixMillis(now.0.saturating_sub(snapshot.age.now().mono.0));
         let is_waited_for = mirror.step() != Step::Alone;
         self.send_files(snapshot.tap, &snapshot.tap.files(self.files.0)?)?;
         let in_files = Some(snapshot.tap.in_files()?);
@@ -149,9 +194,12 @@ impl<'a> Feed<'a> {
             let content = match tap.file(file) {
                 Ok(content) => content,
                 // Its time has come since it was listed, or it is lost here, too. All others are worth having.
-                Err(error) => {
+                Err(error) if error.kind() == ErrorKind::NotFound => {
                     tracing::warn!(%error, file, "a file of samples does not go to the second machine");
                     continue;
+                }
+                Err(error) => {
+                    return Err(Ended::said(format!("samples/{file} cannot be read here: {error}")));
                 }
             };
             for part in content.chunks(CHUNK) {
@@ -168,5 +216,23 @@ impl<'a> Feed<'a> {
             so_far.done = so_far.all.min(so_far.done + bytes as u64);
             self.ward.second.is_copying(*so_far);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_that_falls_behind_at_once_is_left_out_for_longer_each_time() {
+        let (mut rests, mut now) = (Rests::default(), 0);
+        let mut rest_after = |in_step: u64| {
+            rests.joined = Some(Duration::from_secs(now));
+            let fell = now + in_step;
+            now = (fell..fell + 1_000).find(|now| rests.is_over(Duration::from_secs(*now))).unwrap();
+            now - fell
+        };
+        assert_eq!([1; 11].map(&mut rest_after), [0, 1, 3, 7, 15, 31, 63, 127, 255, 300, 300]);
+        assert_eq!(rest_after(300), 0);
     }
 }

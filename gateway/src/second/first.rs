@@ -98,6 +98,7 @@ impl Ward {
         let state = match self.store().mirror().step() {
             Step::Together => SecondState::InStep,
             Step::Alone | Step::Joining => SecondState::Behind,
+            Step::Held => SecondState::TakingOver,
             Step::Refused => SecondState::Replaced,
         };
         let seen = self.second.seen();
@@ -149,7 +150,10 @@ async fn keep_telling(ward: &Ward) {
     let mut standing = ward.store().mirror().watch();
     for is_in_step in [true, false].into_iter().cycle() {
         standing.wait_for(|now| (now.step == Step::Together) == is_in_step).await.map(drop).ok();
-        if ward.second_view().is_some_and(|second| second.state != SecondState::Replaced) {
+        if ward
+            .second_view()
+            .is_some_and(|second| matches!(second.state, SecondState::InStep | SecondState::Behind))
+        {
             ward.tell_of_second(is_in_step);
         }
     }
@@ -185,7 +189,8 @@ async fn keep_calling(ward: &Arc<Ward>, own: &Arc<(Inherited, Vec<Equipment>)>) 
                     break;
                 }
                 // A connection that worked may have ended because this machine slept. What waits goes on waiting for the next call.
-                if matches!(ended, Ended::Trouble(_)) && second.seen().whole_until != before {
+                let has_worked = mirror.step() == Step::Together && second.seen().whole_until != before;
+                if has_worked && matches!(ended, Ended::Trouble(_)) {
                     continue;
                 }
                 hear(ward, ended).await;
@@ -203,6 +208,7 @@ async fn hear(ward: &Ward, ended: Ended) {
             return ward.yield_to(began).await;
         }
         Ended::Lives(_) => "it is an old copy of this gateway; set it up anew: gateway second follow".into(),
+        Ended::HoldOn => "it has not said whether it has taken over".into(),
         Ended::Trouble(trouble) => trouble,
     };
     {
@@ -246,11 +252,11 @@ async fn call(
         let Met { wire, .. } = Wire::call(socket, &ward.identity().doctor, partner.secret.expose(), false)?;
         let (settings, has) = (*own).clone();
         let hello = |schema| FromFirst::Hello { life: ward.own_life(), schema, settings, has };
-        Feed::new(wire, &ward).run(hello, |has| {
+        Ok(Feed::new(wire, &ward).run(hello, |has| {
             let mut seen = ward.second.seen();
             (seen.lacks, seen.trouble) = (Equipment::lacking(&own.1, has), None);
             ward.second.asked.notify_one();
-        })
+        }))
     });
     let ended = tokio::select! {
         ended = &mut feeding => ended,
@@ -259,5 +265,5 @@ async fn call(
             feeding.await
         }
     };
-    ended.map_or_else(|error| Ended::said(error.to_string()), |Err(ended)| ended)
+    ended.map_or_else(|error| Ended::said(error.to_string()), |(Ok(ended) | Err(ended))| ended)
 }

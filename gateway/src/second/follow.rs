@@ -27,6 +27,7 @@ pub(super) fn serve(follower: &Follower, socket: TcpStream) {
             Ok(met) => met,
             Err(ended) => return tracing::debug!(?source, ?ended, "this caller is not the first machine"),
         };
+    follower.seen().heard = follower.clock.now().mono;
     let mut link = Link { follower, turn: 0, file: Vec::new() };
     let ended = link.begin().and_then(|()| match secret {
         Some(secret) => link.pair(Partner { address: String::new(), secret }),
@@ -39,7 +40,15 @@ pub(super) fn serve(follower: &Follower, socket: TcpStream) {
         follower.note(&holding);
     }
     drop(holding);
+    let ended = match ended {
+        // Or the first would go on alone while a slow disk begins the life.
+        Err(Ended::HoldOn) if wire.send(&FromSecond::HoldOn, &[]).is_ok() => {
+            follower.settled().is_open().and_then(|()| Err(Ended::said("it could not take over")))
+        }
+        ended => ended,
+    };
     let last = match ended {
+        Err(Ended::HoldOn) => return,
         Ok(()) => FromSecond::Done,
         Err(Ended::Lives(began)) => FromSecond::Lives(began),
         Err(Ended::Trouble(why)) => FromSecond::Cannot(why),
@@ -72,10 +81,13 @@ impl Link<'_> {
     fn with<T>(&self, step: impl FnOnce(&mut Replica) -> Result<T, Ended>) -> Result<T, Ended> {
         let mut holding = self.follower.holding();
         holding.is_open()?;
-        match &mut *holding {
+        let done = match &mut *holding {
             Holding { turn, replica: Some(replica), .. } if *turn == self.turn => step(replica),
             _ => Err(Ended::said("a newer connection has taken the place of this one")),
-        }
+        };
+        // However long that took, the first was not silent: it waited.
+        self.follower.seen().heard = self.follower.clock.now().mono;
+        done
     }
 
     /// Until the first sends the same row with its pages, the secret is kept in a row of the second's own making.
@@ -103,8 +115,9 @@ impl Link<'_> {
                 "its program is older and could not take over; install the same version there",
             ));
         }
-        let (journal, files) = self.with(|replica| Ok((replica.journal_end()?, replica.files())))?;
-        wire.send(&FromSecond::Welcome { journal, has: follower.has.clone() }, &[])?;
+        let (past, files) =
+            self.with(|replica| Ok((replica.tables(|tables| tables.past())?, replica.files())))?;
+        wire.send(&FromSecond::Welcome { past, has: follower.has.clone() }, &[])?;
         for some in files.chunks(AT_ONCE as usize).chain([&[][..]]) {
             wire.send(&FromSecond::Files(some.to_vec()), &[])?;
         }
@@ -126,7 +139,11 @@ impl Link<'_> {
                     self.commit(commit)?;
                     wire.send(&FromSecond::Done, &[])?;
                     if commit.sweeps {
-                        self.with(|replica| Ok(replica.sweep()?))?;
+                        let swept = self.with(|replica| Ok(replica.sweep()));
+                        // A take-over is told at the next message, as its answer.
+                        if let Ok(Err(error)) = swept {
+                            tracing::warn!(%error, "files of samples that are of no use stay on the disk");
+                        }
                     }
                     let now = follower.clock.now().mono;
                     if noted.is_none_or(|noted| now.since(noted) >= NOTED) {

@@ -3,7 +3,7 @@
 use std::{
     path::PathBuf,
     pin::pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -75,6 +75,8 @@ pub(super) struct Follower {
     key: Secret<purpose::DatabaseKey>,
     /// Taken before `seen`.
     holding: Mutex<Holding>,
+    /// A take-over has ended, well or not.
+    settles: Condvar,
     seen: Mutex<Seen>,
     pub(super) ends: Notify,
 }
@@ -86,6 +88,7 @@ pub(super) struct Holding {
     pub(super) replica: Option<Replica>,
     /// When the life began in which this machine is the gateway.
     life: Option<UnixMillis>,
+    is_taking_over: bool,
     is_closed: bool,
 }
 
@@ -109,12 +112,15 @@ pub(crate) struct TookOver {
     /// Whether the first's promises waited for it then.
     pub(crate) was_in_step: bool,
     pub(crate) lacks: Vec<String>,
+    /// Files of samples that the first could not send.
+    pub(crate) lost_files: usize,
 }
 
 impl Holding {
     pub(super) fn is_open(&self) -> Result<(), Ended> {
         match self.life {
             Some(began) => Err(Ended::Lives(began)),
+            None if self.is_taking_over => Err(Ended::HoldOn),
             None if self.is_closed => Err(Ended::said("it is being stopped")),
             None => Ok(()),
         }
@@ -183,6 +189,7 @@ impl Following {
                 clock,
                 key,
                 holding: Mutex::default(),
+                settles: Condvar::new(),
                 seen: Mutex::new(seen),
                 ends: Notify::new(),
             });
@@ -212,7 +219,7 @@ impl Following {
             }
             // Nobody uses the database when the program ends, or the gateway opens it.
             let closed = spawn_blocking(move || {
-                let mut holding = follower.holding();
+                let mut holding = follower.settled();
                 follower.note(&holding);
                 (holding.replica, holding.is_closed) = (None, true);
                 holding.life.is_some()
@@ -229,6 +236,13 @@ impl Following {
 impl Follower {
     pub(super) fn holding(&self) -> MutexGuard<'_, Holding> {
         self.holding.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The same when no take-over is under way.
+    pub(super) fn settled(&self) -> MutexGuard<'_, Holding> {
+        self.settles
+            .wait_while(self.holding(), |holding| holding.is_taking_over)
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn seen(&self) -> MutexGuard<'_, Seen> {
@@ -269,15 +283,14 @@ impl Follower {
     }
 
     pub(super) fn view(&self) -> SecondView {
+        let is_at_work = self.holding.try_lock().is_err();
         let seen = self.seen();
-        let now = self.clock.now().mono;
-        let is_heard = seen.is_connected && now.since(seen.heard) < SILENT;
-        // A first that lives calls within that time of this program's start.
-        let is_silent = !is_heard && now.since(Monotonic(0)) >= SILENT;
+        // Also counted from this program's start: a first that lives calls within that time.
+        let is_silent = !is_at_work && self.clock.now().mono.since(seen.heard) >= SILENT;
         let state = match &seen.follows {
             _ if seen.secret.is_none() => SecondState::Waiting,
             Follows { is_dismissed: true, .. } => SecondState::Removed,
-            Follows { was_waited_for: true, .. } if is_heard => SecondState::InStep,
+            Follows { was_waited_for: true, .. } if seen.is_connected && !is_silent => SecondState::InStep,
             _ => SecondState::Behind,
         };
         SecondView {
@@ -306,20 +319,38 @@ impl Follower {
         }
     }
 
-    /// Begins a life in the copy. The first is answered nothing meanwhile, and then that it is replaced.
+    /// Begins a life in the copy. The first is told to hold on meanwhile, and then that it is replaced.
     pub(super) fn take_over(&self, by: By, runtime: &Handle) -> Result<TookOver, Stop> {
         let mut holding = self.holding();
         holding.is_open().map_err(|_| failed("it is taking over already, or being stopped"))?;
-        if self.replica().and_then(|copy| copy.journal_end()).map_err(failed)?.is_none() {
+        let read = self
+            .replica()
+            .and_then(|copy| copy.tables(|tables| Ok((tables.past()?, tables.lacking_samples()?))));
+        let (Some(_), lost_files) = read.map_err(failed)? else {
             let said = "this second machine has no whole copy yet, and cannot take over; with a backup: gateway restore DIR";
             return Err(failed(said).coded("no_copy"));
-        }
+        };
         holding.turn += 1;
-        holding.replica = None;
-        let Follows { listen, whole_until, was_waited_for, .. } = self.seen().follows.clone();
+        let replica = holding.replica.take();
+        holding.is_taking_over = true;
+        drop(holding);
+        drop(replica);
+        let follows = self.seen().follows.clone();
+        let began = self.begin_life(&follows, by, runtime);
+        let mut holding = self.holding();
+        (holding.life, holding.is_taking_over) = (began.as_ref().ok().copied(), false);
+        self.settles.notify_all();
+        let since = rfc3339(began.map_err(failed)?);
+        self.ends.notify_one();
+        let SecondView { whole_until, lacks, .. } = self.view();
+        Ok(TookOver { since, whole_until, was_in_step: follows.was_waited_for, lacks, lost_files })
+    }
+
+    fn begin_life(&self, follows: &Follows, by: By, runtime: &Handle) -> Result<UnixMillis, StoreError> {
+        let Follows { listen, whole_until, .. } = *follows;
         // Numbers go on from this time, so a clock that is behind the first's does not count.
         let now = self.clock.now().wall.max(whole_until.unwrap_or(UnixMillis(0)));
-        let store = Store::open(&self.folder.join(DATABASE), &self.key, &self.doctor).map_err(failed)?;
+        let store = Store::open(&self.folder.join(DATABASE), &self.key, &self.doctor)?;
         let begun = store.write(move |ledger| {
             if let Some(Partner { secret, .. }) = ledger.partner(Role::Second)? {
                 ledger.keep_partner(Role::Former, &Partner { address: listen.to_string(), secret })?;
@@ -337,10 +368,6 @@ impl Follower {
         });
         let begun = runtime.block_on(begun);
         runtime.block_on(store.close());
-        let began = begun.map_err(failed)?;
-        holding.life = Some(began);
-        self.ends.notify_one();
-        let SecondView { whole_until, lacks, .. } = self.view();
-        Ok(TookOver { since: rfc3339(began), whole_until, was_in_step: was_waited_for, lacks })
+        begun
     }
 }

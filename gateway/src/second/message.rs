@@ -7,7 +7,7 @@ use protocol::time::UnixMillis;
 use serde::{Deserialize, Serialize};
 
 use super::folder::Inherited;
-use crate::store::{StoreError, mirror::JournalEnd};
+use crate::store::{StoreError, mirror::Past};
 
 /// Bytes of a file, or of hashes, in one message.
 pub(super) const CHUNK: usize = 256 << 10;
@@ -47,7 +47,7 @@ pub(super) struct Commit {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum FromSecond {
     Welcome {
-        journal: Option<JournalEnd>,
+        past: Option<Past>,
         has: Vec<Equipment>,
     },
     /// Numbers and sizes of files of samples that it has.
@@ -55,6 +55,8 @@ pub(super) enum FromSecond {
     /// With the hashes of its next pages.
     Hashes,
     Done,
+    /// Instead of any answer: it is taking over. One of the next two follows.
+    HoldOn,
     /// Instead of any answer: it is a gateway itself, whose life began then.
     Lives(UnixMillis),
     /// Instead of any answer: why it cannot go on.
@@ -105,6 +107,8 @@ impl Equipment {
 pub(super) enum Ended {
     /// In words that follow "the second machine is behind:".
     Trouble(String),
+    /// The second is taking over.
+    HoldOn,
     /// The second is a gateway itself, whose life began then.
     Lives(UnixMillis),
 }

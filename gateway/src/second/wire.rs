@@ -230,6 +230,7 @@ impl Wire {
     /// What the second answers, unless that ends the connection.
     pub(super) fn answered(&mut self) -> Result<(FromSecond, Vec<u8>), Ended> {
         match self.receive()? {
+            (FromSecond::HoldOn, _) => Err(Ended::HoldOn),
             (FromSecond::Lives(began), _) => Err(Ended::Lives(began)),
             (FromSecond::Cannot(why), _) => {
                 Err(Ended::said(format!("it says: {}", host::text::begin(&host::text::harmless(&why), 200))))

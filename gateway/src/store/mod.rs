@@ -296,6 +296,8 @@ impl Store {
         T: Send + 'static,
     {
         let _still = self.still.map(|still| still());
+        // A gateway that knows that it is replaced still keeps its own journal.
+        let may_be_refused = sort == Sort::Samples || self.mirror.step() != Step::Refused;
         let (sender, answer) = oneshot::channel();
         let job = Box::new(move |ledger: Result<&Ledger<'_>, StoreError>| {
             if sort == Sort::IfAwaited && sender.is_closed() {
@@ -316,11 +318,13 @@ impl Store {
         let done = answer.await.map_err(|_| StoreError::Closed)??;
         if sort != Sort::Here
             && let Some(both) = self.mirror.both()
-            && both.await == Step::Refused
-            && sort == Sort::Samples
+            && !both.await
+            && may_be_refused
         {
-            // Their device keeps them for the machine that is the gateway now.
-            return Err(StoreError::Unavailable("the second machine has taken over".into()));
+            // It is on this disk, where nobody will look for it.
+            return Err(StoreError::Unavailable(
+                "the second machine has taken over, and does not have this; do it there".into(),
+            ));
         }
         Ok(done)
     }

@@ -22,13 +22,14 @@ use std::{
 
 use host::Boxed;
 use rusqlite::{Connection, hooks::Wal};
+use serde::{Deserialize, Serialize};
 use tokio::{sync::watch, time::timeout};
 
 pub(crate) use self::{
     replica::Replica,
     tap::{Snapshot, Tap},
 };
-use super::error::StoreError;
+use super::{blocks, error::StoreError, ledger::View};
 
 const PAGE: usize = 4_096;
 /// What of a page is SQLite's. The rest is the cipher's, and differs between two machines.
@@ -44,8 +45,44 @@ const CHECKPOINT: i32 = 1_000;
 
 /// By which two machines find out whether they have the same page.
 pub(crate) type PageHash = [u8; 16];
-/// Number and hash of the newest row of a journal.
-pub(crate) type JournalEnd = (i64, [u8; 32]);
+
+/// How far a database has come.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Past {
+    gateway: String,
+    /// Number and hash of the newest row of its journal.
+    journal: (i64, [u8; 32]),
+    /// The cursor of its newest sample: these make no rows there.
+    samples: u64,
+}
+
+impl View<'_> {
+    /// `None` before there is a gateway.
+    pub(crate) fn past(&self) -> Result<Option<Past>, StoreError> {
+        let sql = "SELECT (SELECT gateway FROM identity), n, hash FROM journal ORDER BY n DESC LIMIT 1";
+        let samples = self.last_cursor()?;
+        self.first(sql, [], |row| {
+            Ok(Past { gateway: row.get(0)?, journal: (row.get(1)?, row.get(2)?), samples })
+        })
+    }
+
+    /// Whether that is an earlier state of this database. Of rows that were archived, it is believed.
+    pub(crate) fn has_passed(&self, other: &Past) -> Result<bool, StoreError> {
+        let sql = "SELECT 1 FROM journal WHERE n = ?1 AND hash = ?2 UNION ALL SELECT 1 FROM segments WHERE last >= ?1";
+        let is_later =
+            self.past()?.is_some_and(|own| own.gateway == other.gateway && own.samples >= other.samples);
+        Ok(is_later && self.exists(sql, other.journal)?)
+    }
+
+    /// How many files of samples that rows name are not there.
+    pub(crate) fn lacking_samples(&self) -> Result<usize, StoreError> {
+        let (folder, files) = (
+            blocks::folder(self.path()),
+            self.all("SELECT file FROM files", [], |row| row.get::<_, i64>(0))?,
+        );
+        Ok(files.iter().filter(|file| !folder.join(file.to_string()).exists()).count())
+    }
+}
 
 /// Whether promises wait for a second machine.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -57,7 +94,9 @@ pub(crate) enum Step {
     Joining,
     /// It has all that was promised.
     Together,
-    /// It has taken over: no sample is acknowledged here.
+    /// It is taking over: promises wait until it is known whether it has, however long that takes.
+    Held,
+    /// It has taken over: no sample is acknowledged here, and nothing that was waiting for it.
     Refused,
 }
 
@@ -70,7 +109,7 @@ pub(crate) struct Standing {
 
 impl Standing {
     const fn waits_for(&self, commit: u64) -> bool {
-        matches!(self.step, Step::Joining | Step::Together) && self.confirmed < commit
+        matches!(self.step, Step::Joining | Step::Together | Step::Held) && self.confirmed < commit
     }
 }
 
@@ -127,28 +166,28 @@ impl Mirror {
         Ok(())
     }
 
-    /// `None` where nothing waits for a second machine.
-    pub(super) fn both(&self) -> Option<Boxed<'_, Step>> {
-        (self.step() != Step::Alone).then(|| Box::pin(self.confirmed()) as Boxed<'_, Step>)
+    /// Whether what is committed may be promised; `None` where nothing waits for a second machine.
+    pub(super) fn both(&self) -> Option<Boxed<'_, bool>> {
+        (self.step() != Step::Alone).then(|| Box::pin(self.confirmed()) as Boxed<'_, bool>)
     }
 
     /// Waits until the second has all that is committed, or goes on without it. All, since a job that changed nothing may promise
     /// what an earlier one wrote.
-    async fn confirmed(&self) -> Step {
+    async fn confirmed(&self) -> bool {
         let (commit, mut standing) = (self.commits.load(Ordering::Acquire), self.watch());
-        for _ in 0..PARTS {
-            if timeout(PATIENCE / PARTS, standing.wait_for(|now| !now.waits_for(commit))).await.is_ok() {
-                return self.step();
-            }
+        let mut parts = 0;
+        while timeout(PATIENCE / PARTS, standing.wait_for(|now| !now.waits_for(commit))).await.is_err() {
+            parts += 1;
+            self.standing.send_if_modified(|now| {
+                let is_late = parts >= PARTS && now.step != Step::Held && now.waits_for(commit);
+                if is_late {
+                    now.step = Step::Alone;
+                }
+                is_late
+            });
         }
-        self.standing.send_if_modified(|now| {
-            let is_late = now.waits_for(commit);
-            if is_late {
-                now.step = Step::Alone;
-            }
-            is_late
-        });
-        self.step()
+        let now = *self.standing.borrow();
+        now.step != Step::Refused || now.confirmed >= commit
     }
 
     pub(crate) fn step(&self) -> Step {

@@ -9,9 +9,9 @@ use std::{
 
 use crypto::{Secret, purpose};
 use protocol::id::DoctorId;
-use rusqlite::{Connection, OptionalExtension, params};
+use rusqlite::{Connection, params};
 
-use super::{CONTENT, JournalEnd, LOCKS, PAGE, PageHash, content, hash, page_count};
+use super::{CONTENT, LOCKS, PAGE, PageHash, content, hash, page_count};
 use crate::store::{
     StoreError,
     blocks::{self, unavailable},
@@ -62,12 +62,6 @@ impl Replica {
         job: impl FnOnce(&Ledger<'_>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         job(&Ledger::new(&connect(&self.path, &self.key)?, &self.doctor))
-    }
-
-    pub(crate) fn journal_end(&self) -> Result<Option<JournalEnd>, StoreError> {
-        let sql = "SELECT n, hash FROM journal ORDER BY n DESC LIMIT 1";
-        let db = connect(&self.path, &self.key)?;
-        Ok(db.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?))).optional()?)
     }
 
     pub(crate) const fn size(&self) -> u32 {

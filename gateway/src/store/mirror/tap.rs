@@ -8,9 +8,10 @@ use std::{
     time::Duration,
 };
 
-use rusqlite::{Connection, params};
+use host::Clock;
+use rusqlite::Connection;
 
-use super::{CONTENT, Changed, JournalEnd, LOCKS, Mirror, content, page_count};
+use super::{CONTENT, Changed, LOCKS, Mirror, content, page_count};
 use crate::store::{
     Store, StoreError, blocks, cipher,
     column::{integer, unsigned},
@@ -33,6 +34,8 @@ pub(crate) struct Snapshot<'a> {
     /// Answers as of this commit while the snapshot lasts.
     pub(crate) tap: &'a Tap,
     pub(crate) commit: u64,
+    /// Runs since it was taken.
+    pub(crate) age: Clock,
     /// Its length in pages.
     pub(crate) size: u32,
     pub(crate) is_tidied: bool,
@@ -57,12 +60,6 @@ impl Tap {
     /// How many migrations the database has had.
     pub(crate) fn schema(&self) -> Result<u32, StoreError> {
         Ok(self.db.query_row("PRAGMA user_version", [], |row| row.get(0))?)
-    }
-
-    /// Whether a journal that ends so is an earlier state of this one. Of rows that were archived, that is believed.
-    pub(crate) fn has_passed(&self, (n, hash): JournalEnd) -> Result<bool, StoreError> {
-        let sql = "SELECT 1 FROM journal WHERE n = ?1 AND hash = ?2 UNION ALL SELECT 1 FROM segments WHERE last >= ?1";
-        Ok(self.db.prepare(sql)?.exists(params![n, hash])?)
     }
 
     /// Numbers and sizes of the files of samples after this one, in order.
@@ -99,6 +96,7 @@ impl Tap {
         self.db.execute_batch("BEGIN")?;
         // The first read makes the snapshot.
         let (size, commit) = (page_count(&self.db)?, self.mirror.commits.load(Ordering::Acquire));
+        let age = Clock::start();
         drop(noted);
         let changed = self.size.replace(size).map(|before| {
             pages.extend(before + 1..=size);
@@ -107,7 +105,7 @@ impl Tap {
         let is_tidied = is_tidied || changed.is_none();
         let mut free = if is_tidied { holes::newest_free(&self.db, u64::MAX)? } else { Vec::new() };
         free.sort_unstable();
-        Ok(Snapshot { tap: self, commit, size, is_tidied, changed, free })
+        Ok(Snapshot { tap: self, commit, age, size, is_tidied, changed, free })
     }
 }
 

@@ -1,6 +1,6 @@
 //! A store and its replica in one process, without a wire between them.
 
-use std::{fs, os::unix::fs::MetadataExt, path::Path};
+use std::{fs, os::unix::fs::MetadataExt, path::Path, sync::Arc};
 
 use crypto::Secret;
 use tempfile::TempDir;
@@ -165,11 +165,20 @@ async fn a_promise_waits_for_the_second_but_not_for_ever_and_a_sleep_does_not_us
     tokio::time::advance(Duration::from_secs(3_600)).await;
     assert!(timeout(PATIENCE / 10, &mut promise).await.is_err(), "it still waits after the sleep");
     mirror.confirm(1);
-    assert_eq!(promise.await, Step::Together);
+    assert!(promise.await && mirror.step() == Step::Together);
 
     mirror.commits.store(2, Ordering::Release);
-    assert_eq!(timeout(2 * PATIENCE, mirror.both().unwrap()).await, Ok(Step::Alone));
+    assert_eq!(timeout(2 * PATIENCE, mirror.both().unwrap()).await, Ok(true));
     assert!(mirror.both().is_none(), "the next one does not wait");
+
+    mirror.go(Step::Held);
+    let mut promise = mirror.both().unwrap();
+    assert!(
+        timeout(10 * PATIENCE, &mut promise).await.is_err(),
+        "during a take-over it does not go on alone"
+    );
+    mirror.go(Step::Refused);
+    assert!(!promise.await);
 }
 
 #[tokio::test]
@@ -179,7 +188,13 @@ async fn an_emergency_is_recorded_without_the_second_and_a_refused_store_acknowl
     mirror.go(Step::Together);
     store.write_here(|ledger| ledger.execute("INSERT INTO bulk VALUES (1, x'00')", [])).await.unwrap();
     assert_eq!(mirror.step(), Step::Together, "nobody has waited in vain");
-    mirror.go(Step::Refused);
+    mirror.go(Step::Held);
+    let refusing = Arc::clone(mirror);
+    let waiting = store.write(move |_| {
+        refusing.go(Step::Refused);
+        Ok(())
+    });
+    assert!(waiting.await.is_err(), "what was under way is not promised");
     assert!(store.write_within(Duration::ZERO, |_| Ok(())).await.unwrap_err().is_of_the_disk());
     store.write(|_| Ok(())).await.unwrap();
 }

@@ -32,6 +32,8 @@ pub enum SecondState {
     InStep,
     /// The first goes on alone.
     Behind,
+    /// It is taking the first's place.
+    TakingOver,
     /// The first does without it.
     Removed,
     /// The first is the gateway no more.
@@ -61,6 +63,7 @@ impl SecondView {
                 format!("BEHIND, catching up ({} %){whole}", (done * 100).checked_div(all).unwrap_or(0))
             }
             (SecondState::Behind, None, None) => format!("BEHIND, catching up{whole}"),
+            (SecondState::TakingOver, ..) => "TAKING OVER".into(),
             (SecondState::Removed, ..) => format!("REMOVED, it gets nothing new{whole}"),
             (SecondState::Replaced, ..) => "not called, since this gateway is an old copy".into(),
         }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{ALL_VITALS, Second, acknowledged_to, ask, none_is_lost, step};
 use crate::{
-    support::{SetClock, Spot, Ward, ward::in_group},
+    support::{Disk, SetClock, Spot, Ward, ward::in_group},
     vitals::{acknowledged, more_acknowledgements},
 };
 
@@ -140,6 +140,36 @@ fn a_first_machine_that_wakes_or_is_started_again_hears_from_the_second_that_it_
         ..Default::default()
     };
     assert_eq!(start.start().unwrap().config().unwrap().keep.some, Duration::from_secs(9_000 * 86_400));
+}
+
+#[test]
+fn a_first_machine_that_runs_hands_its_ward_over_without_losing_a_sample() {
+    let ward = Ward::open();
+    let second = Second::beside(&ward);
+    ward.ask(&["patient", "add", "Patient A"]);
+    let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
+    more_acknowledgements(&wearable, 2);
+    ask(&second.spot, &["take-over"]);
+    ward.gateway().wait(&json!({"event": "replaced"}));
+    wearable.wait(&json!({"event": "disconnected"}));
+    none_is_lost("handed over", acknowledged_to(&wearable), &ask(&second.spot, &ALL_VITALS));
+}
+
+#[test]
+fn while_a_slow_disk_takes_over_the_first_promises_nothing() {
+    let (ward, spot) = (Ward::open(), Spot::new());
+    let disk = Disk::new(&spot, "disk");
+    let second = Second::waiting(spot.on(&disk), ["127.0.0.1:0"; 2]);
+    second.is_added(&ward.spot, ward.gateway());
+    fs::write(disk.switch("slow"), "").unwrap();
+    let taking_over = spot.start("gateway", &["take-over"]);
+    let mut states =
+        std::iter::repeat_with(|| ward.verb(&["second", "--json"]).json()["state"].clone()).take(4_000);
+    assert_eq!(states.find(|state| state == "taking_over" || state == "replaced").unwrap(), "taking_over");
+    let adding = ward.spot.start("gateway", &["patient", "add", "Patient A"]);
+    fs::remove_file(disk.switch("slow")).unwrap();
+    adding.end().ended(1, &[]);
+    taking_over.end().ended(0, &[]);
 }
 
 #[test]
