@@ -143,6 +143,13 @@ impl Gateway {
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
         Box::pin(async move {
             let brokers = Brokers::of(&config.mqtt)?;
+            #[cfg(feature = "central")]
+            let centre = config.central.as_ref().map(crate::bridge::central::Centre::of).transpose()?;
+            #[cfg(not(feature = "central"))]
+            if config.central.is_some() {
+                let why = "this gateway was built without it; take the one of: cargo build --release";
+                return Err(crate::bridge::central_settings::CentralSettings::refusal(why).into());
+            }
             #[cfg(feature = "chat")]
             let channels = crate::bridge::channels::Channels::of(&config.channels)?;
             #[cfg(not(feature = "chat"))]
@@ -239,9 +246,11 @@ impl Gateway {
             let (ticking, threads) = (Arc::clone(&ward), store.clone());
             let (unrecorded, noting) = (Arc::clone(&ward), note.clone());
             let copying = Arc::clone(&backup);
-            let first_events =
-                (!config.mqtt.is_empty() || !config.channels.is_empty() || ward.second_view().is_some())
-                    .then_some(since_then);
+            let first_events = (!config.mqtt.is_empty()
+                || config.central.is_some()
+                || !config.channels.is_empty()
+                || ward.second_view().is_some())
+            .then_some(since_then);
             let mut gateway = Self {
                 ward,
                 store,
@@ -273,6 +282,10 @@ impl Gateway {
             }
             for bridge in bridges {
                 gateway.keep("an MQTT bridge", bridge.run());
+            }
+            #[cfg(feature = "central")]
+            if let Some(centre) = centre {
+                gateway.keep("the bridge to the centre", centre.bridge(&gateway.ward));
             }
             #[cfg(feature = "chat")]
             if !config.channels.is_empty() {

@@ -22,6 +22,7 @@ pub use crate::metrics::MetricsSettings;
 use crate::{
     api::scorers::ScoreSettings,
     bridge::{
+        central_settings::CentralSettings,
         channel_settings::{ChannelSettings, MailSettings, NtfySettings, TelegramSettings, WebhookSettings},
         mqtt::settings::MqttSettings,
     },
@@ -83,6 +84,8 @@ pub struct Config {
     pub metrics: MetricsSettings,
     /// MQTT brokers.
     pub mqtt: Vec<MqttSettings>,
+    /// The region's centre.
+    pub central: Option<CentralSettings>,
     /// Telegram, ntfy, mail and webhooks.
     pub channels: ChannelSettings,
     /// Whether verbs find it wherever its data folder is. Not a demo's: nobody's alert shall go there.
@@ -115,6 +118,7 @@ impl Config {
             legacy: LegacySettings::default(),
             metrics: MetricsSettings::default(),
             mqtt: Vec::new(),
+            central: None,
             channels: ChannelSettings::default(),
             announced: false,
         }
@@ -167,6 +171,8 @@ pub struct ConfigFile {
     pub metrics: Option<MetricsSettings>,
     /// `[[mqtt]]`, likewise.
     pub mqtt: Option<Vec<MqttSettings>>,
+    /// `[central]`, likewise.
+    pub central: Option<CentralSettings>,
     /// `[telegram]`, likewise.
     pub telegram: Option<TelegramSettings>,
     /// `[ntfy]`, likewise.
@@ -279,7 +285,7 @@ impl ConfigFile {
             }
             // Somebody may have written a broker's password into the line, and this goes to a log.
             match error.span().and_then(|span| text.get(..span.start)).filter(|before| {
-                ["mqtt", "[score]", "telegram", "ntfy", "mail", "webhook"]
+                ["mqtt", "[central]", "[score]", "telegram", "ntfy", "mail", "webhook"]
                     .iter()
                     .any(|table| before.contains(table))
             }) {
@@ -291,6 +297,7 @@ impl ConfigFile {
         let keys = read.legacy.iter_mut().flat_map(|legacy| &mut legacy.keys);
         let keys = keys.chain(read.score.iter_mut().map(|score| &mut score.hs256_secret_file));
         let keys = keys.chain(read.metrics.iter_mut().flat_map(|metrics| &mut metrics.token_file));
+        let keys = keys.chain(read.central.iter_mut().flat_map(CentralSettings::files));
         for named in keys.chain(read.mqtt.iter_mut().flatten().flat_map(MqttSettings::files)) {
             *named = path.with_file_name("").join(&named);
         }
@@ -339,6 +346,7 @@ impl ConfigFile {
         if let Some(mqtt) = &self.mqtt {
             config.mqtt.clone_from(mqtt);
         }
+        config.central = self.central.clone().or_else(|| config.central.take());
         config.channels.take_from(self);
         Ok(())
     }

@@ -571,6 +571,13 @@ pub enum Happening {
         /// What is wrong.
         trouble: Option<String>,
     },
+    /// The region's centre takes records, or does not.
+    Central {
+        /// Whether it does.
+        connected: bool,
+        /// What is wrong.
+        trouble: Option<String>,
+    },
     /// The database was encrypted anew.
     KeyRotated {},
     /// What protects the database key was chosen.

@@ -64,6 +64,7 @@ pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
     for (number, broker) in config.mqtt.iter().enumerate() {
         unfit.extend(broker.unfit().map(|unfit| ("mqtt", number, unfit)));
     }
+    unfit.extend(config.central.iter().filter_map(|central| Some(("central", 0, central.unfit()?))));
     unfit.extend(config.score.iter().filter_map(|score| Some(("score", 0, score.unfit()?))));
     unfit.extend(config.channels.unfit());
     if unfit.is_empty() {

@@ -350,6 +350,10 @@ impl Happening {
                 Some(why) => (Tone::Warning, format!("trouble with MQTT broker {broker} ({topics}): {why}")),
                 None => (Tone::Good, format!("connected to MQTT broker {broker} ({topics})")),
             },
+            Self::Central { trouble, .. } => match trouble {
+                Some(why) => (Tone::Warning, format!("trouble with the region's centre: {why}")),
+                None => (Tone::Good, "connected to the region's centre".into()),
+            },
             Self::Replaced { since } => (Tone::Severe, replaced(since)),
             Self::TookOver { by } => (Tone::Warning, format!("this copy of the gateway took over, by {by}")),
             Self::Second { step } => step.sentence(),

@@ -52,6 +52,7 @@ pub(super) fn status(status: &Status) -> String {
         .iter()
         .map(|one| format!("\nsecond      {}: {}", one.address, when::localised(&one.said(), now)));
     let brokers = status.mqtt.iter().map(|broker| format!("\nMQTT        {}", broker.said()));
+    let brokers = brokers.chain(status.central.iter().map(|one| format!("\ncentre      {}", one.said())));
     let servers = status.channels.iter().filter(|channel| channel.who.is_none());
     let brokers = brokers.chain(servers.map(|one| format!("\nchannel     {}: {}", one.channel, one.said())));
     let taking_over = (status.to_take_over > 0).then(|| {

@@ -366,6 +366,7 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
         hospital: None,
         profile: None,
         mqtt: Vec::new(),
+        central: None,
         channels: Vec::new(),
         replaced_since: None,
         audit_disputed: None,

@@ -138,6 +138,7 @@ fn all() -> Vec<Happening> {
         Happening::TookOver { by: By::program("a test") },
         Happening::Channel { channel: "mail".into(), step: ChannelStep::Down { trouble: "no".into() } },
         Happening::Hours { who: "Ann".into(), kind: HoursKind::Rota, hours: None, by: By::program("a test") },
+        Happening::Central { connected: false, trouble: Some("cut off".into()) },
         Happening::Mqtt {
             broker: "mqtt://a:1".into(),
             topics: "ward".into(),

@@ -129,6 +129,13 @@ fn collect(census: &Census, page: &mut Vec<Family>) {
             u8::from(is_so),
         )
     }));
+    // No fault: a clinic works without its centre.
+    page.extend(census.central.iter().flat_map(|central| {
+        [
+            Family::single("vitalward_central_connected", "1: records pass.", u8::from(central.connected)),
+            Family::single("vitalward_central_behind_samples", "What the centre lacks.", central.behind),
+        ]
+    }));
     page.extend(census.days_left.map(|days| {
         Family::single(
             "vitalward_storage_left_seconds",

@@ -68,6 +68,8 @@ pub mod messages;
 pub(crate) mod mirror;
 pub mod observations;
 pub mod offers;
+#[cfg(feature = "central")]
+mod outward;
 mod pace;
 pub(crate) mod partners;
 pub mod patients;

@@ -54,7 +54,7 @@ impl Audit {
 pub(crate) enum ArchiveError {
     #[error("the file is not of this journal; export it again")]
     Another,
-    #[error("{} did not follow the journal that far yet (gateway follow, MQTT or a webhook); wait for that, or add --even-unread, with which they never get these rows", .0.join(", ").replace('\t', " "))]
+    #[error("{} did not follow the journal that far yet (gateway follow, MQTT, a webhook or the centre); wait for that, or add --even-unread, with which they never get these rows", .0.join(", ").replace('\t', " "))]
     Unread(Vec<String>),
     #[error(transparent)]
     Store(#[from] StoreError),

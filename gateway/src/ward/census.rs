@@ -13,7 +13,7 @@ use super::{
     alarms::{Condition, Priority},
     beds::Reading,
     picture::AT_ONCE,
-    view::{MqttStatus, Without},
+    view::{CentralStatus, MqttStatus, Without},
 };
 use crate::store::StoreHealth;
 
@@ -21,6 +21,7 @@ use crate::store::StoreHealth;
 #[derive(Debug)]
 pub(crate) struct Census {
     pub(crate) brokers: Vec<MqttStatus>,
+    pub(crate) central: Option<CentralStatus>,
     pub(crate) storage: StoreHealth,
     pub(crate) store_bytes: u64,
     pub(crate) days_left: Option<u64>,
@@ -58,6 +59,7 @@ impl Ward {
         let state = self.state();
         Census {
             brokers: state.brokers.clone(),
+            central: state.central.1.clone(),
             storage,
             store_bytes: state.stored.bytes,
             days_left: state.stored.days_left,

@@ -14,7 +14,7 @@
 //! - who works here, and who is on duty: [`staff`]
 //! - where they are told of alarms: `channels`; when: `rota`
 //! - conversations with patients: [`consultation`]; who was given which patient: [`access`]
-//! - how bridges stand with their MQTT `brokers`
+//! - how bridges stand with their MQTT `brokers`, and with a region's centre (`central`)
 //! - a patient's whole record: [`export`], [`erasure`]
 //! - the store's housekeeping: `upkeep`
 //! - who reads what, and proofs of the journal for patients: `audit`
@@ -33,6 +33,8 @@ pub(crate) mod audit;
 mod beds;
 mod brokers;
 pub(crate) mod census;
+#[cfg(feature = "central")]
+mod central;
 mod certificates;
 pub(crate) mod channels;
 mod chart;
@@ -119,7 +121,7 @@ use self::{
     roster::Roster,
     staff::Staff,
     unwritten::Unwritten,
-    view::{ClinicView, MqttStatus, RefusalView},
+    view::{CentralStatus, ClinicView, MqttStatus, RefusalView},
     watching::Watching,
 };
 pub(crate) use self::{
@@ -181,6 +183,8 @@ struct State {
     /// A hospital's devices.
     brokered: BTreeSet<DeviceId>,
     brokers: Vec<MqttStatus>,
+    /// Whether the journal last said that the centre is connected, and how it stands.
+    central: (Option<bool>, Option<CentralStatus>),
     channels: channels::Channels,
     clocks: Clocks,
     lives: Lives,
@@ -251,6 +255,7 @@ impl Ward {
             legacy: Legacy::default(),
             brokered: BTreeSet::new(),
             brokers: Vec::new(),
+            central: (None, None),
             channels: channels::Channels::default(),
             clocks: Clocks::default(),
             lives: Lives::FIRST,

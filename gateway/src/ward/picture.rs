@@ -257,6 +257,7 @@ impl Ward {
             hospital,
             profile: self.profile(),
             mqtt: state.brokers.clone(),
+            central: state.central.1.clone(),
             channels: state.channel_views(|_| false),
             web: None,
             web_trouble: None,

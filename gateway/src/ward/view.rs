@@ -2,6 +2,7 @@
 
 mod alarms;
 mod backup;
+mod central;
 mod channels;
 mod consultation;
 mod hospital;
@@ -30,6 +31,7 @@ pub(crate) use self::legacy::SAMPLE_KEY_ADVICE;
 pub use self::{
     alarms::{AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView},
     backup::{BackupView, CopyProgress, RecoveryKeyView},
+    central::CentralStatus,
     channels::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
     consultation::{
         AccessView, AttachmentView, Computer, ConversationView, GrantView, MessageKind, MessageState,
@@ -462,6 +464,9 @@ pub struct Status {
     /// The MQTT brokers of the settings.
     #[serde(default)]
     pub mqtt: Vec<MqttStatus>,
+    /// The region's centre; absent: the settings name none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub central: Option<CentralStatus>,
     /// The channels to people and programs.
     #[serde(default)]
     pub channels: Vec<ChannelView>,
@@ -578,6 +583,7 @@ impl Status {
             .chain(self.load.worries())
             .chain(self.legacy.iter().flat_map(LegacyStatus::worries))
             .chain(self.mqtt.iter().filter_map(MqttStatus::worry))
+            .chain(self.central.iter().flat_map(CentralStatus::worries))
             .chain(self.hospital.iter().flat_map(HospitalStatus::worries))
             .chain(backup)
             .chain(self.web_trouble.clone())

@@ -94,7 +94,11 @@ impl Login {
         })
     }
 
-    fn tls(&self) -> Result<ClientConfig, String> {
+    /// Its authority and certificate alone.
+    ///
+    /// # Errors
+    /// What to mend.
+    pub fn tls(&self) -> Result<ClientConfig, String> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(match &self.ca {
             Some(path) => certificates("ca", path)?,

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// What restoring a backup does besides putting the files back.
-fn begin_life(folder: &Path) {
+pub(crate) fn begin_life(folder: &Path) {
     let data_dir = DataDir::open(folder).unwrap();
     let key = keyfile::obtain(&data_dir).unwrap().key;
     let store = Store::open(&folder.join(DATABASE), &key, &"D001".parse().unwrap()).unwrap();

@@ -19,6 +19,8 @@ mod broker;
 mod buttons;
 mod c_device;
 mod campaign;
+mod central;
+mod central_bad_days;
 mod channels;
 mod clocks;
 mod conformance;

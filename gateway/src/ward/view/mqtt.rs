@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::sentence::several;
 
 /// More samples than the largest ward stores in a second.
-const FAR_BEHIND: u64 = 50_000;
+pub(super) const FAR_BEHIND: u64 = 50_000;
 
 /// How the bridge to a broker stands.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

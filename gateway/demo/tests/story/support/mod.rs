@@ -8,6 +8,7 @@ pub(crate) mod legacy;
 pub(crate) mod mosquitto;
 pub(crate) mod program;
 pub(crate) mod proxy;
+pub(crate) mod region;
 pub(crate) mod site;
 pub(crate) mod stand_in;
 pub(crate) mod telegram;

@@ -1,0 +1,197 @@
+//! What becomes of a batch: whose it is, whether it follows what is there, and how far that then goes. Values only.
+
+use std::collections::BTreeMap;
+
+use protocol::time::UnixMillis;
+use region::{Batch, Both, Name};
+use serde::{Deserialize, Serialize};
+
+/// More than a gateway that takes over every week has in ten years.
+const MOST_LIVES: usize = 1_000;
+
+/// Why a second installation is refused under a name.
+pub(crate) const TAKEN: &str =
+    "this name belongs to another installation; admit this one under a name of its own";
+
+/// A row of `clinics`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Clinic {
+    pub(crate) clinic: Name,
+    pub(crate) gateway: Option<String>,
+    pub(crate) holes: u32,
+    pub(crate) gone: u64,
+    pub(crate) expired: u64,
+    pub(crate) refused: u32,
+    pub(crate) refusal: Option<String>,
+    pub(crate) refused_ms: Option<u64>,
+}
+
+/// A row of `lives`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Life {
+    pub(crate) clinic: Name,
+    pub(crate) life: u64,
+    #[serde(flatten)]
+    pub(crate) has: Both,
+    pub(crate) hole: Option<u32>,
+}
+
+/// What is told once it is committed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub(crate) enum News {
+    /// What lies between these cursors was lost on the way, and is asked for again.
+    Hole {
+        clinic: Name,
+        life: u64,
+        after: Both,
+        until: Both,
+    },
+    /// Between these cursors the gateway had deleted records before it could send them.
+    Gap {
+        clinic: Name,
+        life: u64,
+        after: Both,
+        until: Both,
+        gone: Both,
+    },
+    Refused {
+        clinic: Name,
+        reason: String,
+    },
+}
+
+/// A batch's records are to be stored, unless they are there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Taken {
+    /// Up to these cursors they came before.
+    pub(crate) had: Both,
+    /// Whether they may have come in another life, under other cursors.
+    pub(crate) has_other_lives: bool,
+}
+
+/// Of the clinics that have sent something.
+#[derive(Debug, Default)]
+pub(crate) struct Books {
+    pub(crate) clinics: BTreeMap<Name, Clinic>,
+    pub(crate) lives: BTreeMap<Name, Vec<Life>>,
+    pub(crate) news: Vec<News>,
+}
+
+impl Books {
+    pub(crate) fn clinic(&mut self, name: &Name) -> &mut Clinic {
+        self.clinics.entry(name.clone()).or_insert_with(|| Clinic {
+            clinic: name.clone(),
+            gateway: None,
+            holes: 0,
+            gone: 0,
+            expired: 0,
+            refused: 0,
+            refusal: None,
+            refused_ms: None,
+        })
+    }
+
+    pub(crate) fn refuse(&mut self, name: &Name, reason: &str, now: UnixMillis) {
+        let clinic = self.clinic(name);
+        // A flood is counted, and told once a minute.
+        let is_news = clinic.refusal.as_deref() != Some(reason)
+            || clinic.refused_ms.is_none_or(|last| last / 60_000 != now.0 / 60_000);
+        clinic.refused = clinic.refused.saturating_add(1);
+        (clinic.refusal, clinic.refused_ms) = (Some(reason.into()), Some(now.0));
+        self.news.extend(is_news.then(|| News::Refused { clinic: name.clone(), reason: reason.into() }));
+    }
+
+    /// Nothing behind a hole is taken: then one pair of cursors says all that is here, and the gateway sends it again anyway.
+    pub(crate) fn take(&mut self, name: &Name, batch: &Batch) -> Result<Option<Taken>, &'static str> {
+        let Batch { life, parent, round, after, until, gone, .. } = *batch;
+        let gateway = batch.gateway.to_string();
+        if *self.clinic(name).gateway.get_or_insert_with(|| gateway.clone()) != gateway {
+            return Err(TAKEN);
+        }
+        let lives = self.lives.entry(name.clone()).or_default();
+        let has_other_lives = lives.iter().any(|known| known.life != life);
+        if lives.len() < MOST_LIVES && !lives.iter().any(|known| known.life == life) {
+            let inherited = parent.and_then(|(parent, same)| {
+                Some(lives.iter().find(|known| known.life == parent)?.has.each(same, u64::min))
+            });
+            lives.push(Life { clinic: name.clone(), life, has: inherited.unwrap_or_default(), hole: None });
+        }
+        let known =
+            lives.iter_mut().find(|known| known.life == life).ok_or("this gateway has had too many lives")?;
+        let (had, clinic) = (known.has, name.clone());
+        if after.passes(had) {
+            if known.hole.replace(round).is_none() {
+                let holes = &mut self.clinic(name).holes;
+                *holes = holes.saturating_add(1);
+                self.news.push(News::Hole { clinic, life, after: had, until: after.each(had, u64::max) });
+            }
+            return Ok(None);
+        }
+        (known.has, known.hole) = (had.each(until, u64::max), None);
+        let gone = gone.each(until.each(had, u64::saturating_sub), u64::min);
+        if gone != Both::default() {
+            let all = &mut self.clinic(name).gone;
+            *all = (*all + gone.samples + gone.journal).min(i64::MAX.cast_unsigned());
+            self.news.push(News::Gap { clinic, life, after, until, gone });
+        }
+        Ok(Some(Taken { had, has_other_lives }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::id::GatewayId;
+
+    use super::*;
+    use crate::measure::made_up;
+
+    const fn at(journal: u64) -> Both {
+        Both { samples: 0, journal }
+    }
+
+    fn batch(life: u64, after: u64, until: u64) -> Batch {
+        Batch { life, after: at(after), until: at(until), ..made_up(0, 0, UnixMillis(0)) }
+    }
+
+    /// Whether it is taken, and how far its life is then.
+    fn take(books: &mut Books, batch: &Batch) -> (bool, u64) {
+        let name = "north".parse().unwrap();
+        let is_taken = books.take(&name, batch).unwrap().is_some();
+        (is_taken, books.lives[&name].iter().find(|known| known.life == batch.life).unwrap().has.journal)
+    }
+
+    #[test]
+    fn the_cursor_passes_no_hole_which_is_told_once_and_goes_not_back_for_what_comes_again() {
+        let books = &mut Books::default();
+        let all = [(0, 5), (8, 9), (9, 9), (0, 3), (3, 9)]
+            .map(|(after, until)| take(books, &batch(0, after, until)));
+        assert_eq!(all, [(true, 5), (false, 5), (false, 5), (true, 5), (true, 9)]);
+        assert_eq!(
+            books.news,
+            [News::Hole { clinic: "north".parse().unwrap(), life: 0, after: at(5), until: at(8) }]
+        );
+    }
+
+    #[test]
+    fn a_new_life_inherits_only_what_it_shares_with_its_parent_and_the_centre_has() {
+        let books = &mut Books::default();
+        take(books, &batch(0, 0, 150));
+        let child =
+            |life, same, after| Batch { parent: Some((0, at(same))), ..batch(life, after, after + 1) };
+        assert_eq!(take(books, &child(1, 100, 100)), (true, 101));
+        // Its first batch was lost; its parent's last one was; it does not know its parent.
+        assert_eq!(take(books, &child(2, 100, 110)), (false, 100));
+        assert_eq!(take(books, &child(3, 160, 160)), (false, 150));
+        assert_eq!(take(books, &batch(4, 100, 101)), (false, 0));
+    }
+
+    #[test]
+    fn a_gap_counts_once_and_another_installation_not_at_all() {
+        let (books, name) = (&mut Books::default(), "north".parse().unwrap());
+        let gap = Batch { gone: at(4), ..batch(0, 0, 5) };
+        assert_eq!([take(books, &gap), take(books, &gap)], [(true, 5); 2]);
+        assert_eq!(books.clinic(&name).gone, 4);
+        assert_eq!(books.take(&name, &Batch { gateway: GatewayId::from_bytes([9; 16]), ..gap }), Err(TAKEN));
+    }
+}

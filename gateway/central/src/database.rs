@@ -1,0 +1,76 @@
+//! A connection to whichever server is the primary, and its tables.
+
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, anyhow};
+use protocol::time::UnixMillis;
+use refinery::{Migration, Runner};
+use serde::de::DeserializeOwned;
+use tokio::time::timeout;
+use tokio_postgres::{Client, NoTls, Row, config::SslMode};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use crate::settings::Settings;
+
+/// One that was released never changes.
+const MIGRATIONS: [(&str, &str); 1] = [("V1__first", include_str!("migrations/V1__first.sql"))];
+
+/// For all servers together to let somebody in.
+const PATIENCE: Duration = Duration::from_secs(15);
+/// The end of the year 9999: a later time is stored as this.
+const LATEST: u64 = 253_402_300_799_000;
+
+/// Locks end with their session, so the server too must notice a client that has gone. Compiling a statement would take longer than any
+/// of ours runs.
+const SESSION: &str =
+    "SET tcp_keepalives_idle = 5; SET tcp_keepalives_interval = 1; SET tcp_user_timeout = 10000;
+                       SET jit = off; SET timezone = 'UTC'; SET client_min_messages = warning";
+
+pub(crate) async fn connect(settings: &Settings) -> anyhow::Result<Client> {
+    let config = &settings.postgres;
+    let connected = async {
+        // Each connection ends with its client, which also tells what went wrong.
+        let client = if config.get_ssl_mode() == SslMode::Disable {
+            let (client, connection) = config.connect(NoTls).await?;
+            tokio::spawn(connection);
+            client
+        } else {
+            let tls = MakeRustlsConnect::new(settings.login.tls().map_err(|why| anyhow!(why))?);
+            let (client, connection) = config.connect(tls).await?;
+            tokio::spawn(connection);
+            client
+        };
+        client.batch_execute(SESSION).await?;
+        anyhow::Ok(client)
+    };
+    timeout(PATIENCE, Box::pin(connected))
+        .await
+        .unwrap_or_else(|_| Err(anyhow!("no answer")))
+        .context("no primary of PostgreSQL lets central in (start it, or promote the standby)")
+}
+
+/// The same with the tables of this version.
+pub(crate) async fn open(settings: &Settings) -> anyhow::Result<Client> {
+    let mut db = connect(settings).await?;
+    migrate(&mut db).await?;
+    Ok(db)
+}
+
+pub(crate) async fn migrate(db: &mut Client) -> anyhow::Result<()> {
+    let all: Result<Vec<_>, _> =
+        MIGRATIONS.iter().map(|(name, sql)| Migration::unapplied(name, sql)).collect();
+    db.batch_execute("SELECT pg_advisory_lock(hashtext(current_schema), 1)").await?;
+    Runner::new(&all?).set_grouped(true).run_async(db).await.context(
+        "the tables cannot be made (the role must own the database, and no later version of central may have used it)",
+    )?;
+    Ok(db.batch_execute("SELECT pg_advisory_unlock(hashtext(current_schema), 1)").await?)
+}
+
+/// Rows whose one column is JSON.
+pub(crate) fn parsed<T: DeserializeOwned>(rows: &[Row]) -> anyhow::Result<Vec<T>> {
+    rows.iter().map(|row| Ok(serde_json::from_str(row.try_get(0)?)?)).collect()
+}
+
+pub(crate) fn time(UnixMillis(ms): UnixMillis) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_millis(ms.min(LATEST))
+}

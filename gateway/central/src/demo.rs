@@ -1,0 +1,111 @@
+//! `central demo`: a centre on the stage, and two clinics of real gateways with SIMULATED wearables.
+
+use std::{
+    io::{Write, stdout},
+    path::Path,
+};
+
+use anyhow::Context;
+use host::{Clock, events::EventLines, signals::Signals};
+use serde_json::Value;
+
+use crate::{
+    Central,
+    settings::Settings,
+    stage::{
+        Stage,
+        process::{Process, command, output},
+    },
+};
+
+/// Name at the centre, own name, and patients.
+const CLINICS: [(&str, &str, usize); 2] = [("north", "North clinic", 3), ("south", "South practice", 2)];
+/// Admitted for whoever watches.
+const YOURS: &str = "yours";
+/// So that there is an alarm to see.
+const SCENARIO: &str = "format = \"vitalward-scenario 1\"\ntitle = \"The heart stops\"\n[[timeline]]\nat = 20\ndo = \"heart stop\"\n";
+
+/// Until Ctrl-C; then nothing is left.
+///
+/// # Errors
+/// A program is missing, or does not come up.
+pub async fn run(clock: Clock) -> anyhow::Result<()> {
+    let (mut signals, mut out) = (Signals::listen(true)?, stdout());
+    Stage::needs()?;
+    writeln!(
+        out,
+        "Starting three nodes of NATS, PostgreSQL with a standby, and a leaf node for each clinic ..."
+    )?;
+    let stage = Stage::open(&[CLINICS[0].0, CLINICS[1].0, YOURS])?;
+    let mut central = Central::start(Settings::read(&stage.settings())?, EventLines::silent(), clock).await?;
+    let (programs, mut clinics) = (std::env::current_exe()?.with_file_name(""), Vec::new());
+    if ["gateway", "wearable"].iter().all(|program| programs.join(program).exists()) {
+        for clinic in CLINICS {
+            open_clinic(&stage, &programs, clinic, &mut clinics)?;
+        }
+        writeln!(out, "Two clinics send SIMULATED vitals; in each, a heart stops after 20 s.")?;
+    } else {
+        writeln!(
+            out,
+            "No clinics are simulated: gateway and wearable are not beside this program (cargo build --release)."
+        )?;
+    }
+    writeln!(out, "\nThe region:      http://{}", central.web.context("no pages")?)?;
+    writeln!(out, "Its token:       {}", stage.token)?;
+    writeln!(out, "In a terminal:   central status --config {}", stage.settings().display())?;
+    writeln!(out, "Your own clinic: gateway --id D001 --config {}", stage.settings_of(YOURS).display())?;
+    writeln!(out, "\nCtrl-C ends it all, and removes {}.", stage.path().display())?;
+    tokio::select! {
+        () = signals.next() => Ok(()),
+        error = central.failed() => Err(error),
+    }
+}
+
+fn open_clinic(
+    stage: &Stage,
+    programs: &Path,
+    clinic: (&str, &str, usize),
+    running: &mut Vec<Process>,
+) -> anyhow::Result<()> {
+    let (name, title, patients) = clinic;
+    let home = stage.settings_of(name).with_file_name("");
+    let program = |program: &str, words: &[&str]| {
+        let mut command = command(&programs.join(program), &home, None);
+        command
+            .args(words)
+            .env("VITALWARD_HOME", &home)
+            .env("VITALWARD_MDNS", "off")
+            .env("PULSE_SERVER", "none");
+        command
+    };
+    let ask = |words: &[&str], key: &str| {
+        let said: Value = serde_json::from_str(&output(program("gateway", words).arg("--json"))?)?;
+        anyhow::Ok(said.get(key).and_then(Value::as_str).unwrap_or_default().to_owned())
+    };
+    let mut line =
+        program("gateway", &["--id", "D001", "--headless", "--config", "gateway.toml", "--web", "off"]);
+    line.args(["--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"]);
+    let mut gateway = Process::start(&mut line, home.join("gateway.log"))?;
+    let port = gateway.until(|| ask(&["status"], "wearables_listen").ok())?;
+    running.push(gateway);
+    for words in [
+        &["clinic", "--name", title][..],
+        &["staff", "add", "Ann", "--role", "nurse"],
+        &["duty", "Ann", "on"],
+    ] {
+        ask(words, "")?;
+    }
+    std::fs::write(home.join("stops.toml"), SCENARIO)?;
+    for n in 1..=patients {
+        ask(&["patient", "add", &format!("Simulated patient {n}")], "")?;
+        let (code, device) =
+            (ask(&["pair", "--wearable", "--patient", &format!("P00{n}")], "code")?, format!("W00{n}"));
+        let mut line = program(
+            "wearable",
+            &["--name", &device, "--gateway", &port, "--headless", "--create", "--pair", &code],
+        );
+        line.args(if n == patients { &["--scenario", "stops.toml"][..] } else { &[] });
+        running.push(Process::start(&mut line, home.join(format!("{device}.log")))?);
+    }
+    Ok(())
+}

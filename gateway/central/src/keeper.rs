@@ -1,0 +1,45 @@
+//! What has to go: the records of erased patients, and weeks whose time has come. Both may take long, and nobody waits for them.
+
+use std::{convert::Infallible, sync::Arc, time::Duration};
+
+use anyhow::Context;
+use serde_json::json;
+
+use crate::{Shared, database};
+
+pub(crate) const PART: &str = "keeper";
+const EVERY: Duration = Duration::from_secs(2);
+
+/// As at the gateway, that something happened stays in the journal; here without what it was.
+const ERASE: &str = "
+    WITH samples AS (DELETE FROM samples WHERE (clinic, patient) = ($1, $2) RETURNING 1),
+         rows AS (UPDATE journal SET happening = NULL WHERE (clinic, patient) = ($1, $2)),
+         done AS (UPDATE erased SET done = true WHERE (clinic, patient) = ($1, $2))
+    SELECT count(*) FROM samples";
+
+/// A gateway's clock must have seen that time too: the centre's alone, set years ahead, deletes nothing.
+const DROP: &str = "
+    SELECT week::text, drop_week(week)
+    FROM (SELECT week FROM weeks, (SELECT max(clock) AS clock FROM pictures) AS witness
+          WHERE week + 7 + make_interval(secs => $1) < ALL (ARRAY[now(), clock]) ORDER BY week LIMIT 1) AS due";
+
+pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
+    let db = database::open(&shared.settings).await?;
+    loop {
+        for erased in db.query("SELECT clinic, patient FROM erased WHERE NOT done LIMIT 100", &[]).await? {
+            let (clinic, patient): (&str, &str) = (erased.try_get(0)?, erased.try_get(1)?);
+            let counted =
+                db.query_one(ERASE, &[&clinic, &patient]).await.context("an erasure is tried again")?;
+            let samples: i64 = counted.try_get(0)?;
+            shared
+                .lines
+                .emit(&json!({"event": "erased", "clinic": clinic, "patient": patient, "samples": samples}));
+        }
+        let keep = shared.settings.keep.as_secs_f64();
+        while let Some(week) = db.query_opt(DROP, &[&keep]).await.context("an old week cannot go yet")? {
+            shared.lines.emit(&json!({"event": "dropped", "week": week.try_get::<_, &str>(0)?}));
+        }
+        shared.stands(PART, None);
+        tokio::time::sleep(EVERY).await;
+    }
+}

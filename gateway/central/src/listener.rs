@@ -1,0 +1,111 @@
+//! Keeps each ward's last picture, and answers it with what the database has of that gateway. This passes the stream by, so the view is
+//! of now also while a week is caught up.
+
+use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
+
+use anyhow::{Context, anyhow};
+use futures_util::StreamExt;
+use region::{ALL_PICTURES, Answer, Both, Name, Picture};
+use serde_json::json;
+use tokio::time::{Instant, timeout, timeout_at};
+use tokio_postgres::Client;
+
+use crate::{Shared, books::TAKEN, database};
+
+pub(crate) const PART: &str = "listener";
+/// For how long pictures are gathered for one statement.
+const GATHERED: Duration = Duration::from_millis(500);
+/// For that statement. What has waited longer is thrown away with the connection, and not taken for new.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Of two copies of a gateway the later life is shown, for as long as it speaks. Another installation is not.
+const KEEP: &str = "
+    WITH new AS (
+        SELECT new.*, coalesce(clinics.gateway <> new.gateway, false) AS is_another, samples, journal, hole,
+               CASE WHEN hole IS NOT NULL AND to_timestamp(refused_ms / 1000) > now() - interval '1 minute' THEN refusal END AS refusal
+        FROM unnest($1::text[], $2::text[], $3::bigint[], $4::timestamptz[], $5::bytea[]) WITH ORDINALITY
+                 AS new (clinic, gateway, life, clock, picture, place)
+             LEFT JOIN clinics USING (clinic) LEFT JOIN lives USING (clinic, life)
+    ), kept AS (
+        INSERT INTO pictures
+        SELECT DISTINCT ON (clinic) clinic, life, now(), clock, picture FROM new WHERE NOT is_another ORDER BY clinic, life DESC
+        ON CONFLICT (clinic) DO UPDATE SET (clinic, life, heard, clock, picture) = ROW(excluded.*)
+        WHERE excluded.life >= pictures.life OR pictures.heard NOT BETWEEN now() - interval '5 seconds' AND now()
+    )
+    SELECT is_another, samples, journal, hole, refusal FROM new ORDER BY place";
+
+/// The last message of each life of a clinic, and what it says.
+type Heard = BTreeMap<Name, Vec<(Picture, Vec<u8>)>>;
+
+pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
+    let db = database::open(&shared.settings).await?;
+    // The next picture comes in a second; none is worth a wait for a disk or a standby.
+    db.batch_execute("SET synchronous_commit = off").await?;
+    let nats = shared.settings.login.connect().await.map_err(|why| anyhow!(why))?;
+    let mut messages = nats.subscribe(ALL_PICTURES).await?;
+    loop {
+        let (mut heard, mut refused, end) = (Heard::new(), BTreeMap::new(), Instant::now() + GATHERED);
+        while Instant::now() < end
+            && let Ok(message) = timeout_at(end, messages.next()).await
+        {
+            let message = message.context("the connection to NATS broke")?;
+            let Some(name) = Name::of_subject(&message.subject) else { continue };
+            match Picture::decode(&message.payload) {
+                Ok(picture) => {
+                    let lives = heard.entry(name).or_default();
+                    lives.retain(|(other, _)| (other.gateway, other.life) != (picture.gateway, picture.life));
+                    lives.truncate(3);
+                    lives.push((picture, message.payload.into()));
+                }
+                Err(why) => drop(refused.insert(name, why)),
+            }
+        }
+        for (clinic, reason) in refused {
+            shared.lines.emit(&json!({"event": "refused", "clinic": clinic, "reason": reason}));
+        }
+        for (name, answer) in
+            timeout(PATIENCE, keep(&db, &heard)).await.context("PostgreSQL does not answer")??
+        {
+            // Never to a subject that the message names: that could be one which only the centre may use.
+            nats.publish(name.answers(), answer.encode().map_err(|why| anyhow!(why))?.into()).await?;
+        }
+        shared.stands(PART, None);
+    }
+}
+
+async fn keep<'a>(db: &Client, heard: &'a Heard) -> anyhow::Result<Vec<(&'a Name, Answer)>> {
+    let all: Vec<_> = heard
+        .iter()
+        .flat_map(|(name, lives)| lives.iter().map(move |(picture, raw)| (name, picture, raw)))
+        .collect();
+    let names: Vec<_> = all.iter().map(|(name, ..)| name.as_str()).collect();
+    let gateways: Vec<_> = all.iter().map(|(_, picture, _)| picture.gateway.to_string()).collect();
+    let lives: Vec<_> = all.iter().map(|(_, picture, _)| picture.life.cast_signed()).collect();
+    let clocks: Vec<_> = all.iter().map(|(_, picture, _)| database::time(picture.clock)).collect();
+    let raw: Vec<_> = all.iter().map(|(.., raw)| raw.as_slice()).collect();
+    let rows = db
+        .query(KEEP, &[&names, &gateways, &lives, &clocks, &raw])
+        .await
+        .context("PostgreSQL does not take the pictures")?;
+    let mut answers = Vec::new();
+    for ((name, picture, _), row) in all.into_iter().zip(rows) {
+        let number =
+            |column| row.try_get::<_, Option<i64>>(column).map(|number| number.map(i64::cast_unsigned));
+        let mut answer = Answer {
+            gateway: picture.gateway,
+            life: picture.life,
+            has: None,
+            hole: None,
+            refusal: Some(TAKEN.into()),
+        };
+        if !row.try_get::<_, bool>("is_another")? {
+            answer.has = number("samples")?
+                .zip(number("journal")?)
+                .map(|(samples, journal)| Both { samples, journal });
+            answer.hole = number("hole")?.and_then(|round| round.try_into().ok());
+            answer.refusal = row.try_get("refusal")?;
+        }
+        answers.push((name, answer));
+    }
+    Ok(answers)
+}

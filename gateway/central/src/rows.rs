@@ -1,0 +1,200 @@
+//! Records as rows of PostgreSQL, and in which week each lies.
+
+use std::{collections::HashMap, pin::pin, time::Duration};
+
+use protocol::{
+    reading::{Method, Reason},
+    time::UnixMillis,
+    vitals::{Code, KnownQuantity, Quantity},
+};
+use region::{Name, Record, Row};
+use serde_json::{Value, json};
+use tokio_postgres::{Transaction, binary_copy::BinaryCopyInWriter, types::Type};
+
+use crate::database::time;
+
+const DAY: u64 = 86_400_000;
+/// The beginning of 2020: a time before that is of a clock that was never set.
+const EARLIEST: u64 = 1_577_836_800_000;
+
+/// A Monday as PostgreSQL counts dates: in days since 1 January 2000.
+pub(crate) type Week = i32;
+
+/// Where a record goes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Filed {
+    /// Into the week of its time.
+    In(Week),
+    /// Its time cannot be true, and must not make a table: into the week in which it comes.
+    Astray(Week),
+    /// It is older than is kept, by the gateway's clock and by the centre's.
+    Expired,
+}
+
+impl Filed {
+    /// `made`: the gateway's clock; `now`: the centre's.
+    pub(crate) fn of(time: UnixMillis, made: UnixMillis, now: UnixMillis, keep: Duration) -> Self {
+        let is_past = |clock: UnixMillis| u128::from(clock.0.saturating_sub(time.0)) > keep.as_millis();
+        // 1 January 1970 was a Thursday, 10 957 days before PostgreSQL's first.
+        let week =
+            |time: UnixMillis| Week::try_from((time.0 / DAY + 3) / 7 * 7).unwrap_or_default() - 3 - 10_957;
+        match time.0 {
+            EARLIEST.. if is_past(now) && is_past(made) => Self::Expired,
+            EARLIEST.. if !is_past(now) && time.0 <= now.0 + 7 * DAY => Self::In(week(time)),
+            _ => Self::Astray(week(now)),
+        }
+    }
+}
+
+/// A record on its way in.
+#[derive(Debug)]
+pub(crate) struct Filing<'a, T> {
+    pub(crate) clinic: &'a Name,
+    pub(crate) record: &'a T,
+    pub(crate) week: Week,
+    /// Whether it may lie in another week already, where no index of this one finds it.
+    pub(crate) is_doubtful: bool,
+}
+
+/// When a sample was taken, as far as anybody knows.
+pub(crate) fn taken(record: &Record) -> UnixMillis {
+    record.sample.taken.wall.or(record.dated).unwrap_or(record.received)
+}
+
+/// What a quantity has that seldom changes: code, unit, and exponent, method and calibration or a reason.
+type Shape<'a> = (&'a Code, &'a str, Result<(i8, Method, u16), Reason>);
+
+fn shape(Quantity { code, unit, reading }: &Quantity) -> Shape<'_> {
+    (code, unit, reading.map(|measured| (measured.value.exponent, measured.method, measured.calibration)))
+}
+
+fn layout(shapes: &[Shape<'_>]) -> ([u8; 16], String) {
+    let described = shapes.iter().map(|(code, unit, reading)| {
+        let measured = reading.ok();
+        json!({
+            "code": code.to_string(),
+            "name": KnownQuantity::of(code).map(|known| known.name),
+            "unit": unit,
+            "exponent": measured.map(|(exponent, ..)| exponent),
+            "method": measured.map(|(_, method, _)| method.to_string()),
+            "calibration": measured.map(|(.., calibration)| calibration),
+            "reason": reading.err().map(|reason| reason.to_string()),
+        })
+    });
+    let text = storable(described.collect()).to_string();
+    (crypto::sha256("layout", &[text.as_bytes()]).first_chunk().copied().unwrap_or_default(), text)
+}
+
+/// No text of PostgreSQL has a zero byte, and a device may send one.
+fn storable(value: Value) -> Value {
+    let clean = |text: String| text.replace('\0', "\u{fffd}");
+    match value {
+        Value::String(text) => clean(text).into(),
+        Value::Array(all) => all.into_iter().map(storable).collect(),
+        Value::Object(all) => all.into_iter().map(|(key, value)| (clean(key), storable(value))).collect(),
+        other => other,
+    }
+}
+
+/// Copies samples into a table with the columns of `samples` and one for doubt, and their layouts into `layouts`.
+pub(crate) async fn copy_samples(
+    db: &Transaction<'_>,
+    table: &str,
+    samples: &[Filing<'_, Record>],
+) -> anyhow::Result<()> {
+    // A date is a number on the wire, and a UUID its bytes.
+    let types = [
+        [Type::INT8, Type::INT8, Type::INT8, Type::TIMESTAMPTZ, Type::TIMESTAMPTZ],
+        [Type::INT4, Type::BYTEA, Type::BYTEA, Type::BOOL, Type::BOOL],
+        [Type::TEXT, Type::TEXT, Type::BYTEA, Type::INT4_ARRAY, Type::BOOL],
+    ];
+    let sink = db.copy_in(&format!("COPY {table} FROM STDIN BINARY")).await?;
+    let mut copy = pin!(BinaryCopyInWriter::new(sink, types.as_flattened()));
+    let mut layouts = HashMap::new();
+    for Filing { clinic, record, week, is_doubtful } in samples {
+        let sample = &record.sample;
+        let shapes: Vec<_> = sample.quantities.iter().map(shape).collect();
+        let (id, _) = layouts.entry(shapes).or_insert_with_key(|shapes| layout(shapes));
+        let measured = || sample.quantities.iter().map(|quantity| quantity.reading.ok());
+        let qualities: Vec<u8> =
+            measured().map(|one| one.and_then(|one| one.quality).unwrap_or(u8::MAX)).collect();
+        let digits: Vec<i32> = measured().map(|one| one.map_or(0, |one| one.value.mantissa)).collect();
+        copy.as_mut()
+            .write(&[
+                &sample.boot.0.cast_signed(),
+                &sample.seq.0.cast_signed(),
+                &sample.taken.since_boot_ms.cast_signed(),
+                &time(taken(record)),
+                &time(record.received),
+                week,
+                &record.device.as_bytes().as_slice(),
+                &id.as_slice(),
+                &sample.simulated,
+                &sample.taken.wall.is_some(),
+                &clinic.as_str(),
+                &record.patient.as_str(),
+                &qualities,
+                &digits,
+                is_doubtful,
+            ])
+            .await?;
+    }
+    copy.finish().await?;
+    let (ids, texts): (Vec<_>, Vec<_>) =
+        layouts.into_values().map(|(id, text)| (hex::encode(id), text)).unzip();
+    let sql = "INSERT INTO layouts SELECT id::uuid, text::jsonb FROM unnest($1::text[], $2::text[]) AS new (id, text)
+               ON CONFLICT DO NOTHING";
+    db.execute(sql, &[&ids, &texts]).await?;
+    Ok(())
+}
+
+/// A row's JSON as it can be stored.
+pub(crate) fn happening(row: &Row) -> Result<Value, &'static str> {
+    let parsed = serde_json::from_str(&row.happening).ok().map(storable);
+    let is_short = |text: Option<&Value>| text.and_then(Value::as_str).is_some_and(|text| text.len() <= 64);
+    parsed
+        .filter(|parsed| {
+            let patient = parsed.get("patient").filter(|patient| !patient.is_null());
+            is_short(parsed.get("event")) && (patient.is_none() || is_short(patient))
+        })
+        .ok_or("a batch has a row that is no happening")
+}
+
+/// Copies rows of the journal into `new_rows`.
+pub(crate) async fn copy_rows(
+    db: &Transaction<'_>,
+    rows: &[(Filing<'_, Row>, &Value)],
+) -> anyhow::Result<()> {
+    let types = [Type::INT8, Type::TIMESTAMPTZ, Type::INT4, Type::TEXT, Type::TEXT, Type::BOOL];
+    let mut copy =
+        pin!(BinaryCopyInWriter::new(db.copy_in("COPY new_rows FROM STDIN BINARY").await?, &types));
+    for (Filing { clinic, record, week, is_doubtful }, happening) in rows {
+        let (n, text) = (record.n.cast_signed(), happening.to_string());
+        copy.as_mut().write(&[&n, &time(record.time), week, &clinic.as_str(), &text, is_doubtful]).await?;
+    }
+    copy.finish().await?;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_wrong_clock_makes_a_table_or_loses_a_record() {
+        // Thursday, 1 January 2026, and the Monday before.
+        let (today, monday) = (20_454, 9_494);
+        let filed = |time: u64, made: u64| {
+            let [time, made, now] = [time, made, today].map(|days| UnixMillis(days.saturating_mul(DAY)));
+            Filed::of(time, made, now, Duration::from_millis(30 * DAY))
+        };
+        assert_eq!(filed(today - 3, today), Filed::In(monday));
+        assert_eq!(filed(today - 4, today), Filed::In(monday - 7));
+        assert_eq!(filed(today - 31, today), Filed::Expired);
+        for (time, made) in
+            [(0, today), (today - 400, today - 400), (today + 8, today + 8), (u64::MAX, today)]
+        {
+            assert_eq!(filed(time, made), Filed::Astray(monday), "{time}");
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! How the region stands, for `central status` and for the pages. Ages are by the database's clock alone.
+
+use std::{fmt, time::Duration};
+
+use anyhow::Context;
+use host::text::harmless;
+use protocol::time::Readable;
+use region::{Alarm, Bed, Both, Name, Picture};
+use serde::Serialize;
+use tokio_postgres::Client;
+
+use crate::{database, intake, settings::Settings};
+
+/// A clinic that has not spoken for so long is silent: what it said last is not shown as what is so.
+pub(crate) const SILENT_MS: u64 = 10_000;
+/// A clock that is off by more is told.
+const CLOCK_MS: u64 = 60_000;
+/// For so long a refusal is told.
+const REFUSAL_MS: u64 = 3_600_000;
+
+const CLINICS: &str = "
+    SELECT clinic, picture, holes, gone, expired, refused, refusal,
+           abs(extract(epoch FROM now() - heard) * 1000)::bigint AS heard_ms,
+           (extract(epoch FROM clock - heard) * 1000)::bigint AS ahead_ms,
+           abs(extract(epoch FROM now()) * 1000 - refused_ms)::bigint AS refused_ms,
+           EXISTS (SELECT FROM lives WHERE (clinic, life) = (clinics.clinic, pictures.life) AND hole IS NOT NULL) AS has_hole
+    FROM clinics FULL JOIN pictures USING (clinic) WHERE $1::text IS NULL OR clinic = $1 ORDER BY clinic";
+
+/// The region.
+#[derive(Debug, Serialize)]
+pub struct Status {
+    /// Null if `stream_trouble` says why.
+    stream: Option<StreamStatus>,
+    stream_trouble: Option<String>,
+    clinics: Vec<ClinicStatus>,
+}
+
+#[derive(Debug, Serialize)]
+struct StreamStatus {
+    /// Batches that are not in the database yet.
+    waiting: u64,
+    /// The node that leads it.
+    leader: Option<String>,
+    /// Nodes that have all of it, and those that should.
+    current: usize,
+    replicas: usize,
+}
+
+/// A clinic. What comes from its picture is as it was `heard_ms` ago.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct ClinicStatus {
+    pub(crate) clinic: String,
+    /// What it calls itself.
+    pub(crate) title: Option<String>,
+    /// Null: never.
+    pub(crate) heard_ms: Option<u64>,
+    pub(crate) silent: bool,
+    /// About how many records the database lacks.
+    pub(crate) behind: Both,
+    pub(crate) patients: usize,
+    pub(crate) open_alarms: usize,
+    pub(crate) alarms: Vec<Alarm>,
+    #[serde(skip)]
+    pub(crate) beds: Vec<Bed>,
+    clock_ahead_ms: Option<i64>,
+    /// As in the table `clinics`.
+    holes: u64,
+    gone: u64,
+    expired: u64,
+    refused: u64,
+    /// What a person should know, a sentence for each.
+    pub(crate) worries: Vec<String>,
+}
+
+/// All clinics, or one with its beds.
+pub(crate) async fn clinics(db: &Client, only: Option<&Name>) -> anyhow::Result<Vec<ClinicStatus>> {
+    let rows = db
+        .query(CLINICS, &[&only.map(Name::as_str)])
+        .await
+        .context("the tables cannot be read (has central run yet?)")?;
+    let mut all = Vec::new();
+    for row in rows {
+        let number =
+            |column| row.try_get::<_, Option<i64>>(column).map(|number| number.map(i64::unsigned_abs));
+        let heard_ms = number("heard_ms")?;
+        let mut status = ClinicStatus {
+            clinic: row.try_get("clinic")?,
+            heard_ms,
+            silent: heard_ms.is_none_or(|ms| ms > SILENT_MS),
+            clock_ahead_ms: row.try_get("ahead_ms")?,
+            holes: number("holes")?.unwrap_or_default(),
+            gone: number("gone")?.unwrap_or_default(),
+            expired: number("expired")?.unwrap_or_default(),
+            refused: number("refused")?.unwrap_or_default(),
+            ..ClinicStatus::default()
+        };
+        if let Some(picture) =
+            row.try_get::<_, Option<&[u8]>>("picture")?.and_then(|raw| Picture::decode(raw).ok())
+        {
+            status.show(picture, only.is_some());
+        }
+        let refusal = number("refused_ms")?
+            .filter(|ms| *ms < REFUSAL_MS)
+            .zip(row.try_get::<_, Option<&str>>("refusal")?);
+        let clock = status.clock_ahead_ms.filter(|ms| ms.unsigned_abs() > CLOCK_MS);
+        let worries = [
+            row.try_get::<_, bool>("has_hole")?
+                .then(|| "records were lost on the way; its gateway is asked for them again".into()),
+            refusal.map(|(ms, why)| format!("refused {} ago: {why}", age(ms))),
+            (status.gone > 0).then(|| {
+                format!("about {} records were deleted there before they could be sent", status.gone)
+            }),
+            clock.map(|ms| {
+                format!(
+                    "its clock is {} {} the centre's",
+                    age(ms.unsigned_abs()),
+                    if ms > 0 { "ahead of" } else { "behind" }
+                )
+            }),
+        ];
+        status.worries.extend(worries.into_iter().flatten());
+        all.push(status);
+    }
+    Ok(all)
+}
+
+impl ClinicStatus {
+    fn show(&mut self, picture: Picture, with_beds: bool) {
+        self.worries.extend(
+            picture.is_replaced.then(|| "this is an OLD COPY of its gateway, which serves nobody".into()),
+        );
+        self.worries.extend(picture.trouble.map(|why| format!("its gateway says: {}", short(&why))));
+        self.title = picture.title.as_deref().map(short);
+        (self.behind, self.patients, self.open_alarms) =
+            (picture.behind, picture.patients, picture.open_alarms);
+        self.alarms = picture.alarms;
+        self.beds = if with_beds { picture.beds } else { Vec::new() };
+    }
+
+    /// When it was last heard.
+    pub(crate) fn heard(&self) -> String {
+        match self.heard_ms {
+            None => "NEVER HEARD".into(),
+            Some(ms) if self.silent => format!("SILENT for {}", age(ms)),
+            Some(ms) => format!("{} ago", age(ms)),
+        }
+    }
+
+    /// How far behind it is.
+    pub(crate) fn lacks(&self) -> String {
+        let Both { samples, journal } = self.behind;
+        if self.silent { "not known".into() } else { format!("{samples} samples, {journal} rows") }
+    }
+}
+
+pub(crate) fn age(ms: u64) -> Readable {
+    Readable(Duration::from_millis(ms))
+}
+
+/// What a gateway has written, fit for a screen.
+pub(crate) fn short(text: &str) -> String {
+    format!("{:.200}", harmless(text))
+}
+
+impl Status {
+    /// # Errors
+    /// The database cannot be read.
+    pub async fn read(settings: &Settings) -> anyhow::Result<Self> {
+        let clinics = clinics(&database::connect(settings).await?, None).await?;
+        let stream = async {
+            let stream = intake::jetstream(settings).await?.get_stream(intake::STREAM).await;
+            let info = stream
+                .context("the stream does not answer (most nodes of NATS must run)")?
+                .cached_info()
+                .clone();
+            let (leader, others) =
+                info.cluster.map(|cluster| (cluster.leader, cluster.replicas)).unwrap_or_default();
+            let current = 1 + others.iter().filter(|other| other.current && !other.offline).count();
+            anyhow::Ok(StreamStatus {
+                waiting: info.state.messages,
+                leader,
+                current,
+                replicas: info.config.num_replicas,
+            })
+        };
+        let stream = Box::pin(stream).await;
+        Ok(Self {
+            stream_trouble: stream.as_ref().err().map(|error| format!("{error:#}")),
+            stream: stream.ok(),
+            clinics,
+        })
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(StreamStatus { waiting, current, replicas, .. }) = &self.stream {
+            writeln!(f, "stream: {waiting} batches wait, on {current} of {replicas} nodes")?;
+        }
+        if let Some(trouble) = &self.stream_trouble {
+            writeln!(f, "WARNING: {trouble}")?;
+        }
+        if self.clinics.is_empty() {
+            return writeln!(f, "No clinic has spoken yet. A gateway does when its settings have [central].");
+        }
+        let width = self.clinics.iter().map(|one| one.clinic.len()).max().unwrap_or_default().max(6);
+        writeln!(f, "{:width$}  {:18}  {:>8}  {:>6}  BEHIND", "CLINIC", "HEARD", "PATIENTS", "ALARMS")?;
+        for one in &self.clinics {
+            writeln!(
+                f,
+                "{:width$}  {:18}  {:8}  {:6}  {}",
+                one.clinic,
+                one.heard(),
+                one.patients,
+                one.open_alarms,
+                one.lacks()
+            )?;
+            one.worries.iter().try_for_each(|worry| writeln!(f, "  WARNING: {worry}"))?;
+        }
+        Ok(())
+    }
+}

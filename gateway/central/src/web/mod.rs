@@ -1,0 +1,225 @@
+//! The port for browsers: who gets in, and what they may ask. Nothing changes anything.
+
+mod pages;
+
+use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
+
+use anyhow::Context;
+use axum::{
+    Router,
+    body::Bytes,
+    extract::{DefaultBodyLimit, Path, Request, State},
+    http::{HeaderMap, HeaderName, StatusCode, header},
+    middleware::{Next, from_fn_with_state, map_response},
+    response::{Html, IntoResponse, Redirect, Response},
+    routing::{get, post},
+};
+use host::{
+    Clock,
+    exit::{Exit, Stop},
+};
+use hyper::server::conn::http1;
+use hyper_util::{rt::TokioIo, service::TowerToHyperService};
+use maud::Markup;
+use region::Name;
+use subtle::ConstantTimeEq;
+use tokio::{
+    net::TcpListener,
+    sync::{Mutex, Semaphore},
+    time::{sleep, timeout},
+};
+use zeroize::Zeroizing;
+
+use crate::{
+    Shared, database,
+    settings::secret,
+    status::{self, ClinicStatus},
+};
+
+/// Too long to be guessed, however fast somebody asks.
+const SHORTEST_TOKEN: usize = 24;
+const COOKIE: &str = "vitalward-central";
+const SESSION: Duration = Duration::from_secs(12 * 3_600);
+/// Connections at once; each has one request, and so long for it.
+const CONNECTIONS: usize = 256;
+const PATIENCE: Duration = Duration::from_secs(10);
+/// For the database.
+const READING: Duration = Duration::from_secs(4);
+
+/// The look is that of a gateway's own pages.
+const FILES: [(&str, &str, &str); 4] = [
+    ("/files/style.css", "text/css", include_str!("../../../src/web/files/style.css")),
+    ("/files/icon.svg", "image/svg+xml", include_str!("../../../src/web/files/icon.svg")),
+    ("/files/region.css", "text/css", include_str!("region.css")),
+    ("/files/region.js", "text/javascript", include_str!("region.js")),
+];
+
+const HEADERS: [(HeaderName, &str); 4] = [
+    (
+        header::CONTENT_SECURITY_POLICY,
+        "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'",
+    ),
+    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    (header::REFERRER_POLICY, "no-referrer"),
+    (header::CACHE_CONTROL, "no-store"),
+];
+
+pub(crate) struct Pages {
+    pub(crate) address: SocketAddr,
+    listener: TcpListener,
+    site: Arc<Site>,
+}
+
+struct Site {
+    shared: Arc<Shared>,
+    clock: Clock,
+    token: Zeroizing<String>,
+    db: Mutex<Option<tokio_postgres::Client>>,
+}
+
+impl Pages {
+    pub(crate) async fn open(shared: &Arc<Shared>, clock: Clock) -> Result<Option<Self>, Stop> {
+        let Some((address, token_file)) = &shared.settings.web else { return Ok(None) };
+        let token = secret("token_file", token_file).and_then(|token| match token.len() {
+            SHORTEST_TOKEN.. => Ok(token),
+            _ => Err(format!("token_file needs {SHORTEST_TOKEN} random characters or more")),
+        });
+        let token = token.map_err(|why| {
+            Stop::new(Exit::Configuration, format!("{why}; make one: openssl rand -hex 16"))
+        })?;
+        let taken = |error| {
+            Stop::new(
+                Exit::Unavailable,
+                format!("cannot listen on {address}: {error}; set web to another port"),
+            )
+        };
+        let listener = TcpListener::bind(address).await.map_err(taken)?;
+        let site = Arc::new(Site { shared: Arc::clone(shared), clock, token, db: Mutex::default() });
+        Ok(Some(Self { address: listener.local_addr().map_err(taken)?, listener, site }))
+    }
+
+    pub(crate) async fn serve(self) -> Infallible {
+        let mut router = Router::new()
+            .route("/", get(region))
+            .route("/clinic/{name}", get(clinic))
+            .route_layer(from_fn_with_state(Arc::clone(&self.site), guard))
+            .route("/enter", post(enter))
+            .route("/leave", post(async || with_cookie("", Duration::ZERO)));
+        for (path, kind, text) in FILES {
+            router = router.route(path, get(async move || ([(header::CONTENT_TYPE, kind)], text)));
+        }
+        let router = router
+            .layer(DefaultBodyLimit::max(2_048))
+            .layer(map_response(async |response: Response| (HEADERS, response)))
+            .with_state(self.site);
+        let places = Arc::new(Semaphore::new(CONNECTIONS));
+        loop {
+            let (place, Ok((stream, _))) =
+                (Arc::clone(&places).acquire_owned().await, self.listener.accept().await)
+            else {
+                // Out of descriptors, mostly.
+                sleep(Duration::from_millis(100)).await;
+                continue;
+            };
+            let service = TowerToHyperService::new(router.clone());
+            let served =
+                http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
+            tokio::spawn(async move {
+                timeout(PATIENCE, served).await.ok();
+                drop(place);
+            });
+        }
+    }
+}
+
+impl Site {
+    fn is_token(&self, shown: &str) -> bool {
+        same(shown, &self.token)
+    }
+
+    /// Says until when it holds. Nothing is kept of it, so it outlives a restart, and ends with the token.
+    fn pass(&self, until: u64) -> String {
+        format!(
+            "{until}.{}",
+            hex::encode(crypto::sha256("central pass", &[self.token.as_bytes(), &until.to_be_bytes()]))
+        )
+    }
+
+    fn lets_in(&self, headers: &HeaderMap) -> bool {
+        let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let mut passes = text(header::COOKIE)
+            .split(';')
+            .filter_map(|one| one.trim().strip_prefix(COOKIE)?.strip_prefix('='));
+        let holds = |pass: &str| {
+            let until = pass.split_once('.').and_then(|(until, _)| until.parse().ok());
+            until
+                .is_some_and(|until| until > self.clock.now().wall.0 / 1_000 && same(pass, &self.pass(until)))
+        };
+        passes.any(holds)
+            || text(header::AUTHORIZATION).strip_prefix("Bearer ").is_some_and(|token| self.is_token(token))
+    }
+
+    async fn show(&self, only: Option<&Name>, draw: fn(&[ClinicStatus]) -> Option<Markup>) -> Response {
+        let read = async {
+            // One that fails, or is cut off, is not put back.
+            let mut kept = self.db.lock().await;
+            let db = match kept.take().filter(|db| !db.is_closed()) {
+                Some(db) => db,
+                None => database::connect(&self.shared.settings).await?,
+            };
+            let clinics = status::clinics(&db, only).await?;
+            *kept = Some(db);
+            anyhow::Ok(clinics)
+        };
+        let read = timeout(READING, Box::pin(read)).await.context("PostgreSQL does not answer").flatten();
+        let mut troubles: Vec<String> = self.shared.troubles().values().flatten().cloned().collect();
+        let (code, main) = match read.map(|clinics| draw(&clinics)) {
+            Ok(Some(main)) => (StatusCode::OK, main),
+            Ok(None) => (StatusCode::NOT_FOUND, pages::unknown()),
+            Err(error) => {
+                troubles = vec![format!("Nothing can be shown: {error:#}")];
+                (StatusCode::SERVICE_UNAVAILABLE, Markup::default())
+            }
+        };
+        troubles.dedup();
+        (code, Html(pages::inside(&troubles, &main))).into_response()
+    }
+}
+
+fn same(shown: &str, right: &str) -> bool {
+    let [shown, right] = [shown, right].map(|text| crypto::sha256("central compare", &[text.as_bytes()]));
+    shown.ct_eq(&right).into()
+}
+
+async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
+    if site.lets_in(request.headers()) {
+        return next.run(request).await;
+    }
+    (StatusCode::UNAUTHORIZED, Html(pages::door(false))).into_response()
+}
+
+async fn enter(State(site): State<Arc<Site>>, form: Bytes) -> Response {
+    if form_urlencoded::parse(&form)
+        .find(|(key, _)| key == "token")
+        .is_some_and(|(_, token)| site.is_token(token.trim()))
+    {
+        return with_cookie(&site.pass(site.clock.now().wall.0 / 1_000 + SESSION.as_secs()), SESSION);
+    }
+    (StatusCode::UNAUTHORIZED, Html(pages::door(true))).into_response()
+}
+
+fn with_cookie(pass: &str, lasts: Duration) -> Response {
+    let cookie = format!("{COOKIE}={pass}; Max-Age={}; Path=/; HttpOnly; SameSite=Strict", lasts.as_secs());
+    ([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response()
+}
+
+async fn region(State(site): State<Arc<Site>>) -> Response {
+    site.show(None, |clinics| Some(pages::region(clinics))).await
+}
+
+async fn clinic(State(site): State<Arc<Site>>, Path(name): Path<String>) -> Response {
+    match name.parse() {
+        Ok(name) => site.show(Some(&name), |clinics| clinics.first().map(pages::clinic)).await,
+        Err(_) => (StatusCode::NOT_FOUND, Html(pages::inside(&[], &pages::unknown()))).into_response(),
+    }
+}

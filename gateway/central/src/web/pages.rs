@@ -1,0 +1,202 @@
+//! The region's pages, of the parts that a gateway's stylesheet knows. `maud` escapes whatever a gateway has written.
+
+use maud::{DOCTYPE, Markup, html};
+use region::{Alarm, Bed, Priority};
+
+use crate::status::{ClinicStatus, age, short};
+
+/// Class and label of each of a bed's signs.
+const SIGNS: [(&str, &str); 4] = [("hr", "HR"), ("spo2", "SpO₂"), ("resp", "RESP"), ("temp", "TEMP")];
+/// Alarms on a page.
+const MOST_ALARMS: usize = 200;
+
+fn page(is_live: bool, body: &Markup) -> String {
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { "Vitalward: the region" }
+                link rel="icon" href="/files/icon.svg";
+                link rel="stylesheet" href="/files/style.css";
+                link rel="stylesheet" href="/files/region.css";
+                @if is_live { script type="module" src="/files/region.js" {} }
+            }
+            body { (body) }
+        }
+    };
+    page.into_string()
+}
+
+pub(super) fn door(was_wrong: bool) -> String {
+    let body = html! {
+        main.enter {
+            h1 { "The region" }
+            form method="post" action="/enter" {
+                p.field {
+                    label for="token" { "Token" }
+                    input #token name="token" type="password" autocomplete="current-password" required autofocus;
+                    small { "Who runs the centre has it, in the file that token_file names." }
+                }
+                @if was_wrong { p.trouble role="alert" { "That is not the token." } }
+                button.main { "Sign in" }
+            }
+        }
+    };
+    page(false, &body)
+}
+
+pub(super) fn inside(troubles: &[String], main: &Markup) -> String {
+    let body = html! {
+        div.above {
+            header {
+                div { a.clinic href="/" { "The region" } span.quiet { "Alarms are answered in their clinics. Not a medical device." } }
+                form method="post" action="/leave" { button { "Sign out" } }
+            }
+            noscript { p.silent { "Without JavaScript this page stays as it was when it was loaded." } }
+            p.silent #silent role="alert" hidden { "THE CENTRE DOES NOT ANSWER: nothing is known of any clinic." }
+        }
+        main {
+            @for trouble in troubles { p.bad { (trouble) } }
+            (main)
+        }
+    };
+    page(true, &body)
+}
+
+pub(super) fn unknown() -> Markup {
+    html! { p.empty { "No clinic of this name has spoken. " a href="/" { "All clinics" } } }
+}
+
+pub(super) fn region(clinics: &[ClinicStatus]) -> Markup {
+    let mut in_order = Vec::from_iter(clinics);
+    in_order.sort_by_key(|clinic| (!clinic.silent, clinic.worries.is_empty()));
+    html! {
+        h1.unseen { "The region" }
+        (alarms(clinics))
+        h2 { "Clinics" }
+        @if clinics.is_empty() {
+            p.empty { "No clinic has spoken yet. A gateway does when its settings have [central]." }
+        } @else {
+            div.table { table {
+                thead { tr { th { "Clinic" } th { "Heard" } th { "Behind" } th { "Patients" } th { "Alarms" } th { "To know" } } }
+                tbody { @for clinic in in_order { tr {
+                    td { (link(clinic)) " " span.quiet { (clinic.title.as_deref().unwrap_or_default()) } }
+                    td data-head="Heard" { (heard(clinic)) }
+                    td data-head="Behind" { (clinic.lacks()) }
+                    td data-head="Patients" { @if clinic.silent { "--" } @else { (clinic.patients) } }
+                    td data-head="Alarms" { @if clinic.silent { "--" } @else { (clinic.open_alarms) } }
+                    td { @for worry in &clinic.worries { p.warning { (worry) } } }
+                } } }
+            } }
+        }
+    }
+}
+
+pub(super) fn clinic(clinic: &ClinicStatus) -> Markup {
+    html! {
+        div.title {
+            h1 { (clinic.title.as_deref().unwrap_or(&clinic.clinic)) }
+            span { "heard: " (heard(clinic)) }
+            span.quiet { "behind: " (clinic.lacks()) }
+        }
+        @for worry in &clinic.worries { p.warning { (worry) } }
+        ul.wall { @for one in &clinic.beds { (bed(clinic, one)) } }
+        @if clinic.patients > clinic.beds.len() {
+            p.warning { "These are the first " (clinic.beds.len()) " of " (clinic.patients) " patients." }
+        }
+        (alarms(std::slice::from_ref(clinic)))
+    }
+}
+
+fn link(clinic: &ClinicStatus) -> Markup {
+    html! { a href={ "/clinic/" (clinic.clinic) } { (clinic.clinic) } }
+}
+
+fn heard(clinic: &ClinicStatus) -> Markup {
+    html! { span.lamp.severe[clinic.silent] data-state=[(!clinic.silent).then_some("connected")] { (clinic.heard()) } }
+}
+
+/// Those of a silent clinic stay in the list, as what was last known.
+fn alarms(clinics: &[ClinicStatus]) -> Markup {
+    let mut all: Vec<_> =
+        clinics.iter().flat_map(|clinic| clinic.alarms.iter().map(move |alarm| (clinic, alarm))).collect();
+    all.sort_by_key(|(_, alarm)| (alarm.priority, alarm.owner.is_some(), std::cmp::Reverse(alarm.for_ms)));
+    all.truncate(MOST_ALARMS);
+    let open = clinics.iter().fold(0_usize, |sum, clinic| sum.saturating_add(clinic.open_alarms));
+    let silent = clinics.iter().filter(|clinic| clinic.silent).count();
+    html! {
+        h2 { "Open alarms" }
+        @if silent > 0 { p.warning { "Silent clinics may have others: " (silent) " of " (clinics.len()) " are silent." } }
+        @if all.is_empty() {
+            p.quiet { "None is known." }
+        } @else {
+            div.table { table {
+                thead { tr { th { "Alarm" } th { "Clinic" } th { "Patient" } th { "For" } th { "With whom" } } }
+                tbody { @for (clinic, alarm) in &all { tr {
+                    td { span.severe[alarm.priority == Priority::High].caution[alarm.priority == Priority::Medium] { (short(&alarm.text)) } }
+                    td data-head="Clinic" { (link(clinic)) }
+                    td data-head="Patient" { (alarm.patient.as_deref().map_or_else(|| "the gateway".into(), short)) }
+                    td data-head="For" { (age(alarm.for_ms)) }
+                    td data-head="With whom" {
+                        (short(alarm.with.as_deref().unwrap_or("nobody is asked")))
+                        @if clinic.silent { " " span.warning { "(last known: " (clinic.heard()) ")" } }
+                    }
+                } } }
+            } }
+        }
+        @if open > all.len() { p.warning { "These are the most urgent " (all.len()) " of " (open) "." } }
+    }
+}
+
+fn bed(clinic: &ClinicStatus, bed: &Bed) -> Markup {
+    let own =
+        clinic.alarms.iter().filter(|alarm| !clinic.silent && alarm.patient.as_ref() == Some(&bed.patient));
+    let worst =
+        own.min_by_key(|alarm| (alarm.priority == Priority::Low, alarm.owner.is_some(), alarm.priority));
+    let priority = worst.map(|alarm| match alarm.priority {
+        Priority::High => "high",
+        Priority::Medium => "medium",
+        Priority::Low => "low",
+    });
+    let rank = worst.and_then(|alarm| alarm.owner.as_ref().map(|_| "taken")).or(priority);
+    let need = |Alarm { text, with, .. }: &Alarm| {
+        with.as_ref().map_or_else(|| text.clone(), |with| format!("{text} ({with})"))
+    };
+    html! {
+        li.bed data-rank=[rank] data-priority=[priority] {
+            h2 {
+                (short(&bed.patient))
+                span.age { @if let Some(ms) = bed.age_ms { (age(ms.saturating_add(clinic.heard_ms.unwrap_or_default()))) } }
+            }
+            dl { @for ((class, label), value) in SIGNS.iter().zip(&bed.signs) {
+                div class=(class) { dt { (label) } dd { (short(value.as_deref().filter(|_| !clinic.silent).unwrap_or("--"))) } }
+            } }
+            p.origin { @if !clinic.silent { (short(&bed.notes.join(" · "))) } }
+            p.need { @if clinic.silent { "the clinic is silent" } @else { (short(&worst.map(need).unwrap_or_default())) } }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_gateway_writes_is_no_markup_and_a_silent_clinic_has_no_numbers() {
+        let text = || "<script>".to_owned();
+        let mut one = ClinicStatus::default();
+        (one.title, one.worries, one.heard_ms) = (Some(text()), vec![text()], Some(0));
+        let signs = [Some("173".into()), Some(text()), None, None];
+        one.beds = vec![Bed { patient: text(), signs, age_ms: Some(u64::MAX), notes: vec![text()] }];
+        let (patient, with) = (Some(text()), Some(text()));
+        one.alarms =
+            vec![Alarm { patient, priority: Priority::High, text: text(), owner: None, with, for_ms: 0 }];
+        let both =
+            |one: &ClinicStatus| clinic(one).into_string() + &region(std::slice::from_ref(one)).into_string();
+        assert!(both(&one).contains("<dd>173</dd>") && !both(&one).contains("<script>"));
+        (one.silent, one.heard_ms) = (true, Some(60_000));
+        assert!(!both(&one).contains("173") && both(&one).contains("last known: SILENT for 60 s"));
+    }
+}

@@ -1,0 +1,237 @@
+//! Messages into the database: their rows and the cursors in one transaction.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use anyhow::ensure;
+use protocol::time::UnixMillis;
+use region::{Batch, Name, Record, Row};
+use serde_json::Value;
+use tokio_postgres::{Client, Transaction};
+
+use crate::{
+    books::{Books, Clinic, Life, News, Taken},
+    database::parsed,
+    rows::{self, Filed, Filing, Week},
+};
+
+/// `COPY` knows no `ON CONFLICT`, so all comes here first.
+const STAGING: &str = "
+    CREATE TEMPORARY TABLE new_samples (LIKE samples, is_doubtful boolean) ON COMMIT DELETE ROWS;
+    CREATE TEMPORARY TABLE new_rows (n bigint, time timestamptz, week date, clinic text COLLATE \"C\", text text, is_doubtful boolean)
+        ON COMMIT DELETE ROWS";
+
+/// `OFFSET 0` keeps the planner from reading the whole past to look for a few rows.
+const SAMPLES: &str = "
+    INSERT INTO samples
+    SELECT DISTINCT ON (clinic, patient, device, boot, seq, since_boot)
+           boot, seq, since_boot, taken, received, week, device, layout, simulated, own_time, clinic, patient, qualities, digits
+    FROM new_samples AS new
+    WHERE NOT EXISTS (SELECT FROM erased WHERE (clinic, patient) = (new.clinic, new.patient))
+      AND NOT (is_doubtful AND EXISTS (
+          SELECT FROM samples WHERE (clinic, patient, device, boot, seq, since_boot)
+              = (new.clinic, new.patient, new.device, new.boot, new.seq, new.since_boot) OFFSET 0))
+    ON CONFLICT DO NOTHING";
+
+const ROWS: &str = "
+    INSERT INTO journal
+    SELECT n, time, week, clinic, event, patient,
+           CASE WHEN NOT EXISTS (SELECT FROM erased WHERE (clinic, patient) = (new.clinic, new.patient)) THEN text::jsonb END
+    FROM (SELECT *, text::jsonb ->> 'event' AS event, text::jsonb ->> 'patient' AS patient FROM new_rows) AS new
+    WHERE NOT (is_doubtful AND EXISTS (
+        SELECT FROM journal WHERE (clinic, n, time, event) = (new.clinic, new.n, new.time, new.event) OFFSET 0))
+    ON CONFLICT DO NOTHING";
+
+/// A message of the stream.
+#[derive(Debug)]
+pub(crate) struct Came {
+    /// By its subject.
+    clinic: Name,
+    /// With the JSON of each row; or why it is refused.
+    batch: Result<(Batch, Vec<Value>), String>,
+}
+
+impl Came {
+    pub(crate) fn new(clinic: Name, message: &[u8]) -> Self {
+        let batch = Batch::decode(message).and_then(|batch| {
+            let happenings = batch.rows.iter().map(rows::happening).collect::<Result<_, _>>()?;
+            Ok((batch, happenings))
+        });
+        Self { clinic, batch }
+    }
+}
+
+/// The only one of its database.
+#[derive(Debug)]
+pub(crate) struct Writer {
+    pub(crate) db: Client,
+    keep: Duration,
+}
+
+/// What a transaction stores.
+#[derive(Default)]
+struct New<'a> {
+    samples: Vec<Filing<'a, Record>>,
+    rows: Vec<(Filing<'a, Row>, &'a Value)>,
+    /// Clinics, and their patients.
+    erased: (Vec<&'a str>, Vec<&'a str>),
+    weeks: BTreeSet<Week>,
+}
+
+impl Writer {
+    pub(crate) async fn new(db: Client, keep: Duration) -> anyhow::Result<Self> {
+        let is_alone = db.query_one("SELECT pg_try_advisory_lock(hashtext(current_schema), 2)", &[]).await?;
+        ensure!(
+            is_alone.try_get::<_, bool>(0)?,
+            "another central writes into this database; this one takes over when that ends"
+        );
+        db.batch_execute(STAGING).await?;
+        Ok(Self { db, keep })
+    }
+
+    /// When this returns, all is committed or refused.
+    pub(crate) async fn write(&mut self, came: &[Came]) -> anyhow::Result<Vec<News>> {
+        match self.commit(came).await {
+            Err(error) if is_of_the_data(&error) => {}
+            written => return written,
+        }
+        // No check has foreseen it. It must not keep the others out for good.
+        let mut news = Vec::new();
+        for one in came.chunks(1) {
+            news.extend(match (self.commit(one).await, one) {
+                (Err(error), [Came { clinic, .. }]) if is_of_the_data(&error) => {
+                    let batch = Err("a batch has something that PostgreSQL does not take".into());
+                    self.commit(&[Came { clinic: clinic.clone(), batch }]).await?
+                }
+                (written, _) => written?,
+            });
+        }
+        Ok(news)
+    }
+
+    async fn commit(&mut self, came: &[Came]) -> anyhow::Result<Vec<News>> {
+        let db = self.db.transaction().await?;
+        let now: i64 =
+            db.query_one("SELECT (extract(epoch FROM now()) * 1000)::bigint", &[]).await?.try_get(0)?;
+        let now = UnixMillis(now.try_into()?);
+        let (mut books, mut new) = (read_books(&db, came).await?, New::default());
+        for Came { clinic, batch } in came {
+            match batch {
+                Ok((batch, happenings)) => match books.take(clinic, batch) {
+                    Ok(Some(taken)) => {
+                        let file = |time| Filed::of(time, batch.made, now, self.keep);
+                        books.clinic(clinic).expired += new.add(clinic, batch, happenings, taken, file);
+                    }
+                    Ok(None) => {}
+                    Err(why) => books.refuse(clinic, why, now),
+                },
+                Err(why) => books.refuse(clinic, why, now),
+            }
+        }
+        new.store(&db).await?;
+        write_books(&db, &books).await?;
+        db.commit().await?;
+        Ok(books.news)
+    }
+}
+
+impl<'a> New<'a> {
+    /// Also what came before: a gateway whose folder was put back gives its numbers to other records. Gives how many are too old.
+    fn add(
+        &mut self,
+        clinic: &'a Name,
+        batch: &'a Batch,
+        happenings: &'a [Value],
+        Taken { had, has_other_lives }: Taken,
+        file: impl Fn(UnixMillis) -> Filed,
+    ) -> u64 {
+        let mut expired = 0;
+        let mut place = |time, is_own_time: bool, came_before: bool| {
+            let (week, is_sure) = match file(time) {
+                Filed::In(week) => (week, is_own_time),
+                Filed::Astray(week) => (week, false),
+                Filed::Expired => {
+                    expired += u64::from(!came_before);
+                    return None;
+                }
+            };
+            self.weeks.insert(week);
+            Some((week, came_before || has_other_lives && !is_sure))
+        };
+        for record in &batch.samples {
+            let placed =
+                place(rows::taken(record), record.sample.taken.wall.is_some(), record.cursor <= had.samples);
+            self.samples.extend(placed.map(|(week, is_doubtful)| Filing {
+                clinic,
+                record,
+                week,
+                is_doubtful,
+            }));
+        }
+        for (record, happening) in batch.rows.iter().zip(happenings) {
+            let text = |key| happening.get(key).and_then(Value::as_str);
+            if let (Some("patient_erased"), Some(patient)) = (text("event"), text("patient")) {
+                self.erased.0.push(clinic.as_str());
+                self.erased.1.push(patient);
+            }
+            if let Some((week, is_doubtful)) = place(record.time, false, record.n <= had.journal) {
+                self.rows.push((Filing { clinic, record, week, is_doubtful }, happening));
+            }
+        }
+        expired
+    }
+
+    async fn store(self, db: &Transaction<'_>) -> anyhow::Result<()> {
+        if !self.erased.0.is_empty() {
+            let sql =
+                "INSERT INTO erased SELECT * FROM unnest($1::text[], $2::text[]) ON CONFLICT DO NOTHING";
+            db.execute(sql, &[&self.erased.0, &self.erased.1]).await?;
+        }
+        let sql = "SELECT begin_week(date '2000-01-01' + days) FROM unnest($1::int[]) AS days";
+        db.execute(sql, &[&Vec::from_iter(self.weeks)]).await?;
+        if !self.samples.is_empty() {
+            rows::copy_samples(db, "new_samples", &self.samples).await?;
+            db.batch_execute(SAMPLES).await?;
+        }
+        if !self.rows.is_empty() {
+            rows::copy_rows(db, &self.rows).await?;
+            db.batch_execute(ROWS).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn read_books(db: &Transaction<'_>, came: &[Came]) -> anyhow::Result<Books> {
+    let names: Vec<&str> = came.iter().map(|came| came.clinic.as_str()).collect();
+    let sql = |table| format!("SELECT to_json({table})::text FROM {table} WHERE clinic = ANY($1)");
+    let mut books = Books::default();
+    for clinic in parsed::<Clinic>(&db.query(&sql("clinics"), &[&names]).await?)? {
+        books.clinics.insert(clinic.clinic.clone(), clinic);
+    }
+    for life in parsed::<Life>(&db.query(&sql("lives"), &[&names]).await?)? {
+        books.lives.entry(life.clinic.clone()).or_default().push(life);
+    }
+    Ok(books)
+}
+
+async fn write_books(db: &Transaction<'_>, books: &Books) -> anyhow::Result<()> {
+    let clinics = serde_json::to_string(&Vec::from_iter(books.clinics.values()))?;
+    let lives = serde_json::to_string(&Vec::from_iter(books.lives.values().flatten()))?;
+    for (table, key, rows) in [("clinics", "clinic", clinics), ("lives", "clinic, life", lives)] {
+        let columns = match table {
+            "clinics" => "clinic, gateway, holes, gone, expired, refused, refusal, refused_ms",
+            _ => "clinic, life, samples, journal, hole",
+        };
+        let sql = format!(
+            "INSERT INTO {table} SELECT * FROM json_populate_recordset(NULL::{table}, $1::text::json)
+             ON CONFLICT ({key}) DO UPDATE SET ({columns}) = ROW(excluded.*) WHERE {table} IS DISTINCT FROM excluded"
+        );
+        db.execute(&sql, &[&rows]).await?;
+    }
+    Ok(())
+}
+
+/// The classes "data exception" and "program limit exceeded": the same would fail again.
+fn is_of_the_data(error: &anyhow::Error) -> bool {
+    let state = error.downcast_ref::<tokio_postgres::Error>().and_then(tokio_postgres::Error::code);
+    state.is_some_and(|state| ["22", "54"].iter().any(|class| state.code().starts_with(class)))
+}

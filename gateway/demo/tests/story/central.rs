@@ -1,0 +1,196 @@
+//! A region's centre on its ordinary days: what it shows, to whom, and whom it believes.
+
+use std::{fs, path::Path};
+
+use central::measure::made_up;
+use host::Clock;
+use region::{Both, Login, Row};
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+
+use crate::support::{
+    SetClock, Spot, Ward,
+    region::{Region, is_installed},
+};
+
+/// Status and body. Cookies are kept, as a browser would.
+fn curl(spot: &Spot, url: &str, more: &[&str]) -> (u16, String) {
+    let mut curl = spot.command(
+        "curl",
+        &["-s", "--noproxy", "*", "-m", "15", "-w", "%{http_code}", "-b", "jar", "-c", "jar"],
+    );
+    let mut body =
+        String::from_utf8(curl.current_dir(spot.path()).args(more).arg(url).output().unwrap().stdout)
+            .unwrap();
+    (body.split_off(body.len() - 3).parse().unwrap(), body)
+}
+
+/// Whoever has the certificate of `south` calls a node of the centre itself, and so passes by all that runs in the clinic.
+fn south_misbehaves(region: &Region) {
+    let file = |name| Some(region.stage.settings_of("south").with_file_name(name));
+    let login = Login {
+        nats: vec![format!("tls://{}:{}", region.stage.address, region.stage.ports.clients[0])],
+        allow_plain: false,
+        ca: file("centre-ca.crt"),
+        certificate: file("clinic.crt"),
+        certificate_key: file("clinic.key"),
+    };
+    let mut batch = made_up(0, 1, Clock::start().now().wall);
+    batch.samples[0].sample.quantities[0].unit = "a\0b".into();
+    batch.samples[0].sample.taken.wall = Some(protocol::time::UnixMillis(u64::MAX));
+    let odd = batch.encode().unwrap();
+    batch.until = Both { samples: 1, journal: 1 };
+    batch.rows.push(Row { n: 1, time: batch.made, happening: "[".repeat(4_000) });
+    Runtime::new().unwrap().block_on(async {
+        let stranger = Login { certificate: None, certificate_key: None, ..login.clone() };
+        assert!(stranger.connect().await.is_err());
+        let south = login.connect().await.unwrap();
+        for subject in ["vitalward.from.north.records", "$JS.API.STREAM.INFO.VITALWARD"] {
+            let answer = south.request(subject, Vec::new().into()).await.map(|answer| answer.payload);
+            assert!(
+                !answer.as_ref().is_ok_and(|said| !said.windows(5).any(|word| word == b"error")),
+                "{subject}: {answer:?}"
+            );
+        }
+        for message in [b"\x01rubbish".to_vec(), batch.encode().unwrap(), odd] {
+            south.request("vitalward.from.south.records", message.into()).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn the_region_sees_beds_and_who_has_an_alarm_but_no_name_and_nothing_of_an_erased_patient() {
+    let Some(region) = Region::open() else { return };
+    let mut north = region.north(Spot::new());
+    north.ward.ask(&["clinic", "--name", "<b>North</b>"]);
+    north.ward.ask(&["staff", "add", "Ann", "--role", "nurse"]);
+    north.ward.ask(&["duty", "Ann", "on"]);
+    let mut patient = north.ward.patient_line("P001", &["--create", "--pair"]);
+    let code = north.ward.code(&["--patient", "P001"]);
+    patient.push(&code);
+    let mut patient = crate::support::Program::attended(north.ward.spot.command("patient", &patient));
+    crate::support::ward::in_group(&patient);
+    assert_eq!(north.ward.alert(&["Quirinus, come in"]).0, 0);
+    patient.types("help");
+    let alarm = north.ward.gateway().wait(&json!({"event": "alarm", "condition": "help", "who": "Ann"}));
+    north.ward.ask(&["alarm", "accept", &alarm["alarm"].to_string(), "--as", "Ann"]);
+
+    let web = region.central().wait(&json!({"event": "listening"}))["web"].as_str().unwrap().to_owned();
+    let get = |path: &str, more: &[&str]| curl(&region.spot, &format!("{web}{path}"), more);
+    for more in
+        [&[][..], &["-H", "Authorization: Bearer wrong"], &["-H", "Cookie: vitalward-central=99999999999.00"]]
+    {
+        let (code, page) = get("/clinic/north", more);
+        assert!(code == 401 && !page.contains("P001"), "{page}");
+    }
+    assert_eq!(get("/enter", &["-d", "token=wrong"]).0, 401);
+    assert_eq!(get("/enter", &["-d", &format!("token={}", region.stage.token)]).0, 303);
+    let has_number =
+        |page: &str| page.split("<dd>").skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+    let page = north.until("the alarm and a number are shown", || {
+        Some(get("/clinic/north", &[]).1)
+            .filter(|page| page.contains("CALLS FOR HELP (Ann has it)") && has_number(page))
+    });
+    assert!(page.contains("SIMULATED") && page.contains("&lt;b&gt;North") && !page.contains("Qu"), "{page}");
+    assert!(get("/", &[]).1.contains("Ann has it") && get("/clinic/west", &[]).0 == 404);
+
+    south_misbehaves(&region);
+    for cause in ["damaged", "no happening"] {
+        region
+            .central()
+            .wait_for(cause, |line| line["clinic"] == "south" && line["reason"].to_string().contains(cause));
+    }
+    north.sends_while(|| {});
+    region.has_all_once(&north, "another clinic sends rubbish");
+    assert_eq!(
+        region.stage.ask("SELECT clinic, refused FROM clinics ORDER BY 1").unwrap(),
+        "north|0\nsouth|2"
+    );
+    assert_eq!(region.number("SELECT count(*) FROM samples WHERE clinic = 'south' AND week <= now()"), 1);
+    assert_eq!(region.stage.ask("SELECT count(*), count(*) FILTER (WHERE happening::text LIKE '%Quirinus%') FROM journal WHERE event = 'alert'").unwrap(), "1|0");
+
+    let another = Ward::open_with(&["--config", region.stage.settings_of("north").to_str().unwrap()]);
+    another.gateway().wait_for("a refusal", |line| {
+        line["trouble"].to_string().contains("belongs to another installation")
+    });
+    drop(another);
+
+    north.ward.ask(&["patient", "discharge", "P002", "--yes"]);
+    north.ward.ask(&["erase", "P002", "--yes"]);
+    region.central().wait(&json!({"event": "erased", "clinic": "north", "patient": "P002", "samples": 301}));
+    let left = "SELECT (SELECT count(*) FROM samples WHERE patient = 'P002') + (SELECT count(happening) FROM journal WHERE patient = 'P002')";
+    assert_eq!(region.number(left), 0);
+    assert!(region.number("SELECT count(*) FROM samples WHERE patient = 'P001'") > 1);
+    assert_eq!((get("/leave", &["-d", ""]).0, get("/", &[]).0), (303, 401));
+}
+
+#[test]
+fn a_clinic_whose_clock_is_days_ahead_or_years_behind_loses_nothing_and_is_told_on() {
+    let Some(mut region) = Region::open() else { return };
+    let [clinics, centres] = [SetClock::new(), SetClock::new()];
+    centres.set(86_400, 0);
+    region.spot = region.spot.with(&centres);
+    region.set("");
+    let mut north = region.north(Spot::new().with(&clinics));
+    for (days, said) in [(30, "d ahead of"), (-800, "d behind")] {
+        clinics.set(days * 86_400, 0);
+        north.sends_while(|| {});
+        region.has_all_once(&north, &format!("a clock is off by {days} days"));
+        let clinic: Value = north.until("the centre tells of the clock", || {
+            Some(region.status()["clinics"][0].clone())
+                .filter(|clinic| clinic["worries"].to_string().contains(said))
+        });
+        assert_eq!(clinic["silent"], false);
+    }
+    assert_eq!(
+        region
+            .number("SELECT count(*) FROM weeks WHERE week NOT BETWEEN now() - interval '8 days' AND now()"),
+        0
+    );
+}
+
+#[test]
+fn one_command_shows_a_region_and_leaves_nothing_behind() {
+    if !is_installed() {
+        return;
+    }
+    let spot = Spot::new();
+    let demo = spot.start("central", &["demo"]);
+    let last_word = |begin: &str| {
+        let line = demo.wait_for(begin, |line| line.as_str().is_some_and(|line| line.starts_with(begin)));
+        line.as_str().unwrap().rsplit(' ').next().unwrap().to_owned()
+    };
+    let [web, token, settings, yours] =
+        ["The region:", "Its token:", "In a terminal:", "Your own clinic:"].map(last_word);
+    let ward = Ward::open_with(&["--config", &yours]);
+    ward.gateway().wait(&json!({"event": "central", "connected": true}));
+    let (code, page) = curl(&spot, &web, &["-H", &format!("Authorization: Bearer {token}")]);
+    assert!(
+        code == 200 && ["North clinic", "South practice", "yours"].iter().all(|one| page.contains(one)),
+        "{page}"
+    );
+    assert!(spot.run("central", &["status", "--config", &settings]).text().contains("of 3 nodes"));
+
+    demo.signal("INT");
+    demo.end().ended(0, &[]);
+    let folder = Path::new(&settings).parent().unwrap();
+    let in_it = |process: &fs::DirEntry| {
+        fs::read_link(process.path().join("cwd")).is_ok_and(|cwd| cwd.starts_with(folder))
+    };
+    assert!(!folder.exists() && !fs::read_dir("/proc").unwrap().flatten().any(|process| in_it(&process)));
+}
+
+#[test]
+fn settings_that_would_send_vitals_in_the_clear_or_as_anybody_are_refused() {
+    let spot = Spot::new();
+    let file = spot.path().join("gateway.toml");
+    for (settings, mend) in [
+        ("clinic = 'north'\nnats = ['nats://127.0.0.1:1']", "write tls://"),
+        ("clinic = '*'\nnats = ['nats://127.0.0.1:1']\nallow_plain = true", "small letters"),
+    ] {
+        fs::write(&file, format!("[central]\n{settings}")).unwrap();
+        spot.run("gateway", &["--id", "D001", "--headless", "--config", file.to_str().unwrap()])
+            .ended(78, &["[central]", mend]);
+    }
+    spot.run("central", &["status", "--config", "missing.toml"]).ended(78, &["central demo"]);
+}

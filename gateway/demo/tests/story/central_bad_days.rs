@@ -1,0 +1,267 @@
+//! Bad days of a region's centre, with real NATS and PostgreSQL in the layout of `deploy/central`. Each prints its counts.
+
+use std::{fs, process::Command};
+
+use gateway::{
+    app::DATABASE,
+    keyfile,
+    store::{Ledger, Store},
+};
+use host::{Clock, datadir::DataDir};
+use protocol::{
+    id::{BootId, DeviceId, Seq},
+    time::UnixMillis,
+    vitals::{KnownQuantity, Sample, SampleTime, VitalsBatch},
+};
+use serde_json::json;
+use tokio::runtime::Runtime;
+
+use crate::{
+    lives::begin_life,
+    support::{
+        Spot, Ward,
+        program::path_of,
+        region::{Clinic, Region, is_installed, say},
+    },
+};
+
+const DAY: u64 = 86_400_000;
+
+/// The node that leads the stream, once all three have all of it.
+#[track_caller]
+fn leader(region: &Region, clinic: &Clinic) -> usize {
+    clinic.until("three nodes have the stream", || {
+        let stream = Some(region.status()["stream"].clone()).filter(|stream| stream["current"] == 3)?;
+        stream["leader"].as_str()?.strip_prefix("nats")?.parse().ok()
+    })
+}
+
+#[test]
+fn nothing_is_lost_or_doubled_when_the_leader_of_nats_is_killed_or_two_of_three_nodes() {
+    let Some(mut region) = Region::open() else { return };
+    let mut north = region.north(Spot::new());
+    let first = leader(&region, &north);
+    north.sends_while(|| region.stage.kill_node(first));
+    region.has_all_once(&north, "kill -9 of the leader");
+
+    let second = (first + 1) % 3;
+    region.stage.kill_node(second);
+    north.is_connected(false);
+    north.sends_while(|| {});
+    north
+        .until("the ward says what waits", || (north.centre()["unsent"].as_u64() >= Some(300)).then_some(()));
+    assert!(north.ward.verb(&["status"]).text().contains("The ward goes on, and keeps all for it"));
+    assert!(region.status()["stream_trouble"].as_str().unwrap().contains("most nodes of NATS must run"));
+    [first, second].into_iter().for_each(|node| region.stage.start_node(node).unwrap());
+    region.has_all_once(&north, "kill -9 of 2 of 3 nodes");
+}
+
+#[test]
+fn nothing_is_lost_or_doubled_when_central_or_the_primary_is_killed_or_the_stream_forgets() {
+    let Some(mut region) = Region::open() else { return };
+    let mut north = region.north(Spot::new());
+    let is_in_the_stream = |north: &Clinic| {
+        let behind = north.until("the stream has it", || {
+            Some(north.centre()).filter(|centre| {
+                centre["unsent"].as_u64() < Some(10) && centre["behind"].as_u64() >= Some(300)
+            })
+        });
+        assert_eq!(behind["clinic"], "north");
+    };
+
+    // It dies between its rows and their commit: the story holds the table of cursors.
+    let hold = "BEGIN; LOCK lives IN SHARE MODE; DO $$ BEGIN
+                WHILE NOT EXISTS (SELECT FROM pg_class WHERE relname = 'go_on') LOOP PERFORM pg_sleep(0.05); END LOOP; END $$; COMMIT";
+    let Region { central, stage, .. } = &mut region;
+    std::thread::scope(|scope| {
+        scope.spawn(|| stage.ask(hold).unwrap());
+        north.sends_while(|| {});
+        let waits = "SELECT 1 FROM pg_locks WHERE NOT granted AND relation = 'lives'::regclass";
+        north.until("central waits in its transaction", || (stage.ask(waits).unwrap() == "1").then_some(()));
+        central.take().unwrap().kill();
+        stage.ask("CREATE TABLE go_on ()").unwrap();
+    });
+    region.start_central();
+    region.has_all_once(&north, "kill -9 of central before a commit");
+
+    assert_eq!(region.stage.ask("SELECT sync_state FROM pg_stat_replication").unwrap(), "quorum");
+    north.sends_while(|| region.stage.kill_primary());
+    region.central().wait_for("trouble", |line| line["trouble"].to_string().contains("promote the standby"));
+    region.stage.promote().unwrap();
+    region.has_all_once(&north, "kill -9 of the primary");
+    assert_eq!(region.status()["clinics"][0]["holes"], 0, "so far the stream was enough");
+
+    north.until("all is answered", || (north.centre()["behind"].as_u64() < Some(10)).then_some(()));
+    region.central = None;
+    north.sends_while(|| {});
+    is_in_the_stream(&north);
+    let login = central::settings::Settings::read(&region.stage.settings()).unwrap().login;
+    Runtime::new().unwrap().block_on(async {
+        let stream =
+            async_nats::jetstream::new(login.connect().await.unwrap()).get_stream("VITALWARD").await.unwrap();
+        assert!(stream.purge().await.unwrap().purged > 0);
+    });
+    region.start_central();
+    region.central().wait(&json!({"event": "hole", "clinic": "north"}));
+    region.has_all_once(&north, "the stream loses what it had acknowledged");
+}
+
+#[test]
+fn nothing_is_lost_or_doubled_when_the_network_splits() {
+    const INSIDE: &str = "STORY_HAS_OWN_NETWORK";
+    if std::env::var_os(INSIDE).is_some() {
+        return split();
+    }
+    let unshare = |way: &[&str]| {
+        let mut command = Command::new("unshare");
+        let ready = "ip link set lo up && nft add table inet split && exec \"$@\"";
+        command
+            .args(way)
+            .args(["sh", "-c", ready, "sh"])
+            .env("PATH", std::env::var("PATH").unwrap() + ":/usr/sbin");
+        command
+    };
+    let ways: [&[&str]; 2] = [&["--net"], &["--net", "--map-current-user", "--keep-caps"]];
+    let Some(way) =
+        ways.into_iter().find(|way| unshare(way).arg("true").output().is_ok_and(|out| out.status.success()))
+    else {
+        return say(
+            "SKIP: a split needs a network namespace of its own (root, or user namespaces), and: apt-get install nftables iproute2",
+        );
+    };
+    if is_installed() {
+        let mut inside = unshare(way);
+        inside
+            .arg(std::env::current_exe().unwrap())
+            .args(["--exact", std::thread::current().name().unwrap()]);
+        let said = inside.env(INSIDE, "1").env("VITALWARD_PROGRAMS", path_of("")).output().unwrap();
+        let [out, err] = [said.stdout, said.stderr].map(|text| String::from_utf8(text).unwrap());
+        say(err.trim_end());
+        assert!(said.status.success() && out.contains("1 passed"), "{out}");
+    }
+}
+
+/// Packets vanish without a word. The table that takes the rules is there only in the story's own namespace.
+fn split() {
+    let nft = |rule: &str| assert!(Command::new("nft").arg(rule).status().unwrap().success());
+    let cut = |ports: &[u16]| {
+        let ports = format!("{ports:?}").replace('[', "{").replace(']', "}");
+        ["sport", "dport"]
+            .iter()
+            .for_each(|end| nft(&format!("add rule inet split cut tcp {end} {ports} drop")));
+    };
+    nft("add chain inet split cut { type filter hook input priority 0; }");
+    let region = Region::open().unwrap();
+    let (mut north, ports) = (region.north(Spot::new()), region.stage.ports);
+
+    north.sends_while(|| cut(&ports.leaves));
+    north.is_connected(false);
+    north.until("the centre says that it hears nothing", || {
+        (region.status()["clinics"][0]["silent"] == true).then_some(())
+    });
+    nft("flush chain inet split cut");
+    region.has_all_once(&north, "the clinic is cut off");
+
+    north.is_connected(true);
+    north.sends_while(|| cut(&[&ports.cluster[..], &ports.postgres].concat()));
+    north.is_connected(false);
+    nft("flush chain inet split cut");
+    region.has_all_once(&north, "all nodes and databases are cut off from each other");
+}
+
+/// Stores samples as the ward does when they come: one every 10 s since a time, each batch when its last one was taken.
+fn came(ledger: &Ledger<'_>, device: DeviceId, first: u64, count: u64, since: u64) {
+    let sample = |n: u64| Sample {
+        seq: Seq(first + n),
+        boot: BootId(first),
+        taken: SampleTime { since_boot_ms: n * 10_000, wall: Some(UnixMillis(since + n * 10_000)) },
+        simulated: true,
+        quantities: vec![KnownQuantity::BODY_TEMPERATURE.measured(366, -1)],
+    };
+    for some in Vec::from_iter(0..count).chunks(60) {
+        let batch = VitalsBatch { previous: [0; 32], samples: some.iter().copied().map(sample).collect() };
+        let received = batch.samples.last().unwrap().taken.wall.unwrap();
+        assert_eq!(ledger.append_vitals(device, &batch, None, received).unwrap().stored.len(), some.len());
+    }
+}
+
+/// What the store of a stopped gateway would have after a long time: 100 samples that retention has deleted, 50 of a month ago, and a
+/// week's; all but the last hour's in sealed files.
+fn a_week_passes(ward: &Ward, device: DeviceId) -> u64 {
+    const WEEK: u64 = 7 * DAY / 10_000;
+    let key = keyfile::obtain(&DataDir::open(&ward.folder()).unwrap()).unwrap().key;
+    let store = Store::open(&ward.folder().join(DATABASE), &key, &"D001".parse().unwrap()).unwrap();
+    let now = Clock::start().now().wall;
+    Runtime::new().unwrap().block_on(async {
+        let come = async |first, count, days: u64, all| {
+            store
+                .write(move |ledger| {
+                    came(ledger, device, first, count, now.0 - days * DAY);
+                    Ok(())
+                })
+                .await
+                .unwrap();
+            while store.keep_up(now, all).await.unwrap() {}
+        };
+        come(1_000, 100, 40, true).await;
+        while store.prune(UnixMillis(now.0 + 9 * 366 * DAY)).await.unwrap().is_some() {}
+        come(2_000, 50, 30, false).await;
+        come(3_000, WEEK, 7, false).await;
+    });
+    Runtime::new().unwrap().block_on(store.close());
+    assert!(fs::read_dir(ward.folder().join("samples")).unwrap().count() > 0);
+    50 + WEEK
+}
+
+fn stop(ward: &mut Ward) {
+    ward.gateway().signal("TERM");
+    ward.take_gateway().end().ended(0, &[]);
+}
+
+#[test]
+fn after_a_week_without_the_centre_it_has_every_record_once_also_when_a_restored_gateway_sends_it_all_again()
+{
+    let Some(mut region) = Region::open() else { return };
+    let mut north = region.north(Spot::new());
+    region.has_all_once(&north, "before the week");
+    let device =
+        region.stage.ask("SELECT device FROM samples WHERE patient = 'P002'").unwrap().parse().unwrap();
+    (0..3).for_each(|node| region.stage.kill_node(node));
+    stop(&mut north.ward);
+    north.acknowledged += a_week_passes(&north.ward, device);
+    let (folder, copy) = (north.ward.folder(), north.ward.spot.path().join("copy"));
+    north.ward.spot.run("cp", &["-a", folder.to_str().unwrap(), copy.to_str().unwrap()]).ended(0, &[]);
+    north.ward.start();
+    north.ward.ask(&["limits", "P001", "--hr", "45..130"]);
+    north.until("the ward says what waits", || {
+        (north.centre()["behind"].as_u64() >= Some(60_480)).then_some(())
+    });
+    (0..3).for_each(|node| region.stage.start_node(node).unwrap());
+    region.has_all_once(&north, "a week without the centre");
+    assert_eq!(region.number("SELECT count(*) FROM readings WHERE value = 36.6 AND boot = 3000"), 60_480);
+    let gone = region.central().wait(&json!({"event": "gap", "clinic": "north"}))["gone"]["samples"]
+        .as_u64()
+        .unwrap();
+    // With the few of P001 that had not gone out, or whose cursor was not written yet.
+    assert!((100..150).contains(&gone) && north.centre()["gone"].as_u64() >= Some(100), "{gone}");
+
+    // The machine dies. Its backup has the week unsent, and its journal goes on with numbers that the centre has.
+    north.ward.take_gateway().kill();
+    fs::remove_dir_all(&folder).and_then(|()| fs::rename(&copy, &folder)).unwrap();
+    begin_life(&folder);
+    north.ward.start();
+    north.ward.ask(&["limits", "P001", "--hr", "40..120"]);
+    north.is_connected(true);
+    north.until("it has caught up", || (north.centre()["behind"].as_u64() < Some(10)).then_some(()));
+    region.has_all_once(&north, "a restored gateway sends the week again");
+    assert_eq!(region.number("SELECT count(*) FROM journal WHERE event = 'limits'"), 2);
+    assert!(region.number("SELECT count(*) - count(DISTINCT n) FROM journal") > 0, "one number, two rows");
+    assert_eq!(region.number("SELECT count(*) - count(DISTINCT (device, boot, seq)) FROM samples"), 0);
+
+    region.set("keep = '10d'\n");
+    region.central().wait(&json!({"event": "dropped"}));
+    north.until("the month-old samples go", || {
+        (region.number("SELECT count(*) FROM samples WHERE boot = 2000") == 0).then_some(())
+    });
+    assert_eq!(region.number("SELECT count(*) FROM samples WHERE boot = 3000"), 60_480);
+}

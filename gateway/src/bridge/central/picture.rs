@@ -1,0 +1,103 @@
+//! The ward's picture as the centre gets it: ids and numbers, no name and no room.
+
+use std::time::Duration;
+
+use region::{Alarm, Bed, Both, MOST_ALARMS, MOST_BEDS, Picture};
+
+use crate::{
+    store::StoreError,
+    ward::{
+        Ward,
+        alarms::{Priority, Sign},
+        event::NO_BEAT,
+        picture::AT_ONCE,
+        view::{AlarmView, PatientView, Reading},
+    },
+};
+
+/// The quantities that are shown as each of a bed's signs, and with how many decimals.
+const SIGNS: [(Sign, [&str; 2], usize); 4] = [
+    (Sign::HeartRate, ["heart rate", "pulse rate"], 0),
+    (Sign::SpO2, ["SpO2", ""], 0),
+    (Sign::Respiration, ["respiration", ""], 0),
+    (Sign::Temperature, ["body temperature", "skin temperature"], 1),
+];
+
+pub(super) async fn of(
+    ward: &Ward,
+    life: u64,
+    behind: Both,
+    trouble: Option<String>,
+) -> Result<Picture, StoreError> {
+    let paired = ward.paired().await?;
+    let (patients, mut beds) = (ward.all_beds(&paired), Vec::new());
+    for some in patients.chunks(AT_ONCE).take(MOST_BEDS / AT_ONCE) {
+        beds.extend(ward.beds_of(&paired, some, false).iter().map(bed));
+        tokio::task::yield_now().await;
+    }
+    let alarms = ward.alarms();
+    Ok(Picture {
+        gateway: ward.identity().gateway,
+        life,
+        is_replaced: ward.replaced_since().is_some(),
+        clock: ward.now().wall,
+        title: ward.clinic_name(),
+        behind,
+        trouble,
+        patients: patients.len(),
+        beds,
+        open_alarms: alarms.len(),
+        alarms: alarms.iter().take(MOST_ALARMS).map(alarm).collect(),
+    })
+}
+
+fn bed(bed: &PatientView) -> Bed {
+    let shown = SIGNS.map(|(sign, names, digits)| Some((sign, shown(bed, names)?, digits)));
+    let readings = || shown.iter().flatten().map(|(_, reading, _)| reading);
+    let simulated = bed.readings.iter().any(|reading| reading.simulated).then(|| "SIMULATED".to_owned());
+    let without = bed.without.map(|why| why.sentence(bed.vitals_age_ms.map(Duration::from_millis)));
+    let reasons = shown.iter().flatten().filter_map(|(sign, reading, _)| {
+        Some(format!("{} -- {}", sign.label(), reading.quantity.why_not()?))
+    });
+    let origin = readings().filter_map(|reading| reading.origin.clone()).max();
+    Bed {
+        patient: bed.id.clone(),
+        signs: shown.map(|shown| shown.and_then(|(_, reading, digits)| number(reading, digits))),
+        age_ms: readings().map(|reading| reading.age_ms).max().or(bed.vitals_age_ms),
+        notes: simulated.into_iter().chain(origin).chain(without).chain(reasons).collect(),
+    }
+}
+
+/// The second stands in for a first that is not known, but not for a heart that does not beat.
+fn shown<'a>(bed: &'a PatientView, names: [&str; 2]) -> Option<&'a Reading> {
+    let [first, second] = names
+        .map(|name| bed.readings.iter().find(|reading| reading.current && reading.quantity.name == name));
+    let counts = |reading: &&Reading| reading.quantity.why_not().is_none_or(|why| why == NO_BEAT);
+    first.filter(counts).or_else(|| second.filter(counts)).or(first).or(second)
+}
+
+/// With the marks of the ward's own pages.
+fn number(Reading { quantity, .. }: &Reading, digits: usize) -> Option<String> {
+    let measured = quantity.measured()?;
+    let mark = match measured.plausible {
+        false => "?",
+        true if quantity.name == "pulse rate" => "*",
+        true => "",
+    };
+    Some(format!("{:.digits$}{mark}", measured.value))
+}
+
+fn alarm(alarm: &AlarmView) -> Alarm {
+    Alarm {
+        patient: alarm.patient.clone(),
+        priority: match alarm.priority {
+            Priority::High => region::Priority::High,
+            Priority::Medium => region::Priority::Medium,
+            Priority::Low => region::Priority::Low,
+        },
+        text: alarm.text.clone() + &alarm.whence(),
+        owner: alarm.owner.clone(),
+        with: alarm.with(),
+        for_ms: alarm.for_ms,
+    }
+}
