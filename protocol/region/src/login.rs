@@ -41,8 +41,8 @@ impl Login {
         mqtt::Login { ca, certificate, certificate_key, ..mqtt::Login::default() }.tls()
     }
 
-    /// Calls one of the servers. A client whose connection breaks is of no more use: its owner calls again, and so reads renewed
-    /// certificates, and nothing old waits in a buffer.
+    /// Calls the servers until one answers. When the connection breaks, each is tried once more, and then the client ends: its owner calls
+    /// again, and so reads renewed certificates, and nothing old waits in a buffer.
     ///
     /// # Errors
     /// Why not, and what to do.
@@ -50,7 +50,7 @@ impl Login {
         let (servers, tls) = self.read()?;
         let mut options = ConnectOptions::new()
             .ignore_discovered_servers()
-            .max_reconnects(1)
+            .max_reconnects(servers.len())
             .connection_timeout(PATIENCE)
             .request_timeout(Some(PATIENCE))
             .ping_interval(PATIENCE)

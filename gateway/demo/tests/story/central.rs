@@ -9,8 +9,10 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::support::{
-    SetClock, Spot, Ward,
+    Program, SetClock, Spot, Ward,
+    program::PATIENCE,
     region::{Region, is_installed},
+    ward::in_group,
 };
 
 /// Status and body. Cookies are kept, as a browser would.
@@ -68,8 +70,8 @@ fn the_region_sees_beds_and_who_has_an_alarm_but_no_name_and_nothing_of_an_erase
     let mut patient = north.ward.patient_line("P001", &["--create", "--pair"]);
     let code = north.ward.code(&["--patient", "P001"]);
     patient.push(&code);
-    let mut patient = crate::support::Program::attended(north.ward.spot.command("patient", &patient));
-    crate::support::ward::in_group(&patient);
+    let mut patient = Program::attended(north.ward.spot.command("patient", &patient));
+    in_group(&patient);
     assert_eq!(north.ward.alert(&["Quirinus, come in"]).0, 0);
     patient.types("help");
     let alarm = north.ward.gateway().wait(&json!({"event": "alarm", "condition": "help", "who": "Ann"}));
@@ -156,6 +158,10 @@ fn one_command_shows_a_region_and_leaves_nothing_behind() {
     }
     let spot = Spot::new();
     let demo = spot.start("central", &["demo"]);
+    demo.wait_within(
+        3 * PATIENCE,
+        &json!("Two clinics send SIMULATED vitals; in each, a heart stops after 20 s."),
+    );
     let last_word = |begin: &str| {
         let line = demo.wait_for(begin, |line| line.as_str().is_some_and(|line| line.starts_with(begin)));
         line.as_str().unwrap().rsplit(' ').next().unwrap().to_owned()

@@ -73,7 +73,8 @@ impl Region {
             ward.ask(&["patient", "add", name, "--room", "Quokka"]);
         }
         let live = ward.pair_wearable("W1", "P001", &[]);
-        let first = ward.pair_wearable("W2", "P002", &["--speed", "0", "--samples", "1"]).end();
+        let first =
+            ward.pair_wearable("W2", "P002", &["--speed", "0", "--samples", "1", "--tell-samples"]).end();
         let mut clinic = Clinic { ward, live, acknowledged: 0 };
         clinic.note(&first.lines);
         clinic.is_connected(true);
@@ -116,9 +117,9 @@ impl Region {
         assert_eq!(
             found,
             wanted.map(|count| [count; 2]),
-            "{}\n{:#?}",
+            "{}\n{}",
             clinic.centre(),
-            self.central().all(&json!({}))
+            json!(self.central().all(&json!({})))
         );
     }
 }
@@ -142,7 +143,7 @@ impl Clinic {
     }
 
     fn note(&mut self, lines: &[Value]) {
-        self.acknowledged += lines.iter().filter(|line| line["event"] == "sample").count().max(1) as u64;
+        self.acknowledged += lines.iter().filter(|line| line["event"] == "taken").count() as u64;
     }
 
     /// What the gateway's status says of the centre.
