@@ -24,7 +24,7 @@ use crate::{
 /// Of a clinic. Each sends a sample a second, and a batch is a second's.
 const BEDS: u64 = 20;
 /// As many as a simulated wearable sends.
-const QUANTITIES: usize = 18;
+const QUANTITIES: usize = 17;
 /// Clinics that wait for the stream's acknowledgement at once.
 const SENDERS: usize = 50;
 

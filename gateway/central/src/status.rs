@@ -29,7 +29,7 @@ const CLINICS: &str = "
 /// The region.
 #[derive(Debug, Serialize)]
 pub struct Status {
-    /// Null if `stream_trouble` says why.
+    /// Null if it does not answer.
     stream: Option<StreamStatus>,
     stream_trouble: Option<String>,
     clinics: Vec<ClinicStatus>,
@@ -55,6 +55,8 @@ pub(crate) struct ClinicStatus {
     /// Null: never.
     pub(crate) heard_ms: Option<u64>,
     pub(crate) silent: bool,
+    /// Whether some of its vitals are made up.
+    pub(crate) simulated: bool,
     /// About how many records the database lacks.
     pub(crate) behind: Both,
     pub(crate) patients: usize,
@@ -133,6 +135,7 @@ impl ClinicStatus {
         self.title = picture.title.as_deref().map(short);
         (self.behind, self.patients, self.open_alarms) =
             (picture.behind, picture.patients, picture.open_alarms);
+        self.simulated = picture.beds.iter().any(|bed| bed.notes.iter().any(|note| note == "SIMULATED"));
         self.alarms = picture.alarms;
         self.beds = if with_beds { picture.beds } else { Vec::new() };
     }
@@ -149,7 +152,7 @@ impl ClinicStatus {
     /// How far behind it is.
     pub(crate) fn lacks(&self) -> String {
         let Both { samples, journal } = self.behind;
-        if self.silent { "not known".into() } else { format!("{samples} samples, {journal} rows") }
+        if self.silent { "not known".into() } else { format!("samples {samples}, journal {journal}") }
     }
 }
 
@@ -175,7 +178,9 @@ impl Status {
                 .clone();
             let (leader, others) =
                 info.cluster.map(|cluster| (cluster.leader, cluster.replicas)).unwrap_or_default();
-            let current = 1 + others.iter().filter(|other| other.current && !other.offline).count();
+            let has_leader = leader.is_some() || others.is_empty();
+            let current = usize::from(has_leader)
+                + others.iter().filter(|other| other.current && !other.offline).count();
             anyhow::Ok(StreamStatus {
                 waiting: info.state.messages,
                 leader,
@@ -184,11 +189,12 @@ impl Status {
             })
         };
         let stream = Box::pin(stream).await;
-        Ok(Self {
-            stream_trouble: stream.as_ref().err().map(|error| format!("{error:#}")),
-            stream: stream.ok(),
-            clinics,
-        })
+        let stream_trouble = match &stream {
+            Ok(StreamStatus { current, replicas, .. }) => (current < replicas)
+                .then(|| "a node lacks the stream, or is gone (most nodes of NATS must run)".into()),
+            Err(error) => Some(format!("{error:#}")),
+        };
+        Ok(Self { stream: stream.ok(), stream_trouble, clinics })
     }
 }
 

@@ -111,7 +111,7 @@ pub(super) fn clinic(clinic: &ClinicStatus) -> Markup {
 }
 
 fn link(clinic: &ClinicStatus) -> Markup {
-    html! { a href={ "/clinic/" (clinic.clinic) } { (clinic.clinic) } }
+    html! { a href={ "/clinic/" (clinic.clinic) } { (clinic.clinic) } @if clinic.simulated { " " span.badge { "SIMULATED" } } }
 }
 
 fn heard(clinic: &ClinicStatus) -> Markup {

@@ -11,9 +11,11 @@ use tokio::runtime::Runtime;
 use crate::support::{
     Program, SetClock, Spot, Ward,
     program::PATIENCE,
-    region::{Region, is_installed},
+    region::{Clinic, Region, is_installed},
     ward::in_group,
 };
+
+const OF_SOUTH: &str = "SELECT count(*) FROM samples WHERE clinic = 'south' AND week <= now()";
 
 /// Status and body. Cookies are kept, as a browser would.
 fn curl(spot: &Spot, url: &str, more: &[&str]) -> (u16, String) {
@@ -28,7 +30,7 @@ fn curl(spot: &Spot, url: &str, more: &[&str]) -> (u16, String) {
 }
 
 /// Whoever has the certificate of `south` calls a node of the centre itself, and so passes by all that runs in the clinic.
-fn south_misbehaves(region: &Region) {
+fn south_misbehaves(region: &Region, north: &Clinic) {
     let file = |name| Some(region.stage.settings_of("south").with_file_name(name));
     let login = Login {
         nats: vec![format!("tls://{}:{}", region.stage.address, region.stage.ports.clients[0])],
@@ -41,6 +43,11 @@ fn south_misbehaves(region: &Region) {
     batch.samples[0].sample.quantities[0].unit = "a\0b".into();
     batch.samples[0].sample.taken.wall = Some(protocol::time::UnixMillis(u64::MAX));
     let odd = batch.encode().unwrap();
+    // The same sample in another life, which dates it a month earlier.
+    let mut again = region::Batch { life: 1, ..batch.clone() };
+    again.samples[0].sample.taken.wall = None;
+    again.samples[0].received.0 -= 30 * 86_400_000;
+    let again = again.encode().unwrap();
     batch.until = Both { samples: 1, journal: 1 };
     batch.rows.push(Row { n: 1, time: batch.made, happening: "[".repeat(4_000) });
     Runtime::new().unwrap().block_on(async {
@@ -48,16 +55,18 @@ fn south_misbehaves(region: &Region) {
         assert!(stranger.connect().await.is_err());
         let south = login.connect().await.unwrap();
         for subject in ["vitalward.from.north.records", "$JS.API.STREAM.INFO.VITALWARD"] {
-            let answer = south.request(subject, Vec::new().into()).await.map(|answer| answer.payload);
-            assert!(
-                !answer.as_ref().is_ok_and(|said| !said.windows(5).any(|word| word == b"error")),
-                "{subject}: {answer:?}"
-            );
+            assert!(south.request(subject, Vec::new().into()).await.is_err(), "{subject}");
         }
         for message in [b"\x01rubbish".to_vec(), batch.encode().unwrap(), odd] {
             south.request("vitalward.from.south.records", message.into()).await.unwrap();
         }
+        north.until("south's sample", || (region.number(OF_SOUTH) == 1).then_some(()));
+        south.request("vitalward.from.south.records", again.into()).await.unwrap();
     });
+    let stolen = region.stage.path().join("south.toml");
+    let settings = fs::read_to_string(region.stage.settings()).unwrap();
+    fs::write(&stolen, settings.replace("\"central.", "\"clinics/south/clinic.")).unwrap();
+    region.spot.run("central", &["status", "--config", stolen.to_str().unwrap()]).ended(1, &["no primary"]);
 }
 
 #[test]
@@ -96,7 +105,7 @@ fn the_region_sees_beds_and_who_has_an_alarm_but_no_name_and_nothing_of_an_erase
     assert!(page.contains("SIMULATED") && page.contains("&lt;b&gt;North") && !page.contains("Qu"), "{page}");
     assert!(get("/", &[]).1.contains("Ann has it") && get("/clinic/west", &[]).0 == 404);
 
-    south_misbehaves(&region);
+    south_misbehaves(&region, &north);
     for cause in ["damaged", "no happening"] {
         region
             .central()
@@ -108,7 +117,7 @@ fn the_region_sees_beds_and_who_has_an_alarm_but_no_name_and_nothing_of_an_erase
         region.stage.ask("SELECT clinic, refused FROM clinics ORDER BY 1").unwrap(),
         "north|0\nsouth|2"
     );
-    assert_eq!(region.number("SELECT count(*) FROM samples WHERE clinic = 'south' AND week <= now()"), 1);
+    assert_eq!(region.number(OF_SOUTH), 1);
     assert_eq!(region.stage.ask("SELECT count(*), count(*) FILTER (WHERE happening::text LIKE '%Quirinus%') FROM journal WHERE event = 'alert'").unwrap(), "1|0");
 
     let another = Ward::open_with(&["--config", region.stage.settings_of("north").to_str().unwrap()]);

@@ -39,6 +39,9 @@ fn leader(region: &Region, clinic: &Clinic) -> usize {
 #[test]
 fn nothing_is_lost_or_doubled_when_the_leader_of_nats_is_killed_or_two_of_three_nodes() {
     let Some(mut region) = Region::open() else { return };
+    let settings = region.stage.settings_of("north");
+    fs::write(&settings, fs::read_to_string(&settings).unwrap() + "[metrics]\nlisten = '127.0.0.1:0'")
+        .unwrap();
     let mut north = region.north(Spot::new());
     let first = leader(&region, &north);
     north.sends_while(|| region.stage.kill_node(first));
@@ -51,7 +54,14 @@ fn nothing_is_lost_or_doubled_when_the_leader_of_nats_is_killed_or_two_of_three_
     north
         .until("the ward says what waits", || (north.centre()["unsent"].as_u64() >= Some(300)).then_some(()));
     assert!(north.ward.verb(&["status"]).text().contains("The ward goes on, and keeps all for it"));
-    assert!(region.status()["stream_trouble"].as_str().unwrap().contains("most nodes of NATS must run"));
+    north.until("the centre says what is wrong", || {
+        region.status()["stream_trouble"].to_string().contains("most nodes of NATS must run").then_some(())
+    });
+    let metrics = format!("http://{}/metrics", north.ward.ask(&["status"])["metrics"].as_str().unwrap());
+    let page = north.ward.spot.run("curl", &["-s", "--noproxy", "*", "-m", "15", &metrics]).text();
+    assert!(
+        page.contains("vitalward_central_connected 0") && page.contains("vitalward_central_behind_samples")
+    );
     [first, second].into_iter().for_each(|node| region.stage.start_node(node).unwrap());
     region.has_all_once(&north, "kill -9 of 2 of 3 nodes");
 }
@@ -69,6 +79,10 @@ fn nothing_is_lost_or_doubled_when_central_or_the_primary_is_killed_or_the_strea
         assert_eq!(behind["clinic"], "north");
     };
 
+    let second = region.spot.start("central", &["--config", region.stage.settings().to_str().unwrap()]);
+    second
+        .wait_for("that it stands by", |line| line["trouble"].to_string().contains("another central writes"));
+
     // It dies between its rows and their commit: the story holds the table of cursors.
     let hold = "BEGIN; LOCK lives IN SHARE MODE; DO $$ BEGIN
                 WHILE NOT EXISTS (SELECT FROM pg_class WHERE relname = 'go_on') LOOP PERFORM pg_sleep(0.05); END LOOP; END $$; COMMIT";
@@ -81,7 +95,7 @@ fn nothing_is_lost_or_doubled_when_central_or_the_primary_is_killed_or_the_strea
         central.take().unwrap().kill();
         stage.ask("CREATE TABLE go_on ()").unwrap();
     });
-    region.start_central();
+    region.central = Some(second);
     region.has_all_once(&north, "kill -9 of central before a commit");
 
     assert_eq!(region.stage.ask("SELECT sync_state FROM pg_stat_replication").unwrap(), "quorum");
@@ -187,12 +201,10 @@ fn came(ledger: &Ledger<'_>, device: DeviceId, first: u64, count: u64, since: u6
 
 /// What the store of a stopped gateway would have after a long time: 100 samples that retention has deleted, 50 of a month ago, and a
 /// week's; all but the last hour's in sealed files.
-fn a_week_passes(ward: &Ward, device: DeviceId) -> u64 {
+fn a_week_passes(ward: &mut Ward, device: DeviceId) -> u64 {
     const WEEK: u64 = 7 * DAY / 10_000;
-    let key = keyfile::obtain(&DataDir::open(&ward.folder()).unwrap()).unwrap().key;
-    let store = Store::open(&ward.folder().join(DATABASE), &key, &"D001".parse().unwrap()).unwrap();
     let now = Clock::start().now().wall;
-    Runtime::new().unwrap().block_on(async {
+    while_stopped(ward, async |store| {
         let come = async |first, count, days: u64, all| {
             store
                 .write(move |ledger| {
@@ -208,14 +220,19 @@ fn a_week_passes(ward: &Ward, device: DeviceId) -> u64 {
         come(2_000, 50, 30, false).await;
         come(3_000, WEEK, 7, false).await;
     });
-    Runtime::new().unwrap().block_on(store.close());
     assert!(fs::read_dir(ward.folder().join("samples")).unwrap().count() > 0);
     50 + WEEK
 }
 
-fn stop(ward: &mut Ward) {
+fn while_stopped(ward: &mut Ward, work: impl AsyncFnOnce(&Store)) {
     ward.gateway().signal("TERM");
     ward.take_gateway().end().ended(0, &[]);
+    let key = keyfile::obtain(&DataDir::open(&ward.folder()).unwrap()).unwrap().key;
+    let store = Store::open(&ward.folder().join(DATABASE), &key, &"D001".parse().unwrap()).unwrap();
+    Runtime::new().unwrap().block_on(async {
+        work(&store).await;
+        store.close().await;
+    });
 }
 
 #[test]
@@ -227,12 +244,12 @@ fn after_a_week_without_the_centre_it_has_every_record_once_also_when_a_restored
     let device =
         region.stage.ask("SELECT device FROM samples WHERE patient = 'P002'").unwrap().parse().unwrap();
     (0..3).for_each(|node| region.stage.kill_node(node));
-    stop(&mut north.ward);
-    north.acknowledged += a_week_passes(&north.ward, device);
+    north.acknowledged += a_week_passes(&mut north.ward, device);
     let (folder, copy) = (north.ward.folder(), north.ward.spot.path().join("copy"));
     north.ward.spot.run("cp", &["-a", folder.to_str().unwrap(), copy.to_str().unwrap()]).ended(0, &[]);
     north.ward.start();
     north.ward.ask(&["limits", "P001", "--hr", "45..130"]);
+    north.wake();
     north.until("the ward says what waits", || {
         (north.centre()["behind"].as_u64() >= Some(60_480)).then_some(())
     });
@@ -251,12 +268,27 @@ fn after_a_week_without_the_centre_it_has_every_record_once_also_when_a_restored
     begin_life(&folder);
     north.ward.start();
     north.ward.ask(&["limits", "P001", "--hr", "40..120"]);
+    north.wake();
     north.is_connected(true);
     north.until("it has caught up", || (north.centre()["behind"].as_u64() < Some(10)).then_some(()));
     region.has_all_once(&north, "a restored gateway sends the week again");
     assert_eq!(region.number("SELECT count(*) FROM journal WHERE event = 'limits'"), 2);
     assert!(region.number("SELECT count(*) - count(DISTINCT n) FROM journal") > 0, "one number, two rows");
     assert_eq!(region.number("SELECT count(*) - count(DISTINCT (device, boot, seq)) FROM samples"), 0);
+
+    // It hears of a later copy, and takes over while it runs. That life inherits the week.
+    while_stopped(&mut north.ward, async |store| {
+        store.write(|ledger| ledger.hear_life(Clock::start().now().wall)).await.unwrap();
+    });
+    north.ward.start();
+    north.ward.gateway().wait(&json!({"event": "central", "connected": true}));
+    assert!(region.status()["clinics"][0]["worries"].to_string().contains("OLD COPY"));
+    let holes = region.number("SELECT holes FROM clinics");
+    north.ward.ask(&["take-over"]);
+    north.wake();
+    north.until("a third life", || (region.number("SELECT count(*) FROM lives") == 3).then_some(()));
+    region.has_all_once(&north, "a gateway takes over");
+    assert_eq!(region.number("SELECT holes FROM clinics"), holes);
 
     region.set("keep = '10d'\n");
     region.central().wait(&json!({"event": "dropped"}));

@@ -72,7 +72,7 @@ impl Region {
         for name in ["Quirinus", "Quentin"] {
             ward.ask(&["patient", "add", name, "--room", "Quokka"]);
         }
-        let live = ward.pair_wearable("W1", "P001", &[]);
+        let live = Some(ward.pair_wearable("W1", "P001", &[]));
         let first =
             ward.pair_wearable("W2", "P002", &["--speed", "0", "--samples", "1", "--tell-samples"]).end();
         let mut clinic = Clinic { ward, live, acknowledged: 0 };
@@ -126,7 +126,7 @@ impl Region {
 
 pub(crate) struct Clinic {
     pub(crate) ward: Ward,
-    live: Program,
+    live: Option<Program>,
     /// Samples of P002, by its wearable's own account.
     pub(crate) acknowledged: u64,
 }
@@ -140,6 +140,12 @@ impl Clinic {
         let said = wearable.end();
         said.ended(0, &[]);
         self.note(&said.lines);
+    }
+
+    /// Spares the story the pause of a wearable whose gateway was away.
+    pub(crate) fn wake(&mut self) {
+        self.live.take().unwrap().kill();
+        self.live = Some(self.ward.wearable("W1", &[]));
     }
 
     fn note(&mut self, lines: &[Value]) {
@@ -175,7 +181,7 @@ impl Clinic {
             if is_so() {
                 return;
             }
-            more_acknowledgements(&self.live, 1);
+            more_acknowledgements(self.live.as_ref().unwrap(), 1);
         }
     }
 }
