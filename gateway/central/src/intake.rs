@@ -23,7 +23,7 @@ pub(crate) const STREAM: &str = "VITALWARD";
 pub(crate) const CONSUMER: &str = "central";
 
 /// Messages in a transaction, and for how long they are gathered.
-pub(crate) const AT_ONCE: usize = 64;
+pub(crate) const AT_ONCE: usize = 200;
 const GATHERED: Duration = Duration::from_millis(500);
 /// For an answer of the stream's leader. A request that met an election is not answered at all.
 const PATIENCE: Duration = Duration::from_secs(2);

@@ -53,6 +53,8 @@ pub struct Settings {
     pub(crate) keep: Duration,
     /// Where browsers are served, and the file with what they must show.
     pub(crate) web: Option<(SocketAddr, PathBuf)>,
+    /// Whether they come by TLS.
+    pub(crate) web_behind_proxy: bool,
 }
 
 impl fmt::Debug for Settings {
@@ -90,7 +92,7 @@ impl Settings {
         if let Some(path) = beside(&written.postgres_password_file) {
             postgres.password(secret("postgres_password_file", &path)?.as_bytes());
         }
-        let keep = written.keep.as_deref().map_or(Ok(366 * DAY), parse_duration).ok();
+        let keep = parse_duration(written.keep.as_deref().unwrap_or("366d")).ok();
         Ok(Self {
             login,
             postgres,
@@ -102,6 +104,7 @@ impl Settings {
                 .filter(|keep| (7 * DAY..=3_660 * DAY).contains(keep))
                 .ok_or("keep says for how long records stay: \"7d\" to \"3660d\"")?,
             web: written.web()?.zip(beside(&written.token_file)),
+            web_behind_proxy: written.web_behind_proxy,
         })
     }
 }

@@ -82,7 +82,7 @@ impl Writer {
         let is_alone = db.query_one("SELECT pg_try_advisory_lock(hashtext(current_schema), 2)", &[]).await?;
         ensure!(
             is_alone.try_get::<_, bool>(0)?,
-            "another central writes into this database; this one takes over when that ends"
+            "another central writes into this database; this one takes over when that ends. If there is none, a commit waits for the standby"
         );
         db.batch_execute(STAGING).await?;
         Ok(Self { db, keep })

@@ -68,8 +68,12 @@ impl Stage {
             let folders = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
             folders.map(|folder| folder.join(name)).find(|file| file.exists())
         };
-        find("openssl").and(find("setpriv")).and(postgres::programs()).and(find("nats-server")).ok_or_else(|| {
-            Stop::new(Exit::Unavailable, "programs are missing; first: sudo apt-get install nats-server postgresql openssl util-linux")
+        let has_others = [find("openssl"), find("setpriv"), postgres::programs()].iter().all(Option::is_some);
+        find("nats-server").filter(|_| has_others).ok_or_else(|| {
+            Stop::new(
+                Exit::Unavailable,
+                "programs are missing; first: sudo apt-get install nats-server postgresql openssl util-linux",
+            )
         })
     }
 

@@ -104,7 +104,10 @@ impl Pages {
             .route("/clinic/{name}", get(clinic))
             .route_layer(from_fn_with_state(Arc::clone(&self.site), guard))
             .route("/enter", post(enter))
-            .route("/leave", post(async || with_cookie("", Duration::ZERO)));
+            .route(
+                "/leave",
+                post(async |State(site): State<Arc<Site>>| with_cookie(&site, "", Duration::ZERO)),
+            );
         for (path, kind, text) in FILES {
             router = router.route(path, get(async move || ([(header::CONTENT_TYPE, kind)], text)));
         }
@@ -203,13 +206,15 @@ async fn enter(State(site): State<Arc<Site>>, form: Bytes) -> Response {
         .find(|(key, _)| key == "token")
         .is_some_and(|(_, token)| site.is_token(token.trim()))
     {
-        return with_cookie(&site.pass(site.clock.now().wall.0 / 1_000 + SESSION.as_secs()), SESSION);
+        return with_cookie(&site, &site.pass(site.clock.now().wall.0 / 1_000 + SESSION.as_secs()), SESSION);
     }
     (StatusCode::UNAUTHORIZED, Html(pages::door(true))).into_response()
 }
 
-fn with_cookie(pass: &str, lasts: Duration) -> Response {
-    let cookie = format!("{COOKIE}={pass}; Max-Age={}; Path=/; HttpOnly; SameSite=Strict", lasts.as_secs());
+fn with_cookie(site: &Site, pass: &str, lasts: Duration) -> Response {
+    let secure = if site.shared.settings.web_behind_proxy { "; Secure" } else { "" };
+    let cookie =
+        format!("{COOKIE}={pass}; Max-Age={}; Path=/; HttpOnly; SameSite=Strict{secure}", lasts.as_secs());
     ([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response()
 }
 

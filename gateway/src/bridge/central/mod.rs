@@ -1,6 +1,7 @@
 //! The bridge to a region's centre. The store is its only queue: a cursor moves over what NATS JetStream has acknowledged, and goes
 //! back when the centre says that something of that never came.
 
+mod books;
 mod page;
 mod picture;
 mod place;
@@ -19,7 +20,7 @@ use region::{Answer, Batch, Both, Login, Name};
 use serde_json::Value;
 use tokio::time::sleep;
 
-use self::{page::Page, place::Place};
+use self::{books::Books, page::Page, place::Place};
 use super::central_settings::CentralSettings;
 use crate::{
     store::{StoreError, journal::Stream},
@@ -32,8 +33,6 @@ const TICK: Duration = Duration::from_secs(1);
 const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
 /// How often the cursor is written. What was acknowledged since goes again after a restart, and is not stored twice.
 const KEPT_EVERY: Duration = Duration::from_secs(10);
-/// For so long the centre may be silent. Nor does the bridge go back to the same place more often.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 /// `[central]`, checked.
 #[derive(Debug)]
@@ -65,21 +64,6 @@ struct Bridge {
     centre: Centre,
     ward: Arc<Ward>,
     books: Mutex<Books>,
-}
-
-#[derive(Default)]
-struct Books {
-    /// `None` until the store has said.
-    place: Option<Place>,
-    /// Since when the stream takes batches, or why it does not; `None`: the first call is under way.
-    stream: Option<Result<Monotonic, String>>,
-    /// The centre's last, and when it came.
-    answer: Option<(Answer, Monotonic)>,
-    /// Where it last went back to, and when.
-    went_back: Option<(Both, Monotonic)>,
-    unsent: Both,
-    behind: Both,
-    gone: Both,
 }
 
 impl Bridge {
@@ -136,7 +120,7 @@ impl Bridge {
         let mut last_sent: Option<Monotonic> = None;
         loop {
             self.place().await.map_err(unreadable)?;
-            let Some(mut place) = self.go_back() else { continue };
+            let Some(mut place) = self.books().go_back(self.ward.now().mono) else { continue };
             let read = self.ward.store().list(move |view| {
                 let is_same_life = view.lives()?.own.0 == place.life;
                 if last_sent.is_some() && is_same_life {
@@ -152,7 +136,14 @@ impl Bridge {
                 self.send(client, &mut place, &mut page).await?;
                 last_sent = Some(self.ward.now().mono);
             }
-            if !page.has_more && !is_first {
+            if is_first {
+                continue;
+            }
+            // Only now: a page that fails again and again would come and go in the journal.
+            let now = self.ward.now().mono;
+            self.books().stream.take_if(|stream| stream.is_err());
+            self.books().stream.get_or_insert(Ok(now));
+            if !page.has_more {
                 sleep(TICK).await;
             }
         }
@@ -178,9 +169,6 @@ impl Bridge {
         let mut books = self.books();
         books.place = Some(*place);
         books.gone = books.gone.each(batch.gone, u64::saturating_add);
-        if !matches!(books.stream, Some(Ok(_))) {
-            books.stream = Some(Ok(now.mono));
-        }
         Ok(())
     }
 
@@ -209,30 +197,13 @@ impl Bridge {
         }
     }
 
-    /// Goes back if the centre has found a hole before what is being sent.
-    fn go_back(&self) -> Option<Place> {
-        let (mut books, now) = (self.books(), self.ward.now().mono);
-        let mut place = books.place?;
-        if let Some((Answer { has: Some(has), hole: Some(round), .. }, _)) = books.answer
-            && round == place.round
-            && books.went_back.is_none_or(|(to, at)| to != has || now.since(at) >= PATIENCE)
-        {
-            tracing::warn!("the centre lacks records that its stream had acknowledged; they are sent again");
-            place.go_back(has);
-            (books.place, books.went_back) = (Some(place), Some((has, now)));
-        }
-        Some(place)
-    }
-
     async fn hear(&self, mut answers: Subscriber) {
         while let Some(message) = answers.next().await {
-            let mut books = self.books();
-            // An old copy of this gateway gets answers under the same name.
             if let Ok(answer) = Answer::decode(&message.payload)
                 && answer.gateway == self.ward.identity().gateway
-                && books.place.is_some_and(|place| place.life == answer.life)
             {
-                books.answer = Some((answer, self.ward.now().mono));
+                let now = self.ward.now().mono;
+                self.books().hear(answer, now);
             }
         }
     }
@@ -241,7 +212,7 @@ impl Bridge {
         loop {
             let (place, behind, trouble) = {
                 let books = self.books();
-                (books.place, books.behind, books.stream.clone().and_then(Result::err))
+                (books.place, books.behind, books.passes(self.ward.now().mono).err())
             };
             if let Some(place) = place
                 && let Ok(picture) = picture::of(&self.ward, place.life, behind, trouble).await
@@ -277,14 +248,13 @@ impl Bridge {
     }
 
     async fn count(&self, place: Place) {
-        let answer = self.books().answer.clone().filter(|(answer, _)| answer.life == place.life);
-        let has = answer.map_or(place.sent, |(answer, _)| answer.has.unwrap_or_default());
+        let stored = self.books().stored(place);
         let counted = self.ward.store().read(move |view| {
             let after = |done: Both| {
                 let journal = view.end_of(Stream::Journal)?.saturating_sub(done.journal);
                 Ok::<_, StoreError>(Both { samples: view.waiting_after(done.samples)?, journal })
             };
-            Ok((after(place.sent)?, after(has.each(place.sent, u64::min))?))
+            Ok((after(place.sent)?, after(stored)?))
         });
         if let Ok(counts) = counted.await {
             let books = &mut *self.books();
@@ -294,25 +264,16 @@ impl Bridge {
 
     fn tell(&self) {
         let (books, now) = (self.books(), self.ward.now().mono);
-        let answer = books.answer.as_ref().filter(|(_, at)| now.since(*at) < PATIENCE);
-        let refusal = answer.and_then(|(answer, _)| answer.refusal.as_deref());
-        let trouble = match (&books.stream, refusal) {
-            (Some(Err(trouble)), _) => Some(trouble.clone()),
-            (_, Some(why)) => Some(format!("it refuses the records: {:.300}", harmless(why))),
-            (Some(Ok(since)), None) if answer.is_none() && now.since(*since) >= PATIENCE => {
-                Some("NATS takes the records, but the program central or its database does not answer".into())
-            }
-            _ => None,
-        };
+        let passes = books.passes(now);
         let status = CentralStatus {
             nats: self.centre.login.nats.clone(),
             clinic: self.centre.name.to_string(),
-            connected: trouble.is_none() && answer.is_some() && books.stream.is_some(),
+            connected: passes == Ok(true),
             behind: books.behind.samples,
             journal_behind: books.behind.journal,
             unsent: books.unsent.samples,
             gone: books.gone.samples + books.gone.journal,
-            trouble,
+            trouble: passes.err(),
         };
         drop(books);
         self.ward.central_stands(status);
