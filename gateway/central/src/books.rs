@@ -13,6 +13,9 @@ const MOST_LIVES: usize = 1_000;
 pub(crate) const TAKEN: &str =
     "this name belongs to another installation; admit this one under a name of its own";
 
+/// By kind: when, and what.
+pub(crate) type Notes = BTreeMap<String, (u64, String)>;
+
 /// A row of `clinics`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Clinic {
@@ -24,6 +27,8 @@ pub(crate) struct Clinic {
     pub(crate) refused: u32,
     pub(crate) refusal: Option<String>,
     pub(crate) refused_ms: Option<u64>,
+    pub(crate) notes: Notes,
+    pub(crate) ahead_ms: u64,
 }
 
 /// A row of `lives`.
@@ -59,6 +64,12 @@ pub(crate) enum News {
         clinic: Name,
         reason: String,
     },
+    /// Something that a person should know.
+    Note {
+        clinic: Name,
+        kind: &'static str,
+        text: String,
+    },
 }
 
 /// A batch's records are to be stored, unless they are there.
@@ -68,6 +79,8 @@ pub(crate) struct Taken {
     pub(crate) had: Both,
     /// Whether they may have come in another life, under other cursors.
     pub(crate) has_other_lives: bool,
+    /// Up to this time they may lie in another week than theirs, since they came long before it.
+    pub(crate) ahead: UnixMillis,
 }
 
 /// Of the clinics that have sent something.
@@ -89,6 +102,8 @@ impl Books {
             refused: 0,
             refusal: None,
             refused_ms: None,
+            notes: Notes::new(),
+            ahead_ms: 0,
         })
     }
 
@@ -100,6 +115,13 @@ impl Books {
         clinic.refused = clinic.refused.saturating_add(1);
         (clinic.refusal, clinic.refused_ms) = (Some(reason.into()), Some(now.0));
         self.news.extend(is_news.then(|| News::Refused { clinic: name.clone(), reason: reason.into() }));
+    }
+
+    /// The status has it for a week; it is told once a minute at most.
+    pub(crate) fn note(&mut self, name: &Name, kind: &'static str, text: String, now: UnixMillis) {
+        let last = self.clinic(name).notes.insert(kind.into(), (now.0, text.clone()));
+        let is_news = last.is_none_or(|(at, _)| at / 60_000 != now.0 / 60_000);
+        self.news.extend(is_news.then(|| News::Note { clinic: name.clone(), kind, text }));
     }
 
     /// Nothing behind a hole is taken: then one pair of cursors says all that is here, and the gateway sends it again anyway.
@@ -135,7 +157,7 @@ impl Books {
             *all = (*all + gone.samples + gone.journal).min(i64::MAX.cast_unsigned());
             self.news.push(News::Gap { clinic, life, after, until, gone });
         }
-        Ok(Some(Taken { had, has_other_lives }))
+        Ok(Some(Taken { had, has_other_lives, ahead: UnixMillis(self.clinic(name).ahead_ms) }))
     }
 }
 

@@ -18,7 +18,7 @@ const MIGRATIONS: [(&str, &str); 1] = [("V1__first", include_str!("migrations/V1
 /// For all servers together to let somebody in.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// The end of the year 9999: a later time is stored as this.
-const LATEST: u64 = 253_402_300_799_000;
+pub(crate) const LATEST: u64 = 253_402_300_799_000;
 
 /// Locks end with their session, so the server too must notice a client that has gone. Compiling a statement would take longer than any
 /// of ours runs.

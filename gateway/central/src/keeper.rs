@@ -17,10 +17,10 @@ const ERASE: &str = "
          done AS (UPDATE erased SET done = true WHERE (clinic, patient) = ($1, $2))
     SELECT count(*) FROM samples";
 
-/// A gateway's clock must have seen that time too: the centre's alone, set years ahead, deletes nothing.
+/// A gateway that speaks must have seen that time too: the centre's alone, set years ahead, deletes nothing.
 const DROP: &str = "
     SELECT week::text, drop_week(week)
-    FROM (SELECT week FROM weeks, (SELECT max(clock) AS clock FROM pictures) AS witness
+    FROM (SELECT week FROM weeks, (SELECT max(clock) AS clock FROM pictures WHERE heard > now() - interval '1 day') AS witness
           WHERE week + 7 + make_interval(secs => $1) < ALL (ARRAY[now(), clock]) ORDER BY week LIMIT 1) AS due";
 
 pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {

@@ -1,7 +1,12 @@
 //! Keeps each ward's last picture, and answers it with what the database has of that gateway. This passes the stream by, so the view is
 //! of now also while a week is caught up.
 
-use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    convert::Infallible,
+    sync::Arc,
+    time::Duration,
+};
 
 use anyhow::{Context, anyhow};
 use futures_util::StreamExt;
@@ -15,7 +20,9 @@ use crate::{Shared, books::TAKEN, database};
 pub(crate) const PART: &str = "listener";
 /// For how long pictures are gathered for one statement.
 const GATHERED: Duration = Duration::from_millis(500);
-/// For that statement. What has waited longer is thrown away with the connection, and not taken for new.
+/// Of a clinic's, only so many are unpacked: a flood costs little.
+const OF_EACH: usize = 3;
+/// For the statement. What has waited longer is thrown away with the connection, and not taken for new.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Of two copies of a gateway the later life is shown, for as long as it speaks. Another installation is not.
@@ -44,24 +51,31 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
     let nats = shared.settings.login.connect().await.map_err(|why| anyhow!(why))?;
     let mut messages = nats.subscribe(ALL_PICTURES).await?;
     loop {
-        let (mut heard, mut refused, end) = (Heard::new(), BTreeMap::new(), Instant::now() + GATHERED);
+        let (mut came, end) = (BTreeMap::<_, VecDeque<_>>::new(), Instant::now() + GATHERED);
         while Instant::now() < end
             && let Ok(message) = timeout_at(end, messages.next()).await
         {
             let message = message.context("the connection to NATS broke")?;
             let Some(name) = Name::of_subject(&message.subject) else { continue };
-            match Picture::decode(&message.payload) {
-                Ok(picture) => {
-                    let lives = heard.entry(name).or_default();
-                    lives.retain(|(other, _)| (other.gateway, other.life) != (picture.gateway, picture.life));
-                    lives.truncate(3);
-                    lives.push((picture, message.payload.into()));
-                }
-                Err(why) => drop(refused.insert(name, why)),
-            }
+            let last = came.entry(name).or_default();
+            last.truncate(OF_EACH - 1);
+            last.push_front(message.payload);
         }
-        for (clinic, reason) in refused {
-            shared.lines.emit(&json!({"event": "refused", "clinic": clinic, "reason": reason}));
+        let mut heard = Heard::new();
+        for (clinic, messages) in came {
+            let lives = heard.entry(clinic.clone()).or_default();
+            for message in messages {
+                match Picture::decode(&message) {
+                    Ok(old)
+                        if lives
+                            .iter()
+                            .any(|(new, _)| (new.gateway, new.life) == (old.gateway, old.life)) => {}
+                    Ok(picture) => lives.push((picture, message.into())),
+                    Err(reason) => {
+                        shared.lines.emit(&json!({"event": "refused", "clinic": clinic, "reason": reason}))
+                    }
+                }
+            }
         }
         for (name, answer) in
             timeout(PATIENCE, keep(&db, &heard)).await.context("PostgreSQL does not answer")??

@@ -32,15 +32,24 @@ pub(crate) enum Filed {
 }
 
 impl Filed {
-    /// `made`: the gateway's clock; `now`: the centre's.
-    pub(crate) fn of(time: UnixMillis, made: UnixMillis, now: UnixMillis, keep: Duration) -> Self {
-        let is_past = |clock: UnixMillis| u128::from(clock.0.saturating_sub(time.0)) > keep.as_millis();
+    /// `received`, `made`: the gateway's clock when it got the record, and when it sent it; `now`: the centre's.
+    pub(crate) fn of(
+        [time, received]: [UnixMillis; 2],
+        made: UnixMillis,
+        now: UnixMillis,
+        keep: Duration,
+    ) -> Self {
+        let is_old = |time: UnixMillis, clock: UnixMillis| {
+            u128::from(clock.0.saturating_sub(time.0)) > keep.as_millis()
+        };
+        // A device's clock may be years behind.
+        let last = time.max(received);
         // 1 January 1970 was a Thursday, 10 957 days before PostgreSQL's first.
         let week =
             |time: UnixMillis| Week::try_from((time.0 / DAY + 3) / 7 * 7).unwrap_or_default() - 3 - 10_957;
         match time.0 {
-            EARLIEST.. if is_past(now) && is_past(made) => Self::Expired,
-            EARLIEST.. if !is_past(now) && time.0 <= now.0 + 7 * DAY => Self::In(week(time)),
+            EARLIEST.. if is_old(last, now) && is_old(last, made) => Self::Expired,
+            EARLIEST.. if !is_old(time, now) && time.0 <= now.0 + 7 * DAY => Self::In(week(time)),
             _ => Self::Astray(week(now)),
         }
     }
@@ -148,29 +157,39 @@ pub(crate) async fn copy_samples(
     Ok(())
 }
 
-/// A row's JSON as it can be stored.
-pub(crate) fn happening(row: &Row) -> Result<Value, &'static str> {
-    let parsed = serde_json::from_str(&row.happening).ok().map(storable);
-    let is_short = |text: Option<&Value>| text.and_then(Value::as_str).is_some_and(|text| text.len() <= 64);
-    parsed
-        .filter(|parsed| {
-            let patient = parsed.get("patient").filter(|patient| !patient.is_null());
-            is_short(parsed.get("event")) && (patient.is_none() || is_short(patient))
-        })
-        .ok_or("a batch has a row that is no happening")
+/// A row's JSON as it can be stored. As text: parsed, it may take a hundred times as much memory.
+#[derive(Debug)]
+pub(crate) struct Happening {
+    text: String,
+    /// Whom it erases.
+    pub(crate) erases: Option<String>,
+}
+
+impl Happening {
+    pub(crate) fn of(row: &Row) -> Result<Self, &'static str> {
+        let parsed = serde_json::from_str(&row.happening).map(storable).unwrap_or_default();
+        let word = |key| parsed.get(key).and_then(Value::as_str).filter(|word| word.len() <= 64);
+        let (event, patient) = (word("event"), word("patient"));
+        if event.is_none() || patient.is_none() && parsed.get("patient").is_some_and(|other| !other.is_null())
+        {
+            return Err("a batch has a row that is no happening");
+        }
+        let erases = patient.filter(|_| event == Some("patient_erased")).map(str::to_owned);
+        Ok(Self { text: parsed.to_string(), erases })
+    }
 }
 
 /// Copies rows of the journal into `new_rows`.
 pub(crate) async fn copy_rows(
     db: &Transaction<'_>,
-    rows: &[(Filing<'_, Row>, &Value)],
+    rows: &[(Filing<'_, Row>, &Happening)],
 ) -> anyhow::Result<()> {
     let types = [Type::INT8, Type::TIMESTAMPTZ, Type::INT4, Type::TEXT, Type::TEXT, Type::BOOL];
     let mut copy =
         pin!(BinaryCopyInWriter::new(db.copy_in("COPY new_rows FROM STDIN BINARY").await?, &types));
     for (Filing { clinic, record, week, is_doubtful }, happening) in rows {
-        let (n, text) = (record.n.cast_signed(), happening.to_string());
-        copy.as_mut().write(&[&n, &time(record.time), week, &clinic.as_str(), &text, is_doubtful]).await?;
+        let (n, text) = (record.n.cast_signed(), &happening.text);
+        copy.as_mut().write(&[&n, &time(record.time), week, &clinic.as_str(), text, is_doubtful]).await?;
     }
     copy.finish().await?;
     Ok(())
@@ -186,11 +205,16 @@ mod tests {
         let (today, monday) = (20_454, 9_494);
         let filed = |time: u64, made: u64| {
             let [time, made, now] = [time, made, today].map(|days| UnixMillis(days.saturating_mul(DAY)));
-            Filed::of(time, made, now, Duration::from_millis(30 * DAY))
+            Filed::of([time, time], made, now, Duration::from_millis(30 * DAY))
         };
         assert_eq!(filed(today - 3, today), Filed::In(monday));
         assert_eq!(filed(today - 4, today), Filed::In(monday - 7));
         assert_eq!(filed(today - 31, today), Filed::Expired);
+        let [of_device, now] = [today - 400, today].map(|days| UnixMillis(days * DAY));
+        assert_eq!(
+            Filed::of([of_device, now], now, now, Duration::from_millis(30 * DAY)),
+            Filed::Astray(monday)
+        );
         for (time, made) in
             [(0, today), (today - 400, today - 400), (today + 8, today + 8), (u64::MAX, today)]
         {

@@ -20,6 +20,8 @@ const REFUSAL_MS: u64 = 3_600_000;
 
 const CLINICS: &str = "
     SELECT clinic, picture, holes, gone, expired, refused, refusal,
+           ARRAY(SELECT note ->> 1 FROM jsonb_each(notes) AS all_notes (kind, note)
+                 WHERE to_timestamp((note ->> 0)::bigint / 1000) > now() - interval '7 days') AS notes,
            abs(extract(epoch FROM now() - heard) * 1000)::bigint AS heard_ms,
            (extract(epoch FROM clock - heard) * 1000)::bigint AS ahead_ms,
            abs(extract(epoch FROM now()) * 1000 - refused_ms)::bigint AS refused_ms,
@@ -109,9 +111,6 @@ pub(crate) async fn clinics(db: &Client, only: Option<&Name>) -> anyhow::Result<
             row.try_get::<_, bool>("has_hole")?
                 .then(|| "records were lost on the way; its gateway is asked for them again".into()),
             refusal.map(|(ms, why)| format!("refused {} ago: {why}", age(ms))),
-            (status.gone > 0).then(|| {
-                format!("about {} records were deleted there before they could be sent", status.gone)
-            }),
             clock.map(|ms| {
                 format!(
                     "its clock is {} {} the centre's",
@@ -121,6 +120,7 @@ pub(crate) async fn clinics(db: &Client, only: Option<&Name>) -> anyhow::Result<
             }),
         ];
         status.worries.extend(worries.into_iter().flatten());
+        status.worries.extend(row.try_get::<_, Vec<&str>>("notes")?.into_iter().map(short));
         all.push(status);
     }
     Ok(all)

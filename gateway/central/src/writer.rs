@@ -4,15 +4,17 @@ use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::ensure;
 use protocol::time::UnixMillis;
-use region::{Batch, Name, Record, Row};
-use serde_json::Value;
+use region::{Batch, Both, Name, Record, Row};
 use tokio_postgres::{Client, Transaction};
 
 use crate::{
     books::{Books, Clinic, Life, News, Taken},
-    database::parsed,
-    rows::{self, Filed, Filing, Week},
+    database::{LATEST, parsed},
+    rows::{self, Filed, Filing, Happening, Week},
 };
+
+/// No fault, mostly.
+pub(crate) const STANDS_BY: &str = "another central writes into this database; this one takes over when that ends. If there is none, a commit waits for the standby";
 
 /// `COPY` knows no `ON CONFLICT`, so all comes here first.
 const STAGING: &str = "
@@ -41,19 +43,29 @@ const ROWS: &str = "
         SELECT FROM journal WHERE (clinic, n, time, event) = (new.clinic, new.n, new.time, new.event) OFFSET 0))
     ON CONFLICT DO NOTHING";
 
+/// A restored gateway knows nothing of who came, or was erased, after its backup was made.
+const OF_ERASED: &str =
+    "SELECT DISTINCT clinic, patient FROM new_samples JOIN erased USING (clinic, patient)";
+const ADMITTED_TWICE: &str = "
+    SELECT clinic, text::jsonb ->> 'patient' FROM new_rows AS new
+    WHERE is_doubtful AND (text::jsonb ->> 'event', text::jsonb ->> 'step') = ('patient', 'admitted') AND 'admitted' = (
+        SELECT happening ->> 'step' FROM journal
+        WHERE (clinic, patient, event) = (new.clinic, new.text::jsonb ->> 'patient', 'patient') AND time < new.time
+          AND happening ->> 'step' IN ('admitted', 'discharged') ORDER BY time DESC LIMIT 1)";
+
 /// A message of the stream.
 #[derive(Debug)]
 pub(crate) struct Came {
     /// By its subject.
     clinic: Name,
     /// With the JSON of each row; or why it is refused.
-    batch: Result<(Batch, Vec<Value>), String>,
+    batch: Result<(Batch, Vec<Happening>), String>,
 }
 
 impl Came {
     pub(crate) fn new(clinic: Name, message: &[u8]) -> Self {
         let batch = Batch::decode(message).and_then(|batch| {
-            let happenings = batch.rows.iter().map(rows::happening).collect::<Result<_, _>>()?;
+            let happenings = batch.rows.iter().map(Happening::of).collect::<Result<_, _>>()?;
             Ok((batch, happenings))
         });
         Self { clinic, batch }
@@ -71,7 +83,7 @@ pub(crate) struct Writer {
 #[derive(Default)]
 struct New<'a> {
     samples: Vec<Filing<'a, Record>>,
-    rows: Vec<(Filing<'a, Row>, &'a Value)>,
+    rows: Vec<(Filing<'a, Row>, &'a Happening)>,
     /// Clinics, and their patients.
     erased: (Vec<&'a str>, Vec<&'a str>),
     weeks: BTreeSet<Week>,
@@ -80,10 +92,7 @@ struct New<'a> {
 impl Writer {
     pub(crate) async fn new(db: Client, keep: Duration) -> anyhow::Result<Self> {
         let is_alone = db.query_one("SELECT pg_try_advisory_lock(hashtext(current_schema), 2)", &[]).await?;
-        ensure!(
-            is_alone.try_get::<_, bool>(0)?,
-            "another central writes into this database; this one takes over when that ends. If there is none, a commit waits for the standby"
-        );
+        ensure!(is_alone.try_get::<_, bool>(0)?, STANDS_BY);
         db.batch_execute(STAGING).await?;
         Ok(Self { db, keep })
     }
@@ -118,8 +127,26 @@ impl Writer {
             match batch {
                 Ok((batch, happenings)) => match books.take(clinic, batch) {
                     Ok(Some(taken)) => {
-                        let file = |time| Filed::of(time, batch.made, now, self.keep);
-                        books.clinic(clinic).expired += new.add(clinic, batch, happenings, taken, file);
+                        let file = |times| Filed::of(times, batch.made, now, self.keep);
+                        let (expired, ahead) = new.add(clinic, batch, happenings, taken, file);
+                        let known = books.clinic(clinic);
+                        known.expired += expired;
+                        if ahead > now {
+                            known.ahead_ms = known.ahead_ms.max(ahead.0.min(LATEST));
+                        }
+                        let (all_expired, all_gone) = (known.expired, known.gone);
+                        if expired > 0 {
+                            let text = format!(
+                                "{all_expired} records came older than keep, and were not stored; if they are not old, its clock was wrong"
+                            );
+                            books.note(clinic, "expired", text, now);
+                        }
+                        if batch.gone != Both::default() && all_gone > 0 {
+                            let text = format!(
+                                "about {all_gone} records were deleted there before they could be sent"
+                            );
+                            books.note(clinic, "gone", text, now);
+                        }
                     }
                     Ok(None) => {}
                     Err(why) => books.refuse(clinic, why, now),
@@ -127,7 +154,9 @@ impl Writer {
                 Err(why) => books.refuse(clinic, why, now),
             }
         }
-        new.store(&db).await?;
+        for (clinic, kind, text) in new.store(&db).await? {
+            books.note(&clinic, kind, text, now);
+        }
         write_books(&db, &books).await?;
         db.commit().await?;
         Ok(books.news)
@@ -135,20 +164,24 @@ impl Writer {
 }
 
 impl<'a> New<'a> {
-    /// Also what came before: a gateway whose folder was put back gives its numbers to other records. Gives how many are too old.
+    /// Also what came before: a gateway whose folder was put back gives its numbers to other records. Gives how many are too old, and
+    /// the latest time that cannot be true.
     fn add(
         &mut self,
         clinic: &'a Name,
         batch: &'a Batch,
-        happenings: &'a [Value],
-        Taken { had, has_other_lives }: Taken,
-        file: impl Fn(UnixMillis) -> Filed,
-    ) -> u64 {
-        let mut expired = 0;
-        let mut place = |time, is_own_time: bool, came_before: bool| {
-            let (week, is_sure) = match file(time) {
-                Filed::In(week) => (week, is_own_time),
-                Filed::Astray(week) => (week, false),
+        happenings: &'a [Happening],
+        Taken { had, has_other_lives, ahead }: Taken,
+        file: impl Fn([UnixMillis; 2]) -> Filed,
+    ) -> (u64, UnixMillis) {
+        let (mut expired, mut astray) = (0, UnixMillis(0));
+        let mut place = |times @ [time, _]: [UnixMillis; 2], is_own_time: bool, came_before: bool| {
+            let (week, is_sure) = match file(times) {
+                Filed::In(week) => (week, is_own_time && time > ahead),
+                Filed::Astray(week) => {
+                    astray = astray.max(time);
+                    (week, false)
+                }
                 Filed::Expired => {
                     expired += u64::from(!came_before);
                     return None;
@@ -158,8 +191,8 @@ impl<'a> New<'a> {
             Some((week, came_before || has_other_lives && !is_sure))
         };
         for record in &batch.samples {
-            let placed =
-                place(rows::taken(record), record.sample.taken.wall.is_some(), record.cursor <= had.samples);
+            let times = [rows::taken(record), record.received];
+            let placed = place(times, record.sample.taken.wall.is_some(), record.cursor <= had.samples);
             self.samples.extend(placed.map(|(week, is_doubtful)| Filing {
                 clinic,
                 record,
@@ -168,35 +201,52 @@ impl<'a> New<'a> {
             }));
         }
         for (record, happening) in batch.rows.iter().zip(happenings) {
-            let text = |key| happening.get(key).and_then(Value::as_str);
-            if let (Some("patient_erased"), Some(patient)) = (text("event"), text("patient")) {
+            if let Some(patient) = &happening.erases {
                 self.erased.0.push(clinic.as_str());
                 self.erased.1.push(patient);
             }
-            if let Some((week, is_doubtful)) = place(record.time, false, record.n <= had.journal) {
+            if let Some((week, is_doubtful)) = place([record.time; 2], false, record.n <= had.journal) {
                 self.rows.push((Filing { clinic, record, week, is_doubtful }, happening));
             }
         }
-        expired
+        (expired, astray)
     }
 
-    async fn store(self, db: &Transaction<'_>) -> anyhow::Result<()> {
+    /// Gives what a person should know, of which clinic and kind.
+    async fn store(self, db: &Transaction<'_>) -> anyhow::Result<Vec<(Name, &'static str, String)>> {
+        let mut notes = Vec::new();
+        let mut note = |found: Vec<tokio_postgres::Row>, kind, what: &str| {
+            for row in found {
+                let clinic = row.try_get::<_, &str>(0)?.parse().map_err(anyhow::Error::msg)?;
+                let patient = row.try_get::<_, Option<&str>>(1)?.unwrap_or_default();
+                let text =
+                    format!("{patient} {what}; a restored gateway may have given this id to a second person");
+                notes.push((clinic, kind, text));
+            }
+            anyhow::Ok(())
+        };
+        let sql = "SELECT begin_week(date '2000-01-01' + days) FROM unnest($1::int[]) AS days";
+        db.execute(sql, &[&Vec::from_iter(self.weeks)]).await?;
+        if !self.samples.is_empty() {
+            rows::copy_samples(db, "new_samples", &self.samples).await?;
+            note(
+                db.query(OF_ERASED, &[]).await?,
+                "of_erased",
+                "is erased here, and samples that still come are NOT STORED",
+            )?;
+            db.batch_execute(SAMPLES).await?;
+        }
         if !self.erased.0.is_empty() {
             let sql =
                 "INSERT INTO erased SELECT * FROM unnest($1::text[], $2::text[]) ON CONFLICT DO NOTHING";
             db.execute(sql, &[&self.erased.0, &self.erased.1]).await?;
         }
-        let sql = "SELECT begin_week(date '2000-01-01' + days) FROM unnest($1::int[]) AS days";
-        db.execute(sql, &[&Vec::from_iter(self.weeks)]).await?;
-        if !self.samples.is_empty() {
-            rows::copy_samples(db, "new_samples", &self.samples).await?;
-            db.batch_execute(SAMPLES).await?;
-        }
         if !self.rows.is_empty() {
             rows::copy_rows(db, &self.rows).await?;
             db.batch_execute(ROWS).await?;
+            note(db.query(ADMITTED_TWICE, &[]).await?, "admitted_twice", "was admitted twice")?;
         }
-        Ok(())
+        Ok(notes)
     }
 }
 
@@ -218,7 +268,9 @@ async fn write_books(db: &Transaction<'_>, books: &Books) -> anyhow::Result<()> 
     let lives = serde_json::to_string(&Vec::from_iter(books.lives.values().flatten()))?;
     for (table, key, rows) in [("clinics", "clinic", clinics), ("lives", "clinic, life", lives)] {
         let columns = match table {
-            "clinics" => "clinic, gateway, holes, gone, expired, refused, refusal, refused_ms",
+            "clinics" => {
+                "clinic, gateway, holes, gone, expired, refused, refusal, refused_ms, notes, ahead_ms"
+            }
             _ => "clinic, life, samples, journal, hole",
         };
         let sql = format!(

@@ -9,7 +9,11 @@ CREATE TABLE clinics (
     expired      bigint NOT NULL,
     refused      bigint NOT NULL,
     refusal      text,
-    refused_ms   bigint
+    refused_ms   bigint,
+    -- The last of each kind that a person should know: its time and its sentence.
+    notes        jsonb NOT NULL,
+    -- The latest time of a record that came long before it.
+    ahead_ms     bigint NOT NULL
 );
 
 -- Up to which cursors all of a gateway's life is here. `hole`: the round whose batches begin beyond them.

@@ -34,6 +34,7 @@ use crate::{
     Shared, database,
     settings::secret,
     status::{self, ClinicStatus},
+    writer::STANDS_BY,
 };
 
 /// Too long to be guessed, however fast somebody asks.
@@ -176,6 +177,7 @@ impl Site {
         };
         let read = timeout(READING, Box::pin(read)).await.context("PostgreSQL does not answer").flatten();
         let mut troubles: Vec<String> = self.shared.troubles().values().flatten().cloned().collect();
+        troubles.retain(|trouble| trouble != STANDS_BY);
         let (code, main) = match read.map(|clinics| draw(&clinics)) {
             Ok(Some(main)) => (StatusCode::OK, main),
             Ok(None) => (StatusCode::NOT_FOUND, pages::unknown()),

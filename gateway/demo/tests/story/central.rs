@@ -48,6 +48,14 @@ fn south_misbehaves(region: &Region, north: &Clinic) {
     again.samples[0].sample.taken.wall = None;
     again.samples[0].received.0 -= 30 * 86_400_000;
     let again = again.encode().unwrap();
+    // One of a patient whom it has erased, and one that is too old.
+    let mut late = region::Batch { life: 2, ..made_up(0, 2, batch.made) };
+    late.samples[0].patient = "P009".parse().unwrap();
+    late.samples[1].received.0 -= 400 * 86_400_000;
+    late.samples[1].sample.taken.wall = None;
+    let happening = json!({"event": "patient_erased", "patient": "P009"}).to_string();
+    let rows = vec![Row { n: 1, time: batch.made, happening }];
+    let erasure = region::Batch { rows, until: Both { samples: 0, journal: 1 }, ..made_up(0, 0, batch.made) };
     batch.until = Both { samples: 1, journal: 1 };
     batch.rows.push(Row { n: 1, time: batch.made, happening: "[".repeat(4_000) });
     Runtime::new().unwrap().block_on(async {
@@ -57,11 +65,13 @@ fn south_misbehaves(region: &Region, north: &Clinic) {
         for subject in ["vitalward.from.north.records", "$JS.API.STREAM.INFO.VITALWARD"] {
             assert!(south.request(subject, Vec::new().into()).await.is_err(), "{subject}");
         }
-        for message in [b"\x01rubbish".to_vec(), batch.encode().unwrap(), odd] {
+        for message in [b"\x01rubbish".to_vec(), batch.encode().unwrap(), erasure.encode().unwrap(), odd] {
             south.request("vitalward.from.south.records", message.into()).await.unwrap();
         }
         north.until("south's sample", || (region.number(OF_SOUTH) == 1).then_some(()));
-        south.request("vitalward.from.south.records", again.into()).await.unwrap();
+        for message in [again, late.encode().unwrap()] {
+            south.request("vitalward.from.south.records", message.into()).await.unwrap();
+        }
     });
     let stolen = region.stage.path().join("south.toml");
     let settings = fs::read_to_string(region.stage.settings()).unwrap();
@@ -111,6 +121,9 @@ fn the_region_sees_beds_and_who_has_an_alarm_but_no_name_and_nothing_of_an_erase
             .central()
             .wait_for(cause, |line| line["clinic"] == "south" && line["reason"].to_string().contains(cause));
     }
+    for kind in ["expired", "of_erased"] {
+        region.central().wait(&json!({"event": "note", "clinic": "south", "kind": kind}));
+    }
     north.sends_while(|| {});
     region.has_all_once(&north, "another clinic sends rubbish");
     assert_eq!(
@@ -118,7 +131,7 @@ fn the_region_sees_beds_and_who_has_an_alarm_but_no_name_and_nothing_of_an_erase
         "north|0\nsouth|2"
     );
     assert_eq!(region.number(OF_SOUTH), 1);
-    assert_eq!(region.stage.ask("SELECT count(*), count(*) FILTER (WHERE happening::text LIKE '%Quirinus%') FROM journal WHERE event = 'alert'").unwrap(), "1|0");
+    assert_eq!(region.stage.ask("SELECT count(*) FILTER (WHERE event = 'alert'), count(*) FILTER (WHERE happening::text ~ 'Quirinus|Quentin|Quokka') FROM journal").unwrap(), "1|0");
 
     let another = Ward::open_with(&["--config", region.stage.settings_of("north").to_str().unwrap()]);
     another.gateway().wait_for("a refusal", |line| {

@@ -84,7 +84,7 @@ fn nothing_is_lost_or_doubled_when_central_or_the_primary_is_killed_or_the_strea
         .wait_for("that it stands by", |line| line["trouble"].to_string().contains("another central writes"));
 
     // It dies between its rows and their commit: the story holds the table of cursors.
-    let hold = "BEGIN; LOCK lives IN SHARE MODE; DO $$ BEGIN
+    let hold = "BEGIN; SET LOCAL statement_timeout = '120s'; LOCK lives IN SHARE MODE; DO $$ BEGIN
                 WHILE NOT EXISTS (SELECT FROM pg_class WHERE relname = 'go_on') LOOP PERFORM pg_sleep(0.05); END LOOP; END $$; COMMIT";
     let Region { central, stage, .. } = &mut region;
     std::thread::scope(|scope| {
@@ -249,6 +249,7 @@ fn after_a_week_without_the_centre_it_has_every_record_once_also_when_a_restored
     north.ward.spot.run("cp", &["-a", folder.to_str().unwrap(), copy.to_str().unwrap()]).ended(0, &[]);
     north.ward.start();
     north.ward.ask(&["limits", "P001", "--hr", "45..130"]);
+    north.ward.ask(&["patient", "add", "One"]);
     north.wake();
     north.until("the ward says what waits", || {
         (north.centre()["behind"].as_u64() >= Some(60_480)).then_some(())
@@ -268,10 +269,16 @@ fn after_a_week_without_the_centre_it_has_every_record_once_also_when_a_restored
     begin_life(&folder);
     north.ward.start();
     north.ward.ask(&["limits", "P001", "--hr", "40..120"]);
+    north.ward.ask(&["patient", "add", "Another"]);
     north.wake();
     north.is_connected(true);
     north.until("it has caught up", || (north.centre()["behind"].as_u64() < Some(10)).then_some(()));
     region.has_all_once(&north, "a restored gateway sends the week again");
+    let worries = region.status()["clinics"][0]["worries"].to_string();
+    assert!(
+        worries.contains("P003 was admitted twice") && worries.contains("were deleted there"),
+        "{worries}"
+    );
     assert_eq!(region.number("SELECT count(*) FROM journal WHERE event = 'limits'"), 2);
     assert!(region.number("SELECT count(*) - count(DISTINCT n) FROM journal") > 0, "one number, two rows");
     assert_eq!(region.number("SELECT count(*) - count(DISTINCT (device, boot, seq)) FROM samples"), 0);

@@ -9,7 +9,7 @@ use region::{Answer, Both};
 use super::place::Place;
 
 /// For so long the centre may be silent. Nor does the bridge go back to the same place more often.
-const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const PATIENCE: Duration = Duration::from_secs(10);
 /// For so long the centre may answer, and store nothing of what it was sent.
 const STUCK: Duration = Duration::from_secs(60);
 
@@ -22,6 +22,8 @@ pub(super) struct Books {
     pub(super) unsent: Both,
     pub(super) behind: Both,
     pub(super) gone: Both,
+    /// Where this life began, or this start.
+    found: Option<Place>,
     heard: Option<Heard>,
     /// Where it last went back to, and when.
     went_back: Option<(Both, Monotonic)>,
@@ -36,6 +38,32 @@ struct Heard {
 }
 
 impl Books {
+    pub(super) fn stands_at(&mut self, place: Place) {
+        self.found = self.found.filter(|found| found.life == place.life).or(Some(place));
+        self.place = Some(place);
+    }
+
+    /// What the store shall have: no more than the centre's database has, since rows of the journal may leave the disk behind that. The
+    /// parent's cursors stay until the centre knows this life, or a restart would forget that it has one.
+    pub(super) fn to_keep(&self) -> Option<Place> {
+        let place = self.place?;
+        match self
+            .heard
+            .as_ref()
+            .filter(|heard| heard.answer.life == place.life && heard.answer.has.is_some())
+        {
+            Some(_) => Some(Place { sent: self.stored(place), ..place }),
+            None => self.found.filter(|found| found.parent.is_none()),
+        }
+    }
+
+    /// Whether all that is sent now is thrown away.
+    pub(super) fn is_refused(&self, now: Monotonic) -> bool {
+        self.heard
+            .as_ref()
+            .is_some_and(|heard| heard.answer.refusal.is_some() && now.since(heard.at) < PATIENCE)
+    }
+
     pub(super) fn hear(&mut self, answer: Answer, now: Monotonic) {
         // An old copy of this gateway gets answers under the same name.
         let Some(place) = self.place.filter(|place| place.life == answer.life) else { return };
@@ -114,6 +142,19 @@ mod tests {
         assert_eq!(goes_to(answer(40, Some(1)), 20_000), 100);
         assert_eq!(goes_to(answer(40, Some(2)), 21_000), 40);
         assert_eq!(goes_to(answer(40, Some(3)), 22_000), 100);
+    }
+
+    #[test]
+    fn the_store_keeps_no_more_than_the_centre_has_and_a_parent_until_the_centre_knows_its_child() {
+        let (mut books, first) = (Books::default(), books().place.unwrap());
+        books.stands_at(Place { life: 6, sent: at(10), ..first });
+        books.stands_at(Place { life: 6, ..first });
+        assert_eq!(books.to_keep().unwrap().sent, at(10));
+        books.stands_at(Place { parent: Some((6, at(10))), ..first });
+        books.hear(Answer { has: None, ..answer(0, None) }, Monotonic(0));
+        assert_eq!(books.to_keep(), None);
+        books.hear(answer(40, None), Monotonic(0));
+        assert_eq!(books.to_keep().map(|kept| (kept.life, kept.sent)), Some((7, at(40))));
     }
 
     #[test]

@@ -20,7 +20,11 @@ use region::{Answer, Batch, Both, Login, Name};
 use serde_json::Value;
 use tokio::time::sleep;
 
-use self::{books::Books, page::Page, place::Place};
+use self::{
+    books::{Books, PATIENCE},
+    page::Page,
+    place::Place,
+};
 use super::central_settings::CentralSettings;
 use crate::{
     store::{StoreError, journal::Stream},
@@ -31,7 +35,7 @@ use crate::{
 const TICK: Duration = Duration::from_secs(1);
 /// How often a batch goes out at least: only the next one shows the centre that the last one was lost.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
-/// How often the cursor is written. What was acknowledged since goes again after a restart, and is not stored twice.
+/// How often the cursor is written. What the centre got since goes again after a restart, and is not stored twice.
 const KEPT_EVERY: Duration = Duration::from_secs(10);
 
 /// `[central]`, checked.
@@ -99,7 +103,7 @@ impl Bridge {
             _ => Place::find(view, &name),
         });
         let place = found.await?;
-        self.books().place = Some(place);
+        self.books().stands_at(place);
         Ok(place)
     }
 
@@ -135,6 +139,11 @@ impl Bridge {
             while std::mem::take(&mut is_due) || !page.is_done(place.sent) {
                 self.send(client, &mut place, &mut page).await?;
                 last_sent = Some(self.ward.now().mono);
+                if self.books().is_refused(self.ward.now().mono) {
+                    // One batch finds out whether that is over, and floods nobody.
+                    sleep(PATIENCE).await;
+                    break;
+                }
             }
             if is_first {
                 continue;
@@ -215,8 +224,7 @@ impl Bridge {
                 (books.place, books.behind, books.passes(self.ward.now().mono).err())
             };
             if let Some(place) = place
-                && let Ok(picture) = picture::of(&self.ward, place.life, behind, trouble).await
-                && let Ok(message) = picture.encode()
+                && let Ok(message) = picture::of(&self.ward, place.life, behind, trouble).await.encode()
             {
                 // What is wrong with the connection, the batches tell.
                 client.publish(self.centre.name.pictures(), message.into()).await.ok();
@@ -234,7 +242,8 @@ impl Bridge {
                 self.count(place).await;
             }
             self.tell();
-            if let Some(place) = place
+            let to_keep = self.books().to_keep();
+            if let Some(place) = to_keep
                 && kept.is_none_or(|(old, at)| old != place && now.since(at) >= KEPT_EVERY)
             {
                 let name = self.centre.name.clone();

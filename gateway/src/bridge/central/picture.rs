@@ -4,15 +4,12 @@ use std::time::Duration;
 
 use region::{Alarm, Bed, Both, MOST_ALARMS, MOST_BEDS, Picture};
 
-use crate::{
-    store::StoreError,
-    ward::{
-        Ward,
-        alarms::{Priority, Sign},
-        event::NO_BEAT,
-        picture::AT_ONCE,
-        view::{AlarmView, PatientView, Reading},
-    },
+use crate::ward::{
+    Ward,
+    alarms::{Priority, Sign},
+    event::NO_BEAT,
+    picture::AT_ONCE,
+    view::{AlarmView, PatientView, Reading},
 };
 
 /// The quantities that are shown as each of a bed's signs, and with how many decimals.
@@ -23,20 +20,19 @@ const SIGNS: [(Sign, [&str; 2], usize); 4] = [
     (Sign::Temperature, ["body temperature", "skin temperature"], 1),
 ];
 
-pub(super) async fn of(
-    ward: &Ward,
-    life: u64,
-    behind: Both,
-    trouble: Option<String>,
-) -> Result<Picture, StoreError> {
-    let paired = ward.paired().await?;
-    let (patients, mut beds) = (ward.all_beds(&paired), Vec::new());
-    for some in patients.chunks(AT_ONCE).take(MOST_BEDS / AT_ONCE) {
-        beds.extend(ward.beds_of(&paired, some, false).iter().map(bed));
-        tokio::task::yield_now().await;
+pub(super) async fn of(ward: &Ward, life: u64, behind: Both, trouble: Option<String>) -> Picture {
+    let (mut patients, mut beds) = (0, Vec::new());
+    // Alarms are in memory, and go out whatever the disk does.
+    if let Ok(paired) = ward.paired().await {
+        let all = ward.all_beds(&paired);
+        patients = all.len();
+        for some in all.chunks(AT_ONCE).take(MOST_BEDS / AT_ONCE) {
+            beds.extend(ward.beds_of(&paired, some, false).iter().map(bed));
+            tokio::task::yield_now().await;
+        }
     }
     let alarms = ward.alarms();
-    Ok(Picture {
+    Picture {
         gateway: ward.identity().gateway,
         life,
         is_replaced: ward.replaced_since().is_some(),
@@ -44,11 +40,11 @@ pub(super) async fn of(
         title: ward.clinic_name(),
         behind,
         trouble,
-        patients: patients.len(),
+        patients,
         beds,
         open_alarms: alarms.len(),
         alarms: alarms.iter().take(MOST_ALARMS).map(alarm).collect(),
-    })
+    }
 }
 
 fn bed(bed: &PatientView) -> Bed {

@@ -1,4 +1,4 @@
-//! How far the stream has acknowledged, and where that is kept: under a reader whose name has the life, since a cursor means nothing in
+//! How far the stream has acknowledged, and where cursors are kept: under a reader whose name has the life, since a cursor means nothing in
 //! another.
 
 use host::entropy::system_rng;
