@@ -72,7 +72,7 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
                             .any(|(new, _)| (new.gateway, new.life) == (old.gateway, old.life)) => {}
                     Ok(picture) => lives.push((picture, message.into())),
                     Err(reason) => {
-                        shared.lines.emit(&json!({"event": "refused", "clinic": clinic, "reason": reason}))
+                        shared.lines.emit(&json!({"event": "refused", "clinic": clinic, "reason": reason}));
                     }
                 }
             }
