@@ -14,11 +14,10 @@ pub const MAX_TEXT_ID: usize = 32;
 #[error("an id has 1 to 32 characters of A-Z a-z 0-9 - _ . (for example P001)")]
 pub struct InvalidId;
 
-/// The order of bytes, without a call for it: a large ward looks ids up millions of times a second.
+/// The order of bytes, sixteen at a time: a large ward looks ids up millions of times a second.
 macro_rules! ordered {
     ($name:ident) => {
         impl Ord for $name {
-            #[inline]
             fn cmp(&self, other: &Self) -> Ordering {
                 let number = |bytes: &[u8; 16]| u128::from_be_bytes(*bytes);
                 self.0.as_chunks().0.iter().map(number).cmp(other.0.as_chunks().0.iter().map(number))
@@ -26,7 +25,6 @@ macro_rules! ordered {
         }
 
         impl PartialOrd for $name {
-            #[inline]
             fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
                 Some(self.cmp(other))
             }
