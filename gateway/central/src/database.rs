@@ -46,7 +46,7 @@ pub(crate) async fn connect(settings: &Settings) -> anyhow::Result<Client> {
     timeout(PATIENCE, Box::pin(connected))
         .await
         .unwrap_or_else(|_| Err(anyhow!("no answer")))
-        .context("no primary of PostgreSQL lets central in (start it, or promote the standby)")
+        .context("no primary of PostgreSQL lets central in (check `postgres` and the certificates; only if the primary is gone, promote the standby)")
 }
 
 /// The same with the tables of this version.

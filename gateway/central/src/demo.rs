@@ -53,6 +53,15 @@ pub async fn run(clock: Clock) -> anyhow::Result<()> {
     writeln!(out, "\nThe region:      http://{}", central.web.context("no pages")?)?;
     writeln!(out, "Its token:       {}", stage.token)?;
     writeln!(out, "In a terminal:   central status --config {}", stage.settings().display())?;
+    let (folder, [port, _]) = (stage.path().display(), stage.ports.postgres);
+    let keys = format!(
+        "sslrootcert={folder}/centre-ca.crt sslcert={folder}/central.crt sslkey={folder}/central.key"
+    );
+    writeln!(
+        out,
+        "By SQL:          psql 'host={} port={port} user=central sslmode=verify-full {keys}'",
+        stage.address
+    )?;
     writeln!(out, "Your own clinic: gateway --id D001 --config {}", stage.settings_of(YOURS).display())?;
     writeln!(out, "\nCtrl-C ends it all, and removes {}.", stage.path().display())?;
     tokio::select! {

@@ -222,6 +222,15 @@ impl fmt::Display for Status {
                 one.lacks()
             )?;
             one.worries.iter().try_for_each(|worry| writeln!(f, "  WARNING: {worry}"))?;
+            for Alarm { patient, text, with, .. } in &one.alarms {
+                let words =
+                    [patient.as_deref(), Some(text), with.as_deref(), one.silent.then_some("last known")];
+                writeln!(
+                    f,
+                    "  alarm: {}",
+                    Vec::from_iter(words.into_iter().flatten().map(short)).join(", ")
+                )?;
+            }
         }
         Ok(())
     }

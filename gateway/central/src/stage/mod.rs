@@ -194,11 +194,8 @@ impl Stage {
         let mut leaf = Process::start(&mut leaf, folder.join("leaf.log"))?;
         leaf.says("Server is ready")?;
         self.leaves.push(leaf);
-        let files = "ca = \"clinics-ca.crt\"\ncertificate = \"clinic.crt\"\ncertificate_key = \"clinic.key\"";
-        Ok(fs::write(
-            settings,
-            format!("[central]\nclinic = \"{name}\"\nnats = [\"tls://{listen}\"]\n{files}\n"),
-        )?)
+        let usual = format!("{}:4222", self.address);
+        Ok(fs::write(&settings, fs::read_to_string(&settings)?.replace(&usual, &listen))?)
     }
 
     fn write_settings(&self) -> anyhow::Result<()> {
