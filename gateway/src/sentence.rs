@@ -361,7 +361,7 @@ impl Happening {
                 let reaches = reaches.as_deref().unwrap_or("a time that is not known");
                 let how = if *second { "moved to its second machine" } else { "was restored" };
                 let said = format!(
-                    "the gateway {how} as it was at {reaches}; who was shut out after that is let in again"
+                    "the gateway {how} as it was at {reaches}; keys and logins that were revoked after that work again"
                 );
                 (Tone::Warning, said)
             }

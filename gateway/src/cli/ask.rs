@@ -32,6 +32,15 @@ pub(super) fn agreed(yes: bool, question: impl FnOnce() -> String) -> Result<(),
     }
 }
 
+/// As [`agreed`], for what silences another machine: without a terminal, as over `ssh`, it takes `--yes`.
+pub(super) fn insisted(yes: bool, question: &str) -> Result<(), Stop> {
+    if !yes && !can_ask() {
+        let said = format!("nothing was done. {question} If so: --yes");
+        return Err(Stop::new(Exit::Usage, said).coded("needs_yes"));
+    }
+    agreed(yes, || question.into())
+}
+
 /// Asks on a terminal for a text; Enter alone means `usual`.
 pub(super) fn asked_for(question: &str, usual: &str) -> Result<String, Stop> {
     let mut out = io::stdout();

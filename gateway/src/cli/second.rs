@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     Common,
-    ask::agreed,
+    ask::{agreed, insisted},
     json, line,
     open::{PATIENCE, begin},
     progress,
@@ -99,7 +99,9 @@ pub(super) fn show(as_json: bool, view: Option<SecondView>) -> Result<Exit, Stop
             let which =
                 if view.is_this_machine { "This is the second machine" } else { "The second machine" };
             let lacks = if view.lacks.is_empty() { String::new() } else { lacking(&view.lacks) };
-            say(&format!("{which}, at {}: {}.{lacks}", view.address, view.said()))?;
+            let whole_until = view.whole_until.as_deref().map(when::exactly);
+            let said = SecondView { whole_until, ..view.clone() }.said();
+            say(&format!("{which}, at {}: {said}.{lacks}", view.address))?;
         }
     }
     Ok(if view.is_none_or(|view| view.state == SecondState::InStep) { Exit::Done } else { Exit::InPart })
@@ -136,8 +138,12 @@ async fn follow(
     })?;
     let config = start.config()?;
     let is_running = datadir::is_in_use(&start.data_dir);
-    if is_running && (on.is_some() || start.is_changed || !second::follows(&start.data_dir)) {
-        let said = format!("something runs on {} already; first: gateway stop", start.data_dir.display());
+    if is_running && !second::follows(&start.data_dir) {
+        let said = "a gateway runs here; type this on the OTHER machine. If this one is an old copy, first: gateway stop";
+        return Err(Stop::new(Exit::Unavailable, said));
+    }
+    if is_running && (on.is_some() || start.is_changed) {
+        let said = "it follows already; for other settings, first: gateway stop";
         return Err(Stop::new(Exit::Unavailable, said));
     }
     if !is_running {
@@ -218,24 +224,33 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
         }
     };
     let Some(mut view) = here(&mut client).await else {
+        if let Some(since) = client.ask::<Status>(&Request::Status {}).await?.replaced_since {
+            let question = format!(
+                "Another machine has been the gateway since {}. It would serve nobody any more, and what it took is MISSING here. Take its place?",
+                when::exactly(&since)
+            );
+            insisted(yes, &question)?;
+        }
         let said = |_: &String| {
             "this is the gateway again: patients and wearables follow it as they come back, and the other copy says that it is old".into()
         };
         return common.print(&Request::TakeOver {}, said).await.map(drop);
     };
-    // One that has just started does not know yet whether the first is there, and has more for it.
-    for _ in 0..40 {
-        if view.state != SecondState::Behind || view.trouble.is_some() {
+    // It takes some seconds to know that the first is silent; and one that is there may have more for it.
+    for _ in 0..50 {
+        let is_open = view.state == SecondState::Behind || view.state == SecondState::InStep && !yes;
+        if !is_open || view.trouble.is_some() {
             break;
         }
         sleep(LOOK).await;
         view = client.ask(&Request::Second {}).await?;
     }
     let is_meant = view.state == SecondState::Waiting || view.trouble.is_some();
-    agreed(yes || is_meant, || match view.state {
+    let question = match view.state {
         SecondState::Removed => format!("This second machine is {}. Take over all the same?", view.said()),
         _ => "The first machine STILL ANSWERS. Take its place? It then serves nobody any more.".into(),
-    })?;
+    };
+    insisted(yes || is_meant, &question)?;
     let took: TookOver = client.ask(&Request::TakeOver {}).await?;
     let status = running(Path::new(&view.data_dir.unwrap_or_default())).await?;
     if common.json {
@@ -288,7 +303,7 @@ fn took_over(took: &TookOver, status: &Status) -> String {
     format!(
         "This machine is the gateway of {} now, at {at}.\n\
          It has everything up to {until}.\n{later}{lacks}\n\n\
-         Patients and wearables on this network come by themselves. For those elsewhere, lead the clinic's name or forwarded ports here.\n\n    \
+         Patients and wearables that find it by multicast DNS come by themselves. For all others, lead the clinic's name or forwarded ports here.\n\n    \
          gateway               shows the ward\n    \
          gateway backup DIR    this machine has no backup yet",
         status.doctor

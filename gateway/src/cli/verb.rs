@@ -499,7 +499,7 @@ pub enum Verb {
         /// Which gateway.
         #[command(flatten)]
         common: Common,
-        /// Do not ask, though the first machine still answers.
+        /// Do not ask, though the other machine may be at work; needed for that without a terminal.
         #[arg(long)]
         yes: bool,
     },

@@ -16,7 +16,10 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{Asked, Login, Request};
-use crate::ward::event::{Parts, WardEvent};
+use crate::{
+    second,
+    ward::event::{Parts, WardEvent},
+};
 
 /// Longest wait for a gateway that is only asked where its folder is.
 const FOLDER_LIMIT: Duration = Duration::from_secs(1);
@@ -55,13 +58,15 @@ impl Target {
         if let Some(folder) = &self.data_dir {
             return Client::connect(folder).await.map_err(|error| match error.kind() {
                 io::ErrorKind::PermissionDenied => not_yours(&folder.display().to_string()),
+                _ if second::follows(folder) => second_is_off(),
                 _ => not_running(&format!("with {}", folder.display())),
             });
         }
         let home = datadir::home()?;
-        let mut running = Vec::new();
+        let (mut running, mut is_second) = (Vec::new(), false);
         for doctor in datadir::existing(&home, "gateway") {
             let folder = home.join(format!("gateway-{doctor}"));
+            is_second |= self.id.as_ref().is_none_or(|id| id.as_str() == doctor) && second::follows(&folder);
             if let Ok(client) = Client::connect(&folder).await {
                 running.push(Running { doctor, folder: Some(folder), client });
             }
@@ -78,6 +83,7 @@ impl Target {
         let where_ = self.id.as_ref().map_or_else(|| "here".into(), |id| format!("for {id}"));
         match (meant.len(), others.len()) {
             (1, _) => Ok(meant.remove(0).client),
+            (0, 0) if is_second => Err(second_is_off()),
             (0, 0) => Err(others_users
                 .iter()
                 .find(|doctor| self.id.as_ref().is_none_or(|id| id.as_str() == *doctor))
@@ -152,6 +158,11 @@ fn not_running(where_: &str) -> Stop {
             "no gateway runs {where_}; start one with: gateway --id D001, or if its machine or folder was lost, with the backup: gateway restore DIR"
         ),
     )
+}
+
+fn second_is_off() -> Stop {
+    let said = "this is a second machine, and its program does not run; to follow again: gateway. If the first is gone: gateway take-over";
+    Stop::new(Exit::Unavailable, said).coded("is_second")
 }
 
 fn not_yours(what: &str) -> Stop {

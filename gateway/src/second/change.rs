@@ -70,7 +70,7 @@ pub(crate) async fn add(ward: &Ward, address: &str, code: &str, by: &By) -> Resu
     let secret = match visit(ward, &address, code.to_string().into_bytes().into(), true).await {
         Ok(Met { secret: Some(secret), .. }) => secret,
         Err(Ended::Trouble(why)) => {
-            let said = format!("{address} is not the second machine: {why}");
+            let said = format!("{address} was not added: {why}");
             return Err(Stop::new(Exit::Failed, said).coded("second_refused"));
         }
         Ok(_) | Err(Ended::HoldOn | Ended::Lives(_)) => {

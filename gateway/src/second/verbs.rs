@@ -55,7 +55,7 @@ impl Desk for Verbs {
             }
             Asked::OfAGateway => {
                 let said = format!(
-                    "this is the second machine of {}, and serves nobody: {}. If the first is gone: gateway take-over",
+                    "this is the second machine of {}, and serves nobody: {}. Type that on the first; if that is gone: gateway take-over",
                     follower.doctor,
                     follower.view().said()
                 );

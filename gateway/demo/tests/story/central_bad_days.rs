@@ -291,7 +291,7 @@ fn after_a_week_without_the_centre_it_has_every_record_once_also_when_a_restored
     north.ward.gateway().wait(&json!({"event": "central", "connected": true}));
     assert!(region.status()["clinics"][0]["worries"].to_string().contains("OLD COPY"));
     let holes = region.number("SELECT holes FROM clinics");
-    north.ward.ask(&["take-over"]);
+    north.ward.ask(&["take-over", "--yes"]);
     north.wake();
     north.until("a third life", || (region.number("SELECT count(*) FROM lives") == 3).then_some(()));
     region.has_all_once(&north, "a gateway takes over");

@@ -105,7 +105,8 @@ fn a_person_can_say_that_the_old_copy_is_the_right_one() {
     old.gateway().wait(&json!({"event": "replaced"}));
     patient.kill();
 
-    old.verb(&["take-over"]).ended(0, &[]);
+    old.verb(&["take-over"]).ended(64, &["MISSING here", "--yes"]);
+    old.verb(&["take-over", "--yes"]).ended(0, &[]);
     let patient = old.patient_at(&ward.spot, "P001", &[]);
     in_group(&patient);
     assert_eq!(old.alert(&["Here we are"]).0, 0);

@@ -62,6 +62,9 @@ impl SecondView {
             (SecondState::Behind, None, Some(SecondProgress { done, all })) => {
                 format!("BEHIND, catching up ({} %){whole}", (done * 100).checked_div(all).unwrap_or(0))
             }
+            (SecondState::Behind, None, None) if self.is_this_machine => {
+                format!("BEHIND: it is catching up, or the first has just gone{whole}")
+            }
             (SecondState::Behind, None, None) => format!("BEHIND, catching up{whole}"),
             (SecondState::TakingOver, ..) => "TAKING OVER".into(),
             (SecondState::Removed, ..) => format!("REMOVED, it gets nothing new{whole}"),

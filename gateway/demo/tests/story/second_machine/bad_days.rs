@@ -41,6 +41,7 @@ fn under_a_stream_of_samples_either_machine_is_killed_and_none_that_was_acknowle
     // Both at once, as in a power cut. The wearable cannot send anything again: it does not know where the second is.
     ward.take_gateway().kill();
     second.program.kill();
+    second.spot.run("gateway", &["status"]).ended(69, &["this is a second machine", "gateway take-over"]);
     let second = Second::start(second.spot);
     ask(&second.spot, &["take-over"]);
     assert!(fs::read_dir(second.spot.path().join("gateway-D001/samples")).unwrap().count() >= 2);
@@ -130,7 +131,7 @@ fn a_first_machine_that_wakes_or_is_started_again_hears_from_the_second_that_it_
     let off = Ward::launched(off, &[], &[]);
     assert!(off.ask(&["status"])["replaced_since"].is_string());
     // A person can still say that it is the right one.
-    off.ask(&["take-over"]);
+    off.ask(&["take-over", "--yes"]);
     gateway.wait(&json!({"event": "replaced"}));
     wearable.kill();
     let wearable = ward.spot.start("wearable", &["--name", "W1", "--gateway", &off.wearables, "--headless"]);
@@ -149,7 +150,8 @@ fn a_first_machine_that_runs_hands_its_ward_over_without_losing_a_sample() {
     ward.ask(&["patient", "add", "Patient A"]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
     more_acknowledgements(&wearable, 2);
-    ask(&second.spot, &["take-over"]);
+    second.spot.run("gateway", &["take-over"]).ended(64, &["nothing was done", "STILL ANSWERS", "--yes"]);
+    ask(&second.spot, &["take-over", "--yes"]);
     ward.gateway().wait(&json!({"event": "replaced"}));
     wearable.wait(&json!({"event": "disconnected"}));
     none_is_lost("handed over", acknowledged_to(&wearable), &ask(&second.spot, &ALL_VITALS));
@@ -162,7 +164,7 @@ fn while_a_slow_disk_takes_over_the_first_promises_nothing() {
     let second = Second::waiting(spot.on(&disk), ["127.0.0.1:0"; 2]);
     second.is_added(&ward.spot, ward.gateway());
     fs::write(disk.switch("slow"), "").unwrap();
-    let taking_over = spot.start("gateway", &["take-over"]);
+    let taking_over = spot.start("gateway", &["take-over", "--yes"]);
     let mut states =
         std::iter::repeat_with(|| ward.verb(&["second", "--json"]).json()["state"].clone()).take(4_000);
     assert_eq!(states.find(|state| state == "taking_over" || state == "replaced").unwrap(), "taking_over");

@@ -155,7 +155,7 @@ fn only_the_gateway_that_was_given_the_code_is_followed_and_until_it_is_removed(
     for tried in ["ABC-DEF-GH2", "ABC-DEF-GH3", "ABC-DEF-GH4", &code] {
         stranger.verb(&["second", "add", &address, tried]).ended(1, &["the code is wrong, used or too old"]);
     }
-    ward.verb(&["second", "add", &ward.patients, &code]).ended(1, &["is not the second machine"]);
+    ward.verb(&["second", "add", &ward.patients, &code]).ended(1, &["was not added"]);
 
     let [_, code] = second.shows();
     ward.ask(&["second", "add", &address, &code]);
