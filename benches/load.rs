@@ -73,6 +73,9 @@ fn main() -> ExitCode {
             Size { patients: patients(10_000), wearables, samples: 20, rounds }
         };
         let measured = load::measure(&gateway, size, options.only);
+        if options.test && !options.json {
+            println!("Too few to measure anything: this only shows that it runs.\n");
+        }
         println!("{}", if options.json { measured.json().to_string() } else { measured.markdown() });
         measured.holds()
     };

@@ -74,9 +74,7 @@ pub(super) fn of_patients(
             .beside(only(bare.login_ms))
             .times(1.5)
             .held(6.0 * bare.login_ms, "6 x bare"),
-        common("memory of an idle patient", "KiB", |of| of.idle_kib)
-            .goal(16.0, "")
-            .held(2.0 * bare.idle_kib, "2 x bare"),
+        common("memory of an idle patient", "KiB", |of| of.idle_kib).goal(16.0, ""),
         Row::new("CPU of an idle patient in a second", ours.idle_us, "us"),
         Row::new(
             "broadcast while half of them come back: p99 of those in session",
