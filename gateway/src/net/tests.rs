@@ -347,11 +347,11 @@ async fn one_code_typed_into_two_devices_at_once_is_granted_to_the_first_only() 
 }
 
 /// Hands on each write by itself.
-struct Writes(mpsc::UnboundedSender<Vec<u8>>);
+struct Writes(mpsc::Sender<Vec<u8>>);
 
 impl AsyncWrite for Writes {
     fn poll_write(self: Pin<&mut Self>, _: &mut task::Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Poll::Ready(self.0.send(bytes.into()).map(|()| bytes.len()).map_err(io::Error::other))
+        Poll::Ready(self.0.try_send(bytes.into()).map(|()| bytes.len()).map_err(io::Error::other))
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut task::Context<'_>) -> Poll<io::Result<()>> {
@@ -369,7 +369,7 @@ async fn the_answer_to_a_login_and_its_token_leave_in_one_write() {
     let ward = ward(folder.path());
     let (context, kind) = (context(&ward, false), ClientKind::Wearable);
     let identity = Arc::new(pair(&ward, "ABC-DEF-GH2").await);
-    let ((mut wire, theirs), (writer, mut writes)) = (tokio::io::duplex(4096), mpsc::unbounded_channel());
+    let ((mut wire, theirs), (writer, mut writes)) = (tokio::io::duplex(4096), mpsc::channel(16));
     let (stream, place) =
         (tokio::io::join(theirs, Writes(writer)), context.limits.place(kind).await.unwrap());
     let (source, agreed) = (SocketAddr::from((Ipv4Addr::LOCALHOST, 1)), super::tls::Agreed::default());
