@@ -113,7 +113,7 @@ fn old_devices() -> String {
     const HEAD: &str = "\
 ## Old devices
 
-`cargo bench -p benches --bench legacy`: [boxes](devices.md) send 19.3 records a second each for 150 s, on the same two cores as the gateway and mosquitto. CPU is the gateway's, moving the samples into
+`cargo bench -p benches --bench legacy`: [boxes](old-devices.md) send 19.3 records a second each for 150 s, on the same two cores as the gateway and mosquitto. CPU is the gateway's, moving the samples into
 files included; the bare loop reads and decrypts. No screen is open, and no backup runs.
 ";
     format!("{HEAD}\n{}", table::saved("legacy"))

@@ -32,7 +32,7 @@ pub const PERSON: Duration = Duration::from_secs(600);
 /// The file cannot be read, or names no bot.
 pub fn settings(path: &Path) -> Result<ConfigFile, Stop> {
     let without = || {
-        let said = format!("{} has no [telegram]; docs/integrations.md shows it", path.display());
+        let said = format!("{} has no [telegram]; docs/phones.md shows it", path.display());
         Stop::new(Exit::Configuration, said)
     };
     let telegram = ConfigFile::read(path)?.telegram.ok_or_else(without)?;

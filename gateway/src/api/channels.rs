@@ -133,7 +133,7 @@ impl Api {
         let Some(server) = self.channels(by).into_iter().find(|one| one.kind == kind && one.who.is_none())
         else {
             let said = format!(
-                "the settings file has no [{kind}]; add it as docs/integrations.md shows, and start the gateway again"
+                "the settings file has no [{kind}]; add it as docs/phones.md shows, and start the gateway again"
             );
             return Err(refused("not_set_up", said));
         };

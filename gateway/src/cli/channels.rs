@@ -135,7 +135,7 @@ pub(super) async fn hours(HoursArgs { common, name, hours }: HoursArgs, kind: Ho
 
 fn list(all: &[ChannelView]) -> String {
     if all.is_empty() {
-        return "alarms are only on screens. For phones, add [telegram], [ntfy] or [mail] to the settings file: docs/integrations.md".into();
+        return "alarms are only on screens. For phones, add [telegram], [ntfy] or [mail] to the settings file: docs/phones.md".into();
     }
     let rows = all.iter().map(|one| {
         let gets = match (&one.who, one.names) {

@@ -1,4 +1,4 @@
-// What the gateway tells, as far as the page uses it. docs/operations.md says more of each.
+// What the gateway tells, as far as the page uses it. docs/verbs.md says more of each.
 
 /** @typedef {"high" | "medium" | "low"} Priority */
 

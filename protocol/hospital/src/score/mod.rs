@@ -1,4 +1,4 @@
-//! How unusual a reading is, by an isolation forest that is grown from SIMULATED readings at its first use. The card: docs/score.md.
+//! How unusual a reading is, by an isolation forest that is grown from SIMULATED readings at its first use. The card: docs/anomaly-score.md.
 
 mod dice;
 mod forest;
