@@ -60,7 +60,7 @@ use host::{
 use protocol::id::DoctorId;
 use serde::{Serialize, de::DeserializeOwned};
 
-pub(crate) use self::print::{bytes, csv, shifts};
+pub(crate) use self::print::{csv, shifts};
 pub use self::{
     access::AccessVerb,
     alarms::{AlarmVerb, TypedLimits},

@@ -36,3 +36,4 @@ pub mod store;
 pub mod unrecorded;
 pub mod ward;
 pub(crate) mod web;
+mod when;

@@ -476,6 +476,17 @@ pub(crate) fn several(count: impl TryInto<u64>, one: &str) -> String {
     }
 }
 
+/// `3.2 GB`.
+pub(crate) fn bytes(count: u64) -> String {
+    let tenths = |unit: u64| (count / (unit / 10), count / unit);
+    let (name, (tenths, whole)) = match count {
+        0..1_000_000 => ("kB", tenths(1_000)),
+        1_000_000..1_000_000_000 => ("MB", tenths(1_000_000)),
+        _ => ("GB", tenths(1_000_000_000)),
+    };
+    if whole < 10 { format!("{whole}.{} {name}", tenths % 10) } else { format!("{whole} {name}") }
+}
+
 /// Whether a text takes more than the screen of a patient, of 80 by 24 characters: then the end is seen only by who scrolls.
 pub(crate) fn is_longer_than_a_screen(text: &str) -> bool {
     const ROWS: usize = 13;

@@ -8,10 +8,10 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{Common, json, line, print::table};
 use crate::{
-    console::when,
     control::Request,
     sentence::patients,
     ward::view::{AccessView, GrantView, MemberView, PersonView},
+    when,
 };
 
 /// What can be done about who sees whom.

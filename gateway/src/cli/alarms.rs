@@ -13,13 +13,13 @@ use super::{
 };
 use crate::{
     config::parse_duration,
-    console::when,
     control::Request,
     sentence::several,
     ward::{
         alarms::{BACK, LONGEST_SILENCE, Priority, Profile, Range, Sign, State, Times},
         view::{AlarmView, EcgView, EpisodeView, LimitsView, RuleView, ShiftsView},
     },
+    when,
 };
 
 /// What can be done about an alarm.

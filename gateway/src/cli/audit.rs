@@ -23,12 +23,12 @@ use crate::{
         judge::{Finding, Verdict, What},
         source::Source,
     },
-    console::when,
     control::Request,
     proof::Fingerprint,
     sentence::several,
     store::audit::Filter,
     ward::{event::rfc3339, view::EntryView},
+    when,
 };
 
 /// Findings that are said one by one.

@@ -10,11 +10,12 @@ use host::exit::{Exit, Stop};
 use protocol::time::Readable;
 use provision::qr;
 
-use super::{Common, line, print::bytes};
+use super::{Common, line};
 use crate::{
-    console::when,
     control::{Request, client::Client},
+    sentence::bytes,
     ward::view::{BackupView, RecoveryKeyView},
+    when,
 };
 
 /// How often whoever waits hears how far it is.

@@ -22,10 +22,10 @@ use super::{
     wearables, web, whom,
 };
 use crate::{
-    console::when,
     control::Request,
     selftest, sentence,
     ward::view::{AlertReport, HoursKind, PatientView, RefusalView, WearableView},
+    when,
 };
 
 impl Verb {

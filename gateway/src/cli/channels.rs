@@ -9,11 +9,11 @@ use super::{
     print::{behind, table},
 };
 use crate::{
-    console::when,
     control::Request,
     sentence::short,
     store::staff::key,
     ward::view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
+    when,
 };
 
 /// A topic with fewer letters is easily guessed.

@@ -11,7 +11,6 @@ use protocol::id::PatientId;
 
 use super::{Common, json, line};
 use crate::{
-    console::when,
     control::Request,
     sentence::several,
     store::erasure::Amounts,
@@ -19,6 +18,7 @@ use crate::{
         erasure::ErasureView,
         view::{BackupView, SecondState, SecondView},
     },
+    when,
 };
 
 /// What is typed.

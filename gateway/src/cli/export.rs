@@ -17,7 +17,7 @@ use protocol::id::PatientId;
 use serde::Serialize;
 
 use super::{
-    Common, bytes, json, line,
+    Common, json, line,
     moment::{Moment, parse_moment},
     progress,
 };
@@ -25,7 +25,7 @@ use crate::{
     control::{Request, client::Client},
     fhir::Resources,
     record::{Decimals, Entry, Lines, Paper, Part, Table, Writer},
-    sentence::several,
+    sentence::{bytes, several},
     ward::view::PersonView,
 };
 

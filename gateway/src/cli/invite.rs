@@ -17,9 +17,9 @@ use serde::Serialize;
 
 use super::{Common, ask::Called, json, line};
 use crate::{
-    console::when,
     control::Request,
     ward::view::{ClinicView, OfferView, Status},
+    when,
 };
 
 /// What is said of an invitation.

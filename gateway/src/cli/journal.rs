@@ -15,11 +15,11 @@ use rustix::fs::FileType;
 
 use super::{Common, ask::Called, print::behind};
 use crate::{
-    console::when,
     control::Request,
     sentence,
     store::journal::Stream,
     ward::view::{EntryView, JournalProof, PersonView, Row, WearableView},
+    when,
 };
 
 /// Rows that are asked for at once.

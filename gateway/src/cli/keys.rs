@@ -26,13 +26,13 @@ use super::{
 };
 use crate::{
     config::parse_duration,
-    console::when,
     control::Request,
     sentence::several,
     ward::{
         hospital::GRACE,
         view::{KeyImportView, KeyView},
     },
+    when,
 };
 
 /// What is done with keys. A device is called HOSPITAL_PATIENT, as in its topic.

@@ -15,10 +15,10 @@ use super::{
     print::table,
 };
 use crate::{
-    console::when,
     control::Request,
     sentence::several,
     ward::view::{ImportView, LegacyDeviceView, LegacyList},
+    when,
 };
 
 /// What is done with old devices.

@@ -21,13 +21,13 @@ use super::{
     print::{behind, table},
 };
 use crate::{
-    console::when,
     control::Request,
     ward::{
         news2::{Consciousness, Part, Risk, Scale, Score, Signs},
         observing::Observation,
         view::{News2View, PartView},
     },
+    when,
 };
 
 /// Longest table.

@@ -9,10 +9,10 @@ use host::{
 
 use super::{Common, ask::agreed, backup, done, json, line, print::table, rotate};
 use crate::{
-    console::when,
     control::Request,
     store::keys::KeyName,
     ward::view::{Holder, KeyState, OwnKeyView, RotationView},
+    when,
 };
 
 const DATABASE: &str = "database";

@@ -14,11 +14,11 @@ use super::{
     print::table,
 };
 use crate::{
-    console::when,
     control::Request,
     person::Details,
     sentence::several,
     ward::view::{ClinicView, PersonView, WearableView},
+    when,
 };
 
 /// What can be done about a patient.

@@ -16,6 +16,12 @@ use host::{
 };
 use protocol::time::Readable;
 
+use crate::{
+    sentence::{bytes, several},
+    ward::view::{ImageView, LastDrillView, RefusalView, Status},
+    when,
+};
+
 pub(super) use self::{
     messages::{conversation, conversations, correspondent},
     patients::patients,
@@ -24,11 +30,6 @@ pub(super) use self::{
     wearables::wearables,
 };
 pub(crate) use self::{shifts::shifts, vitals::csv};
-use crate::{
-    console::when,
-    sentence::several,
-    ward::view::{ImageView, LastDrillView, RefusalView, Status},
-};
 
 pub(super) fn status(status: &Status) -> String {
     let uptime = Readable(Duration::from_millis(status.uptime_ms));
@@ -124,17 +125,6 @@ pub(super) fn status(status: &Status) -> String {
         None => line.to_owned(),
     };
     said.lines().map(line).collect::<Vec<_>>().join("\n")
-}
-
-/// `3.2 GB`.
-pub(crate) fn bytes(count: u64) -> String {
-    let tenths = |unit: u64| (count / (unit / 10), count / unit);
-    let (name, (tenths, whole)) = match count {
-        0..1_000_000 => ("kB", tenths(1_000)),
-        1_000_000..1_000_000_000 => ("MB", tenths(1_000_000)),
-        _ => ("GB", tenths(1_000_000_000)),
-    };
-    if whole < 10 { format!("{whole}.{} {name}", tenths % 10) } else { format!("{whole} {name}") }
 }
 
 pub(super) fn firmware(images: &[ImageView]) -> String {

@@ -15,11 +15,11 @@ use host::{
 
 use super::{Common, ask::Called, line};
 use crate::{
-    console::when,
     control::Request,
     proof::{Fingerprint, MAX_FILE, Received, Verdict, Wrong, verify},
     sentence::short,
     ward::view::{AlertKind, DrillView, Missing},
+    when,
 };
 
 /// What can be done about alerts besides listing them.

@@ -19,15 +19,15 @@ use super::{
     ask::{Called, agreed, can_ask, people},
     batch, done,
     pairing::{network, warn_of_other_wearables},
-    print::{bytes, table},
+    print::table,
     wearables::read_public_key,
 };
 use crate::{
     api::Assignment,
-    console::when,
     control::Request,
-    sentence::several,
+    sentence::{bytes, several},
     ward::view::{CertificateView, DeviceView, JobView, ManifestView, PersonView, ResetView},
+    when,
 };
 
 /// The network that wearables are given.

@@ -17,13 +17,13 @@ use super::{
     print::table,
 };
 use crate::{
-    console::when,
     control::Request,
     sentence::several,
     ward::{
         alarms::{Condition, Priority, Sign},
         view::{CountView, PersonView, RehearsalView, SpellView},
     },
+    when,
 };
 
 /// Patients that are asked for at once.

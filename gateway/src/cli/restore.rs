@@ -18,13 +18,13 @@ use host::{
 use tokio::task::JoinHandle;
 use zeroize::Zeroizing;
 
-use super::{line, print::bytes};
+use super::line;
 use crate::{
     app::Shown,
     backup::restore::{Found, LetIn, Restored, draft_of, refuse_taken},
-    console::when,
     recovery::{RecoveryKey, WORDS},
-    sentence::several,
+    sentence::{bytes, several},
+    when,
 };
 
 /// What was typed.

@@ -23,13 +23,13 @@ use super::{
 };
 use crate::{
     config::parse_listen,
-    console::when,
     control::{
         Request,
         client::{Client, Target},
     },
     second::{self, TookOver},
     ward::view::{SecondState, SecondView, Status},
+    when,
 };
 
 const LOOK: Duration = Duration::from_millis(100);

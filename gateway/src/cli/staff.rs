@@ -17,13 +17,13 @@ use super::{
 use crate::{
     api::Role,
     config::parse_duration,
-    console::when,
     control::Request,
     pin::Pin,
     ward::{
         event::rfc3339,
         view::{DutyView, MemberView, TokenView},
     },
+    when,
 };
 
 /// What can be done about the staff.

@@ -5,12 +5,12 @@ use std::io::{self, IsTerminal, Write};
 use host::exit::Stop;
 use protocol::id::PatientId;
 
-use super::{Common, json, line, print};
+use super::{Common, json, line};
 use crate::{
-    console::when,
     control::Request,
-    sentence::several,
+    sentence::{bytes, several},
     ward::view::{Compacted, HoldView},
+    when,
 };
 
 /// Asks for one part after another until all is done.
@@ -27,7 +27,7 @@ pub(super) async fn compact(common: &Common) -> Result<(), Stop> {
                 return json(&so_far);
             }
             let samples = several(so_far.samples, "sample");
-            return line(&format!("{samples} on the disk, in {}", print::bytes(so_far.store_bytes)));
+            return line(&format!("{samples} on the disk, in {}", bytes(so_far.store_bytes)));
         }
         if has_watcher {
             // Nobody needs it.

@@ -25,13 +25,13 @@ use serde_json::json;
 
 use super::{Common, line, print::firmware};
 use crate::{
-    console::when,
     control::Request,
     happening::Happening,
     ward::{
         event::WardEvent,
         view::{ClockSet, ImageView, SettingsView, WaveformAsked, WearableView},
     },
+    when,
 };
 
 /// How long after a signal's last second its last samples are waited for.

@@ -10,11 +10,14 @@ use protocol::{
     vitals::KnownQuantity,
 };
 
-use super::{names, when};
-use crate::ward::{
-    alarms::{Condition, Priority, State},
-    event::{NO_BEAT, QuantityView},
-    view::{self, AlarmView, PatientView, Without},
+use super::names;
+use crate::{
+    ward::{
+        alarms::{Condition, Priority, State},
+        event::{NO_BEAT, QuantityView},
+        view::{self, AlarmView, PatientView, Without},
+    },
+    when,
 };
 
 /// Said of a bed that has nothing but an old device.

@@ -9,10 +9,11 @@ use protocol::{
     time::UnixMillis,
 };
 
-use super::{state::State, when};
+use super::state::State;
 use crate::{
     happening::{AuditStep, Client, ConsultationStep, Happening, KeyStep, LegacyStep, Step},
     sentence::{self, Tone},
+    when,
 };
 
 /// Entries that are kept.

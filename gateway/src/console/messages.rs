@@ -4,13 +4,14 @@ use std::{collections::HashMap, time::Duration};
 
 use protocol::time::{Now, UnixMillis};
 
-use super::{screen::Draft, state::State, when};
+use super::{screen::Draft, state::State};
 use crate::{
     sentence,
     ward::{
         alerts::{LIFE, MESSAGE_LIFE},
         view::{AlertKind, AlertReport, PatientView},
     },
+    when,
 };
 
 /// How long a message matters to those who have not got it.

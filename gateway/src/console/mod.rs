@@ -27,7 +27,6 @@ mod tests;
 mod trends;
 mod view;
 mod waves;
-pub(crate) mod when;
 mod wishes;
 
 use std::{io, time::Duration};

@@ -3,11 +3,10 @@
 use host::text::{harmless, wrap};
 use protocol::time::UnixMillis;
 
-use super::when;
 use crate::{
-    cli::bytes,
-    sentence::several,
+    sentence::{bytes, several},
     ward::view::{AttachmentView, Computer, ConversationView, MessageKind, MessageState, MessageView},
+    when,
 };
 
 /// Stands before each row of a text, so that no text can look like another message.

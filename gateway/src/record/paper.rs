@@ -16,13 +16,13 @@ use super::{
     words::{Row, Words, about},
 };
 use crate::{
-    console::when::exactly,
     ward::{
         alarms::Priority,
         event::rfc3339,
         view::{AlarmView, AttachmentView},
     },
     web::chart,
+    when::exactly,
 };
 
 const STYLE: &str = include_str!("paper.css");

@@ -21,12 +21,12 @@ use super::{
     words::{Row, Words},
 };
 use crate::{
-    console::when::parsed,
     store::vitals::StoredSample,
     ward::{
         event::{QuantityView, readable},
         observing::Observation,
     },
+    when::parsed,
 };
 
 const KNOWN: usize = KnownQuantity::ALL.len();

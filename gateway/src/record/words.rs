@@ -7,12 +7,12 @@ use protocol::time::Readable;
 
 use super::{Entry, Head};
 use crate::{
-    cli::bytes,
-    console::when::{exactly, parsed},
+    sentence::bytes,
     ward::{
         alarms::{Range, Standing, Step},
         view::{EpisodeView, LimitsView, MessageKind, MessageState, MessageView},
     },
+    when::{exactly, parsed},
 };
 
 /// An entry as a row.

@@ -7,7 +7,7 @@ use protocol::time::{Readable, UnixMillis};
 
 use super::{chart, page::Files};
 use crate::{
-    console::{self, when},
+    console,
     store::StoreError,
     ward::{
         Ward,
@@ -16,6 +16,7 @@ use crate::{
         picture::AT_ONCE,
         view::{AlarmView, AlertReport, EpisodeView, PartView, PatientView, TrendView},
     },
+    when,
 };
 
 /// Alarms that are looked through, and alerts.

@@ -20,12 +20,12 @@ use super::{
 };
 use crate::{
     api::{Api, By, Request, channels::is_code},
-    console::when,
     happening::{Happening, Shown},
     ward::{
         channels::called,
         view::{AlarmView, ChannelKind, EntryView, PatientView},
     },
+    when,
 };
 
 /// A press has no time. After so long without a poll, nobody knows whether who pressed is still on the way.

@@ -10,13 +10,13 @@ use protocol::{
 
 use super::wire::Note;
 use crate::{
-    console::when,
     sentence::{begin, several},
     ward::{
         alarms::{Priority, Standing},
         channels::Calling,
         view::{AlarmView, ChannelKind, PatientView, Reading, Status},
     },
+    when,
 };
 
 pub(super) const HELP: &str = "/status  alarms, and how the gateway is

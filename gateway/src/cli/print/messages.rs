@@ -5,8 +5,9 @@ use protocol::time::UnixMillis;
 
 use super::{behind, table};
 use crate::{
-    console::{said, when},
+    console::said,
     ward::view::{Computer, ConversationView},
+    when,
 };
 
 const INDENT: &str = "   ";

@@ -10,13 +10,13 @@ use crate::{
     console::{
         bed::{Bed, ONLY_TEMPERATURE, Sign, Word, pieces},
         hospital::ABOUT_ANOMALY,
-        when,
     },
     ward::{
         alarms::Priority,
         clocks::how_far,
         view::{PatientView, Reading, Without},
     },
+    when,
 };
 
 /// What a line about a patient has room for.

@@ -4,12 +4,12 @@ use host::Clock;
 
 use crate::{
     cli::ask::Called,
-    console::when,
     sentence::short,
     ward::{
         clocks::own_clock,
         view::{AlertKind, AlertReport, Missing},
     },
+    when,
 };
 
 pub(in crate::cli) fn alerts(alerts: &[AlertReport], called: &Called) -> String {

@@ -7,8 +7,8 @@ use protocol::time::Readable;
 
 use super::wide_table;
 use crate::{
-    console::when,
     ward::view::{CallsView, ShiftsView},
+    when,
 };
 
 /// Columns of a bed's name.

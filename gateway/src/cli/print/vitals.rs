@@ -7,9 +7,9 @@ use crate::{
     console::{
         bed::{Number, Sign},
         hospital::{anomaly, pressure},
-        when,
     },
     ward::event::{QuantityView, SampleView},
+    when,
 };
 
 /// Columns before the notes.

@@ -7,8 +7,9 @@ use protocol::time::{Readable, UnixMillis};
 use super::{table, wide_table};
 use crate::{
     cli::ask::Called,
-    console::{bed::pieces, when},
+    console::bed::pieces,
     ward::view::{PatientView, StatusView, UpdateView, WearableView},
+    when,
 };
 
 /// The wearables by patient. `patients`: what is known of their beds.

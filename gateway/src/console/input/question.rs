@@ -12,13 +12,13 @@ use crate::{
         screen::{Draft, Question, Screen},
         state::{State, Tone},
         talk::Deed,
-        when,
     },
     sentence,
     ward::{
         alarms::Priority,
         view::{AlarmView, PatientView},
     },
+    when,
 };
 
 /// Said when a message is for nobody.

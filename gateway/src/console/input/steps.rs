@@ -19,10 +19,10 @@ use crate::{
         names,
         screen::{About, Form, Line, Menu, Picker, Purpose, Question, Screen},
         state::{State, Tone},
-        when,
     },
     sentence,
     ward::view::PatientView,
+    when,
 };
 
 /// Characters of a code with its dashes.

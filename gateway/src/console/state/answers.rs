@@ -16,10 +16,10 @@ use crate::{
         lists, names,
         screen::{Menu, Offered, Screen},
         talk::Talked,
-        when,
     },
     sentence,
     ward::{alerts::MESSAGE_LIFE, news2::Risk, view::EntryView},
+    when,
 };
 
 /// Messages that are kept: more than anybody sends in a day.

@@ -28,7 +28,6 @@ use super::{
     screen::{Draft, Menu, Question, Screen, Span},
     state::{State, Tone},
     talk::Deed,
-    when,
 };
 use crate::{
     api::Details,
@@ -39,6 +38,7 @@ use crate::{
         event::{NO_BEAT, Picture, QuantityView, WardEvent, rfc3339},
         view::{AlertKind, AlertReport, EntryView, PatientView, PersonView, WearableView, Without},
     },
+    when,
 };
 
 fn notice(state: &State) -> &str {

@@ -22,7 +22,6 @@ use crate::{
         hospital::ABOUT_ANOMALY,
         screen,
         state::State,
-        when,
     },
     sentence,
     ward::{
@@ -30,6 +29,7 @@ use crate::{
         news2::Part,
         view::{News2View, PatientView, WearableView},
     },
+    when,
 };
 
 /// Lines of what needs somebody and of the large numbers.

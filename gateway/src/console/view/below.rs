@@ -24,10 +24,10 @@ use crate::{
         names, screen,
         state::State,
         trends::{middles, points, usual},
-        when,
     },
     store::StoreHealth,
     ward::view::{LegacyStatus, PatientView},
+    when,
 };
 
 /// Lines that what is wrong may take.

@@ -14,9 +14,10 @@ use super::{
 };
 use crate::{
     cli,
-    console::{names, state::State, when},
+    console::{names, state::State},
     sentence,
     ward::view::{AlertReport, PatientView, RefusalView},
+    when,
 };
 
 /// Every key, on one page: two columns that stand side by side where there is room.

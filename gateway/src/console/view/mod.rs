@@ -29,17 +29,19 @@ use ratatui::{
     widgets::{Block, Clear, Paragraph, Wrap},
 };
 
-pub(super) use self::palette::Palette;
 use self::{
     fit::cut,
     palette::{marked, strong},
     window::Room,
 };
-use super::{bed::Rank, names, screen::Screen, state::State, when};
+use super::{bed::Rank, names, screen::Screen, state::State};
 use crate::{
     sentence,
     ward::{alarms::Priority, view::PatientView},
+    when,
 };
+
+pub(super) use self::palette::Palette;
 
 /// What only drawing knows.
 #[derive(Debug, Default, PartialEq, Eq)]
