@@ -31,7 +31,7 @@ use tokio::{
 use zeroize::Zeroizing;
 
 use super::{
-    Api, By, Request, Right, Via,
+    Api, By, Request, Right, Via, handover,
     login::{Source, refused},
     people,
 };
@@ -39,7 +39,7 @@ use crate::{
     net::limits::network_of,
     store::staff::Member,
     ward::{event::WardEvent, view::PagesView},
-    web::handover,
+    web::handover::Style,
 };
 
 /// A page that is open comes back long before this; who closed it signs in again.
@@ -354,7 +354,7 @@ impl Api {
         );
         self.allow(&Request::Handover { since_ms: since.0, german }, &by).await?;
         let sees = |patient: &str| self.shows(patient, crate::happening::Shown::Handover, &by);
-        handover::page(&self.ward, sees, since, german, handover::Style::Linked).await.map_err(people)
+        handover::page(&self.ward, sees, since, german, Style::Linked).await.map_err(people)
     }
 
     /// Whose gateway it is.

@@ -9,6 +9,7 @@ pub(crate) mod channels;
 mod consultation;
 mod errors;
 mod fhir;
+mod handover;
 mod jwt;
 mod keys;
 mod legacy;
@@ -80,7 +81,7 @@ use crate::{
         pairing::{Invitation, LONGEST_OFFER, OFFER_LIFETIME},
         view::{AlertKind, HoursKind, LimitsView, ShiftsView},
     },
-    web::handover,
+    web::handover::Style,
 };
 
 /// Rows of the journal that are listed at once.
@@ -566,7 +567,7 @@ impl Api {
             Request::RecoveryKey { new } => value(&self.backup.recovery_key(new, by).await.map_err(backup)?),
             Request::Handover { since_ms, german } => {
                 let sees = |patient: &str| self.shows(patient, Shown::Handover, by);
-                let page = handover::page(ward, sees, UnixMillis(since_ms), german, handover::Style::Within);
+                let page = handover::page(ward, sees, UnixMillis(since_ms), german, Style::Within);
                 value(&page.await.map_err(people)?)
             }
             Request::Web { link, network } => value(&self.open_pages(link, network, by).await?),

@@ -67,6 +67,11 @@ impl Pictures {
 }
 
 impl Api {
+    /// What happens from now on.
+    pub(crate) fn watch_events(&self) -> broadcast::Receiver<WardEvent> {
+        self.ward.subscribe()
+    }
+
     /// What happens from now on, and how everything stands.
     pub(crate) fn watch_picture(&self) -> broadcast::Receiver<WardEvent> {
         let events = self.pictures.to.subscribe();

@@ -64,7 +64,7 @@ impl Desk for Api {
     fn subscribe(&self, asked: &Asked) -> broadcast::Receiver<WardEvent> {
         match asked.request {
             Request::Watch { picture: true, .. } => self.watch_picture(),
-            _ => self.ward.subscribe(),
+            _ => self.watch_events(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! What the next shift has to know of each patient, on a page that can be printed.
 
-use std::{collections::BTreeMap, sync::LazyLock, time::Duration};
+use std::{collections::BTreeMap, ops::Range, sync::LazyLock, time::Duration};
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use protocol::time::{Readable, UnixMillis};
@@ -8,23 +8,16 @@ use protocol::time::{Readable, UnixMillis};
 use super::{chart, page::Files};
 use crate::{
     console,
-    store::StoreError,
     ward::{
-        Ward,
-        alarms::{Priority, Standing, State, Step},
+        alarms::{Standing, State, Step},
         pairing::PeopleError,
-        picture::AT_ONCE,
-        view::{AlarmView, AlertReport, EpisodeView, PartView, PatientView, TrendView},
+        view::{AlarmView, EpisodeView, PartView, PatientView, TrendView},
     },
     when,
 };
 
-/// Alarms that are looked through, and alerts.
-const PAST: u32 = 200;
 /// A drawing of a patient's time, in pixels.
 const SIZE: (u32, u32) = (900, 300);
-/// Points that are drawn.
-const POINTS: u64 = 400;
 /// So long without a value is a gap that the next shift reads of.
 const GAP: Duration = Duration::from_secs(600);
 
@@ -96,7 +89,7 @@ impl Says {
 }
 
 /// A trend with the words that are drawn into it in somebody's language.
-pub(super) fn translated(mut trend: TrendView, german: bool) -> TrendView {
+pub(crate) fn translated(mut trend: TrendView, german: bool) -> TrendView {
     for origin in trend.signs.iter_mut().filter_map(|sign| sign.origin.as_mut()) {
         *origin = Says { german }.origin(origin);
     }
@@ -104,16 +97,16 @@ pub(super) fn translated(mut trend: TrendView, german: bool) -> TrendView {
 }
 
 /// All that is said of one patient.
-struct Bed {
-    patient: PatientView,
-    notes: Option<String>,
-    observed: Vec<PartView>,
+pub(crate) struct Bed {
+    pub(crate) patient: PatientView,
+    pub(crate) notes: Option<String>,
+    pub(crate) observed: Vec<PartView>,
     /// Since when they are looked at here.
-    since: UnixMillis,
+    pub(crate) since: UnixMillis,
     /// How their vital signs went, or why nobody can say.
-    trend: Result<TrendView, PeopleError>,
-    alarms: Vec<EpisodeView>,
-    unread: Vec<String>,
+    pub(crate) trend: Result<TrendView, PeopleError>,
+    pub(crate) alarms: Vec<EpisodeView>,
+    pub(crate) unread: Vec<String>,
 }
 
 /// Where the page's style is.
@@ -125,54 +118,17 @@ pub(crate) enum Style {
     Within,
 }
 
-/// Writes the page.
-///
-/// # Errors
-/// The store's; a time that is too long.
-pub(crate) async fn page(
-    ward: &Ward,
-    is_seen: impl Fn(&str) -> bool,
-    since: UnixMillis,
+pub(crate) fn write(
+    mut beds: Vec<Bed>,
+    clinic: &str,
+    shift: Range<UnixMillis>,
     german: bool,
     style: Style,
-) -> Result<String, PeopleError> {
-    let until = ward.now().wall;
-    let step = Duration::from_millis((until.0.saturating_sub(since.0) / POINTS).max(1_000));
-    let alerts = ward.alerts(PAST).await.unwrap_or_default();
-    let mut beds = Vec::new();
-    let paired = ward.paired().await?;
-    let mut all = ward.all_beds(&paired);
-    all.retain(|patient| is_seen(patient.as_str()));
-    for patient in all.chunks(AT_ONCE).flat_map(|some| ward.beds_of(&paired, some, false)) {
-        let Ok(id) = patient.id.parse() else { continue };
-        // What cannot be read of one must not keep back what is to be said of the others.
-        let trend = ward.trend(&id, since, until, step).await.map(|trend| translated(trend, german));
-        let person = ward.known(&id);
-        let admitted = person.as_ref().map_or(since, |person| person.admitted);
-        let score = ward.news2(Some(&id)).unwrap_or_default().into_iter().next();
-        let observed =
-            score.into_iter().flat_map(|score| score.parts).filter(|part| part.by.is_some()).collect();
-        let lasted = |alarm: &AlarmView| {
-            alarm.ended.as_deref().is_none_or(|ended| when::parsed(ended).is_some_and(|ended| ended >= since))
-        };
-        let past = ward.past_alarms(Some(id), PAST).await?;
-        let mut alarms = Vec::new();
-        for alarm in past.into_iter().filter(|alarm| alarm.priority > Priority::Low && lasted(alarm)) {
-            alarms.extend(ward.alarm(alarm.alarm).await.ok());
-        }
-        let unread = unread(&alerts, &patient.id);
-        let notes = person.and_then(|person| person.details.notes);
-        beds.push(Bed { patient, notes, observed, since: since.max(admitted), trend, alarms, unread });
-    }
+) -> String {
     beds.sort_by_cached_key(|bed| (place(&bed.patient), console::bed::pieces(&bed.patient.id)));
-    let says = Says { german };
-    let clinic = ward.clinic().name.unwrap_or_else(|| ward.identity().doctor.to_string());
-    let time = format!("{} – {}", when::clock(since), when::exactly(&crate::ward::event::rfc3339(until)));
-    let written = tokio::task::spawn_blocking(move || write(&beds, says, &clinic, &time, until, style));
-    Ok(written.await.map_err(|_| StoreError::Closed)?)
-}
-
-fn write(beds: &[Bed], says: Says, clinic: &str, time: &str, until: UnixMillis, style: Style) -> String {
+    let (says, until) = (Says { german }, shift.end);
+    let time =
+        format!("{} – {}", when::clock(shift.start), when::exactly(&crate::ward::event::rfc3339(until)));
     let is_simulated = beds.iter().flat_map(|bed| &bed.patient.readings).any(|reading| reading.simulated);
     let css = Files::get("paper.css").map(|file| String::from_utf8_lossy(&file.data).into_owned());
     let page = html! {
@@ -189,7 +145,7 @@ fn write(beds: &[Bed], says: Says, clinic: &str, time: &str, until: UnixMillis, 
                 main {
                     h1 { (says.t("handover")) ", " (clinic) }
                     p { (time) @if is_simulated { " · SIMULATED" } " · " (says.t("not_medical")) }
-                    @for bed in beds { (section(bed, says, until)) }
+                    @for bed in &beds { (section(bed, says, until)) }
                 }
             }
         }
@@ -203,14 +159,6 @@ fn place(patient: &PatientView) -> (bool, u32, String, String) {
     let digits: String =
         room.chars().skip_while(|c| !c.is_ascii_digit()).take_while(char::is_ascii_digit).collect();
     (room.is_empty(), digits.parse().unwrap_or_default(), room, patient.name.clone().unwrap_or_default())
-}
-
-/// What was sent to a patient and nobody has read there.
-fn unread(alerts: &[AlertReport], patient: &str) -> Vec<String> {
-    let is_open = |alert: &&AlertReport| {
-        alert.cancelled_by.is_none() && alert.unread.iter().any(|missing| missing.patient == patient)
-    };
-    alerts.iter().filter(is_open).map(|alert| alert.text.clone()).collect()
 }
 
 fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {

@@ -32,7 +32,7 @@ impl Latency {
 }
 
 impl Latencies {
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let all = [&self.receive, &self.decryption, &self.processing, &self.end_to_end];
         let families: Vec<_> = all.into_iter().flat_map(|latency| latency.0.collect()).collect();
         TextEncoder::new().encode_to_string(&families).unwrap_or_default()
