@@ -1,6 +1,7 @@
 //! What verbs, scripts and screens are told: plain serialisable values, made by the ward, formatted elsewhere.
 
 mod alarms;
+mod alerts;
 mod backup;
 mod central;
 mod channels;
@@ -18,18 +19,16 @@ mod rehearsal;
 mod second;
 mod shifts;
 mod staff;
+mod wearables;
 
 use std::fmt;
 
-use protocol::{
-    alert::Priority,
-    firmware::{FirmwareStatus, UpdateState},
-};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::legacy::SAMPLE_KEY_ADVICE;
 pub use self::{
     alarms::{AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView},
+    alerts::{AlertKind, AlertReport, Missing},
     backup::{BackupView, CopyProgress, RecoveryKeyView},
     central::CentralStatus,
     channels::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
@@ -50,6 +49,7 @@ pub use self::{
     second::{SecondProgress, SecondState, SecondView},
     shifts::{BedCallsView, CallsView, ConditionCallsView, ShiftView, ShiftsView},
     staff::{DutyView, MemberView, OnDuty, TokenView},
+    wearables::{ClockSet, ImageView, SettingsView, StatusView, UpdateView, WaveformAsked, WearableView},
 };
 use super::{
     clocks::own_clock,
@@ -64,244 +64,9 @@ use crate::{
     unrecorded::Unrecorded,
 };
 
-/// A paired wearable.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct WearableView {
-    /// Its UUID.
-    pub id: String,
-    /// Its name.
-    pub name: Option<String>,
-    /// Who wears it.
-    pub patient: String,
-    /// Whether it is in session.
-    pub connected: bool,
-    /// Since when (in session), or when it was last seen; RFC 3339.
-    pub since: Option<String>,
-    /// Whether it is in session and its upload is overdue.
-    pub overdue: bool,
-    /// Sample and upload interval, in milliseconds, that it was set to here.
-    pub set: Option<(u32, u32)>,
-    /// What it told of itself since the gateway started.
-    pub status: Option<StatusView>,
-    /// The suite of its session, or of its last one.
-    pub suite: Option<u8>,
-    /// Whether what is recorded of it stays closed to a later quantum computer; absent before its first session.
-    pub post_quantum: Option<bool>,
-    /// Whether a second device with the same keys was refused within the last ten minutes.
-    #[serde(default)]
-    pub copied: bool,
-    /// Whether its last samples said no time: it heard a later one before, and waits for that.
-    #[serde(default)]
-    pub has_no_time: bool,
-    /// Whether `gateway set-clock` can help it.
-    #[serde(default)]
-    pub takes_clock: bool,
-    /// `insecure link`: it is an old device.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub origin: Option<String>,
-    /// Whether it is a hospital's device, which sends through a broker.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub brokered: bool,
-}
-
-impl WearableView {
-    /// Whether it tells nothing of itself, and can be told nothing.
-    pub(crate) const fn only_sends(&self) -> bool {
-        self.brokered || self.origin.is_some()
-    }
-}
-
-/// What a wearable told of itself.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct StatusView {
-    /// How often it measures, in milliseconds.
-    pub sample_ms: u32,
-    /// How often it sends, in milliseconds.
-    pub upload_ms: u32,
-    /// Charge in percent, if it knows.
-    pub battery: Option<u8>,
-    /// Whether it is being charged, if it knows.
-    pub charging: Option<bool>,
-    /// Signal strength in dBm, if its link is a radio.
-    pub signal_dbm: Option<i8>,
-    /// Times that its link came back since its reset.
-    pub reconnects: u32,
-    /// Samples that wait on it.
-    pub waiting: u64,
-    /// Samples that it lost over its life.
-    pub lost: u64,
-    /// Its firmware's name.
-    pub firmware: String,
-    /// Its firmware's version.
-    pub firmware_version: u32,
-    /// Its hardware.
-    pub hardware: String,
-    /// The last update that it heard of.
-    pub update: Option<UpdateView>,
-    /// How long ago it told this, in milliseconds.
-    pub age_ms: u64,
-}
-
-/// How far a wearable is with an image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UpdateView {
-    /// Such as `receiving`.
-    pub state: String,
-    /// The image's version.
-    pub version: u32,
-    /// Bytes received.
-    pub received: u32,
-    /// Bytes that there are.
-    pub length: u32,
-    /// Why it is not taken.
-    pub refusal: Option<String>,
-    /// Whether the device goes on with its old firmware.
-    #[serde(default)]
-    pub failed: bool,
-}
-
-impl UpdateView {
-    pub(super) fn new(update: FirmwareStatus) -> Self {
-        Self {
-            state: update.state.to_string(),
-            version: update.version,
-            received: update.received,
-            length: update.length,
-            refusal: update.refusal.map(|refusal| refusal.to_string()),
-            failed: [UpdateState::REFUSED, UpdateState::ROLLED_BACK].contains(&update.state),
-        }
-    }
-}
-
-/// What a wearable is set to.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct SettingsView {
-    /// The wearable's UUID.
-    pub wearable: String,
-    /// How often it shall measure, in milliseconds.
-    pub sample_ms: u32,
-    /// How often it shall send, in milliseconds.
-    pub upload_ms: u32,
-    /// Whether it is in session and was told; if not, it is told after its next login.
-    pub told: bool,
-}
-
-/// What a wearable was told to take for the time.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct ClockSet {
-    /// The wearable's UUID.
-    pub wearable: String,
-    /// The gateway's time, RFC 3339.
-    pub time: String,
-}
-
-/// A signal that was asked for.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct WaveformAsked {
-    /// The wearable's UUID.
-    pub device: String,
-    /// The signal's name.
-    pub signal: String,
-}
-
-/// A published image.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct ImageView {
-    /// Its number.
-    pub image: u32,
-    /// The hardware that it is for.
-    pub hardware: String,
-    /// Its version.
-    pub version: u32,
-    /// Bytes after the header.
-    pub length: u32,
-    /// Whether the gateway checked its signature; each device does in any case.
-    pub verified: bool,
-    /// When it was published, RFC 3339.
-    pub published: String,
-}
-
-/// How far an alert has come.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct AlertReport {
-    /// Its id.
-    pub alert: String,
-    /// What it says.
-    pub text: String,
-    /// Whether it is an emergency or a message.
-    #[serde(default)]
-    pub kind: AlertKind,
-    /// When it was raised, RFC 3339.
-    pub created: String,
-    /// When it ceases to matter, RFC 3339.
-    pub expires: String,
-    /// The group epoch of its broadcast; absent if it went to chosen patients, or before this start.
-    pub epoch: Option<String>,
-    /// Enrolled patients of its audience.
-    pub recipients: usize,
-    /// Those whose device opened it.
-    pub decrypted: usize,
-    /// Those who confirmed having read it.
-    pub acknowledged: usize,
-    /// Those whose device did not, and why.
-    pub missing: Vec<Missing>,
-    /// Those who have not confirmed that they read it, and why, as far as is known.
-    #[serde(default)]
-    pub unread: Vec<Missing>,
-    /// Patients whom it concerns and who have no computer: somebody must tell them.
-    #[serde(default)]
-    pub no_computer: Vec<String>,
-    /// Median time from raising to the stored receipt, in milliseconds.
-    pub p50_ms: Option<u64>,
-    /// 99th percentile of it.
-    pub p99_ms: Option<u64>,
-    /// The last of them.
-    pub last_ms: Option<u64>,
-    /// The alert that this one calls off.
-    pub cancels: Option<String>,
-    /// The alert that called this one off.
-    pub cancelled_by: Option<String>,
-    /// Whether it is on the gateway's disk. If not, it was sent all the same, and is recorded when that is possible.
-    #[serde(default = "yes")]
-    pub recorded: bool,
-    /// As in [`Status`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub gateway_clock_ahead_ms: Option<i64>,
-}
-
-/// Two kinds of what patients are sent.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum AlertKind {
-    /// It takes the patient's whole screen.
-    #[default]
-    Emergency,
-    /// It waits until somebody looks.
-    Message,
-}
-
-impl AlertKind {
-    /// What a signed priority means to patients.
-    pub(crate) const fn of(priority: Priority) -> Self {
-        match priority {
-            Priority::High => Self::Emergency,
-            Priority::Low | Priority::Medium => Self::Message,
-        }
-    }
-}
-
 /// Older gateways sent nothing that was not recorded.
 pub(super) const fn yes() -> bool {
     true
-}
-
-/// A recipient without a receipt.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Missing {
-    /// Who.
-    pub patient: String,
-    /// Why, as far as is known.
-    pub reason: String,
 }
 
 /// An open offer to pair.

@@ -1,7 +1,9 @@
 //! Screens as text: what must be readable on them, whatever their size.
 
+mod alarms;
 mod hospital;
 mod legacy;
+mod messages;
 mod talk;
 
 use protocol::reading::Reason;
@@ -318,23 +320,6 @@ fn a_missing_number_says_why_in_an_opened_bed() {
 }
 
 #[test]
-fn messages_name_who_has_not_read_them() {
-    let mut beds = beds(3);
-    beds.messages = vec![report(3, &["P002"])];
-    for size in [(80, 24), (120, 40)] {
-        assert_shows(
-            &drawn(&mut beds, size, START),
-            &["Leave the building", "1 of 3 has read it", "not yet: Name 2"],
-        );
-    }
-    keys(&mut beds, "l\n");
-    assert_shows(
-        &drawn(&mut beds, (80, 24), START),
-        &["Not yet:", "Name 2", "not connected since", "c call off"],
-    );
-}
-
-#[test]
 fn a_gateway_in_trouble_says_so_in_its_own_place() {
     let mut ward = ward();
     assert_shows(&drawn(&mut ward, (80, 24), after(9)), &["THE GATEWAY HAS NOT ANSWERED FOR 9.0 s"]);
@@ -415,48 +400,6 @@ fn no_size_and_no_text_breaks_it() {
             }
         }
     }
-}
-
-#[test]
-fn a_message_without_an_answer_says_that_it_is_not_sent_until_there_is_one() {
-    let mut beds = beds(12);
-    let Act::Ask(ask) = keys(&mut beds, "eFire on floor 2\ny") else { panic!() };
-    keys(&mut beds, "?");
-    beds.say(Tone::Warning, "something else", START);
-    for size in SIZES {
-        assert_shows(&drawn(&mut beds, size, after(4)), &["NOT SENT YET: \"Fire on floor 2\""]);
-        assert_shows(&drawn(&mut beds, size, after(12)), &["NOT SENT YET after 12 s: telephone"]);
-    }
-    beds.answered(&ask, Answer::Sent(Box::new(report(3, &["P002"]))), after(12));
-    assert!(!drawn(&mut beds, (80, 24), after(12)).contains("NOT SENT"));
-    // The gateway ends before it has answered the next one.
-    let Act::Ask(ask) = keys(&mut beds, "eFlood\ny") else { panic!() };
-    beds.hear(Answer::Gone, after(13));
-    assert_shows(
-        &drawn(&mut beds, (80, 24), after(13)),
-        &["not there any more", "NOT SENT YET", "\"Flood\""],
-    );
-    beds.answered(&ask, Answer::Refused("gone".into()), after(13));
-    assert_shows(&drawn(&mut beds, (80, 24), after(13)), &["Perhaps NOT SENT: \"Flood\""]);
-}
-
-#[test]
-fn an_unread_emergency_is_seen_however_many_messages_came_later() {
-    let mut beds = beds(12);
-    let message = |n: usize| AlertReport {
-        alert: format!("m{n}"),
-        text: if n == 20 { "FIRE on floor 2".into() } else { format!("Message {n}") },
-        kind: if n == 20 { AlertKind::Emergency } else { AlertKind::Message },
-        ..report(3, &["P002"])
-    };
-    beds.messages = (0..=20).map(message).collect();
-    for size in [(80, 24), (120, 40), (200, 60)] {
-        assert_shows(&drawn(&mut beds, size, START), &["FIRE on floor 2", "not yet: Name 2"]);
-    }
-    let everybody: Vec<String> = beds.patients.iter().map(|bed| bed.id.clone()).collect();
-    beds.messages = vec![report(12, &everybody.iter().map(String::as_str).collect::<Vec<_>>())];
-    beds.status.as_mut().unwrap().backup = Some(BackupView::default());
-    assert_shows(&drawn(&mut beds, (80, 24), START), &["NO BACKUP", "not yet: Name 1 (", "… l: all"]);
 }
 
 #[test]
@@ -543,27 +486,6 @@ fn an_opened_bed_shows_telephone_birth_date_and_notes() {
 }
 
 #[test]
-fn who_has_not_read_a_long_emergency_stands_above_it_with_room_and_telephone() {
-    let mut beds = known();
-    let text = "Leave by the west stairs. ".repeat(100);
-    beds.messages = vec![AlertReport { text, no_computer: vec!["P001".into()], ..report(2, &["P002"]) }];
-    keys(&mut beds, "l\n");
-    let screen = drawn(&mut beds, (80, 24), START);
-    assert_shows(&screen, &["read by 1 of 3; tell 1 yourself", "no computer; phone 555 1234", "EMERGENCY"]);
-    assert!(row(&screen, "room 1  Name 1") < row(&screen, "room 2  Name 2"), "{screen}");
-}
-
-#[test]
-fn a_long_text_that_is_asked_about_says_that_there_is_more() {
-    let mut beds = beds(3);
-    keys(&mut beds, &format!("e{}FINIS\n", "Leave by the west stairs. ".repeat(70)));
-    let screen = drawn(&mut beds, (80, 24), START);
-    assert!(screen.contains(" line 18 of ") && !screen.contains("FINIS"), "{screen}");
-    key(&mut beds, crossterm::event::KeyCode::End);
-    assert_shows(&drawn(&mut beds, (80, 24), START), &["FINIS", "y yes"]);
-}
-
-#[test]
 fn what_happened_is_read_however_long_the_name_is() {
     let name = "Maximiliana Theodora von und zu Hohenstein-Sonderburg-Augustenburg the Younger";
     let mut ward = state(picture(vec![named("P001", name, "1")], Vec::new()));
@@ -590,118 +512,4 @@ fn windows_leave_beds_and_alarms_in_sight_where_there_is_room() {
             &["!!! room 3", "    Name 1 ", "!!! Name 3", "Name 12 "],
         );
     }
-}
-
-#[test]
-fn only_what_can_be_called_off_offers_it() {
-    let mut beds = beds(3);
-    let off = AlertReport { alert: "off".into(), cancels: Some("alert-1".into()), ..report(3, &["P002"]) };
-    beds.messages = vec![off, AlertReport { cancelled_by: Some("off".into()), ..report(3, &["P002"]) }];
-    keys(&mut beds, "l");
-    let screen = drawn(&mut beds, (80, 24), START);
-    assert_shows(&screen, &["call-off of \"Leave", "no longer valid: EMERGENCY \"Leave"]);
-    assert!(!screen.contains("c call off"), "{screen}");
-}
-
-/// Twelve beds: a heart that has stopped, a fast one, and a finger sensor that is off; Ben is asked.
-fn called() -> State {
-    use crate::ward::alarms::{Sign, Standing};
-    let mut beds = beds(12);
-    let asked = Some(Standing::Asked { who: "Ben".into() });
-    let found = [
-        (2, Condition::NoHeartbeat, "NO HEARTBEAT"),
-        (6, Condition::TooHigh(Sign::HeartRate), "HR 132 > 120"),
-        (8, Condition::FingerOff, "finger sensor off"),
-    ];
-    for bed in &mut beds.patients {
-        bed.needs.clear();
-    }
-    for (at, condition, text) in found {
-        beds.patients[at].needs = vec![AlarmView { call: asked.clone(), ..need(condition, text) }];
-    }
-    let mut list = crate::console::fixtures::calls(&beds.patients);
-    list.staff = [("Ann".into(), crate::api::Role::Nurse), ("Ben".into(), crate::api::Role::Doctor)].into();
-    list.on_duty = vec!["Ben".into()];
-    beds.see(WardEvent::Alarms(list), START);
-    beds.read_line(protocol::time::Monotonic(0));
-    beds
-}
-
-#[test]
-fn of_three_alarms_at_once_everything_that_matters_is_read_at_any_size() {
-    let mut ward = called();
-    let beds =
-        ["!!! Name 3", "!!  Name 7", "NO HEARTBEAT", "HR 132 > 120", "!   Name 9", "finger sensor off"];
-    for size in [(60, 16), (80, 24), (120, 40)] {
-        let screen = drawn(&mut ward, size, START);
-        assert_shows(
-            &screen,
-            &[" !!! room 3, Name 3: NO HEARTBEAT", ", asking Ben", "2 ALARMS", "1 to look at"],
-        );
-        assert_shows(&screen, &["a take it  r pass on  s silence", "On duty: Ben"]);
-        let beds = if size.1 > 16 { &beds[..] } else { &beds[..4] };
-        assert_shows(&screen, beds);
-    }
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT for 7 min, asking Ben, and 2 more"]);
-    assert_shows(&drawn(&mut ward, (40, 12), START), &["!!! room 3, Name 3: NO HEARTBEAT"]);
-    keys(&mut ward, "a");
-    let asked = ["Who takes it: room 3, Name 3, NO HEARTBEAT?", "1   Ben", "doctor, on duty", "2   Ann"];
-    assert_shows(&drawn(&mut ward, (80, 24), START), &asked);
-    keys(&mut ward, "24071");
-    let screen = drawn(&mut ward, (80, 24), START);
-    assert!(screen.contains("PIN of Ann") && screen.contains("****") && !screen.contains("4071"), "{screen}");
-}
-
-#[test]
-fn an_alarm_that_somebody_has_taken_stays_without_its_ground_and_says_who() {
-    let mut ward = called();
-    let grounds = |ward: &mut State| {
-        let buffer = buffer(ward, (120, 40), Palette::Colours, START);
-        [Color::Red, Color::Yellow].map(|colour| buffer.content().iter().any(|cell| cell.bg == colour))
-    };
-    assert_eq!(grounds(&mut ward), [true, true]);
-    let mut list = ward.calls.list.clone();
-    for alarm in &mut list.alarms {
-        alarm.owner = Some("Ann".into());
-        alarm.call = Some(crate::ward::alarms::Standing::Taken { by: "Ann".into() });
-    }
-    let silent = crate::ward::view::AlarmList { silent_ms: Some(114_000), ..list };
-    ward.see(WardEvent::Alarms(silent), START);
-    assert_eq!(grounds(&mut ward), [false, false]);
-    let said = ["Ann has it: room 3, Name 3: NO HEARTBEAT for 7 min", "silent 1:54"];
-    assert_shows(&drawn(&mut ward, (80, 24), START), &said);
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["!!! Name 3", "NO HEARTBEAT 7 min (Ann has it)"]);
-    assert!(!drawn(&mut ward, (80, 24), START).contains("ALARM"));
-}
-
-#[test]
-fn in_a_bed_with_a_lesser_alarm_a_worse_one_elsewhere_is_still_seen() {
-    let mut ward = called();
-    keys(&mut ward, "/name 7\n");
-    let screen = drawn(&mut ward, (80, 24), START);
-    let line = screen.lines().nth(1).unwrap();
-    assert_shows(line, &["!! room 7, Name 7: HR 132 > 120", "!!! room 3 (Tab)"]);
-}
-
-#[test]
-fn w_shows_how_often_alarms_called_somebody_and_how_soon_somebody_came() {
-    let mut ward = ward();
-    assert_eq!(keys(&mut ward, "w"), Act::Ask(Ask::Shifts));
-    let calls = CallsView { alarms: 12, urgent: 3, unanswered: 1, taken_after_ms: Some(34_000) };
-    let shifts = ShiftsView {
-        total: calls,
-        shifts: vec![ShiftView { since: rfc3339(START.wall), calls }],
-        beds: vec![BedCallsView {
-            patient: "P001".into(),
-            name: Some("Anna Berg".into()),
-            calls,
-            shifts: vec![12],
-        }],
-        conditions: vec![ConditionCallsView { condition: Condition::NoPulse, alarms: 7 }],
-    };
-    ward.hear(Answer::Shifts(shifts), START);
-    let screen = drawn(&mut ward, (80, 24), START);
-    assert_shows(&screen, &["SHIFT", "12.0", "TAKEN AFTER", "34 s", "Anna Berg", "no pulse found"]);
-    keys(&mut ward, "\u{1b}");
-    assert!(!drawn(&mut ward, (80, 24), START).contains("SHIFT"));
 }

@@ -1,0 +1,106 @@
+//! Alarms on the screen.
+
+use super::*;
+
+/// Twelve beds: a heart that has stopped, a fast one, and a finger sensor that is off; Ben is asked.
+fn called() -> State {
+    use crate::ward::alarms::{Sign, Standing};
+    let mut beds = beds(12);
+    let asked = Some(Standing::Asked { who: "Ben".into() });
+    let found = [
+        (2, Condition::NoHeartbeat, "NO HEARTBEAT"),
+        (6, Condition::TooHigh(Sign::HeartRate), "HR 132 > 120"),
+        (8, Condition::FingerOff, "finger sensor off"),
+    ];
+    for bed in &mut beds.patients {
+        bed.needs.clear();
+    }
+    for (at, condition, text) in found {
+        beds.patients[at].needs = vec![AlarmView { call: asked.clone(), ..need(condition, text) }];
+    }
+    let mut list = crate::console::fixtures::calls(&beds.patients);
+    list.staff = [("Ann".into(), crate::api::Role::Nurse), ("Ben".into(), crate::api::Role::Doctor)].into();
+    list.on_duty = vec!["Ben".into()];
+    beds.see(WardEvent::Alarms(list), START);
+    beds.read_line(protocol::time::Monotonic(0));
+    beds
+}
+
+#[test]
+fn of_three_alarms_at_once_everything_that_matters_is_read_at_any_size() {
+    let mut ward = called();
+    let beds =
+        ["!!! Name 3", "!!  Name 7", "NO HEARTBEAT", "HR 132 > 120", "!   Name 9", "finger sensor off"];
+    for size in [(60, 16), (80, 24), (120, 40)] {
+        let screen = drawn(&mut ward, size, START);
+        assert_shows(
+            &screen,
+            &[" !!! room 3, Name 3: NO HEARTBEAT", ", asking Ben", "2 ALARMS", "1 to look at"],
+        );
+        assert_shows(&screen, &["a take it  r pass on  s silence", "On duty: Ben"]);
+        let beds = if size.1 > 16 { &beds[..] } else { &beds[..4] };
+        assert_shows(&screen, beds);
+    }
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT for 7 min, asking Ben, and 2 more"]);
+    assert_shows(&drawn(&mut ward, (40, 12), START), &["!!! room 3, Name 3: NO HEARTBEAT"]);
+    keys(&mut ward, "a");
+    let asked = ["Who takes it: room 3, Name 3, NO HEARTBEAT?", "1   Ben", "doctor, on duty", "2   Ann"];
+    assert_shows(&drawn(&mut ward, (80, 24), START), &asked);
+    keys(&mut ward, "24071");
+    let screen = drawn(&mut ward, (80, 24), START);
+    assert!(screen.contains("PIN of Ann") && screen.contains("****") && !screen.contains("4071"), "{screen}");
+}
+
+#[test]
+fn an_alarm_that_somebody_has_taken_stays_without_its_ground_and_says_who() {
+    let mut ward = called();
+    let grounds = |ward: &mut State| {
+        let buffer = buffer(ward, (120, 40), Palette::Colours, START);
+        [Color::Red, Color::Yellow].map(|colour| buffer.content().iter().any(|cell| cell.bg == colour))
+    };
+    assert_eq!(grounds(&mut ward), [true, true]);
+    let mut list = ward.calls.list.clone();
+    for alarm in &mut list.alarms {
+        alarm.owner = Some("Ann".into());
+        alarm.call = Some(crate::ward::alarms::Standing::Taken { by: "Ann".into() });
+    }
+    let silent = crate::ward::view::AlarmList { silent_ms: Some(114_000), ..list };
+    ward.see(WardEvent::Alarms(silent), START);
+    assert_eq!(grounds(&mut ward), [false, false]);
+    let said = ["Ann has it: room 3, Name 3: NO HEARTBEAT for 7 min", "silent 1:54"];
+    assert_shows(&drawn(&mut ward, (80, 24), START), &said);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["!!! Name 3", "NO HEARTBEAT 7 min (Ann has it)"]);
+    assert!(!drawn(&mut ward, (80, 24), START).contains("ALARM"));
+}
+
+#[test]
+fn in_a_bed_with_a_lesser_alarm_a_worse_one_elsewhere_is_still_seen() {
+    let mut ward = called();
+    keys(&mut ward, "/name 7\n");
+    let screen = drawn(&mut ward, (80, 24), START);
+    let line = screen.lines().nth(1).unwrap();
+    assert_shows(line, &["!! room 7, Name 7: HR 132 > 120", "!!! room 3 (Tab)"]);
+}
+
+#[test]
+fn w_shows_how_often_alarms_called_somebody_and_how_soon_somebody_came() {
+    let mut ward = ward();
+    assert_eq!(keys(&mut ward, "w"), Act::Ask(Ask::Shifts));
+    let calls = CallsView { alarms: 12, urgent: 3, unanswered: 1, taken_after_ms: Some(34_000) };
+    let shifts = ShiftsView {
+        total: calls,
+        shifts: vec![ShiftView { since: rfc3339(START.wall), calls }],
+        beds: vec![BedCallsView {
+            patient: "P001".into(),
+            name: Some("Anna Berg".into()),
+            calls,
+            shifts: vec![12],
+        }],
+        conditions: vec![ConditionCallsView { condition: Condition::NoPulse, alarms: 7 }],
+    };
+    ward.hear(Answer::Shifts(shifts), START);
+    let screen = drawn(&mut ward, (80, 24), START);
+    assert_shows(&screen, &["SHIFT", "12.0", "TAKEN AFTER", "34 s", "Anna Berg", "no pulse found"]);
+    keys(&mut ward, "\u{1b}");
+    assert!(!drawn(&mut ward, (80, 24), START).contains("SHIFT"));
+}

@@ -1,0 +1,161 @@
+//! A wearable: what it told of itself, what it is set to, and its firmware.
+
+use protocol::firmware::{FirmwareStatus, UpdateState};
+use serde::{Deserialize, Serialize};
+
+/// A paired wearable.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct WearableView {
+    /// Its UUID.
+    pub id: String,
+    /// Its name.
+    pub name: Option<String>,
+    /// Who wears it.
+    pub patient: String,
+    /// Whether it is in session.
+    pub connected: bool,
+    /// Since when (in session), or when it was last seen; RFC 3339.
+    pub since: Option<String>,
+    /// Whether it is in session and its upload is overdue.
+    pub overdue: bool,
+    /// Sample and upload interval, in milliseconds, that it was set to here.
+    pub set: Option<(u32, u32)>,
+    /// What it told of itself since the gateway started.
+    pub status: Option<StatusView>,
+    /// The suite of its session, or of its last one.
+    pub suite: Option<u8>,
+    /// Whether what is recorded of it stays closed to a later quantum computer; absent before its first session.
+    pub post_quantum: Option<bool>,
+    /// Whether a second device with the same keys was refused within the last ten minutes.
+    #[serde(default)]
+    pub copied: bool,
+    /// Whether its last samples said no time: it heard a later one before, and waits for that.
+    #[serde(default)]
+    pub has_no_time: bool,
+    /// Whether `gateway set-clock` can help it.
+    #[serde(default)]
+    pub takes_clock: bool,
+    /// `insecure link`: it is an old device.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
+    /// Whether it is a hospital's device, which sends through a broker.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub brokered: bool,
+}
+
+impl WearableView {
+    /// Whether it tells nothing of itself, and can be told nothing.
+    pub(crate) const fn only_sends(&self) -> bool {
+        self.brokered || self.origin.is_some()
+    }
+}
+
+/// What a wearable told of itself.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct StatusView {
+    /// How often it measures, in milliseconds.
+    pub sample_ms: u32,
+    /// How often it sends, in milliseconds.
+    pub upload_ms: u32,
+    /// Charge in percent, if it knows.
+    pub battery: Option<u8>,
+    /// Whether it is being charged, if it knows.
+    pub charging: Option<bool>,
+    /// Signal strength in dBm, if its link is a radio.
+    pub signal_dbm: Option<i8>,
+    /// Times that its link came back since its reset.
+    pub reconnects: u32,
+    /// Samples that wait on it.
+    pub waiting: u64,
+    /// Samples that it lost over its life.
+    pub lost: u64,
+    /// Its firmware's name.
+    pub firmware: String,
+    /// Its firmware's version.
+    pub firmware_version: u32,
+    /// Its hardware.
+    pub hardware: String,
+    /// The last update that it heard of.
+    pub update: Option<UpdateView>,
+    /// How long ago it told this, in milliseconds.
+    pub age_ms: u64,
+}
+
+/// How far a wearable is with an image.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UpdateView {
+    /// Such as `receiving`.
+    pub state: String,
+    /// The image's version.
+    pub version: u32,
+    /// Bytes received.
+    pub received: u32,
+    /// Bytes that there are.
+    pub length: u32,
+    /// Why it is not taken.
+    pub refusal: Option<String>,
+    /// Whether the device goes on with its old firmware.
+    #[serde(default)]
+    pub failed: bool,
+}
+
+impl UpdateView {
+    pub(in crate::ward) fn new(update: FirmwareStatus) -> Self {
+        Self {
+            state: update.state.to_string(),
+            version: update.version,
+            received: update.received,
+            length: update.length,
+            refusal: update.refusal.map(|refusal| refusal.to_string()),
+            failed: [UpdateState::REFUSED, UpdateState::ROLLED_BACK].contains(&update.state),
+        }
+    }
+}
+
+/// What a wearable is set to.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SettingsView {
+    /// The wearable's UUID.
+    pub wearable: String,
+    /// How often it shall measure, in milliseconds.
+    pub sample_ms: u32,
+    /// How often it shall send, in milliseconds.
+    pub upload_ms: u32,
+    /// Whether it is in session and was told; if not, it is told after its next login.
+    pub told: bool,
+}
+
+/// What a wearable was told to take for the time.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ClockSet {
+    /// The wearable's UUID.
+    pub wearable: String,
+    /// The gateway's time, RFC 3339.
+    pub time: String,
+}
+
+/// A signal that was asked for.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct WaveformAsked {
+    /// The wearable's UUID.
+    pub device: String,
+    /// The signal's name.
+    pub signal: String,
+}
+
+/// A published image.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ImageView {
+    /// Its number.
+    pub image: u32,
+    /// The hardware that it is for.
+    pub hardware: String,
+    /// Its version.
+    pub version: u32,
+    /// Bytes after the header.
+    pub length: u32,
+    /// Whether the gateway checked its signature; each device does in any case.
+    pub verified: bool,
+    /// When it was published, RFC 3339.
+    pub published: String,
+}
