@@ -6,6 +6,8 @@
     reason = "clippy.toml allows them in tests"
 )]
 
+#[path = "agent/alerts.rs"]
+mod alerts;
 mod support;
 
 use std::{fs, sync::atomic::Ordering};
@@ -55,122 +57,6 @@ async fn pairs_logs_in_on_the_same_connection_and_receipts_an_alert() {
     ward.until_receipt(id, Stage::Acknowledged).await;
     patient.stop().await;
     ward.until_empty().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_alert_is_kept_before_it_is_shown_and_never_shown_twice_but_receipted_again() {
-    let ward = Ward::start().await;
-    let (_parent, folder) = folder();
-    let mut patient = Patient::paired(&ward, &folder).await;
-    // The receipts are lost on the way.
-    ward.deaf(true);
-    let id = ward.raise("Fire", None).await;
-    patient.next_alert().await;
-    assert!(folder.join(format!("alert-{id}.json")).exists());
-    patient.tell(AgentCommand::Acknowledge(id)).await;
-    patient.next("kept", |event| matches!(event, AgentEvent::Acknowledged(_)).then_some(())).await;
-    patient.stop().await;
-    assert_eq!(ward.stage(id).await, None);
-
-    ward.deaf(false);
-    let mut again = Patient::start(config(None), &folder, ward.address);
-    let alert = again.next_alert().await;
-    assert!(alert.repeated && alert.acknowledged && alert.epoch.is_none());
-    ward.until_receipt(id, Stage::Acknowledged).await;
-    let told = again.stop().await;
-    let kept = told.iter().find_map(|event| match event {
-        AgentEvent::Identified { kept, .. } => Some(kept.clone()),
-        _ => None,
-    });
-    assert_eq!(kept.unwrap().iter().map(|alert| alert.id).collect::<Vec<_>>(), [id]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn what_was_acknowledged_without_a_connection_is_receipted_after_the_next_login() {
-    let ward = Ward::start().await;
-    let (_parent, folder) = folder();
-    let mut patient = Patient::paired(&ward, &folder).await;
-    let id = ward.raise("Fire", None).await;
-    patient.next_alert().await;
-    ward.until_receipt(id, Stage::Decrypted).await;
-    ward.deaf(true);
-    ward.cut();
-    patient.next_disconnect().await;
-    patient.tell(AgentCommand::Acknowledge(id)).await;
-    patient.next("kept", |event| matches!(event, AgentEvent::Acknowledged(_)).then_some(())).await;
-    assert_eq!(ward.stage(id).await, Some(Stage::Decrypted));
-    ward.deaf(false);
-    ward.cut();
-    ward.until_receipt(id, Stage::Acknowledged).await;
-    patient.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_acknowledgement_that_was_lost_on_the_way_is_said_again() {
-    let ward = Ward::start().await;
-    let (_parent, folder) = folder();
-    let mut patient = Patient::paired(&ward, &folder).await;
-    let id = ward.raise("Fire", None).await;
-    patient.next_alert().await;
-    ward.until_receipt(id, Stage::Decrypted).await;
-    ward.deaf(true);
-    let heard = ward.heard.load(Ordering::SeqCst);
-    patient.tell(AgentCommand::Acknowledge(id)).await;
-    ward.until("bytes on the way", async |_| ward.heard.load(Ordering::SeqCst) > heard).await;
-    ward.cut();
-    ward.deaf(false);
-    ward.until_receipt(id, Stage::Acknowledged).await;
-    patient.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn without_a_disk_alerts_are_shown_once_but_not_receipted_until_they_can_be_kept() {
-    let ward = Ward::start().await;
-    let (parent, folder) = folder();
-    let mut patient = Patient::paired(&ward, &folder).await;
-    let away = parent.path().join("away");
-    fs::rename(&folder, &away).unwrap();
-    let id = ward.raise("Fire", None).await;
-    let said = patient.next_refusal().await;
-    assert!(said.contains("cannot store anything") && said.contains("no receipt"), "{said}");
-    assert!(!patient.next_alert().await.repeated, "shown all the same");
-    let reason = NoReceipt::NOT_KEPT.to_string();
-    let is_told =
-        async |ward: &gateway::ward::Ward| ward.report(id).await.unwrap().missing[0].reason == reason;
-    ward.until("the reason", is_told).await;
-    assert_eq!(ward.stage(id).await, None);
-    patient.tell(AgentCommand::Acknowledge(id)).await;
-    patient
-        .next("taken off the screen", |event| matches!(event, AgentEvent::Acknowledged(_)).then_some(()))
-        .await;
-    assert_eq!(ward.stage(id).await, None);
-    fs::rename(&away, &folder).unwrap();
-    ward.cut();
-    assert!(patient.next_alert().await.repeated);
-    ward.until_receipt(id, Stage::Acknowledged).await;
-    assert!(folder.join(format!("alert-{id}.json")).exists());
-    patient.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn when_the_disk_takes_something_again_that_is_told_and_what_waited_is_kept_and_receipted() {
-    let ward = Ward::start().await;
-    let (parent, folder) = folder();
-    let mut patient = Patient::paired(&ward, &folder).await;
-    let away = parent.path().join("away");
-    fs::rename(&folder, &away).unwrap();
-    let id = ward.raise("Fire", None).await;
-    patient.next_alert().await;
-    patient.tell(AgentCommand::Acknowledge(id)).await;
-    patient.next("read", |event| matches!(event, AgentEvent::Acknowledged(_)).then_some(())).await;
-    fs::rename(&away, &folder).unwrap();
-    let again = |event: &AgentEvent| matches!(event, AgentEvent::Storage { fault: None }).then_some(());
-    patient.next("that it can store again", again).await;
-    ward.until_receipt(id, Stage::Acknowledged).await;
-    assert!(folder.join(format!("alert-{id}.json")).exists());
-    let told = patient.stop().await;
-    let faults = told.iter().filter(|event| matches!(event, AgentEvent::Storage { .. }));
-    assert_eq!(faults.count(), 2, "each once");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -510,62 +396,6 @@ async fn who_leaves_stays_out_until_the_person_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_alert_that_is_called_off_is_marked() {
-    let ward = Ward::start().await;
-    let (_parent, folder) = folder();
-    let mut patient = Patient::paired(&ward, &folder).await;
-    let fire = ward.raise("Fire", None).await;
-    patient.next_alert().await;
-    ward.raise("False alarm", Some(fire)).await;
-    assert_eq!(patient.next_alert().await.cancels, Some(fire));
-    patient.stop().await;
-    let again = Patient::start(config(None), &folder, ward.address);
-    let told = again.stop().await;
-    let mut cancelled: Vec<_> = told
-        .iter()
-        .filter_map(|event| match event {
-            AgentEvent::Identified { kept, .. } => {
-                Some(kept.iter().map(|alert| (alert.cancels, alert.cancelled)))
-            }
-            _ => None,
-        })
-        .flatten()
-        .collect();
-    // Raised within one millisecond, they come in either order.
-    cancelled.sort();
-    assert_eq!(cancelled, [(None, true), (Some(fire), false)]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_alert_is_shown_though_the_gateway_s_clock_has_just_fallen_back_by_a_day() {
-    let ward = Ward::start().await;
-    let (_parent, folder) = folder();
-    let mut patient = Patient::paired(&ward, &folder).await;
-    ward.skew(-25 * 3_600_000);
-    ward.raise("Fire", None).await;
-    let alert = patient.next_alert().await;
-    assert_eq!((alert.text.as_str(), alert.late), ("Fire", false));
-    patient.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_automatic_acknowledgement_follows_every_alert() {
-    let ward = Ward::start().await;
-    let (_parent, folder) = folder();
-    let acknowledging = AgentConfig { acknowledges: true, ..config(Some(ward.code_for("P001").await)) };
-    let mut patient = Patient::start(acknowledging, &folder, ward.address);
-    patient.until_in_group().await;
-    let mut alerts = Vec::new();
-    for n in 0..10 {
-        alerts.push(ward.raise(&format!("Alert {n}"), None).await);
-    }
-    for alert in alerts {
-        ward.until_receipt(alert, Stage::Acknowledged).await;
-    }
-    patient.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn who_was_sent_away_by_the_doctor_stays_out_and_a_shutdown_is_waited_out() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
@@ -634,49 +464,6 @@ async fn a_gateway_without_post_quantum_key_exchange_is_used_and_shown_as_not_pr
     let mut patient = Patient::start(config(Some(ward.code_for("P001").await)), &folder, ward.address);
     assert_eq!(patient.next_session().await, (false, false));
     patient.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_drill_is_answered_and_leaves_no_trace_with_the_patient() {
-    let ward = Ward::start().await;
-    let (parent, folder) = folder();
-    let patient = Patient::paired(&ward, &folder).await;
-    let drill = ward.drill().await;
-    assert_eq!((drill.recipients, drill.reached, drill.recorded), (1, 1, true), "{drill:?}");
-    let proved = ward.proof(&drill.drill).await;
-    assert!(proved.drill && proved.decrypted == 1 && proved.missing.is_empty() && proved.wrong.is_empty());
-    let away = parent.path().join("away");
-    fs::rename(&folder, &away).unwrap();
-    let drill = ward.drill().await;
-    assert!(drill.missing[0].reason.contains("can store nothing"), "{drill:?}");
-    fs::rename(&away, &folder).unwrap();
-    assert_eq!(ward.drill().await.reached, 1, "it is tried each time");
-    assert!(
-        fs::read_dir(&folder)
-            .unwrap()
-            .all(|file| { !file.unwrap().file_name().to_string_lossy().starts_with("alert") })
-    );
-    let told = patient.stop().await;
-    let mut since = told.iter().skip_while(|event| !matches!(event, AgentEvent::Group(_))).skip(1);
-    assert!(since.all(|event| matches!(event, AgentEvent::Names(_) | AgentEvent::Audit(_))), "{told:?}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_patient_whose_computer_was_replaced_since_still_proves_what_was_received() {
-    let ward = Ward::start().await;
-    let ((_old, old), (_new, new)) = (folder(), folder());
-    let mut patient = Patient::paired(&ward, &old).await;
-    let id = ward.raise("Fire", None).await;
-    patient.next_alert().await;
-    ward.until_receipt(id, Stage::Decrypted).await;
-    patient.stop().await;
-    let code = ward.invite("P001", true).await;
-    let mut successor = Patient::start(config(Some(code)), &new, ward.address);
-    successor.until_in_group().await;
-    let proved = ward.proof(&id.to_string()[..13]).await;
-    assert_eq!((proved.recipients, proved.decrypted, proved.acknowledged), (1, 1, 0), "{proved:?}");
-    assert!(proved.wrong.is_empty() && proved.missing[0].patient == "P001");
-    successor.stop().await;
 }
 
 const fn called(event: &AgentEvent) -> Option<&Call> {

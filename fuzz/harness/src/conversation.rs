@@ -2,6 +2,8 @@
 //! receipts, revocation and enrolment, while messages are held back, joined, cut, reordered, repeated, altered, dropped,
 //! reflected, crossed and made up, by strangers and by members that keep no rule.
 
+mod judge;
+
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::{Arc, LazyLock, Mutex, PoisonError},
@@ -12,7 +14,7 @@ use arbitrary::{Arbitrary, Unstructured};
 use crypto::{Secret, identity::SigningKey};
 use gateway::{
     api::By,
-    store::{StoreError, alerts::RecipientProgress, clients::Standing, offers::Offer, tokens::TokenRecord},
+    store::{clients::Standing, offers::Offer, tokens::TokenRecord},
     ward::{
         alerts::{AlertError, AlertRequest},
         pairing::PeopleError,
@@ -24,7 +26,7 @@ use protocol::{
     alert::{Alert, Receipt, Stage},
     credential::{ClientIdentity, ClientKind, LoginKey},
     endpoint::client::{ClientEndpoint, Event},
-    frame::{self, HEADER_LEN, MAX_BODY, MAX_BODY_BEFORE_LOGIN},
+    frame,
     handshake::{
         Terms,
         resume::{TOKEN_LIFETIME, Ticket, token_hash},
@@ -560,89 +562,6 @@ impl World {
         {
             let receipt = Receipt::sign(alert, stage, now.wall, patient, &gateway, key);
             talk.endpoint.say(&FromClient::Receipt(&receipt), now).unwrap();
-        }
-    }
-
-    /// Who is in session.
-    fn in_session(&mut self) -> BTreeSet<String> {
-        self.node.ask(async |ward| {
-            let patients = ward.patients().await.unwrap().into_iter().map(|one| (one.id, one.connected));
-            let wearables = ward.wearables().await.unwrap().into_iter().map(|one| (one.id, one.connected));
-            patients.chain(wearables).filter(|(_, is_in)| *is_in).map(|(id, _)| id).collect()
-        })
-    }
-
-    fn check(&mut self) {
-        let (cursor, alerts) = (self.cursor, self.alerts.clone());
-        let (new, progress, enrolled) = self.node.look(move |view| {
-            let progress = alerts.into_iter().map(|id| Ok((id, view.progress(id)?.unwrap())));
-            let progress: Result<Vec<_>, StoreError> = progress.collect();
-            let clients = view.clients()?.into_iter().filter(|client| client.standing == Standing::Active);
-            let enrolled: BTreeSet<ClientId> = clients.map(|client| client.id).collect();
-            Ok((view.outbox_after(cursor, u32::MAX)?, progress?, enrolled))
-        });
-        for row in new {
-            self.cursor = row.cursor;
-            *self.rows.entry((row.device, row.sample.seq)).or_default() += 1;
-        }
-        assert!(self.rows.values().all(|stored| *stored == 1), "a sample stored twice");
-        for client in &self.clients {
-            match &client.identity.id {
-                ClientId::Wearable(device) => {
-                    let acknowledged = (1..=client.acknowledged.map_or(0, |seq| seq.0)).map(Seq);
-                    let mut lost = acknowledged.filter(|seq| !self.rows.contains_key(&(*device, *seq)));
-                    assert_eq!(lost.next(), None, "acknowledged and not stored");
-                }
-                ClientId::Patient(patient) => {
-                    let shown: BTreeSet<AlertId> = client.shown.iter().map(Alert::id).collect();
-                    let has_confirmed = |recipients: &[RecipientProgress]| {
-                        recipients.iter().any(|one| one.patient == *patient && one.decrypted.is_some())
-                    };
-                    let mut confirmed = progress.iter().filter(|(_, alert)| has_confirmed(&alert.recipients));
-                    assert!(
-                        confirmed.all(|(id, _)| shown.contains(id)),
-                        "a receipt that the patient did not give"
-                    );
-                }
-            }
-            if let Some(talk) = client.talk.as_ref().filter(|talk| !talk.endpoint.is_closed()) {
-                let is_in = talk.endpoint.is_established() && !talk.closed;
-                assert!(!is_in || enrolled.contains(&client.identity.id), "a stranger in session");
-                let limit = if talk.endpoint.is_established() { MAX_BODY } else { MAX_BODY_BEFORE_LOGIN };
-                let is_bounded = talk.endpoint.buffered() <= HEADER_LEN + limit;
-                assert!(is_bounded, "the gateway makes a client keep more than a frame");
-            }
-        }
-    }
-
-    /// The noise is over: whoever is enrolled comes in, and everything works.
-    fn recover(&mut self) {
-        (0..self.clients.len()).for_each(|who| self.cut(who));
-        self.pass(Duration::from_secs(60));
-        for who in 0..self.clients.len() {
-            self.enrol(who);
-            match self.clients[who].identity.id.kind() {
-                ClientKind::Wearable => self.clients[who].ticket = None,
-                ClientKind::Patient => self.hand_ticket(who),
-            }
-            self.connect(who);
-        }
-        self.measure(1);
-        self.settle();
-        let alert = self.raise(None).unwrap();
-        self.settle();
-        self.check();
-        let in_session = self.in_session();
-        for client in &self.clients {
-            let id = &client.identity.id;
-            assert!(
-                client.talk.as_ref().is_some_and(|talk| talk.endpoint.is_established()),
-                "{id} does not come in"
-            );
-            assert!(in_session.contains(&id.to_string()), "{id} is not in session");
-            assert!(client.unsent.is_empty(), "{id} cannot deliver");
-            let sees = client.shown.iter().any(|shown| shown.id() == alert);
-            assert_eq!(sees, id.kind() == ClientKind::Patient, "{id} is not alerted");
         }
     }
 }

@@ -1,5 +1,7 @@
 //! What a person reads on the screen, in windows of all sizes.
 
+mod messages;
+
 use std::time::Duration;
 
 use protocol::{
@@ -127,145 +129,6 @@ fn what_was_measured_before_a_sleep_or_a_silence_is_not_shown_as_what_is_so_now(
     is_old(&words(&mut screen, SIZE, later(1_000)));
     let slept = words(&mut screen, SIZE, later(8 * 3_600_000));
     assert!(slept.contains("sends nothing since") && !slept.contains("battery"), "{slept}");
-}
-
-#[test]
-fn an_emergency_takes_the_screen_with_its_whole_text_in_every_window() {
-    // No two words are alike, and all fit the narrowest window.
-    let text: Vec<_> = (1..=150).map(|number| format!("no{number}.")).collect();
-    let small = [(20, 5), (10, 2), (8, 1)];
-    let mut windows: Vec<_> = SIZES.into_iter().chain(small).map(|size| vec![size]).collect();
-    // Also while somebody changes its size.
-    windows.extend([vec![(40, 12), (120, 40)], vec![SIZE, (40, 12), (60, 15)], vec![(10, 2), SIZE, (20, 5)]]);
-    for sizes in windows {
-        let mut screen = connected();
-        screen.see(&AgentEvent::Alert(notice(1, &text.join(" "))), NOW);
-        let mut seen = Vec::new();
-        for (step, size) in (1..).zip(sizes.iter().cycle()) {
-            if sizes.len() > 1 {
-                screen.reading.resized(later(step * 2_000));
-            }
-            let said = look(&mut screen, *size, NOW);
-            seen.extend(said.split_whitespace().map(str::to_owned));
-            if screen.reading.agree(later(step * 2_000)).is_ok() {
-                break;
-            }
-            screen.reading.down();
-        }
-        seen.retain(|word| text.contains(word));
-        // A page begins with the last row of the one before it.
-        let mut first = std::collections::BTreeSet::new();
-        seen.retain(|word| first.insert(word.clone()));
-        assert_eq!(seen, text, "{sizes:?}");
-    }
-}
-
-#[test]
-fn the_next_emergency_waits_until_the_first_is_confirmed() {
-    let mut screen = connected();
-    screen.see(&AgentEvent::Alert(notice(1, "Fire on floor 2")), NOW);
-    screen.see(&AgentEvent::Alert(notice(2, "Flood")), later(1_000));
-    let said = words(&mut screen, SIZE, later(2_000));
-    assert_shows(&said, &["E M E R G E N C Y", "Fire on floor 2", "1 more EMERGENCY after this"]);
-    assert!(!said.contains("Flood"));
-    screen.reading.agree(later(3_000)).unwrap();
-    screen.confirm(later(3_000), |_| true);
-    assert_shows(&words(&mut screen, SIZE, later(3_000)), &["Flood", "Press SPACE"]);
-}
-
-#[test]
-fn a_short_emergency_is_written_large_in_a_large_window() {
-    let mut screen = connected();
-    screen.see(&AgentEvent::Alert(notice(1, "Fire on floor 2. Leave by the west stairs.")), NOW);
-    assert!(look(&mut screen, (120, 40), NOW).contains('█'));
-    let small = look(&mut screen, SIZE, NOW);
-    assert!(!small.contains('█') && small.contains("Leave by the west stairs."), "{small}");
-}
-
-#[test]
-fn an_emergency_is_red_and_neither_a_message_nor_a_call_off_is() {
-    let is_red = |screen: &Screen, palette| {
-        let mut terminal = Terminal::new(TestBackend::new(80, 24)).unwrap();
-        let draw = |frame: &mut Frame<'_>| {
-            draw(frame, screen, palette, NOW);
-        };
-        terminal.draw(draw).unwrap();
-        terminal.backend().buffer().content().iter().any(|cell| cell.bg == Color::Red)
-    };
-    let mut screen = connected();
-    screen.see(&AgentEvent::Alert(message(1, "Drink enough")), NOW);
-    assert!(!is_red(&screen, Palette::Colours));
-    assert_shows(&words(&mut screen, SIZE, NOW), &["There is 1 new message", "Drink enough new"]);
-    screen.see(&AgentEvent::Alert(notice(2, "Fire")), NOW);
-    assert!(is_red(&screen, Palette::Colours) && !is_red(&screen, Palette::Plain));
-    screen.see(&AgentEvent::Alert(AlertNotice { cancels: Some(id(2)), ..notice(3, "False alarm") }), NOW);
-    assert!(!is_red(&screen, Palette::Colours));
-}
-
-#[test]
-fn a_call_off_names_what_it_calls_off_and_nothing_else() {
-    let mut screen = connected();
-    screen.see(&AgentEvent::Alert(notice(1, "Fire on floor 2. Leave by the west stairs.")), NOW);
-    screen.see(&AgentEvent::Alert(message(2, "Ice on the roads")), NOW);
-    screen.see(&AgentEvent::Alert(AlertNotice { cancels: Some(id(1)), ..notice(3, "False alarm.") }), NOW);
-    let both = words(&mut screen, SIZE, NOW);
-    assert_shows(
-        &both,
-        &["CALLED OFF", "\"Fire on floor 2. Leave by the west stairs.\"", "\"False alarm.\""],
-    );
-    assert_shows(&both, &["no longer counts", "All other messages still count."]);
-    assert!(!both.contains("Ice"));
-    screen.reading.agree(later(5_000)).unwrap();
-    screen.confirm(later(5_000), |_| true);
-    let list = look(&mut screen, SIZE, NOW);
-    let row = |part: &str| list.lines().find(|line| line.contains(part)).unwrap_or_else(|| panic!("{list}"));
-    assert!(row("Called off: \"Fire on floor 2.").contains("read"));
-    assert!(row("Ice on the roads").ends_with("new"));
-}
-
-#[test]
-fn what_was_called_off_is_named_once_whatever_the_clinics_release_says() {
-    let fire = "Fire on floor 2.\nLeave by the west stairs.";
-    for (text, own) in [
-        ("Called off: \"Fire on floor 2 ..\"", None),
-        ("Called off: \"Fire on floor 2. Leave by the west stairs.\"", None),
-        ("The earlier alert is called off.", None),
-        ("Called off: \"Fire on floor 2 ..\" It was a drill.", Some("\"It was a drill.\"")),
-        ("It was a drill on floor 3.", Some("\"It was a drill on floor 3.\"")),
-        ("Called off: \"Flood ..\"", Some("\"Called off: \"Flood ..\"\"")),
-    ] {
-        let mut screen = connected();
-        screen.see(&AgentEvent::Alert(notice(1, fire)), NOW);
-        screen.see(&AgentEvent::Alert(AlertNotice { cancels: Some(id(1)), ..notice(3, text) }), NOW);
-        let said = words(&mut screen, SIZE, NOW);
-        assert_eq!(said.matches("Fire on floor 2").count(), 1, "{said}");
-        assert_shows(&said, &["\"Fire on floor 2. Leave by the west stairs.\"", "called it off at"]);
-        assert_shows(&said, own.as_slice());
-        assert!(own.is_some() || !said.contains("Called off: ") && !said.contains("earlier alert"), "{said}");
-    }
-}
-
-#[test]
-fn a_call_off_of_what_never_came_says_so() {
-    let mut screen = connected();
-    screen.see(&AgentEvent::Alert(AlertNotice { cancels: Some(id(1)), ..notice(3, "Called off.") }), NOW);
-    assert_shows(&words(&mut screen, SIZE, NOW), &["Nothing to do: called off before it came here"]);
-    screen.open(Page::Message(id(3)), NOW);
-    assert_shows(
-        &words(&mut screen, SIZE, NOW),
-        &[
-            "need not do anything",
-            "never came to this computer",
-            "\"Called off.\"",
-            "other messages still count",
-        ],
-    );
-    let named = "Called off: \"Ice on the roads\"";
-    screen.see(&AgentEvent::Alert(AlertNotice { cancels: Some(id(2)), ..notice(4, named) }), NOW);
-    screen.open(Page::Home, NOW);
-    assert_shows(&words(&mut screen, SIZE, NOW), &[named]);
-    screen.open(Page::Message(id(4)), NOW);
-    assert_shows(&words(&mut screen, SIZE, NOW), &["never came to this computer", ": \"Ice on the roads\""]);
 }
 
 #[test]
@@ -470,86 +333,9 @@ fn whoever_is_out_is_told_what_to_do() {
     }
 }
 
-#[test]
-fn an_emergency_is_marked_in_the_list_also_after_it_was_read() {
-    let mut screen = connected();
-    for read in [notice(1, "Fire on floor 2"), message(2, "Drink enough")] {
-        screen.see(&AgentEvent::Alert(AlertNotice { acknowledged: true, ..read }), NOW);
-    }
-    for size in [(40, 12), (60, 15), SIZE, (120, 40)] {
-        let list = look(&mut screen, size, NOW);
-        assert_shows(&list, &["Emergency: Fire", "Drink enough"]);
-        assert_eq!(list.matches("Emergency").count(), 1, "{list}");
-    }
-}
-
-#[test]
-fn an_unread_emergency_can_be_put_away_after_the_program_stopped() {
-    let mut screen = connected();
-    screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
-    stop(&mut screen, Ending::Revoked, "Off.");
-    assert_shows(&words(&mut screen, SIZE, NOW), &["Fire", "no messages to this computer any more"]);
-    screen.reading.agree(later(5_000)).unwrap();
-    screen.confirm(later(5_000), |_| true);
-    assert_eq!(screen.reading.page, Page::Home);
-}
-
-#[test]
-fn an_emergency_is_as_old_as_it_is_though_the_gateways_clock_is_another() {
-    for created in [NOW.wall + Duration::from_secs(7_200), UnixMillis(NOW.wall.0 - 7_200_000)] {
-        let mut screen = connected();
-        let alert = AlertNotice { created, age: Duration::from_secs(8), ..notice(1, "Fire") };
-        screen.see(&AgentEvent::Alert(alert), NOW);
-        assert_shows(&words(&mut screen, SIZE, later(12_000)), &["(20 s ago)"]);
-    }
-}
-
-#[test]
-fn an_emergency_of_yesterday_is_not_taken_for_one_of_now() {
-    let mut screen = connected();
-    let alert = AlertNotice { age: Duration::from_secs(86_400), ..notice(1, "Fire") };
-    screen.see(&AgentEvent::Alert(alert), NOW);
-    assert_shows(&words(&mut screen, SIZE, NOW), &["E M E R G E N C Y of yesterday"]);
-}
-
-#[test]
-fn what_came_late_says_so_and_what_comes_again_is_not_shown_again() {
-    let mut screen = connected();
-    let late = AlertNotice { late: true, age: Duration::from_secs(240), ..notice(1, "Fire") };
-    screen.see(&AgentEvent::Alert(late.clone()), NOW);
-    assert_shows(&words(&mut screen, SIZE, NOW), &["it came 4 min late"]);
-    screen.see(&AgentEvent::Alert(AlertNotice { repeated: true, ..late }), NOW);
-    assert_eq!(screen.messages.newest_first().count(), 1);
-}
-
 /// In which of these seconds it rings, and how urgently.
 fn rings(screen: &mut Screen, seconds: std::ops::Range<u64>) -> Vec<(u64, Priority)> {
     seconds.filter_map(|second| Some((second, screen.rings(later(second * 1_000))?))).collect()
-}
-
-#[test]
-fn a_message_rings_once_and_an_emergency_until_it_is_confirmed() {
-    let mut screen = connected();
-    screen.see(&AgentEvent::Alert(message(1, "Drink")), NOW);
-    assert_eq!(rings(&mut screen, 0..60), [(0, Priority::Low)]);
-    screen.see(&AgentEvent::Alert(notice(2, "Fire")), later(60_000));
-    assert_eq!(rings(&mut screen, 60..75), [(60, Priority::High), (70, Priority::High)]);
-    screen.see(&AgentEvent::Acknowledged(id(2)), later(75_000));
-    assert_eq!(rings(&mut screen, 75..3_600), []);
-}
-
-#[test]
-fn what_was_read_when_and_what_was_not_is_still_known_after_a_restart() {
-    let mut screen = screen();
-    let (patient, doctor) = ("P001".parse().unwrap(), "D001".parse().unwrap());
-    let read = AlertNotice { acknowledged: true, read: Some(NOW.wall), ..notice(1, "Ice") };
-    screen.see(&AgentEvent::Identified { patient, doctor, kept: vec![read, notice(2, "Fire")] }, NOW);
-    assert!(screen.rings(NOW).is_some());
-    assert_shows(&words(&mut screen, SIZE, NOW), &["E M E R G E N C Y Fire"]);
-    screen.reading.agree(later(5_000)).unwrap();
-    screen.confirm(later(5_000), |_| true);
-    let read = format!("Ice read {}", crate::wording::moment(NOW.wall, NOW.wall));
-    assert_shows(&words(&mut screen, SIZE, NOW), &[&read]);
 }
 
 #[test]
