@@ -29,6 +29,8 @@ mod production;
 pub mod proof;
 pub mod record;
 pub mod recovery;
+#[cfg(test)]
+mod rooms;
 pub mod second;
 mod selftest;
 mod sentence;

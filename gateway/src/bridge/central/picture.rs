@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use protocol::vitals::KnownQuantity;
 use region::{Alarm, Bed, Both, MOST_ALARMS, MOST_BEDS, Picture};
 
 use crate::ward::{
@@ -14,10 +15,10 @@ use crate::ward::{
 
 /// The quantities that are shown as each of a bed's signs, and with how many decimals.
 const SIGNS: [(Sign, [&str; 2], usize); 4] = [
-    (Sign::HeartRate, ["heart rate", "pulse rate"], 0),
-    (Sign::SpO2, ["SpO2", ""], 0),
-    (Sign::Respiration, ["respiration", ""], 0),
-    (Sign::Temperature, ["body temperature", "skin temperature"], 1),
+    (Sign::HeartRate, [KnownQuantity::HEART_RATE.name, KnownQuantity::PULSE_RATE.name], 0),
+    (Sign::SpO2, [KnownQuantity::SPO2.name, ""], 0),
+    (Sign::Respiration, [KnownQuantity::RESPIRATION.name, ""], 0),
+    (Sign::Temperature, [KnownQuantity::BODY_TEMPERATURE.name, KnownQuantity::SKIN_TEMPERATURE.name], 1),
 ];
 
 pub(super) async fn of(ward: &Ward, life: u64, behind: Both, trouble: Option<String>) -> Picture {
@@ -77,7 +78,7 @@ fn number(Reading { quantity, .. }: &Reading, digits: usize) -> Option<String> {
     let measured = quantity.measured()?;
     let mark = match measured.plausible {
         false => "?",
-        true if quantity.name == "pulse rate" => "*",
+        true if quantity.name == KnownQuantity::PULSE_RATE.name => "*",
         true => "",
     };
     Some(format!("{:.digits$}{mark}", measured.value))

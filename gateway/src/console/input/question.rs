@@ -229,10 +229,11 @@ fn with_alarm(state: &State, patient: &str, now: Now, lines: &[&str]) -> Vec<Str
     alarm.into_iter().chain(lines.iter().map(|line| (*line).to_owned())).collect()
 }
 
+/// So many names make a title.
+const FEW: usize = 3;
+
 /// For whom a message is, by name where they are few.
 pub(in crate::console) fn whom(draft: &Draft, state: &State) -> String {
-    /// So many names make a title.
-    const FEW: usize = 3;
     let meant = state.meant(draft);
     let names: Vec<&str> = meant.iter().map(|patient| state.names.get(&patient.id)).collect();
     match names.as_slice() {
@@ -257,7 +258,7 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
     let whom = whom(draft, state);
     let name = |patient: &PatientView| state.names.get(&patient.id).to_owned();
     let mut lines = Vec::new();
-    if draft.to.is_some() && whom.ends_with(" patients") {
+    if draft.to.is_some() && meant.len() > FEW {
         lines.push(format!("For {}", named(&meant, name)));
     }
     let (now_there, absent): (Vec<&PatientView>, Vec<&PatientView>) =

@@ -23,14 +23,13 @@ use protocol::{
     time::{Monotonic, UnixMillis},
 };
 
+pub(crate) use self::keys::{GRACE, KeyChange, KeyError};
 use self::{drops::Drops, latencies::Latencies, seating::Session};
 use super::{Ward, view::HospitalStatus};
 use crate::store::{
     StoreError, StoreHealth,
     hospital::{HospitalDevice, KeyNumber, Marks},
 };
-
-pub(crate) use self::keys::{GRACE, KeyChange, KeyError};
 
 /// Of a device that is silent for so long, only the last mark is kept.
 const FORGOTTEN: Duration = Duration::from_secs(24 * 3_600);

@@ -16,6 +16,10 @@ use crate::{
     },
 };
 
+/// Around the text of an alarm that is over and that nobody has seen.
+const LOOK: &str = "look: ";
+const OVER: &str = ", over now";
+
 /// An alarm.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct AlarmView {
@@ -216,8 +220,8 @@ impl AlarmView {
 
     /// Its text for who reads it later, without the call to look.
     pub(crate) fn plain_text(&self) -> &str {
-        let text = self.text.strip_prefix("look: ").unwrap_or(&self.text);
-        text.strip_suffix(", over now").unwrap_or(text)
+        let text = self.text.strip_prefix(LOOK).unwrap_or(&self.text);
+        text.strip_suffix(OVER).unwrap_or(text)
     }
 
     /// ` (insecure link)`, or nothing.
@@ -279,11 +283,11 @@ fn text(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String
     };
     match (alarm.state(), alarm.condition) {
         (State::Latched, Condition::NoHeartbeat) => "the heart beats again: look".into(),
-        (State::Latched, Condition::Help) => "look: called for help, then took it back".into(),
+        (State::Latched, Condition::Help) => format!("{LOOK}called for help, then took it back"),
         (State::Latched, Condition::TooLow(sign) | Condition::TooHigh(sign)) => {
-            format!("look: {} was {value}", sign.label())
+            format!("{LOOK}{} was {value}", sign.label())
         }
-        (State::Latched, _) => format!("look: {said}, over now"),
+        (State::Latched, _) => format!("{LOOK}{said}{OVER}"),
         _ => said,
     }
 }
