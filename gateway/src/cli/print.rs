@@ -16,12 +16,6 @@ use host::{
 };
 use protocol::time::Readable;
 
-use crate::{
-    sentence::{bytes, several},
-    ward::view::{ImageView, LastDrillView, RefusalView, Status},
-    when,
-};
-
 pub(super) use self::{
     messages::{conversation, conversations, correspondent},
     patients::patients,
@@ -30,6 +24,11 @@ pub(super) use self::{
     wearables::wearables,
 };
 pub(crate) use self::{shifts::shifts, vitals::csv};
+use crate::{
+    sentence::{bytes, several},
+    ward::view::{ImageView, LastDrillView, RefusalView, Status},
+    when,
+};
 
 pub(super) fn status(status: &Status) -> String {
     let uptime = Readable(Duration::from_millis(status.uptime_ms));

@@ -178,7 +178,7 @@ pub(super) fn need(condition: Condition, text: &str) -> AlarmView {
 }
 
 /// Four seconds of a device's ECG.
-pub(super) fn ecg(device: &str) -> WardEvent {
+pub(crate) fn ecg(device: &str) -> WardEvent {
     WardEvent::Waveform {
         device: device.into(),
         signal: "ecg".into(),

@@ -97,19 +97,7 @@ mod tests {
 
     #[test]
     fn who_watches_the_signals_of_a_device_is_told_nothing_else() {
-        let signal = |device: &str| WardEvent::Waveform {
-            device: device.into(),
-            signal: "ecg".into(),
-            boot: "1".into(),
-            first: 0,
-            time: None,
-            rate_hz: 100.0,
-            scale: 1.0,
-            unit: "mV".into(),
-            simulated: true,
-            origin: None,
-            samples: Vec::new(),
-        };
+        let signal = fixtures::ecg;
         let told = |signals_of: Option<&str>, event| {
             let request =
                 Request::Watch { picture: false, parts: false, signals_of: signals_of.map(str::to_owned) };
@@ -119,6 +107,7 @@ mod tests {
         assert!(!told(Some("a"), signal("b")) && !told(Some("a"), WardEvent::LinesLost { count: 1 }));
         assert!(told(None, signal("b")) && told(None, WardEvent::LinesLost { count: 1 }));
     }
+
     #[test]
     fn a_screen_from_before_pictures_came_in_parts_is_shown_no_part() {
         let told = |parts, before| {

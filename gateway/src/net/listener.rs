@@ -176,13 +176,17 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn a_panic_in_one_connection_costs_no_other() {
-        let folder = tempfile::tempdir().unwrap();
+    async fn buggy_port() -> (Port, std::net::SocketAddr) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let tls = ServerConfig::builder().with_no_client_auth().with_cert_resolver(Arc::new(Buggy));
-        let port = Port { listener, kind: ClientKind::Patient, tls: Some(Arc::new(tls)) };
+        (Port { listener, kind: ClientKind::Patient, tls: Some(Arc::new(tls)) }, address)
+    }
+
+    #[tokio::test]
+    async fn a_panic_in_one_connection_costs_no_other() {
+        let folder = tempfile::tempdir().unwrap();
+        let (port, address) = buggy_port().await;
         let (_closing, closed) = watch::channel(false);
         let serving = tokio::spawn(port.serve(context(&ward(folder.path()), false), closed));
         let client =
@@ -202,10 +206,7 @@ mod tests {
     #[tokio::test]
     async fn a_wearable_at_the_patients_port_is_told_of_at_the_gateway() {
         let folder = tempfile::tempdir().unwrap();
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let tls = ServerConfig::builder().with_no_client_auth().with_cert_resolver(Arc::new(Buggy));
-        let port = Port { listener, kind: ClientKind::Patient, tls: Some(Arc::new(tls)) };
+        let (port, address) = buggy_port().await;
         let (_closing, closed) = watch::channel(false);
         let ward = ward(folder.path());
         let mut events = ward.subscribe();

@@ -427,12 +427,12 @@ mod tests {
         ClientId::Patient(format!("P{n}").parse().unwrap())
     }
 
-    fn enter(roster: &mut Roster, rng: &mut ChaCha20Rng, n: u8, session: u8, depth: usize) -> Inbox {
-        let (queue, inbox) = mpsc::channel(depth);
-        let ended = Arc::new(SetOnce::new());
-        let end = Arc::clone(&ended);
-        let session = SessionId::from_bytes([session; 16]);
-        let handle = SessionHandle {
+    fn handle(
+        session: SessionId,
+        queue: mpsc::Sender<Box<Outbound>>,
+        end: Arc<SetOnce<End>>,
+    ) -> SessionHandle {
+        SessionHandle {
             session,
             since: UnixMillis(0),
             order: (UnixMillis(0), NOW),
@@ -444,7 +444,15 @@ mod tests {
             has_next_keys: false,
             queue,
             end,
-        };
+        }
+    }
+
+    fn enter(roster: &mut Roster, rng: &mut ChaCha20Rng, n: u8, session: u8, depth: usize) -> Inbox {
+        let (queue, inbox) = mpsc::channel(depth);
+        let ended = Arc::new(SetOnce::new());
+        let end = Arc::clone(&ended);
+        let session = SessionId::from_bytes([session; 16]);
+        let handle = handle(session, queue, end);
         roster.enter(client(n), handle, Secret::generate(rng), NOW, rng).unwrap();
         Inbox { queue: inbox, end: ended, session }
     }
@@ -529,19 +537,7 @@ mod tests {
         let present = roster.sessions.get_mut(&client(1)).unwrap();
         present.order = (UnixMillis(0), NOW + Duration::from_secs(10));
         let (queue, _late) = mpsc::channel(QUEUE);
-        let given_up = SessionHandle {
-            session: SessionId::from_bytes([2; 16]),
-            since: UnixMillis(0),
-            order: (UnixMillis(0), NOW),
-            source: String::new(),
-            post_quantum: true,
-            takes_probes: true,
-            asked: None,
-            trusts: None,
-            has_next_keys: false,
-            queue,
-            end: Arc::default(),
-        };
+        let given_up = handle(SessionId::from_bytes([2; 16]), queue, Arc::default());
         let entered = roster.enter(client(1), given_up, Secret::generate(&mut rng), NOW, &mut rng);
         assert_eq!(entered, Err(Fault::DeniedOvertaken));
         assert_eq!(inbox.end.get().copied(), None);

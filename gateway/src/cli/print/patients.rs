@@ -234,30 +234,16 @@ mod tests {
             origin: None,
         };
         let mut patient = PatientView {
-            id: "P001".into(),
             name: Some("Anna Berg".into()),
-            room: None,
-            needs: Vec::new(),
-            no_alarm: Vec::new(),
-            standby_until: None,
-            connected: true,
             since: None,
             session: None,
             source: None,
-            epoch: None,
-            has_computer: true,
             readings: sample.quantities.iter().map(reading).collect(),
             without: None,
             last_vitals: Some(sample),
             vitals_age_ms: Some(400),
             vitals_current: true,
-            post_quantum: Some(true),
-            away: false,
-            waits_for_disk: false,
-            clock_was_set: false,
-            clock_ahead_ms: None,
-            news2: None,
-            question_since: None,
+            ..crate::console::fixtures::patient("P001")
         };
         assert_eq!(
             newest_vitals(&patient),

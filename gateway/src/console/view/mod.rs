@@ -29,6 +29,7 @@ use ratatui::{
     widgets::{Block, Clear, Paragraph, Wrap},
 };
 
+pub(super) use self::palette::Palette;
 use self::{
     fit::cut,
     palette::{marked, strong},
@@ -40,8 +41,6 @@ use crate::{
     ward::{alarms::Priority, view::PatientView},
     when,
 };
-
-pub(super) use self::palette::Palette;
 
 /// What only drawing knows.
 #[derive(Debug, Default, PartialEq, Eq)]
