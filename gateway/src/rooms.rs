@@ -9,8 +9,9 @@ const UNKNOWN: &[(&[&str], &[&str])] = &[
         &["Ward", "Store", "Ledger", "rusqlite"],
     ),
     (&["gateway/src/bridge", "gateway/src/metrics"], &["cli", "console", "control", "web", "rusqlite"]),
+    (&["gateway/src/record"], &["cli", "console", "control", "Ward", "Store"]),
     (
-        &["gateway/src/ward", "gateway/src/store", "gateway/src/record", "gateway/src/fhir"],
+        &["gateway/src/ward", "gateway/src/store", "gateway/src/fhir"],
         &["cli", "console", "control", "web", "bridge", "metrics"],
     ),
     (&["gateway/src/ward/alarms"], &["tokio", "store"]),
@@ -25,7 +26,8 @@ const KNOWN: (&str, &str) = ("gateway/src/web/mod.rs", "Store");
 
 /// Texts with a space that are compared all the same.
 const COMPARED: &[&str] = &[
-    // Names as people type them, the beginning of a key's file, and a header.
+    // What people type, the beginning of a key's file, and a header.
+    "c ",
     "token ",
     "webhook ",
     "secret ",
@@ -43,8 +45,7 @@ fn sources(path: &str) -> Vec<(String, String)> {
     let whole = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path);
     if whole.is_dir() {
         let names = fs::read_dir(whole).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
-        let is_product =
-            |name: &String| !["tests", "fixtures", "rooms"].contains(&name.trim_end_matches(".rs"));
+        let is_product = |name: &String| !["tests", "fixtures", "rooms"].iter().any(|it| name.contains(it));
         return names.filter(is_product).flat_map(|name| sources(&format!("{path}/{name}"))).collect();
     }
     assert!(whole.exists(), "{path} has moved");

@@ -176,7 +176,7 @@ mod tests {
         }
     }
 
-    async fn buggy_port() -> (Port, std::net::SocketAddr) {
+    async fn buggy_port() -> (Port, SocketAddr) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let tls = ServerConfig::builder().with_no_client_auth().with_cert_resolver(Arc::new(Buggy));

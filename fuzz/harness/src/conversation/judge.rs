@@ -6,7 +6,7 @@ use gateway::store::{StoreError, alerts::RecipientProgress, clients::Standing};
 use protocol::{
     alert::Alert,
     credential::ClientKind,
-    frame::{self, HEADER_LEN, MAX_BODY, MAX_BODY_BEFORE_LOGIN},
+    frame::{HEADER_LEN, MAX_BODY, MAX_BODY_BEFORE_LOGIN},
     id::{AlertId, ClientId, Seq},
 };
 
