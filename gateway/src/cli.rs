@@ -49,7 +49,10 @@ mod whom;
 use std::{
     io::{self, IsTerminal, Write},
     path::PathBuf,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use clap::{Args, Parser};
@@ -191,16 +194,19 @@ fn line(text: &str) -> Result<(), Stop> {
     answered(&plain::shown(text))
 }
 
-/// One line that is written over, for a person who waits.
-fn progress(said: &str) {
-    if io::stderr().is_terminal() {
-        write!(io::stderr(), "\r{said:<40}\r").ok();
-    }
-}
-
 /// The same for scripts.
 fn json(reply: &impl Serialize) -> Result<(), Stop> {
     answered(&serde_json::to_string(reply).unwrap_or_default())
+}
+
+/// One line that is written over, for a person who waits; an empty one takes it away.
+fn progress(said: &str) {
+    // Blanks wipe it, since not every terminal knows the escape that would.
+    static SHOWN: AtomicUsize = AtomicUsize::new(0);
+    let before = SHOWN.swap(said.chars().count(), Ordering::Relaxed);
+    if io::stderr().is_terminal() && (before > 0 || !said.is_empty()) {
+        write!(io::stderr(), "\r{said:<before$}\r").ok();
+    }
 }
 
 fn answered(text: &str) -> Result<(), Stop> {

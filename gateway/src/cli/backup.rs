@@ -1,7 +1,7 @@
 //! The verbs about the backup: where it lies and how it stands, and the recovery key that opens it.
 
 use std::{
-    io::{self, IsTerminal, Write},
+    io::{self, Write},
     path::Path,
     time::Duration,
 };
@@ -10,7 +10,7 @@ use host::exit::{Exit, Stop};
 use protocol::time::Readable;
 use provision::qr;
 
-use super::{Common, line};
+use super::{Common, line, progress};
 use crate::{
     control::{Request, client::Client},
     sentence::bytes,
@@ -54,36 +54,23 @@ pub(super) async fn backup(common: &Common, folder: Option<&Path>, now: bool) ->
 /// How the backup stands when this copy was made or tried.
 async fn wait_for(client: &mut Client, copy: u64) -> Result<BackupView, Stop> {
     let wait_ms = if copy == 0 { 0 } else { u64::try_from(SOON.as_millis()).unwrap_or_default() };
-    let mut said = 0;
     loop {
         let view: BackupView = client.ask(&Request::Backup { copy, wait_ms }).await?;
         if view.copies >= copy {
-            end_progress(said);
+            progress("");
             return Ok(view);
         }
-        said = say_progress(&view, said);
+        progress(&how_far(&view));
     }
 }
 
-/// One line that is written over, for a person who waits; its length.
-fn say_progress(view: &BackupView, before: usize) -> usize {
-    if !io::stderr().is_terminal() {
-        return 0;
-    }
-    let said = match (&view.copying, &view.trouble) {
+fn how_far(view: &BackupView) -> String {
+    match (&view.copying, &view.trouble) {
         (_, Some(trouble)) => trouble.clone(),
         (Some(copying), None) if copying.all > 0 => {
             format!("copying: {} of {}", bytes(copying.done), bytes(copying.all))
         }
         _ => "copying ...".into(),
-    };
-    write!(io::stderr(), "\r{said:<before$}").ok();
-    said.chars().count()
-}
-
-fn end_progress(said: usize) {
-    if said > 0 {
-        write!(io::stderr(), "\r{:<said$}\r", "").ok();
     }
 }
 

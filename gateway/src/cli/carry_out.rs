@@ -15,7 +15,7 @@ use super::{
     pairing::{network, pair},
     patient,
     print::{self, alerts, patients, refusals, status},
-    proof, provision, rehearsal, restore,
+    progress, proof, provision, rehearsal, restore,
     rotate::{protect_database_key, rotate_database_key},
     second, service, staff, store,
     vitals::{self, vitals},
@@ -38,7 +38,10 @@ impl Verb {
             let now = Clock::start().now().wall;
             // A gateway tells times in UTC.
             let local = |stop: Stop| Stop::new(Stop::exit_of(&stop), when::localised(&stop.to_string(), now));
-            self.done().await.map_err(local)
+            let ended = self.done().await;
+            // An error is not written into the middle of it.
+            progress("");
+            ended.map_err(local)
         })
     }
 

@@ -1,9 +1,6 @@
 //! `gateway limits rehearse`: what other limits would have changed, a few patients at a time, so that one sees how far it is.
 
-use std::{
-    io::{self, IsTerminal, Write},
-    time::Duration,
-};
+use std::time::Duration;
 
 use clap::Subcommand;
 use host::exit::Stop;
@@ -15,6 +12,7 @@ use super::{
     json, line,
     moment::{Moment, parse_moment},
     print::table,
+    progress,
 };
 use crate::{
     control::Request,
@@ -62,13 +60,9 @@ pub(super) async fn limits(
             all.into_iter().map(|person| person.id).collect()
         }
     };
-    let has_watcher = io::stderr().is_terminal();
     let (mut rehearsed, typed) = (Vec::<RehearsalView>::new(), typed(&limits));
     for patients in whose.chunks(AT_ONCE) {
-        if has_watcher {
-            // Nobody needs it.
-            write!(io::stderr(), "\r{} of {} heard ", rehearsed.len(), several(whose.len(), "patient")).ok();
-        }
+        progress(&format!("rehearsing: {} of {}", rehearsed.len(), several(whose.len(), "patient")));
         let request = Request::Rehearse {
             patients: patients.to_vec(),
             since_ms: since.at.0,
@@ -78,9 +72,7 @@ pub(super) async fn limits(
         let some: Vec<RehearsalView> = gateway.ask(&request).await?;
         rehearsed.extend(some);
     }
-    if has_watcher {
-        write!(io::stderr(), "\r{:40}\r", "").ok();
-    }
+    progress("");
     if common.json {
         return json(&rehearsed);
     }

@@ -18,7 +18,7 @@ use host::{
 use tokio::task::JoinHandle;
 use zeroize::Zeroizing;
 
-use super::line;
+use super::{line, progress};
 use crate::{
     app::Shown,
     backup::restore::{Found, LetIn, Restored, draft_of, refuse_taken},
@@ -49,19 +49,11 @@ pub(super) async fn restore(typed: &Typed) -> Result<Exit, Stop> {
     if typed.only_look {
         return look(&found, &key, typed.json).await;
     }
-    let has_watcher = io::stderr().is_terminal();
-    let say = |done: u64, all: u64| {
-        if has_watcher {
-            // Nobody needs it.
-            write!(io::stderr(), "\r\x1b[Ksamples: {} of {}", bytes(done), bytes(all)).ok();
-        }
-    };
-    let clearing = clear_at_the_end(draft_of(&data_dir)?, has_watcher, Exit::Failed)?;
+    let say = |done: u64, all: u64| progress(&format!("restoring: {} of {}", bytes(done), bytes(all)));
+    let clearing = clear_at_the_end(draft_of(&data_dir)?, io::stderr().is_terminal(), Exit::Failed)?;
     let restored = found.restore(&key, &data_dir, Clock::start().now().wall, say).await;
     clearing.abort();
-    if has_watcher {
-        write!(io::stderr(), "\r\x1b[K").ok();
-    }
+    progress("");
     let restored = restored?;
     let start = match &typed.data_dir {
         None => format!("gateway --id {doctor}"),

@@ -1,11 +1,9 @@
 //! The store's housekeeping on a command line.
 
-use std::io::{self, IsTerminal, Write};
-
 use host::exit::Stop;
 use protocol::id::PatientId;
 
-use super::{Common, json, line};
+use super::{Common, json, line, progress};
 use crate::{
     control::Request,
     sentence::{bytes, several},
@@ -16,28 +14,17 @@ use crate::{
 /// Asks for one part after another until all is done.
 pub(super) async fn compact(common: &Common) -> Result<(), Stop> {
     let mut gateway = common.connect().await?;
-    let has_watcher = io::stderr().is_terminal();
     loop {
         let so_far: Compacted = gateway.ask(&Request::Compact {}).await?;
         if so_far.done {
-            if has_watcher {
-                write!(io::stderr(), "\r\x1b[K").ok();
-            }
+            progress("");
             if common.json {
                 return json(&so_far);
             }
             let samples = several(so_far.samples, "sample");
             return line(&format!("{samples} on the disk, in {}", bytes(so_far.store_bytes)));
         }
-        if has_watcher {
-            // Nobody needs it.
-            write!(
-                io::stderr(),
-                "\r\x1b[Kpacking; of the earlier version {} left",
-                several(so_far.to_take_over, "sample")
-            )
-            .ok();
-        }
+        progress(&format!("packing; of the earlier version {} left", several(so_far.to_take_over, "sample")));
     }
 }
 

@@ -9,7 +9,7 @@ use host::{
 };
 use protocol::id::PatientId;
 
-use super::{Common, moment::Moment, print};
+use super::{Common, moment::Moment, print, progress};
 use crate::{
     control::Request,
     ward::{event::SampleView, pairing::PAGE},
@@ -46,7 +46,8 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
     }
     let mut gateway = common.connect().await?;
     let mut out = BufWriter::new(io::stdout());
-    let has_watcher = io::stderr().is_terminal() && !io::stdout().is_terminal();
+    // On a terminal the samples themselves show how far it is.
+    let is_unseen = !io::stdout().is_terminal();
     let (mut printed, mut before, mut number_width) = (0, None, None);
     for part in 1.. {
         let wanted = PAGE.min(last - printed);
@@ -82,13 +83,9 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
             Ok(()) if is_last => break,
             Ok(()) => {}
         }
-        if has_watcher && part % PARTS_PER_REPORT == 0 {
-            // Nobody needs it.
-            write!(io::stderr(), "\r{printed} samples").ok();
+        if is_unseen && part % PARTS_PER_REPORT == 0 {
+            progress(&format!("{printed} samples"));
         }
-    }
-    if has_watcher && printed > PAGE * PARTS_PER_REPORT {
-        writeln!(io::stderr(), "\r{printed} samples").ok();
     }
     Ok(())
 }
