@@ -239,6 +239,9 @@ fn a_device_is_made_with_a_manifest_and_a_label() {
         json(at, &format!("{again} --json").replace("@device", "@device2").replace("000042", "000043"));
     assert_ne!(hotspot("device2").expose(), own.expose());
     assert_ne!(other["device"], made["device"]);
+    for id in [id, other["device"].as_str().unwrap()] {
+        assert!(&id[13..15] == "-4" && "89ab".contains(&id[19..20]), "no UUID of version 4: {id}");
+    }
     assert_ne!(
         fs::read(at.join("device2/storage-key")).unwrap(),
         fs::read(device.join("storage-key")).unwrap()

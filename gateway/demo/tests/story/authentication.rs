@@ -72,6 +72,7 @@ fn another_gateway_at_the_same_address_gets_nothing() {
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
     wearable.wait(&json!({"event": "acknowledged"}));
+    let own = ward.ask(&["status"]);
     ward.take_gateway().kill();
 
     // Same doctor, same ports, another data folder.
@@ -91,6 +92,10 @@ fn another_gateway_at_the_same_address_gets_nothing() {
 
     let ask = |verb: &str| stranger.run("gateway", &[verb, "--json"]).json().clone();
     let status = ask("status");
+    assert_ne!(status["gateway"], own["gateway"]);
+    for id in [&status, &own].map(|status| status["gateway"].as_str().unwrap()) {
+        assert!(&id[13..15] == "-4" && "89ab".contains(&id[19..20]), "no UUID of version 4: {id}");
+    }
     assert_eq!((&status["samples_stored"], &status["patients_paired"]), (&json!(0), &json!(0)));
     assert_eq!(ask("patients"), json!([]));
     gateway.kill();

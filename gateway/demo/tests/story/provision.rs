@@ -7,6 +7,7 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use gateway::ward::event::rfc3339;
 use host::Clock;
 use serde_json::{Value, json};
 
@@ -41,7 +42,10 @@ fn a_scan_brings_a_wearables_vitals_to_the_ward() {
     assert_eq!(ward.ask(&["provision", "start", "--patient", "p001"])["state"], "ReadyToPair");
     let wearable = showing(&ward, "W1");
     let ((text, fields), clock) = (shown(&wearable), Clock::start());
+    let now = || rfc3339(Clock::start().now().wall);
+    let began = now();
     let done = ward.ask(&["provision", "scan", &text]);
+    let logged_in = began..=now();
     ward.gateway().wait(&json!({"event": "vitals", "patient": "P001"}));
     println!(
         "from the QR code to stored vitals: {} ms, of which {} ms until the login",
@@ -66,6 +70,15 @@ fn a_scan_brings_a_wearables_vitals_to_the_ward() {
     wearable.kill();
     ward.gateway().wait(&json!({"event": "disconnected"}));
     assert_eq!(ward.ask(&["provision", "list"])[0]["errors"], 1);
+
+    // "Last connected" is its login, and then its next one.
+    let last = |listed: &Value| listed["last_connected"].as_str().unwrap().to_owned();
+    assert!(logged_in.contains(&last(listed)), "{logged_in:?} {listed}");
+    let began = now();
+    let wearable = ward.spot.start("wearable", &["--name", "W1", "--headless"]);
+    wearable.wait(&json!({"event": "acknowledged"}));
+    let listed = &ward.ask(&["provision", "list"])[0];
+    assert!((began..=now()).contains(&last(listed)), "{listed}");
 
     // Somebody else's X.509 agrees.
     let [root, own] = ["caCertificate", "clientCertificate"].map(|name| {

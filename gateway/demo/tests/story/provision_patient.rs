@@ -164,7 +164,22 @@ fn a_computer_that_is_nobodys_answers_ctl_and_leaves_nothing_behind() {
     let patient = start(&spot, &["--provision"]);
     let shown = reaches(&patient, "ReadyToPair");
     assert!(shown["qrCodeData"].as_str().unwrap().contains(r#""deviceSerial":"PC-"#));
-    assert_eq!(ctl(&spot, "show")["pairingCode"], shown["pairingCode"]);
+    let status = ctl(&spot, "show");
+    assert!((1..=600).contains(&status["expirationTime"].as_u64().unwrap()), "{status}");
+    assert!(status["qrCodeData"].as_str().unwrap().contains(shown["pairingCode"].as_str().unwrap()));
+    // Its eight properties; and to the last of them belongs a date.
+    let all = json!({
+        "provisioningState": "ReadyToPair",
+        "pairingCode": shown["pairingCode"],
+        "qrCodeData": status["qrCodeData"],
+        "expirationTime": status["expirationTime"],
+        "errorMessage": null,
+        "isProvisioned": false,
+        "serverUrl": null,
+        "certificateStatus": "none",
+        "certificateExpiresAt": null,
+    });
+    assert_eq!(status, all);
     assert_ne!(ctl(&spot, "regenerate")["pairingCode"], shown["pairingCode"]);
     assert_eq!(ctl(&spot, "cancel")["provisioningState"], "NotProvisioned");
     spot.run("patient", &["ctl", "provision", "regenerate"]).ended(1, &["not possible now"]);
