@@ -83,8 +83,8 @@ pub(super) async fn batch(
     let refused = |path: &Path, why: String| {
         Stop::new(Exit::Usage, format!("{}: {why}. Nothing was done", path.display()))
     };
-    let text = file::read_text(table, LONGEST).map_err(|error| refused(table, error.to_string()))?;
-    let rows = rows(&text).map_err(|why| refused(table, why))?;
+    let saved = file::read(table, LONGEST).map_err(|error| refused(table, error.to_string()))?;
+    let rows = text(&saved).and_then(|text| rows(&text)).map_err(|why| refused(table, why))?;
     if let Some(other) = labels.filter(|path| {
         path.exists() && !file::read_text(path, 64 * LONGEST).is_ok_and(|text| text.contains(TITLE))
     }) {
@@ -170,7 +170,18 @@ pub(super) async fn batch(
     Ok(Exit::Done)
 }
 
-/// All rows, or what is wrong with the first that cannot be read.
+/// Excel's plain CSV is in the code page of its country. What is read of it here is ASCII, so other cells may be garbled.
+fn text(saved: &[u8]) -> Result<String, String> {
+    // .xlsx and .ods; .xls.
+    if saved.starts_with(b"PK\x03\x04") || saved.starts_with(b"\xd0\xcf\x11\xe0") {
+        return Err("is a spreadsheet's own file; save it there as CSV".into());
+    }
+    file::text(saved)
+        .or_else(|_| file::text(String::from_utf8_lossy(saved).as_bytes()))
+        .map_err(|error| error.to_string())
+}
+
+/// All rows, or what is wrong with each that cannot be read.
 fn rows(text: &str) -> Result<Vec<Row>, String> {
     let table = Table::parse(text).map_err(|error| error.to_string())?;
     let (head, _) = table
@@ -178,13 +189,18 @@ fn rows(text: &str) -> Result<Vec<Row>, String> {
         .map_err(|error| format!("{error}; the first line names the columns patient and code"))?;
     let mut lines = table.rows().iter().skip(head);
     let names = lines.next().map(|(_, names)| names.clone()).unwrap_or_default();
-    let mut rows: Vec<Row> = Vec::new();
+    let (mut rows, mut wrong) = (Vec::<Row>::new(), Vec::new());
     for (line, cells) in lines {
-        let row = row(*line, &names, cells).map_err(|why| format!("line {line}: {why}"))?;
-        if let Some(twin) = rows.iter().find(|earlier| earlier.code == row.code) {
-            return Err(format!("line {line} has the code of line {}", twin.line));
+        match row(*line, &names, cells) {
+            Ok(row) => match rows.iter().find(|earlier| earlier.code == row.code) {
+                Some(twin) => wrong.push(format!("line {line} has the code of line {}", twin.line)),
+                None => rows.push(row),
+            },
+            Err(why) => wrong.push(format!("line {line}: {why}")),
         }
-        rows.push(row);
+    }
+    if !wrong.is_empty() {
+        return Err(wrong.join("\n"));
     }
     if rows.is_empty() { Err("there is no device below the names of the columns".into()) } else { Ok(rows) }
 }
@@ -211,7 +227,8 @@ fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, B
     }
     let address =
         cell("address").map(str::parse).transpose().map_err(|_| "an address looks like 192.0.2.7:40123")?;
-    Ok(Row { line, patient, code: code.parse()?, scanned: None, serial, address })
+    let code = code.parse().map_err(|error| format!("its code: {error}"))?;
+    Ok(Row { line, patient, code, scanned: None, serial, address })
 }
 
 /// A label says which device goes to which bed. It names no person and opens nothing: its QR code is the device's id.
@@ -255,14 +272,19 @@ mod tests {
             "\u{feff}Serial;Note;CODE;Patient\r\nW1;\"a; b\";abc def gh2;P001\r\n;;\"ABCDEFGH3\"; P002 \r\n;;;\r\n",
             "patient\tcode\tserial\nP001\tABC-DEF-GH2\tW1\nP002\tABC-DEF-GH3",
         ] {
-            assert_eq!(rows(&file::text(saved.as_bytes()).unwrap()).unwrap(), clean, "{saved}");
+            assert_eq!(rows(&text(saved.as_bytes()).unwrap()).unwrap(), clean, "{saved}");
         }
+        let western =
+            b"patient;code;serial;Pfleger\r\nP001;ABC-DEF-GH2;W1;\xe4\r\nP002;ABC-DEF-GH3;;\xdf\r\n";
+        assert_eq!(rows(&text(western).unwrap()).unwrap(), clean);
+        assert!(text(b"PK\x03\x04\x14\0").unwrap_err().contains("save it there as CSV"));
     }
 
     #[test]
     fn a_table_with_a_mistake_is_refused_whole_and_the_line_is_named() {
         for (text, said) in [
-            ("patient,code\nP001,ABC-DEF-GH2\nP002,ABC-DEF-GH\n", "line 3: 1 character is missing"),
+            ("patient,code\nP001,ABC-DEF-GH2\nP002,ABC-DEF-GH\n", "line 3: its code: 1 character is missing"),
+            ("patient,code\nP001,\nP002,\n", "line 2: it has no code\nline 3: it has no code"),
             ("patient,code\nP001,ABC-DEF-GH2\nP002,abcdefgh2\n", "line 3 has the code of line 2"),
             ("patient,code\n,ABC-DEF-GH2\n", "line 2: it names no patient"),
             ("P001,ABC-DEF-GH2\n", "names the columns patient and code"),
