@@ -90,7 +90,7 @@ fn described(manifest: &Manifest) -> String {
 /// [`Stop`]: files that cannot be used, or a manifest that is refused.
 pub fn run(args: &FactoryArgs, out: &mut impl Write) -> anyhow::Result<()> {
     let (manifest, places) = match (&args.check, &args.serial, &args.label) {
-        (Some(path), ..) => (check(path, &args.key)?, String::new()),
+        (Some(path), ..) => (check(path, &args.key)?, "its maker signed that\n".into()),
         (None, Some(serial), Some(label)) => {
             let Made { manifest, folder } = make(args, serial, label)?;
             (manifest, places(args, serial, label, &folder))

@@ -19,7 +19,13 @@ use maker::{
 
 /// For makers of devices: sign firmware, make a device's identity, and check how it takes good and bad gateways
 #[derive(Debug, Parser)]
-#[command(version)]
+#[command(
+    version,
+    after_help = "From a key to a device and its update:\n  \
+                  maker firmware keygen --out maker\n  \
+                  maker factory --serial SN-000123 --key maker --label label.svg\n  \
+                  maker firmware sign app.bin --key maker --hardware vitalward-sim --version 2 --out v2.img"
+)]
 enum Verb {
     /// Sign firmware images and check them
     Firmware(FirmwareArgs),

@@ -96,7 +96,7 @@ impl Offer {
             Refusal::NOT_NEWER | Refusal::ROLLED_BACK if self.signed => None,
             // What a device says that takes no images at all; earlier ones say that it is for other hardware, which it is not.
             Refusal::NO_MAKER | Refusal::OTHER_HARDWARE => {
-                return Ok(format!("it takes no images: it says that this one {why}"));
+                return Ok(format!("it takes no images: the image {why}"));
             }
             Refusal::BATTERY => Some("charge it"),
             Refusal::BUSY => Some("wait until what it runs is confirmed"),

@@ -18,7 +18,7 @@ use protocol::{
 use wearable::{
     agent::{DEFAULT_GATEWAY, DeviceConfig, Pairing, Speed},
     bedside::BedsideFlags,
-    ctl::{CtlArgs, PressArgs},
+    ctl::{CtlArgs, FIRST, PressArgs},
     fleet::FleetArgs,
     identity::last_gateway,
     pico_box::{self, PicoFlags},
@@ -26,19 +26,27 @@ use wearable::{
     scenario::Scenario,
 };
 
+/// Headings in the help.
+const CONNECTING: &str = "Connecting";
+const SIMULATED: &str = "What is SIMULATED";
+const TESTS: &str = "For tests";
+
 /// What a person typed.
 #[derive(Debug, Clone, Parser)]
 #[command(
     name = "wearable",
     version,
     args_conflicts_with_subcommands = true,
-    about = "A SIMULATED wearable: replays recorded signals and sends vitals to a doctor's gateway",
+    about = "A SIMULATED wearable: replays recorded signals and sends vitals to a clinic's gateway",
     after_help = "The first time it needs a code. The clinic makes one for --pair with:\n\n    gateway pair --wearable P001\n\n\
                   Or the device shows its own (--show-code, or hold the button), and the\n\
                   clinic adds --code to that line. With --provision it shows a QR code, and\n\
                   nobody types an address.\n\n\
                   Keys and samples are kept in --data-dir, else in $VITALWARD_HOME or\n\
                   ~/.local/share/vitalward, in wearable-NAME.\n\nNot a medical device.",
+    mut_arg("provision", |flag| flag.help_heading(CONNECTING)),
+    mut_arg("provision_listen", |flag| flag.help_heading(CONNECTING)),
+    mut_arg("code_lifetime", |flag| flag.help_heading(CONNECTING)),
     mut_arg("data_dir", |flag| flag.help("Where to keep keys and samples")),
     mut_arg("create", |flag| flag.help("Make a new wearable even though others are stored here"))
 )]
@@ -56,15 +64,15 @@ pub(crate) struct Args {
     pub(crate) name: Option<WearableName>,
 
     /// Where the gateway takes wearables [default: where it was last; at first 127.0.0.1:7301]; for a Pico box HOST alone means port 9998
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", help_heading = CONNECTING)]
     pub(crate) gateway: Option<String>,
 
     /// Pair with the code that the gateway shows; "-" reads it from standard input
-    #[arg(long, value_name = "CODE|-", conflicts_with_all = ["show_code", "provision"])]
+    #[arg(long, value_name = "CODE|-", conflicts_with_all = ["show_code", "provision"], help_heading = CONNECTING)]
     pub(crate) pair: Option<GivenCode>,
 
     /// Pair with a code that this device makes and shows
-    #[arg(long, conflicts_with = "provision")]
+    #[arg(long, conflicts_with = "provision", help_heading = CONNECTING)]
     pub(crate) show_code: bool,
 
     /// Or by a QR code.
@@ -72,49 +80,49 @@ pub(crate) struct Args {
     pub(crate) provisioning: provision::device::Flags,
 
     /// An own recording in place of the shipped one of its kind (ECG or PPG): WFDB (.hea), CSV, or this program's form
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = SIMULATED)]
     pub(crate) recording: Option<PathBuf>,
 
     /// Samples a second of a --recording that does not say it
-    #[arg(long, value_name = "HZ", requires = "recording", value_parser = parse_rate)]
+    #[arg(long, value_name = "HZ", requires = "recording", value_parser = parse_rate, help_heading = SIMULATED)]
     pub(crate) recording_rate: Option<f64>,
 
     /// Which signal of the --recording: a lead or column (V5), ecg or ppg; or what its only one is ("ecg mV")
-    #[arg(long, value_name = "NAME", requires = "recording")]
+    #[arg(long, value_name = "NAME", requires = "recording", help_heading = SIMULATED)]
     pub(crate) recording_signal: Option<String>,
 
-    /// Seconds of record time in a second: 0.1 to 1000, or 0 for as fast as the gateway acknowledges (default: the
-    /// scenario's, or 1)
-    #[arg(long, value_name = "FACTOR")]
+    /// Seconds of record time in a second: 0.1 to 1000, or 0 for as fast as the gateway acknowledges [default: the
+    /// scenario's, or 1]
+    #[arg(long, value_name = "FACTOR", help_heading = SIMULATED)]
     pub(crate) speed: Option<Speed>,
 
     /// What happens to the simulated patient and device: a name (`wearable scenarios` lists them) or a file
-    #[arg(long, value_name = "NAME|FILE", default_value = "normal")]
+    #[arg(long, value_name = "NAME|FILE", default_value = "normal", help_heading = SIMULATED)]
     pub(crate) scenario: String,
 
-    /// Which simulated patient (default: the scenario's, or 1)
-    #[arg(long, value_name = "N")]
+    /// Which simulated patient [default: the scenario's, or 1]
+    #[arg(long, value_name = "N", help_heading = SIMULATED)]
     pub(crate) seed: Option<u64>,
 
     /// Cipher suites to offer, the preferred first: 4 (X25519 and ML-KEM-768 together), 2 (X25519), 3 (as 2, with
     /// Ascon-AEAD128)
-    #[arg(long, value_name = "N,N,...", value_delimiter = ',', value_parser = parse_suite)]
+    #[arg(long, value_name = "N,N,...", value_delimiter = ',', value_parser = parse_suite, help_heading = CONNECTING)]
     pub(crate) suites: Vec<Suite>,
 
     /// Go on without a gateway and wait for the button (`wearable press`), even without a screen
-    #[arg(long)]
+    #[arg(long, help_heading = CONNECTING)]
     pub(crate) button: bool,
 
     /// The program that works its Wi-Fi radio [default: a SIMULATED radio]
-    #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
+    #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text), help_heading = CONNECTING)]
     pub(crate) radio: Option<PathBuf>,
 
     /// End when N samples were taken and everything is acknowledged
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", help_heading = TESTS)]
     pub(crate) samples: Option<u64>,
 
     /// Among the event lines, one for each sample with its number and values
-    #[arg(long)]
+    #[arg(long, help_heading = TESTS)]
     pub(crate) tell_samples: bool,
 
     /// Data folder and screen.
@@ -141,12 +149,6 @@ pub(crate) enum Protocol {
 /// What the program does when it is not to be a device.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum Verb {
-    /// Run the firmware's signal processing over recordings and score it against their reference answers
-    Evaluate(EvaluateArgs),
-    /// Sign firmware images and check them, as their maker
-    Firmware(FirmwareArgs),
-    /// Make a device's identity, its signed manifest and its label
-    Factory(FactoryArgs),
     /// Do something to a running wearable, or ask how it is
     Ctl(CtlArgs),
     /// Press the button of a running wearable
@@ -155,10 +157,13 @@ pub(crate) enum Verb {
     Scenarios,
     /// Be many wearables at once, for load
     Fleet(FleetArgs),
+    /// Run the firmware's signal processing over recordings and score it against their reference answers
+    Evaluate(EvaluateArgs),
+    /// The same as: maker firmware
+    Firmware(FirmwareArgs),
+    /// The same as: maker factory
+    Factory(FactoryArgs),
 }
-
-/// The name of the first device on a machine.
-const FIRST: &str = "W001";
 
 fn numbered(number: usize) -> Result<WearableName, Stop> {
     format!("W{number:03}").parse().map_err(|error| Stop::new(Exit::Usage, format!("{error}")))

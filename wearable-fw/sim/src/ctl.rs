@@ -21,9 +21,9 @@ use crate::{
 /// Which running wearable is meant.
 #[derive(Debug, Clone, Arguments)]
 pub struct Target {
-    /// What people call it
-    #[arg(long, value_name = "NAME", default_value = "W001")]
-    pub name: WearableName,
+    /// What people call it [default: the only one that runs here, else W001]
+    #[arg(long, value_name = "NAME")]
+    pub name: Option<WearableName>,
 
     /// Its data folder
     #[arg(long, value_name = "DIR")]
@@ -31,13 +31,52 @@ pub struct Target {
 }
 
 impl Target {
-    /// Its data folder.
-    ///
-    /// # Errors
-    /// [`Stop`]: an unknown name, or no place for data.
-    pub fn folder(&self) -> Result<PathBuf, Stop> {
-        Ok(datadir::resolve("wearable", self.name.as_str(), self.data_dir.as_deref(), false)?)
+    /// Its end of the control socket.
+    async fn connect(&self) -> Result<Caller, Stop> {
+        let usual = self.name.as_ref().map_or(FIRST, WearableName::as_str);
+        let (name, folder) = match &self.data_dir {
+            Some(folder) => (usual.to_owned(), folder.clone()),
+            None => {
+                let home = datadir::home()?;
+                let place = |name: &str| home.join(format!("wearable-{name}"));
+                let kept = datadir::existing(&home, "wearable");
+                let name = match &self.name {
+                    Some(name) => among(name.as_str(), &kept)?,
+                    None => {
+                        let running = kept.iter().filter(|name| datadir::is_in_use(&place(name)));
+                        unnamed(&running.cloned().collect::<Vec<_>>(), &kept)?
+                    }
+                };
+                let folder = place(&name);
+                (name, folder)
+            }
+        };
+        Caller::connect("wearable", &folder).await.map_err(|_| {
+            let said = format!("no wearable {name} runs here; start one with: wearable --name {name}");
+            Stop::new(Exit::Unavailable, said)
+        })
     }
+}
+
+/// The name of the first wearable on a machine.
+pub const FIRST: &str = "W001";
+
+/// Who is meant without `--name`.
+fn unnamed(running: &[String], kept: &[String]) -> Result<String, Stop> {
+    match (running, kept) {
+        ([only], _) | ([], [only]) => Ok(only.clone()),
+        _ => among(FIRST, kept),
+    }
+}
+
+fn among(name: &str, kept: &[String]) -> Result<String, Stop> {
+    if kept.is_empty() || kept.iter().any(|kept| kept == name) {
+        return Ok(name.to_owned());
+    }
+    Err(Stop::new(
+        Exit::Usage,
+        format!("there is no {name} here; say which with --name: {}", kept.join(", ")),
+    ))
 }
 
 /// What a person typed behind `ctl`.
@@ -91,13 +130,7 @@ pub async fn run(args: &CtlArgs, out: &mut (impl Write + Send)) -> anyhow::Resul
             Request::Do { what }
         }
     };
-    let name = &args.target.name;
-    let mut wearable = Caller::connect("wearable", &args.target.folder()?).await.map_err(|_| {
-        Stop::new(
-            Exit::Unavailable,
-            format!("no wearable {name} runs here; start one with: wearable --name {name}"),
-        )
-    })?;
+    let mut wearable = args.target.connect().await?;
     let takes = match request {
         Request::Watch {} => {
             wearable.send(&request).await.context("the wearable went away")?;
@@ -145,9 +178,17 @@ async fn ask(wearable: &mut Caller, request: &Request, json: bool) -> Result<Str
 
 /// One line for each thing that is known.
 fn text(status: &Value) -> String {
-    let fields = status.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
+    let fields = status
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(_, value)| !value.is_null() && **value != json!([]));
     fields.fold(String::new(), |text, (name, value)| {
-        let value = value.as_str().map_or_else(|| value.to_string(), ToOwned::to_owned);
+        let value = match value {
+            Value::String(text) => text.clone(),
+            Value::Bool(is) => if *is { "yes" } else { "no" }.into(),
+            other => other.to_string(),
+        };
         text + &format!("{:<14} {value}\n", name.replace('_', " "))
     })
 }
@@ -172,14 +213,26 @@ mod tests {
         let parse = |line: &str| Line::try_parse_from(line.split(' ')).unwrap().args;
         assert!(parse("ctl status --json").json && parse("ctl --json status").json);
         let args = parse("ctl temperature -0.5 --name W002");
-        assert_eq!((args.words.join(" ").as_str(), args.target.name.as_str()), ("temperature -0.5", "W002"));
+        assert_eq!(
+            (args.words.join(" ").as_str(), args.target.name.unwrap().as_str()),
+            ("temperature -0.5", "W002")
+        );
+    }
+
+    #[test]
+    fn the_only_wearable_that_runs_needs_no_name() {
+        let all = ["SN-1", "SN-2", "W001"].map(String::from);
+        assert_eq!(unnamed(&all[1..2], &all).unwrap(), "SN-2");
+        assert_eq!(unnamed(&[], &all[..1]).unwrap(), "SN-1");
+        assert_eq!(unnamed(&all, &all).unwrap(), "W001");
+        assert!(unnamed(&all[..2], &all[..2]).unwrap_err().to_string().ends_with("--name: SN-1, SN-2"));
     }
 
     #[tokio::test]
     async fn an_act_that_ends_the_wearable_is_done() {
         let folder = tempfile::tempdir().unwrap();
         let listener = UnixListener::bind(folder.path().join("control.sock")).unwrap();
-        let target = Target { name: "W001".parse().unwrap(), data_dir: Some(folder.path().to_owned()) };
+        let target = Target { name: None, data_dir: Some(folder.path().to_owned()) };
         let args = CtlArgs { target, json: false, words: vec!["finish".into()] };
         let mut out = Vec::new();
         let wearable = async {

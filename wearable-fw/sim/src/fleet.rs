@@ -57,7 +57,7 @@ const FLASH: FlashSize = FlashSize { samples: 48, thinned: 8, durable: Durable::
 
 /// What a person typed behind `fleet`.
 #[derive(Debug, Clone, Arguments)]
-#[command(after_help = "Codes come from: gateway pair --wearable --patient P001 --count N\n\
+#[command(after_help = "Codes come from: gateway pair --wearable P001 --count N\n\
                   Ends with 0 if all samples are acknowledged, else with 3.")]
 pub struct FleetArgs {
     /// How many wearables
@@ -92,7 +92,7 @@ pub struct FleetArgs {
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub seed: u64,
 
-    /// End so many seconds after all are there (default: when told to)
+    /// End so many seconds after all are there [default: when told to]
     #[arg(long, value_name = "N")]
     pub seconds: Option<u64>,
 
@@ -378,7 +378,7 @@ async fn start(
     let _permit = permits.acquire_owned().await?;
     let code = codes.lock().unwrap_or_else(PoisonError::into_inner).pop_front().with_context(|| {
         format!(
-            "{called} is not paired and no code is left; get more with: gateway pair --wearable --patient P001 --count N"
+            "{called} is not paired and no code is left; get more with: gateway pair --wearable P001 --count N"
         )
     })?;
     let pairing = until_paired(number, DeviceConfig { pairing: Some(Pairing::Enter(code)), ..config }, news);
