@@ -94,7 +94,7 @@ use crate::control::{
     client::{Client, Target},
 };
 
-/// The doctor's gateway: patients log in to it, wearables send it vitals, and alerts go out with proof of who received
+/// The clinic's gateway: devices send it vitals, it raises alarms, and emergencies go out with proof of who received
 /// them. Not a medical device.
 #[derive(Debug, Parser)]
 #[command(version, args_conflicts_with_subcommands = true)]
@@ -107,20 +107,23 @@ pub struct Cli {
     pub run: RunArgs,
 }
 
+/// In a verb's help, so that its own flags stand by themselves.
+const COMMON: &str = "As with other verbs";
+
 /// Which gateway, and how to print.
 #[derive(Debug, Clone, Args)]
 pub struct Common {
-    /// The gateway's doctor; not needed when only one runs.
-    #[arg(long)]
+    /// Which gateway, such as D001; not needed when only one runs.
+    #[arg(long, help_heading = COMMON)]
     id: Option<DoctorId>,
-    /// The gateway's data folder.
-    #[arg(long)]
+    /// Which gateway, by its data folder.
+    #[arg(long, help_heading = COMMON)]
     data_dir: Option<PathBuf>,
     /// Print JSON.
-    #[arg(long)]
+    #[arg(long, help_heading = COMMON)]
     json: bool,
     /// Ask as this member of the staff: their PIN is asked for, or is the first line of standard input.
-    #[arg(long = "as", value_name = "NAME")]
+    #[arg(long = "as", value_name = "NAME", help_heading = COMMON)]
     who: Option<String>,
     /// Found out once.
     #[arg(skip)]
@@ -325,6 +328,7 @@ mod tests {
             "gateway firmware list --json",
             "gateway firmware withdraw 3",
             "gateway refusals",
+            "gateway devices --wide",
             "gateway console",
             "gateway check-device --listen 127.0.0.1:0 --only lost-ack --wait 2m --json",
             "gateway selftest --json",

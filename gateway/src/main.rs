@@ -54,7 +54,7 @@ fn main() -> ExitCode {
 
 async fn attach(target: &Target, form: Form) -> anyhow::Result<Exit> {
     if form == Form::Json {
-        let said = "the console needs a terminal; without one add --plain, or ask with: gateway status, gateway patients --json";
+        let said = "the ward's screen needs a terminal; without one add --plain, or ask with: gateway status, gateway patients --json";
         return Err(Stop::new(Exit::Usage, said).into());
     }
     Ok(cli::show(form, target, None).await?)

@@ -234,9 +234,13 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
         }
         AlarmVerb::Other(words) => {
             let text = words.first().map(String::as_str).unwrap_or_default();
-            let said = format!(
-                "gateway alarm accept | reject | show N; gateway alarms lists them. Did you mean to send {text:?} to patients? gateway alert {text:?}"
-            );
+            let said = match text.parse::<u64>() {
+                Ok(alarm) => format!("say what to do with it: gateway alarm accept | reject | show {alarm}"),
+                Err(_) if text == "list" => "alarms are listed by: gateway alarms".into(),
+                Err(_) => format!(
+                    "gateway alarm accept | reject | show N; gateway alarms lists them. Did you mean to send {text:?} to patients? gateway alert {text:?}"
+                ),
+            };
             Err(Stop::new(Exit::Usage, said))
         }
     }

@@ -59,7 +59,8 @@ impl Appliance {
             lines.emit(view);
         };
         let socket = socket(&Folder::within(&config.data_dir));
-        let socket = socket.inspect_err(|error| tracing::error!(%error, "the box's button does not work"));
+        let socket =
+            socket.inspect_err(|error| tracing::error!(%error, "the appliance's button does not work"));
         let hotspot = Hotspot::start(&config.data_dir, config.radio.clone(), None, Clock::start(), tell);
         let button = socket.ok().map(|socket| tokio::spawn(socket.serve(Arc::new(Button(hotspot.clone())))));
         Some(Self { hotspot, button })
@@ -143,7 +144,7 @@ pub(super) async fn hotspot(common: &Common, verb: HotspotVerb, yes: bool) -> Re
         && has_network
         && status.patients_connected + status.wearables_connected > 0
     {
-        let said = "patients are connected, and the hotspot would take the box off their network for up to ten minutes; if that is meant, add --yes";
+        let said = "patients are connected, and the hotspot would take the appliance off their network for up to ten minutes; if that is meant, add --yes";
         return Err(Stop::new(Exit::Failed, said));
     }
     let view = ask(&folder, verb).await?;

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::Common;
 use crate::{
     control::Request,
-    ward::view::{AlertReport, PatientView, PersonView},
+    ward::view::{AlertReport, PatientView, PersonView, WearableView},
 };
 
 /// Asks on a terminal whether to go on; a script has said so by calling.
@@ -68,6 +68,22 @@ pub(super) async fn people(common: &Common) -> Option<Vec<PersonView>> {
 pub(super) async fn last_alerts(common: &Common) -> Vec<AlertReport> {
     const LAST: u32 = 200;
     at_once(common, &Request::Alerts { limit: LAST }).await.unwrap_or_default()
+}
+
+/// What people call a device of which the gateway says the UUID.
+pub(super) async fn device_names(common: &Common) -> impl Fn(&str) -> String + use<> {
+    let all: Vec<WearableView> = if common.json {
+        Vec::new()
+    } else {
+        at_once(common, &Request::Wearables {}).await.unwrap_or_default()
+    };
+    move |id| {
+        all.iter()
+            .find(|device| device.id == id)
+            .and_then(|device| device.name.as_deref())
+            .unwrap_or(id)
+            .to_owned()
+    }
 }
 
 /// Asked on a connection of its own: a late answer must not be taken for that to something else.

@@ -10,7 +10,7 @@ use super::{
     AccessVerb, StaffVerb, Verb, alarms,
     alert::{Asked, alert},
     appliance,
-    ask::{Called, agreed},
+    ask::{Called, agreed, device_names},
     backup, channels, done, invite, journal, news2,
     pairing::{network, pair},
     patient,
@@ -178,18 +178,19 @@ impl Verb {
                     };
                     agreed(yes, || match kind {
                         ClientKind::Patient => format!(
-                            "Shut out the computer of {name}? No emergency reaches them any more. Their bed stays."
+                            "Revoke the computer of {name}? No emergency reaches them any more. Their bed stays."
                         ),
                         ClientKind::Wearable => {
-                            format!("Shut out {name}? What it measures is not taken any more.")
+                            format!("Revoke {name}? What it measures is not taken any more.")
                         }
                     })?;
+                    let called = device_names(&common).await;
                     let request = Request::Revoke { kind: kind.to_string(), name };
                     let said = |id: &String| match kind {
                         ClientKind::Patient => {
-                            format!("the computer of {id} is shut out; {id} stays a patient here")
+                            format!("the computer of {id} is revoked; {id} stays a patient here")
                         }
-                        ClientKind::Wearable => format!("wearable {id} is shut out"),
+                        ClientKind::Wearable => format!("device {} is revoked", called(id)),
                     };
                     common.print(&request, said).await.map(done)
                 }

@@ -1,84 +1,100 @@
 //! `gateway --help`: the verbs by what they are for, each group with an example; and which gateway is meant, typed before the verb.
 
-use std::ffi::OsString;
+use std::{any::TypeId, ffi::OsString, time::Duration};
 
-use clap::{Command, CommandFactory};
+use clap::{Arg, Command, CommandFactory};
 use host::{plain, text::wrap};
+use protocol::time::UnixMillis;
 
-use super::Cli;
+use super::{Cli, moment::Moment};
 
-/// A heading, its verbs, and what one types. What stands in no group comes last.
-const GROUPS: [(&str, &[&str], &str); 6] = [
+/// A heading, its verbs, and what one types.
+const GROUPS: [(&str, &[&str], &str); 11] = [
+    ("The ward", &["console", "web", "patients", "vitals", "handover"], "gateway vitals P001 --since 8h"),
+    ("Alarms", &["alarms", "alarm", "silence", "limits", "observe", "news2"], "gateway alarm accept 7"),
     (
-        "Every day",
-        &["console", "web", "patients", "vitals", "alert", "message", "messages", "alerts", "drill"],
+        "Writing to patients",
+        &["alert", "message", "messages", "alerts", "drill", "clinic"],
         "gateway alert \"Leave by the west stairs\"",
     ),
     (
-        "Watching over patients",
-        &["alarms", "alarm", "silence", "limits", "observe", "news2", "handover"],
-        "gateway alarm accept 7",
-    ),
-    (
-        "Patients",
-        &["patient", "clinic", "export", "erase", "hold", "disconnect-all"],
+        "Patients and their records",
+        &["patient", "export", "hold", "erase"],
         "gateway patient add \"NAME\" --room 12",
     ),
     (
         "Staff",
-        &["staff", "duty", "rota", "channel", "quiet", "access", "token"],
+        &["staff", "duty", "rota", "channel", "quiet", "access"],
         "gateway staff add \"NAME\" --role nurse",
     ),
     (
-        "Computers and devices",
-        &[
-            "provision",
-            "cert",
-            "pair",
-            "invite",
-            "revoke",
-            "wearables",
-            "keys",
-            "broker",
-            "legacy",
-            "settings",
-            "set-clock",
-            "waveform",
-            "firmware",
-            "check-device",
-        ],
+        "Connecting computers and devices",
+        &["pair", "invite", "provision", "legacy", "broker", "revoke", "refusals", "disconnect-all"],
         "gateway pair P001",
     ),
     (
-        UPKEEP,
-        &["status", "install", "uninstall", "stop", "backup", "restore", "recovery-key", "journal", "audit"],
+        "Looking after devices",
+        &["wearables", "settings", "waveform", "firmware", "set-clock", "cert", "check-device"],
+        "gateway wearables --wide",
+    ),
+    (
+        "The gateway itself",
+        &["status", "install", "uninstall", "stop", "hotspot", "label", "compact"],
+        "gateway status",
+    ),
+    (
+        "Its copies",
+        &["backup", "recovery-key", "restore", "second", "take-over"],
         "gateway backup /media/stick",
     ),
+    ("Keys", &["keys", "database-key", "rotate-database-key", "selftest"], "gateway keys list"),
+    (
+        "Auditors and other systems",
+        &["journal", "audit", "follow", "token"],
+        "gateway audit list --patient P001",
+    ),
 ];
-const UPKEEP: &str = "Upkeep";
+/// Verbs that are lists already.
+const LISTS: [&str; 6] = ["patients", "wearables", "devices", "alarms", "alerts", "refusals"];
 /// Columns before what a verb does.
 const VERB: usize = 23;
 
 /// The command line with its help.
 #[must_use]
 pub fn command() -> Command {
-    let command = Cli::command();
+    let command = alike(Cli::command());
     // Wider lines are harder to read.
     let groups = grouped(&command, plain::width().unwrap_or(80).min(100));
     let template = format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n{groups}\n`gateway VERB --help` says more of each.\n\nTo run a gateway:\n{{options}}"
     );
-    command.help_template(template)
+    // Also whoever tries `gateway start` reads this.
+    let usage = "gateway [OPTIONS]    starts the gateway\n       gateway <COMMAND>    asks the one that runs";
+    command.help_template(template).override_usage(usage)
+}
+
+/// A kind of value has one name in the help of all verbs.
+fn alike(command: Command) -> Command {
+    let named = |flag: Arg| {
+        let kind = flag.get_value_parser().type_id();
+        let name = match flag.get_id().as_str() {
+            _ if kind == TypeId::of::<Duration>() => "TIME",
+            _ if kind == TypeId::of::<Moment>() || kind == TypeId::of::<UnixMillis>() => "WHEN",
+            "data_dir" => "DIR",
+            "config" => "FILE",
+            "last" | "count" | "seconds" => "N",
+            _ => return flag,
+        };
+        flag.value_name(name)
+    };
+    command.mut_args(named).mut_subcommands(alike)
 }
 
 fn grouped(command: &Command, width: usize) -> String {
-    let verbs = || command.get_subcommands().filter(|verb| verb.get_name() != "help");
-    let is_grouped = |name: &str| GROUPS.iter().any(|(_, names, _)| names.contains(&name));
     let mut text = String::new();
     for (heading, names, example) in GROUPS {
         text += &format!("\n{heading}, for example: {example}\n");
-        let others = verbs().filter(|verb| heading == UPKEEP && !is_grouped(verb.get_name()));
-        for verb in names.iter().filter_map(|name| command.find_subcommand(name)).chain(others) {
+        for verb in names.iter().filter_map(|name| command.find_subcommand(name)) {
             let about = verb.get_about().map(ToString::to_string).unwrap_or_default();
             let does = about.split_once(". ").map_or(&*about, |(first, _)| first);
             let does = wrap(does.trim_end_matches('.'), width.saturating_sub(VERB).max(20));
@@ -89,7 +105,7 @@ fn grouped(command: &Command, width: usize) -> String {
     text
 }
 
-/// `gateway --id D001 status` is `gateway status --id D001`.
+/// `gateway --id D001 status` is `gateway status --id D001`; and as others have a `list`, `gateway alarms list` is `gateway alarms`.
 #[must_use]
 pub fn arranged(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = words.into_iter().collect();
@@ -97,6 +113,7 @@ pub fn arranged(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     while let Some(word) = words.get(at).and_then(|word| word.to_str()) {
         at += match word {
             "--id" | "--data-dir" | "--as" => 2,
+            "--json" => 1,
             _ if word.starts_with("--id=") || word.starts_with("--data-dir=") => 1,
             _ => break,
         };
@@ -107,6 +124,9 @@ pub fn arranged(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
         // Behind `--` everything is text.
         let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
         words.splice(end..end, which);
+    }
+    if matches!(&*words, [_, verb, word, ..] if word == "list" && LISTS.iter().any(|list| verb == *list)) {
+        words.remove(2);
     }
     words
 }
@@ -128,6 +148,22 @@ mod tests {
     }
 
     #[test]
+    fn a_kind_of_value_has_one_name() {
+        let mut command = command();
+        command.clone().debug_assert();
+        for (verb, flag) in [
+            ("settings", "--sample <TIME>"),
+            ("drill", "--wait <TIME>"),
+            ("vitals", "--since <WHEN>"),
+            ("journal", "--last <N>"),
+            ("status", "--data-dir <DIR>"),
+        ] {
+            let said = command.find_subcommand_mut(verb).unwrap().render_help().to_string();
+            assert!(said.contains(flag), "{said}");
+        }
+    }
+
+    #[test]
     fn which_gateway_is_meant_may_stand_before_the_verb() {
         let arranged = |line: &str| {
             let words = arranged(line.split(' ').map(OsString::from));
@@ -140,6 +176,9 @@ mod tests {
             ("gateway --id D001 alert -- -x", "gateway alert --id D001 -- -x"),
             ("gateway --id D001 --headless", "gateway --id D001 --headless"),
             ("gateway --id", "gateway --id"),
+            ("gateway --json status", "gateway status --json"),
+            ("gateway --json wearables list", "gateway wearables --json"),
+            ("gateway alert list", "gateway alert list"),
             ("gateway status --id D001", "gateway status --id D001"),
         ] {
             assert_eq!(arranged(typed), means);

@@ -45,7 +45,7 @@ pub(super) async fn invite(
     let address = status.patients_address.clone().ok_or_else(|| {
         let said = format!(
             "no other computer can reach this gateway: it listens for this machine alone. Type once: gateway --id {} --lan. \
-             For a program on this machine: gateway pair --patient {patient}",
+             For a program on this machine: gateway pair {patient}",
             status.doctor
         );
         Stop::new(Exit::Failed, said).coded("not_reachable")

@@ -38,7 +38,7 @@ use crate::{
 /// What is done with keys. A device is called HOSPITAL_PATIENT, as in its topic.
 #[derive(Debug, Clone, Subcommand)]
 pub enum KeysVerb {
-    /// The gateway's keys, who still has an old one, and the keys of devices; no secrets.
+    /// List the gateway's keys, who still has an old one, and the keys of devices; no secrets.
     List {
         /// Which gateway.
         #[command(flatten)]
@@ -47,7 +47,7 @@ pub enum KeysVerb {
         #[arg(value_name = "NAME")]
         device: Option<String>,
     },
-    /// Make keys for new devices, or for revoked ones.
+    /// Make keys for a hospital's devices, new or revoked. Wearables and computers: gateway provision.
     Provision {
         /// Where the keys go.
         #[command(flatten)]
@@ -78,7 +78,7 @@ pub enum KeysVerb {
         #[arg(long)]
         yes: bool,
     },
-    /// End keys at once and for good; their patients' beds then raise "no data".
+    /// End the keys of a hospital's devices at once and for good; their patients' beds then raise "no data".
     Revoke {
         /// Which gateway.
         #[command(flatten)]
@@ -107,7 +107,7 @@ pub enum KeysVerb {
         #[arg(value_name = "DEVICE")]
         devices: Vec<String>,
     },
-    /// Give a device that is nobody's to a patient, whatever its topic says; `gateway revoke DEVICE` takes it back.
+    /// Give a hospital's device that is nobody's to a patient, whatever its topic says; `gateway revoke DEVICE` takes it back.
     Assign {
         /// Which gateway.
         #[command(flatten)]

@@ -24,7 +24,7 @@ use crate::{
 /// What is done with old devices.
 #[derive(Debug, Clone, Subcommand)]
 pub enum LegacyVerb {
-    /// Whose they are, what came from them, and who was refused.
+    /// List whose they are, what came from them, and who was refused.
     List(Common),
     /// Take new and changed keys from a file; other devices stay.
     Import {

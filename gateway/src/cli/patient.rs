@@ -24,7 +24,7 @@ use crate::{
 /// What can be done about a patient.
 #[derive(Debug, Subcommand)]
 pub enum PatientVerb {
-    /// Enter a patient. No computer is needed: a wearable alone will do.
+    /// Admit a patient. No computer is needed: a wearable alone will do.
     Add {
         /// Which gateway.
         #[command(flatten)]
@@ -243,7 +243,7 @@ fn about(person: &PersonView) -> String {
     let hint = if person.discharged.is_none() && !person.has_computer && person.wearables.is_empty() {
         let id = &person.id;
         format!(
-            "\na wearable for them: gateway pair --wearable --patient {id}\na computer: gateway pair --patient {id}\neither, if it shows a QR code: gateway provision enter CODE --patient {id}"
+            "\na wearable for them: gateway pair --wearable {id}\na computer: gateway pair {id}\neither, if it shows a QR code: gateway provision enter CODE --patient {id}"
         )
     } else {
         String::new()

@@ -21,12 +21,12 @@ pub(super) use self::{
     patients::patients,
     receipts::{alerts, receipts},
     vitals::{every_quantity, vitals},
-    wearables::wearables,
+    wearables::{interval, wearables},
 };
 pub(crate) use self::{shifts::shifts, vitals::csv};
 use crate::{
     sentence::{bytes, several},
-    ward::view::{ImageView, LastDrillView, RefusalView, Status},
+    ward::view::{ImageView, LastDrillView, RefusalView, SecondState, Status},
     when,
 };
 
@@ -97,7 +97,11 @@ pub(super) fn status(status: &Status) -> String {
         drill.unwrap_or_default(),
         status.wearables_connected,
         status.wearables_paired,
-        port(&status.wearables_listen, &status.wearables_address),
+        if status.second.as_ref().is_some_and(|second| second.state == SecondState::Replaced) {
+            "closed: this is an old copy".into()
+        } else {
+            port(&status.wearables_listen, &status.wearables_address)
+        },
         status
             .web
             .as_ref()

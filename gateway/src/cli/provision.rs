@@ -123,11 +123,11 @@ pub enum ProvisionVerb {
         #[command(flatten)]
         whose: For,
     },
-    /// Shut a device out: it is Not Provisioned again, and keeps what it has not sent.
+    /// Revoke a device, as `gateway revoke` does: it is Not Provisioned again, and keeps what it has not sent.
     Reset(Named),
     /// Erase a device that is connected, after saying what it has not sent. For administrators.
     FactoryReset(Named),
-    /// List devices: state, connection, certificate.
+    /// List computers and wearables: state, connection, certificate. Batteries and last data: gateway wearables.
     List(Common),
     /// Provision the devices of a table with the columns patient and code, and perhaps serial and address. Run it again to go on.
     Batch {
@@ -165,11 +165,12 @@ pub enum CertVerb {
     /// Give a device that is connected its next certificate now; the old one is revoked when it has it.
     Rotate {
         /// A wearable's name or the start of its UUID; for a computer its patient's id.
+        #[arg(value_name = "DEVICE")]
         name: String,
         #[command(flatten)]
         common: Common,
     },
-    /// Revoke a device's certificate, which shuts it out at once.
+    /// Revoke a device and its certificate at once; the same as: gateway provision reset.
     Revoke(Named),
 }
 
@@ -205,7 +206,7 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
         ProvisionVerb::FactoryReset(named) => {
             let said = |ResetView { name, erased_samples }: &ResetView| {
                 format!(
-                    "{name} is erased and shut out; it had {}",
+                    "{name} is erased and revoked; it had {}",
                     several(erased_samples.unwrap_or_default(), "unsent sample")
                 )
             };
@@ -278,10 +279,10 @@ fn scanned_line() -> Result<String, Stop> {
 }
 
 async fn reset(named: Named) -> Result<Exit, Stop> {
-    // As with `gateway revoke`: a script that shuts out a stolen device has said so by calling.
+    // As with `gateway revoke`: a script that revokes a stolen device has said so by calling.
     let named = Named { yes: named.yes || !can_ask(), ..named };
     let said = |reset: &ResetView| {
-        format!("{} is shut out and Not Provisioned; no certificate of it is taken any more", reset.name)
+        format!("{} is revoked and Not Provisioned; no certificate of it is taken any more", reset.name)
     };
     confirmed(&named, |device, confirmed| Request::ProvisionReset { device, confirmed }, said).await
 }
@@ -364,7 +365,7 @@ fn devices(all: &[DeviceView]) -> String {
     let row = |device: &DeviceView| {
         let connection = match (device.uptime_ms, &device.last_connected) {
             (Some(ms), _) => format!("up {}", Readable(Duration::from_secs((ms / 1_000).max(1)))),
-            (None, Some(_)) if device.state == State::NotProvisioned => "shut out".into(),
+            (None, Some(_)) if device.state == State::NotProvisioned => "revoked".into(),
             (None, Some(last)) => format!("off since {}", when::exactly(last)),
             (None, None) => "never".into(),
         };
@@ -410,5 +411,5 @@ fn certificates(all: &[CertificateView]) -> String {
     let row = |one: &CertificateView| {
         [one.name.clone(), one.serial.clone(), day(&one.expires).into(), one.status.to_string()]
     };
-    table(["DEVICE", "SERIAL NUMBER", "UNTIL", "STATUS"], all.iter().map(row))
+    table(["DEVICE", "CERTIFICATE", "UNTIL", "STATUS"], all.iter().map(row))
 }

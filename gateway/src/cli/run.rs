@@ -27,7 +27,7 @@ const LAST_START: &str = "started.toml";
 /// How to run a gateway.
 #[derive(Debug, Clone, Default, Args)]
 pub struct RunArgs {
-    /// The doctor, for example D001; not needed where one gateway is kept.
+    /// The gateway's id, such as D001; not needed where one gateway is kept.
     #[arg(long)]
     pub id: Option<DoctorId>,
     /// Make a new gateway even where others exist.
@@ -39,10 +39,10 @@ pub struct RunArgs {
     /// Settings of the gateway.
     #[command(flatten)]
     pub settings: SettingArgs,
-    /// Print one JSON object per event instead of showing the console.
+    /// Print one JSON object per event instead of showing the ward's screen.
     #[arg(long)]
     pub headless: bool,
-    /// Print sentences instead of showing the console, for screen readers and old terminals.
+    /// Print sentences instead of showing the ward's screen, for screen readers and old terminals.
     #[arg(long, conflicts_with = "headless")]
     pub plain: bool,
     /// Be the process behind a console that may be closed.
@@ -71,7 +71,7 @@ pub struct SettingArgs {
     /// Under which name or address others reach this machine [default: that of its network].
     #[arg(long, value_name = "HOST[:PORT]", value_parser = parse_reached)]
     pub address: Option<String>,
-    /// Whether clients on the same network find it when it has moved [default: yes].
+    /// Whether computers and wearables on the same network find it when it has moved [default: yes].
     #[arg(long, value_name = "yes|no", hide_possible_values = true, value_parser = BoolishValueParser::new())]
     pub mdns: Option<bool>,
     /// For how long the code that a device shows is taken [default: 10m].
@@ -80,7 +80,7 @@ pub struct SettingArgs {
     /// production refuses what is unfit for patients; development takes plain payloads and simulates provisioning [default: neither].
     #[arg(long, value_name = "production|development", hide_possible_values = true)]
     pub profile: Option<crate::config::Profile>,
-    /// Be a box whose button opens a hotspot, where a phone tells it its network; `--appliance=no` ends that.
+    /// Be an appliance, whose button opens a hotspot, where a phone tells it its network; `--appliance=no` ends that.
     #[arg(long, value_name = "yes|no", num_args = 0..=1, require_equals = true, default_missing_value = "yes", hide_possible_values = true, value_parser = BoolishValueParser::new())]
     pub appliance: Option<bool>,
     /// The program that works an appliance's radio [default: a SIMULATED radio].
@@ -89,7 +89,7 @@ pub struct SettingArgs {
     /// A file with the passphrase, PIN or credential of the database key [default: it is asked for].
     #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
     pub secret_file: Option<PathBuf>,
-    /// How far a client's clock may be off [default: 30s].
+    /// How far the clock of a computer or wearable may be off [default: 30s].
     #[arg(long, value_parser = parse_duration)]
     pub clock_tolerance: Option<Duration>,
     /// Refuse patients whose TLS has no post-quantum key exchange, and wearables without suite 4.

@@ -29,7 +29,7 @@ use crate::{config::parse_duration, store::journal::Stream, ward::alerts::LIFE_T
 /// What can be asked of a running gateway, and of this program.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show the console of the running gateway.
+    /// Show the ward's screen in this terminal.
     Console {
         /// Which gateway.
         #[command(flatten)]
@@ -68,7 +68,7 @@ pub enum Verb {
         #[command(flatten)]
         common: Common,
     },
-    /// Enter patients, move them, let them go.
+    /// Admit patients, move them, discharge them.
     #[command(subcommand)]
     Patient(PatientVerb),
     /// Say what the clinic is called, and its telephone number: patients see it on their screens.
@@ -83,7 +83,7 @@ pub enum Verb {
         #[arg(long)]
         phone: Option<String>,
     },
-    /// Say who works here, and give them a PIN; alone it lists them.
+    /// Say who works here, and give them a PIN. Alone it lists them.
     #[command(args_conflicts_with_subcommands = true)]
     Staff {
         /// What to do.
@@ -115,7 +115,7 @@ pub enum Verb {
     /// Let other programs ask, each with a token of its own.
     #[command(subcommand)]
     Token(TokenVerb),
-    /// Show the numbers of all who have a computer or a wearable, and what needs somebody.
+    /// Show the numbers of all who have a computer or a device, and what needs somebody.
     Patients {
         /// Which gateway.
         #[command(flatten)]
@@ -124,7 +124,8 @@ pub enum Verb {
         #[arg(long)]
         wide: bool,
     },
-    /// List paired wearables.
+    /// List the patients' devices: which are connected, their batteries, their last data.
+    #[command(alias = "devices")]
     Wearables {
         /// Which gateway.
         #[command(flatten)]
@@ -200,7 +201,7 @@ pub enum Verb {
         #[arg(long, value_name = "1|2", value_parser = clap::value_parser!(u8).range(1..=2))]
         scale: Option<u8>,
     },
-    /// List alerts and who received them; or prove it to others.
+    /// List emergencies and announcements, and who has read them; or prove that to others.
     #[command(args_conflicts_with_subcommands = true)]
     Alerts {
         /// What else to do.
@@ -240,22 +241,22 @@ pub enum Verb {
         #[arg(long)]
         yes: bool,
     },
-    /// Set up a device by the QR code or the code that it shows.
+    /// Connect a computer or a wearable by the QR code that it shows, one or fifty; it gets a certificate.
     #[command(subcommand)]
     Provision(ProvisionVerb),
     /// List, rotate or revoke devices' certificates.
     #[command(subcommand)]
     Cert(CertVerb),
-    /// Keys of the gateway and of devices: list, provision, rotate, revoke, import, export.
+    /// List and change the gateway's keys; make and keep those of a hospital's devices.
     #[command(subcommand)]
     Keys(KeysVerb),
     /// Set up mosquitto for a hospital's devices.
     #[command(subcommand)]
     Broker(BrokerVerb),
-    /// Old Pico boxes: list them, import their keys, give them to patients.
+    /// Old devices (Pico boxes): list them, import their keys, give them to patients.
     #[command(subcommand)]
     Legacy(LegacyVerb),
-    /// Invite a patient's computer or a wearable: shows a code, good for 10 minutes and 3 tries.
+    /// Connect a computer or a wearable by a code that is typed. The code is good for 10 minutes and 3 tries.
     Pair {
         /// Which gateway.
         #[command(flatten)]
@@ -266,7 +267,7 @@ pub enum Verb {
         /// Whose.
         #[command(flatten)]
         whose: Whose,
-        /// Take the place of the patient's present computer.
+        /// Take the place of the patient's present computer. A wearable is replaced with `gateway revoke` and a new pairing.
         #[arg(long, conflicts_with = "wearable")]
         replace: bool,
         /// The code that the device shows.
@@ -278,11 +279,11 @@ pub enum Verb {
         /// That network is open: it has no passphrase.
         #[arg(long, requires = "network")]
         open_network: bool,
-        /// Open so many offers and print their codes, for load tests.
+        /// Print so many codes, for load tests.
         #[arg(long, requires = "wearable", conflicts_with = "code", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1000))]
         count: u16,
     },
-    /// Invite a patient's computer at home: a code that works for a day, and where the gateway is, to be told or printed.
+    /// Pair a patient's computer at home, by a code that works for a day. With where the gateway is, to be told or printed.
     Invite {
         /// Which gateway.
         #[command(flatten)]
@@ -300,6 +301,9 @@ pub enum Verb {
         valid: Duration,
     },
     /// Set how often a wearable measures and sends: 1s (live), or 30s to 5m.
+    #[command(
+        after_help = "For all wearables:\n  gateway wearables --json | jq -r '.[] | select(.origin == null and .brokered != true) .id' |\n    xargs -n1 gateway settings --sample 30s --upload 60s"
+    )]
     Settings {
         /// Which gateway.
         #[command(flatten)]
@@ -314,7 +318,7 @@ pub enum Verb {
         #[arg(long, value_parser = parse_duration)]
         upload: Duration,
     },
-    /// Give wearables without a time this gateway's: they remember a later one, from a clock that was wrong.
+    /// Set the clock of wearables that have no time. They remember a later one than this gateway's, from a clock that was wrong.
     SetClock {
         /// Which gateway.
         #[command(flatten)]
@@ -358,7 +362,7 @@ pub enum Verb {
         /// Everybody (all), or patients separated by commas.
         #[arg(long, default_value = "all")]
         to: String,
-        /// Call off an earlier alert, with a text if one is given. The start of its id will do where only one has it.
+        /// Call off an earlier emergency or announcement, with a text if one is given. The start of its id will do where only one has it.
         #[arg(long, value_name = "ID", conflicts_with = "to")]
         cancel: Option<String>,
         /// Longest wait for receipts.
@@ -374,11 +378,11 @@ pub enum Verb {
     /// Write to one patient, confidentially, or announce something to several. It is no emergency: it waits until somebody looks.
     ///
     /// To one patient it goes into their conversation, and they can answer; exit code 0 when it is stored, also if they are away. To all
-    /// or several it is an announcement, which ALL STAFF CAN READ; exit codes as for an alert.
+    /// or several it is an announcement, which ALL STAFF CAN READ; exit codes as for an emergency.
     Message(MessageArgs),
     /// Show who waits for an answer, or read a patient's conversation. The patient sees that it was read, and the journal by whom.
     Messages(MessagesArgs),
-    /// Say who sees which patient, or take access in an emergency; alone it lists them.
+    /// Say who sees which patient, or take access in an emergency. Alone it lists them.
     #[command(args_conflicts_with_subcommands = true)]
     Access {
         /// What to do.
@@ -416,7 +420,7 @@ pub enum Verb {
     Export(ExportArgs),
     /// Erase the record of a patient who has left, for good. Exit code 3: the backup or the disk still has some of it.
     Erase(EraseArgs),
-    /// Pack all samples now, instead of an hour after they came; nothing needs it.
+    /// Pack all samples now, instead of an hour after they came. Nothing needs it.
     Compact {
         /// Which gateway.
         #[command(flatten)]
@@ -466,18 +470,18 @@ pub enum Verb {
         #[arg(long)]
         once: bool,
     },
-    /// Take back a client's right to connect.
+    /// End a computer's or a device's right to connect, however it was connected.
     Revoke {
         /// Which gateway.
         #[command(flatten)]
         common: Common,
-        /// The patient whose computer it is, or the wearable: P001, W001.
-        #[arg(value_name = "PATIENT|WEARABLE", required_unless_present_any = ["patient", "wearable"])]
+        /// The patient whose computer it is, or the device: P001, W001.
+        #[arg(value_name = "PATIENT|DEVICE", required_unless_present_any = ["patient", "wearable"])]
         whom: Option<String>,
         /// The patient.
         #[arg(long, conflicts_with_all = ["whom", "wearable"])]
         patient: Option<PatientId>,
-        /// The wearable, by name or the start of its UUID.
+        /// The device, by name or the start of its UUID.
         #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "whom")]
         wearable: Option<String>,
         /// Do not ask.
@@ -515,7 +519,7 @@ pub enum Verb {
         #[arg(long)]
         now: bool,
     },
-    /// Make a gateway out of its backup, on this machine; needs no running gateway.
+    /// Make a gateway out of its backup, on this machine. It needs no running gateway.
     Restore {
         /// The folder that the backup is in.
         #[arg(value_name = "DIR")]
@@ -563,7 +567,7 @@ pub enum Verb {
         #[command(flatten)]
         settings: SettingArgs,
     },
-    /// Open the hotspot of a box (--appliance), to tell it its network.
+    /// Open the hotspot of an appliance, to tell it its network.
     Hotspot {
         /// Which gateway.
         #[command(flatten)]
@@ -575,7 +579,7 @@ pub enum Verb {
         #[arg(long)]
         yes: bool,
     },
-    /// Write the label of a box (--appliance), with its hotspot's passphrase.
+    /// Write the label of an appliance, with its hotspot's passphrase.
     Label {
         /// Which gateway.
         #[command(flatten)]
@@ -593,14 +597,14 @@ pub enum Verb {
         #[arg(long)]
         yes: bool,
     },
-    /// Encrypt the database of a stopped gateway anew, under a fresh key.
+    /// Encrypt the database of a stopped gateway anew, under a fresh key. The same as: gateway keys rotate database.
     RotateDatabaseKey(Stopped),
     /// Choose what protects the database key of a stopped gateway. It gets a fresh key with that.
     #[command(subcommand)]
     DatabaseKey(DatabaseKeyVerb),
-    /// Play one good gateway and many bad ones to a wearable, and tell how it took them; needs no running gateway.
+    /// Play one good gateway and many bad ones to a wearable, and tell how it took them. It needs no running gateway.
     CheckDevice(check_device::CheckArgs),
-    /// Check all cryptography of this program against known answers, and time it; needs no running gateway.
+    /// Check all cryptography of this program against known answers, and time it. It needs no running gateway.
     Selftest {
         /// Print JSON.
         #[arg(long)]

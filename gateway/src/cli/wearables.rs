@@ -17,13 +17,17 @@ use host::{
 use protocol::{
     cadence::{Interval, Settings},
     image,
-    time::Readable,
     waveform::{MAX_SECONDS, Signal},
 };
 use serde::Serialize;
 use serde_json::json;
 
-use super::{Common, line, print::firmware};
+use super::{
+    Common,
+    ask::device_names,
+    line,
+    print::{firmware, interval},
+};
 use crate::{
     control::Request,
     happening::Happening,
@@ -87,13 +91,15 @@ pub(super) async fn settings(
     let cadence = allowed().map_err(|error| Stop::new(Exit::Usage, error.to_string()))?.cadence();
     let request =
         Request::Settings { name: wearable, sample_ms: cadence.sample_ms, upload_ms: cadence.upload_ms };
-    common.print(&request, said_of_settings).await
+    let called = device_names(common).await;
+    common.print(&request, |set: &SettingsView| said_of_settings(set, &called(&set.wearable))).await
 }
 
 pub(super) async fn set_clock(common: &Common, wearable: Option<String>) -> Result<Vec<ClockSet>, Stop> {
+    let called = device_names(common).await;
     let said = |set: &Vec<ClockSet>| {
         let said = |set: &ClockSet| {
-            format!("wearable {} is told that it is {}", set.wearable, when::exactly(&set.time))
+            format!("wearable {} is told that it is {}", called(&set.wearable), when::exactly(&set.time))
         };
         let none = "no wearable that is connected and can be told is without a time; see: gateway wearables";
         if set.is_empty() { none.into() } else { set.iter().map(said).collect::<Vec<_>>().join("\n") }
@@ -101,11 +107,10 @@ pub(super) async fn set_clock(common: &Common, wearable: Option<String>) -> Resu
     common.print(&Request::SetClock { name: wearable }, said).await
 }
 
-fn said_of_settings(set: &SettingsView) -> String {
-    let [sample, upload] =
-        [set.sample_ms, set.upload_ms].map(|ms| Readable(Duration::from_millis(ms.into())));
+fn said_of_settings(set: &SettingsView, name: &str) -> String {
+    let [sample, upload] = [set.sample_ms, set.upload_ms].map(interval);
     let when = if set.told { "it is being told" } else { "it is told after its next login" };
-    format!("wearable {} shall measure every {sample} and send every {upload}; {when}", set.wearable)
+    format!("wearable {name} shall measure every {sample} and send every {upload}; {when}")
 }
 
 pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
@@ -129,7 +134,8 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             };
             let ImageView { image, version, hardware, length, .. } = &published;
             line(&format!("image {image}: version {version} for {hardware}, {length} bytes, {judged}"))?;
-            line(&offered.sentence(hardware))
+            line(&offered.sentence(hardware))?;
+            if offered.fits > 0 { line("how far each is: gateway wearables --wide") } else { Ok(()) }
         }
         FirmwareVerb::List { common } => {
             common.print(&Request::Firmware {}, |images: &Vec<ImageView>| firmware(images)).await.map(drop)
@@ -410,7 +416,13 @@ fn trimmed(value: f64) -> String {
 
 /// The number of seconds that may be asked for.
 pub(super) fn parse_seconds(text: &str) -> Result<u16, String> {
-    let seconds = text.parse().ok().filter(|seconds| (1..=MAX_SECONDS).contains(seconds));
+    // Other flags are typed `10s`.
+    let seconds = text
+        .strip_suffix('s')
+        .unwrap_or(text)
+        .parse()
+        .ok()
+        .filter(|seconds| (1..=MAX_SECONDS).contains(seconds));
     seconds.ok_or_else(|| format!("1 to {MAX_SECONDS} seconds"))
 }
 

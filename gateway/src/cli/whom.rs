@@ -68,7 +68,7 @@ pub(super) async fn meant(
     ))
 }
 
-/// What is to be shut out: a patient's computer or a wearable.
+/// What is to be revoked: a patient's computer or a device.
 pub(super) async fn client(common: &Common, typed: String) -> Result<(ClientKind, String), Stop> {
     let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
     let patients: Vec<PatientView> = common.ask(&Request::Patients {}).await?;
@@ -79,12 +79,12 @@ pub(super) async fn client(common: &Common, typed: String) -> Result<(ClientKind
         (true, false) => Ok((ClientKind::Patient, typed)),
         (false, true) => Ok((ClientKind::Wearable, typed)),
         (true, true) => {
-            let said = format!("{typed} is a patient and a wearable; add --patient or --wearable before it");
+            let said = format!("{typed} is a patient and a device; add --patient or --wearable before it");
             Err(Stop::new(Exit::Usage, said))
         }
         (false, false) => {
             let said = format!(
-                "there is no patient or wearable {typed}; gateway patients and gateway wearables list them"
+                "there is no patient or device {typed}; `gateway patients` and `gateway wearables` list them"
             );
             Err(Stop::new(Exit::Failed, said))
         }

@@ -101,6 +101,7 @@ use protocol::{
 };
 use tokio::{sync::broadcast, time::MissedTickBehavior};
 
+pub(crate) use self::watching::BATTERY_LOW;
 use self::{
     access::{Grants, Taken},
     beds::Beds,

@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// From here on a device says that it must be charged, and from there on that it was.
-const BATTERY_LOW: (u8, u8) = (20, 23);
+pub(crate) const BATTERY_LOW: (u8, u8) = (20, 23);
 /// So much later than its samples are due, a device that is out of reach is missed.
 const MISSED: Duration = Duration::from_secs(3);
 /// So long after it was given to a patient, a device without a login that never sent is missed.

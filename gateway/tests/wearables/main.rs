@@ -75,7 +75,7 @@ async fn what_a_wearable_tells_of_itself_is_shown() {
         assert_eq!(shown["status"][field], value, "{field}");
     }
     let (_, text, _) = clinic.verb(&["wearables", "--wide"], "").await;
-    for part in ["1.0 s/60 s*", "42 % up", "-61/3", "59/7", "  5  "] {
+    for part in ["1 s/60 s*", "42 % up", "-61/3", "59/7", "  5  "] {
         assert!(text.contains(part), "{part:?} is not in {text}");
     }
 }

@@ -97,7 +97,7 @@ fn an_id_needs_no_flag_and_is_found_in_any_case() {
 
     // What changes something wants the whole id.
     let uuid = ward.ask(&["wearables"])[0]["id"].as_str().unwrap().to_owned();
-    ward.verb(&["revoke", &uuid[..8]]).ended(1, &["there is no patient or wearable"]);
+    ward.verb(&["revoke", &uuid[..8]]).ended(1, &["there is no patient or device"]);
     ward.verb(&["settings", &uuid[..8], "--sample", "1s", "--upload", "1s"])
         .ended(1, &["no wearable called"]);
     assert_eq!(ward.ask(&["revoke", "w1"]), json!(uuid));

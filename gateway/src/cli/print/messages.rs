@@ -28,7 +28,7 @@ pub(in crate::cli) fn conversations(all: &[ConversationView], now: UnixMillis) -
         let computer = match one.computer {
             Computer::Connected => "connected",
             Computer::CannotAnswer => "cannot answer",
-            Computer::Away => "not connected",
+            Computer::Away => "off",
             Computer::None => "NONE",
         };
         let unread = if one.unread == 0 { "-".into() } else { one.unread.to_string() };

@@ -35,7 +35,7 @@ const SIGNS: [KnownQuantity; 9] = [
 /// The beds: their numbers, and below them in words what needs somebody.
 pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> String {
     if patients.is_empty() {
-        return "no patient has a computer or a wearable yet; invite one with: gateway pair P001".into();
+        return "no patient has a computer or a device yet; pair one with: gateway pair P001".into();
     }
     let mut sorted = patients.to_vec();
     sorted.sort_by_cached_key(|patient| pieces(&patient.id));
@@ -49,14 +49,18 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
             Sign::ALL.map(|sign| bed(patient).number(sign).short());
         let [name, room] =
             [&patient.name, &patient.room].map(|text| text.clone().unwrap_or_else(|| "-".into()));
-        let computer = match patient {
-            PatientView { connected: true, .. } => "connected",
-            PatientView { has_computer: false, .. } => "NONE",
-            PatientView { away: true, .. } => "away",
-            _ => "not connected",
-        };
         let age = bed(patient).age().map_or_else(|| "-".into(), |age| Readable(age).to_string());
-        [patient.id.clone(), name, room, heart, oxygen, respiration, temperature, age, computer.into()]
+        [
+            patient.id.clone(),
+            name,
+            room,
+            heart,
+            oxygen,
+            respiration,
+            temperature,
+            age,
+            computer(patient).into(),
+        ]
     });
     let [heart, oxygen, respiration, temperature] = Sign::ALL.map(Sign::label);
     let head = ["PATIENT", "NAME", "ROOM", heart, oxygen, respiration, temperature, "AGE", "COMPUTER"];
@@ -128,19 +132,22 @@ fn below(patients: &[PatientView]) -> String {
     lines.join("\n")
 }
 
+fn computer(patient: &PatientView) -> &'static str {
+    match patient {
+        PatientView { connected: true, .. } => "connected",
+        PatientView { has_computer: false, .. } => "NONE",
+        PatientView { away: true, .. } => "signed out",
+        _ => "off",
+    }
+}
+
 /// With all that there is about their computers, and the quality of each value.
 fn wide(patients: &[PatientView]) -> String {
     let rows = patients.iter().map(|patient| {
-        let state = match patient {
-            PatientView { connected: true, .. } => "connected",
-            PatientView { has_computer: false, .. } => "NONE",
-            PatientView { away: true, .. } => "away, on purpose",
-            _ => "not connected",
-        };
         let since = patient.since.as_deref().map_or_else(|| "never".into(), when::exactly);
         let clock = patient.clock_ahead_ms.map(|ahead| format!(", clock {}", how_far(ahead)));
         let question = if patient.question_since.is_some() { ", question waits" } else { "" };
-        let state = format!("{state}{}{question}", clock.unwrap_or_default());
+        let state = format!("{}{}{question}", computer(patient), clock.unwrap_or_default());
         let name = patient.name.clone().unwrap_or_else(|| "-".into());
         [patient.id.clone(), name, state, since, newest_vitals(patient)]
     });

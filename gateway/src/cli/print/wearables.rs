@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use protocol::time::{Readable, UnixMillis};
 
-use super::{table, wide_table};
+use super::{behind, table, wide_table};
 use crate::{
     cli::ask::Called,
     console::bed::pieces,
-    ward::view::{PatientView, StatusView, UpdateView, WearableView},
+    ward::{
+        BATTERY_LOW,
+        view::{PatientView, StatusView, UpdateView, WearableView},
+    },
     when,
 };
 
@@ -20,26 +23,55 @@ pub(in crate::cli) fn wearables(
     is_wide: bool,
 ) -> String {
     if wearables.is_empty() {
-        return "no wearable is paired; invite one with: gateway pair --wearable P001".into();
+        return "no device is paired; pair one with: gateway pair --wearable P001".into();
     }
     let mut sorted: Vec<&WearableView> = wearables.iter().collect();
     sorted.sort_by_cached_key(|&worn| (pieces(&worn.patient), &worn.name, &worn.id));
     let table = if is_wide { wide(&sorted, now) } else { short(&sorted, patients) };
-    let notes: Vec<String> = sorted.iter().flat_map(|wearable| notes(wearable)).collect();
+    // What holds for fifty is said once.
+    let mut shared: Vec<(String, Vec<String>)> = Vec::new();
+    for wearable in &sorted {
+        for note in notes(wearable) {
+            match shared.iter_mut().find(|(known, _)| *known == note) {
+                Some((_, names)) => names.push(name(wearable)),
+                None => shared.push((note, vec![name(wearable)])),
+            }
+        }
+    }
+    let notes = shared.iter().map(|(note, names)| format!("{}: {note}", names.join(", ")));
     let any = |is: fn(&WearableView) -> bool| wearables.iter().any(is);
     let overdue =
         "OVERDUE: connected, but its samples do not come; see whether the device measures, and restart it";
     let open = "NO: whoever records this link can read it with a later quantum computer; suite 4 prevents it";
     let old =
         "insecure link: an old device, whose values can be altered on their way; see: gateway legacy list";
+    let columns = "INTERVALS: measures/sends. WAIT/LOST: samples on it. TOLD: how long ago it said all this. up: charging";
     let legend = [
         (any(|wearable| wearable.connected && wearable.overdue), overdue),
         (is_wide && any(|wearable| wearable.post_quantum == Some(false)), open),
         (any(|wearable| wearable.origin.is_some()), old),
+        (is_wide, columns),
     ];
     let legend = legend.iter().filter(|(is, _)| *is).map(|(_, said)| (*said).to_owned());
-    let below: Vec<String> = notes.into_iter().chain(legend).collect();
+    let below: Vec<String> = notes.chain(legend).chain(summary(&sorted)).collect();
     if below.is_empty() { table } else { format!("{table}\n{}", below.join("\n")) }
+}
+
+/// Below a list that is too long to be taken in at once: who is silent, and who is to be charged.
+fn summary(wearables: &[&WearableView]) -> Vec<String> {
+    const AT_A_GLANCE: usize = 10;
+    if wearables.len() <= AT_A_GLANCE {
+        return Vec::new();
+    }
+    let those = |what: &str, is: fn(&WearableView) -> bool| {
+        let names: Vec<String> = wearables.iter().filter(|one| is(one)).map(|one| name(one)).collect();
+        let label = format!("{} of {} {what}", names.len(), wearables.len());
+        if names.is_empty() { label } else { behind(&format!("{label}: "), &names.join(", ")) }
+    };
+    let is_low = |one: &WearableView| {
+        one.status.as_ref().and_then(|told| told.battery).is_some_and(|percent| percent <= BATTERY_LOW.0)
+    };
+    vec![those("silent", |one| !one.connected || one.overdue), those("low on battery", is_low)]
 }
 
 fn state(wearable: &WearableView) -> &'static str {
@@ -69,7 +101,7 @@ fn short(wearables: &[&WearableView], patients: &[PatientView]) -> String {
             last.map_or_else(|| "-".into(), |age| format!("{} ago", Readable(Duration::from_millis(age)))),
         ]
     });
-    let head = ["NAME", "PATIENT", "STATE", "BATTERY", "LAST DATA"];
+    let head = ["DEVICE", "PATIENT", "STATE", "BATTERY", "LAST DATA"];
     // A hospital's ids differ at their ends, so none is cut.
     if wearables.iter().any(|wearable| wearable.brokered) {
         wide_table(head, rows)
@@ -86,18 +118,13 @@ fn name(wearable: &WearableView) -> String {
 /// All that there is room for in about 120 columns; `--json` has the rest.
 fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
     let rows = wearables.iter().map(|wearable| {
-        let state = match (wearable.connected, wearable.overdue) {
-            (true, true) => "OVERDUE",
-            (true, false) => "connected",
-            (false, _) => "not connected",
-        };
         let told = wearable.status.as_ref();
         let of = |say: &dyn Fn(&StatusView) -> String| told.map_or_else(|| untold(wearable), say);
         [
             wearable.name.clone().unwrap_or_else(|| "-".into()),
             wearable.id.chars().take(8).collect(),
             wearable.patient.clone(),
-            state.into(),
+            state(wearable).into(),
             wearable.since.as_deref().map_or_else(|| "never".into(), |since| when::moment_of(since, now)),
             of(&|told| does(told, wearable.set)),
             of(&battery),
@@ -116,7 +143,7 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
     });
     wide_table(
         [
-            "NAME",
+            "DEVICE",
             "UUID",
             "PATIENT",
             "STATE",
@@ -136,38 +163,38 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
 
 /// What of a wearable takes a sentence.
 fn notes(wearable: &WearableView) -> Vec<String> {
-    let name = wearable.name.as_deref().unwrap_or(&wearable.id);
     let copied = wearable.copied.then(|| {
         if wearable.origin.is_some() {
-            return format!("{name}: TWO DEVICES have its key: give each its own, then: gateway legacy import FILE");
+            return "TWO DEVICES have its key: give each its own, then: gateway legacy import FILE".into();
         }
-        format!("{name}: TWO DEVICES have its keys, a copy of its memory: pair the worn one again, without a reset")
+        "TWO DEVICES have its keys, a copy of its memory: pair the worn one again, without a reset".to_owned()
     });
     let cure = if wearable.takes_clock {
         "gateway set-clock".to_owned()
     } else {
-        format!("gateway pair --wearable --patient {}", wearable.patient)
+        format!("gateway pair --wearable {}", wearable.patient)
     };
     let timeless = wearable.has_no_time.then(|| {
-        format!(
-            "{name}: HAS NO TIME: it remembers a later one than this gateway's. If this one is right: {cure}"
-        )
+        format!("HAS NO TIME: it remembers a later one than this gateway's. If this one is right: {cure}")
     });
     let first = copied.into_iter().chain(timeless);
     let Some(told) = &wearable.status else { return first.collect() };
     let refusal = told.update.as_ref().and_then(|update| Some((update, update.refusal.as_ref()?)));
-    let refused =
-        refusal.map(|(update, why)| format!("{name}: firmware {}: the image {why}", update.version));
+    let refused = refusal.map(|(update, why)| format!("firmware {}: the image {why}", update.version));
     let set = wearable.set.filter(|set| *set != (told.sample_ms, told.upload_ms));
     let set = set.map(|(sample, upload)| {
-        format!("* {name} is set to {}; it did not tell yet that it does so", intervals(sample, upload))
+        format!("* set to {}; it did not tell yet that it does so", intervals(sample, upload))
     });
     first.chain(refused).chain(set).collect()
 }
 
 fn intervals(sample_ms: u32, upload_ms: u32) -> String {
-    let [sample, upload] = [sample_ms, upload_ms].map(|ms| Readable(Duration::from_millis(ms.into())));
-    format!("{sample}/{upload}")
+    format!("{}/{}", interval(sample_ms), interval(upload_ms))
+}
+
+/// Not rounded, as an age is: 150 s are no 2 min.
+pub(in crate::cli) fn interval(ms: u32) -> String {
+    format!("{} s", f64::from(ms) / 1_000.0)
 }
 
 /// What it does; marked if that is not what it was set to.
@@ -188,9 +215,9 @@ fn link(told: &StatusView) -> String {
 
 fn update(UpdateView { state, version, received, length, .. }: &UpdateView) -> String {
     if received < length {
-        return format!("{version} {} %", u64::from(*received) * 100 / u64::from(*length));
+        return format!("v{version} {} %", u64::from(*received) * 100 / u64::from(*length));
     }
-    format!("{version} {state}")
+    format!("v{version} {state}")
 }
 
 #[cfg(test)]
@@ -265,24 +292,25 @@ mod tests {
         };
         let since = when::moment_of("2026-11-21T20:15:00.123Z", now);
         let row = format!(
-            "W001  07070707  P001     OVERDUE  {since}  1.0 s/60 s*  100 % up  -61/12     59/7       12  2 refused  13 s  2 NO"
+            "W001    07070707  P001     OVERDUE  {since}  1 s/60 s*  100 % up  -61/12     59/7       12  v2 refused  13 s  2 NO"
         );
         let wide = [
-            "NAME  UUID      PATIENT  STATE    SINCE     INTERVALS    BATTERY   dBm/DROPS  WAIT/LOST  FW  UPDATE     TOLD  SUITE PQ",
+            "DEVICE  UUID      PATIENT  STATE    SINCE     INTERVALS  BATTERY   dBm/DROPS  WAIT/LOST  FW  UPDATE      TOLD  SUITE PQ",
             &row,
             "",
             "W001: TWO DEVICES have its keys, a copy of its memory: pair the worn one again, without a reset",
             "W001: HAS NO TIME: it remembers a later one than this gateway's. If this one is right: gateway set-clock",
             "W001: firmware 2: the image needs more battery",
-            "* W001 is set to 1.0 s/1.0 s; it did not tell yet that it does so",
+            "W001: * set to 1 s/1 s; it did not tell yet that it does so",
             "OVERDUE: connected, but its samples do not come; see whether the device measures, and restart it",
             "NO: whoever records this link can read it with a later quantum computer; suite 4 prevents it",
+            "INTERVALS: measures/sends. WAIT/LOST: samples on it. TOLD: how long ago it said all this. up: charging",
         ];
         assert_eq!(said(&wearable, true), wide);
         assert!(wide.iter().all(|line| line.chars().count() <= 120));
         let short = [
-            "NAME  PATIENT            STATE    BATTERY   LAST DATA",
-            "W001  Jörg Müßig (P001)  OVERDUE  100 % up  3.0 s ago",
+            "DEVICE  PATIENT            STATE    BATTERY   LAST DATA",
+            "W001    Jörg Müßig (P001)  OVERDUE  100 % up  3.0 s ago",
         ];
         assert_eq!(said(&wearable, false)[..2], short);
         let update = wearable.status.as_mut().and_then(|told| told.update.as_mut()).unwrap();
@@ -293,6 +321,19 @@ mod tests {
             refusal: None,
             ..update.clone()
         };
-        assert!(said(&wearable, true)[1].contains("  2 82 %  "));
+        assert!(said(&wearable, true)[1].contains("  v2 82 %  "));
+
+        let well = WearableView { overdue: false, ..wearable.clone() };
+        let mut many = vec![well; 11];
+        many[0] = WearableView { name: Some("W002".into()), connected: false, ..wearable };
+        many[1].status.as_mut().unwrap().battery = Some(8);
+        let said = wearables(&many, &[], now, false);
+        assert!(said.ends_with("\n1 of 11 silent: W002\n1 of 11 low on battery: W001"), "{said}");
+        assert_eq!(said.matches("HAS NO TIME").count(), 1, "{said}");
+    }
+
+    #[test]
+    fn an_interval_is_not_rounded() {
+        assert_eq!(intervals(1_000, 150_000), "1 s/150 s");
     }
 }
