@@ -559,6 +559,7 @@ impl Api {
             Request::BackUp { folder: Some(folder) } => {
                 value(&self.backup.set_up(folder.into(), by).await.map_err(backup)?)
             }
+            Request::ReplacedSince {} => value(&replaced_since.map(rfc3339)),
             Request::Second {} => value(&ward.second_view()),
             Request::AddSecond { address, code } => {
                 value(&Box::pin(second::add(ward, &address, &code, by)).await?)

@@ -3,6 +3,12 @@
 use super::{Request, rights::Right};
 
 impl Request {
+    /// Whether an old copy answers it as if nothing were wrong.
+    pub(crate) fn may_be_stale(&self) -> bool {
+        matches!(self.right(), Right::See | Right::Export | Right::Record)
+            && !matches!(self, Self::Status {} | Self::Second {})
+    }
+
     pub(super) const fn right(&self) -> Right {
         match self {
             Self::Status {}
@@ -36,6 +42,7 @@ impl Request {
             | Self::Waveform { .. }
             | Self::Backup { .. }
             | Self::Second {}
+            | Self::ReplacedSince {}
             | Self::Web { link: false, network: None }
             | Self::Access {}
             | Self::Watch { .. } => Right::See,

@@ -690,6 +690,8 @@ pub enum Request {
     },
     /// [`SecondView`](crate::ward::view::SecondView); null: there is no second machine.
     Second {},
+    /// Since when another copy has been the gateway, RFC 3339; null: this one is. Unlike [`Self::Status`] it waits for no disk.
+    ReplacedSince {},
     /// The same, of the machine that shows this code, which gets all records from now on.
     AddSecond {
         /// Its name or address, with a port or without.

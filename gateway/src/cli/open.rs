@@ -100,7 +100,7 @@ pub async fn show(form: Form, target: &Target, welcome: Option<String>) -> Resul
     if let Ok(mut client) = target.connect().await
         && let Some(view) = super::second::here(&mut client).await
     {
-        return super::second::show(false, Some(view));
+        return super::second::show(false, &view);
     }
     let closed = console::run(form, target, welcome).await?;
     let said = match closed {
@@ -137,6 +137,11 @@ async fn which(args: &RunArgs) -> Result<Which, Stop> {
     // It may be a service of this machine. Another one beside it would be an empty clinic.
     let target = Target { id: args.id.clone(), data_dir: None };
     match target.connect().await {
+        Ok(_) if has_settings(args) => {
+            let said = "nothing was started or changed: a gateway runs whose data folder is elsewhere, see `gateway status`. \
+                        These flags are for it with --data-dir FOLDER (a service: after `gateway install`), for a new one with --create --id ID";
+            Err(Stop::new(Exit::Usage, said))
+        }
         Ok(_) => Ok(Which::Running(target)),
         Err(stop) if stop.code() == Some(NOT_YOURS) || Stop::exit_of(&stop) == Exit::Usage => Err(stop),
         Err(_) if !service_of_machine(args).is_empty() => {
@@ -160,6 +165,12 @@ async fn which(args: &RunArgs) -> Result<Which, Stop> {
             Ok(Which::Kept(RunArgs { id: Some(id), ..args.clone() }))
         }
     }
+}
+
+/// Whether settings were typed, where the gateway has no folder: then all of them are a change.
+fn has_settings(args: &RunArgs) -> bool {
+    let id = args.id.clone().or_else(|| "D001".parse().ok());
+    RunArgs { id, create: true, ..args.clone() }.start().is_ok_and(|start| start.is_changed)
 }
 
 /// Services of this machine that this may be.

@@ -1,8 +1,9 @@
 //! A verb's or console's end of the control socket.
 
 use std::{
-    io,
+    io::{self, Write},
     path::{Path, PathBuf},
+    sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
 
@@ -17,6 +18,7 @@ use serde_json::Value;
 
 use super::{Asked, Login, Request};
 use crate::{
+    console::when,
     second,
     ward::event::{Parts, WardEvent},
 };
@@ -59,12 +61,16 @@ impl Target {
             return Client::connect(folder).await.map_err(|error| match error.kind() {
                 io::ErrorKind::PermissionDenied => not_yours(&folder.display().to_string()),
                 _ if second::follows(folder) => second_is_off(),
-                _ => not_running(&format!("with {}", folder.display())),
+                _ => {
+                    not_running(&format!("with {}", folder.display()), self.id.as_ref().map(DoctorId::as_str))
+                }
             });
         }
         let home = datadir::home()?;
         let (mut running, mut is_second) = (Vec::new(), false);
-        for doctor in datadir::existing(&home, "gateway") {
+        let kept = datadir::existing(&home, "gateway");
+        let id = self.id.as_ref().map(DoctorId::as_str).or_else(|| kept.first().map(String::as_str));
+        for doctor in kept.iter().cloned() {
             let folder = home.join(format!("gateway-{doctor}"));
             is_second |= self.id.as_ref().is_none_or(|id| id.as_str() == doctor) && second::follows(&folder);
             if let Ok(client) = Client::connect(&folder).await {
@@ -88,7 +94,7 @@ impl Target {
                 .iter()
                 .find(|doctor| self.id.as_ref().is_none_or(|id| id.as_str() == *doctor))
                 .map_or_else(
-                    || not_running(&where_),
+                    || not_running(&where_, id),
                     |doctor| not_yours(&format!("the gateway of {doctor}")),
                 )),
             (0, _) => {
@@ -151,11 +157,12 @@ async fn flags(gateways: Vec<Running>) -> String {
     format!("{}: {}", if by_id { "--id" } else { "--data-dir" }, values.join(", "))
 }
 
-fn not_running(where_: &str) -> Stop {
+fn not_running(where_: &str, id: Option<&str>) -> Stop {
+    let id = id.unwrap_or("D001");
     Stop::new(
         Exit::Unavailable,
         format!(
-            "no gateway runs {where_}; start one with: gateway --id D001, or if its machine or folder was lost, with the backup: gateway restore DIR"
+            "no gateway runs {where_}; start one with: gateway --id {id}, or if its machine or folder was lost, with the backup: gateway restore DIR"
         ),
     )
 }
@@ -205,7 +212,8 @@ impl Client {
         self.0.request(&Asked { login: Some(login), request }).await
     }
 
-    /// As [`Self::request`], for verbs: whoever typed one hears within seconds what came of it, or that nobody answers.
+    /// As [`Self::request`], for verbs: whoever typed one hears within seconds what came of it, or that nobody answers; and
+    /// on standard error, once, that what they read is from an old copy.
     ///
     /// # Errors
     /// As [`Self::request`], and [`Exit::Unavailable`] if there is no answer in time.
@@ -235,7 +243,32 @@ impl Client {
             _ => Duration::ZERO,
         };
         let asked = Asked { login: self.1.as_ref(), request };
-        self.0.request_within(ANSWER_LIMIT.saturating_add(asked_for), &asked).await
+        let answer = self.0.request_within(ANSWER_LIMIT.saturating_add(asked_for), &asked).await?;
+        if request.may_be_stale() {
+            self.warn_of_old_copy().await?;
+        }
+        Ok(answer)
+    }
+
+    async fn warn_of_old_copy(&mut self) -> Result<(), Stop> {
+        // A verb asks several things, each on a connection of its own.
+        static IS_ASKED: AtomicBool = AtomicBool::new(false);
+        if IS_ASKED.swap(true, Ordering::Relaxed) {
+            return Ok(());
+        }
+        match self.0.request_within::<Option<String>>(ANSWER_LIMIT, &Request::ReplacedSince {}).await {
+            Ok(Some(since)) => {
+                let since = when::exactly(&since);
+                let said =
+                    format!("this gateway is an OLD COPY, and knows nothing of the ward after {since}");
+                writeln!(io::stderr(), "WARNING: {said}. What to do: gateway status").ok();
+                Ok(())
+            }
+            // Its answer may still come, and be taken for the next one.
+            Err(stop) if Stop::exit_of(&stop) == Exit::Unavailable => Err(stop),
+            // A gateway of an earlier version does not know the question.
+            Ok(None) | Err(_) => Ok(()),
+        }
     }
 
     /// Turns into a stream of events; `picture`: for a screen.

@@ -82,6 +82,9 @@ fn of_two_copies_of_a_gateway_clients_follow_the_restored_one_and_the_old_one_sa
         assert!(old.verb(&["status"]).text().contains("WARNING     this gateway is an OLD COPY"));
         old.verb(&["alert", "Fire", "--yes"]).ended(1, &["OLD COPY", "gateway take-over"]);
         assert!(old.verb(&["journal"]).text().contains("OLD COPY"));
+        for reads in [&["alarms"][..], &["patients", "--json"], &["audit", "list"]] {
+            old.verb(reads).ended(0, &["WARNING: this gateway is an OLD COPY"]);
+        }
         old.crash_and_restart();
     }
 

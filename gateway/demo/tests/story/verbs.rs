@@ -232,7 +232,8 @@ fn verbs_without_a_gateway_say_how_to_start_one() {
     for verb in verbs {
         spot.run("gateway", verb).ended(69, &["no gateway runs here; start one with: gateway --id D001"]);
     }
-    spot.run("gateway", &["status", "--id", "D007"]).ended(69, &["no gateway runs for D007"]);
+    spot.run("gateway", &["status", "--id", "D007"])
+        .ended(69, &["no gateway runs for D007; start one with: gateway --id D007"]);
     // Nor after a crash, whose socket is still there.
     let mut ward = Ward::open();
     ward.take_gateway().kill();
