@@ -188,6 +188,19 @@ tests:
           - exp_labels: {cause: storage_full, severity: critical}
             exp_annotations: {summary: "storage_full; see: gateway status"}
 
+  - name: a second machine is told of when it stays behind, not when it catches up
+    interval: 1m
+    input_series:
+      - {series: 'vitalward_second_in_step{instance="stays"}', values: 0x5}
+      - {series: 'vitalward_second_in_step{instance="catches_up"}', values: 0x3 1x1}
+    alert_rule_test:
+      - {alertname: SecondMachineBehind, eval_time: 4m, exp_alerts: []}
+      - alertname: SecondMachineBehind
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {instance: stays, severity: warning}
+            exp_annotations: {summary: "The second machine is behind; see: gateway second"}
+
   - name: a gateway that stops answering is told
     interval: 5s
     input_series:

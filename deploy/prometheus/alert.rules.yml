@@ -78,6 +78,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.cause }}; see: gateway status"
+      # It is behind for a while after each start.
+      - alert: SecondMachineBehind
+        expr: vitalward_second_in_step == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The second machine is behind; see: gateway second"
       - alert: GatewayDown
         expr: up{job="vitalward"} == 0 or absent(up{job="vitalward"})
         for: 30s

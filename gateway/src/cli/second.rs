@@ -80,7 +80,7 @@ fn say(text: &str) -> Result<(), Stop> {
 
 pub(super) async fn second(verb: Option<SecondVerb>, common: Common) -> Result<Exit, Stop> {
     match verb {
-        None => show(common.json, common.ask(&Request::Second {}).await?),
+        None => how_it_stands(&common, common.ask(&Request::Second {}).await?).await,
         Some(SecondVerb::Follow { common, on, no_start, settings }) => {
             follow(&common, on, no_start, *settings).await.map(|()| Exit::Done)
         }
@@ -89,22 +89,39 @@ pub(super) async fn second(verb: Option<SecondVerb>, common: Common) -> Result<E
     }
 }
 
-pub(super) fn show(as_json: bool, view: Option<SecondView>) -> Result<Exit, Stop> {
-    match &view {
-        _ if as_json => json(&view)?,
-        None => line(
-            "This gateway has no second machine. To set one up, type on that machine: gateway second follow --id ID",
-        )?,
-        Some(view) => {
-            let which =
-                if view.is_this_machine { "This is the second machine" } else { "The second machine" };
-            let lacks = if view.lacks.is_empty() { String::new() } else { lacking(&view.lacks) };
-            let whole_until = view.whole_until.as_deref().map(when::exactly);
-            let said = SecondView { whole_until, ..view.clone() }.said();
-            say(&format!("{which}, at {}: {said}.{lacks}", view.address))?;
+async fn how_it_stands(common: &Common, view: Option<SecondView>) -> Result<Exit, Stop> {
+    match view {
+        Some(view) => return show(common.json, &view),
+        None if common.json => json(&view)?,
+        None => {
+            let id = common.ask::<Status>(&Request::Status {}).await?.doctor;
+            line(&format!(
+                "This gateway has no second machine. To set one up, type on that machine: gateway second follow --id {id}"
+            ))?;
         }
     }
-    Ok(if view.is_none_or(|view| view.state == SecondState::InStep) { Exit::Done } else { Exit::InPart })
+    Ok(Exit::Done)
+}
+
+pub(super) fn show(as_json: bool, view: &SecondView) -> Result<Exit, Stop> {
+    if as_json {
+        json(view)?;
+    } else {
+        let which = if view.is_this_machine { "This is the second machine" } else { "The second machine" };
+        let mut said = format!("{which}, at {}: {}.", view.address, stands(view));
+        if !view.lacks.is_empty() {
+            said += &(lacking(&view.lacks) + " Set that up on the second, too.");
+        }
+        if view.is_this_machine && view.trouble.is_some() {
+            said += "\nIf the first is gone, type here: gateway take-over";
+        }
+        say(&said)?;
+    }
+    Ok(if view.state == SecondState::InStep { Exit::Done } else { Exit::InPart })
+}
+
+fn stands(view: &SecondView) -> String {
+    SecondView { whole_until: view.whole_until.as_deref().map(when::exactly), ..view.clone() }.said()
 }
 
 fn lacking(lacks: &[String]) -> String {
@@ -166,14 +183,23 @@ async fn follow(
     let view: SecondView = caller.request(&Request::Second {}).await?;
     let code: String = caller.request(&json!({ "verb": "second_code" })).await?;
     let address = view.address.parse().ok().and_then(nearby::reached_at);
-    let address = address.map_or(view.address, |address| address.to_string());
+    let address = address.map_or_else(|| view.address.clone(), |address| address.to_string());
     if common.json {
         return json(&json!({ "address": address, "code": code }));
     }
+    let id = start.id;
+    let why = match view.state {
+        SecondState::Waiting | SecondState::Removed => {
+            format!("This machine waits for the gateway of {id}. Within ten minutes, type there:")
+        }
+        _ => format!(
+            "This is the second machine of {id} already: {}.\nOnly if its address has changed, type on the first within ten minutes:",
+            stands(&view)
+        ),
+    };
     line(&format!(
-        "This machine waits for the gateway of {}. Within ten minutes, type there:\n\n    gateway second add {address} {code}\n\n\
-         It goes on without this window. To have it start with this machine: gateway install",
-        start.id
+        "{why}\n\n    gateway second add {address} {code}\n\n\
+         It goes on without this window. To have it start with this machine: gateway install"
     ))
 }
 
@@ -189,7 +215,7 @@ async fn add(common: &Common, address: String, code: String) -> Result<Exit, Sto
         view = gateway.ask(&Request::Second {}).await?;
     }
     progress("");
-    show(common.json, view)
+    how_it_stands(common, view).await
 }
 
 async fn remove(common: &Common, yes: bool) -> Result<(), Stop> {
@@ -303,7 +329,8 @@ fn took_over(took: &TookOver, status: &Status) -> String {
     format!(
         "This machine is the gateway of {} now, at {at}.\n\
          It has everything up to {until}.\n{later}{lacks}\n\n\
-         Patients and wearables that find it by multicast DNS come by themselves. For all others, lead the clinic's name or forwarded ports here.\n\n    \
+         Computers and wearables on this network mostly find it by themselves, within half a minute.\n\
+         For all others, lead the clinic's name, address or forwarded ports to this machine.\n\n    \
          gateway               shows the ward\n    \
          gateway backup DIR    this machine has no backup yet",
         status.doctor

@@ -29,7 +29,11 @@ use crate::{
 
 /// Meets a second machine by its code, or by its secret to tell it that it is removed.
 async fn visit(ward: &Ward, address: &str, known: wire::Known, by_code: bool) -> Result<Met, Ended> {
-    let (socket, doctor) = (dial(address).await?, ward.identity().doctor.clone());
+    let doctor = ward.identity().doctor.clone();
+    let socket = dial(address).await.map_err(|ended| match Ended::from(ended) {
+        Ended::Trouble(why) => Ended::said(format!("{why}; type there: gateway second follow --id {doctor}")),
+        ended => ended,
+    })?;
     let visited = spawn_blocking(move || {
         let mut met = Wire::call(socket, &doctor, &known, by_code)?;
         if !by_code {

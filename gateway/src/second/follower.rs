@@ -271,15 +271,15 @@ impl Follower {
         shown
     }
 
-    /// What a caller must know. Asking for the code spends a guess.
-    pub(super) fn known(&self, by_code: bool) -> Option<Known> {
+    /// What a caller must know, and the guesses that are left. Asking for the code spends a guess.
+    pub(super) fn known(&self, by_code: bool) -> Option<(Known, u8)> {
         let mut seen = self.seen();
         if !by_code {
-            return seen.secret.as_ref().map(|secret| secret.expose().to_vec().into());
+            return seen.secret.as_ref().map(|secret| (secret.expose().to_vec().into(), 0));
         }
         let (code, until, guesses) = seen.code.as_mut()?;
         *guesses = guesses.checked_sub(1).filter(|_| self.clock.now().mono < *until)?;
-        Some(code.to_string().into_bytes().into())
+        Some((code.to_string().into_bytes().into(), *guesses))
     }
 
     pub(super) fn view(&self) -> SecondView {

@@ -33,7 +33,7 @@ pub(crate) use self::{
     follower::TookOver,
     replaced::serve_wearables,
 };
-pub use self::{folder::follows, follower::Following};
+pub use self::{folder::follows, follower::Following, wire::recoded};
 
 /// Where a second machine listens unless somebody says otherwise.
 pub const PORT: u16 = 7302;

@@ -19,7 +19,7 @@ pub(super) async fn refuse_former(ward: &Arc<Ward>, former: Option<Partner>) {
     if let Some(Partner { address, secret }) = former {
         let (answering, runtime) = (Arc::clone(ward), Handle::current());
         let answer = move |socket| {
-            let known = |by_code: bool| (!by_code).then(|| secret.expose().to_vec().into());
+            let known = |by_code: bool| (!by_code).then(|| (secret.expose().to_vec().into(), 0));
             let Met { mut wire, .. } = Wire::answer(socket, &answering.identity().doctor, &known)?;
             if let FromFirst::Hello { life, .. } = wire.receive()?.0 {
                 runtime.block_on(answering.yield_to(life));

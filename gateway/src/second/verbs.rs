@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::{net::unix::UCred, runtime::Handle, sync::broadcast, task::spawn_blocking};
 
 use super::follower::{Follower, failed};
-use crate::api::By;
+use crate::{api::By, ward::view::SecondState};
 
 /// What a second machine can be asked, in the form of a gateway's requests.
 #[derive(Deserialize)]
@@ -54,10 +54,17 @@ impl Desk for Verbs {
                 Ok(Value::Null)
             }
             Asked::OfAGateway => {
+                let view = follower.view();
+                let stands = match view.state {
+                    SecondState::Waiting => view.said(),
+                    _ => format!(
+                        "it is {}. Ask on the first machine; if that is gone, type here: gateway take-over",
+                        view.said()
+                    ),
+                };
                 let said = format!(
-                    "this is the second machine of {}, and serves nobody: {}. Type that on the first; if that is gone: gateway take-over",
-                    follower.doctor,
-                    follower.view().said()
+                    "this is the second machine of {}, which serves nobody; {stands}",
+                    follower.doctor
                 );
                 Err(Stop::new(Exit::Unavailable, said).coded("is_second"))
             }

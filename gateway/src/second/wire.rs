@@ -18,7 +18,7 @@ use tokio::{net::TcpListener, sync::Semaphore};
 use zeroize::Zeroizing;
 
 use super::{
-    message::{CHUNK, Ended, FromSecond},
+    message::{CHUNK, Ended, FromFirst, FromSecond},
     tls,
 };
 
@@ -50,6 +50,7 @@ enum Greeting {
 enum No {
     Version,
     OtherDoctor,
+    /// After a wrong proof, with a byte: the tries that a code has left.
     Unknown,
 }
 
@@ -130,7 +131,7 @@ impl Wire {
             Greeting::No(No::Version) => Ended::said("it runs another version; install the same on both"),
             Greeting::No(No::OtherDoctor) => Ended::said(format!("it was not set up with --id {doctor}")),
             Greeting::No(No::Unknown) if by_code => Ended::said(
-                "the code is wrong, used or too old; for a new one type there: gateway second follow",
+                "it has no code that still works; for a new one type there: gateway second follow",
             ),
             Greeting::No(No::Unknown) => Ended::said(
                 "it does not know this gateway; type there: gateway second follow, and here what that says",
@@ -142,28 +143,34 @@ impl Wire {
             other => return Err(refused(other)),
         };
         wire.send(&Greeting::Proof(mac(&key, "first machine", &[&binding])), &[])?;
-        match wire.receive()?.0 {
+        let (answer, tries_left) = wire.receive()?;
+        match answer {
             Greeting::Proof(proof) if verify_mac(&key, "second machine", &[&binding], &proof).is_ok() => {
                 Ok(wire.met(&key, by_code))
             }
+            Greeting::No(No::Unknown) if by_code => Err(Ended::said(match tries_left[..] {
+                [1] => "the code is wrong; 1 try is left".into(),
+                [left @ 2..] => format!("the code is wrong; {left} tries are left"),
+                _ => "the code is wrong; for a new one type there: gateway second follow".into(),
+            })),
             other => Err(refused(other)),
         }
     }
 
-    /// Greets as the second. `known` is asked once, whether for a code: that is one guess.
+    /// Greets as the second. `known` is asked once, whether for a code: that is one guess, and it says how many are left.
     pub(super) fn answer(
         socket: TcpStream,
         own: &DoctorId,
-        known: &dyn Fn(bool) -> Option<Known>,
+        known: &dyn Fn(bool) -> Option<(Known, u8)>,
     ) -> Result<Met, Ended> {
         let (mut wire, binding) = Self::over(socket, tls::called()?)?;
         let Greeting::Begin { version, doctor, by_code, share } = wire.receive()?.0 else {
             return Err(Ended::nonsense());
         };
         if version != VERSION || doctor != own.as_str() {
-            return Err(wire.refuse(if version == VERSION { No::OtherDoctor } else { No::Version }));
+            return Err(wire.refuse(if version == VERSION { No::OtherDoctor } else { No::Version }, &[]));
         }
-        let Some(known) = known(by_code) else { return Err(wire.refuse(No::Unknown)) };
+        let Some((known, tries_left)) = known(by_code) else { return Err(wire.refuse(No::Unknown, &[])) };
         let (pake, own_share) = Pake::start_b(&mut system_rng(), &known, doctor.as_bytes(), &binding);
         let key = pake.finish(&share).map_err(|_| Ended::nonsense())?;
         wire.send(&Greeting::Share(own_share), &[])?;
@@ -172,12 +179,12 @@ impl Wire {
                 wire.send(&Greeting::Proof(mac(&key, "second machine", &[&binding])), &[])?;
                 Ok(wire.met(&key, by_code))
             }
-            _ => Err(wire.refuse(No::Unknown)),
+            _ => Err(wire.refuse(No::Unknown, &[tries_left])),
         }
     }
 
-    fn refuse(mut self, no: No) -> Ended {
-        self.send(&Greeting::No(no), &[]).err().unwrap_or_else(|| Ended::said("a caller was refused"))
+    fn refuse(mut self, no: No, bytes: &[u8]) -> Ended {
+        self.send(&Greeting::No(no), bytes).err().unwrap_or_else(|| Ended::said("a caller was refused"))
     }
 
     fn met(mut self, key: &Secret<purpose::PakeKey>, by_code: bool) -> Met {
@@ -253,6 +260,18 @@ fn frame(stream: &mut dyn Read, longest: usize) -> io::Result<Vec<u8>> {
     Ok(frame)
 }
 
+/// Reads bytes as each thing that two machines say, and writes anew what they were: for the fuzzer.
+#[must_use]
+pub fn recoded(bytes: &[u8]) -> [Option<Vec<u8>>; 4] {
+    fn anew<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
+        postcard::to_allocvec(&postcard::take_from_bytes::<T>(bytes).ok()?.0).ok()
+    }
+    let framed = frame(&mut &*bytes, LONGEST).ok();
+    let framed =
+        framed.and_then(|body| Some([&u32::try_from(body.len()).ok()?.to_be_bytes(), &body[..]].concat()));
+    [framed, anew::<Greeting>(bytes), anew::<FromFirst>(bytes), anew::<FromSecond>(bytes)]
+}
+
 /// Serves each caller on a thread of its own, which nobody waits for; never returns.
 pub(super) async fn listen(listener: TcpListener, serve: Arc<dyn Fn(TcpStream) + Send + Sync>) {
     let places = Arc::new(Semaphore::new(CALLERS));
@@ -301,7 +320,7 @@ mod tests {
                     }
                 });
             }
-            let second = scope.spawn(|| Wire::answer(far, &doctor, &|_| Some(knows.to_vec().into())));
+            let second = scope.spawn(|| Wire::answer(far, &doctor, &|_| Some((knows.to_vec().into(), 0))));
             [Wire::call(near, &doctor, calls_with, true), second.join().unwrap()]
         })
     }

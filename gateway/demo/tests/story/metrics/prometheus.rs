@@ -182,6 +182,7 @@ fn in_a_real_prometheus_every_rule_is_set_off_and_every_query_of_the_dashboard_f
     let mut rules: Vec<_> =
         list(&groups["groups"]).flat_map(|group| list(&group["rules"])).map(|rule| &rule["name"]).collect();
     assert_eq!(rules.pop().unwrap(), "GatewayDown");
+    assert_eq!(rules.pop().unwrap(), "SecondMachineBehind", "this ward has none; promtool sets it off");
     rules.iter().for_each(|name| prometheus.finds(&format!("ALERTS{{alertname={name}}}")));
     hospital.ward.take_gateway().kill();
     prometheus.finds(r#"ALERTS{alertname="GatewayDown"} and on () absent(heart_rate_bpm)"#);

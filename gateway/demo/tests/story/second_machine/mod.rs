@@ -149,18 +149,27 @@ fn only_the_gateway_that_was_given_the_code_is_followed_and_until_it_is_removed(
     let (ward, stranger) = (Ward::open(), Ward::open());
     let second = Second::waiting(Spot::new(), ["127.0.0.1:0"; 2]);
     assert_eq!(ward.ask(&["second"]), Value::Null);
+    assert!(ward.verb(&["second"]).text().contains("gateway second follow --id D001"));
     second.spot.run("gateway", &["take-over"]).ended(1, &["no whole copy yet"]);
     ward.verb(&["second", "follow", "--no-start"]).ended(69, &["first: gateway stop"]);
     let [address, code] = second.shows();
-    for tried in ["ABC-DEF-GH2", "ABC-DEF-GH3", "ABC-DEF-GH4", &code] {
-        stranger.verb(&["second", "add", &address, tried]).ended(1, &["the code is wrong, used or too old"]);
+    for (tried, said) in [
+        ("ABC-DEF-GH2", "2 tries are left"),
+        ("ABC-DEF-GH3", "1 try is left"),
+        ("ABC-DEF-GH4", "is wrong; for a new one"),
+        (&code, "no code that still works"),
+    ] {
+        stranger.verb(&["second", "add", &address, tried]).ended(1, &[said]);
     }
     ward.verb(&["second", "add", &ward.patients, &code]).ended(1, &["was not added"]);
 
     let [_, code] = second.shows();
     ward.ask(&["second", "add", &address, &code]);
     ward.gateway().wait(&step("in_step"));
-    stranger.verb(&["second", "add", &address, &code]).ended(1, &["the code is wrong, used or too old"]);
+    stranger.verb(&["second", "add", &address, &code]).ended(1, &["no code that still works"]);
+    assert!(
+        second.spot.run("gateway", &["second", "follow"]).text().contains("second machine of D001 already")
+    );
     assert_eq!(stranger.ask(&["second"]), Value::Null);
     assert!(ward.verb(&["status"]).text().contains(&format!("second      {address}: in step")));
 
