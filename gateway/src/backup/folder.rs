@@ -87,7 +87,7 @@ pub enum Trouble {
     )]
     Ahead(String),
     /// There is no room.
-    #[error("the backup's disk is full")]
+    #[error("the backup's disk is full; free space on it, or take a larger one")]
     Full,
     /// A disk fails, its own or this gateway's.
     #[error("the backup cannot be written: {0}")]

@@ -76,6 +76,13 @@ pub struct LetIn {
     pub last_seen: Option<String>,
 }
 
+/// The backup is fine then, which whoever has only that must hear.
+fn no_room() -> Stop {
+    failed(
+        "this machine's disk is full, and nothing was restored; the backup is as it was. Free space, or choose another disk with --data-dir",
+    )
+}
+
 #[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
 fn failed(error: impl ToString) -> Stop {
     Stop::new(Exit::Failed, error.to_string())
@@ -88,11 +95,13 @@ impl Found {
     /// A [`Stop`] that says what is there instead.
     pub fn at(place: &Path) -> Result<Self, Stop> {
         let no_backup = |what: &str| {
-            let said = format!("{what} in {}; give the folder that `gateway backup` named", place.display());
+            let said = format!(
+                "{} {what}; plug the backup's disk in, and give the folder that `gateway backup` named",
+                place.display()
+            );
             Stop::new(Exit::Usage, said)
         };
-        let inside =
-            fs::read_dir(place).map_err(|error| no_backup(&format!("nothing can be read ({error})")))?;
+        let inside = fs::read_dir(place).map_err(|error| no_backup(&format!("cannot be read: {error}")))?;
         let folders: Vec<PathBuf> =
             inside.filter_map(|entry| Some(entry.ok()?.path())).chain([place.to_owned()]).collect();
         let is_closed = |folder: &&PathBuf| {
@@ -108,7 +117,7 @@ impl Found {
         }
         let mut found: Vec<Self> = folders.into_iter().filter_map(Self::in_folder).collect();
         match found.len() {
-            0 => Err(no_backup("there is no backup")),
+            0 => Err(no_backup("has no backup")),
             1 => Ok(found.remove(0)),
             _ => {
                 let names: Vec<String> =
@@ -194,13 +203,16 @@ impl Found {
         let name =
             [DATABASE, NEXT].into_iter().find(|name| self.folder.join(name).exists()).unwrap_or(DATABASE);
         // A gateway that runs waits meanwhile, and this for what it is just writing. The lock goes with the first look at the database.
-        let unreadable = |error: io::Error| failed(format!("the backup's {name} cannot be read: {error}"));
+        let unreadable = |error: io::Error| match error.kind() {
+            ErrorKind::StorageFull => no_room(),
+            _ => failed(format!("the backup's {name} cannot be read: {error}")),
+        };
         let still = File::open(self.folder.join(name)).map_err(unreadable)?;
         fcntl_lock(&still, FlockOperation::LockShared).ok();
         // What a disk that was pulled out has begun, its journal takes back.
         let journal = format!("{DATABASE}-journal");
         match copy(&self.folder.join(format!("{name}-journal")), &folder.join(journal), |_| ()) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(failed(error)),
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(unreadable(error)),
             _ => {}
         }
         copy(&self.folder.join(name), &database, |_| ()).map_err(unreadable)?;
@@ -219,8 +231,9 @@ impl Found {
         opened.await.map_err(failed)?.map_err(|error| match error {
             StoreError::WrongKey => Stop::new(
                 Exit::Failed,
-                "these words do not open this backup; if somebody has made a new recovery key, take the newer words",
+                "these words do not open this backup; compare them and their order with the paper. If somebody has made a new recovery key, take the newer words",
             ),
+            StoreError::Full => no_room(),
             error => failed(error),
         })
     }
@@ -242,7 +255,7 @@ impl Found {
             let copied = copy(&self.folder.join(SAMPLES).join(&name), &to.join(&name), so_far);
             match copied {
                 Ok(hash) if hash == file.hash => {}
-                Err(error) if error.kind() == ErrorKind::StorageFull => return Err(failed(error)),
+                Err(error) if error.kind() == ErrorKind::StorageFull => return Err(no_room()),
                 _ => {
                     fs::remove_file(to.join(&name)).ok();
                     lost.push(file.file);

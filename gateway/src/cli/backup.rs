@@ -93,7 +93,7 @@ fn how_it_stands(view: &BackupView) -> String {
     let checked = checked.unwrap_or_else(|| "not yet; it is done each night".into());
     let worries: String = view.worries().iter().map(|worry| format!("\nWARNING     {worry}")).collect();
     format!(
-        "backup in   {folder}{}\ncopied      {last}{}\nread again  {checked}{worries}",
+        "backup in   {folder}{}\ncopied      {last}{}\nchecked     {checked}{worries}",
         view.bytes.map_or_else(String::new, |size| format!(" ({})", bytes(size))),
         old.unwrap_or_default(),
     )
@@ -128,8 +128,9 @@ fn on_paper(key: &RecoveryKeyView) -> String {
         key.words.split(' ').enumerate().map(|(n, word)| format!("{:>4}. {word:<10}", n + 1)).collect();
     let rows: Vec<String> = words.chunks(4).map(|row| row.concat().trim_end().to_owned()).collect();
     format!(
-        "RECOVERY KEY of this Vitalward gateway, for a phone:\n\n{}\n\
+        "RECOVERY KEY of this Vitalward gateway, as a QR code and in words:\n\n{}\n\
          Write these 12 words down NOW, or print this page. They are shown only once.\n\n{}\n\n\
+         If this machine is lost, they open its backup on another one: gateway restore DIR\n\
          Keep the paper locked away, and not with the backup: both together open every patient's record.\n\
          Without it nobody can open a backup, not even the makers of this program.",
         qr::printed(&key.qr).unwrap_or_default(),

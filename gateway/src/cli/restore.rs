@@ -18,11 +18,11 @@ use host::{
 use tokio::task::JoinHandle;
 use zeroize::Zeroizing;
 
-use super::{line, progress};
+use super::{line, print::behind, progress};
 use crate::{
     app::Shown,
     backup::restore::{Found, LetIn, Restored, draft_of, refuse_taken},
-    recovery::{RecoveryKey, WORDS},
+    recovery::{NoRecoveryKey, RecoveryKey, WORDS},
     sentence::{bytes, several},
     when,
 };
@@ -78,18 +78,31 @@ fn recovery_key(from_stdin: bool) -> Result<RecoveryKey, Stop> {
     if !io::stdin().is_terminal() {
         return Err(refused(&"the recovery key is needed; give it on standard input with --recovery-key -"));
     }
-    write!(io::stderr(), "Type the {WORDS} words of the recovery key, and an empty line after them:\n> ")
-        .ok();
-    for line in io::stdin().lock().lines() {
-        let line = Zeroizing::new(line.map_err(|error| refused(&error))?);
+    asked_for(io::stdin().lock(), io::stderr()).map_err(|error| refused(&error))
+}
+
+/// Says a mistake at once, and lets it be put right: nobody should have to begin the restore anew for a letter.
+fn asked_for(lines: impl BufRead, mut screen: impl Write) -> Result<RecoveryKey, NoRecoveryKey> {
+    let mut typed = Zeroizing::new(Vec::new());
+    write!(screen, "Type the {WORDS} words of the recovery key, on one line or several:\n> ").ok();
+    for line in lines.lines().map_while(Result::ok).map(Zeroizing::new) {
+        let before = typed.len();
         typed.extend([line.as_bytes(), b" "].concat());
         match RecoveryKey::read(&typed) {
             Ok(key) => return Ok(key),
-            Err(error) if line.trim().is_empty() => return Err(refused(&error)),
-            Err(_) => write!(io::stderr(), "> ").ok(),
-        };
+            Err(NoRecoveryKey::Count(count)) if count < WORDS => write!(screen, "word {}> ", count + 1),
+            Err(error @ NoRecoveryKey::Unknown { .. }) => {
+                typed.truncate(before);
+                write!(screen, "{error}\nType that line again:\n> ")
+            }
+            Err(error) => {
+                typed.clear();
+                write!(screen, "{error}\nCompare them with the paper, and type all {WORDS} again:\n> ")
+            }
+        }
+        .ok();
     }
-    RecoveryKey::read(&typed).map_err(|error| refused(&error))
+    RecoveryKey::read(&typed)
 }
 
 /// Opens the backup for the other verbs, until somebody ends it. Neither it nor a running gateway is changed.
@@ -136,11 +149,10 @@ fn clear_at_the_end(folder: PathBuf, with_screen: bool, exit: Exit) -> Result<Jo
 }
 
 fn summary(restored: &Restored) -> String {
-    let now = Clock::start().now().wall;
-    let reaches = restored.reaches.as_deref().map(|time| when::moment_of(time, now));
+    let reaches = restored.reaches.as_deref().map(when::exactly);
     let of = |kind: &str| restored.let_in.iter().filter(|client| client.kind == kind).count();
     format!(
-        "It is the gateway of {} as it was at {}: {} of patients, {}, {}.",
+        "It is the gateway of {} as it was at {}: {}, {}, {}.",
         restored.doctor,
         reaches.as_deref().unwrap_or("a time that is not known"),
         several(of("patient"), "computer"),
@@ -150,7 +162,6 @@ fn summary(restored: &Restored) -> String {
 }
 
 fn on_screen(restored: &Restored, start: &str) -> String {
-    let now = Clock::start().now().wall;
     let mut said = format!("The gateway is restored in {}.\n{}\n", restored.data_dir, summary(restored));
     if restored.lost_files > 0 {
         said += &format!(
@@ -159,28 +170,57 @@ fn on_screen(restored: &Restored, start: &str) -> String {
         );
     }
     if let Some(until) = &restored.lacks_samples_until {
-        let until = when::moment_of(until, now);
+        let until = when::exactly(until);
         said +=
             &format!("\nVitals from before {until}, of the earlier version, were not in the backup yet.\n");
     }
     said += &format!(
-        "\nStart it:\n\n    {start}\n\nGive it the flags that the lost one had, such as --listen and --config (no settings file is in the backup), and a backup of its own: gateway backup DIR. Nobody who is in the backup has to be paired anew. Patients who were erased after it was made are back: erase them again. What wearables still hold comes by itself, and what is missing is in the journal. If you have old devices or a hospital's, check whose each is and which keys are revoked: gateway keys list.\n"
+        "\nStart it, with the flags that the lost one had (such as --lan and --config):\n\n    {start}\n\nThen:\n\n"
     );
-    if !restored.let_in.is_empty() {
-        said += "\nWho was shut out after the backup was made is let in again. See whether all of these still belong here:\n\n";
-        said += &restored.let_in.iter().map(|client| let_in(client, now)).collect::<String>();
-        said += "\nIf one does not: gateway revoke P001, or gateway revoke W001\n";
+    let steps = [
+        "Lead the clinic's address or name to this machine. Nobody who is in the backup has to be paired anew. What wearables still hold comes by itself; the journal says what is missing.",
+        "Give it a backup of its own: gateway backup DIR",
+        "If it had a settings file, bring that, too: none is in the backup.",
+        "Patients who were erased after the backup was made are back: erase them again.",
+        "With old devices or a hospital's, check whose each is and which keys are revoked: gateway keys list",
+    ];
+    let revoked = (!restored.let_in.is_empty()).then_some(
+        "What was revoked after the backup was made may log in again. If one of these must not: gateway revoke PATIENT (the computer), gateway revoke WEARABLE",
+    );
+    for (step, number) in steps.into_iter().chain(revoked).zip(1..) {
+        said += &(behind(&format!(" {number}. "), step) + "\n");
     }
-    said
+    said + &restored.let_in.iter().map(let_in).collect::<String>()
 }
 
-fn let_in(client: &LetIn, now: protocol::time::UnixMillis) -> String {
+fn let_in(client: &LetIn) -> String {
     let what = match (client.kind.as_str(), &client.name) {
         ("patient", _) => "computer".to_owned(),
         (_, Some(name)) => format!("wearable {name}"),
         (_, None) => format!("wearable {}", client.id.chars().take(8).collect::<String>()),
     };
-    let seen = client.last_seen.as_deref().map(|time| format!(", last here {}", when::moment_of(time, now)));
-    let paired = when::moment_of(&client.paired, now);
+    let seen = client.last_seen.as_deref().map(|time| format!(", last here {}", when::exactly(time)));
+    let paired = when::exactly(&client.paired);
     format!("    {}'s {what}, paired {paired}{}\n", client.patient, seen.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mistyped_word_is_said_at_once_and_can_be_put_right() {
+        let words = "legal winner thank year wave sausage worth useful legal winner thank yellow";
+        let typed = format!(
+            "{}\nlegal winner thank year\n\nwave sausige worth useful\nwave sausage worth useful\nlegal winner thank yellow\n",
+            words.replace("yellow", "year")
+        );
+        let mut screen = Vec::new();
+        assert_eq!(asked_for(typed.as_bytes(), &mut screen), words.parse());
+        let screen = String::from_utf8(screen).unwrap();
+        for said in ["type all 12 again", "word 5> ", "word 6, \"sausige\"", "word 9> "] {
+            assert!(screen.contains(said), "{said} in {screen}");
+        }
+        assert_eq!(asked_for(&b"legal\n"[..], io::sink()), Err(NoRecoveryKey::Count(1)));
+    }
 }

@@ -28,9 +28,9 @@ use crate::{
 /// A gateway that does not run.
 #[derive(Debug, Clone, Args)]
 pub struct Stopped {
-    /// The gateway's doctor.
+    /// The gateway's id; not needed where only one is kept.
     #[arg(long)]
-    pub id: DoctorId,
+    pub id: Option<DoctorId>,
     /// The gateway's data folder.
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
@@ -43,15 +43,21 @@ pub struct Stopped {
 }
 
 impl Stopped {
-    /// The one that verbs would ask; without an id, the only one of this user.
+    /// The one that verbs would ask.
     pub(super) fn meant_by(common: &super::Common, secret_file: Option<PathBuf>) -> Result<Self, Stop> {
+        let meant =
+            Self { id: common.id.clone(), data_dir: common.data_dir.clone(), secret_file, json: common.json };
+        Ok(Self { id: Some(meant.whose()?), ..meant })
+    }
+
+    /// Without an id, the only one of this user.
+    fn whose(&self) -> Result<DoctorId, Stop> {
         let only = || match &*datadir::existing(&datadir::home().ok()?, "gateway") {
-            [only] if common.data_dir.is_none() => only.parse().ok(),
+            [only] if self.data_dir.is_none() => only.parse().ok(),
             _ => None,
         };
-        let id = common.id.clone().or_else(only);
-        let id = id.ok_or_else(|| Stop::new(Exit::Usage, "say whose gateway it is, such as --id D001"))?;
-        Ok(Self { id, data_dir: common.data_dir.clone(), secret_file, json: common.json })
+        let id = self.id.clone().or_else(only);
+        id.ok_or_else(|| Stop::new(Exit::Usage, "say which gateway it is, such as --id D001"))
     }
 }
 
@@ -109,7 +115,8 @@ pub(super) async fn protect_database_key(verb: DatabaseKeyVerb) -> Result<(), St
         DatabaseKeyVerb::Passphrase(resealed) => (Guard::Passphrase, resealed),
         DatabaseKeyVerb::Credential(resealed) => (Guard::Credential, resealed),
         DatabaseKeyVerb::Pkcs11 { module, token, key, resealed } => {
-            let key = key.unwrap_or_else(|| format!("vitalward-{}", resealed.gateway.id));
+            let id = resealed.gateway.whose()?;
+            let key = key.unwrap_or_else(|| format!("vitalward-{id}"));
             (Guard::Pkcs11(Token { module, token, key }), resealed)
         }
     };
@@ -143,10 +150,11 @@ fn new_secret(guard: &Guard, file: Option<&Path>) -> Result<Password, Stop> {
 }
 
 async fn rotate(
-    Stopped { id, data_dir, secret_file, json }: Stopped,
+    gateway: Stopped,
     choose: impl FnOnce() -> Result<Option<Protection>, Stop> + Send + 'static,
     done: String,
 ) -> Result<(), Stop> {
+    let (id, Stopped { data_dir, secret_file, json, .. }) = (gateway.whose()?, gateway);
     let folder = datadir::resolve("gateway", id.as_str(), data_dir.as_deref(), false)?;
     if !folder.join(DATABASE).exists() {
         let message = format!("there is no gateway of {id} in {}", folder.display());

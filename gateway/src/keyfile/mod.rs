@@ -137,7 +137,7 @@ fn find(data_dir: &DataDir, given: Option<&Password>) -> Result<(DatabaseKey, Fo
         Some(text) => settle(data_dir, &Protection::File, parse(&text)?)?,
         None if has(DATABASE) => {
             return Err(wrong(format!(
-                "{} holds a database but no {FILE} or {SEALED}; restore that file, or give the key as systemd credential {}",
+                "{} holds a database but no {FILE} or {SEALED}; put that file back, or give the key as systemd credential {}. If it is lost, move the folder away and take the backup: gateway restore DIR",
                 data_dir.path().display(),
                 Guard::Credential.credential()
             )));

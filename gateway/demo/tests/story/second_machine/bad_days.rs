@@ -78,7 +78,7 @@ fn a_promise_waits_for_the_second_until_the_ward_says_that_it_is_behind_and_then
     for (machine, program) in [(&ward.spot.clone(), ward.take_gateway()), (&spot, program)] {
         ask(machine, &["stop"]);
         program.end().ended(0, &[]);
-        ask(machine, &["rotate-database-key", "--id", "D001"]);
+        ask(machine, &["rotate-database-key"]);
     }
     let second = Second::start(spot);
     ward.start();
