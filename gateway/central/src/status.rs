@@ -152,7 +152,12 @@ impl ClinicStatus {
     /// How far behind it is.
     pub(crate) fn lacks(&self) -> String {
         let Both { samples, journal } = self.behind;
-        if self.silent { "not known".into() } else { format!("samples {samples}, journal {journal}") }
+        let count = |count: u64, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
+        match (samples, journal) {
+            _ if self.silent => "not known".into(),
+            (_, 0) => count(samples, "sample"),
+            _ => format!("{}, {}", count(samples, "sample"), count(journal, "journal row")),
+        }
     }
 }
 
@@ -214,12 +219,13 @@ impl fmt::Display for Status {
         for one in &self.clinics {
             writeln!(
                 f,
-                "{:width$}  {:18}  {:8}  {:6}  {}",
+                "{:width$}  {:18}  {:8}  {:6}  {}{}",
                 one.clinic,
                 one.heard(),
                 one.patients,
                 one.open_alarms,
-                one.lacks()
+                one.lacks(),
+                if one.simulated { "  SIMULATED" } else { "" }
             )?;
             one.worries.iter().try_for_each(|worry| writeln!(f, "  WARNING: {worry}"))?;
             for Alarm { patient, text, with, .. } in &one.alarms {

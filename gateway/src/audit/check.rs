@@ -107,7 +107,10 @@ impl Source {
                 return Err(failed(path, &said));
             }
             if !verify_file(path)?.findings.is_empty() {
-                return Err(failed(path, &"it is not sound itself; `gateway audit verify FILE` says where"));
+                return Err(failed(
+                    path,
+                    &"this file itself was changed or damaged; `gateway audit verify FILE` says where",
+                ));
             }
             heads.push((export.head.clone(), format!("{}, {}", path.display(), signed(&export.head))));
             let mut along = Along { path, export, next: None };

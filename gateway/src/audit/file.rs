@@ -56,7 +56,7 @@ pub enum Unfit {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// It is something else.
-    #[error("this is no file of `gateway audit export`")]
+    #[error("this is no file of `gateway audit export`; one of receipts is for: gateway alerts verify FILE")]
     Form,
     /// Of a later release.
     #[error("it has the form {0}, and this program reads {VERSION}; use a newer one")]

@@ -195,8 +195,9 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
         let said = happening.sentence(|device| device.to_string().chars().take(8).collect()).1;
         behind(&format!("{n:>7}  {}  ", when::exactly(time)), &harmless(&when::localised(&said, now)))
     };
-    let more =
-        before.filter(|before| *before > 1).map(|_| "there may be older ones: --last, --until".to_owned());
+    let more = before
+        .filter(|before| *before > 1)
+        .map(|_| "there may be older rows: add --last 1000, or --until TIME".to_owned());
     line(&rows.iter().map(said).chain(more).chain(none).chain(archived).collect::<Vec<_>>().join("\n"))
 }
 
@@ -286,7 +287,7 @@ fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
         );
     } else if against.is_empty() {
         said.push(
-            "who has the database's key can rebuild it all: to see that, add --against FILE, an earlier `gateway audit export`".into(),
+            "whoever has the database's key could have written it all anew; to rule that out, add --against FILE, an earlier `gateway audit export`".into(),
         );
     } else if findings.is_empty() {
         said.push(format!("it has all that {} kept", several(against.len() as u64, "file")));
@@ -300,7 +301,7 @@ fn tell(common: &Common, told: &Told<'_>, rest: &str) -> Result<Exit, Stop> {
     let (exit, heading) = match findings.iter().map(|finding| finding.what).min() {
         None => (Exit::Done, None),
         Some(What::Lost) => (Exit::InPart, Some("A RESTORE HAS LOST ROWS")),
-        Some(_) => (Exit::Failed, Some("THE AUDIT WAS CHANGED")),
+        Some(_) => (Exit::Failed, Some("THE JOURNAL WAS CHANGED")),
     };
     if common.json {
         return json(told).map(|()| exit);

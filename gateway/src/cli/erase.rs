@@ -9,7 +9,7 @@ use host::{
 };
 use protocol::id::PatientId;
 
-use super::{Common, json, line};
+use super::{Common, json, line, print::behind};
 use crate::{
     control::Request,
     sentence::several,
@@ -41,29 +41,29 @@ impl EraseArgs {
         if before.erased.is_none() && !self.yes {
             confirm(&before)?;
         }
-        if !self.common.json {
+        if !self.common.json && before.erased.is_none() {
             writeln!(io::stderr(), "erasing, and waiting for the backup if there is one ...").ok();
         }
         let after: ErasureView = gateway.ask(&request(true)).await?;
         // A gateway of an earlier version has none.
         let second: Option<SecondView> = gateway.ask(&Request::Second {}).await.unwrap_or_default();
-        let behind = second.filter(|second| second.state != SecondState::InStep);
+        let lagging = second.filter(|second| second.state != SecondState::InStep);
         if self.common.json {
             let mut said = serde_json::json!(after);
-            if let Some((said, _)) = said.as_object_mut().zip(behind.as_ref()) {
+            if let Some((said, _)) = said.as_object_mut().zip(lagging.as_ref()) {
                 said.insert("second_is_behind".into(), true.into());
             }
             json(&said)?;
         } else {
             let backup = gateway.ask(&Request::Backup { copy: 0, wait_ms: 0 }).await.unwrap_or_default();
             line(&said(&after, &backup))?;
-            if behind.is_some() {
+            if lagging.is_some() {
                 line(
                     "second      STILL HAS the record, unless it was in step since; it loses it as it catches up",
                 )?;
             }
         }
-        Ok(if after.wiped && !after.in_backup && behind.is_none() { Exit::Done } else { Exit::InPart })
+        Ok(if after.wiped && !after.in_backup && lagging.is_none() { Exit::Done } else { Exit::InPart })
     }
 }
 
@@ -78,11 +78,17 @@ fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(
         (files, "file"),
     ];
     let goes = goes.map(|(count, what)| several(count, what)).join(", ");
+    let goes = behind("goes    ", &format!("name and details, limits, {goes}"));
+    let stays = behind(
+        "stays   ",
+        &format!(
+            "the journal's rows about {patient}: no name, but observed values and the texts of emergencies and announcements"
+        ),
+    );
     let who = name.as_ref().map_or_else(|| patient.clone(), |name| format!("{} ({patient})", harmless(name)));
     let question = format!(
         "This erases {who} FOR GOOD, in the backup too. It cannot be undone.\n\
-         goes    name and details, limits, {goes}\n\
-         stays   the journal's rows about {patient}: no name, but observed values and the texts of alerts\n\
+         {goes}\n{stays}\n\
          To keep a copy first: gateway export {patient} --out FILE.html\n\
          Type {patient} to erase: "
     );

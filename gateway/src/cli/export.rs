@@ -151,7 +151,7 @@ impl ExportArgs {
                 let said = if is_folder {
                     "--out is a folder here: say --format csv, jsonl, html or fhir"
                 } else {
-                    "let the file's name end with .csv, .jsonl, .html or .fhir.ndjson, or say --format"
+                    "let the file's name end with .csv, .jsonl, .html or .fhir.ndjson, or say --format. For a PDF, print the .html in a browser"
                 };
                 Stop::new(Exit::Usage, said)
             })?;

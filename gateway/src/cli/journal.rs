@@ -49,7 +49,7 @@ pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
     let said = |entry: &EntryView| {
         let said = when::localised(&entry.happening.sentence(name).1, now);
         let said = sentence::named(&said, |id| called.find(id));
-        behind(&format!("{:>7}  {:<12}  ", entry.n, when::moment_of(&entry.time, now)), &said) + "\n"
+        behind(&format!("{:>7}  {}  ", entry.n, when::exactly(&entry.time)), &said) + "\n"
     };
     common.print(&request, |entries: &Vec<EntryView>| entries.iter().map(said).collect()).await?;
     Ok(())
@@ -59,10 +59,13 @@ pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
 pub(super) async fn verify(common: &Common) -> Result<Exit, Stop> {
     let said = |proof: &JournalProof| match proof.broken_at {
         None => format!(
-            "all {} rows are as they were written\nkeep this elsewhere, to see later that none was taken off the end: {} {}",
+            "all {} rows are as they were written\nkeep this elsewhere, to see later that none was taken off the end: {} {}\n\
+             for a signed proof: gateway audit export --out FILE",
             proof.rows, proof.rows, proof.hash
         ),
-        Some(n) => format!("THE JOURNAL WAS CHANGED: row {n} is not what was written, or is missing"),
+        Some(n) => format!(
+            "THE JOURNAL WAS CHANGED: row {n} is not what was written, or is missing; all such rows: gateway audit verify"
+        ),
     };
     let proof = common.print(&Request::VerifyJournal {}, said).await?;
     Ok(if proof.broken_at.is_none() { Exit::Done } else { Exit::Failed })

@@ -25,19 +25,19 @@ use crate::{
 /// What can be done about alerts besides listing them.
 #[derive(Debug, Subcommand)]
 pub enum AlertsVerb {
-    /// Print what proves who received an alert, or how a drill went, to be kept in a file.
+    /// Print what proves who received an emergency or announcement, or how a drill went. Keep it: > FILE.
     Export {
         /// Which gateway.
         #[command(flatten)]
         common: Common,
-        /// The alert's or drill's id, or the beginning of it.
+        /// Its id as `gateway alerts` or `gateway drill` shows it, or the beginning of that.
         alert: String,
     },
     /// Check such a file; needs no running gateway. Exit code 1: it is not what the gateway wrote.
     Verify {
         /// The file.
         file: PathBuf,
-        /// What the gateway's key must be: `gateway status` shows it there.
+        /// What the gateway's key must be: `gateway keys list alert` shows it there.
         #[arg(long, value_name = "FINGERPRINT")]
         gateway_key: Option<Fingerprint>,
         /// Print JSON.

@@ -76,7 +76,9 @@ pub struct Wrong {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum NotProved {
     /// It is none.
-    #[error("this is no file of receipts as gateway alerts export writes it: {0}")]
+    #[error(
+        "this is no file of receipts as `gateway alerts export` writes it: {0}. One of the journal is for: gateway audit verify FILE"
+    )]
     NoProof(&'static str),
     /// It is of a form that this program does not know.
     #[error("a later version made this file (form {0}); verify it with that version")]

@@ -37,7 +37,7 @@ pub(super) fn door(was_wrong: bool) -> String {
                 p.field {
                     label for="token" { "Token" }
                     input #token name="token" type="password" autocomplete="current-password" required autofocus;
-                    small { "Who runs the centre has it, in the file that token_file names." }
+                    small { "Ask whoever runs the centre. It is in the token_file of its settings." }
                 }
                 @if was_wrong { p.trouble role="alert" { "That is not the token." } }
                 button.main { "Sign in" }
@@ -80,7 +80,7 @@ pub(super) fn region(clinics: &[ClinicStatus]) -> Markup {
             p.empty { "No clinic has spoken yet. A gateway does when its settings have [central]." }
         } @else {
             div.table { table {
-                thead { tr { th { "Clinic" } th { "Heard" } th { "Behind" } th { "Patients" } th { "Alarms" } th { "To know" } } }
+                thead { tr { th { "Clinic" } th { "Heard" } th { "Behind" } th { "Patients" } th { "Alarms" } th { "Warnings" } } }
                 tbody { @for clinic in in_order { tr {
                     td { (link(clinic)) " " span.quiet { (clinic.title.as_deref().unwrap_or_default()) } }
                     td data-head="Heard" { (heard(clinic)) }
