@@ -79,7 +79,7 @@ pub struct LetIn {
 /// The backup is fine then, which whoever has only that must hear.
 fn no_room() -> Stop {
     failed(
-        "this machine's disk is full, and nothing was restored; the backup is as it was. Free space, or choose another disk with --data-dir",
+        "the disk is full on this machine, and nothing was restored; the backup is as it was. Free space, or choose another disk with --data-dir",
     )
 }
 

@@ -13,7 +13,7 @@ fn a_key_is_made_once_and_never_replaced_beside_a_database() {
     assert_eq!(obtain(&data_dir).unwrap().key, first);
     fs::write(data_dir.path().join(DATABASE), b"").unwrap();
     fs::remove_file(data_dir.path().join(FILE)).unwrap();
-    assert!(obtain(&data_dir).unwrap_err().to_string().contains("restore that file"));
+    assert!(obtain(&data_dir).unwrap_err().to_string().contains("put that file back"));
 }
 
 /// A data folder with a database under its key.

@@ -30,7 +30,7 @@ use crate::{
 /// Meets a second machine by its code, or by its secret to tell it that it is removed.
 async fn visit(ward: &Ward, address: &str, known: wire::Known, by_code: bool) -> Result<Met, Ended> {
     let doctor = ward.identity().doctor.clone();
-    let socket = dial(address).await.map_err(|ended| match Ended::from(ended) {
+    let socket = dial(address).await.map_err(|error| match Ended::from(error) {
         Ended::Trouble(why) => Ended::said(format!("{why}; type there: gateway second follow --id {doctor}")),
         ended => ended,
     })?;

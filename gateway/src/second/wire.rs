@@ -150,7 +150,7 @@ impl Wire {
             }
             Greeting::No(No::Unknown) if by_code => Err(Ended::said(match tries_left[..] {
                 [1] => "the code is wrong; 1 try is left".into(),
-                [left @ 2..] => format!("the code is wrong; {left} tries are left"),
+                [left] if left > 1 => format!("the code is wrong; {left} tries are left"),
                 _ => "the code is wrong; for a new one type there: gateway second follow".into(),
             })),
             other => Err(refused(other)),

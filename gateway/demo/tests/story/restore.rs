@@ -144,18 +144,20 @@ fn what_a_gateway_is_just_writing_into_its_backup_is_waited_for() {
 }
 
 #[test]
-fn a_disk_that_is_full_is_not_blamed_on_the_recovery_key() {
+fn a_disk_that_is_full_is_not_blamed_on_the_backup_or_its_recovery_key() {
     let Some(namespace) = namespace() else { return skipped("the story of the restoration on a full disk") };
     let (ward, words) = lost();
     let (stick, new) = (ward.spot.path().join("stick"), ward.spot.path().join("new"));
     fs::create_dir(&new).unwrap();
-    // Room for the database, and not for what encrypting it anew takes.
-    let size = fs::metadata(stick.join("vitalward-D001/ward.db")).unwrap().len() + 65_536;
-    let mount = format!("mount -t tmpfs -o size={size} story {} && exec \"$@\"", new.display());
-    let mut command = ward.spot.command(namespace[0], &namespace[1..]);
-    command.args(["sh", "-c", &mount, "sh"]).arg(path_of("gateway")).arg("restore").arg(&stick);
-    command.args(["--recovery-key", "-", "--data-dir"]).arg(new.join("gateway-D001"));
-    Program::start(command, Some(&words)).end().ended(1, &["the disk is full"]);
+    let database = fs::metadata(stick.join("vitalward-D001/ward.db")).unwrap().len();
+    // No room for the database; and room for it, but not for what encrypting it anew takes.
+    for size in [database / 2, database + 65_536] {
+        let mount = format!("mount -t tmpfs -o size={size} story {} && exec \"$@\"", new.display());
+        let mut command = ward.spot.command(namespace[0], &namespace[1..]);
+        command.args(["sh", "-c", &mount, "sh"]).arg(path_of("gateway")).arg("restore").arg(&stick);
+        command.args(["--recovery-key", "-", "--data-dir"]).arg(new.join("gateway-D001"));
+        Program::start(command, Some(&words)).end().ended(1, &["the disk is full on this machine"]);
+    }
 }
 
 #[test]
