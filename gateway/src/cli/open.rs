@@ -261,3 +261,16 @@ pub(super) async fn wait_for(start: &Start, service: &Service) -> Result<(), Sto
         Stop::new(Exit::Unavailable, said)
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_for_a_gateway_that_is_not_kept_here_are_not_overlooked() {
+        let mut args = RunArgs { id: "not-kept".parse().ok(), ..RunArgs::default() };
+        assert!(!has_settings(&args));
+        args.settings.lan = Some(true);
+        assert!(has_settings(&args));
+    }
+}

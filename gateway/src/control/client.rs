@@ -18,9 +18,9 @@ use serde_json::Value;
 
 use super::{Asked, Login, Request};
 use crate::{
-    console::when,
     second,
     ward::event::{Parts, WardEvent},
+    when,
 };
 
 /// Longest wait for a gateway that is only asked where its folder is.
