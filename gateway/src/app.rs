@@ -107,6 +107,8 @@ pub struct Facts {
     pub key_protection: &'static str,
     /// What the last run could not record.
     pub left_unrecorded: Unrecorded,
+    /// As [`Config::is_temporary`].
+    pub is_temporary: bool,
     /// Whether it is a backup that somebody looks at: nothing may be changed.
     pub is_only_shown: bool,
     /// For how long a device's code is taken.
@@ -227,6 +229,7 @@ impl Gateway {
                 data_dir: data_dir.path().to_owned(),
                 key_protection: protection,
                 left_unrecorded,
+                is_temporary: config.is_temporary,
                 is_only_shown: false,
                 code_lifetime: config.code_lifetime,
                 mdns: config.mdns,
@@ -446,6 +449,7 @@ impl Shown {
             data_dir: data_dir.path().to_owned(),
             key_protection: "a copy for looking at",
             left_unrecorded: Unrecorded::default(),
+            is_temporary: false,
             is_only_shown: true,
             code_lifetime: provision::device::CODE_LIFETIME,
             mdns: false,

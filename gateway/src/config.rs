@@ -48,6 +48,8 @@ pub struct Config {
     pub id: DoctorId,
     /// Where it keeps everything.
     pub data_dir: PathBuf,
+    /// Whether that is thrown away at its end, as the demo's: it asks for no backup.
+    pub is_temporary: bool,
     /// Address of the patients' port; port 0 takes a free one.
     pub listen: SocketAddr,
     /// Address of the wearables' port; port 0 takes a free one.
@@ -100,6 +102,7 @@ impl Config {
         Self {
             id,
             data_dir,
+            is_temporary: false,
             listen: loopback(PATIENTS_PORT),
             wearable_listen: loopback(WEARABLES_PORT),
             web: None,

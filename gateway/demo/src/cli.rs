@@ -13,13 +13,13 @@ const SECONDS: u64 = 20;
 #[command(
     name = "demo",
     version,
-    about = "The main job of Vitalward in one process: a doctor's gateway, patients and wearables, all SIMULATED",
-    long_about = "The main job of Vitalward in one process, all SIMULATED: a doctor's gateway, patients, and wearables that\n\
-                  replay recorded signals. They pair with codes, log in over real TLS on loopback, send vitals, and\n\
-                  receive encrypted emergency broadcasts with receipts, one patient only after its cable is back.",
-    after_help = "In a terminal it shows the doctor's console until q; key 2 broadcasts. Without a terminal, or with\n\
-                  --seconds, --plain or --json, it prints what happens and a summary, and ends with 0 if everything happened\n\
-                  that was promised, else with 1. Data lies in a temporary folder that is removed at the end.\n\
+    about = "A ward in one process: a gateway, patients and wearables, all SIMULATED",
+    long_about = "A ward in one process, all SIMULATED: a gateway, patients, and wearables that replay recorded signals. \
+                  They pair with codes, log in over real TLS on loopback, send vitals, and get encrypted emergencies with \
+                  receipts, one patient only after the cable is back.",
+    after_help = "In a terminal it shows the ward's screen until q; e sends an emergency. Without a terminal, or with \
+                  --seconds, --plain or --json, it prints what happens and a summary, and ends with 0 if everything \
+                  happened that was promised, else with 1. Data lies in a temporary folder that is removed at the end.\n\n\
                   Not a medical device."
 )]
 pub struct Args {

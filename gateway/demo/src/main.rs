@@ -14,7 +14,7 @@ use demo::{
     cli::Args,
     news::Board,
     phone,
-    story::Story,
+    story::{PIN, Story},
     telling::{Summary, Teller, Voice},
 };
 use gateway::{
@@ -134,11 +134,14 @@ async fn in_lines(ward: &mut Ward, story: Story, length: Duration) -> anyhow::Re
     Ok(Told { broken: told.with_context(late).and_then(|told| told).err(), interrupted: false })
 }
 
-/// The doctor's console, while the story is told behind it.
+/// The ward's screen, while the story is told behind it.
 async fn on_screen(ward: &mut Ward, story: Story, link: &str) -> anyhow::Result<Told> {
     let target = Target { id: None, data_dir: Some(ward.data_dir().to_owned()) };
-    let welcome = format!("A SIMULATED ward; its patients come in now; q ends it. In a browser: {link}");
-    let mut console = pin!(console::run(Form::Screen, &target, Some(welcome)));
+    let about = vec![
+        format!("A SIMULATED ward: try any key; q ends it. The nurses' PIN is {PIN}."),
+        format!("In a browser, once: {link}"),
+    ];
+    let mut console = pin!(console::run_with(Form::Screen, &target, None, about));
     let mut failed = pin!(ward.failed());
     let mut stopped = pin!(ward.asked_to_stop());
     let mut story = pin!(story.tell(ward));

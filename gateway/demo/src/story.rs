@@ -31,6 +31,8 @@ const ABSENCE_NEEDS: Duration = Duration::from_secs(14);
 const HEART_NEEDS: Duration = Duration::from_secs(20);
 /// Who works in this clinic.
 pub(crate) const NURSES: [&str; 2] = ["Nurse A", "Nurse B"];
+/// Theirs, which the screen tells: whoever tries a key may be asked for it.
+pub const PIN: &str = "2580";
 /// Kept free at the end for the goodbyes.
 const GOODBYES: Duration = Duration::from_millis(700);
 /// Patients who are seen coming.
@@ -62,6 +64,7 @@ impl Story {
         if self.length.is_some() {
             ward.admit(plans).await?;
         } else {
+            self.begin_shift(ward).await?;
             self.let_in_slowly(ward, plans).await?;
         }
         vitals_are_stored(ward).await?;
@@ -84,7 +87,11 @@ impl Story {
                 self.a_nurse_takes_an_alarm(ward).await?;
             }
             Some(_) if self.phone || has_time(HEART_NEEDS) => {
-                tokio::try_join!(absence, self.a_nurse_takes_an_alarm(ward))?;
+                let heart = async {
+                    self.begin_shift(ward).await?;
+                    self.a_nurse_takes_an_alarm(ward).await
+                };
+                tokio::try_join!(absence, heart)?;
             }
             Some(_) => absence.await?,
         }
@@ -110,18 +117,23 @@ impl Story {
         tokio::time::sleep(Duration::from_millis(third * thirds)).await;
     }
 
+    /// Each is on duty as soon as they work here: a screen would warn in between.
+    async fn begin_shift(self, ward: &Ward) -> anyhow::Result<()> {
+        let mut desk = Client::connect(ward.data_dir()).await?;
+        for (name, works_here) in NURSES.into_iter().zip([false, self.phone]) {
+            if !works_here {
+                employ(&mut desk, name).await?;
+            }
+            desk.request::<DutyView>(&Request::Duty { name: name.into(), on: true, patient: None }).await?;
+        }
+        Ok(())
+    }
+
     /// A heart stops. Who is asked first passes the alarm on, and the next one takes it.
     async fn a_nurse_takes_an_alarm(self, ward: &Ward) -> anyhow::Result<()> {
         let bed = ward.beds().first().context("there is no patient")?;
         let mut desk = Client::connect(ward.data_dir()).await?;
         let [first, second] = NURSES;
-        employ(&mut desk, first).await?;
-        if !self.phone {
-            employ(&mut desk, second).await?;
-        }
-        for name in NURSES.map(str::to_owned) {
-            desk.request::<DutyView>(&Request::Duty { name, on: true, patient: None }).await?;
-        }
         let mut news = ward.subscribe();
         bed.wearable.orders.send(Act::Body(Body::Heart(false)).into()).await?;
         let mut stands = async |wanted: &(dyn Fn(&Standing) -> bool + Sync), limit| {
@@ -177,7 +189,7 @@ impl Story {
         let missing: Vec<&str> = sent.missing.iter().map(|missing| missing.patient.as_str()).collect();
         ensure!(
             missing == [id.as_str()],
-            "only {id} is away, but the broadcast did not reach: {}",
+            "only {id} is away, but the emergency did not reach: {}",
             missing.join(", ")
         );
         self.pause(2).await;
@@ -198,8 +210,12 @@ impl Story {
 }
 
 pub(crate) async fn employ(desk: &mut Client, nurse: &str) -> anyhow::Result<()> {
-    let member =
-        Request::AddStaff { name: nurse.into(), role: Role::Nurse.to_string(), pin: None, again: false };
+    let member = Request::AddStaff {
+        name: nurse.into(),
+        role: Role::Nurse.to_string(),
+        pin: Some(PIN.into()),
+        again: false,
+    };
     desk.request::<MemberView>(&member).await?;
     Ok(())
 }

@@ -249,14 +249,14 @@ impl Teller {
         match happening {
             Happening::Alert { alert, text, recipients, sent, cancels, .. } => {
                 self.missed.extend(self.absent.iter().map(|absent| (alert.to_string(), absent.clone())));
-                let what = if cancels.is_some() { "calls it off" } else { "broadcasts" };
+                let what = if cancels.is_some() { "calls it off" } else { "sends an emergency" };
                 let sent = sent.unwrap_or_default();
                 Some(format!("The doctor {what}: {text:?} (encrypted once, sent to {sent} of {recipients})"))
             }
             Happening::Receipt { alert, patient, stage: Stage::Decrypted, after_ms } => {
                 if self.missed.contains(&(alert.to_string(), patient.to_string())) {
                     return Some(format!(
-                        "{patient} got the alert it had missed, {:.1} s after it was sent, and returned the receipt",
+                        "{patient} got the emergency it had missed, {:.1} s after it was sent, and returned the receipt",
                         Duration::from_millis(*after_ms).as_secs_f32()
                     ));
                 }
@@ -493,7 +493,7 @@ impl Summary {
             "  samples     {taken} taken, {stored} stored, {lost} lost, {twice} twice{kept}"
         ));
         voice.print(&format!(
-            "  broadcasts  {} to {} patients: {decrypted} of {recipients} arrived, {acknowledged} were read",
+            "  emergencies {} to {} patients: {decrypted} of {recipients} arrived, {acknowledged} were read",
             self.alerts.len(),
             self.stocks.len()
         ));

@@ -79,6 +79,7 @@ impl Ward {
         let doctor: DoctorId = DOCTOR.parse()?;
         let mut config = Config::new(doctor, folder.path().join(format!("gateway-{DOCTOR}")));
         settings.apply(&mut config)?;
+        config.is_temporary = true;
         config.listen.set_port(0);
         config.wearable_listen.set_port(0);
         let gateway = Gateway::start(&config, board.clock()).await?;

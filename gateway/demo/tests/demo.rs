@@ -75,7 +75,7 @@ fn an_absent_patient_gets_the_broadcast_when_its_cable_is_back() {
         "2 of 2 have it on the screen, 2 have read it",
         "1 of 2 have it on the screen, 1 have read it; missing: P002",
         "P002 is back by itself",
-        "P002 got the alert it had missed",
+        "P002 got the emergency it had missed",
         "none lost, none twice",
         "Everything that was promised happened.",
     ] {

@@ -194,7 +194,8 @@ impl Api {
         let left = self.facts.left_unrecorded;
         status.left_unrecorded = (!left.is_nothing()).then_some(left);
         let backup = self.backup.view();
-        (status.last_backup, status.backup) = (backup.last.clone(), Some(backup));
+        (status.last_backup, status.backup) =
+            (backup.last.clone(), (!self.facts.is_temporary).then_some(backup));
         status.load.count(&self.limits);
         status.web_trouble.clone_from(&self.served().borrow().trouble);
         status.worries = status.all_worries();

@@ -16,6 +16,7 @@ pub(crate) async fn api(folder: &Path) -> Api {
         data_dir: folder.to_owned(),
         key_protection: "",
         left_unrecorded: Unrecorded::default(),
+        is_temporary: false,
         is_only_shown: false,
         code_lifetime: provision::device::CODE_LIFETIME,
         mdns: false,

@@ -167,12 +167,26 @@ impl Face {
 /// # Errors
 /// A [`Stop`]: nobody answers, the gateway went away, the terminal cannot be used.
 pub fn run(form: Form, target: &Target, welcome: Option<String>) -> BoxedHere<'_, Result<Closed, Stop>> {
+    run_with(form, target, welcome, Vec::new())
+}
+
+/// Like [`run`], with sentences that stay below the beds.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_with(
+    form: Form,
+    target: &Target,
+    welcome: Option<String>,
+    about: Vec<String>,
+) -> BoxedHere<'_, Result<Closed, Stop>> {
     Box::pin(async move {
         let clock = Clock::start();
         let mut link = Link::open(target).await?;
         let mut signals = Signals::listen(is_terminal()).map_err(|error| broken(&error))?;
         let mut face = Face::open(form).map_err(|error| broken(&error))?;
         let mut state = State::new(clock.now());
+        state.about = about;
         if let Some(welcome) = welcome {
             state.say(Tone::Good, welcome, clock.now());
         }

@@ -87,6 +87,8 @@ pub(super) struct State {
     pub(super) is_wide: bool,
     pub(super) is_small: bool,
     pub(super) notice: Option<Notice>,
+    /// What stays below the beds, for somebody who sees a ward for the first time.
+    pub(super) about: Vec<String>,
     /// Why the lists could not be read.
     pub(super) trouble: Option<String>,
     /// Since when the gateway is gone.
@@ -127,6 +129,7 @@ impl State {
             is_wide: false,
             is_small: false,
             notice: None,
+            about: Vec::new(),
             trouble: None,
             gone: None,
             ends_gateway: false,
