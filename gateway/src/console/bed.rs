@@ -183,7 +183,11 @@ impl Word {
 
     /// `NO HEARTBEAT for 7 min`.
     pub(crate) fn with(&self, between: &str) -> String {
-        let lasts = self.lasts.map(|lasts| format!("{between} {}", Readable(lasts)));
+        let lasts = self.lasts.map(|lasts| match lasts.as_secs() {
+            // Tenths would only flicker.
+            seconds @ 0..10 => format!("{between} {seconds} s"),
+            _ => format!("{between} {}", Readable(lasts)),
+        });
         self.text.clone() + &lasts.unwrap_or_default()
     }
 
@@ -254,11 +258,7 @@ impl<'a> Bed<'a> {
         } else if words.is_empty() {
             let last = lasts(*vitals_age_ms);
             words.extend(self.has_fallen_silent().then(|| Word::new("no data", last)));
-            let said = |without: Without| match without {
-                Without::NoWearable => "no device".into(),
-                without => without.sentence(last),
-            };
-            words.extend(without.map(|without| Word::new(&said(without), None)));
+            words.extend(without.map(|without| Word::new(&without.sentence(last), None)));
         }
         // Behind what is wrong, and before what only explains.
         let at = if self.priority().is_some() { words.len() } else { 0 };

@@ -44,8 +44,8 @@ pub(crate) fn heading(message: &MessageView, patient: &str, now: UnixMillis) -> 
 fn state(message: &MessageView, now: UnixMillis) -> String {
     let since = when::shortly(&message.state_since, now);
     match (message.state, &message.read_by) {
-        (MessageState::Waiting, _) => "not delivered yet".into(),
-        (MessageState::Delivered, _) if message.by.is_some() => "delivered, not read yet".into(),
+        (MessageState::Waiting, _) => "not arrived yet".into(),
+        (MessageState::Delivered, _) if message.by.is_some() => "arrived, not read yet".into(),
         (MessageState::Delivered, _) => "not read yet".into(),
         (MessageState::Read, Some(who)) => format!("read {since} by {who}"),
         (MessageState::Read, None) => format!("read {since}"),
@@ -116,7 +116,7 @@ mod tests {
         for (message, part) in [
             (asked.clone(), "Patient C: not read yet, WAITS FOR AN ANSWER"),
             (MessageView { state: MessageState::Read, read_by, ..asked }, "by Nurse A, WAITS"),
-            (answer.clone(), "Doctor A: delivered, not read yet"),
+            (answer.clone(), "Doctor A: arrived, not read yet"),
             (MessageView { as_notice: true, ..answer.clone() }, "as a notice"),
             (MessageView { state: MessageState::Withdrawn, ..answer.clone() }, "Doctor A: WITHDRAWN"),
             (MessageView { kind: MessageKind::EmergencyAccess, ..answer }, "Doctor A took EMERGENCY ACCESS"),

@@ -78,7 +78,7 @@ fn beds_follow_at_once_when_an_alarm_begins_or_ends() {
         let bed = state.bed(state.patient("P001").unwrap(), after(1));
         bed.words(START.wall).iter().map(super::super::bed::Word::short).collect()
     };
-    assert_eq!(words(&state), ["NO HEARTBEAT 1.0 s", "battery 9 %"]);
+    assert_eq!(words(&state), ["NO HEARTBEAT 1 s", "battery 9 %"]);
     assert_eq!(state.bell.rings(after(1).mono).map(|priority| priority as u8), Some(2), "high");
     state.see(WardEvent::Alarms(AlarmList::default()), after(1));
     assert_eq!(words(&state), ["no device"]);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use host::text::columns;
+use host::text::{columns, wrap};
 use protocol::time::Now;
 use ratatui::{
     Frame,
@@ -32,11 +32,15 @@ use crate::{
 
 /// Lines that what is wrong may take.
 const WORRIES: usize = 3;
+/// From so many lines on, something that happened may take two.
+const TALL: u16 = 14;
 
 /// Draws all that there is room for.
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette, now: Now) {
     let width = usize::from(area.width);
-    let worries = worries(state, palette, width, now);
+    let about =
+        state.about.iter().flat_map(|said| Row::after(vec![Span::raw(" ")], said, strong()).lines(width));
+    let worries: Vec<Line<'_>> = worries(state, palette, width, now).into_iter().chain(about).collect();
     let [above, area] =
         Layout::vertical([Constraint::Length(rows(worries.len())), Constraint::Fill(1)]).areas(area);
     frame.render_widget(Paragraph::new(worries), above);
@@ -193,16 +197,29 @@ fn said(state: &State, palette: Palette, now: Now, area: Rect) -> Vec<Line<'stat
     let most = if area.height > 3 { 2 } else { 1 };
     let mut lines = Vec::new();
     let shown = state.in_order(now).into_iter().filter(|message| !state.put_away.contains(&message.alert));
-    for message in shown.take(8) {
+    let shown: Vec<_> = shown.take(8).collect();
+    // A few are read whole; of many each has a line.
+    let has_room = shown.len() * 5 <= usize::from(area.height);
+    for message in shown {
         let is_open = state.is_open(message, now.wall);
         let progress = state.progress(message, now.wall);
         let room = width.saturating_sub(progress.len() + 10);
         let time = when::parsed(&message.created)
             .map_or_else(String::new, |time| when::shortly(&message.created, now.wall.max(time)));
         let style = if is_open { strong() } else { Style::new() };
+        let (mut before, mut title) = (format!("  {} ", pad(&time, 6)), state.title(message));
+        if has_room && columns(&title) > room {
+            let rows = wrap(&title, width.saturating_sub(before.len()).max(1));
+            let mut rows = rows.into_iter();
+            let first = rows.next().unwrap_or_default();
+            title = rows.collect::<Vec<_>>().join(" ");
+            let below = " ".repeat(before.len());
+            lines.push(Line::from(vec![Span::raw(before), Span::styled(first, style)]));
+            before = below;
+        }
         lines.push(Line::from(vec![
-            Span::raw(format!("  {} ", pad(&time, 6))),
-            Span::styled(pad(&state.title(message), room), style),
+            Span::raw(before),
+            Span::styled(pad(&title, room), style),
             Span::raw(format!(" {progress}")),
         ]));
         if is_open {
@@ -251,7 +268,7 @@ pub(super) fn draw_happened(
         Some(id) => is_about(id.as_str()),
         None => patient.is_none(),
     });
-    let lines = entries.take(usize::from(area.height)).map(|entry| {
+    let lines = entries.take(usize::from(area.height)).flat_map(|entry| {
         let time = format!("{:<8}", when::moment(entry.at, now.wall));
         let room = width.saturating_sub(4 + time.len());
         let name = |id: &str| state.names.get(id).to_owned();
@@ -260,8 +277,13 @@ pub(super) fn draw_happened(
             // However long a name is, what happened must be read.
             text = entry.said(state, |id| short(&name(id), id, (room / 3).max(12))).1;
         }
-        let text = cut(&text, room);
-        Line::from(vec![Span::raw(format!("  {time}  ")), Span::styled(text, palette.tone(tone))])
+        let before = Span::raw(format!("  {time}  "));
+        if area.height < TALL {
+            return vec![Line::from(vec![before, Span::styled(cut(&text, room), palette.tone(tone))])];
+        }
+        let mut lines = Row::after(vec![before], text, palette.tone(tone)).lines(width);
+        shorten(&mut lines, 2, "", width);
+        lines
     });
     let mut lines: Vec<Line<'_>> = lines.collect();
     if lines.is_empty() {

@@ -100,7 +100,7 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
             ("n", "new"),
             ("Enter", "open"),
             ("/", "find"),
-            ("l", "messages"),
+            ("l", "receipts"),
             ("q", "close"),
             talk,
         ],

@@ -50,14 +50,14 @@ const KEYS: [&[(&str, &str)]; 2] = [
         ("c", "conversation (ward, too)"),
         ("Up Down", "the next bed"),
         ("Left Right", "hour, 8 hours, 3 days"),
-        ("o", "observe: pressure, awake .."),
+        ("o", "observe, for NEWS2"),
         ("t", "standby: nobody watches"),
         ("i", "name, room, phone, notes"),
         ("d", "discharge"),
-        ("", "As before"),
+        ("", "Other keys"),
         ("1", "patients' computers"),
         ("3", "disconnect all"),
-        ("4", "end the gateway, after a question"),
+        ("4", "stop the gateway"),
     ],
 ];
 
@@ -89,11 +89,17 @@ pub(super) fn help(frame: &mut Frame<'_>, room: Room, first: usize) -> usize {
         });
         both.collect()
     };
-    list(frame, room, "Keys", &rows, first)
+    // Who asks for the keys wants all of them, and no bed.
+    list(frame, Room { free: room.whole, ..room }, "Keys", &rows, first)
 }
 
 /// Patients' computers.
 pub(super) fn computers(frame: &mut Frame<'_>, room: Room, state: &State, first: usize, now: Now) -> usize {
+    if state.patients.is_empty() {
+        let said = plain("There is no patient yet: press n to admit the first one.");
+        return list(frame, room, "Patients' computers", &[said], 0);
+    }
+    let id = state.patients.iter().map(|patient| patient.id.len()).max().unwrap_or_default();
     let row = |patient: &PatientView| {
         let since = patient.since.as_deref();
         let since =
@@ -104,7 +110,8 @@ pub(super) fn computers(frame: &mut Frame<'_>, room: Room, state: &State, first:
             (false, false) => "none".into(),
         };
         let name = format!("{}  ", pad(state.names.get(&patient.id), NAME));
-        Row::after(vec![Span::styled(name, strong())], said, Style::new())
+        let id = format!("{}  ", pad(&patient.id, id));
+        Row::after(vec![Span::styled(name, strong()), Span::raw(id)], said, Style::new())
     };
     let on = state.patients.iter().filter(|patient| patient.connected).count();
     let title = format!("Patients' computers: {on} of {} on", state.patients.len());

@@ -188,7 +188,8 @@ fn draw_head(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette,
         parts.insert(0, Span::raw(said));
     }
     // Where it is narrow, how many there are can be counted.
-    if !more.is_empty() && room(&parts) >= more.len() + 12 {
+    let least = if open.is_some() { 12 } else { (host::text::columns(&title) + gap.len()).max(12) };
+    if !more.is_empty() && room(&parts) >= more.len() + least {
         parts.insert(0, Span::raw(more));
     }
     let room = room(&parts);

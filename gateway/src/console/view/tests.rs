@@ -1,6 +1,7 @@
 //! Screens as text: what must be readable on them, whatever their size.
 
 mod alarms;
+mod first_day;
 mod hospital;
 mod legacy;
 mod messages;
@@ -131,16 +132,13 @@ fn the_early_warning_score_stands_beside_the_numbers_where_somebody_observes() {
         let mut beds = beds(3);
         beds.patients[0].news2 = Some(Box::new(score(total)));
         let screen = drawn(&mut beds, (80, 24), START);
-        assert_shows(&screen, &["TEMP NEWS  AGE"]);
+        assert_shows(&screen, &["TEMP NEWS2 AGE"]);
         assert!(
             screen.lines().nth(row(&screen, "    Name 1")).unwrap().contains(&format!("36.8    {shown}")),
             "{screen}"
         );
         key(&mut beds, crossterm::event::KeyCode::Enter);
-        assert_shows(
-            &drawn(&mut beds, (120, 40), START),
-            &["NEWS2", "EMERGENCY: the team for critical care"],
-        );
+        assert_shows(&drawn(&mut beds, (120, 40), START), &["NEWS2", "the team for critical care comes NOW"]);
     }
 }
 
@@ -349,7 +347,10 @@ fn the_code_is_large_with_the_line_to_type_and_the_time_left() {
 fn all_keys_are_on_one_page() {
     let mut ward = ward();
     keys(&mut ward, "?");
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["EMERGENCY to all", "standby", "end the gateway"]);
+    assert_shows(
+        &drawn(&mut ward, (80, 24), START),
+        &["EMERGENCY to all", "standby", "stop the gateway", "open the bed"],
+    );
 }
 
 #[test]

@@ -199,7 +199,7 @@ fn title(columns: &Columns, has_pulse: bool, width: u16) -> Line<'static> {
         said += "     BP ";
     }
     if columns.has_score {
-        said += "NEWS ";
+        said += "NEWS2";
     }
     if columns.has_age {
         said += " AGE ";
@@ -350,7 +350,7 @@ fn elsewhere(
     Line::from(spans)
 }
 
-/// `14 s`, `3 min`.
+/// `14 s`, `3 m`: the column has no room for `min`.
 fn short(age: Duration) -> String {
     match age.as_secs() {
         seconds @ 0..100 => format!("{seconds} s"),
