@@ -40,7 +40,7 @@ const ALARMS: u32 = 1_000;
 /// Where a panel says what it shows, in pixels.
 const LABEL: i32 = 52;
 /// Between two lines of the time, in minutes: the first that leaves few enough.
-const STEPS: [u32; 10] = [5, 15, 30, 60, 180, 360, 720, 1_440, 10_080, 43_200];
+const STEPS: [u32; 11] = [1, 5, 15, 30, 60, 180, 360, 720, 1_440, 10_080, 43_200];
 /// How a vital sign is drawn.
 struct Look {
     /// As the trend calls it.
@@ -315,5 +315,5 @@ fn ticks(time: &Range<u64>, width: u32) -> (Vec<f64>, bool) {
 #[expect(clippy::cast_possible_truncation, reason = "a time that is drawn")]
 fn said(at: f64, is_day: bool) -> String {
     let at = Timestamp::from_millisecond(at as i64).map(|at| at.to_zoned(TimeZone::system()));
-    at.map_or_else(|_| String::new(), |at| at.strftime(if is_day { "%d.%m." } else { "%H:%M" }).to_string())
+    at.map_or_else(|_| String::new(), |at| at.strftime(if is_day { "%-d %b" } else { "%H:%M" }).to_string())
 }

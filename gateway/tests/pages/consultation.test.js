@@ -93,7 +93,7 @@ test("a question shows on the wall unread, is read by a click, and is answered; 
   await message(page, "It itches.").getByText("waits for an answer").waitFor();
   await page.getByLabel("Your message").press("Control+Enter");
   await computer.line("It is harmless.");
-  await message(page, "It is harmless.").getByText(/^delivered/).waitFor();
+  await message(page, "It is harmless.").getByText(/^arrived/).waitFor();
   patientDoes({ read: true });
   await message(page, "It is harmless.").getByText(/^read \d/).waitFor();
   const nobodyWaits = () => until("nobody waits", async () => (await page.getByText(/waits for an answer/i).count()) === 0);
@@ -169,7 +169,7 @@ test("older messages come on demand and are withdrawn, too; nothing is read by i
   await hide(false);
   await message(page, "Unseen.").waitFor();
   assert.ok(await page.getByRole("log").evaluate((log) => log.scrollHeight - log.scrollTop - log.clientHeight < 2), "what counts as read is shown");
-  await page.getByRole("link", { name: "Wall" }).click();
+  await page.getByRole("link", { name: "Ward", exact: true }).click();
   await page.getByRole("link", { name: "Patient C" }).click();
   await page.getByRole("button", { name: "Read and write" }).waitFor();
   assert.equal(await page.getByRole("log").count(), 0);

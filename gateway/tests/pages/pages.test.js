@@ -49,6 +49,16 @@ test("numbers stand on the wall as they come, and what somebody typed stays text
   await page.context().close();
 });
 
+test("what is wrong with the gateway stands above the beds, and its times are read as people do", async () => {
+  const page = await owner();
+  await page.locator(".worries").getByText(/NO BACKUP is set up/).waitFor();
+  const said = await page.evaluate(async () => new (await import("/files/api.js")).Refused("failed", "since 2020-03-04T12:00:00Z").message);
+  assert.match(said, /^since Mar \d, 2020 \d\d:\d\d$/);
+  await go(page, "/bed/P001");
+  await page.getByRole("cell", { name: "at least 90" }).waitFor();
+  await page.context().close();
+});
+
 test("a call for help is taken by name, and the patient reads who comes", async () => {
   const patient = await ward.computer("P003");
   const page = await owner();

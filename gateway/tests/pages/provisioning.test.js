@@ -72,7 +72,7 @@ test("a technician holds a phone before a wearable, and its vitals stand on the 
   await page.getByText("W1 → Patient B, room 2").waitFor();
   assert.equal(await isFilming(page.locator("video")), false);
   assert.equal(await page.getByLabel("Whose device").inputValue(), "", "the next one is not theirs by oversight");
-  await page.getByRole("link", { name: "Wall" }).click();
+  await page.getByRole("link", { name: "Ward", exact: true }).click();
   await page.locator("li.bed", { hasText: "Patient B" }).locator(".hr .value", { hasText: /^\d+$/ }).waitFor();
   t.diagnostic(`a heart rate after ${Date.now() - began} ms`);
 });

@@ -1,6 +1,6 @@
 // What the page asks the gateway for: the same requests as `gateway ... --json`, each at /api/ and its name.
 
-import { isKnown, t } from "./words.js";
+import { isKnown, localised, t } from "./words.js";
 
 /** Longest wait for an answer: a drill may take a minute. */
 const LONGEST = 90_000;
@@ -11,7 +11,7 @@ export class Refused extends Error {
   constructor(code, said) {
     // What to type in a terminal helps nobody here, and what was typed wrongly is known.
     const plain = said.replace(/[;:,.] [^;:]*\bgateway [a-z][\w-]+.*$/s, ".").slice(0, 300);
-    super(isKnown(`refused.${code}`) ? t(`refused.${code}`) : plain);
+    super(isKnown(`refused.${code}`) ? t(`refused.${code}`) : localised(plain));
     this.code = code;
     this.said = said;
   }

@@ -57,6 +57,12 @@ function range(text, what) {
   return tidy;
 }
 
+/** `50 to 120` for `50..120`. @param {string} limits */
+function inWords(limits) {
+  const [low = "", high] = limits.split("..");
+  return high === undefined ? limits : t(`limits.${low && high ? "between" : low ? "least" : "most"}`, { low, high });
+}
+
 /** @param {HTMLElement} main @param {string} id */
 export function bedPage(main, id) {
   const [name, place, need] = [h("h1"), h("p", { class: "quiet" }), h("ul", { class: "needs" })];
@@ -66,12 +72,13 @@ export function bedPage(main, id) {
   });
   const canvas = h("canvas", { class: "signals", role: "img", "aria-label": t("signals") });
   const [signal, caption, only] = [h("canvas", { class: "signals", role: "img", "aria-label": t("pulse_signal") }), h("figcaption", { class: "quiet" }), h("p", {}, t("only_temperature"))];
+  const strips = h("figure", {}, h("figcaption", { class: "quiet" }, t("signals")), canvas);
   const [figure, showSignal] = [h("figure", {}, caption, signal), pulseSignal(signal)];
   const [score, limits, alarms, person, values] = ["news2", "limits", "alarms", "person", "values"].map((part) => h("section", { class: "card", "aria-label": t(part) }));
   const [both, unusual, nameless] = [h("span"), h("p", { class: "anomaly" }), naming(id)];
   const blood = h("div", { class: "pressure" }, h("dt", {}, `${t("pressure.short")} mmHg`), h("dd", {}, both));
   const [trend, talk] = [chart(id), conversation(id)];
-  fill(main, h("div", { class: "title" }, name, nameless, place), only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), unusual, talk.element, canvas, figure, trend.element,
+  fill(main, h("div", { class: "title" }, name, nameless, place), only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), unusual, talk.element, strips, figure, trend.element,
     h("div", { class: "cards" }, score ?? null, limits ?? null, alarms ?? null, person ?? null, values ?? null));
   /** @type {{device: string, end: () => void} | null} */
   let shown = null;
@@ -83,7 +90,7 @@ export function bedPage(main, id) {
   const showValues = (bed) => {
     const rows = current(bed).map((reading) => [signName(reading.quantity.name), worth(reading),
       (live.wearables.find((worn) => worn.id === reading.device)?.name ?? reading.device) + whence(reading.origin)]);
-    if (values) refill(values, rows, () => [h("h2", {}, t("values")), table([t("what"), t("value"), t("device")], rows)]);
+    if (values) refill(values, rows, () => [h("h2", {}, t("values")), table([t("what"), t("value"), t("network.device")], rows)]);
   };
 
   /** What there is of an old device. @param {import("./types.js").Patient | undefined} bed */
@@ -91,7 +98,7 @@ export function bedPage(main, id) {
     const origin = bed && originOf(bed);
     figure.hidden = !showSignal(bed);
     say(caption, [t("pulse_signal"), origin].filter(Boolean).join(" · "));
-    canvas.hidden = hasNoSignals(id) || (!figure.hidden && !heartDevice(bed));
+    strips.hidden = hasNoSignals(id) || (!figure.hidden && !heartDevice(bed));
     only.hidden = !(bed && origin && hasOnlyTemperature(bed));
   };
 
@@ -167,13 +174,13 @@ export function bedPage(main, id) {
     if (!limits) return;
     const signs = Object.entries(now.limits);
     fill(limits, h("h2", {}, t("limits")), table([t("sign"), t("limits.range"), t("limits.far")], signs.map(([sign, rule]) =>
-      [t(`limit.${sign}`), `${rule.range}${rule.own ? ` (${t("limits.own")})` : ""}`, rule.far ?? "--"])),
+      [t(`limit.${sign}`), `${inWords(rule.range)}${rule.own ? ` (${t("limits.own")})` : ""}`, inWords(rule.far ?? "--")])),
       h("div", { class: "buttons" }, may("limits") && h("button", { onclick: () => change(signs, false) }, t("limits.change")), h("button", { onclick: () => change(signs, true) }, t("limits.rehearse"))));
   }
 
   /** @param {[string, any][]} signs @param {boolean} isRehearsal */
   const change = (signs, isRehearsal) => request(`${t(isRehearsal ? "limits.rehearse" : "limits.change")}: ${live.whoIs(id)}`,
-    signs.map(([sign, rule]) => ({ name: sign, label: t(`limit.${sign}`), value: rule.range })), t("ok"), async (values) => {
+    signs.map(([sign, rule]) => ({ name: sign, label: t(`limit.${sign}`), value: rule.range.replace("..", "-") })), t("ok"), async (values) => {
       const typed = signs.map(([sign, rule]) => ({ sign, before: rule.range, now: range(values[sign] ?? "", t(`limit.${sign}`)) }));
       const changed = typed.filter(({ before, now }) => now !== before);
       const own = Object.fromEntries(changed.map(({ sign, now }) => [sign, now || null]));

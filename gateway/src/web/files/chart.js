@@ -28,6 +28,7 @@ export function chart(patient) {
   /** Whether it ends now, and goes on. */
   let isLive = true;
   let asked = 0;
+  let drawnFor = 0;
   /** @type {Trend | null} */
   let trend = null;
   /** @type {number | null} */
@@ -39,6 +40,7 @@ export function chart(patient) {
     until = Math.min(Math.round(ends), Date.now());
     isLive = until > Date.now() - 5_000;
     since = Math.round(until - Math.max(60_000, ends - begins));
+    drawnFor = area.clientWidth;
     const width = Math.max(200, Math.min(4_000, Math.round(area.clientWidth)));
     const wanted = { patient, since, until, width, height: Math.round(Math.max(360, innerHeight * 0.5)) };
     const query = new URLSearchParams(Object.entries({ ...wanted, light: isLight, german: language === "de" }).map(([key, value]) => [key, String(value)]));
@@ -97,7 +99,9 @@ export function chart(patient) {
     if (b - a > 0.02) show(since + a * (until - since), since + b * (until - since));
   });
   const again = setInterval(() => isLive && from === null && show(Date.now() - (until - since), Date.now()), 60_000);
-  return { element, begin: () => show(Date.now() - HOUR, Date.now()), end: () => clearInterval(again) };
+  // It is drawn for a width: on a phone that was turned it would be stretched, and pointing would miss.
+  const turned = setInterval(() => drawnFor > 0 && drawnFor !== area.clientWidth && from === null && (isLive ? show(Date.now() - (until - since), Date.now()) : show(since, until)), 500);
+  return { element, begin: () => show(Date.now() - HOUR, Date.now()), end: () => [again, turned].forEach(clearInterval) };
 }
 
 /** A table with a heading; a cell may be anything. @param {string[]} heads @param {(import("./dom.js").Child | import("./dom.js").Child[])[][]} rows */

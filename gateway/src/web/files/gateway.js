@@ -31,7 +31,7 @@ export function gateway(main) {
   return live.watch(() => {
     const status = live.status;
     if (!status) return;
-    refill(worries, status.worries, () => (status.worries ?? []).map((/** @type {string} */ worry) => h("li", { class: "warning" }, worry)));
+    refill(worries, status.worries, () => (status.worries ?? []).map((/** @type {string} */ worry) => h("li", { class: "warning" }, live.named(worry))));
     const lines = [
       [t("version"), status.version], [t("runs_for"), duration(status.uptime_ms)], [t("computers"), `${status.patients_connected} / ${status.patients_paired}`],
       [t("part.devices"), `${status.wearables_connected} / ${status.wearables_paired}`], [t("samples"), status.samples], [t("store"), size(status.store_bytes)],

@@ -1,7 +1,7 @@
 // How everything stands, as the gateway tells it. When it falls silent, ages grow on, and nothing old is shown as new.
 
 import { call, Refused } from "./api.js";
-import { moment, t } from "./words.js";
+import { localised, t } from "./words.js";
 
 /** @import { Calls, Happened, Patient, Wearable } from "./types.js" */
 
@@ -220,5 +220,5 @@ export function named(sentence) {
   const quote = sentence.indexOf('"');
   const [ours, theirs] = quote < 0 ? [sentence, ""] : [sentence.slice(0, quote), sentence.slice(quote)];
   const device = (/** @type {string} */ id) => wearables.find((wearable) => wearable.id === id)?.name;
-  return ours.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, moment).replace(/[\w-]+/g, (word) => names.get(word) ?? device(word) ?? word) + theirs;
+  return localised(ours).replace(/[\w-]+/g, (word) => names.get(word) ?? device(word) ?? word) + theirs;
 }

@@ -80,7 +80,7 @@ export function messages(main) {
     phones = new Map((await ask("people", {})).map((/** @type {{id: string, phone: string | null}} */ { id, phone }) => [id, phone ?? ""]));
     fill(list, reports.map((report) => h("li", { class: report.kind }, h("time", {}, moment(report.created)),
       report.kind === "emergency" && h("strong", { class: "severe" }, t("emergency")), " ", h("span", { class: "text" }, report.text), " ",
-      h("strong", {}, t("read_by", { read: report.acknowledged, all: report.recipients })),
+      h("strong", {}, t("read_by", { read: report.acknowledged, all: report.recipients + report.no_computer.length })),
       report.cancelled_by ? h("small", {}, t("called_off")) : waiting(report),
       !report.cancelled_by && !report.cancels && may("alert") && h("button", { onclick: () => callOff(report) }, t("call_off")))));
   }

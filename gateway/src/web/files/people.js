@@ -98,7 +98,7 @@ export function people(main) {
     /** @type {{code: string, kind: string, patient: string, expires: string}[]} */
     const open = await ask("offers", {});
     fill(offers, open.length > 0 && h("h2", {}, t("offers")), open.length > 0 && table([t("code"), t("patient"), t("what"), t("until"), ""], open.map(({ code, kind, patient, expires }) =>
-      [code, live.nameOf(patient), t(kind === "patient" ? "computer" : "device"), moment(expires), h("button", { onclick: () => attempt(() => ask("cancel_offer", { code }).then(drawOffers)) }, t("pair.cancel"))])));
+      [code, live.nameOf(patient), t(kind === "patient" ? "computer" : "network.device"), moment(expires), h("button", { onclick: () => attempt(() => ask("cancel_offer", { code }).then(drawOffers)) }, t("pair.cancel"))])));
   };
   attempt(draw);
   // Who may not see them needs no word about it.

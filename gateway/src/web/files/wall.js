@@ -1,7 +1,7 @@
 // The wall: a tile for each bed, always in the same place.
 
 import { hasNoSignals, hasOnlyTemperature, heartDevice, isOfHospital, needs, number, oldest, originOf, rank, score, SIGNS } from "./bed.js";
-import { fill, h, say } from "./dom.js";
+import { fill, h, refill, say } from "./dom.js";
 import { anomaly, naming, pressure, wantsName } from "./hospital.js";
 import { pulseSignal, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
@@ -12,6 +12,8 @@ import { duration, t } from "./words.js";
 
 /** Beds whose signals are shown at once. */
 const MOST = 16;
+/** Worries that stand above the beds. */
+const WORRIES = 3;
 /** What a tile needs at least, in pixels. */
 const LEAST = { width: 230, height: 118 };
 
@@ -21,16 +23,26 @@ const chosen = () => JSON.parse(localStorage.getItem("waves") ?? "[]");
 /** That somebody waits, until an alarm says so. @param {Patient} bed */
 const question = (bed) => (bed.question_since && !bed.needs.some(({ condition }) => condition === "question") ? t("question.waits") : "");
 
+/** What is wrong with the gateway itself: nobody on a ward goes and looks. @param {HTMLElement} place */
+function showWorries(place) {
+  // An old device that is nobody's has a line of its own, with a button.
+  const all = /** @type {string[]} */ (live.status?.worries ?? []).filter((worry) => !worry.includes("gateway legacy assign")).map(live.named);
+  place.hidden = all.length === 0;
+  refill(place, all, () => [...all.slice(0, WORRIES).map((worry) => h("li", {}, worry)),
+    all.length > WORRIES && h("li", {}, h("a", { href: "/gateway" }, t("worries.more", { count: all.length - WORRIES })))]);
+}
+
 /** @param {HTMLElement} main */
 export function wall(main) {
   const list = h("ul", { class: "wall" });
   const empty = h("p", { class: "empty" }, t("wall.empty"), " ", h("a", { href: "/patients" }, t("patients")));
-  const waiting = h("p", { class: "waiting" });
-  fill(main, h("h1", { class: "unseen" }, t("wall")), waiting, empty, list);
+  const [waiting, worries] = [h("p", { class: "waiting" }), h("ul", { class: "worries" })];
+  fill(main, h("h1", { class: "unseen" }, t("wall")), worries, waiting, empty, list);
   /** @type {Map<string, ReturnType<typeof tile>>} */
   const tiles = new Map();
   let places = "";
   const draw = () => {
+    showWorries(worries);
     showWaiting(waiting);
     const ids = [...live.patients.keys()];
     empty.hidden = ids.length > 0 || live.status === null;
@@ -59,7 +71,7 @@ export function wall(main) {
   };
   const end = live.watch(draw);
   const above = new ResizeObserver(fit);
-  for (const part of [waiting, ...document.querySelectorAll(".above")]) above.observe(part);
+  for (const part of [worries, waiting, ...document.querySelectorAll(".above")]) above.observe(part);
   addEventListener("resize", fit);
   return () => {
     end();

@@ -54,8 +54,11 @@ export function moment(time) {
   if (Number.isNaN(at.getTime())) return String(time);
   const clock = at.toLocaleTimeString(language, { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
   if (at.toDateString() === new Date().toDateString()) return clock;
-  return `${at.toLocaleDateString(language, { day: "2-digit", month: "2-digit", year: "numeric" })} ${clock}`;
+  return `${at.toLocaleDateString(language, { day: "numeric", month: "short", year: "numeric" })} ${clock}`;
 }
+
+/** A sentence of the gateway with its times as people read them. @param {string} sentence */
+export const localised = (sentence) => sentence.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, moment);
 
 /** @param {number} bytes */
 export function size(bytes) {
