@@ -241,7 +241,7 @@ impl Agent {
         self.open_talk(&member);
         if let Err(error) = member.store.writable() {
             let reason = format!(
-                "This computer can keep nothing ({error}). Alerts are shown, but the clinic gets no receipt for them."
+                "This computer can keep nothing ({error}). Messages and emergencies are shown, but the clinic gets no receipt for them."
             );
             self.tell_storage(&mut member, Some(reason)).await;
         }
@@ -403,7 +403,7 @@ impl Agent {
                     }
                 }
                 Event::AlertRefused(fault) => {
-                    let reason = format!("An alert could not be opened or believed ({fault}).");
+                    let reason = format!("A message could not be opened or verified ({fault}).");
                     self.tell(AgentEvent::AlertRefused { reason }).await;
                 }
                 Event::Probe(probe) => {

@@ -31,12 +31,12 @@ pub const DEFAULT_GATEWAY: &str = "127.0.0.1:7300";
 #[command(
     name = "patient",
     version,
-    about = "The patient's client: logs in to a doctor's gateway, shows its alerts and returns receipts",
+    about = "Shows your clinic's messages and emergencies, and lets you write back and call for help",
     args_conflicts_with_subcommands = true,
     after_help = "The first time it asks for a code, which the clinic makes with:\n\n    gateway pair P001\n\n\
                   Keys and messages are kept in --data-dir, else in $VITALWARD_HOME or\n\
                   ~/.local/share/vitalward, in patient-ID.\n\nNot a medical device.",
-    mut_arg("data_dir", |flag| flag.help("Where to keep keys and alerts")),
+    mut_arg("data_dir", |flag| flag.help("Where to keep keys and messages")),
     mut_arg("provision", |flag| flag.conflicts_with_all(["pair", "invite"])),
     mut_arg("create", |flag| flag.help("Make a new identity even though others are stored here"))
 )]
@@ -49,7 +49,7 @@ pub struct Args {
     #[arg(long, value_name = "ID")]
     pub id: Option<PatientId>,
 
-    /// Whose gateway to log in to, and where it is if not at --gateway; once for each doctor, where there are several
+    /// Whose gateway to log in to, and where it is if not at --gateway; once for each clinic, where there are several
     #[arg(long = "doctor_id", alias = "doctor-id", value_name = "ID[@HOST:PORT]")]
     pub doctor: Vec<DoctorAddress>,
 
@@ -77,7 +77,7 @@ pub struct Args {
     #[arg(long, conflicts_with_all = ["headless", "plain"])]
     pub web: bool,
 
-    /// Acknowledge every alert and message at once, as if a person had read it (for tests and scripts; needs --headless)
+    /// Acknowledge every emergency and message at once, as if a person had read it (for tests and scripts; needs --headless)
     #[arg(long, requires = "headless")]
     pub acknowledge: bool,
 }

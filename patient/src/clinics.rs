@@ -79,7 +79,7 @@ impl Clinics {
         };
         match self.all.iter().position(is_meant) {
             Some(at) if self.runs(at) => Ok(at),
-            Some(_) => Err("This computer has no connection with that doctor any more.".to_owned()),
+            Some(_) => Err("This computer has no connection with that clinic any more.".to_owned()),
             None => {
                 let known: Vec<_> = self.all.iter().filter_map(|clinic| clinic.doctor.as_deref()).collect();
                 Err(format!("Say with \"doctor\" for whom it is: {}.", known.join(" or ")))

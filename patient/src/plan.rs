@@ -22,7 +22,7 @@ pub(crate) fn plan(said: Start, more: Vec<DoctorAddress>, provisions: bool) -> R
     // A code alone may be another patient's.
     let may_be_new = more.is_empty() && (config.code.is_some() || provisions);
     let Some(folder) = place.folder(config.id.as_ref(), may_be_new) else {
-        let unknown = || Stop::new(Exit::Usage, "with several doctors, say with --id who this is");
+        let unknown = || Stop::new(Exit::Usage, "with several clinics, say with --id who this is");
         return if more.is_empty() { Ok(vec![said]) } else { Err(unknown()) };
     };
     let kept = further::kept(&folder);

@@ -196,7 +196,7 @@ pub(crate) fn plain(text: &str) -> String {
 
 /// That a run does not reach these clinics of the patient's.
 pub(crate) fn left_out(doctors: &[DoctorId]) -> String {
-    let named: Vec<_> = doctors.iter().map(|doctor| format!("Doctor {doctor}")).collect();
+    let named: Vec<_> = doctors.iter().map(|doctor| format!("Clinic {doctor}")).collect();
     format!(
         "NOT REACHED: {}. No emergency comes from there, and no call for help goes there. To reach all your clinics, close this \
          program and start it with \"patient\" alone.",

@@ -29,7 +29,7 @@ impl Agent {
             Verdict::New => false,
             Verdict::Repeated => true,
             Verdict::Refused(why) => {
-                let reason = format!("An alert of {} is {why}.", wording::local_time(alert.created()));
+                let reason = format!("A message of {} is {why}.", wording::local_time(alert.created()));
                 self.tell(AgentEvent::AlertRefused { reason }).await;
                 return link.say(&FromClient::NoReceipt(id, why));
             }

@@ -93,7 +93,7 @@ impl Agent {
         if let Some(wanted) = another_doctor(self.config.doctor.as_ref(), &binding.gateway.doctor) {
             let said = format!(
                 "{} on this computer is paired with {}'s gateway, not with {wanted}'s. Check --doctor_id; for a second \
-                 doctor name both, each with a --doctor_id, or give a --data-dir of its own.",
+                 clinic name both, each with a --doctor_id, or give a --data-dir of its own.",
                 binding.patient, binding.gateway.doctor
             );
             return Err(AgentError::Another(said));
@@ -185,7 +185,7 @@ impl Agent {
             if let Some(other) = store.binding()?.filter(|kept| !same(kept.gateway.doctor.as_str(), wanted.as_str())) {
                 let said = format!(
                     "{} on this computer is already paired with {}'s gateway. Give a --data-dir of its own for a \
-                     second doctor.",
+                     second clinic.",
                     other.patient, other.gateway.doctor
                 );
                 return Err(AgentError::Another(said));

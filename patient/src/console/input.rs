@@ -98,7 +98,10 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> Act {
             Act::Nothing
         }
         (Standing::Asking { typed, .. }, Page::Home) => match type_code(typed, key.code, with_control) {
-            Ok(act) => act,
+            Ok(act) => {
+                screen.tried = Some(typed.clone()).filter(|_| key.code == KeyCode::Enter);
+                act
+            }
             Err(hint) => {
                 screen.say(hint, now);
                 Act::Nothing

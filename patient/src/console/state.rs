@@ -111,6 +111,8 @@ pub(super) struct Screen {
     pub(super) since: UnixMillis,
     /// What the gateway said no to. The person should know it although there is a connection.
     pub(super) refused: Option<Refusal>,
+    /// The code that was sent last: who is told to compare it must see it.
+    pub(super) tried: Option<String>,
     /// Whether messages can be kept on this computer. That has nothing to do with the connection.
     pub(super) stores: bool,
     pub(super) session: Option<String>,
@@ -156,6 +158,7 @@ impl Screen {
             standing: Standing::Connecting,
             since: now.wall,
             refused: None,
+            tried: None,
             stores: true,
             session: None,
             epoch: None,
@@ -184,6 +187,10 @@ impl Screen {
             AgentEvent::CodeWanted { why } => {
                 let refused = self.refused.take().map(|refusal| trouble::refused(&refusal));
                 let why = why.as_ref().map(|why| refused.unwrap_or_else(|| why.clone()));
+                let why = match (why, self.tried.take()) {
+                    (Some(why), Some(tried)) => Some(format!("You typed {tried}. {why}")),
+                    (why, _) => why,
+                };
                 self.stand(Standing::Asking { typed: String::new(), why }, now);
             }
             AgentEvent::Identified { patient, doctor, kept } => {
@@ -225,7 +232,7 @@ impl Screen {
             }
             AgentEvent::Group(epoch) => {
                 self.epoch = Some(epoch.to_string());
-                self.note(now, format!("Broadcasts can be opened, epoch {epoch}"));
+                self.note(now, format!("Emergencies can be opened, epoch {epoch}"));
             }
             AgentEvent::Alert(alert) => self.see_alert(alert, now),
             AgentEvent::AlertRefused { reason } => self.note(now, reason.clone()),

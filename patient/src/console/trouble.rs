@@ -16,11 +16,11 @@ use crate::{
     wording::{self, moment, plain, sentence},
 };
 
-/// The clinic by its name, or by the doctor whose it is.
+/// The clinic by its name, or by its gateway's id.
 pub(super) fn clinic(screen: &Screen) -> String {
     match (&*screen.names.clinic, &*screen.doctor) {
         ("", "") => "Your clinic".to_owned(),
-        ("", doctor) => format!("Doctor {doctor}"),
+        ("", doctor) => format!("Clinic {doctor}"),
         (clinic, _) => clinic.to_owned(),
     }
 }

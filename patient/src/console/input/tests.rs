@@ -524,3 +524,20 @@ fn a_call_that_nobody_can_pass_on_says_at_once_whom_to_call() {
     type_in(&mut screen, "h");
     assert_eq!(screen.call, None);
 }
+
+#[test]
+fn an_unknown_key_says_that_it_does_nothing_here() {
+    let mut screen = connected();
+    type_in(&mut screen, "z");
+    assert!(look(&mut screen, SIZE, NOW).contains("This key does nothing here. ? shows all keys."));
+}
+
+#[test]
+fn a_code_that_does_not_work_is_still_there_to_be_compared() {
+    let mut screen = screen();
+    screen.see(&AgentEvent::CodeWanted { why: None }, NOW);
+    type_in(&mut screen, "abcdefghj");
+    key(&mut screen, KeyCode::Enter, NOW);
+    screen.see(&AgentEvent::CodeWanted { why: Some("It does not work.".into()) }, NOW);
+    assert!(look(&mut screen, SIZE, NOW).contains("You typed ABC-DEF-GHJ. It does not work."));
+}

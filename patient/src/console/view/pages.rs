@@ -10,7 +10,7 @@ use crate::{
 };
 
 const KEYS: &str = "\
-h            call for help, at once and wherever you are in this program
+h            call for help, at once; while you write: Esc, then h
 x            you need no help any more
 m            read and write: your conversation with the clinic
 Left, Right  another clinic, if you have several

@@ -72,13 +72,13 @@ fn when_all_is_well_a_sentence_says_so_and_there_is_no_word_of_the_trade() {
     let details = words(&mut screen, SIZE, NOW);
     assert_shows(
         &details,
-        &["P001", "D001", "127.0.0.1:7300", "TLS post-quantum", "7.2", "Broadcasts can be"],
+        &["P001", "D001", "127.0.0.1:7300", "TLS post-quantum", "7.2", "Emergencies can be"],
     );
 }
 
 #[test]
 fn without_names_the_ids_stand_there() {
-    assert_shows(&words(&mut connected(), SIZE, NOW), &["P001", "Doctor D001"]);
+    assert_shows(&words(&mut connected(), SIZE, NOW), &["P001", "Clinic D001"]);
 }
 
 #[test]
