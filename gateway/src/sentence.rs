@@ -37,15 +37,15 @@ pub enum Tone {
 }
 
 impl Happening {
-    /// What people are told of it; `name`: what they call a wearable.
+    /// What people are told of it; `name`: what they call a device.
     pub fn sentence(&self, name: impl Fn(&DeviceId) -> String) -> (Tone, String) {
         let who = |Client { id, patient }: &Client| match id {
             ClientId::Patient(_) => patient.to_string(),
-            ClientId::Wearable(device) => format!("{patient}'s wearable {}", name(device)),
+            ClientId::Wearable(device) => format!("{patient}'s device {}", name(device)),
         };
         let device = |id: &ClientId| match id {
             ClientId::Patient(patient) => format!("{patient}'s computer"),
-            ClientId::Wearable(device) => format!("wearable {}", name(device)),
+            ClientId::Wearable(device) => format!("device {}", name(device)),
         };
         let by = |by: &Option<_>| by.as_ref().map_or_else(String::new, |by| format!(", by {by}"));
         match self {
@@ -81,7 +81,7 @@ impl Happening {
                 (Tone::Warning, format!("{} more, too many to tell one by one", several(*count, "refusal")))
             }
             Self::Pairing { step, kind, patient } => {
-                let what = if *kind == ClientKind::Patient { "computer" } else { "wearable" };
+                let what = if *kind == ClientKind::Patient { "computer" } else { "device" };
                 match step {
                     Step::Offered { by: who, network } => {
                         let network = network.as_ref();
@@ -90,7 +90,7 @@ impl Happening {
                         (Tone::Plain, format!("a code for {patient}'s {what} is open{network}{}", by(who)))
                     }
                     Step::Cancelled { by } => {
-                        (Tone::Plain, format!("the code for {patient}'s {what} was called off, by {by}"))
+                        (Tone::Plain, format!("the code for {patient}'s {what} was taken back, by {by}"))
                     }
                     Step::Enrolled { .. } => (Tone::Good, format!("{patient}'s {what} is paired")),
                     Step::Revoked { by: who, .. } => {
@@ -170,7 +170,7 @@ impl Happening {
             Self::Patient { step, patient, by } => {
                 let said = match step {
                     Stay::Admitted {} => "was admitted".into(),
-                    Stay::Edited {} => "was entered differently".into(),
+                    Stay::Edited {} => "has other details".into(),
                     Stay::Moved {} => "has another room".into(),
                     Stay::Standby { until } => format!("is on standby until {until}"),
                     Stay::Watched {} => "is watched over again".into(),
@@ -219,9 +219,7 @@ impl Happening {
                 StaffStep::TokenMade { role, expires } => {
                     (Tone::Plain, format!("{who} has the role {role} until {expires}, by {by}"))
                 }
-                StaffStep::TokenRevoked {} => {
-                    (Tone::Plain, format!("{who} is worth nothing any more, by {by}"))
-                }
+                StaffStep::TokenRevoked {} => (Tone::Plain, format!("{who} is revoked, by {by}")),
             },
             Self::Duty { who, on, patient, by } => {
                 let whose = match (on, patient) {
@@ -237,7 +235,7 @@ impl Happening {
             Self::Consultation { patient, step, by } => step.sentence(patient, by.as_ref()),
             Self::Access { patient, step, by } => step.sentence(patient, by),
             Self::ClinicNamed { by } => {
-                (Tone::Plain, format!("the clinic has another name or number, by {by}"))
+                (Tone::Plain, format!("the clinic's name and number were set, by {by}"))
             }
             Self::Pages { on_network: true, by } => {
                 (Tone::Plain, format!("browsers of the clinic's network are let in, by {by}"))

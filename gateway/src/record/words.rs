@@ -67,7 +67,7 @@ impl Words {
             }
             Entry::Device { device, name, since, until } => {
                 self.0.extend(device.clone().zip(name.clone()));
-                let text = device.as_ref().map_or_else(|| "computer".into(), |id| format!("wearable {id}"));
+                let text = device.as_ref().map_or_else(|| "computer".into(), |id| format!("device {id}"));
                 let until = until.as_ref().map(|until| format!("until {}", exactly(until)));
                 row("device", since, name.as_deref().unwrap_or_default(), text, until.unwrap_or_default())
             }
@@ -88,7 +88,7 @@ impl Words {
             Entry::Alert { time, emergency, text, cancels, delivered, read, .. } => {
                 let receipt = match (read, delivered) {
                     (Some(read), _) => format!("read {}", exactly(read)),
-                    (None, Some(delivered)) => format!("delivered {}, not read", exactly(delivered)),
+                    (None, Some(delivered)) => format!("arrived {}, not read", exactly(delivered)),
                     (None, None) => "no receipt".into(),
                 };
                 let calls_off = if cancels.is_some() { "calls off an earlier one; " } else { "" };
@@ -158,7 +158,8 @@ fn answered(EpisodeView { alarm, history, ecg }: &EpisodeView) -> (&str, String)
 
 fn became_of(message: &MessageView) -> String {
     let state = match (message.state, &message.read_by) {
-        (MessageState::Waiting, _) => "not delivered".into(),
+        (MessageState::Waiting, _) => "not arrived".into(),
+        (MessageState::Delivered, _) => format!("arrived {}", exactly(&message.state_since)),
         (MessageState::Read, Some(who)) => format!("read by {who} {}", exactly(&message.state_since)),
         (state, _) => format!("{} {}", said(&state), exactly(&message.state_since)),
     };

@@ -140,7 +140,7 @@ pub(crate) fn how_far(ahead_ms: i64) -> String {
 #[must_use]
 pub(crate) fn own_clock(ahead_ms: i64) -> String {
     format!(
-        "this gateway's clock is probably {}: its clients agree on another time. Set it, for example with: sudo timedatectl set-ntp true",
+        "this gateway's clock is probably {}: its computers and wearables agree on another time. Set it, for example with: sudo timedatectl set-ntp true",
         how_far(ahead_ms)
     )
 }

@@ -396,7 +396,7 @@ impl Risk {
             Self::Incomplete => "observe what is missing",
             Self::LowMedium => "a doctor looks soon, and decides",
             Self::Medium => "urgent: a doctor comes now",
-            Self::High => "EMERGENCY: the team for critical care comes now, and somebody stays",
+            Self::High => "the team for critical care comes NOW, and somebody stays",
         }
     }
 

@@ -80,7 +80,7 @@ fn the_gateway_notices(loss: Loss) {
     let alarms = home.ward.ask(&["alarms"]);
     let said: Vec<&str> =
         alarms.as_array().unwrap().iter().map(|alarm| alarm["text"].as_str().unwrap()).collect();
-    assert!(said.contains(&"no data") && said.contains(&"computer out of reach"), "{alarms}");
+    assert!(said.contains(&"no data") && said.contains(&"computer off"), "{alarms}");
 }
 
 #[test]

@@ -223,7 +223,7 @@ fn who_cannot_be_told_is_said_not_to_be_while_the_alarm_goes_on_and_hears_later_
     (1_000..1_200).for_each(|chat| phones.types("message", chat, "/start AAAA-AAAA-AAAA"));
     phones.types("message", BOB, "/status");
     phones.shows(BOB, "You have it");
-    phones.shows(BOB, "wearables connected");
+    phones.shows(BOB, "devices connected");
     assert_eq!(ward.gateway().all(&json!({"event": "refused"})).len(), 10);
     all_was_proper(ward, &phones);
 }

@@ -167,7 +167,7 @@ pub(super) fn status(
     reader: &Reader,
 ) -> String {
     let head = format!(
-        "{}: {}, {} of {} wearables connected. You are {} duty for the ward.",
+        "{}: {}, {} of {} devices connected. You are {} duty for the ward.",
         when::clock(reader.now),
         several(alarms.len(), "alarm"),
         status.wearables_connected,

@@ -264,6 +264,6 @@ mod tests {
         assert!(said.contains(numbers) && said.contains("All numbers are SIMULATED"), "{said}");
         patient.readings.iter_mut().for_each(|reading| reading.current = false);
         patient.vitals_age_ms = Some(13_000);
-        assert_eq!(newest_vitals(&patient), "-- NO VITALS for 13 s");
+        assert_eq!(newest_vitals(&patient), "-- NO DATA for 13 s");
     }
 }

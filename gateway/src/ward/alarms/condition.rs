@@ -134,7 +134,7 @@ impl Condition {
             Self::FingerOff => "finger sensor off".into(),
             Self::Implausible(sign) => format!("{} cannot be true: check the sensor", sign.label()),
             Self::SignedOut => "signed out: gets NO emergencies".into(),
-            Self::ComputerLost => "computer out of reach".into(),
+            Self::ComputerLost => "computer off".into(),
             Self::Battery => "battery low".into(),
             Self::DeviceOff => "a device is off".into(),
             Self::DeviceCopied => "another device has the same keys".into(),

@@ -103,7 +103,7 @@ async fn an_offer_is_audited_with_its_network_but_no_passphrase_and_its_end_only
         by: By::program("a test"),
     };
     ward.invite(invitation).await.unwrap();
-    let said = "a code for P001's wearable is open, with the network Ward 7, by a test";
+    let said = "a code for P001's device is open, with the network Ward 7, by a test";
     assert_eq!(
         noted(&ward, |h| matches!(h, Happening::Pairing { step: Step::Offered { .. }, .. })).await,
         [said]
@@ -112,5 +112,5 @@ async fn an_offer_is_audited_with_its_network_but_no_passphrase_and_its_end_only
     assert!(ward.cancel_offer(selector, &By::program("a test")).await.unwrap());
     assert!(!ward.cancel_offer(selector, &By::program("a test")).await.unwrap());
     let cancelled = |h: &Happening| matches!(h, Happening::Pairing { step: Step::Cancelled { .. }, .. });
-    assert_eq!(noted(&ward, cancelled).await, ["the code for P001's wearable was called off, by a test"]);
+    assert_eq!(noted(&ward, cancelled).await, ["the code for P001's device was taken back, by a test"]);
 }

@@ -122,13 +122,13 @@ impl Without {
     #[must_use]
     pub fn sentence(self, last: Option<Duration>) -> String {
         match (self, last) {
-            (Self::Lost, Some(age)) => format!("NO VITALS for {}", Readable(age)),
-            (Self::Lost, None) => "NO VITALS since the start".into(),
+            (Self::Lost, Some(age)) => format!("NO DATA for {}", Readable(age)),
+            (Self::Lost, None) => "NO DATA since the start".into(),
             (Self::Disk, _) => "waits for the gateway's disk".into(),
             (Self::ClockChanged, _) => "clock changed: new values in seconds".into(),
             (Self::Standby, _) => "on standby".into(),
             (Self::Waiting, _) => "waiting for vitals".into(),
-            (Self::NoWearable, _) => "no wearable paired".into(),
+            (Self::NoWearable, _) => "no device".into(),
         }
     }
 }
