@@ -1,10 +1,8 @@
 //! The wearable's signal processing: CPU time for each second of signal. 200 us are 5 000 times real time.
 
-use benches::{
-    cpu_time::{CpuTime, criterion},
-    wearer::{Wearer, Worn},
-};
+use benches::cpu_time::{CpuTime, criterion};
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
+use instructions::wearer::{Wearer, Worn};
 
 fn one_second(c: &mut Criterion<CpuTime>) {
     let mut group = c.benchmark_group("1 s of signal");

@@ -15,7 +15,6 @@
 use std::process::ExitCode;
 
 use benches::{
-    budget,
     check::{self, Outcome},
     report,
     table::{self, Table},
@@ -30,7 +29,7 @@ fn main() -> ExitCode {
         return check_goals(filter, has("--json"));
     }
     if has("--accept-instructions") {
-        print!("{}", budget::accept());
+        print!("{}", instructions::budget::accept(&table::target()));
         return ExitCode::SUCCESS;
     }
     let table = Table::read(&table::target().join("criterion"));

@@ -27,8 +27,6 @@ use tokio::{
     sync::{Semaphore, mpsc, oneshot},
     time::{interval_at, sleep},
 };
-use wearable::{patient::Patient, sampling, scenario::Scenario};
-use wearable_core::sensing;
 
 use crate::{cpu_time, past, table};
 
@@ -72,7 +70,7 @@ impl Clinic {
         let wearables = Builder::new_current_thread().enable_all().build().unwrap();
         let (address, pinned) =
             (gateway.facts().wearables, gateway.ward().identity().pinned(ClientKind::Wearable));
-        let measured = calm();
+        let measured = instructions::calm();
         let (places, (ready, mut all_ready)) = (Arc::new(Semaphore::new(AT_ONCE)), mpsc::channel::<()>(1));
         let hearts = wearables.block_on(async {
             let mut hearts = Vec::new();
@@ -166,15 +164,6 @@ async fn pair(home: &Path, patients: usize) -> Vec<Arc<ClientIdentity>> {
     write.await.unwrap();
     store.close().await;
     devices
-}
-
-/// What a simulated wearable measures of somebody who is well.
-#[must_use]
-pub fn calm() -> Vec<Quantity> {
-    let worn = Patient::new(None, Scenario::load("normal").unwrap(), Some(3)).unwrap().worn_for(400);
-    let mut worn = sampling::Wearer::new(worn).unwrap();
-    (0..60).for_each(|_| drop(worn.next_second()));
-    sensing::quantities(&worn.next_second().1.sensed.second)
 }
 
 /// The same when the heart has stopped.

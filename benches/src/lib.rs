@@ -11,7 +11,6 @@
 
 pub mod alarms;
 pub mod aws_lc;
-pub mod budget;
 mod catalogue;
 pub mod check;
 pub mod clinic;
@@ -30,5 +29,4 @@ pub mod reference;
 pub mod rehearsal;
 pub mod report;
 pub mod table;
-pub mod wearer;
 pub mod years;

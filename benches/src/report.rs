@@ -2,8 +2,9 @@
 
 use std::{fs, path::Path, process::Command, time::SystemTime};
 
+use instructions::budget;
+
 use crate::{
-    budget,
     check::{self, Outcome},
     table::{self, Table},
 };
@@ -173,9 +174,9 @@ fn instructions() -> String {
 ## Instruction counts
 
 The noise of a machine does not change them, so CI fails when one is more than 5 % over its budget in
-`benches/instructions.toml`:
+`benches/instructions/budgets.toml`:
 
-    cargo bench -p benches --features instructions --bench instructions
+    cargo run --release --bin instructions
 
 It needs valgrind and `cargo install gungraun-runner --version 0.20.0`. Setting up is not counted. When a change is worth
 more instructions, raise the budgets in the same commit, whose message must say why; this takes what the command above

@@ -1,7 +1,7 @@
 //! The signal processing's CPU time for each second of signal.
 
 use super::{Operation, Outcome, REPEATS, median, medians};
-use crate::wearer::{Wearer, Worn};
+use instructions::wearer::{Wearer, Worn};
 
 pub(super) const NAME: &str = "1 s of ECG 360 Hz and PPG 100 Hz";
 /// 5 000 times real time.

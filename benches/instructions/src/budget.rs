@@ -1,4 +1,4 @@
-//! The budgets of the instruction counts: `instructions.toml` holds what was measured when somebody last decided that it is
+//! The budgets of the instruction counts: `budgets.toml` holds what was measured when somebody last decided that it is
 //! right.
 
 use std::{
@@ -6,8 +6,6 @@ use std::{
     fs,
     path::{Path, PathBuf},
 };
-
-use crate::table::target;
 
 /// How far a count may be over its budget before the run fails.
 pub const TOLERANCE_PERCENT: u64 = 5;
@@ -19,7 +17,7 @@ pub const SIGNAL_SECONDS: u32 = 10;
 pub type Counts = BTreeMap<String, u64>;
 
 fn file() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("instructions.toml")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("budgets.toml")
 }
 
 /// The budgets as they are committed.
@@ -34,10 +32,9 @@ pub fn limit(name: &str) -> u64 {
     committed().get(name).map_or(0, |budget| budget * (100 + TOLERANCE_PERCENT) / 100)
 }
 
-/// What the last run of the bench `instructions` counted.
-#[must_use]
-pub fn measured() -> Counts {
-    let runs = target().join("gungraun/benches/instructions/counts");
+/// What the last run counted; it left that in cargo's `target` folder.
+fn measured(target: &Path) -> Counts {
+    let runs = target.join("gungraun/instructions/main/counts");
     let counts = fs::read_dir(runs).into_iter().flatten().flatten();
     counts.filter_map(|run| counted(&run.path())).collect()
 }
@@ -52,8 +49,8 @@ fn counted(run: &Path) -> Option<(String, u64)> {
 
 /// Makes what was measured the budget, and says what that changes.
 #[must_use]
-pub fn accept() -> String {
-    let (before, after) = (committed(), measured());
+pub fn accept(target: &Path) -> String {
+    let (before, after) = (committed(), measured(target));
     assert!(!after.is_empty(), "nothing counted yet; run: {COMMAND}");
     let head =
         format!("# Instructions of one operation; a count more than {TOLERANCE_PERCENT} % over fails CI.\n");
@@ -69,4 +66,4 @@ pub fn accept() -> String {
 }
 
 /// Counts again.
-pub const COMMAND: &str = "cargo bench -p benches --features instructions --bench instructions";
+pub const COMMAND: &str = "cargo run --release --bin instructions";

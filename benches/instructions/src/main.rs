@@ -1,15 +1,11 @@
 //! Instruction counts under callgrind, which the noise of a machine does not change. A count more than 5 % over its budget in
-//! `instructions.toml` fails the run; docs/benchmarks.md says how to raise a budget on purpose.
+//! `budgets.toml` fails the run; docs/benchmarks.md says how to raise a budget on purpose.
 
 #![expect(clippy::unwrap_used, reason = "a bench that cannot set itself up has nothing to measure")]
 #![expect(unused_qualifications, reason = "gungraun's macros write such code")]
 
 use std::{hint::black_box, time::Duration};
 
-use benches::{
-    budget, clinic,
-    wearer::{Wearer, Worn},
-};
 use crypto::{
     AeadKey, Secret,
     elgamal::{Signature, SigningKey, kem::Ephemeral},
@@ -17,6 +13,10 @@ use crypto::{
 };
 use gateway::ward::alarms::{Sign, Watch};
 use gungraun::{Callgrind, EventKind, prelude::*};
+use instructions::{
+    budget, calm,
+    wearer::{Wearer, Worn},
+};
 use protocol::{
     frame::{self, Frame, FrameReader, MAX_BODY},
     id::{BootId, DeviceId, Seq},
@@ -111,7 +111,7 @@ fn frame_decode_256((mut reader, frame): (FrameReader, Vec<u8>)) -> (Option<Fram
 /// A patient who is well and was heard before, and the next sample.
 fn watching() -> (Watch, Sample) {
     let taken = SampleTime { since_boot_ms: 0, wall: None };
-    let sample = Sample { seq: Seq(1), boot: BootId(1), taken, simulated: true, quantities: clinic::calm() };
+    let sample = Sample { seq: Seq(1), boot: BootId(1), taken, simulated: true, quantities: calm() };
     let mut watch = Watch::default();
     watch.hear(DEVICE, &sample, Monotonic(0), LIMIT);
     (watch, sample)

@@ -1,0 +1,24 @@
+//! What the instruction counts share with the timed benches: their inputs, and the budgets.
+
+#![expect(
+    clippy::indexing_slicing,
+    clippy::unwrap_used,
+    clippy::missing_panics_doc,
+    reason = "a bench that cannot set itself up has nothing to measure"
+)]
+
+pub mod budget;
+pub mod wearer;
+
+use protocol::vitals::Quantity;
+use wearable::{patient::Patient, sampling, scenario::Scenario};
+use wearable_core::sensing;
+
+/// What a simulated wearable measures of somebody who is well.
+#[must_use]
+pub fn calm() -> Vec<Quantity> {
+    let worn = Patient::new(None, Scenario::load("normal").unwrap(), Some(3)).unwrap().worn_for(400);
+    let mut worn = sampling::Wearer::new(worn).unwrap();
+    (0..60).for_each(|_| drop(worn.next_second()));
+    sensing::quantities(&worn.next_second().1.sensed.second)
+}
