@@ -15,7 +15,6 @@ use rand_chacha::{
 };
 use simulation::{Role, Ward};
 
-const PATIENTS: usize = 20;
 const HOUR: u64 = 3_600;
 /// Wearables have a sample every 5 min and send it at once, the longest interval that people may set: a week of live vitals would take
 /// this test an hour. Their radios are off in between.
@@ -25,7 +24,17 @@ const ROUNDS: u64 = 7 * 24 * HOUR / ROUND;
 const CALL: u64 = 10;
 
 #[test]
+fn in_a_week_of_4_patients_no_sample_is_lost_and_every_alert_reaches_everybody() {
+    week::<4>();
+}
+
+#[test]
+#[ignore = "some minutes: cargo test --workspace --test week -- --ignored"]
 fn in_a_week_of_20_patients_no_sample_is_lost_and_every_alert_reaches_everybody() {
+    week::<20>();
+}
+
+fn week<const PATIENTS: usize>() {
     let mut ward = Ward::new(7, PATIENTS, PATIENTS);
     let mut rng = ChaCha20Rng::seed_from_u64(7);
     let mut below = |bound: u64| rng.next_u64() % bound;
@@ -65,8 +74,8 @@ fn in_a_week_of_20_patients_no_sample_is_lost_and_every_alert_reaches_everybody(
         }
         ward.sim.run_for(Duration::from_millis(below(CALL * 1_000)));
         match below(once_a_day) {
-            0..12 => ward.sim.cut(usize::try_from(below(2 * 20)).unwrap()),
-            12..24 => ward.sim.swallow(usize::try_from(below(2 * 20)).unwrap()),
+            0..12 => ward.sim.cut(usize::try_from(below(2 * PATIENTS as u64)).unwrap()),
+            12..24 => ward.sim.swallow(usize::try_from(below(2 * PATIENTS as u64)).unwrap()),
             24 => {
                 ward.sim.crash_gateway();
                 ward.sim.run_for(Duration::from_secs(below(ROUND / 2)));
