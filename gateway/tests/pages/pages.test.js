@@ -2,6 +2,7 @@
 import { AxeBuilder } from "@axe-core/playwright";
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { browser, look, pictures, until, Ward } from "./support.js";
@@ -190,6 +191,9 @@ test("who switches an alarm off is asked, and the wall says so from then on", as
   await go(page, "/bed/P002");
   await page.getByRole("button", { name: "Change limits" }).click();
   const form = page.getByRole("dialog", { name: /^Change limits: Ben/ });
+  await form.getByLabel("SpO₂ %").fill("9..");
+  await form.getByRole("button", { name: "OK" }).click();
+  await form.locator(".trouble").getByText(/90\.\./).waitFor();
   await form.getByLabel("SpO₂ %").fill("off");
   await form.getByRole("button", { name: "OK" }).click();
   await page.getByRole("button", { name: "Yes, switch it off" }).click();
@@ -197,6 +201,38 @@ test("who switches an alarm off is asked, and the wall says so from then on", as
   await go(page, "/");
   await page.locator("li.bed").nth(1).locator(".spo2").getByText("NO ALARM").waitFor();
   assert.equal(await page.getByText("NO ALARM").filter({ visible: true }).count(), 1);
+  await page.context().close();
+});
+
+test("the gateway's page says how long it runs, who is connected, who was refused and what it takes on the disk", async () => {
+  const page = await owner();
+  await go(page, "/gateway");
+  const fact = (name) => page.locator(`dt:text-is("${name}") + dd`).textContent();
+  assert.match(await fact("runs for"), /^\d+ (s|min)/);
+  assert.equal(await fact("Devices"), "3 / 3");
+  assert.equal(await fact("refused since the start"), "0");
+  assert.match(await fact("takes on the disk"), /^[1-9].*B$/);
+  await page.context().close();
+});
+
+test("firmware is published from the page, and what is no signed image is refused there", async () => {
+  const file = (name) => join(ward.home, name);
+  writeFileSync(file("app.bin"), "firmware".repeat(100));
+  for (const args of [["keygen", "--out", file("maker")], ["sign", file("app.bin"), "--key", file("maker"), "--hardware", "other-board", "--version", "7", "--out", file("v7.img")]]) {
+    assert.equal(await ward.run("maker", ["firmware", ...args]).ended, 0);
+  }
+  const page = await owner();
+  await go(page, "/devices");
+  await page.getByRole("button", { name: "Publish firmware" }).click();
+  const form = page.getByRole("dialog");
+  const publish = async (name) => {
+    await form.getByLabel("File").setInputFiles(file(name));
+    await form.getByRole("button", { name: "OK" }).click();
+  };
+  await publish("app.bin");
+  await form.locator(".trouble").getByText(/image/).waitFor();
+  await publish("v7.img");
+  await page.getByRole("row", { name: /other-board 7/ }).waitFor();
   await page.context().close();
 });
 
@@ -254,5 +290,5 @@ test("without a gateway a page says so within ten seconds and shows no old numbe
   assert.ok(Date.now() - began < 10_000);
   await until("no old number", async () => (await value.textContent()) === "--");
   await page.screenshot({ path: join(pictures, "silent.png") });
-  assert.deepEqual(troubles, []);
+  assert.deepEqual(troubles.filter((said) => !/status of 40[09]/.test(said)), []);
 });

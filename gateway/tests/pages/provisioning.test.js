@@ -210,6 +210,10 @@ test("a technician's program pairs by three fields, once, and each refusal has t
   const { schema } = paths["/api/provisioning/pair"].post.responses[200].content["application/json"];
   assert.deepEqual(Object.keys(configuration).sort(), schema.properties.configuration.required.sort());
   await isRefused(technician, fields, 409, "invalid_pairing_code");
+  pins.guesser = JSON.parse(ward.ask("staff", "add", "guesser", "--role", "technician", "--json")).pin;
+  const guesser = await phone("guesser", {}, null);
+  for (let guess = 0; guess < 10; guess++) await isRefused(guesser, { ...fields, deviceId: "another" }, 409, "invalid_pairing_code");
+  await isRefused(guesser, fields, 429, "locked");
 });
 
 test("pictures are read only for a technician who waits for a code, and only squares of a bounded size", async () => {

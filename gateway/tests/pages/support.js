@@ -30,7 +30,7 @@ export function start(name, args, home, more = {}) {
   createInterface({ input: child.stdout }).on("line", (line) => lines.push(line));
   const ended = new Promise((resolve) => child.on("exit", resolve));
   return {
-    child, lines,
+    child, lines, ended,
     /** The first line that has this. */
     line: (part) => until(`${name} says ${part}`, () => lines.find((line) => line.includes(part))),
     stop: async (signal = "SIGTERM") => { child.kill(signal); await ended; },
