@@ -10,6 +10,7 @@
 
 use benches::{
     alarms::{self, Size},
+    markdown::aligned,
     table,
 };
 
@@ -21,7 +22,7 @@ fn main() {
         Size { patients: 1_000, hearts: 300, seconds: 20 }
     };
     let table = alarms::measure(size);
-    print!("{table}");
+    print!("{}", aligned(&table));
     if !is_smoke {
         table::save("alarms", &table);
     }

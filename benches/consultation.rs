@@ -7,14 +7,14 @@
 
 #![expect(clippy::print_stdout, reason = "the table is what this program is for")]
 
-use benches::{consultation, table};
+use benches::{consultation, markdown::aligned, table};
 
 fn main() {
     if std::env::args().any(|argument| argument == "--test") {
-        print!("{}", consultation::measure(100, 1, &[60]));
+        print!("{}", aligned(&consultation::measure(100, 1, &[60])));
     } else {
         let table = consultation::measure(1_000, 10, &[50, 10_000, 100_000]);
-        print!("{table}");
+        print!("{}", aligned(&table));
         table::save("consultation", &table);
     }
 }

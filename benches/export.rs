@@ -6,9 +6,9 @@
 //! ```
 #![expect(clippy::print_stdout, reason = "the table is what this program is for")]
 
-use benches::export;
+use benches::{export, markdown::aligned};
 
 fn main() {
     let is_smoke = std::env::args().any(|argument| argument == "--test");
-    print!("{}", if is_smoke { export::measure(2, 1) } else { export::measure(20, 24) });
+    print!("{}", aligned(&if is_smoke { export::measure(2, 1) } else { export::measure(20, 24) }));
 }

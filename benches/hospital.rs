@@ -7,7 +7,7 @@
 
 #![expect(clippy::print_stdout, reason = "the table is what this program is for")]
 
-use benches::{hospital, table};
+use benches::{hospital, markdown::aligned, table};
 
 fn main() {
     let is_smoke = std::env::args().any(|argument| argument == "--test");
@@ -18,7 +18,7 @@ fn main() {
     for (devices, wrong, seconds) in runs {
         table += &(hospital::measure(*devices, *wrong, *seconds) + "\n");
     }
-    print!("{table}");
+    print!("{}", aligned(&table));
     if !is_smoke {
         table::save("hospital", &table);
     }

@@ -7,7 +7,7 @@
 
 #![expect(clippy::print_stdout, reason = "the table is what this program is for")]
 
-use benches::{legacy, table};
+use benches::{legacy, markdown::aligned, table};
 
 fn main() {
     let is_smoke = std::env::args().any(|argument| argument == "--test");
@@ -17,7 +17,7 @@ fn main() {
         let (devices, seconds) = if is_smoke { (devices / 100, 1) } else { (devices, 150) };
         table += &(legacy::measure(devices, seconds, has_bridge) + "\n");
     }
-    print!("{table}");
+    print!("{}", aligned(&table));
     if !is_smoke {
         table::save("legacy", &table);
     }

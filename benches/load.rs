@@ -11,7 +11,10 @@
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
-use benches::load::{self, Part, Size, bare};
+use benches::{
+    load::{self, Part, Size, bare},
+    markdown::aligned,
+};
 use clap::Parser;
 
 #[derive(Debug, Parser)]
@@ -76,7 +79,10 @@ fn main() -> ExitCode {
         if options.test && !options.json {
             println!("Too few to measure anything: this only shows that it runs.\n");
         }
-        println!("{}", if options.json { measured.json().to_string() } else { measured.markdown() });
+        println!(
+            "{}",
+            if options.json { measured.json().to_string() } else { aligned(&measured.markdown()) }
+        );
         measured.holds()
     };
     if holds || !options.check { ExitCode::SUCCESS } else { ExitCode::FAILURE }

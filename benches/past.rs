@@ -8,12 +8,12 @@
 
 #![expect(clippy::print_stdout, reason = "the table is what this program is for")]
 
-use benches::{past, table};
+use benches::{markdown::aligned, past, table};
 
 fn main() {
     let is_smoke = std::env::args().any(|argument| argument == "--test");
     let table = past::measure(if is_smoke { &[0, 100, 1_000] } else { &[0, 10_000, 1_000_000] });
-    print!("{table}");
+    print!("{}", aligned(&table));
     if !is_smoke {
         table::save("past", &table);
     }

@@ -7,9 +7,9 @@
 
 #![expect(clippy::print_stdout, reason = "the table is what this program is for")]
 
-use benches::rehearsal;
+use benches::{markdown::aligned, rehearsal};
 
 fn main() {
     let is_smoke = std::env::args().any(|argument| argument == "--test");
-    print!("{}", if is_smoke { rehearsal::measure(2, 1) } else { rehearsal::measure(12, 24) });
+    print!("{}", aligned(&if is_smoke { rehearsal::measure(2, 1) } else { rehearsal::measure(12, 24) }));
 }

@@ -9,6 +9,7 @@
 #![expect(clippy::print_stdout, reason = "the table is what this program is for")]
 
 use benches::{
+    markdown::aligned,
     table,
     years::{self, Size},
 };
@@ -21,7 +22,7 @@ fn main() {
         Size { wearables: 20, seconds: 3_600, days: if has("--year") { 365 } else { 30 } }
     };
     let table = years::measure(size);
-    print!("{table}");
+    print!("{}", aligned(&table));
     if !has("--test") {
         table::save("years", &table);
     }

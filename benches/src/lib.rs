@@ -22,6 +22,7 @@ pub mod hospital;
 pub mod lab;
 pub mod legacy;
 pub mod load;
+pub mod markdown;
 mod mosquitto;
 pub mod parties;
 pub mod past;

@@ -148,7 +148,7 @@ impl Table {
             .operations
             .iter()
             .flat_map(|operation| self.of(operation).map(move |row| (operation, row)));
-        let lines: Vec<[String; 9]> = rows
+        let lines: String = rows
             .map(|(operation, row)| {
                 let reference = self.reference(row, &operation.reference);
                 let earlier = if row.is_of_run(newest) { "" } else { " (earlier)" };
@@ -164,8 +164,9 @@ impl Table {
                     source_figure(&row.id()).unwrap_or_default().into(),
                 ]
             })
+            .map(|cells| format!("| {} |\n", cells.join(" | ")))
             .collect();
-        (!lines.is_empty()).then(|| aligned(&lines))
+        (!lines.is_empty()).then(|| crate::markdown::aligned(&format!("{HEAD}{lines}")))
     }
 
     /// The table as JSON.
@@ -202,28 +203,9 @@ fn collect(folder: &Path, rows: &mut Vec<Row>) {
     }
 }
 
-const HEADINGS: [&str; 9] =
-    ["operation", "by", "of", "size, B", "median", "spread", "ratio", "to", "source document, s"];
-
-fn aligned(lines: &[[String; 9]]) -> String {
-    let headings = HEADINGS.map(String::from);
-    let is_number = |column: usize| (3..=6).contains(&column);
-    let widths: [usize; 9] = std::array::from_fn(|column| {
-        let cells = lines.iter().chain([&headings]).map(|line| line[column].chars().count());
-        cells.max().unwrap_or_default()
-    });
-    let line = |cells: &[String; 9]| {
-        let padded = cells.iter().zip(widths).enumerate().map(|(column, (cell, width))| {
-            if is_number(column) { format!("{cell:>width$}") } else { format!("{cell:<width$}") }
-        });
-        format!("| {} |\n", padded.collect::<Vec<_>>().join(" | "))
-    };
-    let rule: [String; 9] = std::array::from_fn(|column| {
-        let dashes = "-".repeat(widths[column].saturating_sub(1));
-        if is_number(column) { dashes + ":" } else { dashes + "-" }
-    });
-    [&headings, &rule].into_iter().chain(lines).map(line).collect()
-}
+const HEAD: &str = "| operation | by | of | size, B | median | spread | ratio | to | source document, s |
+|---|---|---|---:|---:|---:|---:|---|---|
+";
 
 fn ratio(row: &Row, reference: &Row) -> String {
     let ratio = row.median_ns / reference.median_ns;
