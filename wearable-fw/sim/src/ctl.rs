@@ -21,7 +21,7 @@ use crate::{
 /// Which running wearable is meant.
 #[derive(Debug, Clone, Arguments)]
 pub struct Target {
-    /// What people call it [default: the only one that runs here, else W001]
+    /// What people call it [default: W001; where there is none, the only one that runs]
     #[arg(long, value_name = "NAME")]
     pub name: Option<WearableName>,
 
@@ -64,7 +64,8 @@ pub const FIRST: &str = "W001";
 /// Who is meant without `--name`.
 fn unnamed(running: &[String], kept: &[String]) -> Result<String, Stop> {
     match (running, kept) {
-        ([only], _) | ([], [only]) => Ok(only.clone()),
+        // Scripts mean W001, also when it is switched off.
+        ([only], _) | ([], [only]) if !kept.iter().any(|name| name == FIRST) => Ok(only.clone()),
         _ => among(FIRST, kept),
     }
 }
@@ -220,9 +221,10 @@ mod tests {
     }
 
     #[test]
-    fn the_only_wearable_that_runs_needs_no_name() {
+    fn without_a_name_it_is_w001_or_else_the_only_one_that_runs() {
         let all = ["SN-1", "SN-2", "W001"].map(String::from);
-        assert_eq!(unnamed(&all[1..2], &all).unwrap(), "SN-2");
+        assert_eq!(unnamed(&all[1..2], &all).unwrap(), "W001");
+        assert_eq!(unnamed(&all[1..2], &all[..2]).unwrap(), "SN-2");
         assert_eq!(unnamed(&[], &all[..1]).unwrap(), "SN-1");
         assert_eq!(unnamed(&all, &all).unwrap(), "W001");
         assert!(unnamed(&all[..2], &all[..2]).unwrap_err().to_string().ends_with("--name: SN-1, SN-2"));
