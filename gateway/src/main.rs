@@ -1,11 +1,6 @@
 //! The program `gateway`: parses the command line, runs a gateway or asks a running one, and ends with an exit code.
 
-use std::{
-    io::{Write, stdout},
-    os::fd::AsFd,
-    pin::pin,
-    process::ExitCode,
-};
+use std::{io::stdout, os::fd::AsFd, pin::pin, process::ExitCode};
 
 use anyhow::Context;
 use gateway::{
@@ -148,11 +143,7 @@ async fn serve(
 fn ended(result: anyhow::Result<Exit>) -> ExitCode {
     match result {
         Ok(exit) => exit.into(),
-        Err(error) => {
-            // The last word of a program that cannot go on; nobody may be reading it.
-            writeln!(std::io::stderr(), "gateway: {error:#}").ok();
-            Stop::exit_of(error.as_ref()).into()
-        }
+        Err(error) => host::exit::failed("gateway", error.as_ref()),
     }
 }
 

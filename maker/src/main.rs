@@ -1,16 +1,13 @@
 //! The program `maker`.
 
-use std::{
-    io::{self, Write},
-    process::ExitCode,
-};
+use std::{io, process::ExitCode};
 
 use anyhow::Context;
 use check_device::CheckArgs;
 use clap::Parser;
 use host::{
     command_line::{log_to_stderr, typed},
-    exit::{Exit, Stop},
+    exit::Exit,
 };
 use maker::{
     factory::{self, FactoryArgs},
@@ -43,11 +40,7 @@ fn main() -> ExitCode {
     log_to_stderr(false);
     match carry_out(verb) {
         Ok(exit) => exit.into(),
-        Err(error) => {
-            // Nobody is left to tell if that fails.
-            writeln!(io::stderr(), "maker: {error:#}").ok();
-            Stop::exit_of(error.as_ref()).into()
-        }
+        Err(error) => host::exit::failed("maker", error.as_ref()),
     }
 }
 

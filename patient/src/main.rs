@@ -7,7 +7,7 @@ use std::{
 
 use host::{
     command_line::{log_to_stderr, typed},
-    exit::{Exit, Stop},
+    exit::{Exit, Stop, without_numbers},
     plain::Form,
 };
 use patient::{
@@ -48,6 +48,6 @@ fn main() -> ExitCode {
 
 fn complain(message: &str, exit: Exit) -> ExitCode {
     // With standard error closed the exit code still tells.
-    let _unread = writeln!(io::stderr(), "patient: {message}").is_err();
+    let _unread = writeln!(io::stderr(), "patient: {}", without_numbers(message)).is_err();
     exit.into()
 }

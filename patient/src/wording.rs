@@ -187,13 +187,6 @@ pub(crate) fn sentence(text: &str) -> String {
     format!("{first}{}{stop}", characters.as_str())
 }
 
-/// Without the operating system's numbers of errors, which tell a patient nothing.
-pub(crate) fn plain(text: &str) -> String {
-    let mut parts = text.split(" (os error ");
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |said, part| said + part.split_once(')').map_or(part, |(_, rest)| rest))
-}
-
 /// That a run does not reach these clinics of the patient's.
 pub(crate) fn left_out(doctors: &[DoctorId]) -> String {
     let named: Vec<_> = doctors.iter().map(|doctor| format!("Clinic {doctor}")).collect();
@@ -253,11 +246,5 @@ mod tests {
         assert!(said(Refusal::CodeUnknown).contains("gateway pair --patient P007"));
         let elsewhere = Refusal::PairedElsewhere { since: UnixMillis(0), last_seen: None };
         assert!(said(elsewhere).contains("gateway pair --patient P007 --replace"));
-    }
-
-    #[test]
-    fn numbers_of_errors_are_left_out() {
-        assert_eq!(plain("Refused (os error 111); full (os error 28)."), "Refused; full.");
-        assert_eq!(plain("No answer."), "No answer.");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{
     fmt::Display,
-    io::{Write, stderr, stdout},
+    io::{Write, stdout},
     path::PathBuf,
     process::ExitCode,
 };
@@ -13,7 +13,7 @@ use host::{
     Clock,
     command_line::{log_to_stderr, typed},
     events::EventLines,
-    exit::{Exit, Stop, written},
+    exit::{Exit, written},
     signals::Signals,
 };
 use serde::Serialize;
@@ -63,11 +63,7 @@ fn main() -> ExitCode {
     let runtime = tokio::runtime::Runtime::new().map_err(anyhow::Error::from);
     match runtime.and_then(|runtime| runtime.block_on(Box::pin(run(cli)))) {
         Ok(()) => Exit::Done.into(),
-        Err(error) => {
-            // Nobody is left to tell if that fails.
-            writeln!(stderr(), "central: {error:#}").ok();
-            Stop::exit_of(error.as_ref()).into()
-        }
+        Err(error) => host::exit::failed("central", error.as_ref()),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Why no messages come, and whom to call, in a patient's words. What the clinic types, and what is wrong in words of the trade,
 //! stands behind `d`.
 
+use host::exit::without_numbers;
 use protocol::{
     error::Refusal,
     message::Farewell,
@@ -13,7 +14,7 @@ use super::{
 };
 use crate::{
     agent::Ending,
-    wording::{self, moment, plain, sentence},
+    wording::{self, moment, sentence},
 };
 
 /// The clinic by its name, or by its gateway's id.
@@ -58,7 +59,7 @@ pub(super) fn trouble(screen: &Screen, now: Now) -> Option<String> {
             );
             if screen.patient.is_none() {
                 // Only the person can say whether the address is right.
-                format!("Your clinic was not reached. {} {again}", plain(reason))
+                format!("Your clinic was not reached. {} {again}", without_numbers(reason))
             } else if screen.is_unseen(now) {
                 format!(
                     "NOBODY AT YOUR CLINIC SEES YOU, as far as this computer knows: no connection since {since}, and no \
@@ -78,7 +79,7 @@ pub(super) fn trouble(screen: &Screen, now: Now) -> Option<String> {
             format!("NO MESSAGES come since {since}, emergencies neither: {why}. Press r to get them again.")
         }
         Standing::Stopped { message, end: Ending::Misused } => {
-            format!("NO MESSAGES come, emergencies neither. {}", sentence(&plain(message)))
+            format!("NO MESSAGES come, emergencies neither. {}", sentence(&without_numbers(message)))
         }
         Standing::Stopped { end, .. } => ended(*end, &since, &call),
     };

@@ -4,7 +4,7 @@
 use std::{collections::HashMap, io, path::Path, sync::Arc, time::Duration};
 
 use crypto::identity::{SigningKey, VerifyingKey};
-use host::{Clock, entropy::system_rng};
+use host::{Clock, entropy::system_rng, exit::without_numbers};
 use protocol::{
     consult::{
         Author, Body, FileState, Heard, Line, MAX_TEXT, PAGE, Parties, Private, Record, Request, Status,
@@ -24,7 +24,7 @@ use super::{
 use crate::{
     agent::AgentEvent,
     store::{Binding, Store},
-    wording::{plain, sentence},
+    wording::sentence,
 };
 
 /// How often it is told how far a file, or a long past, has come.
@@ -413,5 +413,5 @@ fn unkept(error: &io::Error) -> String {
 }
 
 fn said(why: &str) -> String {
-    sentence(&plain(why))
+    sentence(&without_numbers(why))
 }

@@ -1,6 +1,11 @@
 //! Exit codes, the same for all programs (the numbers are those of sysexits.h where it has one).
 
-use std::{borrow::Cow, fmt, io, process::ExitCode};
+use std::{
+    borrow::Cow,
+    fmt,
+    io::{self, Write},
+    process::ExitCode,
+};
 
 use thiserror::Error;
 
@@ -102,6 +107,24 @@ impl Stop {
     }
 }
 
+/// The last word of a program that cannot go on: the error with its causes, and its exit code.
+#[must_use]
+pub fn failed(program: &str, error: &(dyn std::error::Error + 'static)) -> ExitCode {
+    let chain = std::iter::successors(Some(error), |error| error.source());
+    let said = chain.map(ToString::to_string).collect::<Vec<_>>().join(": ");
+    // With standard error closed the exit code still tells.
+    writeln!(io::stderr(), "{program}: {}", without_numbers(&said)).ok();
+    Stop::exit_of(error).into()
+}
+
+/// Without the operating system's numbers of errors, which add nothing to its words.
+#[must_use]
+pub fn without_numbers(text: &str) -> String {
+    let mut parts = text.split(" (os error ");
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |said, part| said + part.split_once(')').map_or(part, |(_, rest)| rest))
+}
+
 /// Whether output was written; a reader that went away had enough of it.
 ///
 /// # Errors
@@ -112,5 +135,16 @@ pub fn written(output: io::Result<()>) -> Result<(), Stop> {
             Err(Stop::new(Exit::Failed, format!("the output could not be written: {error}")))
         }
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_of_errors_are_left_out() {
+        assert_eq!(without_numbers("Refused (os error 111); full (os error 28)."), "Refused; full.");
+        assert_eq!(without_numbers("No answer."), "No answer.");
     }
 }

@@ -48,10 +48,7 @@ fn main() -> ExitCode {
     };
     match ended {
         Ok(exit) => exit.into(),
-        Err(error) => {
-            drop(writeln!(io::stderr(), "wearable: {error:#}"));
-            Stop::exit_of(error.as_ref()).into()
-        }
+        Err(error) => host::exit::failed("wearable", error.as_ref()),
     }
 }
 

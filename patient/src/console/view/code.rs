@@ -1,13 +1,11 @@
 //! Where the pairing code is typed.
 
+use host::exit::without_numbers;
 use protocol::time::Now;
 use ratatui::{Frame, layout::Rect, style::Style, text::Line};
 
 use super::{BOLD, put, rows};
-use crate::{
-    console::{state::Screen, typing::HOW_TO_CALL},
-    wording::plain,
-};
+use crate::console::{state::Screen, typing::HOW_TO_CALL};
 
 pub(super) fn draw(
     frame: &mut Frame<'_>,
@@ -21,7 +19,7 @@ pub(super) fn draw(
     let mut all = rows(&screen.named("Type the code that your clinic gave you:"), area, BOLD);
     all.extend([Line::default(), Line::styled(format!("     {typed}_"), BOLD), Line::default()]);
     // What is wrong stands nearest to what was typed.
-    let hint = screen.hint(now).map(str::to_owned).or_else(|| why.map(plain));
+    let hint = screen.hint(now).map(str::to_owned).or_else(|| why.map(without_numbers));
     if let Some(hint) = hint {
         all.extend(rows(&hint, area, BOLD));
         all.push(Line::default());
