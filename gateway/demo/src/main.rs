@@ -1,12 +1,7 @@
 //! The program `demo`: parses the command line, opens a ward, has the story told on a screen or in lines, and ends with
 //! an exit code.
 
-use std::{
-    io::{self, Write},
-    pin::pin,
-    process::ExitCode,
-    time::Duration,
-};
+use std::{pin::pin, process::ExitCode, time::Duration};
 
 use anyhow::Context;
 use demo::{
@@ -27,7 +22,7 @@ use gateway::{
 };
 use host::{
     command_line::{start_log, typed},
-    exit::{Exit, Stop},
+    exit::Exit,
     plain::Form,
 };
 use tokio::signal::unix::{SignalKind, signal};
@@ -50,14 +45,7 @@ fn main() -> ExitCode {
     let ended = tokio::runtime::Runtime::new()
         .context("cannot start")
         .and_then(|runtime| runtime.block_on(Box::pin(run(&args, form))));
-    ended.map_or_else(
-        |error| {
-            // With standard error closed the exit code still tells.
-            writeln!(io::stderr(), "demo: {error:#}").ok();
-            Stop::exit_of(error.as_ref()).into()
-        },
-        ExitCode::from,
-    )
+    ended.map_or_else(|error| host::exit::failed("demo", error.as_ref()), ExitCode::from)
 }
 
 async fn run(args: &Args, form: Form) -> anyhow::Result<Exit> {
@@ -72,7 +60,7 @@ async fn run(args: &Args, form: Form) -> anyhow::Result<Exit> {
     let mut ward = Ward::open(board.clone(), &settings).await?;
     let link = link(&ward).await?;
     if form == Form::Plain {
-        voice.print(&format!("The same in a browser of this machine: {link}\n"));
+        voice.print(&format!("The same in a browser of this machine: {link}\nThat works once, within 10 minutes; afterwards sign in there as Nurse A, PIN {PIN}.\n"));
     }
     let story = Story { patients, length: None, phone: args.phone.is_some() };
     if story.phone {
@@ -139,7 +127,7 @@ async fn on_screen(ward: &mut Ward, story: Story, link: &str) -> anyhow::Result<
     let target = Target { id: None, data_dir: Some(ward.data_dir().to_owned()) };
     let about = vec![
         format!("A SIMULATED ward: try any key; q ends it. The nurses' PIN is {PIN}."),
-        format!("In a browser, once: {link}"),
+        format!("In a browser, once within 10 minutes (later as Nurse A): {link}"),
     ];
     let mut console = pin!(console::run_with(Form::Screen, &target, None, about));
     let mut failed = pin!(ward.failed());
