@@ -253,7 +253,7 @@ test("a patient reads an emergency in large letters on their own page, and calls
     await page.getByRole("dialog").getByRole("button", { name: "I have read this" }).click({ timeout: 1_000 }).catch(() => undefined);
     return !(await shown.isVisible());
   });
-  await page.locator("#call").getByText(/HELP IS CALLED/).waitFor();
+  await page.locator("#call").getByText(/Help is called/).waitFor();
   const { violations } = await new AxeBuilder({ page }).analyze();
   assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), []);
   await page.screenshot({ path: join(pictures, "patient.png") });

@@ -79,10 +79,10 @@ test("an answer stays text, its document is only saved, and it is read when a pe
   await until("it is read", () => said(north).at(-1).state === "read");
 });
 
-test("a message is taken back after a question", async () => {
-  await press("Take back", letter("Is this rash bad?"));
-  await press("Yes, take it back");
-  await letter("This message was taken back").waitFor();
+test("a message is withdrawn after a question", async () => {
+  await press("Withdraw", letter("Is this rash bad?"));
+  await press("Yes, withdraw it");
+  await letter("This message was withdrawn").waitFor();
   assert.equal(await page.locator("#letters img").count(), 0);
   await until("it is withdrawn", () => said(north)[0].state === "withdrawn");
 });

@@ -33,7 +33,7 @@ h, or help: call for help. x: you need none any more.
 m: read your conversation with the clinic. o: older messages.
 w and your words: write to the clinic. Messages are not for emergencies.
 f and the path of a picture or document: it goes with your next message.
-t: take back your last message; t 2 the one before.
+t: withdraw your last message; t 2 the one before.
 c: the next clinic, if you have several.
 Enter alone: you have read the message; if there is none, how things are.
 r: try to connect now, or get messages again.

@@ -49,7 +49,7 @@ impl Screen {
             return Some("There is a code for your clinic's technician.");
         }
         (self.standing == Standing::Connected && view.certificate_status == Status::None)
-            .then_some("No hurry: your clinic can add protection to this computer.")
+            .then_some("Only for your clinic's technician: this computer's setup.")
     }
 }
 
@@ -116,9 +116,9 @@ mod tests {
     fn who_has_no_certificate_is_offered_one_without_a_sound_or_a_word_of_the_trade() {
         let mut screen = at(State::Provisioned);
         let said = look(&mut screen, (80, 24), NOW);
-        assert!(said.contains("No hurry") && !said.contains("ertificate") && screen.rings(NOW).is_none());
+        assert!(said.contains("Only for") && !said.contains("ertificate") && screen.rings(NOW).is_none());
         screen.see_setup(View { certificate_status: Status::Valid, ..view(State::Provisioned) }, true, NOW);
-        assert!(!look(&mut screen, (80, 24), NOW).contains("No hurry"));
+        assert!(!look(&mut screen, (80, 24), NOW).contains("Only for"));
     }
 
     #[test]

@@ -227,7 +227,7 @@ pub(super) fn progress(letter: &Letter) -> String {
 /// Its words, or what stands in their place.
 pub(super) fn words(letter: &Letter) -> String {
     match letter.text() {
-        None => "(This message was taken back.)".to_owned(),
+        None => "(This message was withdrawn.)".to_owned(),
         Some(reason) if letter.is_access() => {
             let who = letter.by().map_or_else(|| "Somebody".to_owned(), harmless);
             let reason = harmless(reason);

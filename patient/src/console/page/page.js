@@ -128,7 +128,8 @@ function show(now) {
   put("hint", now.hint ?? now.asks_for_code ?? "");
   of("call").hidden = !now.call;
   put("call-short", now.call?.short ?? "");
-  put("call-full", now.call?.full ?? "");
+  // Not once more what stands above it in large letters.
+  put("call-full", (now.call?.full ?? "").replace(`${now.call?.short.toUpperCase()}. `, ""));
   of("over").hidden = !now.call;
   of("help").hidden = now.asks_for_code !== null && now.clinics.length === 0;
   of("return").hidden = now.is_connected || now.asks_for_code !== null;

@@ -92,11 +92,11 @@ function item(id) {
     progress: part("progress"),
     read: button("I have read this", () => say({ say: "seen", message: id })),
     // No confirm(): while that stands open, no emergency would be shown.
-    withdraw: button("Take back", () => parts.item.classList.add("asks")),
+    withdraw: button("Withdraw", () => parts.item.classList.add("asks")),
     question: part("question"),
   };
   parts.withdraw.className = "withdraw";
-  parts.question.append("Take this back? It may have been read. ", button("Yes, take it back", () => say({ say: "withdraw", message: id })), " ", button("No", () => parts.item.classList.remove("asks")));
+  parts.question.append("Withdraw this? It may have been read. ", button("Yes, withdraw it", () => say({ say: "withdraw", message: id })), " ", button("No", () => parts.item.classList.remove("asks")));
   parts.item.append(parts.heading, parts.text, parts.link, parts.file, parts.progress, parts.read, parts.withdraw, parts.question);
   return parts;
 }
@@ -128,7 +128,7 @@ export function converse(talk, at, name) {
   const isAnswered = at === clinic && answers !== talk.answers;
   [clinic, answers] = [at, talk.answers];
   const own = draft();
-  // Also that a message could not be taken back.
+  // Also that a message could not be withdrawn.
   if (isAnswered) own.refused = talk.refused ?? "";
   if (own.sent !== null && own.sent !== answers) Object.assign(own, { sent: null }, talk.refused ? { refused: talk.refused, file: talk.is_file_refused ? null : own.file } : { text: "", file: null });
   showDraft();

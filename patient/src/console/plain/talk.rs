@@ -63,7 +63,7 @@ impl Told {
         }
         for letter in mem::take(&mut screen.talk.changed) {
             match &letter.file {
-                _ if letter.status == Status::Withdrawn => print("A message was taken back.")?,
+                _ if letter.status == Status::Withdrawn => print("A message was withdrawn.")?,
                 _ if letter.is_own() => {
                     print(&format!("Your message {}: {}", quoted(&letter), progress(&letter)))?;
                 }
@@ -129,7 +129,7 @@ impl Told {
                     return said("There is no such message of yours.");
                 };
                 self.asked = Some(Wish::Withdraw(letter.id));
-                said(&format!("Take back {}? It may have been read. Type y for yes.", quoted(letter)))
+                said(&format!("Withdraw {}? It may have been read. Type y for yes.", quoted(letter)))
             }
             _ => Ok(None),
         }

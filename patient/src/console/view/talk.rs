@@ -28,9 +28,9 @@ const TYPED: usize = 3;
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: Palette, now: Now) -> Seen {
     let line = line(screen, area, palette);
     let keys = match screen.talk.mode {
-        Mode::Text => "Enter send|Tab add a file|Up older|Del take back|Esc back",
+        Mode::Text => "Enter send|Tab add a file|Up older|Del withdraw|Esc back",
         Mode::File => "Enter done|Ctrl-U no file|Esc back",
-        Mode::Withdraw(_) => "y take it back|Up an earlier one|N leave it",
+        Mode::Withdraw(_) => "y withdraw it|Up an earlier one|N leave it",
     };
     let keys = keys.replace(' ', "\u{a0}").replace('|', "    ");
     let mut below = rows(&format!("Messages are not for emergencies. {HOW_TO_CALL}"), area, BOLD);
@@ -75,7 +75,7 @@ fn line(screen: &Screen, area: Rect, palette: Palette) -> Vec<Line<'static>> {
         Mode::Withdraw(id) => {
             let text = talk.own().find(|letter| letter.id == id).map(in_full).unwrap_or_default();
             let quoted = format!("\"{}\"", begin(&text, width.saturating_sub(4)));
-            ("Take this back? It may have been read".to_owned(), rows(&quoted, area, palette.warning()))
+            ("Withdraw this? It may have been read".to_owned(), rows(&quoted, area, palette.warning()))
         }
     };
     if talk.mode == Mode::Text && !talk.typed.file.is_empty() {
