@@ -39,6 +39,8 @@ const POINTS: u64 = 600;
 const ALARMS: u32 = 1_000;
 /// Where a panel says what it shows, in pixels.
 const LABEL: i32 = 52;
+/// A panel of this height has a row for its name above its lines.
+const ROOMY: u32 = 56;
 /// Between two lines of the time, in minutes: the first that leaves few enough.
 const STEPS: [u32; 11] = [1, 5, 15, 30, 60, 180, 360, 720, 1_440, 10_080, 43_200];
 /// How a vital sign is drawn.
@@ -183,6 +185,7 @@ impl Chart<'_> {
         let (from, to) = (time.start as f64, time.end as f64);
         let mut chart = ChartBuilder::on(panel)
             .margin(4)
+            .margin_top(if panel.dim_in_pixel().1 < ROOMY { 4 } else { 16 })
             .x_label_area_size(if self.is_last { 20 } else { 6 })
             .y_label_area_size(40)
             .build_cartesian_2d(Times { time: from..to, ticks }, (low - spare)..(high + spare))?;
@@ -213,7 +216,7 @@ impl Chart<'_> {
             chart.draw_series([PathElement::new(middle.collect::<Vec<_>>(), colour.stroke_width(1))])?;
         }
         let name = sign.origin.as_ref().map_or_else(|| name.into(), |origin| format!("{name} ({origin})"));
-        panel.draw_text(&name, &label, (LABEL, 6))?;
+        panel.draw_text(&name, &label, (LABEL, 2))?;
         Ok(())
     }
 

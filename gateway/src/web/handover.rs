@@ -127,8 +127,7 @@ pub(crate) fn write(
 ) -> String {
     beds.sort_by_cached_key(|bed| (place(&bed.patient), console::bed::pieces(&bed.patient.id)));
     let (says, until) = (Says { german }, shift.end);
-    let time =
-        format!("{} – {}", when::clock(shift.start), when::exactly(&crate::ward::event::rfc3339(until)));
+    let time = [shift.start, until].map(|end| when::exactly(&crate::ward::event::rfc3339(end))).join(" – ");
     let is_simulated = beds.iter().flat_map(|bed| &bed.patient.readings).any(|reading| reading.simulated);
     let css = Files::get("paper.css").map(|file| String::from_utf8_lossy(&file.data).into_owned());
     let page = html! {

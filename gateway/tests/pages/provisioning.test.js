@@ -1,4 +1,4 @@
-// Settings > Network on a technician's phone, with real programs behind it and a video in the place of its camera.
+// Setup > Network on a technician's phone, with real programs behind it and a video in the place of its camera.
 import { AxeBuilder } from "@axe-core/playwright";
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -61,7 +61,7 @@ async function isForEverybody(page, name) {
 
 test("a technician holds a phone before a wearable, and its vitals stand on the wall", async (t) => {
   const page = await phone("technician", { permissions: ["camera"] }, "/");
-  await page.getByRole("link", { name: "Settings" }).click();
+  await page.getByRole("link", { name: "Setup" }).click();
   await page.getByLabel("Whose device").selectOption("P002");
   await wearable("W1");
   record(video, drawn("W1"));
@@ -229,7 +229,7 @@ test("a certificate is renewed at once; a reset and a factory reset only after t
   const page = await phone("technician");
   await press(page, "Renew certificate: W1");
   await page.getByText("W1 has a new certificate.").waitFor();
-  for (const [at, what, name, question] of [[page, "Reset", "W1", /This shuts out Patient B's wearable W1/], [await phone("administrator"), "Factory reset", "W4", /This erases .* unsent sample/]]) {
+  for (const [at, what, name, question] of [[page, "Reset", "W1", /This revokes Patient B's wearable W1/], [await phone("administrator"), "Factory reset", "W4", /This erases .* unsent sample/]]) {
     for (const answer of ["Cancel", what]) {
       await press(at, `${what}: ${name}`);
       await at.getByText(question).waitFor();

@@ -98,7 +98,7 @@ export function bedPage(main, id) {
     const origin = bed && originOf(bed);
     figure.hidden = !showSignal(bed);
     say(caption, [t("pulse_signal"), origin].filter(Boolean).join(" · "));
-    strips.hidden = hasNoSignals(id) || (!figure.hidden && !heartDevice(bed));
+    strips.hidden = hasNoSignals(id) || bed?.without === "no_wearable" || (!figure.hidden && !heartDevice(bed));
     only.hidden = !(bed && origin && hasOnlyTemperature(bed));
   };
 
