@@ -67,6 +67,9 @@ impl Happening {
             }
             Self::Disconnected { client, reason, on_purpose } => {
                 let tone = if *on_purpose { Tone::Plain } else { Tone::Warning };
+                // The row keeps its words; people read those of the alarm.
+                let is_out = *on_purpose && matches!(client.id, ClientId::Patient(_));
+                let reason = if is_out { "signed out" } else { reason.as_str() };
                 (tone, format!("{} disconnected: {reason}", who(client)))
             }
             Self::Refused { source, client, reason } => {

@@ -1,6 +1,7 @@
 //! What the ward's errors are to whoever asked: an exit code, a code for programs and a sentence.
 
 use host::exit::{Exit, Stop};
+use protocol::pairing::code::InvalidCode;
 
 use crate::{
     backup::BackupError,
@@ -11,6 +12,16 @@ use crate::{
 #[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
 pub(super) fn usage(error: impl ToString) -> Stop {
     Stop::new(Exit::Usage, error.to_string()).coded("usage")
+}
+
+/// Beside other things that were typed, "3 characters are missing" does not say of what.
+pub(crate) fn no_code(error: InvalidCode) -> Stop {
+    match error {
+        InvalidCode::Missing { .. } => {
+            usage(format!("the code is too short: {error}; it looks like ABC-DEF-GH2"))
+        }
+        InvalidCode::Other => usage(error),
+    }
 }
 
 pub(super) fn people(error: PeopleError) -> Stop {

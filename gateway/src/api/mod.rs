@@ -7,7 +7,7 @@ mod browser;
 mod by;
 pub(crate) mod channels;
 mod consultation;
-mod errors;
+pub(crate) mod errors;
 mod fhir;
 mod handover;
 mod jwt;
@@ -345,7 +345,10 @@ impl Api {
                     kind: kind.parse().map_err(usage)?,
                     patient: self.named(&patient).await?,
                     replaces: replace,
-                    code: code.map(|code| code.parse::<PairingCode>()).transpose().map_err(usage)?,
+                    code: code
+                        .map(|code| code.parse::<PairingCode>())
+                        .transpose()
+                        .map_err(errors::no_code)?,
                     network: network.transpose().map_err(usage)?,
                     lifetime,
                     by: by.clone(),
@@ -434,7 +437,7 @@ impl Api {
                 value(&ward.withdraw_firmware(image, by).await.map_err(wearables)?)
             }
             Request::CancelOffer { code } => {
-                let code: PairingCode = code.parse().map_err(usage)?;
+                let code: PairingCode = code.parse().map_err(errors::no_code)?;
                 value(&ward.cancel_offer(code.selector, by).await.map_err(people)?)
             }
             Request::Alert { text, to, wait_ms, expires_ms, cancels, message } => {

@@ -91,7 +91,7 @@ pub(super) fn typed(code: &str, address: Option<&str>, serial: Option<String>) -
     if let Ok(Target { shown, address, .. }) = Scan::parse(code).map(Target::from) {
         return Ok(Target { shown: Shown { is_fresh: false, ..shown }, address, serial });
     }
-    let shown = Shown { code: code.parse().map_err(usage)?, claims: None, is_fresh: false };
+    let shown = Shown { code: code.parse().map_err(super::errors::no_code)?, claims: None, is_fresh: false };
     let address = address
         .map(str::parse)
         .transpose()

@@ -12,9 +12,11 @@ use protocol::time::UnixMillis;
 use super::{Api, By, people, usage};
 use crate::{
     record::Part,
+    store::StoreError,
     ward::{
         erasure::{EraseError, ErasureView},
         export::{Export, Wanted},
+        pairing::PeopleError,
     },
 };
 
@@ -53,6 +55,17 @@ impl Exports {
     }
 }
 
+/// Who only reads does not expect to need the disk.
+fn not_begun(error: PeopleError) -> Stop {
+    match &error {
+        PeopleError::Store(cause @ (StoreError::Full | StoreError::Reserved)) => {
+            let said = format!("not done: the journal must note an export before it begins, and {cause}");
+            Stop::new(Exit::Failed, said).coded(error.code())
+        }
+        _ => people(error),
+    }
+}
+
 impl Api {
     pub(super) async fn export(
         &self,
@@ -68,7 +81,7 @@ impl Api {
         }
         let conversation = self.may(by, &patient).conversation;
         let wanted = Wanted { patient, span, conversation, files };
-        let (export, part) = self.ward.export(wanted, by).await.map_err(people)?;
+        let (export, part) = self.ward.export(wanted, by).await.map_err(not_begun)?;
         Ok(self.exports.go_on(export, by, part))
     }
 

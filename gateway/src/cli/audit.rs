@@ -27,7 +27,10 @@ use crate::{
     proof::Fingerprint,
     sentence::several,
     store::audit::Filter,
-    ward::{event::rfc3339, view::EntryView},
+    ward::{
+        event::rfc3339,
+        view::{EntryView, WearableView},
+    },
     when,
 };
 
@@ -191,8 +194,14 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
         .is_empty()
         .then(|| "no row fits; a name or an id must be written whole, as in the rows".to_owned());
     let now = Clock::start().now().wall;
+    // Only a gateway that runs says names, and only of those that are paired.
+    let wearables: Vec<WearableView> = match &mut source {
+        Source::Running(gateway) => gateway.ask(&Request::Wearables {}).await.unwrap_or_default(),
+        Source::Stopped(..) => Vec::new(),
+    };
+    let name = super::journal::names(wearables);
     let said = |EntryView { n, time, happening }: &EntryView| {
-        let said = happening.sentence(|device| device.to_string().chars().take(8).collect()).1;
+        let said = happening.sentence(&name).1;
         behind(&format!("{n:>7}  {}  ", when::exactly(time)), &harmless(&when::localised(&said, now)))
     };
     let more = before

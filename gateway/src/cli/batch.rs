@@ -1,7 +1,7 @@
 //! `gateway provision batch`: the devices of a table one after the other, and a sheet of labels for them. What is done the gateway
 //! knows, so the same command goes on where it stopped.
 
-use std::{fs, net::SocketAddr, path::Path};
+use std::{fs, net::SocketAddr, path::Path, time::Duration};
 
 use host::{
     exit::{Exit, Stop},
@@ -21,12 +21,14 @@ use super::{
 };
 use crate::{
     api::Assignment,
-    control::Request,
-    ward::view::{DeviceView, JobView, PersonView},
+    control::{Request, client::Client},
+    ward::view::{DeviceView, JobView, PersonView, WearableView},
 };
 
 /// Longest table, in bytes.
 const LONGEST: usize = 4 << 20;
+/// How long labels wait for a device's first sample.
+const FIRST_SAMPLE: Duration = Duration::from_secs(5);
 /// By this a sheet is known that may be written over.
 const TITLE: &str = "Vitalward device labels";
 /// Three labels of 63.5 x 38.1 mm in a row, 21 on a page of A4.
@@ -147,10 +149,9 @@ pub(super) async fn batch(
     let mut summary = format!("{} of {} provisioned", rows.len() - failed, rows.len());
     if let Some(path) = labels {
         let devices: Vec<DeviceView> = client.ask(&Request::Devices {}).await?;
-        let sheet = sheet(
-            rows.iter().filter_map(|row| row.done(&devices)),
-            &people(common).await.unwrap_or_default(),
-        );
+        let done: Vec<&DeviceView> = rows.iter().filter_map(|row| row.done(&devices)).collect();
+        let simulated = simulated(&mut client, &done).await?;
+        let sheet = sheet(&done, &simulated, &people(common).await.unwrap_or_default());
         let not_written = |error| {
             Stop::new(Exit::InPart, format!("{summary}, but {} cannot be written: {error}", path.display()))
         };
@@ -168,6 +169,20 @@ pub(super) async fn batch(
         line(&summary)?;
     }
     Ok(Exit::Done)
+}
+
+/// The ids of the wearables that are programs. Only their samples say so, and the first of the last device is still on its way.
+async fn simulated(client: &mut Client, devices: &[&DeviceView]) -> Result<Vec<String>, Stop> {
+    let end = tokio::time::Instant::now() + FIRST_SAMPLE;
+    loop {
+        let mut all: Vec<WearableView> = client.ask(&Request::Wearables {}).await?;
+        all.retain(|wearable| devices.iter().any(|device| device.id == wearable.id));
+        let is_awaited = |wearable: &WearableView| wearable.connected && wearable.data_age_ms.is_none();
+        if !all.iter().any(is_awaited) || tokio::time::Instant::now() >= end {
+            return Ok(all.into_iter().filter(|one| one.simulated).map(|one| one.id).collect());
+        }
+        tokio::time::sleep(FIRST_SAMPLE / 20).await;
+    }
 }
 
 /// Excel's plain CSV is in the code page of its country. What is read of it here is ASCII, so other cells may be garbled.
@@ -232,7 +247,7 @@ fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, B
 }
 
 /// A label says which device goes to which bed. It names no person and opens nothing: its QR code is the device's id.
-fn sheet<'a>(devices: impl Iterator<Item = &'a DeviceView>, people: &[PersonView]) -> String {
+fn sheet(devices: &[&DeviceView], simulated: &[String], people: &[PersonView]) -> String {
     let room = |device: &DeviceView| {
         people.iter().find(|person| Some(&person.id) == device.patient.as_ref())?.room.as_ref()
     };
@@ -250,6 +265,7 @@ fn sheet<'a>(devices: impl Iterator<Item = &'a DeviceView>, people: &[PersonView
                             b { (device.serial.as_deref().unwrap_or(&device.name)) }
                             (device.patient.as_deref().unwrap_or_default())
                             @if let Some(room) = room(device) { ", room " (room) }
+                            @if simulated.contains(&device.id) { b { "SIMULATED" } }
                             small { (device.id) }
                         }
                     }

@@ -127,8 +127,8 @@ impl Verb {
                 Self::Invite { common, patient, replace, print, valid } => {
                     invite::invite(&common, patient, replace, valid, print.as_deref()).await.map(done)
                 }
-                Self::Settings { common, which, sample, upload } => {
-                    let wearable = which.meant(&common).await?;
+                Self::Settings { common, which, wearable, sample, upload, .. } => {
+                    let wearable = whom::meant(&common, which, wearable).await?;
                     wearables::settings(&common, wearable, sample, upload).await.map(done)
                 }
                 Self::SetClock { common, which, wearable } => {

@@ -121,7 +121,7 @@ fn page(name: &str, clinic: &ClinicView, doctor: &str, code: &str, invitation: &
          code {{ font-size: 80%; overflow-wrap: anywhere }}\n</style>\n</head>\n<body>\n\
          <h1>{title}</h1>\n<p>For <b>{name}</b></p>\n\
          <p>With this code your computer gets messages and emergencies from us:</p>\n<p class=\"code\">{code}</p>\n\
-         <ol>\n<li>Start the program <b>patient</b> on your computer.</li>\n<li>Type the code.</li>\n</ol>\n\
+         <ol>\n<li>Start the program <b>patient</b> on your computer. If it is not there, ask us: you get it from us.</li>\n<li>Type the code.</li>\n</ol>\n\
          <p>The code works until {until}, for one computer.</p>\n{phone}\
          <p>If the program does not find us, start it with this line:</p>\n\
          <p><code>patient --invite &quot;{invitation}&quot;</code></p>\n</body>\n</html>\n",

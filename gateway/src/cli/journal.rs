@@ -29,6 +29,16 @@ const AGAIN: Duration = Duration::from_secs(1);
 /// How long one question waits for news.
 const WAIT: Duration = Duration::from_secs(30);
 
+/// What a row calls a device: by its name, or by the beginning of its UUID.
+pub(super) fn names(wearables: Vec<WearableView>) -> impl Fn(&DeviceId) -> String {
+    let names: BTreeMap<String, String> =
+        wearables.into_iter().filter_map(|wearable| Some((wearable.id, wearable.name?))).collect();
+    move |device: &DeviceId| {
+        let id = device.to_string();
+        names.get(&id).cloned().unwrap_or_else(|| id.chars().take(8).collect())
+    }
+}
+
 /// Lists the newest rows.
 pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
     let request = Request::Journal { last };
@@ -37,17 +47,12 @@ pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
         return Ok(());
     }
     let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
-    let names: BTreeMap<String, String> =
-        wearables.into_iter().filter_map(|wearable| Some((wearable.id, wearable.name?))).collect();
-    let name = |device: &DeviceId| {
-        let id = device.to_string();
-        names.get(&id).cloned().unwrap_or_else(|| id.chars().take(8).collect())
-    };
+    let name = names(wearables);
     let people: Vec<PersonView> = common.ask(&Request::People { all: true }).await?;
     let called = Called::of_people(&people);
     let now = Clock::start().now().wall;
     let said = |entry: &EntryView| {
-        let said = when::localised(&entry.happening.sentence(name).1, now);
+        let said = when::localised(&entry.happening.sentence(&name).1, now);
         let said = sentence::named(&said, |id| called.find(id));
         behind(&format!("{:>7}  {}  ", entry.n, when::exactly(&entry.time)), &said) + "\n"
     };

@@ -4,6 +4,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
 use host::exit::{Exit, Stop};
+use protocol::id::PatientId;
 
 use super::{
     Common,
@@ -30,9 +31,12 @@ pub struct MessageArgs {
     /// Which gateway.
     #[command(flatten)]
     common: Common,
-    /// What patients will read; beside a file it may be left out.
+    /// What patients will read, in quotes; beside a file it may be left out.
     #[arg(required_unless_present = "attach")]
     text: Option<String>,
+    /// With a second word the first is the patient.
+    #[arg(hide = true, value_name = "TEXT", conflicts_with = "to")]
+    second: Option<String>,
     /// One patient: confidential. Everybody (all), or patients separated by commas: an announcement that all staff can read.
     #[arg(long, default_value = "all")]
     to: String,
@@ -51,13 +55,26 @@ pub struct MessageArgs {
 }
 
 impl MessageArgs {
-    pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
+    pub(super) async fn carry_out(mut self) -> Result<Exit, Stop> {
+        self.arrange()?;
         if let Some(patient) = self.only_reader()? {
             return self.converse(&patient).await.map(|()| Exit::Done);
         }
         let Self { common, text, to, wait, expires, yes, .. } = self;
         let expires = expires.unwrap_or(MESSAGE_LIFE);
         alert(&common, Asked { text, is_message: true, to, cancel: None, wait, expires, yes }).await
+    }
+
+    /// `P001 "text"` is `"text" --to P001`. Only for one patient: `all good` without its quotes must not go to everybody.
+    fn arrange(&mut self) -> Result<(), Stop> {
+        let Some(text) = self.second.take() else { return Ok(()) };
+        let first = self.text.replace(text).unwrap_or_default();
+        if first.eq_ignore_ascii_case("all") || first.parse::<PatientId>().is_err() {
+            let said = "NOT SENT: to one patient: gateway message P001 \"TEXT\"; to several: gateway message \"TEXT\" --to P001,P002";
+            return Err(Stop::new(Exit::Usage, said));
+        }
+        self.to = first;
+        Ok(())
     }
 
     /// The patient, if it is for one; a comma too many must not show it to all staff.
@@ -167,6 +184,23 @@ mod tests {
         }
         for flags in ["", "--to all", "--to P001,P002", "--expires 1h"] {
             assert_eq!(reader(flags), Ok(None), "{flags}");
+        }
+    }
+
+    #[test]
+    fn one_patient_may_stand_before_the_text_and_nobody_else() {
+        let read = |words: &str| {
+            let line = format!("gateway message {words}");
+            let Some(Verb::Message(mut typed)) = Cli::try_parse_from(line.split(' ')).ok()?.verb else {
+                panic!()
+            };
+            typed.arrange().ok()?;
+            Some(format!("{}: {}", typed.to, typed.text?))
+        };
+        assert_eq!(read("P001 hello").unwrap(), "P001: hello");
+        assert_eq!(read("P001").unwrap(), "all: P001");
+        for words in ["all good", "P001,P002 hello", "P001 hello --to P002", "P001 good morning"] {
+            assert_eq!(read(words), None, "{words}");
         }
     }
 

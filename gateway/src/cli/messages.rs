@@ -37,7 +37,7 @@ pub struct MessagesArgs {
     /// Where to save it: a file or a folder [default: here, under its own name].
     #[arg(long, value_name = "FILE", requires = "save", conflicts_with_all = ["withdraw", "done", "last", "before"])]
     out: Option<PathBuf>,
-    /// Take back a message of your own; both sides see that there was one.
+    /// Withdraw a message of your own; both sides see that there was one.
     #[arg(long, value_name = "NUMBER", group = "instead")]
     withdraw: Option<u64>,
     /// What the patient wrote, and somebody has read, needs no answer.

@@ -86,7 +86,7 @@ pub(super) fn status(status: &Status) -> String {
          wearables   {} of {} connected   port {}{legacy}{hospital}{}{metrics}\n\
          storage     {}, {} in {}{left}; {} since start   {}\n\
          key         {}{alert_key}\n\
-         group epoch {}, {} refused since start{}{}{}{}",
+         refused     {} since start{}{}{}{}",
         status.doctor,
         status.gateway,
         status.version,
@@ -112,7 +112,6 @@ pub(super) fn status(status: &Status) -> String {
         status.samples_stored,
         status.data_dir,
         status.key_protection,
-        status.epoch,
         status.refused,
         backup.into_iter().chain(second).chain(brokers).collect::<String>(),
         checking.unwrap_or_default(),

@@ -301,16 +301,19 @@ pub enum Verb {
         valid: Duration,
     },
     /// Set how often a wearable measures and sends: 1s (live), or 30s to 5m.
-    #[command(
-        after_help = "For all wearables:\n  gateway wearables --json | jq -r '.[] | select(.origin == null and .brokered != true) .id' |\n    xargs -n1 gateway settings --sample 30s --upload 60s"
-    )]
     Settings {
         /// Which gateway.
         #[command(flatten)]
         common: Common,
-        /// Which wearable.
-        #[command(flatten)]
-        which: Which,
+        /// The wearable, by its name.
+        #[arg(value_name = "WEARABLE", required_unless_present_any = ["wearable", "all"])]
+        which: Option<String>,
+        /// The same, with a flag; the start of its UUID will do.
+        #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "which")]
+        wearable: Option<String>,
+        /// All wearables that are paired now; old devices and a hospital's take no settings.
+        #[arg(long, conflicts_with_all = ["which", "wearable"])]
+        all: bool,
         /// Between two samples.
         #[arg(long, value_parser = parse_duration)]
         sample: Duration,
@@ -377,7 +380,7 @@ pub enum Verb {
     },
     /// Write to one patient, confidentially, or announce something to several. It is no emergency: it waits until somebody looks.
     ///
-    /// To one patient it goes into their conversation, and they can answer; exit code 0 when it is stored, also if they are away. To all
+    /// To one patient (gateway message P001 "TEXT", or --to P001) it goes into their conversation, and they can answer; exit code 0 when it is stored, also if they are away. To all
     /// or several it is an announcement, which ALL STAFF CAN READ; exit codes as for an emergency.
     Message(MessageArgs),
     /// Show who waits for an answer, or read a patient's conversation. The patient sees that it was read, and the journal by whom.

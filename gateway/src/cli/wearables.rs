@@ -81,18 +81,37 @@ pub(super) fn parse_signal(text: &str) -> Result<Signal, String> {
     named.copied().ok_or_else(|| format!("a signal is one of {}", names()))
 }
 
+/// Sets one wearable; `None`: all that take settings.
 pub(super) async fn settings(
     common: &Common,
-    wearable: String,
+    wearable: Option<String>,
     sample: Duration,
     upload: Duration,
-) -> Result<SettingsView, Stop> {
+) -> Result<(), Stop> {
     let allowed = || Settings::new(Interval::try_from(sample)?, Interval::try_from(upload)?);
     let cadence = allowed().map_err(|error| Stop::new(Exit::Usage, error.to_string()))?.cadence();
     let request =
-        Request::Settings { name: wearable, sample_ms: cadence.sample_ms, upload_ms: cadence.upload_ms };
+        |name| Request::Settings { name, sample_ms: cadence.sample_ms, upload_ms: cadence.upload_ms };
     let called = device_names(common).await;
-    common.print(&request, |set: &SettingsView| said_of_settings(set, &called(&set.wearable))).await
+    let said = |set: &SettingsView| said_of_settings(set, &called(&set.wearable));
+    if let Some(wearable) = wearable {
+        return common.print(&request(wearable), said).await.map(drop);
+    }
+    let mut gateway = common.connect().await?;
+    let all: Vec<WearableView> = gateway.ask(&Request::Wearables {}).await?;
+    let mut done: Vec<SettingsView> = Vec::new();
+    for wearable in all.into_iter().filter(|wearable| !wearable.only_sends()) {
+        let set = gateway.ask(&request(wearable.id)).await?;
+        if !common.json {
+            line(&said(&set))?;
+        }
+        done.push(set);
+    }
+    match (common.json, done.is_empty()) {
+        (true, _) => super::json(&done),
+        (false, true) => line("no wearable that takes settings is paired; see: gateway wearables"),
+        (false, false) => Ok(()),
+    }
 }
 
 pub(super) async fn set_clock(common: &Common, wearable: Option<String>) -> Result<Vec<ClockSet>, Stop> {

@@ -44,11 +44,6 @@ impl Which {
     pub(super) fn found(self) -> String {
         self.which.or(self.wearable).unwrap_or_default()
     }
-
-    /// For what changes it.
-    pub(super) async fn meant(self, common: &Common) -> Result<String, Stop> {
-        meant(common, self.which, self.wearable).await.map(Option::unwrap_or_default)
-    }
 }
 
 /// The wearable that was typed with its flag, which takes the beginning of a UUID, or without, which does not.

@@ -219,6 +219,8 @@ pub(super) fn wearable(patient: &str) -> WearableView {
         has_no_time: false,
         takes_clock: true,
         brokered: false,
+        data_age_ms: None,
+        simulated: false,
         origin: None,
     }
 }
@@ -299,6 +301,7 @@ pub(super) fn report(recipients: usize, missing: &[&str]) -> AlertReport {
         kind: AlertKind::Emergency,
         unread: Vec::new(),
         no_computer: Vec::new(),
+        addressed: None,
         p50_ms: Some(4),
         p99_ms: Some(9),
         last_ms: Some(9),

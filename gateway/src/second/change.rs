@@ -61,7 +61,7 @@ pub(crate) async fn add(ward: &Ward, address: &str, code: &str, by: &By) -> Resu
     let address =
         parse_address(address).or_else(|why| parse_address(&format!("{address}:{PORT}")).or(Err(why)));
     let address = address.map_err(usage)?;
-    let code = code.parse::<PairingCode>().map_err(|error| usage(error.to_string()))?;
+    let code = code.parse::<PairingCode>().map_err(crate::api::errors::no_code)?;
     let _changing = ward.second.changing.lock().await;
     refuse_if_replaced(ward)?;
     if let Some(second) =

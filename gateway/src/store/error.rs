@@ -69,9 +69,7 @@ pub enum StoreError {
 
     // The clinic.
     /// The id is that of a patient who was erased.
-    #[error(
-        "{0} was erased, and the id is never given again; who comes gets a new one: gateway patient add \"NAME\""
-    )]
+    #[error("{0} was erased: nothing of the record is left, and the id is never given to anybody again")]
     Erased(PatientId),
     /// The patient has another computer, and the offer does not replace it.
     #[error("the patient is paired already; to replace the computer, use --replace")]

@@ -495,7 +495,9 @@ impl Ward {
         let (was_current, is_back) = {
             let mut state = self.state();
             let current = state.roster.leave(&admitted.client, admitted.session, deliberate, now.mono);
-            state.link(&admitted.client).errors += u64::from(!deliberate);
+            let restarts = matches!(&admitted.client, ClientId::Wearable(id)
+                if state.devices.get(id).is_some_and(|device| device.update.restarts()));
+            state.link(&admitted.client).errors += u64::from(!deliberate && !restarts);
             let left = matches!(reason, SessionEnd::ByClient(Farewell::EndedByPatient));
             if current && left && matches!(admitted.client, ClientId::Patient(_)) {
                 state.away.insert(admitted.patient.clone());

@@ -33,6 +33,8 @@ pub(super) struct Device {
     pub(super) expected: Cadence,
     /// When its last samples came; before the first of a session, when that began.
     uploaded: Monotonic,
+    /// When its last sample came, and whether that was simulated.
+    pub(super) heard: Option<(Monotonic, bool)>,
     /// Whether it can be told to take this gateway's time, whatever it heard before.
     pub(super) takes_clock: bool,
     pub(super) uptime: Uptime,
@@ -50,6 +52,7 @@ impl Device {
             told: None,
             expected: Cadence::UNTOLD,
             uploaded: now,
+            heard: None,
             takes_clock: false,
             uptime: Uptime::new(),
             late_from: None,
@@ -70,6 +73,7 @@ impl Device {
     /// Its samples came; `is_live`: one that it had just taken, ahead of what waits.
     pub(super) fn upload(&mut self, samples: &[Sample], is_live: bool, now: Monotonic) {
         self.uploaded = now;
+        self.heard = samples.last().map(|sample| (now, sample.simulated)).or(self.heard);
         self.uptime.hear(samples, is_live, now);
     }
 

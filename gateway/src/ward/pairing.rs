@@ -88,7 +88,7 @@ pub enum PeopleError {
     SelectorTaken,
     /// There is no such patient.
     #[error(
-        "there is no patient {0}; `gateway patient list` lists them, and this enters somebody: gateway patient add \"NAME\""
+        "there is no patient {0}; `gateway patient list` lists them, and this admits somebody: gateway patient add \"NAME\""
     )]
     NoPatient(PatientId),
     /// This is no patient's id.

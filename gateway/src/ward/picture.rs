@@ -208,6 +208,7 @@ impl Ward {
         let view = |client: &EnrolledClient| {
             let ClientId::Wearable(id) = client.id else { return None };
             let (session, device) = (state.roster.session(&client.id), state.devices.get(&id));
+            let heard = device.and_then(|device| device.heard);
             Some(WearableView {
                 id: id.to_string(),
                 name: client.name.as_ref().map(ToString::to_string),
@@ -224,6 +225,8 @@ impl Ward {
                 copied: device.is_some_and(|device| device.copies.are_known(now)),
                 has_no_time: device.is_some_and(|device| device.uptime.has_no_time()),
                 takes_clock: device.is_some_and(|device| device.takes_clock),
+                data_age_ms: heard.map(|(at, _)| elapsed_ms(now, at)),
+                simulated: heard.is_some_and(|(_, simulated)| simulated),
             })
         };
         state.valid(paired).filter_map(view).collect()

@@ -86,14 +86,14 @@ pub(crate) enum ProvisionError {
     NoDevice(String),
     #[error("it was paired without a certificate; re-provision it to give it one")]
     NoCertificate,
-    #[error("the device is not connected; switch it on first. One that is lost is shut out by a reset")]
+    #[error("the device is not connected; switch it on first. One that is lost is revoked by a reset")]
     NotConnected,
     #[error("the device's program cannot be told this; update it, or do it at the device")]
     TakesNoOrders,
     #[error("the device did not answer; try again")]
     NoAnswer,
     #[error(
-        "the device is shut out, but did not say that it erases itself; look at it before it is handed on"
+        "the device is revoked, but did not say that it erases itself; look at it before it is handed on"
     )]
     PerhapsNotErased,
     #[error(transparent)]

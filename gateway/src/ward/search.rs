@@ -205,7 +205,7 @@ pub(crate) fn patients(
     Ok(Listed { all: people.iter().map(listed).collect(), end })
 }
 
-/// Wearables that are or were paired, by their ids. One that is shut out is nobody's.
+/// Wearables that are or were paired, by their ids. One that is revoked is nobody's.
 pub(crate) fn devices(
     view: &View<'_>,
     patient: Option<&PatientId>,

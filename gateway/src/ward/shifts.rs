@@ -86,7 +86,7 @@ impl Ward {
         let now = self.now().wall;
         let first = shift(UnixMillis(now.0.saturating_sub(BACK_MS)));
         let begin = |last: &UnixMillis| Some(shift(UnixMillis(last.0.checked_sub(1)?)));
-        let shifts: Vec<UnixMillis> =
+        let mut shifts: Vec<UnixMillis> =
             std::iter::successors(Some(shift(now)), begin).take_while(|begin| *begin >= first).collect();
         let (mut calls, mut before) = (Vec::<Called>::new(), u64::MAX);
         loop {
@@ -98,6 +98,14 @@ impl Ward {
             before = last.alarm.number;
         }
         calls.retain(|called| called.shift >= first);
+        // Before the journal's first row there was no gateway, unless earlier rows have left the disk.
+        let began = self.store.list(|view| {
+            let first = view.journal_after(0, 1)?.pop().map(|first| first.time);
+            Ok(if view.archived()?.n > 0 { None } else { first })
+        });
+        let began = began.await?.map_or(first, |began| shift(began.min(now)));
+        let oldest = calls.iter().map(|called| called.shift).fold(began, Ord::min);
+        shifts.retain(|begin| *begin >= oldest);
         Ok(self.counted(&shifts, &calls))
     }
 

@@ -41,6 +41,11 @@ impl Update {
         self.newest
     }
 
+    /// Whether it has all of an image, and so is about to restart.
+    pub(super) fn restarts(&self) -> bool {
+        self.newest.is_some_and(|newest| newest.state == UpdateState::VERIFIED)
+    }
+
     /// The wearable says how far it is; `None`: it knows of no update.
     pub(super) fn hear(&mut self, update: Option<FirmwareStatus>, now: Monotonic) {
         self.newest = update;

@@ -376,7 +376,7 @@ pub(crate) fn storage(health: StoreHealth, damaged: Option<&str>) -> Option<Stri
         (StoreHealth::Failing, None) => ("FAILS", "See to the disk"),
     };
     Some(format!(
-        "STORAGE {what}: nothing new is stored; wearables keep their samples, alerts go out. {todo}"
+        "STORAGE {what}: nothing new is stored; wearables keep their samples; alarms and emergencies go on. {todo}"
     ))
 }
 

@@ -61,6 +61,9 @@ fn a_wearable_takes_its_makers_new_firmware_even_when_it_is_killed_half_way() {
     wearable.wait(&json!({"event": "update", "state": "verified", "version": 2}));
     wearable.wait(&json!({"event": "boot", "reason": "update"}));
     wearable.wait(&json!({"event": "update", "state": "confirmed", "version": 2}));
+    let devices = ward.ask(&["provision", "list"]);
+    let device = devices.as_array().unwrap().iter().find(|device| device["name"] == "SN-1").unwrap();
+    assert!(device["errors"].as_u64().unwrap() <= 1, "the kill is an error, the restart is none: {device}");
     wearable.signal("TERM");
     wearable.end().ended(0, &[]);
 

@@ -26,6 +26,8 @@ fn who_received_an_alert_is_proved_without_the_gateway_to_whoever_has_its_keys_f
     ward.gateway().wait(&json!({"event": "receipt", "patient": "P001", "stage": "acknowledged"}));
     let key = ward.ask(&["status"])["alert_key"].as_str().unwrap().to_owned();
     let file = exported(&ward, &report["alert"].as_str().unwrap()[..13]);
+    let listed = ward.verb(&["alerts"]).text();
+    assert!(listed.contains("1 of 2 have read it"), "{listed}");
     drop(reader);
     ward.take_gateway().signal("TERM");
 

@@ -166,6 +166,7 @@ fn fifty_devices_of_a_table_are_found_by_their_codes_and_a_second_run_does_what_
         ward.gateway().wait(&json!({"event": "vitals", "patient": format!("P{n:03}")}));
     }
     let sheet = fs::read_to_string(labels).unwrap();
+    assert_eq!(sheet.matches("SIMULATED").count(), sheet.matches("<div>").count());
     assert!(
         sheet.matches("<svg").count() == 50
             && sheet.contains("room &lt;b&gt;7")

@@ -43,7 +43,9 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
     if *recipients == 0 {
         text += "  nobody has a computer here; NOBODY RECEIVED IT\n";
     } else {
-        text += &format!("  {acknowledged} of {recipients} have read it; it has reached {decrypted}");
+        // As its proof counts them: who has no computer has not read it.
+        let all = report.addressed.unwrap_or(recipients + report.no_computer.len());
+        text += &format!("  {acknowledged} of {all} have read it; it has reached {decrypted}");
         if let (Some(p50), Some(last)) = (report.p50_ms, report.last_ms) {
             text += &format!(" (median {}, last {})", short(p50), short(last));
         }

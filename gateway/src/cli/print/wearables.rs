@@ -93,6 +93,8 @@ fn short(wearables: &[&WearableView], patients: &[PatientView]) -> String {
     let rows = wearables.iter().map(|wearable| {
         let of_it = patients.iter().flat_map(|patient| &patient.readings);
         let last = of_it.filter(|reading| reading.device == wearable.id).map(|reading| reading.age_ms).min();
+        // The bed shows none of its values if another device measures the same.
+        let last = last.or(wearable.data_age_ms);
         [
             name(wearable),
             called.of(&wearable.patient),
@@ -278,6 +280,8 @@ mod tests {
             has_no_time: true,
             takes_clock: true,
             brokered: false,
+            data_age_ms: None,
+            simulated: false,
             origin: None,
         };
         let now = when::parsed("2026-11-21T23:00:00Z").unwrap();
@@ -330,6 +334,13 @@ mod tests {
         let said = wearables(&many, &[], now, false);
         assert!(said.ends_with("\n1 of 11 silent: W002\n1 of 11 low on battery: W001"), "{said}");
         assert_eq!(said.matches("HAS NO TIME").count(), 1, "{said}");
+    }
+
+    #[test]
+    fn a_device_that_sends_beside_another_has_last_data() {
+        let second = WearableView { data_age_ms: Some(3_000), ..crate::console::fixtures::old_device() };
+        let bed = PatientView { readings: vec![reading("another", 1_000)], ..bed("P001") };
+        assert!(short(&[&second], &[bed]).contains("3.0 s ago"));
     }
 
     #[test]

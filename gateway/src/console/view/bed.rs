@@ -56,7 +56,7 @@ pub(super) fn draw(
     let further = further(&bed, area.width.into());
     let more = u16::try_from(further.len()).unwrap_or(u16::MAX).min(area.height.saturating_sub(NUMBERS));
     let worn = || state.wearables_of(patient);
-    let has_no_signals = worn().next().is_some() && worn().all(|wearable| wearable.brokered);
+    let has_no_signals = worn().all(|wearable| wearable.brokered);
     let (ecg, pulse) =
         if area.height < 16 || has_no_signals { (0, 0) } else { (4 + spare / 4, 2 + spare / 6) };
     // Lines that the past does not need are the signal's.
@@ -263,7 +263,7 @@ pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: u
     }
     let computer = match (patient.connected, patient.has_computer) {
         (true, _) => format!("on{}", since(&patient.since)),
-        (false, true) if patient.away => format!("closed by the patient{}", since(&patient.since)),
+        (false, true) if patient.away => format!("signed out{}: gets no messages now", since(&patient.since)),
         (false, true) => format!("OFF{}: gets no messages now", since(&patient.since)),
         (false, false) => "none: gets no messages".into(),
     };

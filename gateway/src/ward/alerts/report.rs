@@ -155,6 +155,7 @@ impl Ward {
                 .map(|recipient| unread(&recipient))
                 .collect(),
             no_computer: without.map(|recipient| recipient.patient.to_string()).collect(),
+            addressed: Some(progress.recipients.len()).filter(|all| *all > recipients.len()),
             p50_ms: latencies.p50,
             p99_ms: latencies.p99,
             last_ms: latencies.last,

@@ -33,6 +33,9 @@ pub struct AlertReport {
     /// Patients whom it concerns and who have no computer: somebody must tell them.
     #[serde(default)]
     pub no_computer: Vec<String>,
+    /// How many it was for, with those who had no computer; absent if all had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addressed: Option<usize>,
     /// Median time from raising to the stored receipt, in milliseconds.
     pub p50_ms: Option<u64>,
     /// 99th percentile of it.

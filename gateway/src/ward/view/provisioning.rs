@@ -75,7 +75,7 @@ pub struct DeviceView {
     pub uptime_ms: Option<u64>,
     /// Bytes that it has sent in sessions since the gateway started.
     pub bytes_sent: u64,
-    /// Connections that were lost or refused since then.
+    /// Connections that were lost or refused since then; a restart for an update is none.
     pub errors: u64,
 }
 

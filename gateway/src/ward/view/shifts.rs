@@ -9,7 +9,7 @@ use crate::ward::alarms::Condition;
 pub struct ShiftsView {
     /// In all.
     pub total: CallsView,
-    /// The present shift first.
+    /// The present shift first; none from before the gateway was there.
     pub shifts: Vec<ShiftView>,
     /// Of everybody who wears a device, and of whoever else there was an alarm; most alarms first.
     pub beds: Vec<BedCallsView>,

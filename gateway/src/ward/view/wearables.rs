@@ -41,6 +41,12 @@ pub struct WearableView {
     /// Whether it is a hospital's device, which sends through a broker.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub brokered: bool,
+    /// How long ago its last sample came, in milliseconds; absent: none did since the gateway started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_age_ms: Option<u64>,
+    /// Whether that sample was simulated.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub simulated: bool,
 }
 
 impl WearableView {
