@@ -192,6 +192,10 @@ impl Ward {
                 Standing::Revoked(_) => continue,
             };
             let (session, link) = (state.roster.session(&client.id), state.links.get(&client.id));
+            let restarts = match &client.id {
+                ClientId::Wearable(id) => state.devices.get(id).map_or(0, |device| device.update.unannounced),
+                ClientId::Patient(_) => 0,
+            };
             devices.push(DeviceView {
                 id: client.id.to_string(),
                 patient: Some(client.patient.to_string()),
@@ -206,7 +210,7 @@ impl Ward {
                 last_connected: client.last_seen.map(rfc3339),
                 uptime_ms: session.map(|session| now.0.saturating_sub(session.since.0)),
                 bytes_sent: link.map_or(0, |link| link.bytes),
-                errors: link.map_or(0, |link| link.errors),
+                errors: link.map_or(0, |link| link.errors.saturating_sub(restarts)),
                 ..unknown(name_of(&client), client.id.kind(), how_far)
             });
         }

@@ -28,6 +28,10 @@ pub(super) struct Update {
     polled: Option<Monotonic>,
     /// The version that it could not take at that time, and since when or since the last offer.
     put_off: Option<(u32, Monotonic)>,
+    /// Whether the last that it said of an update was that pieces come.
+    was_receiving: bool,
+    /// Restarts for an image that cut off its word of them, and its goodbye: each was taken for a lost connection.
+    pub(super) unannounced: u64,
 }
 
 /// Whether an update is over with this.
@@ -50,6 +54,9 @@ impl Update {
     pub(super) fn hear(&mut self, update: Option<FirmwareStatus>, now: Monotonic) {
         self.newest = update;
         let Some(update) = update else { return };
+        let runs = [UpdateState::TRYING, UpdateState::CONFIRMED].contains(&update.state);
+        self.unannounced += u64::from(self.was_receiving && runs);
+        self.was_receiving = update.state == UpdateState::RECEIVING;
         if is_end(&update) && self.told != Some(update) && !self.ends.contains(&update) {
             if self.ends.len() == ENDS {
                 self.ends.pop_front();
