@@ -49,7 +49,7 @@ pub struct AlertReport {
     /// Whether it is on the gateway's disk. If not, it was sent all the same, and is recorded when that is possible.
     #[serde(default = "super::yes")]
     pub recorded: bool,
-    /// As in [`Status`].
+    /// As in [`Status`](super::Status).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_clock_ahead_ms: Option<i64>,
 }
