@@ -137,7 +137,7 @@ fn a_stopped_heart_is_on_a_phone_within_five_seconds_of_a_full_disk_and_the_ward
     );
     assert!(took < 5_000);
 
-    for (command, part) in [("/status", "1 of 1 wearables"), ("/bed 12", " old)"), ("/log", "taken by Bob")] {
+    for (command, part) in [("/status", "1 of 1 devices"), ("/bed 12", " old)"), ("/log", "taken by Bob")] {
         phones.types("message", BOB, command);
         phones.shows(BOB, part);
     }
