@@ -1,4 +1,4 @@
-// Setup > Network on a technician's phone, with real programs behind it and a video in the place of its camera.
+// Settings > Network on a technician's phone, with real programs behind it and a video in the place of its camera.
 import { AxeBuilder } from "@axe-core/playwright";
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -61,7 +61,7 @@ async function isForEverybody(page, name) {
 
 test("a technician holds a phone before a wearable, and its vitals stand on the wall", async (t) => {
   const page = await phone("technician", { permissions: ["camera"] }, "/");
-  await page.getByRole("link", { name: "Setup" }).click();
+  await page.getByRole("link", { name: "Settings" }).click();
   await page.getByLabel("Whose device").selectOption("P002");
   await wearable("W1");
   record(video, drawn("W1"));
