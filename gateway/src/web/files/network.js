@@ -1,4 +1,4 @@
-// Setup > Network: what its two pages share, and Status, where nothing can be changed.
+// Settings > Network: what its two pages share, and Status, where nothing can be changed.
 
 import { ask } from "./api.js";
 import { table } from "./chart.js";

@@ -1,4 +1,4 @@
-// Setup > Network > Provisioning. The gateway says how it stands and what that allows; the page offers that and nothing else.
+// Settings > Network > Provisioning. The gateway says how it stands and what that allows; the page offers that and nothing else.
 
 import { may } from "./alarms.js";
 import { ask, Refused } from "./api.js";
