@@ -121,13 +121,16 @@ impl State {
 }
 
 impl Ward {
-    /// All alarms that there are, the most urgent first, then the oldest.
+    /// All alarms that there are, the most urgent first; among equals a stopped heart, then the oldest.
     #[must_use]
     pub fn alarms(&self) -> Vec<AlarmView> {
         let now = self.now();
         let state = self.state();
         let mut alarms: Vec<&Alarm> = state.watching.alarms.iter().collect();
-        alarms.sort_by_key(|alarm| (std::cmp::Reverse(alarm.urgency()), alarm.gone.is_some(), alarm.number));
+        alarms.sort_by_key(|alarm| {
+            let can_wait = alarm.condition != Condition::NoHeartbeat;
+            (std::cmp::Reverse(alarm.urgency()), alarm.gone.is_some(), can_wait, alarm.number)
+        });
         alarms.into_iter().map(|alarm| state.alarm_view(alarm, now)).collect()
     }
 

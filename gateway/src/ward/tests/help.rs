@@ -34,6 +34,16 @@ async fn take(bed: &Bed, name: &str) {
 }
 
 #[tokio::test]
+async fn a_stopped_heart_stands_before_older_alarms_of_its_priority() {
+    let mut bed = Bed::new().await;
+    call(&bed, 0);
+    bed.hear(BODY, &[(HEART, Err(protocol::reading::Reason::NO_BEAT))]).await;
+    let first: Vec<_> =
+        bed.ward.alarms().iter().take(2).map(|alarm| (alarm.condition, alarm.priority)).collect();
+    assert_eq!(first, [(Condition::NoHeartbeat, Priority::High), (Condition::Help, Priority::High)]);
+}
+
+#[tokio::test]
 async fn no_standby_hides_a_call_for_help_and_no_device_ends_it() {
     let mut bed = Bed::new().await;
     let until = bed.ward.now().wall + Duration::from_secs(3_600);

@@ -165,7 +165,7 @@ impl LimitsView {
 /// All alarms at this moment, for screens.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct AlarmList {
-    /// The most urgent first, then the oldest.
+    /// The most urgent first; among equals a stopped heart, then the oldest.
     pub alarms: Vec<AlarmView>,
     /// How urgent the sound is that there should be; null: none.
     pub sound: Option<Priority>,
