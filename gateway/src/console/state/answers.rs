@@ -18,7 +18,7 @@ use crate::{
         talk::Talked,
     },
     sentence,
-    ward::{alerts::MESSAGE_LIFE, news2::Risk, view::EntryView},
+    ward::{alarms, alerts::MESSAGE_LIFE, news2::Risk, view::EntryView},
     when,
 };
 
@@ -158,7 +158,14 @@ impl State {
             }
             Answer::Taken(alarm) => {
                 let (room, name) = self.whereto(&alarm);
-                let place: Vec<String> = room.into_iter().chain([name, harmless(&alarm.text)]).collect();
+                // Nothing that is measured ends it, so it stays on the screen after somebody was there.
+                let stays = alarm.condition == alarms::Condition::Help && alarm.state == alarms::State::Ack;
+                let what = if stays {
+                    "until the patient ends the call, 15 min at most".into()
+                } else {
+                    harmless(&alarm.text)
+                };
+                let place: Vec<String> = room.into_iter().chain([name, what]).collect();
                 let who = alarm.owner.as_deref().map_or_else(|| "taken".into(), names::owner);
                 self.say(Tone::Good, format!("{}: {}.", sentence::begin(&who), place.join(", ")), now);
             }
