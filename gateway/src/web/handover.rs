@@ -41,7 +41,7 @@ impl Says {
         WORDS.get(key).map_or(key, |[english, german]| if self.german { german } else { english })
     }
 
-    /// `blood pressure 95 mmHg (Ann, 14:03:22)`.
+    /// `systolic blood pressure 95 mmHg (Ann, 14:03:22)`.
     fn part(self, PartView { part, value, by, time, .. }: &PartView, now: UnixMillis) -> String {
         let name = serde_json::to_value(part)
             .ok()
@@ -61,6 +61,15 @@ impl Says {
         worst.map_or_else(String::new, |worst| {
             format!(", {}", self.t("worst").replace("{value}", &worst.to_string()))
         })
+    }
+
+    fn lasted(self, alarm: &AlarmView) -> String {
+        let time = Readable(Duration::from_millis(alarm.for_ms)).to_string();
+        if matches!(alarm.state, State::Latched | State::Off) {
+            time
+        } else {
+            self.t("lasts").replace("{time}", &time)
+        }
     }
 
     fn origin(self, origin: &str) -> String {
@@ -203,8 +212,8 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
                     tbody { @for episode in alarms { tr {
                         td { (when::parsed(&episode.alarm.since).map_or_else(String::new, when::clock)) }
                         td { (says.alarm(&episode.alarm)) (says.worst(&episode.alarm)) }
-                        td { (Readable(Duration::from_millis(episode.alarm.for_ms))) }
-                        td { (taken(episode).unwrap_or_else(|| says.t("nobody").to_owned())) }
+                        td { (says.lasted(&episode.alarm)) }
+                        td { (taken(episode, says).unwrap_or_else(|| says.t("nobody").to_owned())) }
                     } } }
                 }
             }
@@ -214,11 +223,12 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
 }
 
 /// Who took an alarm first, and how soon.
-fn taken(episode: &EpisodeView) -> Option<String> {
+fn taken(episode: &EpisodeView, says: Says) -> Option<String> {
     let began = when::parsed(&episode.alarm.since)?;
     episode.history.iter().find_map(|step| match &step.step {
         Step::Call { standing: Standing::Taken { by } } => {
-            Some(format!("{by}, {}", Readable(when::parsed(&step.time)?.since(began))))
+            let after = Readable(when::parsed(&step.time)?.since(began)).to_string();
+            Some(format!("{by}, {}", says.t("taken_after").replace("{time}", &after)))
         }
         _ => None,
     })

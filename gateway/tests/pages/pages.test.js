@@ -87,6 +87,21 @@ test("a call for help is taken by name, and the patient reads who comes", async 
   await page.context().close();
 });
 
+test("an alarm that somebody has gives the line to a low one, which can be taken there and at its bed", async () => {
+  const page = await owner();
+  const shown = await page.evaluate(async () => {
+    const [live, { alarmLine, needsList }] = await Promise.all([import("/files/live.js"), import("/files/alarms.js")]);
+    const high = { alarm: 901, patient: "P001", condition: "help", priority: "high", state: "ack", for_ms: 0, text: "", owner: "Ann", call: { with: "taken", by: "Ann" } };
+    const low = { ...high, alarm: 902, patient: "P002", condition: "finger_off", priority: "low", state: "on", owner: null, call: null };
+    live.calls.alarms = [high, low];
+    const [line, list] = [alarmLine(), document.createElement("ul")];
+    needsList(list)([{ text: "", priority: "low", alarm: low }]);
+    return [line.querySelector("p").textContent.split(": ")[1], ...[line, list].map((part) => part.querySelector("button").hidden)];
+  });
+  assert.deepEqual(shown, ["finger sensor off", false, false]);
+  await page.context().close();
+});
+
 test("an emergency names who has not read it, and is called off", async () => {
   const page = await owner();
   await go(page, "/messages");
@@ -118,7 +133,13 @@ test("who works here signs in with name and PIN, and takes an alarm with one pre
   const line = page.locator(".alarm-line");
   await line.getByText("Cem Ak: CALLS FOR HELP").waitFor();
   await line.getByRole("button", { name: "I take it" }).click();
-  await line.getByText("Ann has it").waitFor();
+  await page.locator("li.bed").getByText("CALLS FOR HELP (Ann has it)").waitFor();
+  // Who discharges somebody reads of their alarm first.
+  const desk = await owner();
+  await go(desk, "/patients");
+  await desk.getByRole("row", { name: /Cem Ak/ }).getByRole("button", { name: "Discharge" }).click();
+  await desk.getByRole("dialog").getByText(/ALARM at this moment: CALLS FOR HELP/).waitFor();
+  await desk.context().close();
   await go(page, "/bed/P003");
   await page.getByRole("button", { name: "Observe", exact: true }).click();
   const form = page.getByRole("dialog", { name: "Observe: Cem Ak, room 3" });
@@ -159,7 +180,7 @@ test("a bed's past is read by pointing, enlarged by dragging, and a table; the h
   assert.ok((await table.text()).trim().split("\n").length > 10);
   await page.goto(`${ward.at.web}/handover?hours=8&german=false`);
   await page.getByRole("heading", { name: "Ben <b>Carr</b>, room 2" }).waitFor();
-  await page.locator("section", { hasText: "Cem Ak, room 3" }).getByText(/blood pressure 95 mmHg \(Ann/).waitFor();
+  await page.locator("section", { hasText: "Cem Ak, room 3" }).getByText(/systolic blood pressure 95 mmHg \(Ann/).waitFor();
   assert.ok(await page.locator("section svg").count() >= 3);
   await page.context().close();
 });

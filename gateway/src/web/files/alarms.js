@@ -54,9 +54,9 @@ export function needsList(list) {
         line = { element: h("li", {}, text, " ", button), text, hold };
         lines.set(key, line);
       }
-      say(line.text, words);
+      say(line.text, alarm?.owner && alarm.condition === "help" ? `${words}. ${t("alarm.help.ends")}` : words);
       line.element.className = priority ?? "";
-      line.hold(alarm?.call && !alarm.owner ? alarm : undefined);
+      line.hold(alarm?.owner ? undefined : alarm);
     }
     for (const key of lines.keys()) if (!keys.includes(key)) lines.delete(key);
     const wanted = keys.map((key) => lines.get(key)?.element).filter((element) => element !== undefined);
@@ -75,13 +75,14 @@ export function alarmLine() {
   live.watch(() => {
     const { alarms, silent_ms: silent } = live.calls;
     const open = alarms.filter((alarm) => alarm.call && !alarm.owner && alarm.priority !== "low");
-    const next = open[0] ?? alarms.find((alarm) => alarm.call) ?? alarms[0];
+    // As in the terminal: what somebody has gives way to all that nobody has.
+    const next = alarms.find((alarm) => !alarm.owner) ?? alarms[0];
     line.hidden = !next && !silent;
     line.dataset["priority"] = open[0]?.priority ?? "";
     say(text, next ? `${place(next)}: ${said(next)}` : "");
     const age = next ? t("for", { age: duration(next.for_ms + live.now() - live.called) }) : "";
     say(more, next ? [age, withWhom(next), open.length > 1 && t("alarm.more", { count: open.length - 1 })].filter(Boolean).join(" · ") : "");
-    take.hold(next?.call && !next.owner ? next : undefined);
+    take.hold(next?.owner ? undefined : next);
     pass.hold(next?.call ? next : undefined);
     say(silence, silent ? t("alarm.sound_again", { age: duration(Math.ceil((silent - (live.now() - live.called)) / 60_000) * 60_000) }) : t("alarm.silence"));
   });
@@ -96,12 +97,12 @@ export function alarmLine() {
 export async function answer(alarm, verb) {
   const staff = Object.entries(live.calls.staff).filter(([, role]) => role === "nurse" || role === "doctor").map(([name]) => name);
   if (staff.length === 0) {
-    await attempt(() => ask(verb, { alarm: alarm.alarm }));
+    await attempt(() => send(alarm, verb));
     return;
   }
   if (staff.includes(me.name)) {
     try {
-      await ask(verb, { alarm: alarm.alarm, name: me.name });
+      await send(alarm, verb, { name: me.name });
       return;
     } catch (error) {
       // They signed in long ago: whoever stands here now says so.
@@ -122,17 +123,33 @@ export async function answer(alarm, verb) {
       type: "button",
       onclick: async () => {
         close();
-        await attempt(() => (isAsked(name) ? ask(verb, { alarm: alarm.alarm, name }) : answerWithPin(alarm, verb, name)));
+        await attempt(() => (isAsked(name) ? send(alarm, verb, { name }).catch((error) => {
+          // Of a low alarm only the gateway knows who would be asked.
+          if (!(error instanceof Refused) || error.code !== "pin_needed") throw error;
+          return answerWithPin(alarm, verb, name);
+        }) : answerWithPin(alarm, verb, name)));
       },
     }, name, live.calls.on_duty.includes(name) && h("small", {}, t("on_duty")), !isAsked(name) && h("small", {}, t("with_pin")))))),
     cancel(close),
   ]);
 }
 
+/** @param {Alarm} alarm @param {string} verb @param {{name?: string}} [who] @param {{name: string, pin: string}} [login] */
+async function send(alarm, verb, who = {}, login = undefined) {
+  await ask(verb, { alarm: alarm.alarm, ...who }, login);
+  if (verb === "take_alarm" && alarm.condition === "help" && alarm.state === "on") notice(t("alarm.help.ends"));
+}
+
+/** What is read before a patient is watched over no more, first of all that there is an alarm. @param {string} id @param {string} hint */
+export function withAlarm(id, hint) {
+  const alarm = live.patients.get(id)?.needs.find(({ priority }) => priority !== "low");
+  return alarm ? [h("strong", { class: "severe" }, t("alarm.now", { text: said(alarm) })), h("br"), hint] : hint;
+}
+
 /** @param {Alarm} alarm @param {string} verb @param {string} name */
 const answerWithPin = (alarm, verb, name) =>
   request(name, [{ name: "pin", label: t("pin"), type: "password", required: true }], t("ok"), async ({ pin = "" }) => {
-    await ask(verb, { alarm: alarm.alarm }, { name, pin });
+    await send(alarm, verb, {}, { name, pin });
   });
 
 /** How many beds somebody has to go to, and how many to look at. */

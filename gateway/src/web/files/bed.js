@@ -39,10 +39,16 @@ export function number(bed, { quantities, digits }) {
   const isMissing = !first || (first.value === undefined && first.reason !== "no beat");
   const shown = isMissing && second?.value !== undefined ? second : first ?? second;
   if (shown?.value === undefined) {
-    return { text: "--", why: hasOnlyTemperature(bed) && found.length > 0 ? t("not_measured") : reason(shown?.reason), mark: "" };
+    return { text: "--", why: hasOnlyTemperature(bed) && found.length > 0 ? t("not_measured") : reason(shown?.reason), mark: "", isSkin: false };
   }
   const isPulse = shown === second && quantities[1] === "pulse rate";
-  return { text: shown.value.toFixed(digits), why: link(found.find(({ quantity }) => quantity === shown)?.origin), mark: shown.plausible === false ? "?" : isPulse ? "*" : "" };
+  return { text: shown.value.toFixed(digits), why: link(found.find(({ quantity }) => quantity === shown)?.origin), mark: shown.plausible === false ? "?" : isPulse ? "*" : "", isSkin: shown.name === "skin temperature" };
+}
+
+/** How urgent the alarm is that a vital sign is in now, taken or not. @param {Patient | undefined} bed @param {(typeof SIGNS)[number]} sign */
+export function alarmOf(bed, { limit }) {
+  const name = limit === "sp_o2" ? "spo2" : limit;
+  return bed?.needs.find(({ condition, state }) => state !== "latched" && [`${name}_low`, `${name}_high`].includes(condition))?.priority ?? "";
 }
 
 /** An origin in words. @param {string | undefined} origin */

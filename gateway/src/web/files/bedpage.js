@@ -1,9 +1,9 @@
 // A bed: large numbers, signals as they come, how it went, and all that is known of the patient.
 
 import { ask } from "./api.js";
-import { current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, sign as signName, SIGNS, toldOf, whence, withWhom, worth } from "./bed.js";
+import { alarmOf, current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, sign as signName, SIGNS, toldOf, whence, withWhom, worth } from "./bed.js";
 import { chart, table } from "./chart.js";
-import { may, needsList } from "./alarms.js";
+import { may, needsList, withAlarm } from "./alarms.js";
 import { conversation } from "./conversation.js";
 import { attempt, request, show } from "./dialog.js";
 import { fill, h, refill, say } from "./dom.js";
@@ -123,9 +123,10 @@ export function bedPage(main, id) {
     say(place, bed ? [bed.room && t("room", { room: bed.room }), id, age !== null && t("measured", { age: duration(age) }), bed.readings.some(({ simulated }) => simulated) && "SIMULATED"].filter(Boolean).join(" · ") : id);
     showNeeds(bed ? needs(bed) : live.status ? [{ text: t("not_here"), priority: null }] : []);
     for (const { sign, value, why } of numbers) {
-      const now = bed ? number(bed, sign) : { text: "--", mark: "", why: "" };
+      const now = bed ? number(bed, sign) : { text: "--", mark: "", why: "", isSkin: false };
       say(value, now.text + now.mark);
-      say(why, [now.why, bed?.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
+      value.dataset["alarm"] = alarmOf(bed, sign);
+      say(why, [now.isSkin && t("skin"), now.why, bed?.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
     }
     if (bed) showValues(bed);
     showOld(bed);
@@ -231,7 +232,7 @@ export function bedPage(main, id) {
     else await request(`${t("standby")}: ${live.whoIs(id)}`, [hours], t("ok"), async (values) => {
       const time = (typed(values["hours"], t("standby.hours")) ?? 1) * 3_600_000;
       await ask("standby", { patient: id, until_ms: Math.round(Date.now() + time) });
-    }, t("standby.hint"));
+    }, withAlarm(id, t("standby.hint")));
     await attempt(showPerson);
   }
 

@@ -116,7 +116,7 @@ export function form(fields, submit, act) {
  * @param {Field[]} fields
  * @param {string} submit
  * @param {(values: Record<string, string>) => Promise<void>} act
- * @param {string} [before] what is to be read first
+ * @param {Child | Child[]} [before] what is to be read first
  */
 export async function request(title, fields, submit, act, before) {
   let isDone = false;

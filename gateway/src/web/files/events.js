@@ -7,12 +7,14 @@ import { fill, h } from "./dom.js";
 import * as live from "./live.js";
 import { language, moment, t } from "./words.js";
 
+/** Links to the page for the next shift. */
+export const handovers = () => [8, 12, 24].map((hours) =>
+  h("a", { class: "button", href: `/handover?hours=${hours}&german=${language === "de"}`, target: "_blank" }, t("handover.of", { hours })));
+
 /** @param {HTMLElement} main */
 export function events(main) {
   const [list, calls] = [h("ul", { class: "plain" }), h("div")];
-  const german = language === "de";
-  const handovers = [8, 12, 24].map((hours) => h("a", { class: "button", href: `/handover?hours=${hours}&german=${german}`, target: "_blank" }, t("handover.of", { hours })));
-  fill(main, h("h1", {}, t("part.events")), h("div", { class: "buttons" }, handovers, may("export") && h("button", { onclick: () => attempt(journal) }, t("journal"))), calls, list);
+  fill(main, h("h1", {}, t("part.events")), h("div", { class: "buttons" }, handovers(), may("export") && h("button", { onclick: () => attempt(journal) }, t("journal"))), calls, list);
   const draw = () => {
     fill(list, live.happened.map(({ at, said, tone }) => h("li", {}, h("time", {}, moment(at)), h("span", { class: tone }, live.named(said)))));
   };

@@ -1,10 +1,11 @@
 // Patients: who is here, and what computer and devices they have.
 
-import { may } from "./alarms.js";
+import { may, withAlarm } from "./alarms.js";
 import { ask } from "./api.js";
 import { table } from "./chart.js";
 import { attempt, request, show } from "./dialog.js";
 import { fill, h, say } from "./dom.js";
+import { handovers } from "./events.js";
 import * as live from "./live.js";
 import { moment, t } from "./words.js";
 
@@ -74,7 +75,7 @@ export function people(main) {
     if (!same) await send();
     else if (!(await request(t("admit.same", { who: `${live.whoIs(same.id)}, ${same.id}` }), [], t("admit.another"), async () => { await send(); }))) throw new Error(t("admit.not"));
   }).then(draw);
-  fill(main, h("h1", {}, t("part.patients")), h("div", { class: "buttons" }, may("admit") && h("button", { class: "main", onclick: admit }, t("admit"))), list, offers);
+  fill(main, h("h1", {}, t("part.patients")), h("div", { class: "buttons" }, may("admit") && h("button", { class: "main", onclick: admit }, t("admit")), handovers()), list, offers);
 
   async function draw() {
     /** @type {Person[]} */
@@ -93,7 +94,7 @@ export function people(main) {
   const discharge = (person) => request(t("discharge.sure", { who: person.name ?? person.id }), [], t("discharge"), async () => {
     await ask("discharge", { patient: person.id });
     await draw();
-  }, t("discharge.hint"));
+  }, withAlarm(person.id, t("discharge.hint")));
   const drawOffers = async () => {
     /** @type {{code: string, kind: string, patient: string, expires: string}[]} */
     const open = await ask("offers", {});

@@ -1,6 +1,6 @@
 // The wall: a tile for each bed, always in the same place.
 
-import { hasNoSignals, hasOnlyTemperature, heartDevice, isOfHospital, needs, number, oldest, originOf, rank, score, SIGNS } from "./bed.js";
+import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, isOfHospital, needs, number, oldest, originOf, rank, score, SIGNS } from "./bed.js";
 import { fill, h, refill, say } from "./dom.js";
 import { anomaly, naming, pressure, wantsName } from "./hospital.js";
 import { pulseSignal, showWaiting } from "./legacy.js";
@@ -87,8 +87,8 @@ function tile(id) {
     h("span", { class: "score" }), h("p", { class: "need" }), h("span", { class: "age" })];
   const numbers = SIGNS.map(({ sign, label }) => {
     const [value, mark] = [h("span", { class: "value" }), h("span", { class: "mark" })];
-    const off = h("small", {}, t("no_alarm"));
-    return { value, mark, off, element: h("div", { class: sign }, h("dt", {}, label, " ", off), h("dd", {}, value, mark)) };
+    const [off, skin] = [h("small", {}, t("no_alarm")), h("span")];
+    return { value, mark, off, skin, element: h("div", { class: sign }, h("dt", {}, label, skin, " ", off), h("dd", {}, value, mark)) };
   });
   const canvas = h("canvas", { "aria-hidden": "true" });
   const [signal, origin] = [h("canvas", { "aria-hidden": "true" }), h("p", { class: "origin" })];
@@ -126,21 +126,27 @@ function tile(id) {
     drawHospital(bed);
     say(name, live.nameOf(bed.id));
     say(room, bed.room ?? "");
+    room.dataset["word"] = t("room", { room: "" });
     say(points, score(bed));
     points.title = bed.news2 ? `NEWS2: ${t(`risk.${bed.news2.shown_risk}`)}` : "";
     points.dataset["risk"] = bed.news2?.shown_risk ?? "";
+    /** Why numbers are missing. @type {string[]} */
+    const missing = [];
     SIGNS.forEach((sign, at) => {
-      const [{ text, mark, why }, shown] = [number(bed, sign), numbers[at]];
+      const [{ text, mark, why, isSkin }, shown] = [number(bed, sign), numbers[at]];
       if (!shown) return;
       say(shown.value, text);
       say(shown.mark, mark);
+      say(shown.skin, isSkin ? `\u00a0${t("skin")}` : "");
+      shown.value.dataset["alarm"] = alarmOf(bed, sign);
+      if (text === "--" && why && !hasOnlyTemperature(bed)) missing.push(`${sign.label}: ${why}`);
       shown.element.title = why;
       shown.off.hidden = !bed.no_alarm?.includes(sign.limit);
     });
     const [all, old] = [needs(bed), oldest(bed)];
     element.dataset["rank"] = rank(bed) ?? "";
     element.dataset["priority"] = all[0]?.priority ?? "";
-    say(need, [...all.map(({ text }) => text), question(bed)].filter(Boolean).join(" · "));
+    say(need, [...all.map(({ text }) => text), question(bed), ...(all.length === 0 && nameless.hidden ? missing : [])].filter(Boolean).join(" · "));
     need.title = need.textContent ?? "";
     say(age, old === null ? "" : duration(old));
     signal.hidden = !showSignal(chosen().includes(id) ? bed : undefined);
