@@ -71,7 +71,7 @@ pub use self::{
     channels::{ChannelArgs, HoursArgs},
     erase::EraseArgs,
     export::ExportArgs,
-    help::{arranged, command},
+    help::{arranged, command, instead},
     message::MessageArgs,
     messages::MessagesArgs,
     news2::{Typed, typed},

@@ -27,7 +27,11 @@ use tokio::sync::broadcast::{
 };
 
 fn main() -> ExitCode {
-    let cli: Cli = match typed_as(cli::command(), cli::arranged(std::env::args_os())) {
+    let words = cli::arranged(std::env::args_os());
+    if let Some(said) = cli::instead(&words) {
+        return ended(Err(Stop::new(Exit::Usage, said).into()));
+    }
+    let cli: Cli = match typed_as(cli::command(), words) {
         Ok(cli) => cli,
         Err(exit) => return exit,
     };

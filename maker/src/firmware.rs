@@ -16,6 +16,10 @@ use serde_json::{Value, json};
 
 use crate::key;
 
+fn parse_version(text: &str) -> Result<u32, &'static str> {
+    text.parse().ok().filter(|version| *version > 0).ok_or("a version is a whole number from 1, such as 7")
+}
+
 /// What a person typed behind `firmware`.
 #[derive(Debug, Clone, Arguments)]
 pub struct FirmwareArgs {
@@ -48,7 +52,7 @@ pub enum FirmwareVerb {
         #[arg(long, value_name = "ID")]
         hardware: HardwareId,
         /// Higher than that of every image before, from 1
-        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+        #[arg(long, value_name = "N", value_parser = parse_version)]
         version: u32,
         /// The signed file; it must not exist
         #[arg(long, value_name = "FILE")]

@@ -70,6 +70,9 @@ pub struct Verdict {
     pub archived: u64,
     /// By their first rows.
     pub findings: Vec<Finding>,
+    /// Rows that tell of a restore, and their times.
+    #[serde(skip)]
+    pub restores: Vec<(u64, UnixMillis)>,
 }
 
 /// On its way through a journal.
@@ -190,7 +193,7 @@ impl Judge {
             }
         }
         self.verdict.findings.sort_by_key(|finding| (finding.witness.is_some(), finding.first, finding.what));
-        self.verdict
+        Verdict { restores: self.restores, ..self.verdict }
     }
 
     /// What the journal says of itself.

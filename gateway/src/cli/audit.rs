@@ -9,7 +9,7 @@ use host::{
     exit::{Exit, Stop},
     text::harmless,
 };
-use protocol::id::PatientId;
+use protocol::{id::PatientId, time::UnixMillis};
 use serde::Serialize;
 
 use super::{
@@ -54,7 +54,7 @@ pub enum AuditVerb {
         /// From this time on: 8h (ago), 14:00, 2026-12-20.
         #[arg(long, value_name = "TIME", value_parser = parse_moment)]
         since: Option<Moment>,
-        /// Before this time.
+        /// Before this time; a day alone is included.
         #[arg(long, value_name = "TIME", value_parser = parse_moment)]
         until: Option<Moment>,
         /// How many at most.
@@ -69,7 +69,7 @@ pub enum AuditVerb {
         /// The file.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
-        /// Only up to the first row of this time or later.
+        /// Only up to the first row of this time or later; a day alone is included.
         #[arg(long, value_name = "TIME", value_parser = parse_moment)]
         until: Option<Moment>,
         /// No rows, only the head: two short lines that tell nothing of anybody.
@@ -143,7 +143,7 @@ impl AuditVerb {
                 } else {
                     source(&gateway).await?
                 };
-                source.export(&out, until.map(|until| until.at), head_only).await?;
+                source.export(&out, until.map(|until| until.end), head_only).await?;
                 exported(&gateway.common, &mut source, &out, remove.then_some(even_unread)).await
             }
             Self::Verify { gateway, file: Some(file), gateway_key, .. } => {
@@ -190,9 +190,7 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
         if is_short { source.ask::<HeadView>(Request::AuditHead { size: None }).await?.archived } else { 0 };
     let archived =
         (archived > 0).then(|| format!("NOT SEARCHED: {} left the disk for a file", self::rows(1, archived)));
-    let none = rows
-        .is_empty()
-        .then(|| "no row fits; a name or an id must be written whole, as in the rows".to_owned());
+    let none = rows.is_empty().then(|| none_fits(&filter));
     let now = Clock::start().now().wall;
     // Only a gateway that runs says names, and only of those that are paired.
     let wearables: Vec<WearableView> = match &mut source {
@@ -208,6 +206,17 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
         .filter(|before| *before > 1)
         .map(|_| "there may be older rows: add --last 1000, or --until TIME".to_owned());
     line(&rows.iter().map(said).chain(more).chain(none).chain(archived).collect::<Vec<_>>().join("\n"))
+}
+
+/// Says what was searched: the time may be why, as well as a name.
+fn none_fits(filter: &Filter) -> String {
+    let bound = |word: &str, ms: Option<u64>| {
+        ms.map_or_else(String::new, |ms| format!(" {word} {}", when::exactly(&rfc3339(UnixMillis(ms)))))
+    };
+    let is_named = filter.patient.is_some() || filter.person.is_some();
+    let hint =
+        if is_named { "; if there should be one, write the name or id whole, as in the rows" } else { "" };
+    format!("no row fits{}{}{hint}", bound("from", filter.since_ms), bound("until", filter.until_ms))
 }
 
 /// Reads the file back; `remove`: and lets its rows go, with whether unread ones may.
@@ -275,7 +284,7 @@ fn verify_file(common: &Common, path: &Path, wanted: Option<Fingerprint>) -> Res
 }
 
 fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
-    let Verdict { rows: read, archived, findings } = verdict;
+    let Verdict { rows: read, archived, findings, restores } = verdict;
     let mut said = vec![match findings.len() {
         0 => format!("all {} on the disk are as they were written", several(*read, "row")),
         _ => format!("{} on the disk were read", several(*read, "row")),
@@ -283,6 +292,11 @@ fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
     if *archived > 0 {
         said.push(format!("{} left the disk for a file", rows(1, *archived)));
     }
+    // What is left is sound, and nothing in it shows how much is gone.
+    said.extend(restores.iter().map(|(n, time)| {
+        let time = when::exactly(&rfc3339(*time));
+        format!("RESTORED from a copy at {time} (row {n}): any rows newer than that copy are lost; --against an export from before names them")
+    }));
     // A few may have come since the head.
     if let Some(behind) = (read + archived).checked_sub(head.size).filter(|behind| *behind > 1_000) {
         said.push(format!("{behind} rows are not in the tree yet; a running gateway takes them in"));

@@ -41,7 +41,12 @@ pub(super) async fn backup(common: &Common, folder: Option<&Path>, now: bool) ->
     {
         // A good backup is not given up for a place that takes none.
         client.ask::<u64>(&Request::BackUp { folder: Some(old.clone()) }).await?;
-        return Err(Stop::new(Exit::Failed, format!("{trouble}. The backup goes on in {old}")));
+        let stands = if before.last.is_some() {
+            format!("The backup goes on in {old}")
+        } else {
+            format!("There is still NO BACKUP: {old} has no copy either; name another folder")
+        };
+        return Err(Stop::new(Exit::Failed, format!("{trouble}. {stands}")));
     }
     if common.json {
         super::json(&view)?;

@@ -14,7 +14,7 @@ use super::{
     backup, channels, done, invite, journal, news2,
     pairing::{network, pair},
     patient,
-    print::{self, alerts, patients, refusals, status},
+    print::{alerts, patients, refusals, status},
     progress, proof, provision, rehearsal, restore,
     rotate::{protect_database_key, rotate_database_key},
     second, service, staff, store,
@@ -24,7 +24,7 @@ use super::{
 use crate::{
     control::Request,
     selftest, sentence,
-    ward::view::{AlertReport, HoursKind, PatientView, RefusalView, WearableView},
+    ward::view::{AlertReport, HoursKind, PatientView, RefusalView},
     when,
 };
 
@@ -58,14 +58,7 @@ impl Verb {
                     let said = |beds: &Vec<PatientView>| patients(beds, wide);
                     common.print_seen(&Request::Patients {}, said).await.map(done)
                 }
-                Self::Wearables { common, wide } => {
-                    // Whose they are and when they last sent something, the beds know.
-                    let beds: Vec<PatientView> =
-                        if common.json { Vec::new() } else { common.ask(&Request::Patients {}).await? };
-                    let now = Clock::start().now().wall;
-                    let said = |list: &Vec<WearableView>| print::wearables(list, &beds, now, wide);
-                    common.print(&Request::Wearables {}, said).await.map(done)
-                }
+                Self::Wearables { common, wide } => wearables::list(&common, wide).await.map(done),
                 Self::Alarms { common, by_shift: true, .. } => alarms::by_shift(&common).await.map(done),
                 Self::Alarms { common, past, patient, .. } => {
                     alarms::list(&common, past, patient).await.map(done)

@@ -52,7 +52,7 @@ pub struct ExportArgs {
     /// Only what is of the time since then: 8h (ago), 14:00, 2026-12-20, "2026-12-20 14:00".
     #[arg(long, value_name = "T", value_parser = parse_moment)]
     since: Option<Moment>,
-    /// Only what is of the time before then.
+    /// Only what is of the time before then; a day alone is included.
     #[arg(long, value_name = "T", value_parser = parse_moment)]
     until: Option<Moment>,
     /// How a table writes numbers that are not whole.

@@ -56,6 +56,17 @@ const GROUPS: [(&str, &[&str], &str); 11] = [
 ];
 /// Verbs that are lists already.
 const LISTS: [&str; 6] = ["patients", "wearables", "devices", "alarms", "alerts", "refusals"];
+/// Words that are no verbs, and what to type: the verb that is spelt most alike does something else, such as `erase`.
+const NO_VERBS: [(&str, &str); 2] = [
+    (
+        "replace",
+        "for a wearable: gateway revoke W001, then: gateway pair --wearable P001 (docs/wearables.md); for a computer: gateway pair P001 --replace",
+    ),
+    (
+        "labels",
+        "for devices: gateway provision batch FILE.csv --labels FILE.html; for the gateway itself: gateway label",
+    ),
+];
 /// Columns before what a verb does.
 const VERB: usize = 23;
 
@@ -131,9 +142,24 @@ pub fn arranged(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     words
 }
 
+/// What to type instead, if these [`arranged`] words begin with one that people take for a verb.
+#[must_use]
+pub fn instead(words: &[OsString]) -> Option<String> {
+    let typed = words.get(1)?;
+    let (word, tip) = NO_VERBS.iter().find(|(word, _)| typed == *word)?;
+    Some(format!("there is no verb {word}; {tip}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn who_wants_to_replace_is_not_told_to_erase() {
+        let said = instead(&["gateway", "replace", "W001"].map(OsString::from)).unwrap();
+        assert!(said.contains("gateway revoke") && !said.contains("erase"), "{said}");
+        assert!(NO_VERBS.iter().all(|(word, _)| Cli::command().find_subcommand(word).is_none()));
+    }
 
     #[test]
     fn every_verb_has_its_place_in_the_help_and_the_lines_fit() {

@@ -16,12 +16,14 @@ pub struct Moment {
     pub at: UnixMillis,
     /// The next time that it is, if only a time of the day was typed.
     pub next: Option<UnixMillis>,
+    /// When it is over: the next midnight if only a day was typed, else `at`.
+    pub end: UnixMillis,
 }
 
 impl Moment {
-    /// The end of a time that begins with `since`: `--since 22:00 --until 6:00` is a night.
+    /// The end of a time that begins with `since`: `--since 22:00 --until 6:00` is a night, and `--until 2026-12-31` has that day.
     pub(super) fn after(self, since: Option<Self>) -> UnixMillis {
-        self.next.filter(|_| since.is_some_and(|since| self.at <= since.at)).unwrap_or(self.at)
+        self.next.filter(|_| since.is_some_and(|since| self.at <= since.at)).unwrap_or(self.end)
     }
 }
 
@@ -54,22 +56,22 @@ fn moment(text: &str, now: &Zoned) -> Option<Moment> {
             |days: i8| millis(here(now.date().checked_add(i32::from(days).days()).ok()?.to_datetime(time))?);
         let is_past = on(0)? <= millis(now.timestamp())?;
         let last = if is_past { 0 } else { -1 };
-        return Some(Moment { at: on(last)?, next: on(last + 1) });
+        return Some(Moment { at: on(last)?, next: on(last + 1), end: on(last)? });
+    }
+    if let Some(day) = if text == "yesterday" { now.date().yesterday().ok() } else { date(text) } {
+        let begin = |day: Date| millis(here(day.into())?);
+        return Some(Moment { at: begin(day)?, next: None, end: begin(day.tomorrow().ok()?)? });
     }
     let found = if let Ok(ago) = parse_duration(&text.replace(' ', "")) {
         now.timestamp().checked_sub(ago).ok()?
-    } else if text == "yesterday" {
-        here(now.date().yesterday().ok()?.into())?
     } else if let Ok(exact) = text.parse::<Timestamp>() {
         exact
-    } else if let Some(date) = date(text) {
-        here(date.into())?
     } else if let Some((day, time)) = text.split_once([' ', 'T']) {
         here(date(day)?.to_datetime(time_of_day(time.trim())?))?
     } else {
         return None;
     };
-    Some(Moment { at: millis(found)?, next: None })
+    millis(found).map(|at| Moment { at, next: None, end: at })
 }
 
 fn time_of_day(text: &str) -> Option<Time> {
@@ -121,6 +123,22 @@ mod tests {
         }
         for bad in ["", "8", "tomorrow", "25:00", "2026-13-01", "-8h", "12.2026"] {
             assert_eq!(moment(bad, &now()), None, "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_day_as_an_end_includes_that_day() {
+        let typed = |text| moment(text, &now()).unwrap();
+        for (until, means) in [
+            ("2026-12-31", "2026-12-31T23:00:00Z"),
+            ("31.12.2026", "2026-12-31T23:00:00Z"),
+            ("yesterday", "2026-12-20T23:00:00Z"),
+            // It has 25 hours.
+            ("2026-10-25", "2026-10-25T23:00:00Z"),
+            ("2026-12-31 0:00", "2026-12-30T23:00:00Z"),
+        ] {
+            assert_eq!(typed(until).after(None), at(means), "{until}");
+            assert_eq!(typed(until).after(Some(typed(until))), at(means), "{until}");
         }
     }
 

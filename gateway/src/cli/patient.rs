@@ -236,7 +236,9 @@ fn in_room(person: &PersonView) -> String {
 fn about(person: &PersonView) -> String {
     let room = in_room(person);
     let state = match (&person.discharged, &person.standby_until) {
-        (Some(when), _) => format!(", discharged {}", when::exactly(when)),
+        (Some(when), _) => {
+            format!(", discharged {}; any computer or wearable of theirs is revoked", when::exactly(when))
+        }
         (None, Some(until)) => format!(", on standby until {}", when::exactly(until)),
         (None, None) => String::new(),
     };

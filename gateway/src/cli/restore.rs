@@ -22,6 +22,7 @@ use super::{line, print::behind, progress};
 use crate::{
     app::Shown,
     backup::restore::{Found, LetIn, Restored, draft_of, refuse_taken},
+    console::bed::pieces,
     recovery::{NoRecoveryKey, RecoveryKey, WORDS},
     sentence::{bytes, several},
     when,
@@ -181,6 +182,7 @@ fn on_screen(restored: &Restored, start: &str) -> String {
         "Lead the clinic's address or name to this machine. Nobody who is in the backup has to be paired anew. What wearables still hold comes by itself; the journal says what is missing.",
         "Give it a backup of its own: gateway backup DIR",
         "If it had a settings file, bring that, too: none is in the backup.",
+        "Whoever was admitted or discharged after the backup was made must be entered again, before anybody new: ids that were given since are given anew, to other people. Give each the id that they had: gateway patient add \"NAME\" --patient ID",
         "Patients who were erased after the backup was made are back: erase them again.",
         "With old devices or a hospital's, check whose each is and which keys are revoked: gateway keys list",
     ];
@@ -190,7 +192,9 @@ fn on_screen(restored: &Restored, start: &str) -> String {
     for (step, number) in steps.into_iter().chain(revoked).zip(1..) {
         said += &(behind(&format!(" {number}. "), step) + "\n");
     }
-    said + &restored.let_in.iter().map(let_in).collect::<String>()
+    let mut clients: Vec<&LetIn> = restored.let_in.iter().collect();
+    clients.sort_by_cached_key(|&client| (pieces(&client.patient), &client.name));
+    said + &clients.into_iter().map(let_in).collect::<String>()
 }
 
 fn let_in(client: &LetIn) -> String {

@@ -355,6 +355,9 @@ pub enum Verb {
     #[command(subcommand)]
     Firmware(FirmwareVerb),
     /// Send an emergency, which takes the patients' whole screens, and wait for receipts. Exit code 3: some are missing.
+    ///
+    /// Patients without a computer are named, and somebody must tell them. They count for the exit code only with --to: an alert to all can end with 0 and not have reached
+    /// them. With --json they are in the field `no_computer`.
     Alert {
         /// Which gateway.
         #[command(flatten)]
@@ -409,7 +412,7 @@ pub enum Verb {
         /// Only those taken since then: 8h (ago), 14:00, 2026-12-20, "2026-12-20 14:00".
         #[arg(long, value_name = "T", value_parser = parse_moment)]
         since: Option<Moment>,
-        /// Only those taken before then.
+        /// Only those taken before then; a day alone is included.
         #[arg(long, value_name = "T", value_parser = parse_moment)]
         until: Option<Moment>,
         /// Every quantity, each with its quality.

@@ -10,6 +10,7 @@ use std::{
 
 use clap::Subcommand;
 use host::{
+    Clock,
     exit::{Exit, Stop},
     file,
     signals::Signals,
@@ -29,11 +30,12 @@ use super::{
     print::{firmware, interval},
 };
 use crate::{
+    console::bed::pieces,
     control::Request,
     happening::Happening,
     ward::{
         event::WardEvent,
-        view::{ClockSet, ImageView, SettingsView, WaveformAsked, WearableView},
+        view::{ClockSet, ImageView, PatientView, SettingsView, WaveformAsked, WearableView},
     },
     when,
 };
@@ -81,6 +83,26 @@ pub(super) fn parse_signal(text: &str) -> Result<Signal, String> {
     named.copied().ok_or_else(|| format!("a signal is one of {}", names()))
 }
 
+pub(super) async fn list(common: &Common, is_wide: bool) -> Result<(), Stop> {
+    let mut all: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
+    if common.json {
+        return super::json(&all);
+    }
+    // Whose they are and when they last sent something, the beds know.
+    let beds: Vec<PatientView> = common.ask(&Request::Patients {}).await?;
+    let images: Vec<ImageView> = common.ask(&Request::Firmware {}).await?;
+    for told in all.iter_mut().filter_map(|wearable| wearable.status.as_mut()) {
+        // A wearable tells of its last refusal for good, also when that image was withdrawn.
+        let is_offered = |version: u32| {
+            images.iter().any(|image| image.version == version && image.hardware == told.hardware)
+        };
+        if let Some(update) = told.update.as_mut().filter(|update| !is_offered(update.version)) {
+            update.refusal = None;
+        }
+    }
+    line(super::print::wearables(&all, &beds, Clock::start().now().wall, is_wide).trim_end())
+}
+
 /// Sets one wearable; `None`: all that take settings.
 pub(super) async fn settings(
     common: &Common,
@@ -98,7 +120,8 @@ pub(super) async fn settings(
         return common.print(&request(wearable), said).await.map(drop);
     }
     let mut gateway = common.connect().await?;
-    let all: Vec<WearableView> = gateway.ask(&Request::Wearables {}).await?;
+    let mut all: Vec<WearableView> = gateway.ask(&Request::Wearables {}).await?;
+    all.sort_by_cached_key(|wearable| (pieces(&wearable.patient), wearable.name.clone()));
     let mut done: Vec<SettingsView> = Vec::new();
     for wearable in all.into_iter().filter(|wearable| !wearable.only_sends()) {
         let set = gateway.ask(&request(wearable.id)).await?;

@@ -16,7 +16,9 @@ use crate::{
 #[derive(Debug, Error)]
 pub enum EraseError {
     /// Somebody watches over them, and their devices send.
-    #[error("{0} is a patient here; only who has left can be erased. First: gateway patient discharge {0}")]
+    #[error(
+        "{0} is a patient here; only who has left can be erased. First reset their devices, while they can still connect (gateway provision factory-reset DEVICE), then: gateway patient discharge {0}"
+    )]
     Here(PatientId),
     /// Somebody wanted their record kept.
     #[error("the record of {0} is on hold. If it need not be kept any more: gateway hold {0} --release")]

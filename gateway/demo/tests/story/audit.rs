@@ -184,6 +184,7 @@ fn a_restore_is_told_as_what_it_is() {
     ward.gateway().wait(&json!({"event": "audit", "step": "disputed", "restored": true}));
     assert_eq!(ward.ask(&["status"])["audit_disputed"], Value::Null);
     assert_eq!(verified(&ward, &[], 0), json!([]));
+    assert!(ward.verb(&["audit", "verify"]).text().contains("RESTORED from a copy"));
     assert_eq!(verified(&ward, &["--against", &kept], 3)[0]["what"], "lost");
     ward.ask(&[
         "audit",

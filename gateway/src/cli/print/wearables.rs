@@ -31,7 +31,7 @@ pub(in crate::cli) fn wearables(
     // What holds for fifty is said once.
     let mut shared: Vec<(String, Vec<String>)> = Vec::new();
     for wearable in &sorted {
-        for note in notes(wearable) {
+        for note in notes(wearable, is_wide) {
             match shared.iter_mut().find(|(known, _)| *known == note) {
                 Some((_, names)) => names.push(name(wearable)),
                 None => shared.push((note, vec![name(wearable)])),
@@ -57,21 +57,25 @@ pub(in crate::cli) fn wearables(
     if below.is_empty() { table } else { format!("{table}\n{}", below.join("\n")) }
 }
 
-/// Below a list that is too long to be taken in at once: who is silent, and who is to be charged.
+/// Who is silent, and who is to be charged. That nobody is, is said only below a list too long to be taken in at once.
 fn summary(wearables: &[&WearableView]) -> Vec<String> {
     const AT_A_GLANCE: usize = 10;
-    if wearables.len() <= AT_A_GLANCE {
-        return Vec::new();
-    }
     let those = |what: &str, is: fn(&WearableView) -> bool| {
         let names: Vec<String> = wearables.iter().filter(|one| is(one)).map(|one| name(one)).collect();
         let label = format!("{} of {} {what}", names.len(), wearables.len());
-        if names.is_empty() { label } else { behind(&format!("{label}: "), &names.join(", ")) }
+        if names.is_empty() {
+            (wearables.len() > AT_A_GLANCE).then_some(label)
+        } else {
+            Some(behind(&format!("{label}: "), &names.join(", ")))
+        }
     };
     let is_low = |one: &WearableView| {
         one.status.as_ref().and_then(|told| told.battery).is_some_and(|percent| percent <= BATTERY_LOW.0)
     };
-    vec![those("silent", |one| !one.connected || one.overdue), those("low on battery", is_low)]
+    those("silent", |one| !one.connected || one.overdue)
+        .into_iter()
+        .chain(those("low on battery", is_low))
+        .collect()
 }
 
 fn state(wearable: &WearableView) -> &'static str {
@@ -164,7 +168,7 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
 }
 
 /// What of a wearable takes a sentence.
-fn notes(wearable: &WearableView) -> Vec<String> {
+fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
     let copied = wearable.copied.then(|| {
         if wearable.origin.is_some() {
             return "TWO DEVICES have its key: give each its own, then: gateway legacy import FILE".into();
@@ -184,8 +188,10 @@ fn notes(wearable: &WearableView) -> Vec<String> {
     let refusal = told.update.as_ref().and_then(|update| Some((update, update.refusal.as_ref()?)));
     let refused = refusal.map(|(update, why)| format!("firmware {}: the image {why}", update.version));
     let set = wearable.set.filter(|set| *set != (told.sample_ms, told.upload_ms));
+    // Only the wide table has the mark that this explains.
+    let mark = if is_wide { "* " } else { "" };
     let set = set.map(|(sample, upload)| {
-        format!("* set to {}; it did not tell yet that it does so", intervals(sample, upload))
+        format!("{mark}set to {}; it did not tell yet that it does so", intervals(sample, upload))
     });
     first.chain(refused).chain(set).collect()
 }
@@ -309,6 +315,7 @@ mod tests {
             "OVERDUE: connected, but its samples do not come; see whether the device measures, and restart it",
             "NO: whoever records this link can read it with a later quantum computer; suite 4 prevents it",
             "INTERVALS: measures/sends. WAIT/LOST: samples on it. TOLD: how long ago it said all this. up: charging",
+            "1 of 1 silent: W001",
         ];
         assert_eq!(said(&wearable, true), wide);
         assert!(wide.iter().all(|line| line.chars().count() <= 120));
@@ -317,6 +324,7 @@ mod tests {
             "W001    Jörg Müßig (P001)  OVERDUE  100 % up  3.0 s ago",
         ];
         assert_eq!(said(&wearable, false)[..2], short);
+        assert!(said(&wearable, false).iter().all(|line| !line.contains('*')));
         let update = wearable.status.as_mut().and_then(|told| told.update.as_mut()).unwrap();
         *update = UpdateView {
             state: "receiving".into(),
