@@ -176,7 +176,7 @@ fn instructions() -> String {
 The noise of a machine does not change them, so CI fails when one is more than 5 % over its budget in
 `benches/instructions/budgets.toml`:
 
-    cargo run --release --bin instructions
+    cargo instructions
 
 It needs valgrind and `cargo install gungraun-runner --version 0.20.0`. Setting up is not counted. When a change is worth
 more instructions, raise the budgets in the same commit, whose message must say why; this takes what the command above

@@ -34,7 +34,7 @@ pub fn limit(name: &str) -> u64 {
 
 /// What the last run counted; it left that in cargo's `target` folder.
 fn measured(target: &Path) -> Counts {
-    let runs = target.join("gungraun/instructions/main/counts");
+    let runs = target.join("gungraun/instructions/counts");
     let counts = fs::read_dir(runs).into_iter().flatten().flatten();
     counts.filter_map(|run| counted(&run.path())).collect()
 }
@@ -66,4 +66,4 @@ pub fn accept(target: &Path) -> String {
 }
 
 /// Counts again.
-pub const COMMAND: &str = "cargo run --release --bin instructions";
+pub const COMMAND: &str = "cargo instructions";
