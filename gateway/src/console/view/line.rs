@@ -66,10 +66,10 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Pa
     has_keys
 }
 
-/// Something more urgent than the opened bed's own alarm.
+/// What comes before the opened bed's own alarm.
 fn elsewhere(state: &State, shown: Option<&AlarmView>) -> String {
     let worse =
-        state.calls.untaken().next().filter(|alarm| Some(alarm.priority) > shown.map(|shown| shown.priority));
+        state.calls.untaken().next().filter(|alarm| shown.is_none_or(|shown| shown.patient != alarm.patient));
     worse.map_or_else(String::new, |alarm| {
         let (room, name) = state.whereto(alarm);
         format!(" {} {} (Tab) ", mark(alarm.priority), called(&room.unwrap_or(name), WHO))
