@@ -87,7 +87,7 @@ test("a call for help is taken by name, and the patient reads who comes", async 
   await page.context().close();
 });
 
-test("an alarm that somebody has gives the line to a low one, which can be taken there and at its bed", async () => {
+test("an alarm that somebody has gives the line to a low one, which can be taken there and at its bed; the first can still be passed on", async () => {
   const page = await owner();
   const shown = await page.evaluate(async () => {
     const [live, { alarmLine, needsList }] = await Promise.all([import("/files/live.js"), import("/files/alarms.js")]);
@@ -95,10 +95,11 @@ test("an alarm that somebody has gives the line to a low one, which can be taken
     const low = { ...high, alarm: 902, patient: "P002", condition: "finger_off", priority: "low", state: "on", owner: null, call: null };
     live.calls.alarms = [high, low];
     const [line, list] = [alarmLine(), document.createElement("ul")];
-    needsList(list)([{ text: "", priority: "low", alarm: low }]);
-    return [line.querySelector("p").textContent.split(": ")[1], ...[line, list].map((part) => part.querySelector("button").hidden)];
+    needsList(list)([{ text: "", priority: "low", alarm: low }, { text: "", priority: "high", alarm: high }]);
+    return [line.querySelector("p").textContent.split(": ")[1], line.querySelector("button").hidden,
+      ...[...list.querySelectorAll("button:not([hidden])")].map((button) => button.textContent)];
   });
-  assert.deepEqual(shown, ["finger sensor off", false, false]);
+  assert.deepEqual(shown, ["finger sensor off", false, "I take it", "Pass on"]);
   await page.context().close();
 });
 

@@ -38,7 +38,7 @@ function answerButton(label, act) {
   return { button, hold };
 }
 
-/** What needs somebody of a bed, each with a button to take it. Elements stay while their alarms do. @param {HTMLElement} list */
+/** What needs somebody of a bed, each with a button to take it or, once taken, to pass it on. Elements stay while their alarms do. @param {HTMLElement} list */
 export function needsList(list) {
   /** @type {Map<string, {element: HTMLElement, text: HTMLElement, hold: (alarm: Alarm | undefined) => void}>} */
   const lines = new Map();
@@ -50,13 +50,19 @@ export function needsList(list) {
       let line = lines.get(key);
       if (!line) {
         const text = h("span");
-        const { button, hold } = answerButton(t("alarm.take"), (taken) => answer(taken, "take_alarm"));
-        line = { element: h("li", {}, text, " ", button), text, hold };
+        const take = answerButton(t("alarm.take"), (taken) => answer(taken, "take_alarm"));
+        const pass = answerButton(t("alarm.pass"), (passed) => answer(passed, "pass_alarm"));
+        /** @param {Alarm | undefined} held */
+        const hold = (held) => {
+          take.hold(held?.owner ? undefined : held);
+          pass.hold(held?.owner && held.call ? held : undefined);
+        };
+        line = { element: h("li", {}, text, " ", take.button, pass.button), text, hold };
         lines.set(key, line);
       }
       say(line.text, alarm?.owner && alarm.condition === "help" ? `${words}. ${t("alarm.help.ends")}` : words);
       line.element.className = priority ?? "";
-      line.hold(alarm?.owner ? undefined : alarm);
+      line.hold(alarm);
     }
     for (const key of lines.keys()) if (!keys.includes(key)) lines.delete(key);
     const wanted = keys.map((key) => lines.get(key)?.element).filter((element) => element !== undefined);
@@ -142,8 +148,8 @@ async function send(alarm, verb, who = {}, login = undefined) {
 
 /** What is read before a patient is watched over no more, first of all that there is an alarm. @param {string} id @param {string} hint */
 export function withAlarm(id, hint) {
-  const alarm = live.patients.get(id)?.needs.find(({ priority }) => priority !== "low");
-  return alarm ? [h("strong", { class: "severe" }, t("alarm.now", { text: said(alarm) })), h("br"), hint] : hint;
+  const text = live.patients.get(id)?.needs.filter(({ priority }) => priority !== "low").map((alarm) => said(alarm)).join("; ");
+  return text ? [h("strong", { class: "severe" }, t("alarm.now", { text })), h("br"), hint] : hint;
 }
 
 /** @param {Alarm} alarm @param {string} verb @param {string} name */
