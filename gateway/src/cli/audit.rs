@@ -69,7 +69,7 @@ pub enum AuditVerb {
         /// The file.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
-        /// Only up to the first row of this time or later; a day alone is included.
+        /// Only the rows before this time; a day alone is included.
         #[arg(long, value_name = "TIME", value_parser = parse_moment)]
         until: Option<Moment>,
         /// No rows, only the head: two short lines that tell nothing of anybody.

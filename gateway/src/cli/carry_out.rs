@@ -120,9 +120,9 @@ impl Verb {
                 Self::Invite { common, patient, replace, print, valid } => {
                     invite::invite(&common, patient, replace, valid, print.as_deref()).await.map(done)
                 }
-                Self::Settings { common, which, wearable, sample, upload, .. } => {
+                Self::Settings { common, which, wearable, sample, upload, yes, .. } => {
                     let wearable = whom::meant(&common, which, wearable).await?;
-                    wearables::settings(&common, wearable, sample, upload).await.map(done)
+                    wearables::settings(&common, wearable, sample, upload, yes).await.map(done)
                 }
                 Self::SetClock { common, which, wearable } => {
                     let wearable = whom::meant(&common, which, wearable).await?;

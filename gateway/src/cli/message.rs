@@ -67,10 +67,15 @@ impl MessageArgs {
 
     /// `P001 "text"` is `"text" --to P001`. Only for one patient: `all good` without its quotes must not go to everybody.
     fn arrange(&mut self) -> Result<(), Stop> {
-        let Some(text) = self.second.take() else { return Ok(()) };
+        let said = "NOT SENT: to one patient: gateway message P001 \"TEXT\"; to several: gateway message \"TEXT\" --to P001,P002";
+        let Some(text) = self.second.take() else {
+            // An id whose text is missing is no announcement.
+            let number = self.text.as_deref().and_then(|text| text.strip_prefix('P'));
+            let is_id = self.to == "all" && number.is_some_and(|number| number.parse::<u32>().is_ok());
+            return if is_id { Err(Stop::new(Exit::Usage, said)) } else { Ok(()) };
+        };
         let first = self.text.replace(text).unwrap_or_default();
         if first.eq_ignore_ascii_case("all") || first.parse::<PatientId>().is_err() {
-            let said = "NOT SENT: to one patient: gateway message P001 \"TEXT\"; to several: gateway message \"TEXT\" --to P001,P002";
             return Err(Stop::new(Exit::Usage, said));
         }
         self.to = first;
@@ -198,8 +203,8 @@ mod tests {
             Some(format!("{}: {}", typed.to, typed.text?))
         };
         assert_eq!(read("P001 hello").unwrap(), "P001: hello");
-        assert_eq!(read("P001").unwrap(), "all: P001");
-        for words in ["all good", "P001,P002 hello", "P001 hello --to P002", "P001 good morning"] {
+        assert_eq!(read("Pause").unwrap(), "all: Pause");
+        for words in ["P001", "all good", "P001,P002 hello", "P001 hello --to P002", "P001 good morning"] {
             assert_eq!(read(words), None, "{words}");
         }
     }

@@ -320,6 +320,9 @@ pub enum Verb {
         /// Between two uploads; not shorter.
         #[arg(long, value_parser = parse_duration)]
         upload: Duration,
+        /// Do not ask before all are slowed.
+        #[arg(long)]
+        yes: bool,
     },
     /// Set the clock of wearables that have no time. They remember a later one than this gateway's, from a clock that was wrong.
     SetClock {

@@ -25,7 +25,7 @@ use serde_json::json;
 
 use super::{
     Common,
-    ask::device_names,
+    ask::{agreed, device_names},
     line,
     print::{firmware, interval},
 };
@@ -109,6 +109,7 @@ pub(super) async fn settings(
     wearable: Option<String>,
     sample: Duration,
     upload: Duration,
+    yes: bool,
 ) -> Result<(), Stop> {
     let allowed = || Settings::new(Interval::try_from(sample)?, Interval::try_from(upload)?);
     let cadence = allowed().map_err(|error| Stop::new(Exit::Usage, error.to_string()))?.cadence();
@@ -122,8 +123,15 @@ pub(super) async fn settings(
     let mut gateway = common.connect().await?;
     let mut all: Vec<WearableView> = gateway.ask(&Request::Wearables {}).await?;
     all.sort_by_cached_key(|wearable| (pieces(&wearable.patient), wearable.name.clone()));
+    all.retain(|wearable| !wearable.only_sends());
+    agreed(yes || all.is_empty() || upload <= Duration::from_secs(1), || {
+        let (count, upload) = (all.len(), interval(cadence.upload_ms));
+        format!(
+            "Alarms of limits come later with an upload every {upload}. Set all {count}, also those that are live?"
+        )
+    })?;
     let mut done: Vec<SettingsView> = Vec::new();
-    for wearable in all.into_iter().filter(|wearable| !wearable.only_sends()) {
+    for wearable in all {
         let set = gateway.ask(&request(wearable.id)).await?;
         if !common.json {
             line(&said(&set))?;
