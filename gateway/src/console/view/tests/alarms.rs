@@ -81,7 +81,7 @@ fn in_a_bed_with_a_lesser_alarm_a_worse_one_elsewhere_is_still_seen() {
     let line = screen.lines().nth(1).unwrap();
     assert_shows(line, &["!! room 7, Name 7: HR 132 > 120", "!!! room 3 (Tab)"]);
 
-    ward.calls.list.alarms[1].priority = crate::ward::alarms::Priority::High;
+    ward.calls.list.alarms[1].priority = Priority::High;
     assert_shows(&drawn(&mut ward, (80, 24), START), &["!!! room 7, Name 7", "!!! room 3 (Tab)"]);
 }
 
