@@ -1,8 +1,10 @@
 //! New firmware from its maker's desk to a wearable that runs it, and what a wearable does not take.
 
+use std::sync::mpsc;
+
 use serde_json::{Value, json};
 
-use crate::support::{Program, Ward};
+use crate::support::{Program, Proxy, Ward, fits, proxy::Way, until};
 
 /// A file below the story's home.
 fn at(ward: &Ward, name: &str) -> String {
@@ -24,13 +26,17 @@ fn image(ward: &Ward, maker: &str, hardware: &str, version: u32) -> String {
     file
 }
 
-/// A wearable that the maker made, paired.
+/// A wearable that the maker made, paired at this address.
 #[track_caller]
-fn made(ward: &Ward) -> Program {
+fn made(ward: &Ward, gateway: &str) -> Program {
     let (key, label) = (at(ward, "maker"), at(ward, "label.svg"));
     let line = ["factory", "--serial", "SN-1", "--key", &key, "--label", &label];
     ward.spot.run("wearable", &line).ended(0, &[]);
-    ward.pair_wearable("SN-1", "P001", &["--speed", "20"])
+    let code = ward.code(&["--wearable", "--patient", "P001"]);
+    let line = ["--name", "SN-1", "--gateway", gateway, "--headless", "--pair", &code, "--speed", "20"];
+    let wearable = ward.spot.start("wearable", &line);
+    wearable.wait(&json!({"event": "session"}));
+    wearable
 }
 
 #[track_caller]
@@ -38,13 +44,10 @@ fn publish(ward: &Ward, file: &str) {
     ward.verb(&["firmware", "publish", file]).ended(0, &[]);
 }
 
-/// What the gateway knows of the wearable's firmware once its update has come to `state`.
+/// Waits until the gateway knows this of the wearable's firmware.
 #[track_caller]
-fn told(ward: &Ward, version: u32) -> Value {
-    let wearables = ward.ask(&["wearables"]);
-    let status = &wearables[0]["status"];
-    assert_eq!(status["firmware_version"], version, "{wearables}");
-    status.clone()
+fn is_told(ward: &Ward, wanted: &Value) {
+    until(&wanted.to_string(), || ward.ask(&["wearables"]), |all| fits(&all[0]["status"], wanted));
 }
 
 #[test]
@@ -52,10 +55,18 @@ fn a_wearable_takes_its_makers_new_firmware_even_when_it_is_killed_half_way() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let second = image(&ward, "maker", "vitalward-sim", 2);
-    let wearable = made(&ward);
+    // The wire keeps the end of the image back: the kill is half way, however late it comes.
+    let (holds, held) = mpsc::channel::<()>();
+    let wire = Proxy::tampering(&ward.wearables, move |way, before, _| {
+        if way == Way::ToClient && before > 30_000 {
+            held.recv().ok();
+        }
+    });
+    let wearable = made(&ward, &wire.address());
     publish(&ward, &second);
     wearable.wait(&json!({"event": "update", "state": "receiving", "version": 2}));
     wearable.kill();
+    drop(holds);
 
     let wearable = ward.wearable("SN-1", &["--speed", "20"]);
     wearable.wait(&json!({"event": "update", "state": "verified", "version": 2}));
@@ -69,7 +80,7 @@ fn a_wearable_takes_its_makers_new_firmware_even_when_it_is_killed_half_way() {
 
     let wearable = ward.wearable("SN-1", &["--speed", "20"]);
     wearable.wait(&json!({"event": "acknowledged"}));
-    told(&ward, 2);
+    is_told(&ward, &json!({"firmware_version": 2}));
     assert!(wearable.all(&json!({"event": "update"})).is_empty(), "what runs is not offered again");
 }
 
@@ -78,12 +89,11 @@ fn a_wearable_refuses_what_another_maker_signed_and_what_is_for_other_hardware()
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     image(&ward, "maker", "lm3s6965", 9);
-    let wearable = made(&ward);
+    let wearable = made(&ward, &ward.wearables);
     publish(&ward, &image(&ward, "stranger", "vitalward-sim", 3));
     let refused = wearable.wait(&json!({"event": "update", "state": "refused", "version": 3}));
     assert!(refused["refusal"].as_str().unwrap().contains("another maker"), "{refused}");
-    let update = told(&ward, 1)["update"].clone();
-    assert_eq!((&update["state"], &update["version"]), (&"refused".into(), &3.into()), "the clinic sees it");
+    is_told(&ward, &json!({"firmware_version": 1, "update": {"state": "refused", "version": 3}}));
     publish(&ward, &at(&ward, "maker-lm3s6965-9.img"));
     publish(&ward, &image(&ward, "maker", "vitalward-sim", 4));
     wearable.wait(&json!({"event": "update", "state": "confirmed", "version": 4}));

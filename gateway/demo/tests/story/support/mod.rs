@@ -17,7 +17,7 @@ pub(crate) mod ward;
 pub(crate) use self::{
     clock::SetClock,
     disk::Disk,
-    program::{Program, Said, fits},
+    program::{Program, Said, fits, until},
     proxy::Proxy,
     ward::{Spot, Ward},
 };

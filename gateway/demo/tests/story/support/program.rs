@@ -1,7 +1,7 @@
 //! One running program: its event lines as they come, its end, its signals.
 
 use std::{
-    fmt::Write as _,
+    fmt::{Debug, Write as _},
     io::{BufRead, BufReader, Read, Write as _},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
@@ -99,6 +99,25 @@ pub(crate) fn fits(line: &Value, wanted: &Value) -> bool {
             wanted.iter().all(|(key, value)| line.get(key).is_some_and(|found| fits(found, value)))
         }
         _ => line == wanted,
+    }
+}
+
+/// Asks until the answer `is` as wanted, and gives that. For what no event of the asked program tells: an event of another one does
+/// not say that this one has heard of it.
+#[track_caller]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a deadline for the test itself, and a pause that leaves the cores to others"
+)]
+pub(crate) fn until<T: Debug>(what: &str, mut ask: impl FnMut() -> T, is: impl Fn(&T) -> bool) -> T {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let answer = ask();
+        if is(&answer) {
+            return answer;
+        }
+        assert!(Instant::now() < deadline, "never: {what}; the last answer: {answer:?}");
+        std::thread::sleep(Duration::from_millis(50));
     }
 }
 
