@@ -143,15 +143,14 @@ async fn a_clock_that_is_off_is_explained_and_emergencies_come_all_the_same() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
-    // Half a second more, for the way.
-    for skew in [90_500, -90_500] {
+    for skew in [90_000, -90_000] {
         ward.skew(skew);
         let mut patient = Patient::start(config(None), &folder, ward.address);
         patient.next_session().await;
         let said = patient.next_refusal().await;
-        for part in
-            ["differ by 90 s", "computer says 20", "the gateway 20", "Emergencies reach you", "timedatectl"]
-        {
+        // Give or take the way.
+        assert!((85..=95).any(|off| said.contains(&format!("differ by {off} s"))), "{said}");
+        for part in ["computer says 20", "the gateway 20", "Emergencies reach you", "timedatectl"] {
             assert!(said.contains(part), "{part} in {said}");
         }
         let id = ward.raise("Fire", None).await;

@@ -265,7 +265,7 @@ test("a patient reads an emergency in large letters on their own page, and calls
   const page = await look(opened, { viewport: { width: 900, height: 700 } }, troubles);
   await page.goto(url);
   await page.getByText("You are connected to your clinic.").waitFor();
-  ward.ask("alert", "Fire on floor 2.", "--to", "P001", "--yes", "--wait", "2s", "--json");
+  ward.ask("alert", "Fire on floor 2.", "--to", "P001", "--yes", "--json");
   const shown = page.getByRole("dialog").getByText("Fire on floor 2.");
   await shown.waitFor();
   await page.screenshot({ path: join(pictures, "patient-emergency.png") });

@@ -71,7 +71,7 @@ test("an answer stays text, its document is only saved, and it is read when a pe
   const saved = await page.request.get(await link.evaluate((to) => to.href));
   assert.equal(saved.headers()["content-disposition"], "attachment");
   await page.getByText("Clinic North has written to you.").waitFor();
-  assert.equal(said(north).at(-1).state, "delivered");
+  await until("it has arrived, and is not read", () => said(north).at(-1).state === "delivered");
   const { violations } = await new AxeBuilder({ page }).analyze();
   assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), []);
   await page.screenshot({ path: join(pictures, "patient-conversation.png"), fullPage: true });
@@ -89,7 +89,7 @@ test("a message is withdrawn after a question", async () => {
 
 test("the other clinic's emergency goes over a text, which stays with its own clinic", async () => {
   await page.getByLabel("Write to Clinic North").fill("Half a sentence");
-  south.ask("alert", "Fire on floor 2.", "--yes", "--wait", "2s");
+  south.ask("alert", "Fire on floor 2.", "--yes");
   const shown = page.getByRole("dialog").getByText(/Fire on floor 2.\s+From Clinic South/);
   await shown.waitFor();
   assert.notEqual(await page.locator(":focus").getAttribute("id"), "read", "a space would confirm it");

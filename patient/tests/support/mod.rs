@@ -350,9 +350,9 @@ impl Ward {
         verify(&file, Some(key)).unwrap()
     }
 
-    /// How far an alert is known to be with P001.
+    /// How far an alert is known to be with P001. A slow disk may not have the alert itself yet.
     pub(crate) async fn stage(&self, alert: AlertId) -> Option<Stage> {
-        let progress = self.store.read(move |view| view.progress(alert)).await.unwrap().unwrap();
+        let progress = self.store.read(move |view| view.progress(alert)).await.unwrap()?;
         let recipient = &progress.recipients[0];
         let acknowledged = recipient.acknowledged.map(|_| Stage::Acknowledged);
         acknowledged.or_else(|| recipient.decrypted.map(|_| Stage::Decrypted))

@@ -34,6 +34,8 @@ fn an_alarm_is_offered_passed_on_and_taken_by_a_named_person_also_when_the_gatew
         ward.ask(&["alarm", "reject", &number, "--as", "Ann"])["call"],
         json!({"with": "asked", "who": "Bob"})
     );
+    // The answer waits for the disk only for a moment.
+    ward.has_recorded(&heart(&json!({"with": "asked", "who": "Bob"})));
     ward.crash_and_restart();
     let alarm = |ward: &Ward| {
         let alarms = ward.ask(&["alarms"]);
@@ -50,6 +52,7 @@ fn an_alarm_is_offered_passed_on_and_taken_by_a_named_person_also_when_the_gatew
     ward.verb(&["alarm", "accept", &number, "--as", "Ann"]).ended(64, &["PIN of Ann"]);
     assert_eq!(ward.ask(&["alarm", "accept", &number, "--as", "Bob"])["state"], "ack");
     ward.verb(&["alarm", "accept", &number, "--as", "Ann"]).ended(1, &["Bob has taken it already"]);
+    ward.has_recorded(&heart(&json!({"with": "taken"})));
     ward.crash_and_restart();
     assert_eq!((&alarm(&ward)["owner"], &alarm(&ward)["state"]), (&json!("Bob"), &json!("ack")));
 

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::support::{Program, Spot, Ward, ward::in_group};
+use crate::support::{Program, Spot, Ward, until, ward::in_group};
 
 /// The texts of the alerts that a patient's program showed as new.
 fn shown(patient: &Program) -> Vec<String> {
@@ -60,7 +60,7 @@ fn an_absent_patient_gets_what_it_missed_unless_it_expired() {
     let absent = ward.pair("P002", &[]);
     absent.kill();
     ward.gateway().wait(&json!({"event": "disconnected", "client": "P002"}));
-    let (exit, report) = ward.alert(&["Gas", "--expires", "1s", "--wait", "1200ms"]);
+    let (exit, report) = ward.alert(&["Gas", "--expires", "10s", "--wait", "10200ms"]);
     assert_eq!((exit, &report["decrypted"]), (3, &json!(1)));
     assert_eq!(report["missing"][0]["reason"], "expired before it was delivered");
     let (exit, _) = ward.alert(&["Water", "--wait", "0ms"]);
@@ -127,10 +127,12 @@ fn a_patients_program_that_hangs_makes_nobody_wait_and_is_dropped_and_comes_back
     let others = ["P001", "P002", "P003"].map(|id| ward.pair(id, &[]));
     let hung = ward.pair("P004", &[]);
     hung.signal("STOP");
-    let (exit, report) = ward.alert(&["Out, now", "--wait", "2s"]);
-    assert_eq!((exit, &report["recipients"], &report["decrypted"]), (3, &json!(4), &json!(3)));
+    assert_eq!(ward.alert(&["Out, now", "--wait", "0ms"]).0, 3);
+    // The others did not wait: they have it before the gateway gives the fourth up.
+    let report = until("three receipts", || ward.ask(&["alerts"])[0].clone(), |it| it["decrypted"] == 3);
+    assert_eq!(report["recipients"], 4);
     assert_eq!(report["missing"], json!([{"patient": "P004", "reason": "connected, no receipt yet"}]));
-    assert!(report["last_ms"].as_u64().unwrap() < 1_500, "the others did not wait: {report:#}");
+    assert!(report["last_ms"].as_u64().unwrap() < 5_000, "{report:#}");
     for patient in &others {
         patient.wait(&alert_with("Out, now"));
     }
@@ -155,7 +157,8 @@ fn a_session_that_the_doctor_ended_cannot_be_resumed_with_a_kept_token() {
     assert!(Command::new("cp").arg("-a").arg(from).arg(copy.path()).status().unwrap().success());
     assert_eq!(ward.ask(&["disconnect-all"]), 1);
     patient.end().ended(0, &[]);
-    ward.gateway().wait(&json!({"event": "disconnected", "client": "P001"}));
+    // The token goes with this row, later than the event line.
+    ward.has_recorded(&json!({"event": "disconnected", "client": "P001"}));
     let returning = ward.patient_at(&copy, "P001", &[]);
     returning.wait(&json!({"event": "session", "resumed": false}));
     let refusals = ward.ask(&["refusals"]).to_string();

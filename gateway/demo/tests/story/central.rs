@@ -12,6 +12,7 @@ use crate::support::{
     Program, SetClock, Spot, Ward,
     program::PATIENCE,
     region::{Clinic, Region, is_installed},
+    until,
     ward::in_group,
 };
 
@@ -192,11 +193,10 @@ fn one_command_shows_a_region_and_leaves_nothing_behind() {
         ["The region:", "Its token:", "In a terminal:", "Your own clinic:"].map(last_word);
     let ward = Ward::open_with(&["--config", &yours]);
     ward.gateway().wait(&json!({"event": "central", "connected": true}));
-    let (code, page) = curl(&spot, &web, &["-H", &format!("Authorization: Bearer {token}")]);
-    assert!(
-        code == 200 && ["North clinic", "South practice", "yours"].iter().all(|one| page.contains(one)),
-        "{page}"
-    );
+    let region = || curl(&spot, &web, &["-H", &format!("Authorization: Bearer {token}")]);
+    until("all three have been heard", region, |(code, page)| {
+        *code == 200 && ["North clinic", "South practice", "yours"].iter().all(|one| page.contains(one))
+    });
     assert!(spot.run("central", &["status", "--config", &settings]).text().contains("of 3 nodes"));
 
     demo.signal("INT");

@@ -22,6 +22,7 @@ use crate::{
         Spot, Ward,
         program::path_of,
         region::{Clinic, Region, is_installed, say},
+        until,
     },
 };
 
@@ -289,7 +290,8 @@ fn after_a_week_without_the_centre_it_has_every_record_once_also_when_a_restored
     });
     north.ward.start();
     north.ward.gateway().wait(&json!({"event": "central", "connected": true}));
-    assert!(region.status()["clinics"][0]["worries"].to_string().contains("OLD COPY"));
+    let worries = || region.status()["clinics"][0]["worries"].to_string();
+    until("the centre says so", worries, |worries| worries.contains("OLD COPY"));
     let holes = region.number("SELECT holes FROM clinics");
     north.ward.ask(&["take-over", "--yes"]);
     north.wake();

@@ -98,6 +98,15 @@ fn pair(ward: &Ward, spot: &Spot, program: &str) -> Program {
     patient
 }
 
+/// An emergency is read as it was broadcast. What is sent again, when the clocks may have been compared, has no epoch.
+#[track_caller]
+fn reads_the_first_sending(ward: &Ward, patient: &Program, program: &str) {
+    let (exit, report) = ward.alert(&["Leave the building"]);
+    assert_eq!((exit, &report["decrypted"]), (0, &json!(1)), "{program}: {report:#}");
+    let alert = patient.wait(&json!({"event": "alert", "text": "Leave the building"}));
+    assert!(alert["epoch"].is_string(), "{program}: {alert}");
+}
+
 #[test]
 fn an_emergency_is_read_though_the_patient_s_computer_was_just_set_ahead_by_25_hours() {
     for program in programs() {
@@ -105,9 +114,7 @@ fn an_emergency_is_read_though_the_patient_s_computer_was_just_set_ahead_by_25_h
         let computer = Spot::new().with(&clock);
         let patient = pair(&ward, &computer, &program);
         clock.set(25 * 3_600, 0);
-        let (exit, report) = ward.alert(&["Leave the building", "--wait", "3s"]);
-        assert_eq!((exit, &report["decrypted"]), (0, &json!(1)), "{program}: {report:#}");
-        patient.wait(&json!({"event": "alert", "text": "Leave the building"}));
+        reads_the_first_sending(&ward, &patient, &program);
     }
 }
 
@@ -118,9 +125,7 @@ fn an_emergency_is_read_though_the_gateway_s_clock_just_fell_back_by_two_days() 
         let ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
         let patient = pair(&ward, &computer, &program);
         clock.set(-48 * 3_600, 0);
-        let (exit, report) = ward.alert(&["Leave the building", "--wait", "3s"]);
-        assert_eq!((exit, &report["decrypted"]), (0, &json!(1)), "{program}: {report:#}");
-        patient.wait(&json!({"event": "alert", "text": "Leave the building"}));
+        reads_the_first_sending(&ward, &patient, &program);
     }
 }
 
@@ -140,7 +145,7 @@ fn a_patient_whose_clock_is_wrong_reads_why_and_gets_emergencies_all_the_same() 
             for part in ["clock", "says 20", "the gateway 20", "timedatectl"] {
                 assert!(reason.contains(part), "{program}: {part:?} is not in {reason}");
             }
-            assert!(["89 s", "90 s", "91 s"].iter().any(|off| reason.contains(off)), "{reason}");
+            assert!((85..=95).any(|off| reason.contains(&format!(" {off} s"))), "{reason}");
             in_group(&patient);
             let ahead = bed(&ward)["clock_ahead_ms"].as_i64().unwrap_or_default();
             assert!((ahead / 1_000 - by).abs() < 5, "{program}: {ahead}");

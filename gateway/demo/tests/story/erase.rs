@@ -10,7 +10,7 @@ use crate::{
     export::{a_stay, entries, exported, upgraded},
     releases,
     restore::restoring,
-    support::{Program, Ward},
+    support::{Program, Ward, until},
     vitals::more_acknowledgements,
 };
 
@@ -138,7 +138,7 @@ fn a_gateway_that_is_killed_while_it_erases_finishes_by_itself() {
     ward.crash_and_restart();
     let is_wiped =
         || [&b"Quirinus"[..], b"stitch", &key].iter().all(|trace| find(&own(&ward), trace).is_none());
-    assert!((0..200).any(|_| ward.ask(&["status"])["storage"] == "ok" && is_wiped()));
+    until("it is wiped", || ward.ask(&["status"]), |status| status["storage"] == "ok" && is_wiped());
     assert_eq!(ward.ask(&["patient", "list"]), json!([]));
 }
 

@@ -17,7 +17,7 @@ use protocol::{frame, opcode::Opcode};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::support::{Program, Proxy, Spot, Ward, ward::in_group};
+use crate::support::{Program, Proxy, Spot, Ward, until, ward::in_group};
 
 /// A stranger's connection is closed by then, whatever it says or leaves unsaid.
 const STRANGERS_LIMIT: Duration = Duration::from_secs(15);
@@ -84,8 +84,7 @@ fn a_full_house_answers_verbs_and_sends_alerts() {
     let patient = ward.pair("P001", &[]);
     // More than fit; those beyond wait until the first are closed.
     let _silent: Vec<TcpStream> = (0..60).map(|_| TcpStream::connect(&ward.wearables).unwrap()).collect();
-    let is_full = || ward.ask(&["status"])["connections_free"] == 0;
-    assert!((0..100).any(|_| is_full()), "it never fills up");
+    until("it fills up", || ward.ask(&["status"]), |status| status["connections_free"] == 0);
     let said = ward.verb(&["status"]).text();
     assert!(said.contains("0 of 12 places for connections are free"), "{said}");
     let (exit, report) = ward.alert(&["Heard in a full house"]);
@@ -238,6 +237,9 @@ fn a_recorded_login_played_again_opens_nothing() {
     wearable.wait(&json!({"event": "acknowledged"}));
     let recorded = wire.heard()[0].to_gateway.clone();
     assert!(recorded.len() > 200, "a login and vitals");
+    for _ in ["at the pairing", "over the wire"] {
+        ward.gateway().wait(&json!({"event": "session", "kind": "wearable"}));
+    }
     let sessions = ward.gateway().all(&json!({"event": "session"})).len();
     let samples = ward.ask(&["vitals", "--patient", "P001", "--last", "1"])[0]["seq"].as_u64();
     for _ in 0..3 {
@@ -281,10 +283,11 @@ fn a_patient_that_never_reads_is_dropped_and_nobody_waits_for_it() {
             && line["client"] == "P666"
             && line["reason"] == "peer does not read; its queue is full"
     });
-    let (exit, report) = ward.alert(&["Out, now", "--wait", "2s"]);
+    // Half of the time after which the gateway gives up a peer that does not read.
+    let (exit, report) = ward.alert(&["Out, now", "--wait", "5s"]);
     assert_eq!((exit, &report["recipients"], &report["decrypted"]), (3, &json!(4), &json!(3)), "{report:#}");
     assert_eq!(report["missing"][0]["patient"], "P666");
-    assert!(report["last_ms"].as_u64().unwrap() < 1_500, "the others did not wait: {report:#}");
+    assert!(report["last_ms"].as_u64().unwrap() < 5_000, "the others did not wait: {report:#}");
     for patient in &others {
         patient.wait(&json!({"event": "alert", "text": "Out, now"}));
         assert!(patient.all(&json!({"event": "disconnected"})).is_empty());

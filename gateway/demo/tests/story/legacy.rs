@@ -15,6 +15,7 @@ use crate::support::{
     Spot, Ward, fits,
     legacy::{PicoBox, captured, keys, record},
     program::PATIENCE,
+    until,
 };
 
 const ONE: &str = "patients = { box1 = 'P001' }";
@@ -152,7 +153,11 @@ fn a_bad_record_is_counted_and_the_connection_goes_on() {
     assert!(fits(&ward.ask(&["legacy", "list"])["devices"][0], &counted));
     assert_eq!(ward.gateway().all(&json!({"event": "refused"})).len(), 1, "the journal is not flooded");
     (0..20).for_each(|n| pico.send_json(&record("", n)));
-    assert!((0..500).any(|_| ward.ask(&["status"])["legacy"]["unreadable"] == json!(["box1"])));
+    until(
+        "it is named",
+        || ward.ask(&["status"]),
+        |status| status["legacy"]["unreadable"] == json!(["box1"]),
+    );
 }
 
 #[test]

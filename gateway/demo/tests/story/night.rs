@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::{
     storage::{fill, on_a_small_disk, skipped},
-    support::{SetClock, Spot, Ward},
+    support::{SetClock, Spot, Ward, until},
     vitals::{acknowledged, has_no_gap, more_acknowledgements},
 };
 
@@ -52,7 +52,8 @@ fn the_disk_fills_in_an_emergency_the_clock_jumps_the_machine_sleeps_and_all_is_
     // The second receipt comes when there is no room for it any more.
     patients[1].signal("STOP");
     let (exit, report) = ward.alert(&["Smoke in the corridor", "--wait", "0ms"]);
-    assert_eq!((exit, &report["recorded"]), (3, &json!(true)), "{report:#}");
+    assert_eq!(exit, 3, "{report:#}");
+    until("it is recorded", || ward.ask(&["alerts"]), |alerts| alerts[0]["recorded"] == true);
     let make_room = fill(&ward);
     patients[1].signal("CONT");
     let shown = live(&ward, shown, BLANK);

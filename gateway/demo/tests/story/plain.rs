@@ -24,6 +24,7 @@ fn a_nurse_and_a_patient_are_told_everything_in_sentences() {
     // A code is asked for and typed, also in pieces.
     let code = ward.code(&["P001"]);
     let line = ["--id", "P001", "--doctor_id", "D001", "--gateway", &ward.patients, "--plain"];
+    clock.set(-60, 60);
     let mut patient = Program::attended(ward.spot.with(&clock).command("patient", &line));
     patient.says("Type the code");
     patient.types(&code[..7]);
@@ -39,10 +40,12 @@ fn a_nurse_and_a_patient_are_told_everything_in_sentences() {
     {
         patient.says(part);
     }
+    // Its clock is wound back, so that this Enter is too early however late it comes.
+    clock.set(0, 0);
     patient.types("");
     patient.says("Please read this first");
     assert_eq!(ward.ask(&["alerts"])[0]["acknowledged"], 0);
-    clock.set(0, 3);
+    clock.set(-60, 63);
     patient.types("");
     patient.says("Your clinic sees that you have read it");
     ward.gateway().wait(&json!({"event": "receipt", "patient": "P001", "stage": "acknowledged"}));

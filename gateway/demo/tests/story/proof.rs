@@ -4,12 +4,13 @@ use std::{fs, path::PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::support::{Spot, Ward};
+use crate::support::{Spot, Ward, until};
 
 /// What a verb prints, to the byte, in a file.
 pub(crate) fn exported(ward: &Ward, id: &str) -> PathBuf {
-    let output = ward.spot.command("gateway", &["alerts", "export", id]).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    let export = || ward.spot.command("gateway", &["alerts", "export", id]).output().unwrap();
+    // A receipt is told before a slow disk has it, and proved only afterwards.
+    let output = until("it is exported", export, |output| output.status.success());
     let file = ward.spot.path().join(format!("{id}.jsonl"));
     fs::write(&file, output.stdout).unwrap();
     file

@@ -134,6 +134,8 @@ fn an_alert_raised_before_a_crash_reaches_an_absent_patient_after_it() {
     ward.gateway().wait(&json!({"event": "disconnected", "client": "P001"}));
     let (exit, report) = ward.alert(&["Remember me", "--wait", "0ms"]);
     assert_eq!((exit, report["missing"].as_array().unwrap().len()), (3, 1));
+    // An alert waits for the disk only for a moment.
+    ward.has_recorded(&json!({"event": "alert"}));
     ward.crash_and_restart();
     let patient = ward.patient("P001", &["--acknowledge"]);
     let alert = patient.wait(&json!({"event": "alert", "text": "Remember me", "repeated": false}));
@@ -182,6 +184,7 @@ fn pairings_alerts_and_vitals_are_there_after_every_kind_of_end() {
     let patient = ward.pair("P001", &[]);
     ward.pair_wearable("W1", "P001", &["--samples", "30", "--speed", "0"]).end().ended(0, &[]);
     ward.alert(&["Written down"]);
+    ward.has_recorded(&json!({"event": "receipt"}));
     let lists = |ward: &Ward| {
         let alert = ward.ask(&["alerts"])[0].clone();
         let fields = ["alert", "text", "created", "expires", "recipients", "decrypted"];

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::{
     storage::{namespace, skipped},
-    support::{Program, Spot, Ward, program::path_of},
+    support::{Program, Spot, Ward, program::path_of, until},
     vitals::{more_acknowledgements, numbers},
 };
 
@@ -132,10 +132,10 @@ fn what_a_gateway_is_just_writing_into_its_backup_is_waited_for() {
     file.set_len(whole.len() as u64 / 2).unwrap();
     let looking = restoring(&ward, &words, &["--try"]);
     let id = looking.id().to_string();
-    let waits = |locks: String| {
+    let waits = |locks: &String| {
         locks.lines().any(|lock| lock.contains("->") && lock.split(' ').any(|word| word == id))
     };
-    assert!((0..100_000).any(|_| waits(fs::read_to_string("/proc/locks").unwrap())), "it reads on");
+    until("it waits for the lock", || fs::read_to_string("/proc/locks").unwrap(), waits);
     file.write_all(&whole).unwrap();
     drop(file);
     looking.wait(&json!({"doctor": "D001"}));

@@ -160,9 +160,12 @@ fn after_a_restart_on_a_disk_that_stalls_every_patients_program_is_back_by_itsel
         in_group(&old);
         patients.push(old);
     }
+    // Nobody is back before the disk stalls.
+    patients.iter().for_each(|patient| patient.signal("STOP"));
     disk.ward.take_gateway().kill();
     disk.ward.start();
     disk.stall();
+    patients.iter().for_each(|patient| patient.signal("CONT"));
     for patient in &patients {
         in_group(patient);
     }

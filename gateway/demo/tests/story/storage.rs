@@ -11,7 +11,7 @@ use std::{
 use serde_json::{Value, json};
 
 use crate::{
-    support::{Spot, Ward, program::path_of, ward::in_group},
+    support::{Spot, Ward, program::path_of, until, ward::in_group},
     vitals::{acknowledged, has_no_gap, more_acknowledgements, numbers},
 };
 
@@ -219,8 +219,8 @@ fn a_patient_on_a_read_only_disk_sees_alerts_and_is_told_that_nothing_is_kept() 
         in_group(&patient);
         let (exit, report) = ward.alert(&[text, "--wait", "1s"]);
         assert_eq!((exit, &report["decrypted"]), (3, &json!(0)), "{report:#}");
-        let why = report["missing"][0]["reason"].as_str().unwrap();
-        assert!(why.contains("cannot store anything"), "the doctor reads why there is no receipt: {why}");
+        let why = || ward.ask(&["alerts"])[0]["missing"][0]["reason"].to_string();
+        until("the doctor reads why there is no receipt", why, |why| why.contains("cannot store anything"));
         patient.wait(&json!({"event": "alert", "text": text}));
         patient.signal("TERM");
         let said = patient.end();
@@ -268,7 +268,7 @@ fn a_full_disk_is_said_loudly_loses_nothing_acknowledged_and_is_over_when_there_
 
     let make_room = fill(&ward);
     // What still fits into the database's log is written, and then storage is "ok" for a moment.
-    assert!((0..100).any(|_| ward.ask(&["status"])["storage"] == "full"), "it is never said on request");
+    until("it is said on request", || ward.ask(&["status"]), |status| status["storage"] == "full");
     let stored = || numbers(&ward.ask(&["vitals", "--patient", "P001", "--last", "1"]))[0];
     let last = stored();
     let (exit, report) = ward.alert(&["The oxygen is off"]);

@@ -224,6 +224,8 @@ fn who_cannot_be_told_is_said_not_to_be_while_the_alarm_goes_on_and_hears_later_
     phones.types("message", BOB, "/status");
     phones.shows(BOB, "You have it");
     phones.shows(BOB, "devices connected");
-    assert_eq!(ward.gateway().all(&json!({"event": "refused"})).len(), 10);
+    let refused = json!({"event": "refused"});
+    (0..10).for_each(|_| drop(ward.gateway().wait(&refused)));
+    assert_eq!(ward.gateway().all(&refused).len(), 10);
     all_was_proper(ward, &phones);
 }

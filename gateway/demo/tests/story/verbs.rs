@@ -129,7 +129,7 @@ fn exit_codes_say_whether_everybody_received_it() {
     absent.signal("TERM");
     absent.end().ended(0, &[]);
     ward.gateway().wait(&json!({"event": "disconnected", "client": "P002"}));
-    let (exit, report) = ward.alert(&["Fire", "--wait", "500ms"]);
+    let (exit, report) = ward.alert(&["Fire"]);
     assert_eq!((exit, &report["recipients"], &report["decrypted"]), (3, &json!(2), &json!(1)));
     assert_eq!(report["missing"][0]["patient"], "P002");
     let reason = report["missing"][0]["reason"].as_str().unwrap();
@@ -274,6 +274,7 @@ fn an_alert_whose_gateway_dies_may_have_been_sent_and_says_so() {
     patient.signal("STOP");
     let alert = ward.spot.start("gateway", &["alert", "Sent and not confirmed", "--yes", "--wait", "1m"]);
     ward.gateway().wait(&json!({"event": "alert"}));
+    ward.has_recorded(&json!({"event": "alert"}));
     ward.take_gateway().kill();
     alert.end().ended(69, &["went away", "may have been sent", "gateway alerts"]);
     patient.signal("CONT");

@@ -1,6 +1,6 @@
 //! Who may ask for metrics, and which settings are refused.
 
-use std::{fs, io::Read, net::TcpListener};
+use std::{fs, io::Read, net::TcpListener, time::Duration};
 
 use super::{SETTINGS, address, ask, connect, get};
 use crate::support::{Spot, Ward};
@@ -48,8 +48,10 @@ fn silent_connections_keep_nobody_out_and_are_ended() {
     let silent: Vec<_> = (0..100).map(|_| connect(&address)).collect();
     assert_eq!(get(&address, "/metrics").0, 200);
     for (n, mut stream) in silent.into_iter().enumerate() {
-        // Most have given way already; the last ones run out of time.
-        stream.set_nonblocking(n < 80).unwrap();
+        // Most give way, well before the 5 s in which the last ones run out of time.
+        if n < 80 {
+            stream.set_read_timeout(Some(Duration::from_secs(3))).unwrap();
+        }
         stream.read_to_end(&mut Vec::new()).unwrap();
     }
 }

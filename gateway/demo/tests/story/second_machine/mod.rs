@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::{
-    support::{Program, Spot, Ward, ward::in_group},
+    support::{Program, Spot, Ward, fits, until, ward::in_group},
     vitals::{acknowledged, more_acknowledgements, numbers},
 };
 
@@ -109,6 +109,10 @@ fn ann_takes_it(ask: &dyn Fn(&[&str]) -> Value, gateway: &Program) -> Value {
     let asked = json!({"event": "alarm", "condition": "no_heartbeat", "with": "asked", "who": "Ann"});
     let number = gateway.wait(&asked)["alarm"].clone();
     assert_eq!(ask(&["alarm", "accept", &number.to_string(), "--as", "Ann"])["state"], "ack");
+    // That answer waits for the disks only for a moment; this later one waits for both.
+    let is_taken = |row: &Value| fits(row, &json!({"alarm": number, "with": "taken"}));
+    until("it is recorded", || ask(&["journal"]), |rows| rows.as_array().unwrap().iter().any(is_taken));
+    ask(&["clinic", "--name", "West"]);
     number
 }
 
