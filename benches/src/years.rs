@@ -18,7 +18,6 @@ use protocol::{
 use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
-use wearable::{patient::Patient, sampling, scenario::Scenario};
 use wearable_core::sensing;
 
 use crate::{
@@ -147,8 +146,7 @@ impl Ward {
             runtime.block_on(pair).unwrap();
             devices.push((device, 0, [0; 32]));
         }
-        let worn = Patient::new(None, Scenario::load("normal").unwrap(), Some(3)).unwrap().worn_for(400);
-        let mut worn = sampling::Wearer::new(worn).unwrap();
+        let mut worn = instructions::recorded();
         let hour = (0..HOUR).map(|_| sensing::quantities(&worn.next_second().1.sensed.second)).collect();
         Self { runtime, store: Some(store), hour, devices, folder }
     }
