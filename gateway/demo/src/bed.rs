@@ -44,8 +44,6 @@ const ADMISSION_LIMIT: Duration = Duration::from_secs(60);
 const GOODBYE: Duration = Duration::from_secs(2);
 /// Seconds for which a wearable has been worn when it starts: signals have settled, and a desaturation has begun.
 const WORN: u32 = 75;
-/// Simulated patients whose recordings are undisturbed for some minutes from second [`WORN`] on.
-const SEEDS: [u64; 8] = [329, 299, 178, 348, 72, 37, 138, 304];
 
 /// Who will lie in a bed.
 #[derive(Debug, Clone)]
@@ -78,7 +76,7 @@ impl Plan {
             patient: format!("P{number:03}").parse()?,
             wearable: format!("W{number:03}").parse()?,
             scenario: Scenario::load(scenario)?,
-            seed: SEEDS.get(index).copied().unwrap_or(index as u64),
+            seed: number as u64,
             reading: Duration::from_millis(500 + 300 * (index % 4) as u64),
         })
     }

@@ -136,7 +136,7 @@ pub struct Scenario {
     pub worn: u32,
     /// Second of the recordings to start with; else the seed chooses.
     pub start: Option<u32>,
-    /// Seconds of the recordings to play in a circle; else all.
+    /// Seconds of the recordings to play in a circle; else all. With neither this nor `start`, a calm stretch of the shipped ones.
     pub length: Option<u32>,
     /// Recordings in place of the shipped ones.
     pub recordings: Vec<Recording>,
@@ -158,7 +158,7 @@ impl Default for Scenario {
     fn default() -> Self {
         Self {
             name: Name::of(NORMAL),
-            title: "At rest: SpO2 96 to 98 %, 36.4 to 37.0 C (both by seed)".into(),
+            title: "At rest: SpO2 96 to 98 %, 36.4 to 37.0 C, 14 to 18 breaths (all by seed)".into(),
             seed: None,
             speed: None,
             worn: 0,

@@ -101,6 +101,33 @@ fn pulse_rate_of_the_shipped_ppg() {
 }
 
 #[test]
+fn the_usual_patients_are_calm_and_breathe_for_several_rounds_of_their_recordings() {
+    // Those of the demo's first beds; 1 is also that of `wearable`. A round takes about two minutes.
+    for seed in 1..=5 {
+        let steps = patient(seed, "normal", None, 660);
+        let settled = &steps[60..];
+        for step in &steps {
+            assert_ne!(step.readings().heart_rate, Err(Reason::NoBeat), "seed {seed} second {}", step.second);
+        }
+        let breaths = |step: &Step| Some(f64::from(step.readings().respiration.ok()?.value.tenths()) / 10.0);
+        let put_in = (14 + seed % 5) as f64;
+        // Within the limits of the gateway's standard rules, in so many of 100 seconds.
+        let is = |name, sign: &dyn Fn(&Step) -> Option<f64>, low, high, percent: usize| {
+            let wrong: Vec<f64> =
+                steps.iter().filter_map(sign).filter(|it| !(low..=high).contains(it)).collect();
+            assert!(wrong.is_empty(), "seed {seed}: {name} {wrong:?}");
+            let told = settled.iter().filter_map(sign).count();
+            println!("seed {seed}: {name} in {told} of {} s", settled.len());
+            assert!(100 * told >= percent * settled.len(), "seed {seed}: {name} in {told} s");
+        };
+        is("heart rate", &heart_rate, 50.0, 120.0, 99);
+        is("pulse", &pulse_rate, 50.0, 120.0, 90);
+        is("SpO2", &|step| spo2(step).map(f64::from), 940.0, 1_000.0, 99);
+        is("respiration", &breaths, put_in - 3.0, put_in + 3.0, 90);
+    }
+}
+
+#[test]
 fn saturation_put_in_comes_out() {
     for seed in 0..5 {
         let steps = patient(seed, "normal", None, 200);

@@ -4,6 +4,7 @@
 //! processing: one step is one second of record time, and [`Signals`] is what sensors would feel in it. Everything here
 //! is simulated and must be shown as such.
 
+mod calm;
 mod course;
 mod fault;
 mod file;

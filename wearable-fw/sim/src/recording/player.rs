@@ -2,7 +2,7 @@
 //!
 //! Owns the place in the recording. Integer: the same pace gives the same bytes everywhere.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use super::file::Recording;
 
@@ -31,6 +31,13 @@ impl Player {
             None => (0, samples),
         };
         Self { recording, begin, end, at: start * PARTS }
+    }
+
+    /// These samples in a circle, from `start` seconds into them on.
+    pub(super) fn within(recording: Arc<Recording>, samples: Range<u64>, start: u32) -> Self {
+        let Range { start: begin, end } = samples;
+        let at = begin + u64::from(start) * u64::from(recording.rate_hz()) % (end - begin);
+        Self { recording, begin, end, at: at * PARTS }
     }
 
     /// The next second at `percent` of the recorded pace.

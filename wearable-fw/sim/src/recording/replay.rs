@@ -7,13 +7,14 @@
 //! breathing, artefacts) becomes the infrared absorbance, and R x w the red one, with R from the patient's SpO2
 //! through the inverse of the firmware's calibration. So pulse timing and disturbances are real; SpO2 shows that
 //! the chain recovers what was put in, not that the calibration holds for people. ECG and PPG are of two people
-//! and not in step.
+//! and not in step. What is played of the shipped ones, and the breathing that is added, is told in `calm`.
 
 use std::sync::{Arc, OnceLock};
 
 use wearable_core::dsp::{UnsupportedRate, ecg::Electrodes, spo2::Calibration};
 
 use super::{
+    calm::{self, Breathing},
     course::{ACCELERATION_HZ, Contact, Course, Motion, Random, Temperatures},
     fault::Fault,
     file::{Kind, Recording},
@@ -38,7 +39,8 @@ pub struct ReplayOptions {
     pub seed: u64,
     /// Start this many seconds into both recordings (modulo their length); `None` lets the seed choose.
     pub start: Option<u32>,
-    /// Play only so many seconds from there, in a circle; `None` for all of the recording.
+    /// Play only so many seconds from there, in a circle; `None` for all of the recording. With neither this nor
+    /// `start`, the shipped recordings are a calm stretch each, with synthetic breathing.
     pub length: Option<u32>,
 }
 
@@ -121,6 +123,7 @@ pub struct Replay {
     ppg: Player,
     second: u32,
     course: Course,
+    breathing: Option<Breathing>,
     /// The pulse wave's mean, what is left of it without a heart.
     mean_amplitude: i32,
 }
@@ -138,12 +141,20 @@ impl Replay {
             }
         }
         let mut random = Random::new(options.seed);
-        let [ecg, ppg] = [ecg, ppg].map(|recording| {
-            let chosen = random.up_to(i32::MAX).cast_unsigned();
-            Player::new(Arc::clone(recording), options.start.unwrap_or(chosen), options.length)
+        let shipped = Recordings::shipped()?;
+        let is_free = options.start.is_none() && options.length.is_none();
+        let calm_ecg = (is_free && Arc::ptr_eq(ecg, &shipped.ecg)).then_some(calm::ECG);
+        let calm_ppg = (is_free && Arc::ptr_eq(ppg, &shipped.ppg)).then_some(calm::PPG);
+        let breathing = calm_ppg.is_some().then_some(Breathing::of(options.seed));
+        let [ecg, ppg] = [(ecg, calm_ecg), (ppg, calm_ppg)].map(|(recording, stretch)| {
+            let (recording, chosen) = (Arc::clone(recording), random.up_to(i32::MAX).cast_unsigned());
+            match stretch {
+                Some(samples) => Player::within(recording, samples, chosen),
+                None => Player::new(recording, options.start.unwrap_or(chosen), options.length),
+            }
         });
         let mean_amplitude = recordings.ppg.mean();
-        Ok(Self { ecg, ppg, second: 0, course: Course::new(random), mean_amplitude })
+        Ok(Self { ecg, ppg, second: 0, course: Course::new(random), breathing, mean_amplitude })
     }
 
     /// Something is done to the patient at the start of the next second.
@@ -167,6 +178,9 @@ impl Replay {
         let pace = self.course.heart_rate(self.second);
         let mut ecg = self.ecg.second(pace);
         let mut amplitudes = self.ppg.second(pace);
+        if let Some(breathing) = self.breathing {
+            breathing.shape(self.second, &mut amplitudes);
+        }
         let contact = self.course.contact();
         if !contact.beats {
             ecg.fill_with(|| self.course.hiss());
@@ -264,6 +278,16 @@ mod tests {
         let options = ReplayOptions { start: Some(100), length: Some(2), ..ReplayOptions::default() };
         let part = seconds(Replay::new(&Recordings::shipped().unwrap(), &options).unwrap(), 4);
         assert_eq!((&part[0].ecg, &part[1].light), (&part[2].ecg, &part[3].light));
+    }
+
+    #[test]
+    fn a_recording_of_ones_own_is_played_whole_and_nothing_is_added() {
+        let shipped = Recordings::shipped().unwrap();
+        let own = shipped.with(Recording::shipped_ecg().unwrap()).with(Recording::shipped_ppg().unwrap());
+        let played = seconds(Replay::new(&own, &ReplayOptions::default()).unwrap(), 684);
+        let recorded = seconds(patient(0, Some(0)), 684);
+        assert!(played.iter().any(|second| second.ecg == recorded[210].ecg));
+        assert!(played.iter().any(|second| second.light == recorded[600].light));
     }
 
     #[test]
