@@ -357,6 +357,10 @@ impl Runner {
             (Signal::PPG_RED, &sensed.red),
         ];
         for (signal, samples) in signals {
+            if self.device.is_wanted(signal) {
+                // A piece leaves only when nothing waits before it: else the second signal is seconds late, or lost.
+                self.settle()?;
+            }
             self.device.waveform(signal, samples, true, now);
         }
         self.wires.state.send_modify(|state| state.pass(step));
