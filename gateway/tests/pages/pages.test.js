@@ -44,9 +44,49 @@ test("numbers stand on the wall as they come, and what somebody typed stays text
   const bed = page.locator("li.bed").nth(1);
   await bed.locator(".hr .value", { hasText: /^\d+$/ }).waitFor();
   assert.equal(await bed.locator("h2 a").textContent(), "Ben <b>Carr</b>");
+  const pulses = [];
+  page.on("websocket", (socket) => socket.on("framereceived", ({ payload }) => payload[1] === 1 && pulses.push((payload.length - 24) / 4)));
   await bed.locator("button.waves").click();
+  await until("five pieces of the pulse", () => pulses.length >= 5);
+  assert.deepEqual(pulses.slice(0, 5), Array(5).fill(100), "the pulse comes each second, as the ECG does");
   await until("signals are drawn", () => page.evaluate(async () => (await import("/files/waves.js")).drawn.samples > 500));
+  await bed.getByText(/^\d+ s behind the numbers$/).waitFor();
   await page.screenshot({ path: join(pictures, "wall.png") });
+  await page.context().close();
+});
+
+test("a piece of a signal that comes late leaves no gap, and one that never comes does", async () => {
+  const page = await owner({ locale: "de" });
+  const seen = await page.evaluate(async () => {
+    const { sweep } = await import("/files/waves.js");
+    let [now, frame, socket] = [0, null, null];
+    performance.now = () => now * 1000;
+    globalThis.requestAnimationFrame = (draw) => { frame = draw; };
+    globalThis.WebSocket = class { constructor() { socket = this; } send() {} close() {} };
+    const canvas = document.body.appendChild(document.createElement("canvas"));
+    canvas.style.width = "1200px";
+    sweep("W", canvas);
+    socket.onopen();
+    // When each second of an ECG comes: the third 2 s late, and the sixth never.
+    const comes = [1, 2, 5, 5, 5, null, 7, 8];
+    for (let tenth = 0; tenth <= 100; tenth += 1) {
+      now = tenth / 10;
+      comes.forEach((at, second) => {
+        if (at !== now) return;
+        const piece = new DataView(new ArrayBuffer(24 + 4 * 100));
+        piece.setUint16(2, 1, true);
+        piece.setFloat32(4, 100, true);
+        piece.setFloat64(8, 100 * second, true);
+        piece.setFloat64(16, 1e9 + second, true);
+        socket.onmessage({ data: piece.buffer });
+      });
+      frame();
+    }
+    const isInked = (x) => canvas.getContext("2d").getImageData(x, 0, 1, canvas.height).data.some(Boolean);
+    const line = Array.from({ length: canvas.width }, (_, x) => (isInked(x) ? "-" : " ")).join("").trim();
+    return { seconds: line.match(/-+| +/g).map(({ length }) => Math.round(length / 94.5)), said: canvas.nextSibling.textContent };
+  });
+  assert.deepEqual(seen, { seconds: [5, 1, 2], said: "2 s hinter den Zahlen" });
   await page.context().close();
 });
 

@@ -1,12 +1,17 @@
 // Signals as they come, swept over their canvases at 25 mm a second like on a monitor: each sample has its time, and where none came the
-// line has a gap. What is old is wiped off by the bar that runs ahead.
+// line has a gap. What is old is wiped off by the bar that runs ahead. Below them stands how late they are.
+
+import { h, say } from "./dom.js";
+import { duration, t } from "./words.js";
 
 /** CSS pixels in a second: 25 mm. */
 const SPEED = (25 * 96) / 25.4;
 /** Pixels that are wiped ahead of the line. */
 const BAR = 14;
-/** How much longer than the slowest piece of a signal took until now the next may take, in seconds: first, and then. */
-const SPARE = [2.5, 0.3];
+/** Seconds for which a piece waits before it is drawn, so that the next one is there in time. */
+const SPARE = 1;
+/** Seconds by which a piece may come too late and is drawn in its place all the same, at once; half a sweep at most. A later one sets the line back, with a gap. */
+const CATCH_UP = 2;
 /** Longest that a line lags behind. */
 const LATEST = 6;
 /**
@@ -17,8 +22,8 @@ const LATEST = 6;
  * - `slack`: by how many seconds a piece may miss the end of the last, and `pull`: how much of that it makes up. An old device has no clock.
  */
 const KINDS = [
-  { colour: "--hr", slowest: 0.5, least: 1, forgets: 0.2, slack: 0.2, pull: 0 },
-  { colour: "--spo2", slowest: 0.5, least: 0.01, forgets: 0.2, slack: 0.2, pull: 0 },
+  { colour: "--hr", slowest: 0.5, least: 1, forgets: 0.2, slack: 0.5, pull: 0 },
+  { colour: "--spo2", slowest: 0.5, least: 0.01, forgets: 0.2, slack: 0.5, pull: 0 },
   { colour: "--temp", slowest: 0.02, least: 0.5, forgets: 0.01, slack: 1, pull: 0.3 },
 ];
 /** The number of that last one. It has so few samples that it is swept half as fast. */
@@ -87,7 +92,13 @@ class Trace {
       const [low = 0, high = 0] = this.range;
       for (; piece.drawn < due; piece.drawn += 1) {
         const sample = piece.samples[piece.drawn] ?? 0;
-        const x = ((piece.at + piece.drawn / piece.rate) * speed) % width;
+        const at = piece.at + piece.drawn / piece.rate;
+        // The bar has been over its place again.
+        if ((now - at) * speed > width - BAR) {
+          this.pen = null;
+          continue;
+        }
+        const x = (at * speed) % width;
         const y = top + height / 2 - ((sample - (low + high) / 2) / Math.max(span, high - low)) * height * 0.86;
         if (!this.pen || x < this.pen.x) to.moveTo(x, y);
         else to.lineTo(x, y);
@@ -99,7 +110,7 @@ class Trace {
   }
 }
 
-/** @typedef {{canvas: HTMLCanvasElement, traces: Trace[], speed: number, lag: number | null, wiped: number, colours: string[]}} Strip */
+/** @typedef {{canvas: HTMLCanvasElement, traces: Trace[], speed: number, lag: number | null, behind: number, label: HTMLElement, wiped: number, colours: string[]}} Strip */
 
 /** By the device that is shown. @type {Map<string, Strip>} */
 const strips = new Map();
@@ -140,10 +151,15 @@ function take(piece) {
   drawn.samples += samples.length;
   if (!strip || samples.length === 0) return;
   const now = performance.now() / 1000;
-  const taken = view.getFloat64(16, true) || now - samples.length / rate;
+  const length = samples.length / rate;
+  const taken = view.getFloat64(16, true) || now - length;
   // By the time of what is measured, both lines lag equally: what stands below each other happened together.
   const least = now - taken;
-  if (strip.lag === null || strip.lag < least || strip.lag > least + LATEST) strip.lag = least + (SPARE[strip.lag === null ? 0 : 1] ?? 0);
+  const catchUp = Math.min(CATCH_UP, strip.canvas.clientWidth / strip.speed / 2);
+  if (strip.lag === null || strip.lag < least - catchUp || strip.lag > least + LATEST) [strip.lag, strip.behind] = [least + SPARE, 0];
+  // Numbers come the same way as a piece's last sample, and are shown at once. No clocks are compared: the browser's may be wrong.
+  strip.behind = Math.max(strip.behind, strip.lag - least + length);
+  say(strip.label, t("waves.behind", { time: duration(Math.round(strip.behind) * 1000) }));
   strip.traces.find(({ kind }) => kind === KINDS[view.getUint8(1)])?.take(rate, view.getFloat64(8, true), samples, taken + strip.lag);
 }
 
@@ -152,7 +168,9 @@ export function sweep(device, canvas, isOld = false) {
   const style = getComputedStyle(canvas);
   const kinds = isOld ? KINDS.slice(OLD) : KINDS.slice(0, OLD);
   const colours = kinds.map(({ colour }) => style.getPropertyValue(colour));
-  strips.set(device, { canvas, traces: kinds.map((kind) => new Trace(kind)), speed: isOld ? SPEED / 2 : SPEED, lag: null, wiped: performance.now() / 1000, colours });
+  const label = h("p", { class: "behind" });
+  canvas.after(label);
+  strips.set(device, { canvas, label, behind: 0, traces: kinds.map((kind) => new Trace(kind)), speed: isOld ? SPEED / 2 : SPEED, lag: null, wiped: performance.now() / 1000, colours });
   if (socket) tell();
   else connect();
   if (!isRunning) {
@@ -160,6 +178,7 @@ export function sweep(device, canvas, isOld = false) {
     requestAnimationFrame(draw);
   }
   return () => {
+    label.remove();
     if (strips.get(device)?.canvas !== canvas) return undefined;
     strips.delete(device);
     if (strips.size > 0) return tell();
