@@ -441,7 +441,7 @@ pub(crate) fn alarm_step(step: &AlarmStep) -> String {
         AlarmStep::Again {} => "it is so again".into(),
         AlarmStep::Gone {} => "over now, and nobody has seen it yet".into(),
         AlarmStep::Ended {} => "over".into(),
-        AlarmStep::Dismissed {} => "nobody needs to watch any more".into(),
+        AlarmStep::Dismissed {} => "ended by a standby or the discharge".into(),
         AlarmStep::Call { standing: Standing::Taken { by } } => format!("{by} takes it"),
         AlarmStep::Call { standing: Standing::Asked { who } } => format!("{who} is asked to take it"),
         AlarmStep::Call { standing: Standing::Everybody {} } => "everybody is asked to take it".into(),

@@ -295,19 +295,20 @@ impl Ward {
     ) -> Result<ClientId, PeopleError> {
         let EnrolledClient { id, patient, key_id: key, .. } = client;
         let revoked = Revoked { client: id.clone(), patient, key, by: Some(by.clone()), at: self.now().wall };
+        let now = self.now();
         {
             let mut state = self.state();
             state.unwritten.revoke(revoked.clone());
             state.roster.expel(&id, Farewell::Revoked);
             state.beds.forget(&id);
-            if let ClientId::Patient(patient) = &id {
-                state.paired.remove(patient);
+            match &id {
+                ClientId::Patient(patient) => drop(state.paired.remove(patient)),
+                // In the same breath: a device that is shut out and still worn is missed, by an alarm.
+                ClientId::Wearable(device) => state.take_off(&revoked.patient, *device, now),
             }
         }
         self.publish(revoked.happening());
-        if let ClientId::Wearable(device) = &id {
-            self.with_alarms(|state, now| state.take_off(&revoked.patient, *device, now));
-        }
+        self.tell_alarms(self.state());
         match tokio::time::timeout(DISK_LIMIT, self.write_revocation(revoked.clone())).await {
             Ok(Ok(())) => self.state().unwritten.revocation_is_written(&revoked),
             Ok(Err(error)) if !error.is_of_the_disk() => {

@@ -336,6 +336,8 @@ impl Ward {
             discharged.await.map_err(|error| PeopleError::of_patient(error, patient))??;
         {
             let mut state = self.state();
+            // In the same breath: whoever is still a patient when their devices are shut out is missed, by an alarm.
+            state.people.remove(patient);
             gone.iter().for_each(|client| state.roster.expel(client, Farewell::Revoked));
             gone.iter().for_each(|client| state.beds.forget(client));
         }

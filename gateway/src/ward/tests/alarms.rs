@@ -475,3 +475,19 @@ async fn what_root_had_taken_goes_to_the_first_who_work_here() {
     works(&bed.ward, "Ann").await;
     assert_eq!(bed.ward.alarms()[0].call, Some(Standing::Everybody {}), "she was not on duty yet");
 }
+
+#[tokio::test]
+async fn a_discharge_raises_no_alarm_whenever_the_ward_looks_meanwhile() {
+    let mut bed = Bed::new().await;
+    bed.wait(600);
+    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    let (ward, patient, by) = (&bed.ward, id("P001"), by());
+    let mut discharge = std::pin::pin!(ward.discharge(&patient, &by));
+    let looked_at = std::future::poll_fn(|context| {
+        let polled = discharge.as_mut().poll(context);
+        ward.watch_over();
+        polled
+    });
+    looked_at.await.unwrap();
+    assert_eq!(noted(ward, |h| matches!(h, Happening::Alarm { .. })).await, [""; 0]);
+}
