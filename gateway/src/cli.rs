@@ -233,6 +233,19 @@ mod tests {
     }
 
     #[test]
+    fn out_names_the_file_of_every_verb_that_writes_one_and_earlier_flags_still_do() {
+        for (verb, earlier) in [
+            ("handover", "--html "),
+            ("invite P001", "--print "),
+            ("provision batch a.csv", "--labels "),
+            ("label", ""),
+        ] {
+            parsed(&format!("gateway {verb} --out file"));
+            parsed(&format!("gateway {verb} {earlier}file"));
+        }
+    }
+
+    #[test]
     fn the_documented_lines_parse() {
         for line in [
             "gateway",

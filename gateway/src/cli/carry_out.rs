@@ -200,7 +200,9 @@ impl Verb {
                     service::install(&common, user, settings).await.map(done)
                 }
                 Self::Hotspot { common, what, yes } => appliance::hotspot(&common, what, yes).await.map(done),
-                Self::Label { common, file } => appliance::label(&common, &file).await.map(done),
+                Self::Label { common, out, file } => {
+                    appliance::label(&common, &out.or(file).unwrap_or_default()).await.map(done)
+                }
                 Self::Uninstall { common, yes } => service::uninstall(&common, yes).map(done),
                 Self::RotateDatabaseKey(gateway) => rotate_database_key(gateway).await.map(done),
                 Self::DatabaseKey(verb) => protect_database_key(verb).await.map(done),

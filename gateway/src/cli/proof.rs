@@ -25,13 +25,16 @@ use crate::{
 /// What can be done about alerts besides listing them.
 #[derive(Debug, Subcommand)]
 pub enum AlertsVerb {
-    /// Print what proves who received an emergency or announcement, or how a drill went. Keep it: > FILE.
+    /// Print what proves who received an emergency or announcement, or how a drill went.
     Export {
         /// Which gateway.
         #[command(flatten)]
         common: Common,
         /// Its id as `gateway alerts` or `gateway drill` shows it, or the beginning of that.
         alert: String,
+        /// Write it into this new file instead.
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
     },
     /// Check such a file; needs no running gateway. Exit code 1: it is not what the gateway wrote.
     Verify {
@@ -48,12 +51,30 @@ pub enum AlertsVerb {
 
 pub(super) async fn alerts(verb: AlertsVerb) -> Result<Exit, Stop> {
     match verb {
-        AlertsVerb::Export { common, alert } => {
-            let file: String = common.ask(&Request::Proof { alert }).await?;
-            written(io::stdout().write_all(file.as_bytes())).map(|()| Exit::Done)
+        AlertsVerb::Export { common, alert, out } => {
+            let proof: String = common.ask(&Request::Proof { alert }).await?;
+            match out {
+                Some(out) => keep(&proof, &out, common.json)?,
+                None => written(io::stdout().write_all(proof.as_bytes()))?,
+            }
+            Ok(Exit::Done)
         }
         AlertsVerb::Verify { file, gateway_key, json } => verified(&file, gateway_key, json),
     }
+}
+
+/// Never over another file: that may be a proof, too.
+fn keep(proof: &str, out: &Path, json: bool) -> Result<(), Stop> {
+    let name = out.display().to_string();
+    if out.exists() {
+        return Err(Stop::new(Exit::Failed, format!("{name} is there already; choose another name")));
+    }
+    file::write_private(out, proof.as_bytes())
+        .map_err(|error| Stop::new(Exit::Failed, format!("{name} cannot be written: {error}")))?;
+    if json {
+        return super::json(&serde_json::json!({ "file": name }));
+    }
+    line(&format!("The receipts are in {name}. To check them anywhere: gateway alerts verify {name}"))
 }
 
 fn verified(path: &Path, key: Option<Fingerprint>, json: bool) -> Result<Exit, Stop> {
@@ -89,7 +110,7 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
     let kind = match verdict.kind {
         _ if verdict.drill => "drill",
         AlertKind::Emergency => "EMERGENCY",
-        AlertKind::Message => "message",
+        AlertKind::Message => "announcement",
     };
     said += &format!("{}  {kind}  {alert}\n", when::exactly(created));
     for line in text.lines() {

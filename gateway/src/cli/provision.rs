@@ -135,7 +135,7 @@ pub enum ProvisionVerb {
         #[arg(value_name = "FILE.csv")]
         file: PathBuf,
         /// Write a sheet of labels to print.
-        #[arg(long, value_name = "FILE.html")]
+        #[arg(long = "out", alias = "labels", value_name = "FILE.html")]
         labels: Option<PathBuf>,
         #[command(flatten)]
         network: Network,

@@ -56,7 +56,7 @@ pub enum Verb {
         #[arg(long, value_name = "T", default_value = "8h", value_parser = parse_moment)]
         since: Moment,
         /// Where to: a file, or - for standard output.
-        #[arg(long, value_name = "FILE")]
+        #[arg(long = "out", alias = "html", value_name = "FILE")]
         html: PathBuf,
         /// In German.
         #[arg(long)]
@@ -294,7 +294,7 @@ pub enum Verb {
         #[arg(long)]
         replace: bool,
         /// Write a sheet to print (HTML).
-        #[arg(long, value_name = "FILE")]
+        #[arg(long = "out", alias = "print", value_name = "FILE")]
         print: Option<PathBuf>,
         /// For how long the code works, at most 7d.
         #[arg(long, default_value = "1d", value_parser = parse_duration)]
@@ -594,8 +594,11 @@ pub enum Verb {
         #[command(flatten)]
         common: Common,
         /// Where to (62 x 29 mm); it must not exist.
-        #[arg(value_name = "FILE.svg")]
-        file: PathBuf,
+        #[arg(long, value_name = "FILE.svg", required_unless_present = "file")]
+        out: Option<PathBuf>,
+        /// The same without a flag.
+        #[arg(hide = true, conflicts_with = "out")]
+        file: Option<PathBuf>,
     },
     /// Take the service away again; all data is kept.
     Uninstall {

@@ -61,6 +61,14 @@ fn who_comes_while_a_message_to_all_is_valid_gets_it() {
     let _present = ward.pair("P001", &[]);
     let said = ward.verb(&["message", "Visitors from 3 to 5", "--yes", "--json"]);
     assert_eq!((said.code, &said.json()["kind"]), (Some(0), &json!("message")));
+    let id = said.json()["alert"].as_str().unwrap();
+    let proof = ward.spot.path().join("receipts.jsonl").display().to_string();
+    ward.verb(&["alerts", "export", id, "--out", &proof]).ended(0, &[]);
+    ward.verb(&["alerts", "export", id, "--out", &proof]).ended(1, &["is there already"]);
+    for verb in [&["alerts"][..], &["alerts", "verify", &proof]] {
+        let said = ward.verb(verb).text();
+        assert!(said.contains(&format!("  announcement  {id}")), "{said}");
+    }
     ward.alert(&["Only you", "--to", "P001"]);
     let newcomer = ward.pair("P002", &[]);
     newcomer.wait(&json!({"event": "alert", "text": "Visitors from 3 to 5", "priority": "low"}));

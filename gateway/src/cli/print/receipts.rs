@@ -1,4 +1,4 @@
-//! Messages and emergencies, and who has read them.
+//! Emergencies and announcements, and who has read them.
 
 use host::Clock;
 
@@ -25,7 +25,7 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
     let kind = match (&report.cancels, kind) {
         (Some(_), _) => "call-off",
         (None, AlertKind::Emergency) => "EMERGENCY",
-        (None, AlertKind::Message) => "message",
+        (None, AlertKind::Message) => "announcement",
     };
     let mut text = format!("{}  {kind}  {}\n", when::exactly(&report.created), report.alert);
     for line in report.text.lines() {
