@@ -72,9 +72,9 @@ fn a_ward_without_staff_works_and_says_how_to_begin_and_then_each_may_do_their_p
     // First who asks, then what else is secret.
     gateway.answer("4071\n2580\n", &["staff", "add", "C", "--role", "doctor", "--pin", "-", "--as", "B"]);
     gateway.answer("2580\n", &["duty", "Nurse A", "on", "--patient", "p001", "--as", "C"]);
-    gateway.answer(pin, &["patient", "discharge", "P001", "--as", "Nurse A"]);
+    gateway.answer(pin, &["patient", "discharge", "P001", "--yes", "--as", "Nurse A"]);
 
-    let refused = gateway.ask(None, pin, &["stop", "--as", "Nurse A"]);
+    let refused = gateway.ask(None, pin, &["stop", "--yes", "--as", "Nurse A"]);
     assert_eq!(refused.status.code(), Some(1));
     assert!(said(refused).contains("technician or administrator"));
     let silent = gateway.ask(None, "", &["status", "--as", "Nurse A"]);
@@ -84,7 +84,8 @@ fn a_ward_without_staff_works_and_says_how_to_begin_and_then_each_may_do_their_p
     let token = created["token"].as_str();
     assert!(gateway.ask(token, "", &["wearables"]).status.success());
     assert!(
-        said(gateway.ask(token, "", &["staff", "remove", "B"])).contains("token 1 has the role technician")
+        said(gateway.ask(token, "", &["staff", "remove", "B", "--yes"]))
+            .contains("token 1 has the role technician")
     );
     gateway.answer("", &["token", "revoke", "1"]);
     assert!(said(gateway.ask(token, "", &["wearables"])).contains("gateway token create"));

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::{net::unix::UCred, sync::broadcast, task::JoinHandle};
 
-use super::{Common, json, line};
+use super::{Common, ask::agreed, json, line};
 use crate::{config::Config, control::Request, ward::view::Status};
 
 /// Longer than the radio's program may take.
@@ -139,14 +139,12 @@ pub(super) async fn hotspot(common: &Common, verb: HotspotVerb, yes: bool) -> Re
     let before = ask(&folder, HotspotVerb::Status).await?;
     let has_network = before.network.is_some() && before.url.is_none();
     // Somebody who leans on the button must not take the ward off the air.
-    if verb == HotspotVerb::Open
-        && !yes
+    let cuts_off = verb == HotspotVerb::Open
         && has_network
-        && status.patients_connected + status.wearables_connected > 0
-    {
-        let said = "patients are connected, and the hotspot would take the appliance off their network for up to ten minutes; if that is meant, add --yes";
-        return Err(Stop::new(Exit::Failed, said));
-    }
+        && status.patients_connected + status.wearables_connected > 0;
+    agreed(yes || !cuts_off, || {
+        "Patients are connected, and the hotspot takes the appliance off their network for up to ten minutes. Open it?".into()
+    })?;
     let view = ask(&folder, verb).await?;
     if common.json { json(&view) } else { line(&view.to_string()) }
 }

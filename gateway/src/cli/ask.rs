@@ -1,4 +1,4 @@
-//! Questions before what others would notice, asked only where somebody can answer; and what people call each other.
+//! Questions before what others would notice; and what people call each other.
 
 use std::{
     collections::BTreeMap,
@@ -16,10 +16,14 @@ use crate::{
     ward::view::{AlertReport, PatientView, PersonView, WearableView},
 };
 
-/// Asks on a terminal whether to go on; a script has said so by calling.
+/// Asks whether to go on. Without a terminal, as over `ssh`, nobody can answer, and it takes `--yes`.
 pub(super) fn agreed(yes: bool, question: impl FnOnce() -> String) -> Result<(), Stop> {
-    if yes || !can_ask() {
+    if yes {
         return Ok(());
+    }
+    if !can_ask() {
+        let said = format!("nothing was done. {} If so, add --yes", question());
+        return Err(Stop::new(Exit::Usage, said).coded("needs_yes"));
     }
     let mut out = io::stdout();
     let mut answer = String::new();
@@ -32,13 +36,9 @@ pub(super) fn agreed(yes: bool, question: impl FnOnce() -> String) -> Result<(),
     }
 }
 
-/// As [`agreed`], for what silences another machine: without a terminal, as over `ssh`, it takes `--yes`.
-pub(super) fn insisted(yes: bool, question: &str) -> Result<(), Stop> {
-    if !yes && !can_ask() {
-        let said = format!("nothing was done. {question} If so: --yes");
-        return Err(Stop::new(Exit::Usage, said).coded("needs_yes"));
-    }
-    agreed(yes, || question.into())
+/// As [`agreed`], for what a missing flag must not hold up, such as revoking a stolen device: a script has said yes by calling.
+pub(super) fn not_declined(yes: bool, question: impl FnOnce() -> String) -> Result<(), Stop> {
+    agreed(yes || !can_ask(), question)
 }
 
 /// Asks on a terminal for a text; Enter alone means `usual`.

@@ -10,7 +10,7 @@ use super::{
     AccessVerb, StaffVerb, Verb, alarms,
     alert::{Asked, alert},
     appliance,
-    ask::{Called, agreed, device_names},
+    ask::{Called, device_names, not_declined},
     backup, channels, done, invite, journal, news2,
     pairing::{network, pair},
     patient,
@@ -97,7 +97,7 @@ impl Verb {
                 Self::Channel(typed) => channels::channel(typed).await,
                 Self::Token(verb) => staff::token(verb).await.map(done),
                 Self::DisconnectAll { common, yes } => {
-                    agreed(yes, || {
+                    not_declined(yes, || {
                         "Disconnect all patients? No emergency reaches them until each presses r.".into()
                     })?;
                     let said = |ended: &usize| {
@@ -169,7 +169,7 @@ impl Verb {
                         (None, Some(patient), _) => (ClientKind::Patient, patient.to_string()),
                         (None, None, wearable) => (ClientKind::Wearable, wearable.unwrap_or_default()),
                     };
-                    agreed(yes, || match kind {
+                    not_declined(yes, || match kind {
                         ClientKind::Patient => format!(
                             "Revoke the computer of {name}? No emergency reaches them any more. Their bed stays."
                         ),

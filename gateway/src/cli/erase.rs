@@ -1,6 +1,6 @@
 //! `gateway erase`: says what would go, asks for the id, and says what is left and where.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 
 use clap::Args;
 use host::{
@@ -67,7 +67,7 @@ impl EraseArgs {
     }
 }
 
-/// Unlike other questions it is also asked of a script, which has not said yes by calling.
+/// Unlike other questions it wants the id, which a script may give as well.
 fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(), Stop> {
     let Amounts { samples, observations, alarms, messages, files } = *amounts;
     let goes = [
@@ -100,8 +100,9 @@ fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(
     if answer.is_empty() {
         writeln!(io::stderr()).ok();
     }
+    let exit = if answer.is_empty() && !io::stdin().is_terminal() { Exit::Usage } else { Exit::Failed };
     let said = format!("nothing was erased: {patient} was not typed. A script says --yes");
-    Err(Stop::new(Exit::Failed, said).coded("unconfirmed"))
+    Err(Stop::new(exit, said).coded("unconfirmed"))
 }
 
 fn said(ErasureView { patient, erased, wiped, in_backup, .. }: &ErasureView, backup: &BackupView) -> String {

@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 
 use super::{
     Common, answered,
-    ask::{Called, agreed},
+    ask::{Called, not_declined},
     done, json,
     legacy::LegacyVerb,
     line, own_keys,
@@ -155,7 +155,7 @@ impl KeysVerb {
                 output.give(&Request::KeysRotate { devices, grace_ms }, &more).await
             }
             Self::Revoke { common, devices, yes } => {
-                agreed(yes, || format!("Take no more vitals from {}?", devices.join(", ")))?;
+                not_declined(yes, || format!("Take no more vitals from {}?", devices.join(", ")))?;
                 list(&common, &Request::KeysRevoke { devices }).await
             }
             Self::Import { common, file } => {

@@ -15,7 +15,7 @@ use host::{
 use tokio::time::{sleep, timeout};
 
 use super::{
-    ask::{agreed, asked_for},
+    ask::{asked_for, not_declined},
     run::{RunArgs, Settings, Start},
     service::service_of,
     unlock,
@@ -216,7 +216,7 @@ async fn restart(target: &Target, start: &Start) -> Result<(), Stop> {
         return Err(settings_of(&service));
     }
     let config = start.config()?;
-    agreed(false, || {
+    not_declined(false, || {
         format!(
             "The gateway of {} runs with other settings. Start it again with these? Nobody is watched over for some seconds, nothing is lost.",
             start.id

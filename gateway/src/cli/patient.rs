@@ -180,9 +180,6 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
 
 /// What a discharge means, as a question.
 async fn consequences(common: &Common, patient: &str) -> Result<String, Stop> {
-    if !super::ask::can_ask() {
-        return Ok(String::new());
-    }
     let person: PersonView = common.ask(&Request::Person { patient: patient.into() }).await?;
     let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
     let mut question = format!("Discharge {}?", who(&person));

@@ -73,7 +73,7 @@ impl For {
 pub struct Named {
     /// A wearable's name or the start of its UUID; for a computer its patient's id.
     device: String,
-    /// Do not ask. Without a terminal, reprovision and factory-reset need it.
+    /// Do not ask.
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -295,17 +295,11 @@ async fn confirmed<T: DeserializeOwned + Serialize>(
 ) -> Result<Exit, Stop> {
     let Named { device, yes, common } = named;
     if !yes && let Err(would) = common.ask::<T>(&request(device.clone(), false)).await {
-        let question = Called::ask(common).await.within(&would.to_string());
-        match (would.code(), can_ask()) {
-            (Some("unconfirmed"), true) => agreed(false, || format!("{question} Go on?"))?,
-            (Some("unconfirmed"), false) => {
-                return Err(Stop::new(
-                    Exit::Failed,
-                    format!("{question} Nothing was done; add --yes to do it"),
-                ));
-            }
-            _ => return Err(would),
+        if would.code() != Some("unconfirmed") {
+            return Err(would);
         }
+        let question = Called::ask(common).await.within(&would.to_string());
+        agreed(false, || format!("{question} Go on?"))?;
     }
     common.print(&request(device.clone(), true), said).await.map(done)
 }

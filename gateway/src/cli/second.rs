@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     Common,
-    ask::{agreed, insisted},
+    ask::agreed,
     json, line,
     open::{PATIENCE, begin},
     progress,
@@ -255,7 +255,7 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
                 "Another machine has been the gateway since {}. It would serve nobody any more, and what it took is MISSING here. Take its place?",
                 when::exactly(&since)
             );
-            insisted(yes, &question)?;
+            agreed(yes, || question)?;
         }
         let said = |_: &String| {
             "this is the gateway again: patients and wearables follow it as they come back, and the other copy says that it is old".into()
@@ -276,7 +276,7 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
         SecondState::Removed => format!("This second machine is {}. Take over all the same?", view.said()),
         _ => "The first machine STILL ANSWERS. Take its place? It then serves nobody any more.".into(),
     };
-    insisted(yes || is_meant, &question)?;
+    agreed(yes || is_meant, || question)?;
     let took: TookOver = client.ask(&Request::TakeOver {}).await?;
     let status = running(Path::new(&view.data_dir.unwrap_or_default())).await?;
     if common.json {

@@ -89,7 +89,7 @@ pub(super) fn uninstall(common: &Common, yes: bool) -> Result<(), Stop> {
     let service = service_of(&start)
         .ok_or_else(|| Stop::new(Exit::Failed, format!("the gateway of {} is no service here", start.id)))?;
     agreed(yes, || {
-        "The gateway ends now, and does not start with this machine any more. All data is kept.".into()
+        "The gateway ends now, and does not start with this machine any more. All data is kept. Go on?".into()
     })?;
     service.uninstall()?;
     if common.json {

@@ -512,7 +512,7 @@ pub enum Verb {
         /// Which gateway.
         #[command(flatten)]
         common: Common,
-        /// Do not ask, though the other machine may be at work; needed for that without a terminal.
+        /// Do not ask, though the other machine may be at work.
         #[arg(long)]
         yes: bool,
     },

@@ -210,7 +210,7 @@ fn neither_the_button_nor_damaged_files_keep_a_gateway_from_its_patients() {
     let _first = ward.pair("P001", &[]);
     phone.enters("Ward7", "correct horse");
     ward.gateway().wait(&joined("Ward7"));
-    ward.verb(&["hotspot", "open"]).ended(1, &["patients are connected", "--yes"]);
+    ward.verb(&["hotspot", "open"]).ended(64, &["Patients are connected", "--yes"]);
     Phone::let_in(&ward.ask(&["hotspot", "open", "--yes"]), &passphrase_of(&ward))
         .enters("nowhere", "12345678");
     ward.gateway().wait_for("a failure", |line| line["state"] == "open" && line["error"].is_string());

@@ -70,7 +70,7 @@ fn an_erased_patient_is_found_neither_in_the_database_nor_in_the_backup_and_the_
 
     let erase = |typed| Program::start(ward.spot.command("gateway", &["erase", "P001"]), typed).end();
     erase(Some("P001\n")).ended(1, &["gateway patient discharge P001"]);
-    ward.ask(&["patient", "discharge", "P001"]);
+    ward.ask(&["patient", "discharge", "P001", "--yes"]);
     drop((patient, wearable));
     ward.ask(&["hold", "P001"]);
     erase(Some("P001\n")).ended(1, &["on hold", "--release"]);
@@ -132,7 +132,7 @@ fn a_gateway_that_is_killed_while_it_erases_finishes_by_itself() {
     let mut ward = Ward::open();
     let _stay = a_stay(&ward);
     let key = key_of_p001(&ward);
-    ward.ask(&["patient", "discharge", "P001"]);
+    ward.ask(&["patient", "discharge", "P001", "--yes"]);
     let _erasing = ward.spot.start("gateway", &["erase", "P001", "--yes"]);
     ward.gateway().wait(&json!({"event": "patient_erased"}));
     ward.crash_and_restart();
@@ -147,7 +147,7 @@ fn a_patient_of_a_release_is_erased() {
     for release in releases::all() {
         let ward = upgraded(&release);
         let (key, others) = (key_of_p001(&ward), ward.ask(&["vitals", "P002", "--last", "1000000"]));
-        ward.ask(&["patient", "discharge", "P001"]);
+        ward.ask(&["patient", "discharge", "P001", "--yes"]);
         let erased = ward.ask(&["erase", "P001", "--yes"]);
         assert!(erased["samples"].as_u64() > Some(0) && erased["name"] == Value::Null, "{erased}");
         // Its samples were rows of JSON.

@@ -89,7 +89,7 @@ fn has_samples(file: &Path, newest_first: &Value) {
 fn the_whole_record_of_a_patient_who_has_left_is_in_a_file_of_each_kind() {
     let ward = Ward::open();
     let (_patient, _wearable, photo) = a_stay(&ward);
-    ward.ask(&["patient", "discharge", "P001"]);
+    ward.ask(&["patient", "discharge", "P001", "--yes"]);
     let file = exported(&ward, "p001", "record.jsonl", &[]);
     ward.has_recorded(&json!({"event": "record_exported", "patient": "P001", "conversation": true}));
     let score = ward.gateway().wait(&json!({"event": "observed"}))["news2"].as_u64().unwrap();

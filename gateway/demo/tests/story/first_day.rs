@@ -82,7 +82,8 @@ fn a_discharged_patient_hears_nothing_any_more_and_an_id_is_not_given_again() {
     let patient = ward.pair("P001", &[]);
     ward.ask(&["patient", "standby", "p001", "--until", "2h"]);
     assert!(ward.ask(&["patient", "move", "p001", "14"])["standby_until"].is_string());
-    assert!(ward.ask(&["patient", "discharge", "p001"])["discharged"].is_string());
+    ward.verb(&["patient", "discharge", "p001"]).ended(64, &["nothing was done. Discharge", "add --yes"]);
+    assert!(ward.ask(&["patient", "discharge", "p001", "--yes"])["discharged"].is_string());
     patient.end().ended(78, &["taken this computer off its list"]);
     assert_eq!(ward.ask(&["patients"]), json!([]));
     assert_eq!(ward.ask(&["patient", "add", "Patient B"])["id"], "P002");

@@ -177,7 +177,7 @@ fn two_hospitals_may_use_one_id_and_a_device_that_is_left_on_admits_nobody_again
     let ward = &hospital.ward;
     ward.ask(&["patient", "add", "NAME", "--patient", "Patient_2"]);
     hospital.stores("Patient_2", entered.sealed(&vitals(60)));
-    ward.ask(&["patient", "discharge", "Patient_2"]);
+    ward.ask(&["patient", "discharge", "Patient_2", "--yes"]);
     hospital.drops("no_patient", entered.sealed(&vitals(61)));
     assert!(worries(ward).contains("gateway keys assign hospital_1_patient_2 PATIENT"));
     ward.ask(&["patient", "add", "NEXT", "--patient", "P007"]);

@@ -96,7 +96,10 @@ fn an_id_needs_no_flag_and_is_found_in_any_case() {
     let _wearable = ward.pair_wearable("W1", "p001", &[]);
     assert_eq!(ward.ask(&["vitals", "p001", "--last", "0"]), json!([]));
     assert_eq!(ward.ask(&["settings", "w1", "--sample", "1s", "--upload", "1s"])["sample_ms"], 1_000);
-    assert_eq!(ward.ask(&["settings", "--all", "--sample", "1s", "--upload", "30s"])[0]["upload_ms"], 30_000);
+    assert_eq!(
+        ward.ask(&["settings", "--all", "--sample", "1s", "--upload", "30s", "--yes"])[0]["upload_ms"],
+        30_000
+    );
     assert_eq!(ward.ask(&["message", "p001", "Good morning"])["text"], "Good morning");
     assert!(ward.verb(&["audit", "list"]).text().contains("device W1"));
     assert_eq!(ward.ask(&["--id", "D001", "status"])["doctor"], "D001");

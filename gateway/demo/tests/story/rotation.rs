@@ -21,7 +21,7 @@ use crate::{
 const PINNED: [&str; 3] = ["login", "alert", "tls"];
 
 fn rotate(ward: &Ward, names: &[&str]) {
-    ward.ask(&[&["keys", "rotate"], names].concat());
+    ward.ask(&[&["keys", "rotate", "--yes"], names].concat());
 }
 
 /// Who has an old key of this name.
@@ -125,7 +125,7 @@ fn every_key_is_rotated_and_all_clients_come_back_without_a_pairing() {
     writer.wait(&json!({"text": "After", "state": "delivered"}));
     writer.wait(&json!({"text": "Read both"}));
 
-    let words = ward.ask(&["keys", "rotate", "recovery"])["words"].as_str().unwrap().to_owned();
+    let words = ward.ask(&["keys", "rotate", "recovery", "--yes"])["words"].as_str().unwrap().to_owned();
     stop(ward.take_gateway());
     ward.verb(&["keys", "rotate", "database"]).ended(0, &[]);
     ward.start();
@@ -192,9 +192,9 @@ fn no_key_changes_while_the_backup_cannot_take_it() {
     fs::create_dir(&stick).unwrap();
     ward.ask(&["backup", stick.to_str().unwrap()]);
     fs::rename(&stick, stick.with_file_name("pulled out")).unwrap();
-    ward.verb(&["keys", "rotate", "login"]).ended(1, &["no key was changed", "--without-backup"]);
+    ward.verb(&["keys", "rotate", "login", "--yes"]).ended(1, &["no key was changed", "--without-backup"]);
     assert_eq!(states(&ward, "login"), ["current"]);
-    let forced = ward.verb(&["keys", "rotate", "login", "--without-backup"]);
+    let forced = ward.verb(&["keys", "rotate", "login", "--yes", "--without-backup"]);
     assert!(forced.code != Some(0) && format!("{forced:?}").contains("gateway backup --now"), "{forced:?}");
     assert_eq!(states(&ward, "login"), ["current", "retired"]);
 }

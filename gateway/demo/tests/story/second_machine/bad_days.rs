@@ -76,7 +76,7 @@ fn a_promise_waits_for_the_second_until_the_ward_says_that_it_is_behind_and_then
     // Each has a key of its own, and changes it.
     let Second { spot, program } = second;
     for (machine, program) in [(&ward.spot.clone(), ward.take_gateway()), (&spot, program)] {
-        ask(machine, &["stop"]);
+        ask(machine, &["stop", "--yes"]);
         program.end().ended(0, &[]);
         ask(machine, &["rotate-database-key"]);
     }

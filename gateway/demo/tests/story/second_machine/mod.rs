@@ -184,9 +184,9 @@ fn only_the_gateway_that_was_given_the_code_is_followed_and_until_it_is_removed(
     ward.gateway().wait(&step("behind"));
     second.is_added(&ward.spot, ward.gateway());
 
-    assert_eq!(ward.ask(&["second", "remove"])["was_told"], true);
+    assert_eq!(ward.ask(&["second", "remove", "--yes"])["was_told"], true);
     assert_eq!(ward.ask(&["status"])["second"], Value::Null);
     second.program.wait(&json!({"second": {"state": "removed"}}));
-    ask(&second.spot, &["stop"]);
+    ask(&second.spot, &["stop", "--yes"]);
     second.program.end().ended(0, &[]);
 }
