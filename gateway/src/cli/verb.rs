@@ -314,13 +314,13 @@ pub enum Verb {
         /// All wearables that are paired now; old devices and a hospital's take no settings.
         #[arg(long, conflicts_with_all = ["which", "wearable"])]
         all: bool,
-        /// Between two samples.
+        /// Between two samples [default: as it is, at most --upload].
+        #[arg(long, value_parser = parse_duration, required_unless_present = "upload")]
+        sample: Option<Duration>,
+        /// Between two uploads; not shorter [default: as it is, at least --sample].
         #[arg(long, value_parser = parse_duration)]
-        sample: Duration,
-        /// Between two uploads; not shorter.
-        #[arg(long, value_parser = parse_duration)]
-        upload: Duration,
-        /// Do not ask before all are slowed.
+        upload: Option<Duration>,
+        /// Do not ask before --all slows some.
         #[arg(long)]
         yes: bool,
     },

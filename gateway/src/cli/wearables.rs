@@ -16,7 +16,7 @@ use host::{
     signals::Signals,
 };
 use protocol::{
-    cadence::{Interval, Settings},
+    cadence::{Cadence, Interval, IntervalError, Settings},
     image,
     waveform::{MAX_SECONDS, Signal},
 };
@@ -33,6 +33,7 @@ use crate::{
     console::bed::pieces,
     control::Request,
     happening::Happening,
+    sentence::several,
     ward::{
         event::WardEvent,
         view::{ClockSet, ImageView, PatientView, SettingsView, WaveformAsked, WearableView},
@@ -103,36 +104,84 @@ pub(super) async fn list(common: &Common, is_wide: bool) -> Result<(), Stop> {
     line(super::print::wearables(&all, &beds, Clock::start().now().wall, is_wide).trim_end())
 }
 
+/// The intervals that somebody typed.
+#[derive(Debug, Clone, Copy)]
+struct Wanted {
+    sample: Option<Interval>,
+    upload: Option<Interval>,
+}
+
+impl Wanted {
+    fn new(sample: Option<Duration>, upload: Option<Duration>) -> Result<Self, IntervalError> {
+        let interval = |typed: Option<Duration>| typed.map(Interval::try_from).transpose();
+        let (sample, upload) = (interval(sample)?, interval(upload)?);
+        sample.zip(upload).map(|(sample, upload)| Settings::new(sample, upload)).transpose()?;
+        Ok(Self { sample, upload })
+    }
+
+    /// What is left out stays, and gives way only as far as no upload may be without a new sample.
+    fn over(self, before: Cadence) -> Cadence {
+        let [sample, upload] = [self.sample, self.upload].map(|typed| typed.map(Interval::millis));
+        let sample_ms = sample.unwrap_or_else(|| before.sample_ms.min(upload.unwrap_or(u32::MAX)));
+        Cadence { sample_ms, upload_ms: upload.unwrap_or_else(|| before.upload_ms.max(sample_ms)) }
+    }
+
+    /// What to ask before all these are set; nothing if none is slowed.
+    fn question(self, all: &[Cadence]) -> Option<String> {
+        let is_slowed = |before: &&Cadence| self.over(**before).age_by_design() > before.age_by_design();
+        let slowed = all.iter().filter(is_slowed).count();
+        let all = several(all.len(), "wearable");
+        (slowed > 0).then(|| format!("This slows {slowed} of {all}: alarms of limits come later. Go on?"))
+    }
+}
+
+/// What a wearable is set to. Of one that an earlier version paired, only its own word is known.
+fn cadence_of(wearable: &WearableView) -> Cadence {
+    let told = wearable.status.as_ref().map(|told| (told.sample_ms, told.upload_ms));
+    let can_be_set = |both: &(u32, u32)| [both.0, both.1].iter().all(|ms| Interval::try_from(*ms).is_ok());
+    let known = wearable.set.or_else(|| told.filter(can_be_set));
+    known.map_or(Cadence::UNTOLD, |(sample_ms, upload_ms)| Cadence { sample_ms, upload_ms })
+}
+
+/// The wearable of a name or the start of a UUID.
+fn named<'a>(all: &'a [WearableView], typed: &str) -> Option<&'a WearableView> {
+    let called = |is: fn(&str, &str) -> bool| {
+        all.iter().find(|one| one.name.as_deref().is_some_and(|name| is(name, typed)))
+    };
+    let called = called(str::eq).or_else(|| called(str::eq_ignore_ascii_case));
+    called.or_else(|| all.iter().find(|one| one.id.starts_with(&typed.to_ascii_lowercase())))
+}
+
 /// Sets one wearable; `None`: all that take settings.
 pub(super) async fn settings(
     common: &Common,
     wearable: Option<String>,
-    sample: Duration,
-    upload: Duration,
+    sample: Option<Duration>,
+    upload: Option<Duration>,
     yes: bool,
 ) -> Result<(), Stop> {
-    let allowed = || Settings::new(Interval::try_from(sample)?, Interval::try_from(upload)?);
-    let cadence = allowed().map_err(|error| Stop::new(Exit::Usage, error.to_string()))?.cadence();
-    let request =
-        |name| Request::Settings { name, sample_ms: cadence.sample_ms, upload_ms: cadence.upload_ms };
+    let wanted = Wanted::new(sample, upload).map_err(|error| Stop::new(Exit::Usage, error.to_string()))?;
+    let request = |name, before| {
+        let Cadence { sample_ms, upload_ms } = wanted.over(before);
+        Request::Settings { name, sample_ms, upload_ms }
+    };
     let called = device_names(common).await;
     let said = |set: &SettingsView| said_of_settings(set, &called(&set.wearable));
-    if let Some(wearable) = wearable {
-        return common.print(&request(wearable), said).await.map(drop);
-    }
     let mut gateway = common.connect().await?;
     let mut all: Vec<WearableView> = gateway.ask(&Request::Wearables {}).await?;
+    if let Some(wearable) = wearable {
+        // The gateway says what is wrong with a name.
+        let before = named(&all, &wearable).map_or(Cadence::UNTOLD, cadence_of);
+        return common.print(&request(wearable, before), said).await.map(drop);
+    }
     all.sort_by_cached_key(|wearable| (pieces(&wearable.patient), wearable.name.clone()));
     all.retain(|wearable| !wearable.only_sends());
-    agreed(yes || all.is_empty() || upload <= Duration::from_secs(1), || {
-        let (count, upload) = (all.len(), interval(cadence.upload_ms));
-        format!(
-            "Alarms of limits come later with an upload every {upload}. Set all {count}, also those that are live?"
-        )
-    })?;
+    if let Some(question) = wanted.question(&all.iter().map(cadence_of).collect::<Vec<_>>()) {
+        agreed(yes, || question)?;
+    }
     let mut done: Vec<SettingsView> = Vec::new();
     for wearable in all {
-        let set = gateway.ask(&request(wearable.id)).await?;
+        let set = gateway.ask(&request(wearable.id.clone(), cadence_of(&wearable))).await?;
         if !common.json {
             line(&said(&set))?;
         }
@@ -336,8 +385,7 @@ impl Received {
 /// The ECG, or the only signal that an old device has.
 async fn usual_signal(common: &Common, typed: &str) -> Result<Signal, Stop> {
     let all: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
-    let named = all.iter().find(|one| one.name.as_ref().is_some_and(|name| name.eq_ignore_ascii_case(typed)));
-    let found = named.or_else(|| all.iter().find(|one| one.id.starts_with(&typed.to_ascii_lowercase())));
+    let found = named(&all, typed);
     Ok(if found.is_some_and(|found| found.origin.is_some()) { Signal::PULSE } else { Signal::ECG })
 }
 
@@ -486,6 +534,30 @@ mod tests {
             received.take(boot, *first, *count, 100.0, 3);
         }
         received.missing()
+    }
+
+    fn wanted(sample: Option<u64>, upload: Option<u64>) -> Wanted {
+        Wanted::new(sample.map(Duration::from_secs), upload.map(Duration::from_secs)).unwrap()
+    }
+
+    const fn every(sample: u32, upload: u32) -> Cadence {
+        Cadence { sample_ms: sample * 1_000, upload_ms: upload * 1_000 }
+    }
+
+    #[test]
+    fn an_interval_that_is_left_out_stays_unless_it_has_to_give_way() {
+        assert_eq!(wanted(Some(1), None).over(every(30, 60)), every(1, 60));
+        assert_eq!(wanted(None, Some(300)).over(every(30, 60)), every(30, 300));
+        assert_eq!(wanted(Some(120), None).over(every(30, 60)), every(120, 120));
+        assert_eq!(wanted(None, Some(1)).over(every(30, 60)), every(1, 1));
+    }
+
+    #[test]
+    fn whoever_sets_all_is_asked_only_if_some_are_slowed() {
+        let all = [every(1, 1), every(1, 60), every(1, 300)];
+        assert!(wanted(None, Some(60)).question(&all).unwrap().starts_with("This slows 1 of 3 wearables"));
+        assert_eq!(wanted(None, Some(60)).question(&all[1..]), None);
+        assert_eq!(wanted(Some(1), None).question(&all), None);
     }
 
     #[test]

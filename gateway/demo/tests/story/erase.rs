@@ -75,7 +75,7 @@ fn an_erased_patient_is_found_neither_in_the_database_nor_in_the_backup_and_the_
     ward.ask(&["hold", "P001"]);
     erase(Some("P001\n")).ended(1, &["on hold", "--release"]);
     ward.ask(&["hold", "P001", "--release"]);
-    erase(None).ended(1, &["Quirinus", "1 observation", "1 message, 1 file", "nothing was erased", "--yes"]);
+    erase(None).ended(64, &["Quirinus", "1 observation", "1 message, 1 file", "nothing was erased", "--yes"]);
     erase(Some("y\n")).ended(1, &["nothing was erased"]);
     ward.ask(&["backup", "--now"]);
     let samples = |after: &str| {

@@ -96,10 +96,10 @@ fn an_id_needs_no_flag_and_is_found_in_any_case() {
     let _wearable = ward.pair_wearable("W1", "p001", &[]);
     assert_eq!(ward.ask(&["vitals", "p001", "--last", "0"]), json!([]));
     assert_eq!(ward.ask(&["settings", "w1", "--sample", "1s", "--upload", "1s"])["sample_ms"], 1_000);
-    assert_eq!(
-        ward.ask(&["settings", "--all", "--sample", "1s", "--upload", "30s", "--yes"])[0]["upload_ms"],
-        30_000
-    );
+    ward.verb(&["settings", "--all", "--upload", "30s"]).ended(64, &["slows 1 of 1 wearable", "--yes"]);
+    assert_eq!(ward.ask(&["wearables"])[0]["set"], json!([1_000, 1_000]));
+    assert_eq!(ward.ask(&["settings", "--all", "--upload", "60s", "--yes"])[0]["upload_ms"], 60_000);
+    assert_eq!(ward.ask(&["settings", "w1", "--sample", "30s"])["upload_ms"], 60_000);
     assert_eq!(ward.ask(&["message", "p001", "Good morning"])["text"], "Good morning");
     assert!(ward.verb(&["audit", "list"]).text().contains("device W1"));
     assert_eq!(ward.ask(&["--id", "D001", "status"])["doctor"], "D001");
