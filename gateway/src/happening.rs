@@ -394,7 +394,7 @@ pub enum Happening {
         sample_ms: u32,
         /// How often it shall send, in milliseconds.
         upload_ms: u32,
-        /// Who; absent: a new pairing began with the default.
+        /// Who; absent: a new pairing began so.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<By>,
     },

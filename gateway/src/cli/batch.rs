@@ -82,19 +82,9 @@ pub(super) async fn batch(
     labels: Option<&Path>,
     network: Network,
 ) -> Result<Exit, Stop> {
-    let refused = |path: &Path, why: String| {
-        Stop::new(Exit::Usage, format!("{}: {why}. Nothing was done", path.display()))
-    };
-    let saved = file::read(table, LONGEST).map_err(|error| refused(table, error.to_string()))?;
-    let rows = text(&saved).and_then(|text| rows(&text)).map_err(|why| refused(table, why))?;
-    if let Some(other) = labels.filter(|path| {
-        path.exists() && !file::read_text(path, 64 * LONGEST).is_ok_and(|text| text.contains(TITLE))
-    }) {
-        return Err(refused(
-            other,
-            "is there already, and is no sheet of labels; choose another name".into(),
-        ));
-    }
+    let saved = file::read(table, LONGEST).map_err(|error| refused(table, &error.to_string()))?;
+    let rows = text(&saved).and_then(|text| rows(&text)).map_err(|why| refused(table, &why))?;
+    labels.map(refuse_other_file).transpose()?;
     let network = network.read(common)?;
     let mut client = common.connect().await?;
     let before: Vec<DeviceView> = client.ask(&Request::Devices {}).await?;
@@ -150,8 +140,7 @@ pub(super) async fn batch(
     if let Some(path) = labels {
         let devices: Vec<DeviceView> = client.ask(&Request::Devices {}).await?;
         let done: Vec<&DeviceView> = rows.iter().filter_map(|row| row.done(&devices)).collect();
-        let simulated = simulated(&mut client, &done).await?;
-        let sheet = sheet(&done, &simulated, &people(common).await.unwrap_or_default());
+        let sheet = sheet_of(common, &mut client, &done).await?;
         let not_written = |error| {
             Stop::new(Exit::InPart, format!("{summary}, but {} cannot be written: {error}", path.display()))
         };
@@ -171,7 +160,47 @@ pub(super) async fn batch(
     Ok(Exit::Done)
 }
 
+/// Writes a sheet with the labels of these devices, however they were connected.
+pub(super) async fn label(common: &Common, names: &[String], out: &Path) -> Result<(), Stop> {
+    refuse_other_file(out)?;
+    let mut client = common.connect().await?;
+    let all: Vec<DeviceView> = client.ask(&Request::Devices {}).await?;
+    let named = |name: &String| {
+        let is_it = |device: &&DeviceView| {
+            device.state != State::NotProvisioned
+                && [&device.name, &device.id].iter().any(|known| known.eq_ignore_ascii_case(name))
+        };
+        let unknown = || format!("no device called {name} is paired; `gateway provision list` lists them");
+        all.iter().find(is_it).ok_or_else(|| Stop::new(Exit::Failed, unknown()))
+    };
+    let devices: Vec<&DeviceView> = names.iter().map(named).collect::<Result<_, _>>()?;
+    let file = out.display().to_string();
+    fs::write(out, sheet_of(common, &mut client, &devices).await?)
+        .map_err(|error| Stop::new(Exit::Failed, format!("{file} cannot be written: {error}")))?;
+    if common.json {
+        return json(&serde_json::json!({ "file": file }));
+    }
+    line(&format!("{file}: open it in a browser, and print it"))
+}
+
+fn refused(path: &Path, why: &str) -> Stop {
+    Stop::new(Exit::Usage, format!("{}: {why}. Nothing was done", path.display()))
+}
+
+fn refuse_other_file(path: &Path) -> Result<(), Stop> {
+    if path.exists() && !file::read_text(path, 64 * LONGEST).is_ok_and(|text| text.contains(TITLE)) {
+        return Err(refused(path, "is there already, and is no sheet of labels; choose another name"));
+    }
+    Ok(())
+}
+
+async fn sheet_of(common: &Common, client: &mut Client, devices: &[&DeviceView]) -> Result<String, Stop> {
+    let simulated = simulated(client, devices).await?;
+    Ok(sheet(devices, &simulated, &people(common).await.unwrap_or_default()))
+}
+
 /// The ids of the wearables that are programs. Only their samples say so, and the first of the last device is still on its way.
+/// It asks again and again: whoever waits for events stands in the journal as having read the ward, and gets none of others' patients.
 async fn simulated(client: &mut Client, devices: &[&DeviceView]) -> Result<Vec<String>, Stop> {
     let end = tokio::time::Instant::now() + FIRST_SAMPLE;
     loop {

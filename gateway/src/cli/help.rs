@@ -64,7 +64,7 @@ const NO_VERBS: [(&str, &str); 2] = [
     ),
     (
         "labels",
-        "for devices: gateway provision batch FILE.csv --out FILE.html; for the gateway itself: gateway label",
+        "for devices: gateway provision label W001 --out FILE.html; for the gateway itself: gateway label",
     ),
 ];
 /// Columns before what a verb does.

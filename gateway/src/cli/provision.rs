@@ -17,16 +17,16 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{
     Common,
     ask::{Called, agreed, can_ask, people},
-    batch, done,
+    batch, done, line,
     pairing::{network, warn_of_other_wearables},
-    print::table,
+    print::{interval, table},
     wearables::read_public_key,
 };
 use crate::{
     api::Assignment,
     control::Request,
     sentence::{bytes, several},
-    ward::view::{CertificateView, DeviceView, JobView, ManifestView, PersonView, ResetView},
+    ward::view::{CertificateView, DeviceView, JobView, ManifestView, PersonView, ResetView, WearableView},
     when,
 };
 
@@ -142,6 +142,17 @@ pub enum ProvisionVerb {
         #[command(flatten)]
         common: Common,
     },
+    /// Write a sheet of labels for devices that are paired, such as one that replaces another.
+    Label {
+        /// A wearable's name; for a computer its patient's id.
+        #[arg(value_name = "DEVICE", required = true)]
+        devices: Vec<String>,
+        /// Where to.
+        #[arg(long, value_name = "FILE.html")]
+        out: PathBuf,
+        #[command(flatten)]
+        common: Common,
+    },
     /// Learn from a maker's manifests which serial number is which device.
     ImportManifest {
         /// As `maker factory --manifest` writes them.
@@ -219,6 +230,9 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
         ProvisionVerb::Batch { file, labels, network, common } => {
             return batch::batch(&common, &file, labels.as_deref(), network).await;
         }
+        ProvisionVerb::Label { devices, out, common } => {
+            return batch::label(&common, &devices, &out).await.map(done);
+        }
         ProvisionVerb::ImportManifest { files, key, common } => return import(&common, &files, key).await,
         ProvisionVerb::Simulate(common) => {
             let said = |view: &JobView| {
@@ -235,12 +249,24 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
         warn_if_second(view, &people);
         job(view, &Called::of_people(&people))
     };
-    common.print(&request, said).await.map(done).map_err(|stop| match stop.code() {
+    let view = common.print(&request, said).await.map_err(|stop| match stop.code() {
         Some("not_started") => {
             Stop::new(Exit::Failed, format!("{stop}: gateway provision start --patient ID"))
         }
         _ => stop,
-    })
+    })?;
+    if let Some(name) = view.device.filter(|_| view.took_ms.is_some() && !common.json) {
+        // It is provisioned, whatever comes of this.
+        let all: Vec<WearableView> = common.ask(&Request::Wearables {}).await.unwrap_or_default();
+        let set = all.iter().find(|one| one.name.as_ref() == Some(&name)).and_then(|one| one.set);
+        if let Some([sample, upload]) = set.map(|both| <[u32; 2]>::from(both).map(interval)) {
+            line(&format!(
+                "it measures every {sample} and sends every {upload}; to change that: gateway settings {name}"
+            ))?;
+            line(&format!("its label: gateway provision label {name} --out label.html"))?;
+        }
+    }
+    Ok(Exit::Done)
 }
 
 pub(super) async fn cert(verb: CertVerb) -> Result<Exit, Stop> {

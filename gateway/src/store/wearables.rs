@@ -3,7 +3,7 @@
 use protocol::{
     cadence::Settings,
     firmware::{FirmwareOffer, FirmwareRequest},
-    id::{DeviceId, HardwareId},
+    id::{ClientId, DeviceId, HardwareId},
     image::Header,
     time::UnixMillis,
 };
@@ -49,6 +49,24 @@ impl View<'_> {
                     .map_err(|e| FromSqlError::other(e).into())
             },
         )
+    }
+
+    /// What the wearable was set to whose place this one takes: that of its patient which was revoked last, in this stay, unless
+    /// another has come since.
+    pub(crate) fn settings_of_replaced(&self, device: DeviceId) -> Result<Option<Settings>, StoreError> {
+        let Some(client) = self.client(&ClientId::Wearable(device))? else { return Ok(None) };
+        let Some(person) = self.person(&client.patient)? else { return Ok(None) };
+        let last = self.first(
+            "SELECT client, state = 'revoked' AS is_revoked FROM bindings INDEXED BY wearables_of_patient
+             WHERE patient = ?1 AND kind = 'wearable' AND state IN ('active', 'revoked') AND client != ?2 AND paired_at >= ?3
+             ORDER BY coalesce(ended_at, paired_at) DESC, binding DESC LIMIT 1",
+            params![Text(&client.patient), Text(device), Millis(person.admitted)],
+            |row| Ok((text(row, "client")?, row.get("is_revoked")?)),
+        )?;
+        match last {
+            Some((replaced, true)) => self.settings(replaced),
+            _ => Ok(None),
+        }
     }
 
     /// The published images, by hardware and version.

@@ -456,7 +456,7 @@ impl Ward {
                 paired = provisioning::complete(ledger, id)?;
                 let is_reprovisioned = !paired.is_empty() && wearer()? == before;
                 if !is_reprovisioned {
-                    begin_with_defaults(ledger, id, now)?;
+                    begin_intervals(ledger, id, now)?;
                 }
             }
             // It may have been replaced or revoked while its proof was being checked.
@@ -547,15 +547,16 @@ impl Ward {
 }
 
 /// What a wearable was set to for one patient, here or at another gateway, is not carried over to the next: a new pairing begins with
-/// the default, and the device, which may have kept other intervals, is told so after each login.
-fn begin_with_defaults(ledger: &Ledger<'_>, client: &ClientId, now: UnixMillis) -> Result<(), StoreError> {
+/// the default, or as the one that it replaces. The device, which may have kept other intervals, is told so after each login.
+fn begin_intervals(ledger: &Ledger<'_>, client: &ClientId, now: UnixMillis) -> Result<(), StoreError> {
     let ClientId::Wearable(device) = client else { return Ok(()) };
-    let before = ledger.settings(*device)?;
-    ledger.set(*device, Settings::LIVE)?;
-    if before.is_none_or(|before| before == Settings::LIVE) {
+    let before = ledger.settings(*device)?.unwrap_or(Settings::LIVE);
+    let settings = ledger.settings_of_replaced(*device)?.unwrap_or(Settings::LIVE);
+    ledger.set(*device, settings)?;
+    if before == Settings::LIVE && settings == Settings::LIVE {
         return Ok(());
     }
-    let Cadence { sample_ms, upload_ms } = Settings::LIVE.cadence();
+    let Cadence { sample_ms, upload_ms } = settings.cadence();
     ledger.note(&Happening::Settings { device: *device, sample_ms, upload_ms, by: None }, now)
 }
 

@@ -98,6 +98,22 @@ fn a_scan_brings_a_wearables_vitals_to_the_ward() {
 }
 
 #[test]
+fn who_replaces_a_wearable_is_told_its_intervals_and_gets_its_label() {
+    let ward = Ward::open();
+    let _broken = ward.pair_wearable("W1", "P001", &[]);
+    ward.ask(&["settings", "W1", "--upload", "30s"]);
+    ward.ask(&["revoke", "W1"]);
+    let new = showing(&ward, "W2");
+    let said = ward.verb(&["provision", "scan", &shown(&new).0, "--patient", "P001"]).text();
+    assert!(said.contains("sends every 30 s") && said.contains("gateway provision label W2"), "{said}");
+    new.wait(&json!({"event": "settings", "upload_ms": 30_000}));
+    let sheet = ward.spot.path().join("label.html").display().to_string();
+    ward.verb(&["provision", "label", "W1", "--out", &sheet]).ended(1, &["no device called W1"]);
+    ward.ask(&["provision", "label", "w2", "--out", &sheet]);
+    assert!(fs::read_to_string(sheet).unwrap().contains("<b>W2</b>P001"));
+}
+
+#[test]
 fn the_qr_code_in_a_terminal_is_read_by_zbarimg() {
     const PIXELS: usize = 4;
     let ward = Ward::open();

@@ -123,8 +123,12 @@ pub(crate) async fn pair(ward: &Ward, code: &str) -> ClientIdentity {
 }
 
 async fn pair_for(ward: &Ward, code: &str, patient: &str) -> ClientIdentity {
+    pair_as(ward, code, patient, DEVICE).await
+}
+
+async fn pair_as(ward: &Ward, code: &str, patient: &str, id: ClientId) -> ClientIdentity {
     let login = LoginKey::generate(ClientKind::Wearable, &mut system_rng()).unwrap();
-    let pinned = PinnedClient { id: DEVICE, login: login.verifying_key(), receipts: None };
+    let pinned = PinnedClient { id: id.clone(), login: login.verifying_key(), receipts: None };
     let now = ward.now().wall;
     let patient = patient.parse().unwrap();
     let offer = Offer { patient, created: now, expires: now + OFFER_LIFETIME, ..offer(code) };
@@ -133,7 +137,7 @@ async fn pair_for(ward: &Ward, code: &str, patient: &str) -> ClientIdentity {
         ledger.enrol_pending(&pinned, None, offer.code.selector, now)
     });
     pending.await.unwrap();
-    ClientIdentity { id: DEVICE, login, receipts: None }
+    ClientIdentity { id, login, receipts: None }
 }
 
 /// On the connection that was accepted at that time.

@@ -73,6 +73,27 @@ async fn a_wearable_that_is_paired_anew_begins_with_the_default_intervals() {
 }
 
 #[tokio::test]
+async fn a_wearable_has_the_intervals_of_the_one_that_it_replaces_and_of_no_other() {
+    let folder = tempfile::tempdir().unwrap();
+    let (ward, by) = (started(folder.path()).await, people::by());
+    let device = |n| DeviceId::from_bytes([n; 16]);
+    // What it begins with; then it is slowed.
+    let comes = async |n: u8| {
+        let client = pair_as(&ward, &format!("AB{n}-DEF-GH2"), "P001", ClientId::Wearable(device(n))).await;
+        ward.admit(proved(&ward, client).await, here(1)).await.unwrap();
+        let told = ward.store.read(move |view| view.settings(device(n))).await.unwrap().unwrap();
+        ward.set(&device(n).to_string(), every(60), &by).await.unwrap();
+        told
+    };
+    comes(2).await;
+    ward.revoke(ClientKind::Wearable, &device(2).to_string(), &by).await.unwrap();
+    assert_eq!(comes(3).await, every(60));
+    assert_eq!(comes(4).await, Settings::LIVE, "beside another, it replaces none");
+    ward.discharge(&people::id("P001"), &by).await.unwrap();
+    assert_eq!(comes(5).await, Settings::LIVE, "of another stay");
+}
+
+#[tokio::test]
 async fn an_offer_is_audited_with_its_network_but_no_passphrase_and_its_end_only_if_it_was_open() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
