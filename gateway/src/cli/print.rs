@@ -26,7 +26,7 @@ pub(super) use self::{
 pub(crate) use self::{shifts::shifts, vitals::csv};
 use crate::{
     sentence::{bytes, several},
-    ward::view::{ImageView, LastDrillView, RefusalView, SecondState, Status},
+    ward::view::{ImageView, LastDrillView, NotPaired, RefusalView, SecondState, Status},
     when,
 };
 
@@ -86,7 +86,7 @@ pub(super) fn status(status: &Status) -> String {
          wearables   {} of {} connected   port {}{legacy}{hospital}{}{metrics}\n\
          storage     {}, {} in {}{left}; {} since start   {}\n\
          key         {}{alert_key}\n\
-         refused     {} since start{}{}{}{}",
+         refused     {}{}{}{}{}",
         status.doctor,
         status.gateway,
         status.version,
@@ -112,7 +112,7 @@ pub(super) fn status(status: &Status) -> String {
         status.samples_stored,
         status.data_dir,
         status.key_protection,
-        status.refused,
+        refused(status),
         backup.into_iter().chain(second).chain(brokers).collect::<String>(),
         checking.unwrap_or_default(),
         taking_over.unwrap_or_default(),
@@ -127,6 +127,30 @@ pub(super) fn status(status: &Status) -> String {
         None => line.to_owned(),
     };
     said.lines().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// How many were refused, which of that is harmless, and for whom somebody has to do something.
+fn refused(status: &Status) -> String {
+    let mut said = format!("{} since start", status.refused);
+    if status.refused_resumptions > 0 && status.replaced_since.is_none() {
+        let count = status.refused_resumptions;
+        said += &format!("; {count} only had to log in afresh, as all do by themselves after a restore");
+    }
+    if status.refused > status.refused_resumptions {
+        said += "; who and why: gateway refusals";
+    }
+    for NotPaired { kind, id, source } in &status.not_paired {
+        said += &if kind == "patient" {
+            format!("\nnot paired  the computer of {id}, from {source}: gateway pair {id}")
+        } else {
+            let id: String = id.chars().take(8).collect();
+            format!("\nnot paired  wearable {id}, from {source}: gateway pair --wearable PATIENT")
+        };
+    }
+    if !status.not_paired.is_empty() {
+        said += "\n            These were revoked, or paired after a backup that was restored. Admit their patients and pair them anew, or switch them off";
+    }
+    said
 }
 
 pub(super) fn firmware(images: &[ImageView]) -> String {

@@ -183,6 +183,7 @@ fn on_screen(restored: &Restored, start: &str) -> String {
         "Give it a backup of its own: gateway backup DIR",
         "If it had a settings file, bring that, too: none is in the backup.",
         "Whoever was admitted or discharged after the backup was made must be entered again, before anybody new: ids that were given since are given anew, to other people. Give each the id that they had: gateway patient add \"NAME\" --patient ID",
+        "What was paired after the backup was made is refused, and must be paired anew; gateway status names it.",
         "Patients who were erased after the backup was made are back: erase them again.",
         "With old devices or a hospital's, check whose each is and which keys are revoked: gateway keys list",
     ];

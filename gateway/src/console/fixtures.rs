@@ -343,6 +343,8 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
         metrics: None,
         certificates_ending: 0,
         unattended: Vec::new(),
+        refused_resumptions: 0,
+        not_paired: Vec::new(),
         legacy: None,
         data_dir: "/tmp/gateway-D001".into(),
         pid: 1,

@@ -315,6 +315,7 @@ impl Ward {
             }
             state.roster.enter(client.clone(), handle, wrap, now.mono, &mut system_rng())?;
             state.unwritten.came(&client, key);
+            state.refusals.let_in(&client);
             state.link(&client).takes_orders = session.peer().takes(Opcode::Provision);
             state.link(&client).converses = session.peer().takes(Opcode::Consult);
             match &client {

@@ -511,7 +511,12 @@ impl Ward {
             reason: reason.clone(),
         };
         if let Some(client) = client {
-            let mut state = self.state();
+            let (at, mut state) = (self.now().mono, self.state());
+            if matches!(fault, Fault::DeniedUnknown | Fault::DeniedKey)
+                && state.roster.session(client).is_none()
+            {
+                state.refusals.turn_away(client, source, at);
+            }
             // A session's end is counted when it leaves, and a name that was never in is nobody's.
             if state.roster.session(client).is_none()
                 && let Some(link) = state.links.get_mut(client)

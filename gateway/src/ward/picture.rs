@@ -286,6 +286,8 @@ impl Ward {
             days_left: state.stored.days_left,
             to_take_over: state.stored.to_take_over,
             refused: state.refusals.total(),
+            refused_resumptions: state.refusals.resumptions(),
+            not_paired: state.refusals.not_paired(now.mono),
             gateway_clock_ahead_ms: state.clocks.own_error(now),
             replaced_since: state.lives.replaced_since().map(rfc3339),
             audit_disputed: state.audit.disputed(now.wall),

@@ -1,23 +1,30 @@
 //! What was refused since this start: the last of it for the `refusals` verb, and how much of it is worth an event line
 //! and a row of the journal. A flood is counted, not written; and noise cannot hide those who claimed to be somebody.
 
-use std::{collections::VecDeque, num::NonZeroU32};
+use std::{collections::VecDeque, num::NonZeroU32, time::Duration};
 
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
-use protocol::{error::Fault, mistake::Mistake};
+use protocol::{error::Fault, id::ClientId, mistake::Mistake, time::Monotonic};
 
-use super::view::RefusalView;
+use super::view::{NotPaired, RefusalView};
 
 /// Refusals kept in memory.
 const KEPT: usize = 1_000;
 /// Refusals told of per second, of each of the two sorts.
 const TOLD_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is not zero");
 
+/// So many of those who are not paired are named, each for so long after its last try. Anybody can claim a name.
+const NAMED: usize = 20;
+const NAMED_FOR: Duration = Duration::from_secs(3_600);
+
 /// The refusals of one start.
 #[derive(Debug)]
 pub(super) struct Refusals {
     last: VecDeque<RefusalView>,
     total: u64,
+    /// Of these, resumptions: such a client logs in afresh by itself.
+    resumptions: u64,
+    not_paired: VecDeque<(ClientId, String, Monotonic)>,
     untold: u64,
     noise: DefaultDirectRateLimiter,
     claims: DefaultDirectRateLimiter,
@@ -26,7 +33,15 @@ pub(super) struct Refusals {
 impl Default for Refusals {
     fn default() -> Self {
         let bucket = || RateLimiter::direct(Quota::per_second(TOLD_PER_SECOND));
-        Self { last: VecDeque::new(), total: 0, untold: 0, noise: bucket(), claims: bucket() }
+        Self {
+            last: VecDeque::new(),
+            total: 0,
+            resumptions: 0,
+            not_paired: VecDeque::new(),
+            untold: 0,
+            noise: bucket(),
+            claims: bucket(),
+        }
     }
 }
 
@@ -34,11 +49,39 @@ impl Refusals {
     /// Takes note of one; whether it should be told and audited, too.
     pub(super) fn note(&mut self, refusal: RefusalView, fault: &Fault) -> bool {
         self.total += 1;
+        self.resumptions += u64::from(*fault == Fault::DeniedToken);
         self.keep(refusal);
         let bucket = if is_a_claim(fault) { &self.claims } else { &self.noise };
         let told = bucket.check().is_ok();
         self.untold += u64::from(!told);
         told
+    }
+
+    /// Takes note of who came with keys that are not paired here.
+    pub(super) fn turn_away(&mut self, client: &ClientId, source: &str, now: Monotonic) {
+        self.let_in(client);
+        self.not_paired.push_front((client.clone(), source.to_owned(), now));
+        self.not_paired.truncate(NAMED);
+    }
+
+    /// A client is paired after all.
+    pub(super) fn let_in(&mut self, client: &ClientId) {
+        self.not_paired.retain(|(known, ..)| known != client);
+    }
+
+    /// Who was turned away of late, the last first.
+    pub(super) fn not_paired(&self, now: Monotonic) -> Vec<NotPaired> {
+        let lately = self.not_paired.iter().filter(|(.., at)| now.since(*at) < NAMED_FOR);
+        let view = |(client, source, _): &(ClientId, String, Monotonic)| NotPaired {
+            kind: client.kind().to_string(),
+            id: client.to_string(),
+            source: source.clone(),
+        };
+        lately.map(view).collect()
+    }
+
+    pub(super) const fn resumptions(&self) -> u64 {
+        self.resumptions
     }
 
     /// Takes note of a client's mistake that cost it nothing: whoever writes one looks here. The same one counts once.
@@ -104,6 +147,17 @@ mod tests {
             client: String::new(),
             reason: String::new(),
         }
+    }
+
+    #[test]
+    fn who_is_not_paired_is_named_once_for_an_hour_and_a_flood_of_names_is_not_kept() {
+        let mut refusals = Refusals::default();
+        for n in 0..200 {
+            refusals.turn_away(&ClientId::Patient(format!("P{}", n / 2).parse().unwrap()), "", Monotonic(0));
+        }
+        let named = refusals.not_paired(Monotonic(0));
+        assert_eq!((named.len(), &*named[0].id, &*named[1].id), (NAMED, "P99", "P98"));
+        assert!(refusals.not_paired(Monotonic(0) + NAMED_FOR).is_empty());
     }
 
     #[test]

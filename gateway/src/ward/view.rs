@@ -161,6 +161,17 @@ pub struct RefusalView {
     pub reason: String,
 }
 
+/// A computer or wearable that came with keys which are not paired here. Nothing proves that it is who it says.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct NotPaired {
+    /// `patient` or `wearable`.
+    pub kind: String,
+    /// The patient's id, or the wearable's UUID.
+    pub id: String,
+    /// Where it came from.
+    pub source: String,
+}
+
 /// How far the store is with what it does by itself.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Compacted {
@@ -296,6 +307,12 @@ pub struct Status {
     pub to_take_over: u64,
     /// Refusals since start.
     pub refused: u64,
+    /// Of these, resumptions: such a client logs in afresh by itself.
+    #[serde(default)]
+    pub refused_resumptions: u64,
+    /// The last of those who were refused within an hour for not being paired, and have not logged in since.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_paired: Vec<NotPaired>,
     /// Milliseconds by which this gateway's clock is ahead (negative: behind) of what its clients agree on, when it is the odd one
     /// out.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -84,6 +84,34 @@ fn a_machine_is_thrown_away_at_noon_and_the_clinic_works_on_another_one_soon_aft
 }
 
 #[test]
+fn after_a_restore_the_status_names_who_is_not_in_the_backup_until_they_are_paired_anew() {
+    let mut ward = Ward::open();
+    let [stick, drawer] = ["stick", "drawer"].map(|name| ward.spot.path().join(name));
+    fs::create_dir(&stick).unwrap();
+    let _known = ward.pair_wearable("W1", "P001", &[]);
+    let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+    assert_eq!(ward.ask(&["backup", stick.to_str().unwrap()])["trouble"], Value::Null);
+    assert!(Command::new("cp").arg("-a").args([&stick, &drawer]).status().unwrap().success());
+    let later = ward.pair("P002", &[]);
+    ward.take_gateway().kill();
+    fs::remove_dir_all(ward.folder()).unwrap();
+    fs::remove_dir_all(&stick).unwrap();
+    fs::rename(drawer, stick).unwrap();
+    restoring(&ward, &words, &[]).end().ended(0, &[]);
+    ward.start();
+
+    ward.gateway().wait(&json!({"event": "refused", "reason": "no client of this id is enrolled"}));
+    ward.gateway().wait(&json!({"event": "vitals", "patient": "P001"}));
+    let said = ward.verb(&["status"]).text();
+    assert!(said.contains("only had to log in afresh") && said.contains("gateway pair P002"), "{said}");
+    assert_eq!(said.matches("not paired").count(), 1, "{said}");
+    drop(later);
+    ward.ask(&["patient", "add", "Patient B", "--patient", "P002"]);
+    let _anew = ward.pair("P002", &[]);
+    assert_eq!(ward.ask(&["status"])["not_paired"], Value::Null);
+}
+
+#[test]
 fn whoever_ends_a_restoration_finds_nothing_left_of_it() {
     let spot = Spot::new();
     let (stick, temporary) = (spot.path().join("stick"), spot.path().join("tmp"));
