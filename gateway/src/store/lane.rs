@@ -135,6 +135,8 @@ pub(super) struct Writer {
     pub(super) pace: Arc<Pace>,
     pub(super) holes: Holes,
     pub(super) mirror: Arc<Mirror>,
+    /// Until it has, a failure is that of the start, which says so itself: the log would only bury that sentence.
+    pub(super) has_stored: bool,
 }
 
 /// Starts the writer's thread. It ends like the readers', after it has done what waited, and closes the database
@@ -162,8 +164,10 @@ pub(super) fn write(
                 tracing::error!("a thread of the store panicked");
             }
         }
-        let Writer { db, vitality, holes, .. } = writer;
-        if let Err(error) = db.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)") {
+        let Writer { db, vitality, holes, has_stored, .. } = writer;
+        if let Err(error) = db.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)")
+            && has_stored
+        {
             tracing::warn!(%error, "the log could not be moved into the database; the next start does it");
         }
         drop(db);
@@ -244,7 +248,7 @@ pub(super) fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<
 impl Writer {
     /// Runs the jobs in one transaction, commits it, and then answers them. False if nothing of it is stored.
     fn commit(&mut self, jobs: impl Iterator<Item = Write>) -> bool {
-        let Self { db, doctor, vitality, committed, pace, holes, mirror } = self;
+        let Self { db, doctor, vitality, committed, pace, holes, mirror, has_stored } = self;
         let ledger = &Ledger::new(db, doctor);
         let full = |error| cipher::told_full(error, db.path().unwrap_or_default().as_ref());
         let changes = db.total_changes();
@@ -267,6 +271,7 @@ impl Writer {
             || pace.measure(|| mirror.commit(db, ledger.frees_pages())).map_err(|error| full(error.into()));
         let outcome = fault.map_or_else(commit, Err);
         if outcome.is_ok() {
+            *has_stored = true;
             committed.send_replace(());
         }
         match &outcome {
@@ -278,7 +283,9 @@ impl Writer {
                 vitality.publish(StoreHealth::Ok);
             }
             Err(error) => {
-                tracing::error!(%error, jobs = answers.len(), "nothing of this group is stored");
+                if *has_stored {
+                    tracing::error!(%error, jobs = answers.len(), "nothing of this group is stored");
+                }
                 vitality.publish(error.reveals().unwrap_or(StoreHealth::Failing));
             }
         }

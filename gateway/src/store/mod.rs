@@ -207,6 +207,7 @@ impl Store {
             pace: Arc::clone(&pace),
             holes: Holes::default(),
             mirror: Arc::clone(&mirror),
+            has_stored: false,
         };
         let running = lane::write(writer, renew, write_queue, beside, closing)?;
         Ok(Self {

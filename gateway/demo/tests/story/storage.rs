@@ -194,6 +194,17 @@ fn a_disk_that_is_full_at_the_start_is_called_full() {
 }
 
 #[test]
+fn a_start_whose_first_write_finds_no_room_says_one_sentence() {
+    let mut ward = Ward::open();
+    ward.take_gateway().kill();
+    let disk = Disk::new(&ward.spot, "gateway");
+    fs::write(disk.switch("full"), "").unwrap();
+    let line = ["--id", "D001", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
+    let said = ward.spot.on(&disk).run("gateway", &line);
+    assert!(said.err.contains("the disk is full") && said.err.lines().count() == 1, "{said:?}");
+}
+
+#[test]
 fn a_patient_on_a_read_only_disk_sees_alerts_and_is_told_that_nothing_is_kept() {
     let Some(namespace) = namespace() else { return skipped("the story of the read-only disk") };
     let ward = Ward::open();
