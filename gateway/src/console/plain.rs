@@ -190,6 +190,9 @@ impl Plain {
         for (trouble, (loudly, said)) in troubles {
             if !self.troubles.contains_key(&trouble) {
                 self.teller.say(now.wall, &format!("{loudly}: {said}"))?;
+                if state.gone.is_some() && deaf == Some(&said) {
+                    print(&way_back(state))?;
+                }
                 self.troubles.insert(trouble, (said, now.mono));
             }
         }
@@ -292,6 +295,14 @@ impl Drop for Plain {
     fn drop(&mut self) {
         show_typing(true);
     }
+}
+
+/// What to do about a gateway that is gone.
+fn way_back(state: &State) -> String {
+    let doctor = state.status.as_ref().map_or("ID", |status| &status.doctor);
+    let second = state.status.as_ref().and_then(|status| status.second.as_ref()?.way_out());
+    let second = second.map_or_else(String::new, |way_out| format!(". {way_out}"));
+    format!("Start it again with: gateway --id {doctor}{second}")
 }
 
 /// Whether the terminal shows what is typed.

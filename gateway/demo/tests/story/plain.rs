@@ -7,7 +7,7 @@ use crate::support::{Program, SetClock, Ward};
 impl Program {
     /// Waits for a sentence that has this in it.
     #[track_caller]
-    fn says(&self, part: &str) {
+    pub(crate) fn says(&self, part: &str) {
         self.wait_for(part, |line| line.as_str().is_some_and(|line| line.contains(part)));
     }
 }

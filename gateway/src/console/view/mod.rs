@@ -120,14 +120,7 @@ fn draw_gone(frame: &mut Frame<'_>, area: Rect, state: &State, now: Now) {
         Line::default(),
         Line::from("q, Esc or Enter leaves."),
     ];
-    let second = state.status.as_ref().and_then(|status| status.second.as_ref());
-    let second =
-        second.filter(|second| second.state != crate::ward::view::SecondState::Replaced).map(|second| {
-            Line::from(format!(
-                "If that fails, on the second machine ({}): gateway take-over",
-                second.address
-            ))
-        });
+    let second = state.status.as_ref().and_then(|status| status.second.as_ref()?.way_out()).map(Line::from);
     lines.splice(4..4, second.into_iter().chain(unsent));
     let height = u16::try_from(lines.len() + 3).unwrap_or(u16::MAX);
     let [middle] = Layout::vertical([Constraint::Length(height)]).flex(Flex::Center).areas(area);

@@ -72,6 +72,13 @@ impl SecondView {
         }
     }
 
+    /// Where to go when the gateway is gone and does not start again.
+    #[must_use]
+    pub fn way_out(&self) -> Option<String> {
+        (self.state != SecondState::Replaced)
+            .then(|| format!("If that fails, on the second machine ({}): gateway take-over", self.address))
+    }
+
     /// What a person should know: a sentence for each.
     #[must_use]
     pub fn worries(&self) -> Vec<String> {

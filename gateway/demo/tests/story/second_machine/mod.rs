@@ -133,7 +133,10 @@ fn a_machine_is_killed_in_the_middle_of_an_alarm_and_on_the_second_the_alarm_sti
     more_acknowledgements(&wearable, 1);
     second.spot.run("gateway", &["alarms"]).ended(69, &["this is the second machine of D001", "in step"]);
     let number = ann_takes_it(&|line| ward.ask(line), ward.gateway());
+    let nurse = Program::attended(ward.spot.command("gateway", &["console", "--plain"]));
+    nurse.says("Press Enter to hear how every bed is");
     ward.take_gateway().kill();
+    nurse.says("If that fails, on the second machine (127.");
 
     let took = ask(&second.spot, &["take-over"]);
     assert_eq!((&took["was_in_step"], &took["patients"]), (&json!(true), &json!(ward.patients)));
