@@ -100,6 +100,7 @@ fn a_scan_brings_a_wearables_vitals_to_the_ward() {
 #[test]
 fn who_replaces_a_wearable_is_told_its_intervals_and_gets_its_label() {
     let ward = Ward::open();
+    ward.ask(&["patient", "add", "Patient A"]);
     let _broken = ward.pair_wearable("W1", "P001", &[]);
     ward.ask(&["settings", "W1", "--upload", "30s"]);
     ward.ask(&["revoke", "W1"]);

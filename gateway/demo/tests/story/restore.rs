@@ -88,6 +88,7 @@ fn after_a_restore_the_status_names_who_is_not_in_the_backup_until_they_are_pair
     let mut ward = Ward::open();
     let [stick, drawer] = ["stick", "drawer"].map(|name| ward.spot.path().join(name));
     fs::create_dir(&stick).unwrap();
+    ward.ask(&["patient", "add", "Patient A"]);
     let _known = ward.pair_wearable("W1", "P001", &[]);
     let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
     assert_eq!(ward.ask(&["backup", stick.to_str().unwrap()])["trouble"], Value::Null);

@@ -180,28 +180,24 @@ fn a_disk_that_is_full_at_the_start_is_called_full() {
     ward.gateway().signal("TERM");
     ward.take_gateway().end().ended(0, &[]);
     // The same folder on a disk of its own, with no room left on it.
-    let fill = "cp -a \"$1\" \"$1.kept\" && mount -t tmpfs -o size=1m,mode=700 story \"$1\" && cp -a \"$1.kept/.\" \"$1\" &&
+    let fill = "cp -a \"$1\" \"$1.kept\" && mount -t tmpfs -o size=3m,mode=700 story \"$1\" && cp -a \"$1.kept/.\" \"$1\" &&
         rm -r \"$1.kept\" && { cat /dev/zero > \"$1/filler\"; shift; exec \"$@\"; }";
     let (folder, gateway) = (ward.folder(), path_of("gateway"));
     let (folder, gateway) = (folder.to_str().unwrap(), gateway.to_str().unwrap());
+    let spot = ward.spot.clone();
     let on_full_disk = |arguments: &[&str]| {
         let line = [&namespace[1..], &["sh", "-c", fill, "sh", folder, gateway], arguments].concat();
-        ward.spot.run(namespace[0], &line)
+        spot.run(namespace[0], &line)
     };
     let line = ["--id", "D001", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
     on_full_disk(&line).ended(78, &["the disk is full"]);
     on_full_disk(&["rotate-database-key", "--id", "D001"]).ended(1, &["keeps its old key", "has 0 kB"]);
-}
 
-#[test]
-fn a_start_whose_first_write_finds_no_room_says_one_sentence() {
-    let mut ward = Ward::open();
+    // After a crash the database opens without more room, and the first write finds none.
+    ward.start();
     ward.take_gateway().kill();
-    let disk = Disk::new(&ward.spot, "gateway");
-    fs::write(disk.switch("full"), "").unwrap();
-    let line = ["--id", "D001", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
-    let said = ward.spot.on(&disk).run("gateway", &line);
-    assert!(said.err.contains("the disk is full") && said.err.lines().count() == 1, "{said:?}");
+    let said = on_full_disk(&line).err;
+    assert!(said.contains("gateway: the disk is full") && !said.contains("gateway::"), "{said}");
 }
 
 #[test]
