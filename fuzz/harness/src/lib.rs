@@ -23,6 +23,7 @@ mod messages;
 mod monitor;
 mod pairing;
 mod records;
+mod region;
 mod seeds;
 mod text;
 mod uplink;

@@ -2,11 +2,14 @@
 
 use protocol::testkit::wire::CODECS;
 
-use crate::fixture::select;
+use crate::{fixture::select, region};
 
 /// What decodes encodes to bytes that decode to the same, and to nothing else: not one byte less or more is a message.
 pub fn messages(data: &[u8]) {
     let (which, bytes) = select(data);
+    if which == region::SELECTOR {
+        return region::messages(bytes);
+    }
     between_machines(bytes);
     let (name, recode) = CODECS[usize::from(which) % CODECS.len()];
     let Some(encoded) = recode(bytes) else { return };

@@ -10,7 +10,7 @@ use protocol::{
 
 use rand_chacha::rand_core::Rng;
 
-use crate::{content, files, fixture::rng, keys, login, monitor, pairing, text};
+use crate::{content, files, fixture::rng, keys, login, monitor, pairing, region, text};
 
 /// The seeds of a target.
 #[must_use]
@@ -21,7 +21,7 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
         "frames" => frames(),
         "keys" => keys::genuine(),
         "login" => login::genuine(),
-        "messages" => messages(),
+        "messages" => [messages(), region::genuine()].concat(),
         "monitor" => monitor::genuine(),
         "pairing" => pairing::genuine(),
         "text" => text::genuine(),
