@@ -3,6 +3,7 @@
 use host::text::harmless;
 use protocol::{
     consult::{FileState, Status},
+    error::Refusal,
     id::MessageId,
     time::Now,
 };
@@ -10,7 +11,7 @@ use protocol::{
 use super::{
     input::Act,
     reading::{DARK, Page, Reading, Shown},
-    state::Screen,
+    state::{Screen, Standing},
     trouble::clinic,
     typing::Run,
 };
@@ -142,6 +143,12 @@ impl Talk {
 }
 
 impl Screen {
+    /// Whether what is written here can ever reach the clinic. After a discharge it cannot; what was written can still be read.
+    pub(super) const fn can_write(&self) -> bool {
+        self.has_line()
+            && !matches!(self.standing, Standing::Waiting { refusal: Some(Refusal::NotPaired), .. })
+    }
+
     /// Opens it at the first message that is new.
     pub(super) fn open_talk(&mut self, now: Now) {
         let talk = &mut self.talk;
@@ -184,6 +191,11 @@ impl Screen {
 
 pub(super) const fn wish(wish: Wish) -> Act {
     Act::Tell(AgentCommand::Talk(wish))
+}
+
+/// Stands where somebody would write, and cannot.
+pub(super) fn cannot_write(screen: &Screen) -> String {
+    format!("{} gets no messages from here.", clinic(screen))
 }
 
 /// That something waits to be read, if it does, and whether that tells of an emergency access.

@@ -293,3 +293,16 @@ fn a_text_that_the_disk_has_not_taken_yet_stays_in_view_and_is_not_forgotten() {
     screen.talk.forget();
     assert_shows(&mut screen, &["> slow_"]);
 }
+
+#[test]
+fn whoever_was_discharged_reads_what_was_written_and_is_not_offered_to_write() {
+    let mut screen = connected();
+    screen.see(&told(vec![theirs(1, "Get well")], 0), NOW);
+    assert!(look(&mut screen, SIZE, NOW).contains("write"));
+    stop(&mut screen, Ending::Revoked, "Revoked");
+    assert!(!look(&mut screen, SIZE, NOW).contains("write"));
+    typed(&mut screen, "mThanks", NOW);
+    assert!(matches!(key(&mut screen, KeyCode::Enter), Act::Nothing));
+    assert_shows(&mut screen, &["Get well", "gets no messages from here"]);
+    assert!(!look(&mut screen, SIZE, NOW).contains("send "));
+}

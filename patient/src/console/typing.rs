@@ -144,6 +144,11 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, is_apart: bool, now: Now
         return screen.call_for_help(now);
     }
     let (seen, with_control) = (screen.reading.seen(), key.modifiers.contains(KeyModifiers::CONTROL));
+    let reads =
+        matches!(key.code, KeyCode::Up | KeyCode::Down | KeyCode::PageUp | KeyCode::PageDown | KeyCode::Esc);
+    if !reads && !screen.can_write() {
+        return Act::Nothing;
+    }
     let talk = &mut screen.talk;
     match (talk.mode, key.code) {
         (Mode::Withdraw(id), KeyCode::Up) => {

@@ -13,7 +13,7 @@
  * @property {boolean} can_withdraw
  * @property {Enclosure | null} file
  */
-/** @typedef {{letters: Letter[], older: number, waiting: string | null, deafness: string | null, answers: number, refused: string | null, is_file_refused: boolean}} Talk */
+/** @typedef {{letters: Letter[], older: number, can_write: boolean, waiting: string | null, deafness: string | null, answers: number, refused: string | null, is_file_refused: boolean}} Talk */
 
 /** Bytes of the largest file. */
 const LARGEST = 20 * 2 ** 20;
@@ -132,6 +132,7 @@ export function converse(talk, at, name) {
   if (isAnswered) own.refused = talk.refused ?? "";
   if (own.sent !== null && own.sent !== answers) Object.assign(own, { sent: null }, talk.refused ? { refused: talk.refused, file: talk.is_file_refused ? null : own.file } : { text: "", file: null });
   showDraft();
+  of("write").hidden = !talk.can_write;
   put("whom", `Write to ${name}`);
   put("deafness", talk.deafness ?? "");
   put("waiting-said", talk.waiting ?? "");

@@ -16,7 +16,7 @@ use crate::{
     console::{
         input::Act,
         state::Screen,
-        talk::{Typed, enclosed, heading, in_full, progress, waiting, wish},
+        talk::{Typed, cannot_write, enclosed, heading, in_full, progress, waiting, wish},
         trouble::clinic,
         typing::{is_cry, source},
     },
@@ -92,6 +92,7 @@ impl Told {
         match (&*word, rest) {
             ("m" | "o", "") => self.read_out(screen, word == "o", now).map(Some),
             ("w", text) if is_cry(text) => Ok(Some(screen.call_for_help(now))),
+            ("w", _) if !screen.can_write() => said(&cannot_write(screen)),
             ("w", "") if file.is_none() && screen.talk.typed.text.is_empty() => {
                 said("Type w, a space, and then what you want to say.")
             }

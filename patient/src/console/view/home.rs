@@ -183,7 +183,7 @@ fn conversation(screen: &Screen, area: Rect, now: Now) -> Vec<Line<'static>> {
         let said = format!("{}: {}", heading(screen, letter, now), in_full(letter));
         format!("{}   {far}", begin(&said, width.saturating_sub(columns(&far) + 7)))
     });
-    let unsent = (!screen.talk.typed.text.is_empty())
+    let unsent = (screen.can_write() && !screen.talk.typed.text.is_empty())
         .then(|| "You have begun a message. It is not sent yet.".to_owned());
     let said: Vec<_> = last.into_iter().chain(unsent).map(|said| Line::from(format!("   {said}"))).collect();
     if said.is_empty() || usize::from(area.height) < said.len() + 2 + usize::from(SHORTEST) {
@@ -261,7 +261,7 @@ fn keys(screen: &Screen) -> String {
     } else {
         "h\u{a0}call\u{a0}for\u{a0}help"
     };
-    let write = if screen.patient.is_some() { "    m\u{a0}write" } else { "" };
+    let write = if screen.can_write() { "    m\u{a0}write" } else { "" };
     let read = format!("{help}{write}{read}");
     let close = "q\u{a0}close";
     let more = "?\u{a0}keys";

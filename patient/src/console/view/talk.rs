@@ -13,7 +13,7 @@ use super::{BOLD, Palette, beside, foot, put, rows, share};
 use crate::{
     console::{
         state::Screen,
-        talk::{Mode, Row, Seen, heading, in_full, progress},
+        talk::{Mode, Row, Seen, cannot_write, heading, in_full, progress},
         trouble::{clinic, limits},
         typing::HOW_TO_CALL,
     },
@@ -28,6 +28,7 @@ const TYPED: usize = 3;
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: Palette, now: Now) -> Seen {
     let line = line(screen, area, palette);
     let keys = match screen.talk.mode {
+        _ if !screen.can_write() => "Up older|Esc back",
         Mode::Text => "Enter send|Tab add a file|Up older|Del withdraw|Esc back",
         Mode::File => "Enter done|Ctrl-U no file|Esc back",
         Mode::Withdraw(_) => "y withdraw it|Up an earlier one|N leave it",
@@ -62,6 +63,9 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
 
 /// What is being typed, or asked.
 fn line(screen: &Screen, area: Rect, palette: Palette) -> Vec<Line<'static>> {
+    if !screen.can_write() {
+        return rows(&cannot_write(screen), area, palette.warning());
+    }
     let (talk, width) = (&screen.talk, usize::from(area.width));
     let typed = |text: &str| {
         let all = rows(&format!("> {text}_"), area, BOLD);
@@ -103,7 +107,11 @@ fn line(screen: &Screen, area: Rect, palette: Palette) -> Vec<Line<'static>> {
 fn messages(screen: &Screen, area: Rect, palette: Palette, now: Now) -> (Vec<Line<'static>>, Seen) {
     let (letters, room) = (&screen.talk.letters, usize::from(area.height).max(1));
     if letters.is_empty() {
-        let none = "Nothing was written yet. Type below what you want to say, then press Enter.";
+        let none = if screen.can_write() {
+            "Nothing was written yet. Type below what you want to say, then press Enter."
+        } else {
+            "Nothing was written."
+        };
         return ([vec![Line::default()], rows(none, area, Style::new())].concat(), Seen::default());
     }
     let top = screen.talk.top;

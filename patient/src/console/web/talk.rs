@@ -45,14 +45,14 @@ pub(super) fn stands(screen: &Screen, now: Now) -> Value {
             "id": letter.id.to_string(), "heading": heading(screen, letter, now), "progress": progress(letter),
             "text": words(letter), "is_own": letter.is_own(), "is_new": letter.is_new(), "file": file,
             "is_grave": letter.is_access() || matches!(letter.status, Status::Rejected(_)),
-            "can_withdraw": letter.is_own() && letter.status != Status::Withdrawn,
+            "can_withdraw": screen.can_write() && letter.is_own() && letter.status != Status::Withdrawn,
         })
     };
     let talk = &screen.talk;
     json!({
         "letters": talk.letters.iter().rev().map(told).collect::<Vec<_>>(), "older": talk.older,
         "waiting": crate::console::talk::waiting(screen).map(|(said, _)| said),
-        "deafness": talk.deafness(), "answers": talk.answers, "refused": talk.refused,
+        "can_write": screen.can_write(), "deafness": talk.deafness(), "answers": talk.answers, "refused": talk.refused,
         "is_file_refused": talk.file_refused == Some(talk.answers),
     })
 }
