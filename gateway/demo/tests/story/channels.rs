@@ -182,6 +182,7 @@ fn an_alarm_is_mailed_through_a_real_server_with_starttls_and_a_password() {
         mail["subject"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALLS FOR HELP"),
         "{mail}"
     );
+    assert!(!mail["text"].as_str().unwrap().contains("CALLS FOR HELP"), "the subject says that: {mail}");
     ward.ask(&["alarm", "accept", &alarm, "--as", "Ann"]);
     println!("{mail}\n{}", server.wait(&json!({"in-reply-to": mail["message-id"]})));
     fs::write(ward.spot.path().join("secret"), "another").unwrap();

@@ -94,10 +94,8 @@ impl Mail {
             }
             first => mail.message_id(first.or(own)),
         };
-        let mail = mail
-            .header(ContentType::TEXT_PLAIN)
-            .body(format!("{}\n{}\n", note.title, note.text))
-            .map_err(|_| unfit())?;
+        let mail =
+            mail.header(ContentType::TEXT_PLAIN).body(format!("{}\n", note.text)).map_err(|_| unfit())?;
         let said = self.with_server(move |server| server.send(&mail)).await?;
         let words = quote(said.first_line().unwrap_or_default(), &[&self.password]);
         Ok(Sent { message: 0, answer: format!("the mail server says {} {words}", said.code()) })
