@@ -171,6 +171,7 @@ pub(super) fn need(condition: Condition, text: &str) -> AlarmView {
         owner: None,
         call: is_heart.then_some(Standing::Everybody {}),
         text: text.into(),
+        what: None,
         origin: None,
         worst: None,
         ended: None,

@@ -76,6 +76,9 @@ impl State {
         let view = AlarmView::new(alarm, person, None, ended.since(alarm.began.wall), None, None);
         AlarmView {
             state: AlarmState::Off,
+            // Nothing is to be done about it any more.
+            text: view.plain_text().to_owned(),
+            what: None,
             ended: Some(rfc3339(*ended)),
             origin: self.origin_of(alarm),
             ..view

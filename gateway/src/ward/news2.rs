@@ -400,13 +400,13 @@ impl Risk {
         }
     }
 
-    /// The same in two words.
+    /// The same in few words.
     #[must_use]
     pub const fn short(self) -> &'static str {
         match self {
             Self::Low => "routine",
             Self::Incomplete => "incomplete",
-            Self::LowMedium => "doctor soon",
+            Self::LowMedium => "ask a doctor",
             Self::Medium => "doctor NOW",
             Self::High => "critical care NOW",
         }

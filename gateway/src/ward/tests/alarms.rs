@@ -122,6 +122,8 @@ async fn a_stopped_heart_is_an_alarm_until_it_beats_for_a_while_and_a_pulse_spea
         bed.wait(wait);
         assert_eq!(alarms(&bed.hear(BODY, &[(HEART, Ok(60))]).await).len(), left, "{wait}");
     }
+    let over = bed.ward.alarms().into_iter().find(|alarm| alarm.state == State::Latched).unwrap();
+    assert_eq!((&*over.text, over.plain_text()), ("the heart beats again: go soon", "NO HEARTBEAT"));
     assert_eq!(
         noted(&bed.ward, |happening| {
             matches!(happening, Happening::Alarm { condition: Condition::NoHeartbeat, .. })

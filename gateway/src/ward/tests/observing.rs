@@ -170,3 +170,25 @@ async fn the_anomaly_score_reaches_neither_news2_nor_an_alarm_nor_the_patient() 
     let own = bed.ward.state().own_vitals(&id("P001"), now).unwrap().quantities;
     assert!(!own.is_empty() && own.iter().all(|quantity| quantity.code != anomaly.code));
 }
+
+#[tokio::test]
+async fn the_words_of_a_scores_alarm_never_ask_for_more_haste_than_its_mark() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &WELL).await;
+    observe(&bed.ward, Observation { systolic: Some(85.0), ..at_the_bed() }).await;
+    let fast = [(KnownQuantity::HEART_RATE, Ok(115)), WELL[1], WELL[2]];
+    for (wait, said, priority, text) in [
+        (0, WELL, Urgency::Low, "NEWS2 3: ask a doctor"),
+        (0, fast, Urgency::Low, "NEWS2 5, rising: observe again"),
+        (31, fast, Urgency::Medium, "NEWS2 5: doctor NOW"),
+        (0, ILL, Urgency::Medium, "NEWS2 9, rising: doctor NOW"),
+        (0, WELL, Urgency::Medium, "NEWS2 3, was 9: ask a doctor"),
+    ] {
+        for _ in 0..wait {
+            bed.hear(BODY, &said).await;
+            bed.wait(10);
+        }
+        let need = bed.hear(BODY, &said).await.needs.remove(0);
+        assert_eq!((need.priority, &*need.text), (priority, text));
+    }
+}

@@ -1,6 +1,6 @@
 //! What is told of alarms.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{cmp::Ordering, collections::BTreeMap, time::Duration};
 
 use protocol::time::Readable;
 use serde::{Deserialize, Serialize};
@@ -15,10 +15,6 @@ use crate::{
         news2::Risk,
     },
 };
-
-/// Around the text of an alarm that is over and that nobody has seen.
-const LOOK: &str = "look: ";
-const OVER: &str = ", over now";
 
 /// An alarm.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -50,6 +46,9 @@ pub struct AlarmView {
     pub call: Option<Standing>,
     /// What people are told, without how long it has been so: `NO HEARTBEAT`, `HR 132 > 120`.
     pub text: String,
+    /// What it tells of, where `text` also says what is to be done about it: `HR 35 < 50`, `NEWS2 7`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub what: Option<String>,
     /// `insecure link`: it rests on a value of an old device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
@@ -189,6 +188,11 @@ impl AlarmView {
         without: Option<Without>,
     ) -> Self {
         let details = person.map(|person| &person.details);
+        let what = what(alarm, device, without);
+        let (text, what) = match advice(alarm, &what) {
+            Some(advice) => (advice, Some(what)),
+            None => (what, None),
+        };
         Self {
             alarm: alarm.number,
             patient: alarm.patient.as_ref().map(ToString::to_string),
@@ -201,7 +205,8 @@ impl AlarmView {
             for_ms: u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX),
             owner: alarm.call.owner().map(str::to_owned),
             call,
-            text: text(alarm, device, without),
+            text,
+            what,
             origin: None,
             worst: alarm.worst.map(Level::to_f64),
             ended: None,
@@ -218,10 +223,9 @@ impl AlarmView {
         said + &self.whence()
     }
 
-    /// Its text for who reads it later, without the call to look.
+    /// Its text for who reads it later, without what was to be done.
     pub(crate) fn plain_text(&self) -> &str {
-        let text = self.text.strip_prefix(LOOK).unwrap_or(&self.text);
-        text.strip_suffix(OVER).unwrap_or(text)
+        self.what.as_deref().unwrap_or(&self.text)
     }
 
     /// ` (insecure link)`, or nothing.
@@ -262,11 +266,15 @@ fn risk(value: Option<Level>) -> Risk {
     }
 }
 
-fn text(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String {
-    let value = alarm.value.map_or_else(|| "--".into(), |value| value.said(alarm.limit));
+fn said(value: Option<Level>, alarm: &Alarm) -> String {
+    value.map_or_else(|| "--".into(), |value| value.said(alarm.limit))
+}
+
+fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String {
+    let value = said(alarm.value, alarm);
     let limit = alarm.limit.map_or_else(String::new, |limit| limit.to_string());
     let whose = device.map_or_else(String::new, |device| format!("{device}: "));
-    let said = match alarm.condition {
+    match alarm.condition {
         Condition::DevicesDisagree if device.is_some() => {
             format!("no heartbeat on {}, a pulse on another device", device.unwrap_or_default())
         }
@@ -277,17 +285,38 @@ fn text(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String
             _ => "no data".into(),
         },
         Condition::Battery => format!("{whose}battery {value} %"),
-        Condition::Score => format!("NEWS2 {value}: {}", risk(alarm.value).short()),
+        Condition::Score => format!("NEWS2 {}", said(alarm.worst, alarm)),
         Condition::DeviceOff => format!("device {} is off", device.unwrap_or_default()),
         condition => whose + &condition.said(),
+    }
+}
+
+/// The text of an alarm that says what is to be done. It never asks for more haste than the alarm's mark does, and says why if for less.
+fn advice(alarm: &Alarm, what: &str) -> Option<String> {
+    let value = said(alarm.value, alarm);
+    let over = match alarm.condition {
+        Condition::Score => return Some(score(alarm, &value)),
+        _ if alarm.state() != State::Latched => return None,
+        Condition::NoHeartbeat => "the heart beats again".into(),
+        Condition::Help => "took back a call for help".into(),
+        Condition::TooLow(sign) | Condition::TooHigh(sign) => format!("{} was {value}", sign.label()),
+        _ => format!("{what}, over now"),
     };
-    match (alarm.state(), alarm.condition) {
-        (State::Latched, Condition::NoHeartbeat) => "the heart beats again: look".into(),
-        (State::Latched, Condition::Help) => format!("{LOOK}called for help, then took it back"),
-        (State::Latched, Condition::TooLow(sign) | Condition::TooHigh(sign)) => {
-            format!("{LOOK}{} was {value}", sign.label())
-        }
-        (State::Latched, _) => format!("{LOOK}{said}{OVER}"),
-        _ => said,
+    Some(over + ": go soon")
+}
+
+/// A score changes at once. Its alarm becomes more urgent only when that lasts or somebody has observed it, and never less.
+fn score(alarm: &Alarm, value: &str) -> String {
+    let risk = risk(alarm.value);
+    let marked = match alarm.priority {
+        Priority::Low => Risk::LowMedium,
+        Priority::Medium => Risk::Medium,
+        Priority::High => Risk::High,
+    };
+    match risk.cmp(&marked) {
+        Ordering::Equal => format!("NEWS2 {value}: {}", risk.short()),
+        Ordering::Less => format!("NEWS2 {value}, was {}: {}", said(alarm.worst, alarm), risk.short()),
+        Ordering::Greater if alarm.is_called() => format!("NEWS2 {value}, rising: {}", marked.short()),
+        Ordering::Greater => format!("NEWS2 {value}, rising: observe again"),
     }
 }

@@ -110,24 +110,34 @@ export function worth({ quantity: { text, unit, reason: why }, origin }) {
 /** What is measured. @param {string} name */
 export const sign = (name) => word(`quantity.${name}`, name);
 
-/** What a score calls for. @param {number} points */
-const risk = (points) => t(`risk.${points >= 7 ? "high" : points >= 5 ? "medium" : "low_medium"}`);
+/** What a score calls for, by the priority of its alarm. */
+const RISKS = ["low_medium", "medium", "high"];
 
-/** What an alarm says, with its values. Numbers and limits are the same in all languages. @param {Alarm} alarm */
-export function said({ condition, state, text, origin }) {
-  const told = text.replace(/^look: /, "").replace(/, over now$/, "");
-  const number = told.match(condition === "news2" ? /NEWS2 (\d+)/ : /(\d+) %/)?.[1] ?? "";
-  const isKnownHere = isKnown(`alarm.${condition}`);
-  const said = /_implausible$/.test(condition) ? t("alarm.implausible", { sign: told.split(" ")[0] ?? "" })
-    : condition === "news2" ? `NEWS2 ${number}: ${risk(Number(number))}`
-    : isKnownHere ? t(`alarm.${condition}`, { number }) : told;
-  return (state === "latched" ? t("alarm.latched", { text: said }) : said) + whence(origin);
+/** The alarm of a score becomes more urgent only when that lasts, and never less: words ask for no more haste than its colour. @param {Alarm} alarm */
+function scored({ text, priority, worst }) {
+  const points = Number(text.match(/NEWS2 (\d+)/)?.[1]);
+  const [risk, marked] = [Number(points >= 5) + Number(points >= 7), ["low", "medium", "high"].indexOf(priority)];
+  const advice = risk > marked && priority === "low" ? t("score.observe") : t(`risk.${RISKS[Math.min(risk, marked)]}`);
+  return t(risk > marked ? "score.rising" : risk < marked ? "score.was" : "score.is", { points, worst: worst ?? "", advice });
 }
 
-/** The same of one that is past, with the worst that it was. @param {Alarm} alarm */
+/** What an alarm tells of, with its values. Numbers and limits are the same in all languages. @param {Alarm} alarm */
+function plainly({ condition, text, what = text }) {
+  if (/_implausible$/.test(condition)) return t("alarm.implausible", { sign: what.split(" ")[0] ?? "" });
+  return isKnown(`alarm.${condition}`) ? t(`alarm.${condition}`, { number: what.match(/(\d+) %/)?.[1] ?? "" }) : what;
+}
+
+/** The same with what is to be done. @param {Alarm} alarm */
+export function said(alarm) {
+  const text = alarm.condition === "news2" ? scored(alarm) : plainly(alarm);
+  return (alarm.state === "latched" ? t("alarm.latched", { text }) : text) + whence(alarm.origin);
+}
+
+/** One that is past, with the worst that it was. @param {Alarm} alarm */
 export function toldOf(alarm) {
-  const worst = / [<>] /.test(alarm.text) && typeof alarm.worst === "number" ? `, ${t("worst", { value: alarm.worst })}` : "";
-  return said({ ...alarm, state: "on" }) + worst;
+  const text = plainly(alarm);
+  const worst = / [<>] /.test(text) && typeof alarm.worst === "number" ? `, ${t("worst", { value: alarm.worst })}` : "";
+  return text + whence(alarm.origin) + worst;
 }
 
 /** Who has an alarm, or is asked. @param {Alarm} alarm */

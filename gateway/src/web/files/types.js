@@ -37,6 +37,7 @@
  * @property {string | null} owner
  * @property {{with: "taken" | "asked" | "everybody" | "unanswered", by?: string, who?: string} | null} call
  * @property {string} text
+ * @property {string} [what] without what is to be done
  * @property {number} [worst]
  * @property {string} [origin] of the value that it rests on
  * @property {string} [ended]
@@ -98,7 +99,7 @@
  * @property {Record<string, string>} staff
  */
 
-/** @typedef {{at: number, said: string, tone: string, patient: string | null}} Happened */
+/** @typedef {{at: number, said: string, care?: string, tone: string, patient: string | null}} Happened */
 
 /**
  * @typedef {object} Job
