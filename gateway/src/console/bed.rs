@@ -13,7 +13,7 @@ use protocol::{
 use super::names;
 use crate::{
     ward::{
-        alarms::{Condition, Priority, State},
+        alarms::{self, Condition, Priority, State},
         event::{NO_BEAT, QuantityView},
         view::{self, AlarmView, PatientView, Without},
     },
@@ -81,6 +81,16 @@ impl Sign {
         [self.quantity()].into_iter().chain(skin)
     }
 
+    /// As alarms know it.
+    const fn judged(self) -> alarms::Sign {
+        match self {
+            Self::Heart => alarms::Sign::HeartRate,
+            Self::Oxygen => alarms::Sign::SpO2,
+            Self::Respiration => alarms::Sign::Respiration,
+            Self::Temperature => alarms::Sign::Temperature,
+        }
+    }
+
     /// To the digit that people go by.
     pub(crate) fn said(self, value: f64) -> String {
         if self == Self::Temperature { format!("{value:.1}") } else { format!("{value:.0}") }
@@ -94,6 +104,8 @@ pub(crate) struct Number {
     pub(crate) value: Option<String>,
     /// Whether it is the pulse, in the place of a heart rate that is not known.
     pub(crate) is_pulse: bool,
+    /// Whether it is the skin's temperature, in the place of the body's.
+    pub(crate) is_skin: bool,
     pub(crate) is_plausible: bool,
     /// Whether it came over an insecure link.
     pub(crate) is_insecure: bool,
@@ -112,6 +124,7 @@ impl Number {
         Self {
             value: measured.map(|measured| sign.said(measured.value)),
             is_pulse: pulse.is_some(),
+            is_skin: shown.is_some_and(|shown| shown.name == KnownQuantity::SKIN_TEMPERATURE.name),
             is_plausible: measured.is_none_or(|measured| measured.plausible),
             is_insecure: shown.is_some_and(QuantityView::is_insecure),
             why_not: shown.and_then(QuantityView::why_not).map(str::to_owned),
@@ -139,17 +152,38 @@ pub(crate) struct Word {
     owner: Option<String>,
     /// As [`AlarmView::whence`].
     pub(crate) whence: String,
+    /// How urgent it is, if it calls somebody.
+    pub(super) calls: Option<Priority>,
+    /// The fewest words that tell it from others: `SpO2 low`.
+    pub(super) terse: String,
+    /// How it ends, where nothing that is measured ends it; else empty.
+    pub(super) ends: &'static str,
 }
 
 impl Word {
     pub(super) fn new(text: &str, lasts: Option<Duration>) -> Self {
-        Self { text: harmless(text), lasts, owner: None, whence: String::new() }
+        let text = harmless(text);
+        Self { terse: text.clone(), text, lasts, owner: None, whence: String::new(), calls: None, ends: "" }
     }
 
     /// `later`: how long ago the gateway told of it.
     pub(crate) fn of(alarm: &AlarmView, later: Duration) -> Self {
         let owner = alarm.owner.as_deref().map(names::owner);
-        Self { owner, whence: alarm.whence(), ..Self::new(&alarm.text, alarm.lasts(later)) }
+        let terse = match alarm.condition {
+            _ if alarm.state == State::Latched => harmless(&alarm.text),
+            Condition::TooLow(sign) => format!("{} low", sign.label()),
+            Condition::TooHigh(sign) => format!("{} high", sign.label()),
+            condition => condition.said(),
+        };
+        let is_answered = alarm.condition == Condition::Help && alarm.state == State::Ack;
+        Self {
+            owner,
+            whence: alarm.whence(),
+            calls: Some(alarm.priority).filter(|priority| *priority > Priority::Low),
+            terse,
+            ends: if is_answered { ", ends by itself within 15 min" } else { "" },
+            ..Self::new(&alarm.text, alarm.lasts(later))
+        }
     }
 
     /// The same, also for how long where only whoever should come needs to know it.
@@ -162,7 +196,7 @@ impl Word {
 
     /// `NO HEARTBEAT for 7 min (Ann has it)`.
     pub(crate) fn whole(&self) -> String {
-        self.with(" for") + &self.whence + &self.taken()
+        self.with(" for") + &self.whence + &self.taken() + self.ends
     }
 
     /// `NO HEARTBEAT 7 min (Ann has it)`.
@@ -246,6 +280,13 @@ impl<'a> Bed<'a> {
         let PatientView { needs, without, .. } = self.patient;
         let is_missing = || *without == Some(Without::Lost) || self.has_fallen_silent();
         needs.iter().map(|need| need.priority).max().or_else(|| is_missing().then_some(Priority::Low))
+    }
+
+    /// How urgent the alarm is that a number is in now, taken or not.
+    pub(super) fn alarm_of(&self, sign: Sign) -> Option<Priority> {
+        let beyond = [Condition::TooLow(sign.judged()), Condition::TooHigh(sign.judged())];
+        let needs = self.patient.needs.iter().filter(|need| need.state != State::Latched);
+        needs.filter(|need| beyond.contains(&need.condition)).map(|need| need.priority).max()
     }
 
     /// What needs somebody, the most urgent first, or why there are no numbers.

@@ -132,6 +132,15 @@ impl State {
         own.or_else(|| untaken.next()).or_else(|| alarms.first())
     }
 
+    /// The alarm of the chosen bed that can be given back: the line is needed for those that nobody has. Of several, first that of whoever
+    /// is signed in.
+    pub(super) fn held(&self) -> Option<&AlarmView> {
+        let chosen = &self.chosen()?.id;
+        let alarms = self.calls.list.alarms.iter();
+        let held = alarms.filter(|alarm| alarm.owner.is_some() && alarm.patient.as_ref() == Some(chosen));
+        held.min_by_key(|alarm| alarm.owner.as_deref() != self.desk.name())
+    }
+
     /// Takes note of what stands in the line now.
     pub(super) fn read_line(&mut self, now: Monotonic) {
         let line = self.in_line().map(|alarm| (alarm.alarm, alarm.priority));

@@ -27,6 +27,7 @@ pub(crate) fn pressure<'a>(of: impl Fn(&str) -> Option<&'a QuantityView>) -> Num
     Number {
         value: values.iter().any(Option::is_some).then(|| said.join("/")),
         is_pulse: false,
+        is_skin: false,
         is_plausible: true,
         is_insecure: both.into_iter().flatten().any(QuantityView::is_insecure),
         why_not: None,
@@ -40,7 +41,7 @@ pub(crate) fn anomaly<'a>(of: impl Fn(&str) -> Option<&'a QuantityView>) -> Opti
 
 impl Bed<'_> {
     /// Whether it ever came, however old it is now.
-    fn has(&self, known: KnownQuantity) -> bool {
+    pub(super) fn has(&self, known: KnownQuantity) -> bool {
         self.patient.readings.iter().any(|reading| reading.quantity.name == known.name)
     }
 

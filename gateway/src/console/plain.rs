@@ -11,7 +11,7 @@ use protocol::time::{Monotonic, Now, Readable};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use super::{
-    bed::{Bed, ONLY_TEMPERATURE, Rank, Sign, Word},
+    bed::{Bed, Number, ONLY_TEMPERATURE, Rank, Sign, Word},
     events::Entry,
     field::Field,
     hospital::ABOUT_ANOMALY,
@@ -29,7 +29,8 @@ use crate::{
 };
 
 const KEYS: &str = "Press Enter to hear how every bed is. Typed with Enter, a takes the most urgent alarm, r passes it on, s silences \
-                    all for 2 minutes, u signs in or out, c and a name opens the conversation with a patient, and q leaves.";
+                    all for 2 minutes, u signs in or out, c and a name opens the conversation with a patient, b and a name \
+                    gives their alarm back, and q leaves.";
 
 /// How long a sentence waits for the names in it.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -252,7 +253,7 @@ impl Plain {
                 let number = typed.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
                 let at = number.or_else(|| names.iter().position(|name| name.to_lowercase() == typed));
                 *chosen = at
-                    .or_else(|| chosen.filter(|_| matches!(typed, "" | "a" | "r" | "u")))
+                    .or_else(|| chosen.filter(|_| matches!(typed, "" | "a" | "b" | "r" | "u")))
                     .filter(|at| *at < names.len());
                 let is_chosen = chosen.is_some();
                 if !is_chosen {
@@ -270,7 +271,10 @@ impl Plain {
                 talk::take(state, line, now)
             }
             typed if typed == "c" || typed.starts_with("c ") => {
-                talk::open(state, typed.trim_start_matches('c').trim(), now)
+                talk::at_bed(state, 'c', typed.trim_start_matches('c').trim(), now)
+            }
+            typed if typed == "b" || typed.starts_with("b ") => {
+                talk::at_bed(state, 'b', typed.trim_start_matches('b').trim(), now)
             }
             "q" | "quit" => press(state, KeyCode::Char('q')),
             "a" => press(state, KeyCode::Char('a')),
@@ -326,7 +330,11 @@ fn is_told_as_need(entry: &Entry) -> bool {
 fn said_of(bed: &Bed<'_>, now: Now) -> String {
     let number = |sign: Sign| {
         let number = bed.number(sign);
-        let name = if number.is_pulse { "pulse" } else { sign.quantity() };
+        let name = match number {
+            Number { is_pulse: true, .. } => "pulse",
+            Number { is_skin: true, .. } => "skin temperature",
+            _ => sign.quantity(),
+        };
         let doubt = if number.is_plausible { "" } else { ", which cannot be" };
         let origin = bed.origin().filter(|_| number.is_insecure);
         let origin = origin.map_or_else(String::new, |origin| format!(" ({origin})"));

@@ -59,7 +59,7 @@ fn a_nurse_and_a_patient_are_told_everything_in_sentences() {
     finger("on");
     nurse.says("OVER after");
     nurse.types("");
-    nurse.says("body temperature 36.");
+    nurse.says("skin temperature 3");
 
     // What would cut the patient off asks first; the ward goes on without its console.
     patient.types("q");

@@ -52,6 +52,20 @@ pub(super) fn answer(state: &mut State, letter: char, now: Now) -> Act {
             return Act::Nothing;
         }
     };
+    by_somebody(state, ask, now)
+}
+
+/// Gives back the alarm that somebody has taken of the chosen bed.
+pub(super) fn give_back(state: &mut State, now: Now) -> Act {
+    let Some(alarm) = state.held().map(|alarm| alarm.alarm) else {
+        state.say(Tone::Plain, "Nobody has taken an alarm of the chosen bed.", now);
+        return Act::Nothing;
+    };
+    by_somebody(state, Ask::Pass { alarm, name: None }, now)
+}
+
+/// Answers an alarm, once it is known who does.
+fn by_somebody(state: &mut State, ask: Ask, now: Now) -> Act {
     let role = state.desk.name().and_then(|name| state.calls.list.staff.get(name));
     if !state.calls.have_names() || role.is_some_and(|role| role.is_clinical()) {
         return asked(state, ask, now);
@@ -94,17 +108,18 @@ pub(super) fn choose(
     now: Now,
 ) -> Act {
     let again = match ask {
-        Ask::Take { .. } => 'a',
-        Ask::Pass { .. } => 'r',
-        _ => 'u',
+        Ask::Take { .. } => "a",
+        Ask::Pass { .. } => "rb",
+        _ => "u",
     };
+    let is_again = again.chars().any(|letter| is_letter(key, letter));
     let digit = match key.code {
         KeyCode::Char(digit) => digit.to_digit(10).and_then(|digit| usize::try_from(digit).ok()),
         _ => None,
     };
     let at = match digit {
         Some(digit) => digit.checked_sub(1),
-        None => chosen.filter(|_| key.code == KeyCode::Enter || is_letter(key, again)),
+        None => chosen.filter(|_| key.code == KeyCode::Enter || is_again),
     };
     if let Some(name) = at.and_then(|at| names.get(at)).cloned() {
         let is_enough = ask.alarm().is_some_and(|alarm| state.calls.is_with(alarm, &name));

@@ -54,7 +54,9 @@ pub(super) enum Act {
 pub(super) fn is_pasted(state: &State, key: KeyEvent, before: Option<Monotonic>, now: Monotonic) -> bool {
     let matters = match state.screens.last() {
         Some(Screen::Ask { .. } | Screen::Menu(Menu::Talk)) => true,
-        None | Some(Screen::Bed { .. }) => ['a', 'r', 's'].into_iter().any(|letter| is_letter(key, letter)),
+        None | Some(Screen::Bed { .. }) => {
+            ['a', 'b', 'r', 's'].into_iter().any(|letter| is_letter(key, letter))
+        }
         _ => false,
     };
     matters && before.is_some_and(|before| now.since(before) < BY_HAND)
@@ -202,6 +204,7 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
         'q' => return Act::Close,
         '4' => state.over(Screen::ask(Question::Stop)),
         letter @ ('a' | 'r' | 's') => return answer::answer(state, letter, now),
+        'b' => return answer::give_back(state, now),
         'u' => answer::sign_in(state, now),
         _ => state.say(Tone::Plain, format!("{letter} does nothing here; ? shows all keys."), now),
     }

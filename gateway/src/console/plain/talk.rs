@@ -47,22 +47,22 @@ fn keys(state: &State) -> String {
     format!("Type a message, or one letter. {}; q: close the conversation.", all.join("; "))
 }
 
-/// Opens the conversation of the patient whom these words mean.
-pub(super) fn open(state: &mut State, words: &str, now: Now) -> Act {
+/// Presses a key at the bed of the patient whom these words mean.
+pub(super) fn at_bed(state: &mut State, key: char, words: &str, now: Now) -> Act {
     let mut found = matching(state, words);
     if let Some(exact) = found.iter().copied().find(|patient| patient.id.eq_ignore_ascii_case(words)) {
         found = vec![exact];
     }
     let [patient] = found.as_slice() else {
         let said = format!(
-            "That may be {}. Type c and the name or id of one: c P001",
+            "That may be {}. Type {key} and the name or id of one: {key} P001",
             sentence::patients(found.len())
         );
         state.say(Tone::Plain, said, now);
         return Act::Nothing;
     };
     state.choose(&patient.id.clone());
-    input::press(state, KeyCode::Char('c').into(), now)
+    input::press(state, KeyCode::Char(key).into(), now)
 }
 
 /// What a line means in it.
@@ -109,8 +109,8 @@ mod tests {
     #[test]
     fn a_conversation_is_said_once_and_a_line_is_sent_after_a_yes() {
         let mut state = ward();
-        assert_eq!(open(&mut state, "p009", START), Act::Nothing);
-        let Act::Ask(ask) = open(&mut state, "p001", START) else { panic!("{:?}", state.screens) };
+        assert_eq!(at_bed(&mut state, 'c', "p009", START), Act::Nothing);
+        let Act::Ask(ask) = at_bed(&mut state, 'c', "p001", START) else { panic!("{:?}", state.screens) };
         give(&mut state, &ask, vec![written(5, None, "It hurts")]);
         let said = news(&mut state, true, START).join("\n");
         assert!(said.contains("| It hurts") && said.contains("n: what they wrote"), "{said}");

@@ -197,3 +197,17 @@ fn who_is_signed_in_is_signed_out_after_five_minutes_without_a_key() {
     state.tick(after(599));
     assert_eq!((state.desk.name(), state.patients.len()), (None, 3));
 }
+
+#[test]
+fn a_taken_alarm_is_given_back_at_its_bed_while_another_one_has_the_line() {
+    let mut state = staffed();
+    let list = taken(state.calls.list.clone(), 3);
+    tell(&mut state, list);
+    assert_eq!(keys(&mut state, "b"), Act::Nothing);
+    assert_eq!(notice(&state), "Nobody has taken an alarm of the chosen bed.");
+    key(&mut state, KeyCode::End);
+    for steps in ["bb", "\nb\n"] {
+        assert_eq!(keys(&mut state, steps), Act::Ask(Ask::Pass { alarm: 3, name: Some("Ann".into()) }));
+        assert_eq!(state.in_line().map(|alarm| alarm.alarm), Some(1));
+    }
+}

@@ -1,5 +1,6 @@
 //! An opened bed: numbers that are read from the door, signals as they come, the past, and all that is known of the patient.
 
+use host::text::columns;
 use protocol::time::{Now, UnixMillis};
 use ratatui::{
     Frame,
@@ -15,6 +16,7 @@ use super::{
     fit::{Row, cut, pad, shorten},
     glyphs, legacy,
     palette::{Palette, strong},
+    ward::fitting,
 };
 use crate::{
     console::{
@@ -153,7 +155,9 @@ fn draw_signals(
 
 fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palette, now: Now) {
     let style = bed.priority().map_or_else(Style::new, |priority| palette.priority(priority));
-    let words = bed.words(now.wall).iter().map(Word::whole).collect::<Vec<_>>().join("; ");
+    let (all, width) = (bed.words(now.wall), usize::from(area.width).saturating_sub(2));
+    let words = all.iter().map(Word::whole).collect::<Vec<_>>().join("; ");
+    let words = if columns(&words) <= width { words } else { fitting(&all, width) };
     let words = match bed.origin().filter(|_| words.is_empty() && bed.has_only_temperature()) {
         // There is no room for the signal, whose title says it.
         Some(origin) if usize::from(area.width) < ONLY_TEMPERATURE.len() + 3 => {
@@ -163,10 +167,7 @@ fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palette
         None if words.is_empty() && bed.wants_name() => "No name yet: press i.".into(),
         None => words,
     };
-    frame.render_widget(
-        Line::styled(format!("  {}", cut(&words, usize::from(area.width).saturating_sub(2))), style),
-        area,
-    );
+    frame.render_widget(Line::styled(format!("  {}", cut(&words, width)), style), area);
 }
 
 fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palette) {
@@ -182,6 +183,7 @@ fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palet
                 format!("{}{unit}{mark}", sign.label())
             }
             (true, true) => "pulse /min".into(),
+            (false, true) if number.is_skin => format!("SKIN {}", sign.unit()),
             (false, true) => format!("{} {}", sign.label(), sign.unit()),
         };
         let shown = number.value.as_deref().unwrap_or("--");

@@ -35,7 +35,8 @@ pub(super) fn draw(
     let is_free = matches!(state.screens.last(), None | Some(Screen::Bed { .. }));
     let is_free = is_free || matches!(state.screens.last(), Some(Screen::Talk(_)));
     let answers = if is_free && !has_keys { line::keys(state, now) } else { Vec::new() };
-    for (key, meaning) in answers.into_iter().chain(keys(state, now)) {
+    let give_back = state.held().filter(|_| is_free && !state.is_typing()).map(|_| ("b", "give back"));
+    for (key, meaning) in answers.into_iter().chain(give_back).chain(keys(state, now)) {
         let part = [Span::styled(key, strong()), Span::raw(format!(" {meaning}  "))];
         // A key that is cut is worse than none; help has them all.
         if spans.iter().chain(&part).map(Span::width).sum::<usize>() <= usize::from(last.width) + 2 {
@@ -111,6 +112,9 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
                 .any(|alarm| alarm.patient.as_deref().is_some_and(|id| id != patient)) =>
         {
             vec![back, ("Tab", "to the ALARM"), ("m", "message"), ("e", "emergency to all"), ("?", "help")]
+        }
+        Some(Screen::Bed { .. }) if state.chosen().is_none() => {
+            vec![back, ("e", "emergency to all"), ("?", "help")]
         }
         Some(Screen::Bed { .. }) if asks => {
             vec![back, read, ("e", "emergency to all"), ("o", "observe"), ("?", "help")]

@@ -95,6 +95,7 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     let who = room.as_ref().map_or_else(|| name.clone(), |room| format!("{room}, {name}"));
     let whence = &word.whence;
     let ways = [
+        format!(": {}{whence}{with}{}{long}", word.with(" for"), word.ends),
         format!(": {}{whence}{with}{long}", word.with(" for")),
         format!(": {}{whence}{with}{short}", word.with("")),
         format!(": {}{whence}{with}{short}", word.text),
@@ -103,7 +104,7 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
         format!(": {}{short}", word.text),
     ];
     let left = |what: &String| width.saturating_sub(columns(&before) + columns(what));
-    let what = ways.iter().find(|what| left(what) >= columns(&who).min(WHO)).unwrap_or(&ways[5]);
+    let what = ways.iter().find(|what| left(what) >= columns(&who).min(WHO)).unwrap_or(&ways[6]);
     let left = left(what);
     let who = match room {
         _ if columns(&who) <= left => who,

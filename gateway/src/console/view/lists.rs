@@ -48,6 +48,7 @@ const KEYS: [&[(&str, &str)]; 2] = [
         ("s", "silence, or sound again"),
         ("", "In a bed"),
         ("c", "conversation (ward, too)"),
+        ("b", "give a taken alarm back"),
         ("Up Down", "the next bed"),
         ("Left Right", "hour, 8 hours, 3 days"),
         ("o", "observe, for NEWS2"),
@@ -58,6 +59,8 @@ const KEYS: [&[(&str, &str)]; 2] = [
         ("1", "patients' computers"),
         ("3", "disconnect all"),
         ("4", "stop the gateway"),
+        ("", "Handover: in a browser, or type"),
+        ("", " gateway handover --html shift.html"),
     ],
 ];
 

@@ -132,7 +132,7 @@ fn the_early_warning_score_stands_beside_the_numbers_where_somebody_observes() {
         let mut beds = beds(3);
         beds.patients[0].news2 = Some(Box::new(score(total)));
         let screen = drawn(&mut beds, (80, 24), START);
-        assert_shows(&screen, &["TEMP NEWS2 AGE"]);
+        assert_shows(&screen, &["TEMP NEWS2  AGE"]);
         assert!(
             screen.lines().nth(row(&screen, "    Name 1")).unwrap().contains(&format!("36.8    {shown}")),
             "{screen}"
@@ -349,7 +349,13 @@ fn all_keys_are_on_one_page() {
     keys(&mut ward, "?");
     assert_shows(
         &drawn(&mut ward, (80, 24), START),
-        &["EMERGENCY to all", "standby", "stop the gateway", "open the bed"],
+        &[
+            "EMERGENCY to all",
+            "standby",
+            "stop the gateway",
+            "open the bed",
+            "gateway handover --html shift.html",
+        ],
     );
 }
 
@@ -513,4 +519,27 @@ fn windows_leave_beds_and_alarms_in_sight_where_there_is_room() {
             &["!!! room 3", "    Name 1 ", "!!! Name 3", "Name 12 "],
         );
     }
+}
+
+#[test]
+fn a_temperature_says_that_it_is_the_skins_and_an_age_that_it_is_minutes() {
+    let mut ward = ward();
+    let mut skin = sample(2, START);
+    skin.quantities[3].name = "skin temperature".into();
+    hear(&mut ward, "P001", skin, START);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["RESP SKIN", "36.8 "]);
+    assert_shows(&drawn(&mut ward, (80, 24), after(750)), &[" 12min "]);
+    hear(&mut ward, "P002", sample(3, START), START);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["RESP TEMP", "36.8^", "36.8 ", "^ skin"]);
+    keys(&mut ward, "\n");
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["SKIN °C"]);
+}
+
+#[test]
+fn the_bed_of_somebody_who_has_left_offers_no_key_for_them() {
+    let mut beds = beds(2);
+    keys(&mut beds, "\n");
+    beds.see(picture(vec![patient("P002")], Vec::new()), START);
+    let screen = drawn(&mut beds, (80, 24), START);
+    assert!(screen.contains("Esc back") && !screen.contains("m message"), "{screen}");
 }

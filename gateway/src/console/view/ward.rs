@@ -3,7 +3,7 @@
 use std::{collections::HashMap, ops::Range, time::Duration};
 
 use host::text::columns;
-use protocol::time::Now;
+use protocol::{time::Now, vitals::KnownQuantity};
 use ratatui::{
     Frame,
     layout::{Alignment, Rect},
@@ -31,9 +31,12 @@ use crate::{
 const TREND: usize = 20;
 /// Columns of a number, with its mark.
 const SIGN: usize = 5;
-/// These explain marks.
-const PULSE: &str = "  * pulse";
-const INSECURE: &str = "  ~ insecure link";
+/// Columns of an age: `12min`.
+const AGE: usize = 6;
+/// These explain marks, where there is room and where there is little.
+const PULSE: [&str; 2] = ["  * pulse", " *pulse"];
+const INSECURE: [&str; 2] = ["  ~ insecure link", " ~insecure"];
+const SKIN: [&str; 2] = ["  ^ skin", " ^skin"];
 /// Stands above the words.
 const NEEDS: &str = "WHAT NEEDS YOU";
 /// Columns that words have before names and rooms do: `NO HEARTBEAT; battery 9 %`; up to the second number if some bed needs them for
@@ -59,6 +62,9 @@ struct Columns {
     is_mixed: bool,
     /// Whether values come over an insecure link.
     has_insecure: bool,
+    /// Whether temperatures of the skin are measured, and whether those of the body are.
+    has_skin: bool,
+    has_body: bool,
 }
 
 impl Columns {
@@ -79,6 +85,8 @@ impl Columns {
             has_insecure: !is_narrow
                 && (state.wearables.iter().any(|wearable| wearable.origin.is_some())
                     || beds().any(|bed| bed.origin().is_some())),
+            has_skin: !is_narrow && beds().any(|bed| bed.has(KnownQuantity::SKIN_TEMPERATURE)),
+            has_body: beds().any(|bed| bed.has(KnownQuantity::BODY_TEMPERATURE)),
         };
         let has_rooms = state.patients.iter().any(|patient| patient.room.is_some());
         let free = usize::from(width).saturating_sub(BESIDE.0 + BESIDE.1 + if has_rooms { 5 } else { 0 });
@@ -90,7 +98,7 @@ impl Columns {
         // How long something has been so must move no column.
         let first = state.patients.iter().filter_map(|patient| patient.needs.first());
         let words = first.map(|need| columns(&need.text)).max().unwrap_or_default().clamp(least.0, WORDS.1);
-        let words = if found.has_insecure { words.max(NEEDS.len() + INSECURE.len()) } else { words };
+        let words = if found.has_insecure { words.max(NEEDS.len() + INSECURE[0].len()) } else { words };
         let left = usize::from(width).saturating_sub(found.used() + words);
         let rooms = state.patients.iter().filter_map(|patient| patient.room.as_deref());
         let room = rooms.map(columns).max().filter(|_| !is_narrow);
@@ -103,7 +111,7 @@ impl Columns {
     /// Columns before the words.
     const fn used(&self) -> usize {
         let room = if self.room > 0 { self.room + 1 } else { 0 };
-        let age = if self.has_age { 5 } else { 0 };
+        let age = if self.has_age { AGE } else { 0 };
         let trend = if self.has_trend { TREND + 10 } else { 0 };
         let score = if self.has_score { SIGN } else { 0 };
         let pressure = if self.has_pressure { PRESSURE } else { 0 };
@@ -193,7 +201,8 @@ fn title(columns: &Columns, has_pulse: bool, width: u16) -> Line<'static> {
         said += &format!("{} ", pad("ROOM", columns.room));
     }
     for sign in columns.signs {
-        said += &format!("{:>width$} ", sign.label(), width = SIGN - 1);
+        let is_skin = *sign == Sign::Temperature && columns.has_skin && !columns.has_body;
+        said += &format!("{:>width$} ", if is_skin { "SKIN" } else { sign.label() }, width = SIGN - 1);
     }
     if columns.has_pressure {
         said += "     BP ";
@@ -202,7 +211,7 @@ fn title(columns: &Columns, has_pulse: bool, width: u16) -> Line<'static> {
         said += "NEWS2";
     }
     if columns.has_age {
-        said += " AGE ";
+        said += "  AGE ";
     }
     if columns.has_anomaly {
         said += "ANOM ";
@@ -212,13 +221,12 @@ fn title(columns: &Columns, has_pulse: bool, width: u16) -> Line<'static> {
     }
     said += NEEDS;
     let room = usize::from(width).saturating_sub(said.len());
-    let ways: &[&str] = match (has_pulse, columns.has_insecure) {
-        (true, true) => &["  * pulse  ~ insecure link", " *pulse ~insecure", PULSE],
-        (true, false) => &[PULSE],
-        (false, true) => &[INSECURE, " ~insecure"],
-        (false, false) => &[],
-    };
-    let explained = ways.iter().find(|way| way.len() <= room).unwrap_or(&"");
+    let marks =
+        [(has_pulse, PULSE), (columns.has_insecure, INSECURE), (columns.has_skin && columns.has_body, SKIN)];
+    let (long, short): (Vec<_>, Vec<_>) =
+        marks.into_iter().filter(|(is_used, _)| *is_used).map(|(_, [long, short])| (long, short)).unzip();
+    let first = |count| [&long, &short].map(|all| all.iter().take(count).copied().collect::<String>());
+    let explained = (1..=long.len()).rev().flat_map(first).find(|way| way.len() <= room).unwrap_or_default();
     Line::from(format!("{said}{explained:>room$}"))
 }
 
@@ -257,8 +265,15 @@ fn line(
         let room = ends(bed.patient.room.as_deref().unwrap_or_default(), columns.room);
         rest += &format!("{} ", pad(&room, columns.room));
     }
+    spans.push(Span::raw(std::mem::take(&mut rest)));
     for sign in columns.signs {
-        rest += &format!("{:>width$}", bed.number(*sign).short(), width = SIGN);
+        let number = bed.number(*sign);
+        let short = match &number.value {
+            Some(value) if number.is_skin && number.is_plausible && columns.has_body => format!("{value}^"),
+            _ => number.short(),
+        };
+        let style = bed.alarm_of(*sign).map_or_else(Style::new, |priority| palette.priority(priority));
+        spans.push(Span::styled(format!("{short:>SIGN$}"), style));
     }
     if columns.has_pressure {
         rest += &format!("{:>PRESSURE$}", bed.pressure().short());
@@ -268,7 +283,7 @@ fn line(
         rest += &format!("{score:>width$}", width = SIGN);
     }
     if columns.has_age {
-        rest += &format!("{:>4} ", bed.age().map_or_else(String::new, short));
+        rest += &format!("{:>5} ", bed.age().map_or_else(String::new, short));
     }
     if columns.has_anomaly {
         rest += &format!("{:>4} ", bed.anomaly().as_deref().unwrap_or("--"));
@@ -292,6 +307,7 @@ fn line(
     let room = usize::from(width).saturating_sub(used);
     // What stands behind the words never hides what needs somebody.
     let first = words.first().map_or(0, |word| host::text::columns(&word.text));
+    let first = first.max(host::text::columns(&tersely(words.iter().filter(|word| word.calls.is_some()))));
     let simulated = (columns.is_mixed && bed.is_simulated()).then_some("SIMULATED");
     let mut behind = String::new();
     for said in simulated.into_iter().chain(bed.origin()) {
@@ -304,17 +320,28 @@ fn line(
     Line::from(spans)
 }
 
-/// As much as fits, the most urgent first: for how long it has been so goes before a word does, and the last words before the first.
-fn fitting(words: &[Word], width: usize) -> String {
+fn tersely<'a>(words: impl Iterator<Item = &'a Word>) -> String {
+    words.map(|word| word.terse.as_str()).collect::<Vec<_>>().join("; ")
+}
+
+/// As much as fits, the most urgent first: for how long it has been so goes before a word does, and the last words before the first. What
+/// calls somebody loses its values before any of it goes, and then leaves its mark: `+2!!!`.
+pub(super) fn fitting(words: &[Word], width: usize) -> String {
+    let hidden = |count: usize| words.iter().skip(count).filter_map(|word| word.calls).max().map_or("", mark);
+    let more = |count: usize| match words.len().saturating_sub(count) {
+        0 => String::new(),
+        more => format!(" +{more}{}", hidden(count)),
+    };
     let said = |count: usize, lasting: usize| {
         let word = |(at, word): (usize, &Word)| if at < lasting { word.short() } else { word.brief() };
-        let said: Vec<String> = words.iter().enumerate().take(count).map(word).collect();
-        match words.len() - count {
-            0 => said.join("; "),
-            more => format!("{} +{more}", said.join("; ")),
-        }
+        words.iter().enumerate().take(count).map(word).collect::<Vec<_>>().join("; ") + &more(count)
     };
-    let ways = (1..=words.len()).rev().flat_map(|count| [count, 1, 0].map(|lasting| said(count, lasting)));
+    let terse = |count: usize| tersely(words.iter().take(count)) + &more(count);
+    let calling = words.iter().filter(|word| word.calls.is_some()).count();
+    let ways = (1..=words.len()).rev().flat_map(|count| {
+        let last = (calling > 1 && count <= calling).then(|| terse(count));
+        [count, 1, 0].map(|lasting| said(count, lasting)).into_iter().chain(last)
+    });
     let first = || {
         let more = if words.len() > 1 { format!(" +{}", words.len() - 1) } else { String::new() };
         cut(&words.first().map_or_else(String::new, Word::least), width.saturating_sub(more.len())) + &more
@@ -350,11 +377,11 @@ fn elsewhere(
     Line::from(spans)
 }
 
-/// `14 s`, `3 m`: the column has no room for `min`.
+/// `14 s`, `12min`: the column has no room for that blank.
 fn short(age: Duration) -> String {
     match age.as_secs() {
         seconds @ 0..100 => format!("{seconds} s"),
-        seconds @ 100..6_000 => format!("{} m", seconds / 60),
+        seconds @ 100..6_000 => format!("{}min", seconds / 60),
         seconds @ 6_000..172_800 => format!("{} h", seconds / 3_600),
         seconds => format!("{} d", seconds / 86_400),
     }

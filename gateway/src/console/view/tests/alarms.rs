@@ -107,3 +107,34 @@ fn w_shows_how_often_alarms_called_somebody_and_how_soon_somebody_came() {
     keys(&mut ward, "\u{1b}");
     assert!(!drawn(&mut ward, (80, 24), START).contains("SHIFT"));
 }
+
+#[test]
+fn an_alarm_that_calls_somebody_is_never_hidden_behind_a_bare_count() {
+    use crate::ward::alarms::Sign;
+    let grave = |sign, text| AlarmView { priority: Priority::High, ..need(Condition::TooLow(sign), text) };
+    let mut ward = beds(2);
+    ward.patients[0].name = Some("Maximiliana Theodora".into());
+    ward.patients[0].needs = vec![
+        grave(Sign::HeartRate, "HR 35 < 50"),
+        grave(Sign::SpO2, "SpO2 80 < 90"),
+        grave(Sign::Respiration, "RESP 6 < 10"),
+    ];
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["HR low; SpO2 low; RESP low"]);
+    ward.patients[0].needs.insert(0, need(Condition::NoHeartbeat, "NO HEARTBEAT"));
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT; HR low; SpO2 low +1!!!"]);
+    let coloured = buffer(&mut ward, (80, 24), Palette::Colours, START);
+    let is_oxygen = |cells: &&[ratatui::buffer::Cell]| cells.iter().map(|cell| cell.symbol()).eq(["9", "8"]);
+    assert_eq!(coloured.content().windows(2).find(is_oxygen).unwrap()[0].fg, Color::Red);
+}
+
+#[test]
+fn a_call_for_help_that_somebody_has_says_how_it_ends_and_how_it_is_given_back() {
+    let (state, owner) = (crate::ward::alarms::State::Ack, Some("Ann".into()));
+    let help =
+        AlarmView { state, owner, priority: Priority::High, ..need(Condition::Help, "CALLS FOR HELP") };
+    let mut ward =
+        super::state(picture(vec![PatientView { needs: vec![help], ..patient("P001") }], Vec::new()));
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["ends by itself within 15 min", "b give back"]);
+    keys(&mut ward, "\n");
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["(Ann has it), ends by itself within 15 min"]);
+}
