@@ -2,6 +2,7 @@
 //! is read back from a text.
 
 mod audit;
+mod care;
 mod channels;
 mod consultation;
 mod provisioning;

@@ -207,3 +207,16 @@ fn every_happening_comes_back_from_the_journal_from_a_stream_and_from_an_event_l
         assert!(!happening.sentence(ToString::to_string).1.is_empty());
     }
 }
+
+#[test]
+fn nurses_are_told_of_care_and_not_of_machines() {
+    let talk = [ConsultationStep::Written { message: 1 }, ConsultationStep::Delivered { last: 1 }]
+        .map(|step| Happening::Consultation { patient: "P001".parse().unwrap(), step, by: None });
+    let told: Vec<String> =
+        all().iter().chain(&talk).filter_map(|one| one.for_nurses(|_| "W001".into())).collect();
+    let told = told.join("\n");
+    assert!(told.contains("ALARM: NO HEARTBEAT") && told.contains("P001 wrote to the clinic"), "{told}");
+    for word in ["logged in", "session", "up to", "key", "backup", "firmware", "MQTT", "version"] {
+        assert!(!told.contains(word), "{word} in {told}");
+    }
+}

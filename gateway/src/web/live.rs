@@ -93,7 +93,7 @@ fn text(event: &WardEvent) -> Option<String> {
     Some(told.to_string())
 }
 
-/// Adds to what happened how people say it, and how loudly.
+/// Adds to what happened how people say it, and how loudly; `care`: as nurses do, if it concerns them.
 pub(super) fn say(happening: &Happening, told: &mut Value) {
     let (tone, said) = happening.sentence(ToString::to_string);
     let tone = match tone {
@@ -104,5 +104,6 @@ pub(super) fn say(happening: &Happening, told: &mut Value) {
     };
     if let Value::Object(fields) = told {
         fields.extend([("said".into(), said.into()), ("tone".into(), tone.into())]);
+        fields.extend(happening.for_nurses(ToString::to_string).map(|care| ("care".into(), care.into())));
     }
 }

@@ -101,6 +101,8 @@ export function conversation(patient) {
   }
 
   const unwatch = live.watch(() => {
+    // What was written with somebody who has left can still be read.
+    field.element.hidden = !live.patients.has(patient);
     const since = live.patients.get(patient)?.question_since;
     say(waits, since ? t("question.since", { time: moment(since) }) : "");
   });

@@ -16,7 +16,7 @@ export function events(main) {
   const [list, calls] = [h("ul", { class: "plain" }), h("div")];
   fill(main, h("h1", {}, t("part.events")), h("div", { class: "buttons" }, handovers(), may("export") && h("button", { onclick: () => attempt(journal) }, t("journal"))), calls, list);
   const draw = () => {
-    fill(list, live.happened.map(({ at, said, tone }) => h("li", {}, h("time", {}, moment(at)), h("span", { class: tone }, live.named(said)))));
+    fill(list, live.happened.flatMap(({ at, care, tone }) => (care ? h("li", {}, h("time", {}, moment(at)), h("span", { class: tone }, live.named(care))) : [])));
   };
   ask("shifts", {}).then(({ total }) => fill(calls, h("p", {}, t("calls.week", total), " ",
     total.taken_after_ms !== null && t("calls.after", { seconds: Math.round(total.taken_after_ms / 1000) })))).catch(() => undefined);

@@ -116,10 +116,10 @@ function place(beds, told) {
   }
 }
 
-/** What only concerns machines. */
+/** What changes nothing that a page shows. */
 const OF_MACHINES = ["refused", "more_refused", "waveform_asked", "renumbered", "broken_chain", "firmware", "pruned", "key_rotated", "key_protected", "own_keys_rotated", "audited", "read"];
-/** Whether somebody on the ward wants to read of it. @param {{event: string, stage?: string}} happening */
-export const isForWard = ({ event, stage }) => !OF_MACHINES.includes(event) && stage !== "decrypted";
+/** @param {{event: string, stage?: string}} happening */
+const isForWard = ({ event, stage }) => !OF_MACHINES.includes(event) && stage !== "decrypted";
 
 /** @param {Happened} entry */
 function note(entry) {
@@ -165,7 +165,7 @@ function take(event) {
       break;
     default:
       pass(event);
-      if (isForWard(event)) note({ at: Date.now(), said: event.said, tone: event.tone, patient: event.patient ?? null });
+      if (isForWard(event)) note({ at: Date.now(), said: event.said, care: event.care, tone: event.tone, patient: event.patient ?? null });
   }
   changed();
 }
