@@ -27,8 +27,20 @@ pub(crate) fn shortly(text: &str, now: UnixMillis) -> String {
 
 /// `14:03:22`, or `20 Nov 14:03` if that is not today.
 pub(crate) fn moment(time: UnixMillis, now: UnixMillis) -> String {
+    moment_in(time, now, false)
+}
+
+/// How a day is written, for `strftime`: `20 Nov`, in German `20.11.`.
+pub(crate) const fn day(german: bool) -> &'static str {
+    if german { "%-d.%-m." } else { "%-d %b" }
+}
+
+/// Like [`moment`], in somebody's language.
+pub(crate) fn moment_in(time: UnixMillis, now: UnixMillis, german: bool) -> String {
     match (local(time), local(now)) {
-        (Some(then), Some(today)) if then.date() != today.date() => then.strftime("%-d %b %H:%M").to_string(),
+        (Some(then), Some(today)) if then.date() != today.date() => {
+            then.strftime(&format!("{} %H:%M", day(german))).to_string()
+        }
         _ => clock(time),
     }
 }

@@ -62,8 +62,14 @@ pub(super) async fn page(
         let notes = person.and_then(|person| person.details.notes);
         beds.push(Bed { patient, notes, observed, since: since.max(admitted), trend, alarms, unread });
     }
+    let mut left = ward.people(true).await?;
+    left.retain(|person| {
+        person.discharged.as_deref().and_then(when::parsed) >= Some(since) && is_seen(&person.id)
+    });
+    left.sort_by(|a, b| a.discharged.cmp(&b.discharged));
     let clinic = ward.clinic().name.unwrap_or_else(|| ward.identity().doctor.to_string());
-    let written = tokio::task::spawn_blocking(move || write(beds, &clinic, since..until, german, style));
+    let written =
+        tokio::task::spawn_blocking(move || write(beds, &left, &clinic, since..until, german, style));
     Ok(written.await.map_err(|_| StoreError::Closed)?)
 }
 

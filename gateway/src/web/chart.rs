@@ -31,6 +31,7 @@ use crate::{
         alarms::Priority,
         view::{AlarmView, SignTrend, TrendView},
     },
+    when,
 };
 
 /// Points that are drawn at most: more than a screen shows.
@@ -43,6 +44,9 @@ const LABEL: i32 = 52;
 const ROOMY: u32 = 56;
 /// Between two lines of the time, in minutes: the first that leaves few enough.
 const STEPS: [u32; 11] = [1, 5, 15, 30, 60, 180, 360, 720, 1_440, 10_080, 43_200];
+/// How a time of the day is written.
+const CLOCK: &str = "%H:%M";
+
 /// How a vital sign is drawn.
 struct Look {
     /// As the trend calls it.
@@ -122,8 +126,9 @@ pub(super) async fn chart(
     let broken = |error: serde_json::Error| Stop::new(Exit::Failed, error.to_string());
     let trend = translated(serde_json::from_value(trend).map_err(broken)?, german);
     let alarms: Vec<AlarmView> = serde_json::from_value(alarms).map_err(broken)?;
-    let drawn =
-        tokio::task::spawn_blocking(move || draw(&trend, &alarms, since..until, (width, height), light));
+    let drawn = tokio::task::spawn_blocking(move || {
+        draw(&trend, &alarms, since..until, (width, height), light, german)
+    });
     let drawn = drawn.await.map_err(|error| error.to_string()).and_then(|drawn| drawn);
     let drawn =
         drawn.map_err(|error| Stop::new(Exit::Failed, format!("the chart cannot be drawn: {error}")))?;
@@ -140,12 +145,14 @@ pub(crate) fn draw(
     time: Range<u64>,
     size: (u32, u32),
     light: bool,
+    german: bool,
 ) -> Result<String, String> {
     let mut drawn = String::new();
     {
         let area = SVGBackend::with_string(&mut drawn, size).into_drawing_area();
         let panels = area.split_evenly((trend.signs.len().max(1), 1));
-        let ticks = ticks(&time, size.0);
+        let (ticks, are_days) = ticks(&time, size.0);
+        let ticks = (ticks, if are_days { when::day(german) } else { CLOCK });
         for (at, (panel, sign)) in panels.iter().zip(&trend.signs).enumerate() {
             let is_last = at + 1 == trend.signs.len();
             let chart = Chart { trend, sign, alarms, time: &time, ticks: &ticks, light, is_last };
@@ -162,7 +169,8 @@ struct Chart<'a> {
     sign: &'a SignTrend,
     alarms: &'a [AlarmView],
     time: &'a Range<u64>,
-    ticks: &'a (Vec<f64>, bool),
+    /// Where lines of the time stand, and how they are written.
+    ticks: &'a (Vec<f64>, &'a str),
     light: bool,
     /// Only below the last the times are said.
     is_last: bool,
@@ -172,7 +180,7 @@ type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
 impl Chart<'_> {
     fn draw(&self, panel: &Area<'_>) -> Result<(), Box<dyn Error>> {
-        let Self { trend, sign, time, ticks: (ticks, are_days), light, .. } = self;
+        let Self { trend, sign, time, ticks: (ticks, form), light, .. } = self;
         let look = LOOKS.iter().find(|look| look.sign == sign.name).ok_or("an unknown vital sign")?;
         let Look { label: name, span, colours: [dark, bright], .. } = *look;
         let colour = if *light { bright } else { dark };
@@ -197,7 +205,7 @@ impl Chart<'_> {
             .axis_style(text.mix(0.5))
             .label_style(label.clone())
             .x_labels(ticks.len())
-            .x_label_formatter(&|at| if self.is_last { said(*at, *are_days) } else { String::new() })
+            .x_label_formatter(&|at| if self.is_last { said(*at, form) } else { String::new() })
             .y_labels(4)
             .y_label_formatter(&|value| {
                 if span < 5.0 { format!("{value:.1}") } else { format!("{value:.0}") }
@@ -284,7 +292,7 @@ impl Ranged for Times<'_> {
 
 impl ValueFormatter<f64> for Times<'_> {
     fn format(at: &f64) -> String {
-        said(*at, false)
+        said(*at, CLOCK)
     }
 }
 
@@ -316,7 +324,26 @@ fn ticks(time: &Range<u64>, width: u32) -> (Vec<f64>, bool) {
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "a time that is drawn")]
-fn said(at: f64, is_day: bool) -> String {
+fn said(at: f64, form: &str) -> String {
     let at = Timestamp::from_millisecond(at as i64).map(|at| at.to_zoned(TimeZone::system()));
-    at.map_or_else(|_| String::new(), |at| at.strftime(if is_day { "%-d %b" } else { "%H:%M" }).to_string())
+    at.map_or_else(|_| String::new(), |at| at.strftime(form).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_german_chart_has_no_english_months() {
+        const DAY: u64 = 86_400_000;
+        let since_ms = when::parsed("2026-12-10T12:00:00Z").unwrap().0;
+        let points = vec![Some((70.0, 80.0)); 7];
+        let sign = SignTrend { name: "heart rate".into(), unit: "/min".into(), origin: None, points };
+        let trend = TrendView { since_ms, step_ms: DAY, damaged: false, signs: vec![sign] };
+        let drawn =
+            |german| draw(&trend, &[], since_ms..since_ms + 7 * DAY, (900, 300), true, german).unwrap();
+        assert!(
+            drawn(false).contains("14 Dec") && drawn(true).contains("14.12.") && !drawn(true).contains("Dec")
+        );
+    }
 }

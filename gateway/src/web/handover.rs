@@ -7,11 +7,11 @@ use protocol::time::{Readable, UnixMillis};
 
 use super::{chart, page::Files};
 use crate::{
-    console,
+    console::{self, bed::Sign},
     ward::{
-        alarms::{Standing, State, Step},
+        alarms::{Condition, Standing, State, Step},
         pairing::PeopleError,
-        view::{AlarmView, EpisodeView, PartView, PatientView, TrendView},
+        view::{AlarmView, EpisodeView, PartView, PatientView, PersonView, TrendView},
     },
     when,
 };
@@ -41,6 +41,31 @@ impl Says {
         WORDS.get(key).map_or(key, |[english, german]| if self.german { german } else { english })
     }
 
+    fn moment(self, time: &str, now: UnixMillis) -> String {
+        when::parsed(time).map_or_else(String::new, |time| when::moment_in(time, now, self.german))
+    }
+
+    /// `Anna Berg, room 12`.
+    fn who(self, id: &str, name: Option<&str>, room: Option<&str>) -> String {
+        let room = room.map(|room| format!(", {}", self.t("room").replace("{room}", room)));
+        format!("{}{}", name.unwrap_or(id), room.unwrap_or_default())
+    }
+
+    /// `HR 72 /min · SpO2 -- · RESP 14 /min · TEMP 36.8 °C (skin) · measured 2 s ago`; nothing if nothing ever was.
+    fn numbers(self, bed: &console::bed::Bed<'_>) -> Option<String> {
+        let age = self.t("measured").replace("{age}", &Readable(bed.age()?).to_string());
+        let said = |sign: Sign| {
+            let number = bed.number(sign);
+            let Some(value) = number.value else { return format!("{} --", sign.label()) };
+            let label = if number.is_pulse { self.t("part_of_score.pulse") } else { sign.label() };
+            let doubt = if number.is_plausible { "" } else { "?" };
+            let skin = if number.is_skin { format!(" ({})", self.t("skin")) } else { String::new() };
+            format!("{label} {value}{doubt} {}{skin}", sign.unit())
+        };
+        let pressure = bed.pressure().value.map(|both| format!("{} {both} mmHg", self.t("observe.pressure")));
+        Some(Sign::ALL.map(said).into_iter().chain(pressure).chain([age]).collect::<Vec<_>>().join(" · "))
+    }
+
     /// `systolic blood pressure 95 mmHg (Ann, 14:03:22)`.
     fn part(self, PartView { part, value, by, time, .. }: &PartView, now: UnixMillis) -> String {
         let name = serde_json::to_value(part)
@@ -52,12 +77,12 @@ impl Says {
             Some(key) => self.t(key).to_owned(),
             None => format!("{} {value}", self.t(&name)),
         };
-        let time = time.as_deref().map_or_else(String::new, |time| when::moment_of(time, now));
+        let time = time.as_deref().map_or_else(String::new, |time| self.moment(time, now));
         format!("{value} ({}, {time})", by.as_deref().unwrap_or_default())
     }
 
     fn worst(self, alarm: &AlarmView) -> String {
-        let worst = alarm.worst.filter(|_| alarm.text.contains(['<', '>']));
+        let worst = alarm.worst.filter(|_| alarm.plain_text().contains(['<', '>']));
         worst.map_or_else(String::new, |worst| {
             format!(", {}", self.t("worst").replace("{value}", &worst.to_string()))
         })
@@ -127,8 +152,10 @@ pub(crate) enum Style {
     Within,
 }
 
+/// `left`: who was discharged during the shift.
 pub(crate) fn write(
     mut beds: Vec<Bed>,
+    left: &[PersonView],
     clinic: &str,
     shift: Range<UnixMillis>,
     german: bool,
@@ -154,6 +181,14 @@ pub(crate) fn write(
                     h1 { (says.t("handover")) ", " (clinic) }
                     p { (time) @if is_simulated { " · SIMULATED" } " · " (says.t("not_medical")) }
                     @for bed in &beds { (section(bed, says, until)) }
+                    @if !left.is_empty() {
+                        section {
+                            h2 { (says.t("handover.left")) }
+                            @for PersonView { id, name, room, discharged, .. } in left {
+                                p { (says.who(id, name.as_deref(), room.as_deref())) ": " (says.moment(discharged.as_deref().unwrap_or_default(), until)) }
+                            }
+                        }
+                    }
                 }
             }
         }
@@ -173,10 +208,12 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
     let Bed { patient, notes, observed, since, trend, alarms, unread } = bed;
     let now = console::bed::Bed::new(patient, Duration::ZERO);
     let views: Vec<AlarmView> = alarms.iter().map(|episode| episode.alarm.clone()).collect();
+    // The score has its own line.
+    let is_score = |need: &AlarmView| need.condition == Condition::Score;
     let drawn = match trend {
         Ok(trend) if trend.signs.is_empty() => html! { p { (says.t("nothing_measured")) } },
         Ok(trend) => {
-            let drawn = chart::draw(trend, &views, trend.since_ms..until.0, SIZE, true);
+            let drawn = chart::draw(trend, &views, trend.since_ms..until.0, SIZE, true, says.german);
             let gaps = gaps(trend, *since, until);
             html! {
                 @if trend.damaged { p class="urgent" { (says.t("chart.damaged")) } }
@@ -188,21 +225,21 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
     };
     html! {
         section {
-            h2 { (patient.name.as_deref().unwrap_or(&patient.id)) @if let Some(room) = &patient.room { ", " (says.t("room").replace("{room}", room)) } }
+            h2 { (says.who(&patient.id, patient.name.as_deref(), patient.room.as_deref())) }
             @if now.wants_name() { p { (says.t("nameless")) } }
             @if let Some(origin) = now.origin() {
                 p { (says.t(if now.is_of_hospital() { "device" } else { "old.device" })) ": " (says.origin(origin)) ". " @if now.has_only_temperature() { (says.t("only_temperature")) } }
             }
+            @if let Some(numbers) = says.numbers(&now) { p { (numbers) } }
             @if let Some(score) = &patient.news2 {
-                p { "NEWS2 " (score.short().trim_end()) ": " (says.t(&format!("risk.{}", score.shown_risk))) }
+                p.urgent[patient.needs.iter().any(is_score)] { "NEWS2 " (score.short().trim_end()) ": " (says.t(&format!("risk.{}", score.shown_risk))) }
             }
-            @for need in &patient.needs {
+            @for need in patient.needs.iter().filter(|need| !is_score(need)) {
                 p class="urgent" { (says.alarm(need)) @if need.state == State::Latched { " (" (says.t("over")) ")" } }
             }
-            @if let Some(since) = &patient.question_since { p class="urgent" { (says.t("question.since").replace("{time}", &when::moment_of(since, until))) } }
-            @if let Some(both) = now.pressure().value { p { (says.t("observe.pressure")) " " (both) " mmHg" } }
+            @if let Some(since) = &patient.question_since { p class="urgent" { (says.t("question.since").replace("{time}", &says.moment(since, until))) } }
             @if let Some(score) = now.anomaly() { p { (says.t("anomaly")) " " (score) ". " (says.t("anomaly.about")) } }
-            @if let Some(back) = &patient.standby_until { p { (says.t("away_until").replace("{time}", &when::moment_of(back, until))) } }
+            @if let Some(back) = &patient.standby_until { p { (says.t("away_until").replace("{time}", &says.moment(back, until))) } }
             @if let Some(notes) = notes { p { (says.t("notes")) ": " (notes) } }
             @if !observed.is_empty() { p { (says.t("observed")) ": " (observed.iter().map(|part| says.part(part, until)).collect::<Vec<_>>().join("; ")) } }
             (drawn)
@@ -248,4 +285,34 @@ fn gaps(trend: &TrendView, since: UnixMillis, until: UnixMillis) -> Vec<String> 
     let long = pairs.filter(|(from, to)| Duration::from_millis(to.saturating_sub(*from)) >= GAP);
     long.map(|(from, to)| format!("{} – {}", when::clock(UnixMillis(from)), when::clock(UnixMillis(to))))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{console::fixtures, ward::view::Reading};
+
+    #[test]
+    fn numbers_stand_with_their_age_and_those_that_are_too_old_do_not() {
+        let reading = |name, text, current| Reading {
+            device: String::new(),
+            seq: 1,
+            quantity: fixtures::quantity(name, text, ""),
+            age_ms: 14_000,
+            current,
+            limit_ms: Some(20_000),
+            simulated: true,
+            origin: None,
+        };
+        let readings = vec![
+            reading("heart rate", "72", true),
+            reading("SpO2", "97", false),
+            reading("skin temperature", "36.8", true),
+        ];
+        let patient = PatientView { readings, ..fixtures::patient("P001") };
+        assert_eq!(
+            Says { german: true }.numbers(&console::bed::Bed::new(&patient, Duration::ZERO)).unwrap(),
+            "HR 72 /min · SpO2 -- · RESP -- · TEMP 36.8 °C (Haut) · vor 14 s gemessen"
+        );
+    }
 }

@@ -330,3 +330,19 @@ async fn the_signals_of_somebody_elses_patient_can_neither_be_asked_for_nor_over
         do_it(&api, json!({ "verb": "grant_access", "name": "other", "patient": "P001" })).await;
     }
 }
+
+#[tokio::test]
+async fn the_handover_says_a_score_once_and_who_has_left_to_those_who_may_see_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let (api, _) = divided_ward(folder.path()).await;
+    do_it(&api, json!({ "verb": "observe", "patient": "P001", "observation": { "systolic": 85 } })).await;
+    for patient in ["P002", "P005"] {
+        do_it(&api, json!({ "verb": "discharge", "patient": patient })).await;
+    }
+    let mut browser = Browser::new(&api);
+    browser.post("/enter", &json!({ "name": "nurse", "pin": "4071" })).await;
+    let page = browser.text("/handover?hours=1").await.unwrap();
+    let (here, left) = page.split_once("Discharged during this time").unwrap();
+    assert_eq!(here.matches("NEWS2 3").count(), 1, "{here}");
+    assert!(left.contains("NAME2") && !left.contains("NAME1") && !page.contains("NAME5"), "{left}");
+}
