@@ -225,7 +225,7 @@ test("a bed's past is read by pointing, enlarged by dragging, and a table; the h
   assert.ok(await page.locator("section svg").count() >= 3);
   await page.locator("section", { hasText: "Cem Ak, room 3" }).getByText(/^HR \d+ .*\(skin\) · measured/).waitFor();
   await page.screenshot({ path: join(pictures, "handover.png"), fullPage: true });
-  await go(page, "/events");
+  await page.goto(`${ward.at.web}/events`);
   await page.getByText(/Cem Ak was observed/).waitFor();
   assert.doesNotMatch(await page.locator("main").innerText(), /logged in|a code for/);
   await page.screenshot({ path: join(pictures, "events.png") });

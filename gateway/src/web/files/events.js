@@ -27,10 +27,12 @@ export function events(main) {
     const rows = await ask("journal", { last: 1_000 });
     fill(list, rows.map((/** @type {any} */ { time, said, tone }) => h("li", {}, h("time", {}, moment(time)), h("span", { class: tone }, live.named(said)))));
   };
-  let seen = -1;
+  let seen = "";
   return live.watch(() => {
-    if (live.count === seen || isWhole) return;
-    seen = live.count;
+    // What happened before comes sooner than the names in it.
+    const now = `${live.count} ${live.patients.size}`;
+    if (now === seen || isWhole) return;
+    seen = now;
     draw();
   });
 }
