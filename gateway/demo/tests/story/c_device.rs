@@ -13,7 +13,10 @@ use crate::{
 
 /// The example, compiled and linked with the library as docs/makers.md says.
 static DEVICE: LazyLock<PathBuf> = LazyLock::new(|| {
-    let folder = built(&["--package", "wearable-capi", "--lib"]);
+    // With its own features these are compiled once more; optimising them would take longer than the stories.
+    let quickly = ["vitalward-protocol", "wearable-core"]
+        .map(|package| format!("--config=profile.dev.package.{package}.opt-level=0"));
+    let folder = built(&["--package", "wearable-capi", "--lib", &quickly[0], &quickly[1]]);
     let capi = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../wearable-fw/capi");
     let program = folder.join("examples/c_device");
     let compiled = Command::new("gcc")
