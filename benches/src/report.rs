@@ -103,7 +103,7 @@ fn cost_by_past() -> String {
 ## Cost by past
 
 `cargo bench -p benches --bench past` measures what everyday work costs the gateway's store, by the samples that it holds: CPU time
-of all threads, one commit each, the stores taking turns. Goal: at most 1.2 between the columns.
+of all threads, one commit each, the stores taking turns. Goal: no store costs more than 1.2 times one that holds less.
 ";
     format!("{HEAD}\n{}", table::saved("past"))
 }
