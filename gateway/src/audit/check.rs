@@ -1,6 +1,7 @@
 //! The two long walks through a journal, page by page: into a file, and past the judge.
 
 use std::{
+    collections::VecDeque,
     fs::{self, File},
     io::{self, BufReader, BufWriter},
     os::unix::fs::OpenOptionsExt,
@@ -12,12 +13,17 @@ use host::exit::{Exit, Stop};
 use protocol::time::UnixMillis;
 
 use super::{
-    HeadView, PAGE, Page,
+    Found, HeadView, PAGE, Page,
     file::{self, Export},
     judge::{Judge, Verdict, Was},
     source::Source,
 };
-use crate::{api::Request, store::audit::Place, ward::event::rfc3339};
+use crate::{
+    api::Request,
+    happening::Happening,
+    store::audit::{Filter, Place},
+    ward::{event::rfc3339, view::EntryView},
+};
 
 /// Opens a file of the audit.
 ///
@@ -38,6 +44,28 @@ pub fn open(path: &Path) -> Result<Export<BufReader<File>>, Stop> {
 /// A [`Stop`] that names it, if it cannot even be read.
 pub fn verify_file(path: &Path) -> Result<Verdict, Stop> {
     open(path)?.verify().map_err(|error| failed(path, &error))
+}
+
+/// The `last` rows of a file that fit, the newest first.
+///
+/// # Errors
+/// A [`Stop`] that names it.
+pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<Found, Stop> {
+    let (mut export, mut rows, mut is_cut) = (open(path)?, VecDeque::new(), false);
+    while let Some((n, row)) = export.find(|row| filter.fits(row)).map_err(|error| failed(path, &error))? {
+        // One of a later release, or one that was made unreadable, is shown as it is.
+        let happening = serde_json::from_str(&row.text).unwrap_or_else(|_| Happening::Audited {
+            what: "UNREADABLE ROW".to_owned(),
+            subject: String::new(),
+            source: String::new(),
+            detail: row.text.clone(),
+        });
+        rows.push_front(EntryView { n, time: rfc3339(row.time), happening });
+        is_cut |= rows.len() > last as usize;
+        rows.truncate(last as usize);
+    }
+    let before = rows.back().filter(|_| is_cut).map(|row| row.n);
+    Ok(Found { rows: rows.into(), before })
 }
 
 fn failed(path: &Path, error: &dyn std::fmt::Display) -> Stop {

@@ -174,6 +174,19 @@ impl<R: BufRead + Seek> Export<R> {
         Ok(self.line()?.map(was))
     }
 
+    /// Its next row that `fits`, with the number. Believe it only of a file that was verified.
+    ///
+    /// # Errors
+    /// [`Unfit`].
+    pub fn find(&mut self, fits: impl Fn(&Row) -> bool) -> Result<Option<(u64, Row)>, Unfit> {
+        while let Some(Line { n, row, .. }) = self.line()? {
+            if let Some(row) = row.filter(&fits) {
+                return Ok(Some((n, row)));
+            }
+        }
+        Ok(None)
+    }
+
     fn line(&mut self) -> Result<Option<Line>, Unfit> {
         let text = next_line(&mut self.lines)?;
         // Nothing may hide behind the head.

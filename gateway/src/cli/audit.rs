@@ -45,6 +45,8 @@ pub enum AuditVerb {
         /// Which gateway.
         #[command(flatten)]
         gateway: Which,
+        /// List from this export instead, without any gateway.
+        file: Option<PathBuf>,
         /// Only rows about this patient.
         #[arg(long, value_name = "ID")]
         patient: Option<PatientId>,
@@ -128,14 +130,18 @@ struct OfFile {
 impl AuditVerb {
     pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
         match self {
-            Self::List { gateway, patient, person, since, until, last } => {
+            Self::List { gateway, file, patient, person, since, until, last } => {
                 let (since_ms, until_ms) =
                     (since.map(|since| since.at.0), until.map(|until| until.after(since).0));
                 if since_ms.zip(until_ms).is_some_and(|(since, until)| until <= since) {
                     return Err(Stop::new(Exit::Usage, "--until is a time before --since"));
                 }
                 let filter = Filter { patient: patient.map(|id| id.to_string()), person, since_ms, until_ms };
-                list(&gateway, filter, last).await.map(|()| Exit::Done)
+                match file {
+                    Some(file) => list_file(&gateway.common, &file, &filter, last),
+                    None => list(&gateway, filter, last).await,
+                }
+                .map(|()| Exit::Done)
             }
             Self::Export { gateway, out, until, head_only, remove, even_unread } => {
                 let mut source = if remove {
@@ -190,13 +196,45 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
         if is_short { source.ask::<HeadView>(Request::AuditHead { size: None }).await?.archived } else { 0 };
     let archived =
         (archived > 0).then(|| format!("NOT SEARCHED: {} left the disk for a file", self::rows(1, archived)));
-    let none = rows.is_empty().then(|| none_fits(&filter));
-    let now = Clock::start().now().wall;
     // Only a gateway that runs says names, and only of those that are paired.
     let wearables: Vec<WearableView> = match &mut source {
         Source::Running(gateway) => gateway.ask(&Request::Wearables {}).await.unwrap_or_default(),
         Source::Stopped(..) => Vec::new(),
     };
+    print_rows(&Found { rows, before }, &filter, wearables, archived)
+}
+
+/// The rows of a file that was changed are shown, too, but nobody shall take them for the journal's.
+fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result<(), Stop> {
+    let (export, verdict) = (check::open(path)?, check::verify_file(path)?);
+    let found = check::search_file(path, filter, last)?;
+    if common.json {
+        json(&found.rows)?;
+    } else {
+        let (first, size) = (export.after() + 1, export.head.size);
+        let has = if first > size { "no rows".to_owned() } else { rows(first, size) };
+        let searched = format!(
+            "the file has {has}; to prove whose they are: gateway audit verify FILE --gateway-key FINGERPRINT"
+        );
+        print_rows(&found, filter, Vec::new(), Some(searched))?;
+    }
+    if verdict.findings.is_empty() {
+        return Ok(());
+    }
+    let said =
+        format!("NOT PROVED: rows were changed; this names them: gateway audit verify {}", path.display());
+    Err(Stop::new(Exit::Failed, said))
+}
+
+/// `searched`: what is to be said of where they were looked for.
+fn print_rows(
+    Found { rows, before }: &Found,
+    filter: &Filter,
+    wearables: Vec<WearableView>,
+    searched: Option<String>,
+) -> Result<(), Stop> {
+    let none = rows.is_empty().then(|| none_fits(filter));
+    let now = Clock::start().now().wall;
     let name = super::journal::names(wearables);
     let said = |EntryView { n, time, happening }: &EntryView| {
         let said = happening.sentence(&name).1;
@@ -205,7 +243,7 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
     let more = before
         .filter(|before| *before > 1)
         .map(|_| "there may be older rows: add --last 1000, or --until TIME".to_owned());
-    line(&rows.iter().map(said).chain(more).chain(none).chain(archived).collect::<Vec<_>>().join("\n"))
+    line(&rows.iter().map(said).chain(more).chain(none).chain(searched).collect::<Vec<_>>().join("\n"))
 }
 
 /// Says what was searched: the time may be why, as well as a name.

@@ -55,6 +55,20 @@ pub struct Filter {
     pub until_ms: Option<u64>,
 }
 
+impl Filter {
+    /// For a row of a file what [`View::search`] asks of those on the disk.
+    pub(crate) fn fits(&self, row: &audit::Row) -> bool {
+        let happening: serde_json::Value = serde_json::from_str(&row.text).unwrap_or_default();
+        let names = |wanted: &Option<String>, places: [&str; 2]| {
+            let named = places.iter().find_map(|place| happening.pointer(place)?.as_str());
+            wanted.as_ref().is_none_or(|wanted| named.is_some_and(|named| named.eq_ignore_ascii_case(wanted)))
+        };
+        (self.since_ms.unwrap_or_default()..self.until_ms.unwrap_or(u64::MAX)).contains(&row.time.0)
+            && names(&self.patient, ["/patient", "/subject"])
+            && names(&self.person, ["/by/person", "/by"])
+    }
+}
+
 /// A head that this gateway has signed, and that is not in its history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dispute {

@@ -213,6 +213,7 @@ fn rows_leave_the_disk_for_a_file_and_stay_provable() {
         ["early.jsonl", "file.jsonl"].map(|name| ward.spot.path().join(name).display().to_string());
     ward.verb(&["follow", "--reader", "slow", "--after", "1", "--once"]).ended(0, &[]);
     ward.ask(&["clinic", "--name", "Clinic"]);
+    let read = ward.ask(&["audit", "list", "--patient", "P001", "--person", "ann"]);
     let remove = ["audit", "export", "--until", "2999-01-01", "--remove", "--out"];
     ward.verb(&[&remove[..], &[&early]].concat()).ended(1, &["slow", "--even-unread"]);
     let told = ward.ask(&[&remove[..], &[&file, "--even-unread"]].concat());
@@ -226,6 +227,15 @@ fn rows_leave_the_disk_for_a_file_and_stay_provable() {
     let elsewhere = |key: &str| Spot::new().run("gateway", &["audit", "verify", &file, "--gateway-key", key]);
     elsewhere(&key).ended(0, &[]);
     elsewhere(&"0".repeat(32)).ended(1, &["NOT PROVED"]);
+    // An auditor who has only the file sees what the gateway listed.
+    let listed = |more: &[&str]| Spot::new().run("gateway", &[&["audit", "list", &file], more].concat());
+    assert_eq!(read[0]["n"], n);
+    assert_eq!(listed(&["--patient", "P001", "--person", "ann", "--json"]).json(), &read);
+    assert!(listed(&["--patient", "P001"]).text().contains("Ann"));
+    assert!(listed(&["--patient", "P077"]).text().contains("no row fits"));
+    assert!(listed(&["--last", "1"]).text().contains("older rows"));
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace("Ann", "Bob")).unwrap();
+    listed(&[]).ended(1, &["NOT PROVED"]);
     let told = of_patient(&ward);
     told.ended(0, &[]);
     assert_eq!(told.json()["rows"][0]["n"], n);
