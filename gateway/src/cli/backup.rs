@@ -10,11 +10,11 @@ use host::exit::{Exit, Stop};
 use protocol::time::Readable;
 use provision::qr;
 
-use super::{Common, line, progress};
+use super::{Common, line, progress, run::Settings};
 use crate::{
     control::{Request, client::Client},
     sentence::bytes,
-    ward::view::{BackupView, RecoveryKeyView},
+    ward::view::{BackupView, RecoveryKeyView, Status},
     when,
 };
 
@@ -108,7 +108,11 @@ fn how_it_stands(view: &BackupView) -> String {
 pub(super) async fn recovery_key(common: &Common, new: bool) -> Result<(), Stop> {
     let mut client = common.connect().await?;
     let key: RecoveryKeyView = client.ask(&Request::RecoveryKey { new }).await?;
-    let text = if common.json { serde_json::to_string(&key).unwrap_or_default() } else { on_paper(&key) };
+    let text = if common.json {
+        serde_json::to_string(&key).unwrap_or_default()
+    } else {
+        format!("{}\n\n{}", on_paper(&key), start_to_note(&mut client).await)
+    };
     let mut output = io::stdout().lock();
     let printed = writeln!(output, "{text}").and_then(|()| output.flush());
     printed.map_err(|error| {
@@ -126,6 +130,25 @@ pub(super) async fn recovery_key(common: &Common, new: bool) -> Result<(), Stop>
         }
     }
     Ok(())
+}
+
+/// The flags are remembered on the disk that a restore has to do without.
+async fn start_to_note(client: &mut Client) -> String {
+    let status = client.ask::<Status>(&Request::Status {}).await.ok();
+    let remembered = status.and_then(|status| {
+        let mut settings = Settings::last(Path::new(&status.data_dir)).ok()??;
+        // A restored gateway has a new database key.
+        settings.flags.secret_file = None;
+        let flags: String = settings.flags().iter().map(|flag| format!(" {}", flag.display())).collect();
+        Some(format!(
+            "\nUnless a service or script starts it with other flags, it is:\n\n    gateway --id {}{flags}",
+            status.doctor
+        ))
+    });
+    format!(
+        "Note beside the words the command that starts this gateway: the backup does not have it.{}",
+        remembered.unwrap_or_default()
+    )
 }
 
 fn on_paper(key: &RecoveryKeyView) -> String {

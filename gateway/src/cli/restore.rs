@@ -176,12 +176,14 @@ fn on_screen(restored: &Restored, start: &str) -> String {
             &format!("\nVitals from before {until}, of the earlier version, were not in the backup yet.\n");
     }
     said += &format!(
-        "\nStart it, with the flags that the lost one had (such as --lan and --config):\n\n    {start}\n\nThen:\n\n"
+        "\nStart it with the command that is noted beside the twelve words: the backup does not have its flags.\n\
+         If none was noted, and computers and wearables came over the network:\n\n    {start} --lan\n\nThen:\n\n"
     );
     let steps = [
         "Lead the clinic's address or name to this machine. Nobody who is in the backup has to be paired anew. What wearables still hold comes by itself; the journal says what is missing.",
-        "Give it a backup of its own: gateway backup DIR",
-        "If it had a settings file, bring that, too: none is in the backup.",
+        "Tell the staff: beds may show \"ALARM: some vitals are missing\", for what came after the backup was made. That ends by itself, 10 minutes after the gap was found. The journal may say that a batch \"does not follow the one before: one was lost or altered\". The restore is the cause of both.",
+        "Give it a backup of its own: gateway backup DIR. The same twelve words open it.",
+        "If it had a settings file, bring that, too, and start with --config FILE: none is in the backup.",
         "Whoever was admitted or discharged after the backup was made must be entered again, before anybody new: ids that were given since are given anew, to other people. Give each the id that they had: gateway patient add \"NAME\" --patient ID",
         "What was paired after the backup was made is refused, and must be paired anew; gateway status names it.",
         "Patients who were erased after the backup was made are back: erase them again.",

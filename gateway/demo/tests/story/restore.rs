@@ -25,6 +25,22 @@ pub(crate) fn restoring(ward: &Ward, words: &str, more: &[&str]) -> Program {
 }
 
 #[test]
+fn the_start_is_noted_beside_the_words_and_a_restore_announces_its_alarm() {
+    let ward = Ward::open();
+    let [stick, new] = ["stick", "new"].map(|name| ward.spot.path().join(name).display().to_string());
+    fs::create_dir(&stick).unwrap();
+    assert!(ward.verb(&["recovery-key"]).text().contains("    gateway --id D001 --"));
+    ward.ask(&["backup", &stick]);
+    let words = ward.ask(&["recovery-key", "--new"])["words"].as_str().unwrap().to_owned();
+    let line = ["restore", &stick, "--recovery-key", "-", "--data-dir", &new];
+    let said = Program::start(ward.spot.command("gateway", &line), Some(&words)).end().text();
+    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    for part in ["new --lan", "some vitals are missing", "The same twelve words"] {
+        assert!(said.contains(part), "{part} in {said}");
+    }
+}
+
+#[test]
 fn a_machine_is_thrown_away_at_noon_and_the_clinic_works_on_another_one_soon_after() {
     let mut ward = Ward::open();
     fs::create_dir(ward.spot.path().join("stick")).unwrap();
