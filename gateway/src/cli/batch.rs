@@ -124,17 +124,14 @@ pub(super) async fn batch(
             json(&Outcome { line: row.line, patient, device, outcome, error })?;
             continue;
         }
+        let device = device.as_deref().unwrap_or("the device");
         let said = match (error, outcome) {
-            (Some(error), _) => format!("FAILED (line {}): {error}", row.line),
-            (None, "already") => "was provisioned before".into(),
-            (None, _) => "is provisioned".into(),
+            // The table may be at fault as well as the device.
+            (Some(error), _) => format!("line {} FAILED: {error}", row.line),
+            (None, "already") => format!("{device} was provisioned before"),
+            (None, _) => format!("{device} is provisioned"),
         };
-        line(&format!(
-            "[{}/{}] {patient}: {} {said}",
-            number + 1,
-            rows.len(),
-            device.as_deref().unwrap_or("the device")
-        ))?;
+        line(&format!("[{}/{}] {patient}: {said}", number + 1, rows.len()))?;
     }
     let mut summary = format!("{} of {} provisioned", rows.len() - failed, rows.len());
     if let Some(path) = labels {

@@ -261,7 +261,7 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
         let set = all.iter().find(|one| one.name.as_ref() == Some(&name)).and_then(|one| one.set);
         if let Some([sample, upload]) = set.map(|both| <[u32; 2]>::from(both).map(interval)) {
             line(&format!(
-                "it measures every {sample} and sends every {upload}; to change that: gateway settings {name}"
+                "it measures every {sample} and sends every {upload}; to change that, for instance: gateway settings {name} --sample 1s --upload 60s"
             ))?;
             line(&format!("its label: gateway provision label {name} --out label.html"))?;
         }

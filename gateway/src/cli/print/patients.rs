@@ -35,7 +35,7 @@ const SIGNS: [KnownQuantity; 9] = [
 /// The beds: their numbers, and below them in words what needs somebody.
 pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> String {
     if patients.is_empty() {
-        return "no patient has a computer or a device yet; pair one with: gateway pair P001".into();
+        return "no patient has a computer or a device yet; pair one with: gateway pair PATIENT".into();
     }
     let mut sorted = patients.to_vec();
     sorted.sort_by_cached_key(|patient| pieces(&patient.id));

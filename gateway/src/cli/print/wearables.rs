@@ -23,7 +23,7 @@ pub(in crate::cli) fn wearables(
     is_wide: bool,
 ) -> String {
     if wearables.is_empty() {
-        return "no device is paired; pair one with: gateway pair --wearable P001".into();
+        return "no device is paired; pair one with: gateway pair --wearable PATIENT".into();
     }
     let mut sorted: Vec<&WearableView> = wearables.iter().collect();
     sorted.sort_by_cached_key(|&worn| (pieces(&worn.patient), &worn.name, &worn.id));
