@@ -52,13 +52,14 @@ impl View<'_> {
     }
 
     /// What the wearable was set to whose place this one takes: that of its patient which was revoked last, in this stay, unless
-    /// another has come since.
+    /// another has come since, or this one was here before.
     pub(crate) fn settings_of_replaced(&self, device: DeviceId) -> Result<Option<Settings>, StoreError> {
         let Some(client) = self.client(&ClientId::Wearable(device))? else { return Ok(None) };
         let Some(person) = self.person(&client.patient)? else { return Ok(None) };
         let last = self.first(
             "SELECT client, state = 'revoked' AS is_revoked FROM bindings INDEXED BY wearables_of_patient
-             WHERE patient = ?1 AND kind = 'wearable' AND state IN ('active', 'revoked') AND client != ?2 AND paired_at >= ?3
+             WHERE patient = ?1 AND kind = 'wearable' AND paired_at >= ?3
+               AND state != 'pending' AND NOT (client = ?2 AND state = 'active')
              ORDER BY coalesce(ended_at, paired_at) DESC, binding DESC LIMIT 1",
             params![Text(&client.patient), Text(device), Millis(person.admitted)],
             |row| Ok((text(row, "client")?, row.get("is_revoked")?)),

@@ -514,6 +514,8 @@ impl Ward {
             let (at, mut state) = (self.now().mono, self.state());
             if matches!(fault, Fault::DeniedUnknown | Fault::DeniedKey)
                 && state.roster.session(client).is_none()
+                // Old keys may knock while the device that is paired is off.
+                && !state.is_paired(client)
             {
                 state.refusals.turn_away(client, source, at);
             }

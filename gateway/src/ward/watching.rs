@@ -93,6 +93,14 @@ impl State {
         self.watching.worn.get(patient).map_or(&[], Vec::as_slice)
     }
 
+    /// Whether a device of this name is paired, connected or not.
+    pub(super) fn is_paired(&self, client: &ClientId) -> bool {
+        match client {
+            ClientId::Patient(patient) => self.paired.contains(patient),
+            ClientId::Wearable(id) => self.watching.worn.values().flatten().any(|worn| worn.device == *id),
+        }
+    }
+
     /// Judges what a device measured; `dated`: when, if the device had no time.
     pub(super) fn judge(
         &mut self,

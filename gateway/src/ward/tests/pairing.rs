@@ -88,9 +88,30 @@ async fn a_wearable_has_the_intervals_of_the_one_that_it_replaces_and_of_no_othe
     comes(2).await;
     ward.revoke(ClientKind::Wearable, &device(2).to_string(), &by).await.unwrap();
     assert_eq!(comes(3).await, every(60));
+    ward.set(&device(3).to_string(), every(300), &by).await.unwrap();
+    let again = pair_as(&ward, "BCD-EFG-HJ3", "P001", ClientId::Wearable(device(3))).await;
+    ward.admit(proved(&ward, again).await, here(2)).await.unwrap();
+    let told = ward.store.read(move |view| view.settings(device(3))).await.unwrap();
+    assert_eq!(told, Some(Settings::LIVE), "paired again, it replaces only itself");
     assert_eq!(comes(4).await, Settings::LIVE, "beside another, it replaces none");
     ward.discharge(&people::id("P001"), &by).await.unwrap();
     assert_eq!(comes(5).await, Settings::LIVE, "of another stay");
+}
+
+#[tokio::test]
+async fn who_is_paired_and_offline_is_not_called_unpaired_when_old_keys_knock() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = started(folder.path()).await;
+    let computer = |id| ClientId::Patient(people::id(id));
+    people::pair_computer(&ward, "P001").await;
+    drop(admitted(&ward, "BCD-EFG-HJ3").await);
+    let ward = restarted(&ward).await;
+    for client in [computer("P001"), DEVICE, computer("P002")] {
+        ward.refused("here", Some(&client), &Fault::DeniedKey);
+    }
+    let now = ward.now().mono;
+    let named = ward.state().refusals.not_paired(now);
+    assert_eq!(named.iter().map(|named| named.id.as_str()).collect::<Vec<_>>(), ["P002"]);
 }
 
 #[tokio::test]

@@ -159,7 +159,7 @@ async fn an_emergency_can_be_called_off_though_somebody_was_discharged_since() {
 }
 
 /// As far as a computer's first login.
-async fn pair_computer(ward: &Ward, patient: &str) {
+pub(super) async fn pair_computer(ward: &Ward, patient: &str) {
     let login = LoginKey::generate(ClientKind::Patient, &mut system_rng()).unwrap();
     let client = ClientId::Patient(id(patient));
     let pinned = PinnedClient { id: client.clone(), login: login.verifying_key(), receipts: None };
