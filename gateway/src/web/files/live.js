@@ -125,7 +125,10 @@ const isForWard = ({ event, stage }) => !OF_MACHINES.includes(event) && stage !=
 function note(entry) {
   count += 1;
   happened.unshift(entry);
-  happened.length = Math.min(happened.length, KEPT);
+  if (happened.length <= KEPT) return;
+  // What no page lists goes first, so that many logins push out no alarm. The newest stay: a bed's page looks at them.
+  const unlisted = happened.findLastIndex(({ care }) => !care);
+  happened.splice(unlisted >= KEPT / 4 ? unlisted : -1, 1);
 }
 
 /** @param {any} event */
