@@ -186,13 +186,20 @@ async fn consequences(common: &Common, patient: &str) -> Result<String, Stop> {
     if person.has_computer {
         question += " Their computer gets no messages any more.";
     }
-    for wearable in wearables.iter().filter(|wearable| wearable.patient == person.id) {
+    let worn = || wearables.iter().filter(|wearable| wearable.patient == person.id);
+    for wearable in worn() {
         let name = wearable.name.as_deref().unwrap_or(&wearable.id);
         let waiting = wearable.status.as_ref().map_or(0, |told| told.waiting);
         question += &format!(" {name} may be given to somebody else.");
         if waiting > 0 {
-            question += &format!(" {} on it not sent yet will not be stored.", several(waiting, "sample"));
+            question += &format!(
+                " {} on it not sent yet will be stored only if it is paired here again.",
+                several(waiting, "sample")
+            );
         }
+    }
+    if !worn().all(WearableView::only_sends) {
+        question += &format!(" {}", crate::sentence::NEXT_WEARER);
     }
     Ok(question)
 }

@@ -118,7 +118,10 @@ impl Ward {
         confirmed: bool,
         by: &By,
     ) -> Result<ResetView, ProvisionError> {
-        let device = self.find_device(name).await?;
+        let device = self.find_device(name).await.map_err(|error| match error {
+            ProvisionError::NoDevice(name) => ProvisionError::NoneToErase(name),
+            other => other,
+        })?;
         let unsent = self.unsent_samples(&device.id).await?;
         if !confirmed {
             let lost = match (&device.id, unsent) {

@@ -84,6 +84,9 @@ pub(crate) enum ProvisionError {
         "no device called {0} is paired now (`gateway provision list`; a computer goes by its patient's id). One that is Not Provisioned is set up like a new one"
     )]
     NoDevice(String),
+    /// After a discharge no order reaches it.
+    #[error("no device called {0} is paired now, so it cannot be erased from here (`gateway provision list`). {next}", next = crate::sentence::NEXT_WEARER)]
+    NoneToErase(String),
     #[error("it was paired without a certificate; re-provision it to give it one")]
     NoCertificate,
     #[error("the device is not connected; switch it on first. One that is lost is revoked by a reset")]
@@ -118,7 +121,7 @@ impl ProvisionError {
                 "other_device"
             }
             Self::OnlyHere => "not_reachable",
-            Self::NoDevice(_) => "unknown",
+            Self::NoDevice(_) | Self::NoneToErase(_) => "unknown",
             Self::NoCertificate => "no_certificate",
             Self::NotConnected => "not_connected",
             Self::TakesNoOrders => "too_old",

@@ -103,7 +103,7 @@ pub(super) fn in_full(screen: &Screen) -> Option<String> {
         }
         Call::Coming { by } => {
             let who = if by.is_empty() { "Somebody" } else { by };
-            format!("{who} is coming to you. Press x when help is there, or h to call again.")
+            format!("{who} is coming to you. Press x if you need no help any more, or h to call again.")
         }
     };
     Some(screen.named(&said))

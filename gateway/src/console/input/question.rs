@@ -159,7 +159,15 @@ pub(in crate::console) fn wording(question: &Question, state: &State, now: Now) 
                     "Nobody watches over them any more, and the bed leaves this screen.",
                     "Their computer and devices can no longer connect. What was measured is kept.",
                 ],
-            ),
+            )
+            .into_iter()
+            .chain(
+                state
+                    .wearables_of(patient)
+                    .any(|worn| !worn.only_sends())
+                    .then(|| sentence::NEXT_WEARER.into()),
+            )
+            .collect(),
         ),
         Question::Standby { patient, until } => (
             format!(

@@ -84,7 +84,7 @@ impl State {
             }
             Answer::Trend { patient, span, trend } => self.trends.take(patient, span, trend, now),
             Answer::Sent(report) => {
-                let said = format!("Sent; l shows who has read it: {}", sentence::quoted(&report.text));
+                let said = format!("Sent; l shows who has not read it: {}", sentence::quoted(&report.text));
                 self.lead_to(Screen::Receipts { message: report.alert.clone(), first: 0 }, said, now);
                 self.messages.retain(|message| message.alert != report.alert);
                 self.messages.insert(0, *report);

@@ -176,13 +176,16 @@ pub(super) fn past(
             Some((low, high)) if low == high => format!("usual {low}{mark}"),
             Some((low, high)) => format!("usual {low} to {high}{mark}"),
         };
+        let is_skin =
+            state.patient(patient).is_some_and(|bed| Bed::new(bed, Duration::ZERO).number(sign).is_skin);
+        let label = if is_skin { "SKIN" } else { sign.label() };
         let bars = match height {
             1 => vec![chart::bars(&middles, sign, width)],
             height => chart::ranges(points, sign, width, height),
         };
         for (row, bar) in bars.into_iter().enumerate() {
             let is_last = row + 1 == height;
-            let label = if is_last { sign.label() } else { "" };
+            let label = if is_last { label } else { "" };
             let usual = if is_last { usual.as_str() } else { "" };
             lines.push(Line::from(format!("  {} {bar} {usual}", pad(label, 4))));
         }

@@ -60,7 +60,7 @@ const KEYS: [&[(&str, &str)]; 2] = [
         ("3", "disconnect all"),
         ("4", "stop the gateway"),
         ("", "Handover: in a browser, or type"),
-        ("", " gateway handover --html shift.html"),
+        ("", " gateway handover --out shift.html"),
     ],
 ];
 

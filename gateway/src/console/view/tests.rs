@@ -354,7 +354,7 @@ fn all_keys_are_on_one_page() {
             "standby",
             "stop the gateway",
             "open the bed",
-            "gateway handover --html shift.html",
+            "gateway handover --out shift.html",
         ],
     );
 }

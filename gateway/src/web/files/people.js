@@ -94,7 +94,7 @@ export function people(main) {
   const discharge = (person) => request(t("discharge.sure", { who: person.name ?? person.id }), [], t("discharge"), async () => {
     await ask("discharge", { patient: person.id });
     await draw();
-  }, withAlarm(person.id, t("discharge.hint")));
+  }, withAlarm(person.id, t("discharge.hint") + (live.wearables.some(({ patient, origin, brokered }) => patient === person.id && !origin && !brokered) ? ` ${t("discharge.wearable")}` : "")));
   const drawOffers = async () => {
     /** @type {{code: string, kind: string, patient: string, expires: string}[]} */
     const open = await ask("offers", {});
