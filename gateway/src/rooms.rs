@@ -27,6 +27,7 @@ const KNOWN: (&str, &str) = ("gateway/src/web/mod.rs", "Store");
 /// Texts with a space that are compared all the same.
 const COMPARED: &[&str] = &[
     // What people type, the beginning of a key's file, and a header.
+    "b ",
     "c ",
     "token ",
     "webhook ",
