@@ -42,6 +42,7 @@ mod store;
 mod unlock;
 mod verb;
 mod vitals;
+mod waveform;
 mod wearables;
 mod web;
 mod whom;

@@ -19,6 +19,7 @@ use super::{
     rotate::{protect_database_key, rotate_database_key},
     second, service, staff, store,
     vitals::{self, vitals},
+    waveform::waveform,
     wearables, web, whom,
 };
 use crate::{
@@ -129,7 +130,7 @@ impl Verb {
                     wearables::set_clock(&common, wearable).await.map(done)
                 }
                 Self::Waveform { common, which, signal, seconds, csv } => {
-                    wearables::waveform(&common, which.found(), signal, seconds, csv).await
+                    waveform(&common, which.found(), signal, seconds, csv).await
                 }
                 Self::Firmware(verb) => wearables::firmware_verb(verb).await.map(done),
                 Self::Alert { common, text, to, cancel, wait, expires, yes } => {

@@ -21,7 +21,8 @@ use super::{
     rotate::{DatabaseKeyVerb, Stopped},
     run::SettingArgs,
     staff::{StaffVerb, Switch, TokenVerb},
-    wearables::{FirmwareVerb, parse_seconds, parse_signal},
+    waveform::{parse_seconds, parse_signal},
+    wearables::FirmwareVerb,
     whom::{Which, Whose},
 };
 use crate::{config::parse_duration, store::journal::Stream, ward::alerts::LIFE_TYPED};
