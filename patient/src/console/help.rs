@@ -6,6 +6,7 @@ use super::{
     input::Act,
     reading::{Page, Reading},
     state::Screen,
+    trouble,
 };
 use crate::agent::{AgentCommand, Call};
 
@@ -19,7 +20,11 @@ impl Screen {
         if self.can_call() {
             return Act::Tell(AgentCommand::Help(true));
         }
-        self.hear_of_call(&Call::NotReached { phone: self.names.phone.clone() }, now);
+        if self.is_shut_out() {
+            self.say(format!("This computer cannot call for help. Please {}.", trouble::call(self)), now);
+        } else {
+            self.hear_of_call(&Call::NotReached { phone: self.names.phone.clone() }, now);
+        }
         Act::Nothing
     }
 
@@ -43,7 +48,14 @@ impl Screen {
 
     /// Whether that is so for this clinic.
     pub(super) const fn has_line(&self) -> bool {
-        self.patient.is_some() && !self.is_stopped()
+        self.patient.is_some() && !self.is_stopped() && !self.is_shut_out()
+    }
+
+    /// Nothing passes a call on any more: whoever waits for help must learn that.
+    pub(super) fn lose_call(&mut self, now: Now) {
+        if self.call.is_some() {
+            self.hear_of_call(&Call::NotReached { phone: self.names.phone.clone() }, now);
+        }
     }
 
     pub(super) fn hear_of_call(&mut self, call: &Call, now: Now) {
@@ -51,7 +63,8 @@ impl Screen {
         let is_lost = matches!(call, Call::NotReached { .. } | Call::Unanswered { .. });
         self.unheard = is_lost.then_some(now.mono);
         self.bell |= matches!(call, Call::Heard | Call::Coming { .. });
-        self.call = Some(call.clone()).filter(|call| *call != Call::Over);
+        // A clinic that has shut this computer out was reached, and there is no call left to end.
+        self.call = Some(call.clone()).filter(|call| *call != Call::Over && !self.is_shut_out());
         if is_lost && !self.came_with_message() {
             // Whoever comes must see whom to call.
             self.reading = Reading::came(Page::Home, now);

@@ -115,8 +115,11 @@ impl Plain {
         }
         if self.call != screen.call {
             self.call.clone_from(&screen.call);
-            let said = help::in_full(screen);
-            self.teller.say(now.wall, said.as_deref().unwrap_or("Your call for help is over."))?;
+            // Who is shut out was told just now whom to call.
+            if !screen.is_shut_out() {
+                let said = help::in_full(screen);
+                self.teller.say(now.wall, said.as_deref().unwrap_or("Your call for help is over."))?;
+            }
         }
         if let Some(open) = self.open.filter(|open| screen.reading.page != Page::Message(*open)) {
             self.open = None;
@@ -228,7 +231,7 @@ impl Plain {
             _ if calls && (screen.can_call() || !screen.is_typing()) => screen.call_for_help(now),
             "" if is_asked => press(screen, KeyCode::Enter),
             "?" => {
-                KEYS.lines().try_for_each(print)?;
+                screen.offered(KEYS).into_iter().try_for_each(print)?;
                 Act::Nothing
             }
             "q" | "Q" | "quit" => input::close(screen),

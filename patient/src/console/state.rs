@@ -275,9 +275,7 @@ impl Screen {
                 self.disconnect(now);
                 self.refused = None;
                 self.stand(Standing::Stopped { message: message.clone(), end: self.ending }, now);
-                if self.call.is_some() {
-                    self.hear_of_call(&Call::NotReached { phone: self.names.phone.clone() }, now);
-                }
+                self.lose_call(now);
             }
         }
     }
@@ -320,6 +318,9 @@ impl Screen {
         self.stand(Standing::Waiting { reason: reason.to_owned(), refusal, retry_at }, now);
         if goes_on {
             self.since = since;
+        }
+        if self.is_shut_out() {
+            self.lose_call(now);
         }
     }
 
@@ -494,9 +495,10 @@ impl Screen {
         let is_unseen = self
             .unseen(now)
             .is_some_and(|since| self.rung < since || (self.pressed < since && quiet >= RARELY));
-        // A key silences it: whoever telephones must be heard.
+        // A key silences it: whoever telephones must be heard. Without a call the page has no button for that.
+        let again = self.call.is_some() && quiet >= RING;
         let is_unheard =
-            self.unheard.is_some_and(|since| self.rung < since || (self.pressed < since && quiet >= RING));
+            self.unheard.is_some_and(|since| self.rung < since || (self.pressed < since && again));
         let is_due =
             std::mem::take(&mut self.bell) || is_unseen || is_unheard || (is_emergency && quiet >= RING);
         if !is_due {
@@ -518,14 +520,32 @@ impl Screen {
         matches!(self.standing, Standing::Stopped { .. })
     }
 
+    /// Whether the clinic has taken this computer off its list, as at a discharge: told while it ran, or at a later start.
+    pub(super) const fn is_shut_out(&self) -> bool {
+        matches!(
+            self.standing,
+            Standing::Stopped { end: Ending::Revoked, .. }
+                | Standing::Waiting { refusal: Some(Refusal::NotPaired), .. }
+        )
+    }
+
+    /// Whether there is no connection, and the person can have it tried now.
+    pub(super) const fn can_return(&self) -> bool {
+        matches!(self.standing, Standing::Out { .. } | Standing::Waiting { .. }) && !self.is_shut_out()
+    }
+
+    /// The lines of a list of keys, without those that lead to a clinic which has shut this computer out.
+    pub(super) fn offered<'a>(&self, keys: &'a str) -> Vec<&'a str> {
+        let works = |line: &&str| match line.split([' ', ',', ':']).next() {
+            Some("h" | "x") => self.can_call(),
+            Some("w" | "f" | "t" | "r" | "1") => false,
+            _ => true,
+        };
+        keys.lines().filter(|line| !self.is_shut_out() || works(line)).collect()
+    }
+
     /// Whether messages come here, or will again by themselves: then closing the program loses some.
     pub(super) const fn loses_by_closing(&self) -> bool {
-        let comes_nothing = matches!(
-            self.standing,
-            Standing::Out { .. }
-                | Standing::Stopped { .. }
-                | Standing::Waiting { refusal: Some(Refusal::NotPaired), .. }
-        );
-        self.patient.is_some() && !comes_nothing
+        self.has_line() && !matches!(self.standing, Standing::Out { .. })
     }
 }

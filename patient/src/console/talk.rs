@@ -3,7 +3,6 @@
 use host::text::harmless;
 use protocol::{
     consult::{FileState, Status},
-    error::Refusal,
     id::MessageId,
     time::Now,
 };
@@ -11,7 +10,7 @@ use protocol::{
 use super::{
     input::Act,
     reading::{DARK, Page, Reading, Shown},
-    state::{Screen, Standing},
+    state::Screen,
     trouble::clinic,
     typing::Run,
 };
@@ -146,7 +145,6 @@ impl Screen {
     /// Whether what is written here can ever reach the clinic. After a discharge it cannot; what was written can still be read.
     pub(super) const fn can_write(&self) -> bool {
         self.has_line()
-            && !matches!(self.standing, Standing::Waiting { refusal: Some(Refusal::NotPaired), .. })
     }
 
     /// Opens it at the first message that is new.

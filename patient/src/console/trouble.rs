@@ -27,7 +27,7 @@ pub(super) fn clinic(screen: &Screen) -> String {
 }
 
 /// Whom to call when something stays wrong.
-fn call(screen: &Screen) -> String {
+pub(super) fn call(screen: &Screen) -> String {
     match (&*screen.names.clinic, &*screen.names.phone) {
         ("", "") => "call your clinic".to_owned(),
         ("", phone) => format!("call your clinic: {phone}"),
@@ -105,7 +105,8 @@ pub(super) fn limits(screen: &Screen) -> impl Iterator<Item = String> {
 fn ended(end: Ending, since: &str, call: &str) -> String {
     match end {
         Ending::Revoked => format!(
-            "Your clinic sends no messages to this computer any more, emergencies neither. If that is a mistake, {call}."
+            "Your clinic no longer watches over you through this computer: no messages come, emergencies neither, and no \
+             call for help goes there. If you need help, or this is a mistake, {call}."
         ),
         Ending::RunsAlready => {
             "This program is open in another window already, and messages come there. You can close this one; if the \

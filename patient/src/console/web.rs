@@ -289,7 +289,8 @@ fn stands(screen: &Screen, now: Now) -> Value {
     json!({
         "clinics": clinics.collect::<Vec<_>>(), "talk": screen.patient.as_ref().map(|_| talk::stands(screen, now)),
         "name": name, "clinic": clinic(screen), "phone": screen.names.phone,
-        "is_connected": screen.standing == Standing::Connected, "stands": stood, "asks_for_code": asks,
+        "stands": stood, "asks_for_code": asks,
+        "can_call": screen.can_call(), "can_return": screen.can_return(),
         "limits": limits(screen).collect::<Vec<_>>(), "call": call, "hint": screen.hint(now),
         "device": device(screen, now).map(|(stands, values)| json!({ "stands": stands, "values": values })),
         "pressing": screen.messages.next().map(told), "setup": setup,
@@ -336,6 +337,21 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+    use crate::{
+        agent::{AgentEvent, Call, Ending},
+        console::fixtures::{NOW, connected, stop},
+    };
+
+    #[test]
+    fn the_page_of_a_discharged_patient_has_no_call_and_no_button_that_cannot_work() {
+        let mut screen = connected();
+        screen.see(&AgentEvent::Help(Call::Heard), NOW);
+        assert_eq!(stands(&screen, NOW)["can_call"], true);
+        stop(&mut screen, Ending::Revoked, "Off.");
+        let page = stands(&screen, NOW);
+        assert_eq!(json!([page["call"], page["can_call"], page["can_return"]]), json!([null, false, false]));
+        assert!(page["stands"].as_str().unwrap().contains("no longer watches over you"), "{page}");
+    }
 
     #[test]
     fn the_secret_reaches_the_browser_in_a_file_that_nobody_else_reads_and_that_goes_at_the_end() {

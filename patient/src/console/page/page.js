@@ -9,7 +9,8 @@ import { arrange, converse, of, put, say } from "./talk.js";
  * @property {string} name
  * @property {string} clinic
  * @property {string} phone
- * @property {boolean} is_connected
+ * @property {boolean} can_call whether a call for help can reach any clinic
+ * @property {boolean} can_return whether a connection can be tried now
  * @property {string} stands
  * @property {string | null} asks_for_code
  * @property {string[]} limits
@@ -131,14 +132,14 @@ function show(now) {
   // Not once more what stands above it in large letters.
   put("call-full", (now.call?.full ?? "").replace(`${now.call?.short.toUpperCase()}. `, ""));
   of("over").hidden = !now.call;
-  of("help").hidden = now.asks_for_code !== null && now.clinics.length === 0;
-  of("return").hidden = now.is_connected || now.asks_for_code !== null;
+  of("help").hidden = !now.can_call;
+  of("return").hidden = !now.can_return;
   of("device").hidden = !now.device;
   put("device-stands", now.device?.stands ?? "");
   put("device-values", now.device?.values ?? "");
   of("list").hidden = now.messages.length === 0;
   list(now.messages);
-  of("help-too").hidden = Boolean(now.call);
+  of("help-too").hidden = Boolean(now.call) || !now.can_call;
   put("heard", now.call?.full ?? now.call?.short ?? now.hint ?? "");
   offer(now.clinics);
   setUp(now.setup);

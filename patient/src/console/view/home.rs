@@ -115,6 +115,11 @@ fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'
         let is_unseen = screen.is_unseen(now) && screen.call.is_none();
         let style = if is_unseen { palette.emergency() } else { palette.warning() };
         said.extend(is_unseen.then(|| large(&nobody_sees(screen), area, style)).into_iter().flatten());
+        if screen.is_shut_out() && screen.unheard.is_some() {
+            // They were waiting for help, perhaps in bed.
+            let whom = help::in_short(&Call::NotReached { phone: screen.names.phone.clone() });
+            said.extend(large(&whom, area, style));
+        }
         said.extend(rows(&trouble, area, style));
     } else if screen.call.is_some() {
         // It says enough.
@@ -251,24 +256,17 @@ fn row(screen: &Screen, message: &Message, is_chosen: bool, width: usize, now: N
 }
 
 fn keys(screen: &Screen) -> String {
-    let read = if screen.messages.newest_first().next().is_some() {
-        "    Up\u{a0}Down\u{a0}Enter\u{a0}read"
-    } else {
-        ""
-    };
-    let help = if screen.call.is_some() {
-        "x\u{a0}no\u{a0}help\u{a0}needed"
-    } else {
-        "h\u{a0}call\u{a0}for\u{a0}help"
-    };
-    let write = if screen.can_write() { "    m\u{a0}write" } else { "" };
-    let read = format!("{help}{write}{read}");
-    let close = "q\u{a0}close";
-    let more = "?\u{a0}keys";
-    match screen.standing {
-        Standing::Waiting { .. } => format!("{read}    r\u{a0}try\u{a0}now    {more}    {close}"),
-        Standing::Out { .. } => format!("{read}    r\u{a0}get\u{a0}messages\u{a0}again    {more}    {close}"),
-        Standing::Stopped { .. } => format!("{read}    d\u{a0}details    {more}    {close}"),
-        _ => format!("{read}    {more}    {close}"),
-    }
+    let is_out = matches!(screen.standing, Standing::Out { .. });
+    let keys = [
+        (screen.call.is_some(), "x no help needed"),
+        (screen.call.is_none() && screen.can_call(), "h call for help"),
+        (screen.can_write(), "m write"),
+        (screen.messages.newest_first().next().is_some(), "Up Down Enter read"),
+        (screen.can_return(), if is_out { "r get messages again" } else { "r try now" }),
+        (screen.is_stopped() || screen.is_shut_out(), "d details"),
+        (true, "? keys"),
+        (true, "q close"),
+    ];
+    let offered = keys.into_iter().filter(|(works, _)| *works).map(|(_, key)| key.replace(' ', "\u{a0}"));
+    offered.collect::<Vec<_>>().join("    ")
 }

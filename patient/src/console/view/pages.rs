@@ -28,7 +28,7 @@ q or 2       close this program; then no messages come
 What cuts you off from messages asks first; any key but y means no.";
 
 pub(super) fn keys(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Sheet {
-    page("Keys", KEYS, area, |keys| foot(screen, keys, area, palette, now))
+    page("Keys", &screen.offered(KEYS).join("\n"), area, |keys| foot(screen, keys, area, palette, now))
 }
 
 pub(super) fn details(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Sheet {

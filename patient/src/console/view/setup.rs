@@ -15,6 +15,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
         Standing::Connected => {
             "For a technician. Messages come as always.    h\u{a0}call\u{a0}for\u{a0}help    Esc\u{a0}back"
         }
+        _ if !screen.can_call() => "Esc\u{a0}back",
         _ => "h\u{a0}call\u{a0}for\u{a0}help    Esc\u{a0}back",
     };
     let below = [beside(screen, area, palette, now), foot(screen, keys, area, palette, now)].concat();

@@ -159,7 +159,7 @@ fn an_unread_emergency_can_be_put_away_after_the_program_stopped() {
     let mut screen = connected();
     screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
     stop(&mut screen, Ending::Revoked, "Off.");
-    assert_shows(&words(&mut screen, SIZE, NOW), &["Fire", "no messages to this computer any more"]);
+    assert_shows(&words(&mut screen, SIZE, NOW), &["Fire", "no longer watches over you"]);
     screen.reading.agree(later(5_000)).unwrap();
     screen.confirm(later(5_000), |_| true);
     assert_eq!(screen.reading.page, Page::Home);
