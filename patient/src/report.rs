@@ -9,7 +9,10 @@ use serde_json::{Value, json};
 
 use crate::{
     agent::{AgentEvent, AlertNotice, Call},
-    audit::{Standing, words::alarm},
+    audit::{
+        Standing, Verdict,
+        words::{RESTORED, alarm},
+    },
     conversation::Letter,
     wording,
 };
@@ -79,7 +82,8 @@ fn line(event: &AgentEvent) -> Option<Value> {
         AgentEvent::MessageRefused { reason } => json!({"event": "message_refused", "reason": reason}),
         AgentEvent::MessagesLost { reason } => json!({"event": "messages_lost", "reason": reason}),
         AgentEvent::Audit(Standing { verdict, size, named }) => {
-            json!({"event": "audit", "verdict": verdict, "size": size, "named": named, "reason": alarm(*verdict)})
+            let reason = if *verdict == Verdict::Restored { Some(RESTORED) } else { alarm(*verdict, false) };
+            json!({"event": "audit", "verdict": verdict, "size": size, "named": named, "reason": reason})
         }
         AgentEvent::LeftOut(doctors) => json!({
             "event": "left_out",

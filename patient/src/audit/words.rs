@@ -10,13 +10,17 @@ use serde_json::{Value, json};
 
 use super::{Report, Verdict};
 
-/// What screens say of it.
-pub(crate) const fn alarm(verdict: Verdict) -> Option<&'static str> {
+/// What screens say of a restore. It is no alarm.
+pub(crate) const RESTORED: &str = "Your clinic's computer says it was restored from a backup: the last entries of who read your data \
+                                   are lost there. Nothing needs to be done. More: patient audit";
+
+/// What screens warn of. Who `is_shut_out` gets no more proofs, and no emergencies.
+pub(crate) const fn alarm(verdict: Verdict, is_shut_out: bool) -> Option<&'static str> {
     Some(match verdict {
-        Verdict::Proved => return None,
-        Verdict::Restored => {
-            "Your clinic's computer says it was restored from a backup: the last entries of who read your data are lost there. \
-             Nothing needs to be done. More: patient audit"
+        Verdict::Proved | Verdict::Restored => return None,
+        Verdict::Unproved if is_shut_out => return None,
+        Verdict::Altered if is_shut_out => {
+            "Your clinic's record of who read your data WAS CHANGED afterwards. Please tell your clinic. More: patient audit"
         }
         Verdict::Unproved => {
             "Your clinic does not prove that its record of who read your data is unchanged. If this lasts, tell your clinic. \

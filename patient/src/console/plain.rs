@@ -19,7 +19,7 @@ use super::{
     input::{self, Act},
     reading::{Page, Shown},
     state::{Question, Screen, Standing},
-    trouble::{clinic, limits, trouble},
+    trouble::{aside, clinic, limits, trouble},
     typing::{Run, is_cry},
     view::{detailed, said},
     words::{device, news},
@@ -108,7 +108,12 @@ impl Plain {
             _ => None,
         };
         let more = [screen.is_unseen(now), screen.is_typing() && screen.can_call()];
-        let stands = (mem::discriminant(&screen.standing), refusal, more, limits(screen).collect());
+        let stands = (
+            mem::discriminant(&screen.standing),
+            refusal,
+            more,
+            limits(screen).chain(aside(screen)).collect(),
+        );
         if self.stands.as_ref() != Some(&stands) {
             self.stands = Some(stands);
             self.tell_standing(screen, now)?;
@@ -179,7 +184,7 @@ impl Plain {
             _ => trouble(screen, now).unwrap_or_else(|| CONNECTED.to_owned()),
         };
         self.teller.say(now.wall, &screen.named(&said))?;
-        limits(screen).try_for_each(|limit| print(&limit))
+        limits(screen).chain(aside(screen)).try_for_each(|limit| print(&limit))
     }
 
     /// The message that is open, to its end. Only from then on an Enter can mean it.

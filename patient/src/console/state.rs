@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     agent::{AgentEvent, AlertNotice, Call, Ending},
+    audit::Verdict,
     wording,
 };
 
@@ -123,8 +124,8 @@ pub(super) struct Screen {
     pub(super) clinics: Vec<Summary>,
     /// That the patient has clinics which this run does not reach.
     pub(super) left_out: Option<String>,
-    /// What is wrong with the clinic's journal.
-    pub(super) audit: Option<&'static str>,
+    /// How the clinic's journal stands.
+    pub(super) audit: Verdict,
     /// Oldest first.
     pub(super) log: VecDeque<(UnixMillis, String)>,
     pub(super) reading: Reading,
@@ -166,7 +167,7 @@ impl Screen {
             talk: Talk::default(),
             clinics: Vec::new(),
             left_out: None,
-            audit: None,
+            audit: Verdict::Proved,
             log: VecDeque::new(),
             reading: Reading::wanted(Page::Home, now),
             question: None,
@@ -198,7 +199,7 @@ impl Screen {
                 self.doctor = doctor.to_string();
                 self.messages = Messages::of(kept);
                 self.talk.forget();
-                self.audit = None;
+                self.audit = Verdict::Proved;
                 if matches!(self.reading.page, Page::Message(_)) && self.open_message().is_none() {
                     self.reading = Reading::came(Page::Home, now);
                 }
@@ -264,7 +265,7 @@ impl Screen {
             AgentEvent::FileRefused => self.talk.file_refused = Some(self.talk.answers + 1),
             AgentEvent::MessagesLost { reason } => self.talk.losses.push(reason.clone()),
             AgentEvent::LeftOut(doctors) => self.left_out = Some(wording::left_out(doctors)),
-            AgentEvent::Audit(standing) => self.audit = crate::audit::words::alarm(standing.verdict),
+            AgentEvent::Audit(standing) => self.audit = standing.verdict,
             AgentEvent::MessageKept => self.talk.answer(None),
             AgentEvent::MessageRefused { reason } => self.talk.answer(Some(reason.clone())),
             AgentEvent::ConversationFault(fault) => self.talk.fault.clone_from(fault),

@@ -14,6 +14,10 @@ use super::{
 };
 use crate::{
     agent::Ending,
+    audit::{
+        Verdict,
+        words::{RESTORED, alarm},
+    },
     wording::{self, moment, sentence},
 };
 
@@ -99,7 +103,12 @@ pub(super) fn limits(screen: &Screen) -> impl Iterator<Item = String> {
         .into_iter()
         .chain((!screen.stores).then(|| keeps_nothing.to_owned()))
         .chain(held)
-        .chain(screen.audit.map(|said| screen.named(said)))
+        .chain(alarm(screen.audit, screen.is_shut_out()).map(|said| screen.named(said)))
+}
+
+/// What asks nothing of the patient, and so must hide nothing.
+pub(super) fn aside(screen: &Screen) -> Option<String> {
+    (screen.audit == Verdict::Restored && !screen.is_shut_out()).then(|| screen.named(RESTORED))
 }
 
 fn ended(end: Ending, since: &str, call: &str) -> String {

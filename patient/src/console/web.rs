@@ -43,7 +43,7 @@ use super::{
     messages::Message,
     state::{Screen, Standing},
     talk::wish,
-    trouble::{clinic, limits, trouble},
+    trouble::{aside, clinic, limits, trouble},
     view::said,
     words::device,
 };
@@ -290,7 +290,7 @@ fn stands(screen: &Screen, now: Now) -> Value {
         "clinics": clinics.collect::<Vec<_>>(), "talk": screen.patient.as_ref().map(|_| talk::stands(screen, now)),
         "name": name, "clinic": clinic(screen), "phone": screen.names.phone,
         "stands": stood, "asks_for_code": asks,
-        "can_call": screen.can_call(), "can_return": screen.can_return(),
+        "can_call": screen.can_call(), "can_return": screen.can_return(), "aside": aside(screen),
         "limits": limits(screen).collect::<Vec<_>>(), "call": call, "hint": screen.hint(now),
         "device": device(screen, now).map(|(stands, values)| json!({ "stands": stands, "values": values })),
         "pressing": screen.messages.next().map(told), "setup": setup,

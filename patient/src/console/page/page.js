@@ -14,6 +14,7 @@ import { arrange, converse, of, put, say } from "./talk.js";
  * @property {string} stands
  * @property {string | null} asks_for_code
  * @property {string[]} limits
+ * @property {string | null} aside what asks nothing of the patient
  * @property {{short: string, full: string} | null} call
  * @property {string | null} hint
  * @property {{stands: string, values: string} | null} device
@@ -137,6 +138,7 @@ function show(now) {
   of("device").hidden = !now.device;
   put("device-stands", now.device?.stands ?? "");
   put("device-values", now.device?.values ?? "");
+  put("aside", now.aside ?? "");
   of("list").hidden = now.messages.length === 0;
   list(now.messages);
   of("help-too").hidden = Boolean(now.call) || !now.can_call;

@@ -17,7 +17,7 @@ use crate::{
         messages::Message,
         state::{Screen, Standing},
         talk::{heading, in_full, progress, waiting},
-        trouble::{clinic, limits, nobody_sees, trouble},
+        trouble::{aside, clinic, limits, nobody_sees, trouble},
         words::{device, unknown_call_off},
     },
     wording::{moment, shortly},
@@ -44,10 +44,14 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     let [status_rows, foot_rows, head_rows, device_rows] = share(spare, wanted);
     // Half of what a device measures would be misleading.
     let device_rows = if usize::from(device_rows) < device.len() { 0 } else { device_rows };
-    let [head_area, status_area, device_area, list, foot_area] = Layout::vertical([
+    let aside = aside(screen).map(|said| indented(&said, area, Style::new())).unwrap_or_default();
+    let free = spare.saturating_sub(status_rows + foot_rows + head_rows + device_rows);
+    let aside_rows = u16::try_from(aside.len()).ok().filter(|rows| *rows <= free).unwrap_or(0);
+    let [head_area, status_area, device_area, aside_area, list, foot_area] = Layout::vertical([
         Constraint::Length(head_rows),
         Constraint::Length(status_rows),
         Constraint::Length(device_rows),
+        Constraint::Length(aside_rows),
         Constraint::Fill(1),
         Constraint::Length(foot_rows),
     ])
@@ -55,6 +59,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     put(frame, head_area, head);
     put(frame, status_area, status);
     put(frame, device_area, device);
+    put(frame, aside_area, aside);
     let mut listed = conversation(screen, list, now);
     let rest = Rect { height: list.height.saturating_sub(u16::try_from(listed.len()).unwrap_or(0)), ..list };
     if listed.is_empty() || screen.chosen().is_some() {

@@ -18,6 +18,7 @@ use ratatui::{Frame, Terminal, backend::TestBackend, style::Color};
 use super::{Palette, draw};
 use crate::{
     agent::{AgentEvent, AlertNotice, Call, Ending},
+    audit,
     console::{
         fixtures::{NOW, connected, id, later, look, message, notice, refuse, screen, stop},
         reading::Page,
@@ -102,6 +103,22 @@ fn the_patients_own_device_is_told_in_words() {
     assert_shows(&words(&mut screen, SIZE, NOW), &["one of its sensors is off", "pulse 96 oxygen --"]);
     screen.see(&waiting(), NOW);
     assert!(!words(&mut screen, SIZE, NOW).contains("Your device"), "nothing is known any more");
+}
+
+#[test]
+fn the_news_of_a_restore_hides_no_vitals_and_goes_with_the_discharge() {
+    let mut screen = connected();
+    screen.see(&vitals(vec![KnownQuantity::HEART_RATE.measured(96, 0)]), NOW);
+    let shows_vitals = |screen: &mut Screen| {
+        (10..30).filter(|rows| words(screen, (60, *rows), NOW).contains("pulse 96")).count()
+    };
+    let before = shows_vitals(&mut screen);
+    let restored = audit::Standing { verdict: audit::Verdict::Restored, size: 1, named: Vec::new() };
+    screen.see(&AgentEvent::Audit(restored), NOW);
+    assert_eq!(shows_vitals(&mut screen), before);
+    assert_shows(&words(&mut screen, SIZE, NOW), &["pulse 96", "restored from a backup"]);
+    stop(&mut screen, Ending::Revoked, "Off.");
+    assert!(!words(&mut screen, SIZE, NOW).contains("restored"));
 }
 
 #[test]
