@@ -255,7 +255,7 @@ mod tests {
         for (said, part) in [
             (patients(&beds, false), "not heart, oxygen or breathing\n~ insecure link: P001"),
             (patients(&beds, true), "body temperature 36.6 °C (insecure link)"),
-            (vitals(&samples, true), "36.6~  insecure link, replayed"),
+            (vitals(&samples, &mut None), "36.6~  insecure link, replayed"),
             (every_quantity(&samples, &mut None), "insecure link, replayed: body temperature 36.6 °C"),
             (csv(&samples, true), ",origin,"),
             (csv(&samples, false), ",\"insecure link, replayed\","),
@@ -263,6 +263,23 @@ mod tests {
             (devices(true), "  insecure link\n"),
         ] {
             assert!(said.contains(part) && !said.contains('?'), "{part} in {said}");
+        }
+    }
+
+    #[test]
+    fn lists_call_the_skins_temperature_what_the_wards_screen_calls_it() {
+        let of_skin = serde_json::to_string(&old_bed()).unwrap().replace("body temp", "skin temp");
+        let beds = [serde_json::from_str(&of_skin.replace("P001", "P002")).unwrap(), old_bed()];
+        let samples = beds.each_ref().map(|bed| bed.last_vitals.clone().unwrap());
+        for (said, part) in [
+            (patients(&beds[..1], false), "RESP  SKIN"),
+            (patients(&beds, false), "RESP  TEMP"),
+            (patients(&beds, false), "SKIN, not body: P002\n"),
+            (vitals(&samples[..1], &mut None), "RESP  SKIN"),
+            (vitals(&samples, &mut None), "SKIN, not body"),
+            (vitals(&samples[1..], &mut Some(true)), "body, not skin"),
+        ] {
+            assert!(said.contains(part), "{part} in {said}");
         }
     }
 
@@ -275,7 +292,7 @@ mod tests {
             (patients(&beds, false), "121/78"),
             (patients(&beds, false), "0.40  connected\np_10"),
             (patients(&beds, false), "gateway patient edit p_2 --name"),
-            (vitals(&samples, true), "BP 121/78; anomaly 0.40"),
+            (vitals(&samples, &mut None), "BP 121/78; anomaly 0.40"),
             (every_quantity(&samples, &mut None), "EtCO2 38 mmHg"),
             (csv(&samples, false), ",,120.6,78,92,38,21,7.2,1.1,95,0.40\n"),
             (wearables(&devices, &beds, protocol::time::UnixMillis(0), true), "through a broker\nh_p_10"),

@@ -48,7 +48,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
     let mut out = BufWriter::new(io::stdout());
     // On a terminal the samples themselves show how far it is.
     let is_unseen = !io::stdout().is_terminal();
-    let (mut printed, mut before, mut number_width) = (0, None, None);
+    let (mut printed, mut before, mut number_width, mut says_skin) = (0, None, None, None);
     for part in 1.. {
         let wanted = PAGE.min(last - printed);
         let patient = asked.patient.to_string();
@@ -61,7 +61,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
             _ if wanted > 0 && is_first && samples.is_empty() => {
                 writeln!(out, "{}", if has_time { "no vitals of that time" } else { "no vitals yet" })
             }
-            Form::Short => out.write_all(plain::shown(&print::vitals(&samples, is_first)).as_bytes()),
+            Form::Short => out.write_all(plain::shown(&print::vitals(&samples, &mut says_skin)).as_bytes()),
             Form::All => {
                 out.write_all(plain::shown(&print::every_quantity(&samples, &mut number_width)).as_bytes())
             }

@@ -103,7 +103,9 @@ pub(super) fn device(screen: &Screen, now: Now) -> Option<(String, String)> {
     let values = [
         value("pulse", &[KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE], 0, ""),
         value("oxygen", &[KnownQuantity::SPO2], 0, "\u{a0}%"),
-        value("temperature", &[KnownQuantity::BODY_TEMPERATURE, KnownQuantity::SKIN_TEMPERATURE], 1, ""),
+        value("temperature", &[KnownQuantity::BODY_TEMPERATURE], 1, ""),
+        // It is cooler than the body, and must not be taken for that.
+        value("skin", &[KnownQuantity::SKIN_TEMPERATURE], 1, "\u{a0}°C"),
     ];
     let mut values: Vec<_> = values.into_iter().flatten().filter(|_| is_measuring).collect();
     let methods = vitals.quantities.iter().filter_map(|quantity| Some(quantity.reading.ok()?.method));

@@ -5,7 +5,11 @@ use std::{collections::BTreeMap, time::Duration};
 use host::Clock;
 use protocol::{time::Readable, vitals::KnownQuantity};
 
-use super::{table, vitals::with_quality, wide_table};
+use super::{
+    table,
+    vitals::{is_all_skin, label, with_quality},
+    wide_table,
+};
 use crate::{
     console::{
         bed::{Bed, ONLY_TEMPERATURE, Sign, Word, pieces},
@@ -62,7 +66,7 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
             computer(patient).into(),
         ]
     });
-    let [heart, oxygen, respiration, temperature] = Sign::ALL.map(Sign::label);
+    let [heart, oxygen, respiration, temperature] = Sign::ALL.map(|sign| label(sign, says_skin(patients)));
     let head = ["PATIENT", "NAME", "ROOM", heart, oxygen, respiration, temperature, "AGE", "COMPUTER"];
     let below = below(patients);
     let table = if patients.iter().map(bed).any(|bed| bed.has_pressure() || bed.is_of_hospital()) {
@@ -75,6 +79,10 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
         table(head, rows)
     };
     table + &if below.is_empty() { below } else { format!("\n{}\n", below) }
+}
+
+fn says_skin(patients: &[PatientView]) -> bool {
+    is_all_skin(patients.iter().map(|patient| Bed::new(patient, Duration::ZERO).number(Sign::Temperature)))
 }
 
 fn widened<T>(row: [T; 9], pressure: T, anomaly: T) -> [T; 11] {
@@ -105,6 +113,11 @@ fn below(patients: &[PatientView]) -> String {
     }
     if patients.iter().any(|patient| bed(patient).number(Sign::Heart).is_pulse) {
         lines.push("* is the pulse, where there is no heart rate".into());
+    }
+    let skin = patients.iter().filter(|patient| bed(patient).number(Sign::Temperature).is_skin);
+    let skin: Vec<&str> = skin.map(|patient| patient.id.as_str()).collect();
+    if !skin.is_empty() && !says_skin(patients) {
+        lines.push(format!("SKIN, not body: {}", skin.join(", ")));
     }
     if patients.iter().any(|patient| bed(patient).is_of_hospital()) {
         lines.push(super::behind("ANOM: ", ABOUT_ANOMALY));

@@ -15,28 +15,50 @@ use crate::{
 /// Columns before the notes.
 const NUMBERS: usize = 19 + 4 * 6 + 2;
 
-/// The four numbers of a part of a patient's samples, with what there is to say of them; the first part has the head.
-pub(in crate::cli) fn vitals(samples: &[SampleView], is_first: bool) -> String {
+/// Whether a column of temperatures has the skin's alone. Then it is headed SKIN, as on the ward's screen.
+pub(super) fn is_all_skin(temperatures: impl Iterator<Item = Number>) -> bool {
+    let mut known = temperatures.filter(|number| number.is_skin || number.value.is_some()).peekable();
+    known.peek().is_some() && known.all(|number| number.is_skin)
+}
+
+pub(super) fn label(sign: Sign, is_skin: bool) -> &'static str {
+    if is_skin && sign == Sign::Temperature { "SKIN" } else { sign.label() }
+}
+
+/// The four numbers of a part of a patient's samples, with what there is to say of them. The first part has the head; whether that
+/// `says_skin` is kept from part to part.
+pub(in crate::cli) fn vitals(samples: &[SampleView], says_skin: &mut Option<bool>) -> String {
+    let temperature = |sample: &SampleView| {
+        Number::of(Sign::Temperature, |name| sample.quantities.iter().find(|quantity| quantity.name == name))
+    };
+    let is_first = says_skin.is_none();
+    let says_skin = *says_skin.get_or_insert_with(|| is_all_skin(samples.iter().map(temperature)));
     // Where the terminal ends the notes are cut.
     let room = plain::width().map_or(usize::MAX, |width| width.saturating_sub(NUMBERS));
     let row = |time: &str, numbers: [String; 4], notes: &str| {
         let numbers: String = numbers.iter().map(|number| format!("{number:>6}")).collect();
         format!("{time:<19}{numbers}  {}", begin(notes, room)).trim_end().to_owned() + "\n"
     };
-    let head = is_first.then(|| row("TIME", Sign::ALL.map(|sign| format!("{} ", sign.label())), "NOTES"));
+    let head =
+        is_first.then(|| row("TIME", Sign::ALL.map(|sign| format!("{} ", label(sign, says_skin))), "NOTES"));
     let rows = samples.iter().map(|sample| {
         let of = |name: &str| sample.quantities.iter().find(|quantity| quantity.name == name);
         let numbers = Sign::ALL.map(|sign| Number::of(sign, of));
-        let why =
-            |(sign, number): (Sign, &Number)| Some(format!("{}: {}", sign.label(), number.why_not.as_ref()?));
+        let why = |(sign, number): (Sign, &Number)| {
+            Some(format!("{}: {}", label(sign, number.is_skin), number.why_not.as_ref()?))
+        };
         let simulated = sample.simulated.then(|| "SIMULATED".to_owned());
         let reckoned = sample.time_by_gateway.is_some().then(|| "time by the gateway".to_owned());
         let whys = Sign::ALL.into_iter().zip(&numbers).filter_map(why);
         let pressure = pressure(of).value.map(|both| format!("BP {both}"));
         let anomaly = anomaly(of).map(|score| format!("anomaly {score}"));
+        let [.., warmth] = &numbers;
+        let other = (warmth.value.is_some() && warmth.is_skin != says_skin)
+            .then(|| if warmth.is_skin { "SKIN, not body" } else { "body, not skin" }.to_owned());
         let notes: Vec<String> = simulated
             .into_iter()
             .chain(sample.origin.clone())
+            .chain(other)
             .chain(reckoned)
             .chain(whys)
             .chain(pressure)

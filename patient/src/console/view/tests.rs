@@ -96,6 +96,8 @@ fn the_patients_own_device_is_told_in_words() {
     assert_shows(&said, &["Your device worn, battery 80 %, last measured 5 s ago"]);
     assert_shows(&said, &["pulse 96 oxygen 97 % temperature 36.8 SIMULATED"]);
     assert_eq!(said.matches("SIMULATED").count(), 1);
+    screen.see(&vitals(vec![KnownQuantity::SKIN_TEMPERATURE.measured(334, -1)]), NOW);
+    assert_shows(&words(&mut screen, SIZE, NOW), &["skin 33.4 °C"]);
     screen.see(&vitals(vec![KnownQuantity::SPO2.reading(Err(Reason::FINGER_OFF))]), NOW);
     assert_shows(&words(&mut screen, SIZE, NOW), &["not worn, or its sensor is off"]);
     let pulse = KnownQuantity::HEART_RATE.measured(96, 0);
