@@ -21,6 +21,7 @@ use super::{
 use crate::{
     api::Request,
     happening::Happening,
+    proof::Fingerprint,
     store::audit::{Filter, Place},
     ward::{event::rfc3339, view::EntryView},
 };
@@ -44,6 +45,55 @@ pub fn open(path: &Path) -> Result<Export<BufReader<File>>, Stop> {
 /// A [`Stop`] that names it, if it cannot even be read.
 pub fn verify_file(path: &Path) -> Result<Verdict, Stop> {
     open(path)?.verify().map_err(|error| failed(path, &error))
+}
+
+/// Verifies a file, and that it continues each of these earlier ones.
+///
+/// # Errors
+/// A [`Stop`] that names a file which cannot be read, or cannot be compared with it.
+pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, Stop> {
+    let mut export = open(path)?;
+    let (after, size) = (export.after(), export.head.size);
+    let (mut heads, mut files) = (Vec::new(), Vec::new());
+    for earlier in against {
+        let kept = open(earlier)?;
+        let (name, end) = (earlier.display(), kept.head.size);
+        if kept.head.gateway != export.head.gateway {
+            return Err(failed(earlier, &"it is of another gateway"));
+        }
+        // An export with --until is short in all honesty, so neither of these is a finding.
+        if end > size {
+            let said = format!(
+                "NOT PROVED: it ends with row {size}, and {name} only with row {end}. Name the later file first; if this is it, and \
+                 it was exported without --until, rows were cut off or lost in a restore"
+            );
+            return Err(failed(path, &said));
+        }
+        if end < after {
+            let said = format!(
+                "NOT PROVED: it begins after row {after}, and {name} ends with row {end}. Verify each against the export that has the rows between"
+            );
+            return Err(failed(path, &said));
+        }
+        // After a rotation that is in order; else anybody may have made that file.
+        let key = if kept.key == export.key {
+            String::new()
+        } else {
+            format!(", by ANOTHER KEY, {}", Fingerprint::of(&kept.key))
+        };
+        let mut along = Along::new(earlier, kept)?;
+        while along.next.is_some_and(|(n, _)| n <= after) {
+            along.advance()?;
+        }
+        heads.push((along.export.head.clone(), along.witness() + &key));
+        files.push(along);
+    }
+    let mut judge = export.judge(heads);
+    while let Some(place) = export.next_place().map_err(|error| failed(path, &error))? {
+        judge_up_to(&mut judge, &mut files, Some(&place), 0)?;
+    }
+    judge_up_to(&mut judge, &mut files, None, 0)?;
+    Ok(judge.finish())
 }
 
 /// The `last` rows of a file that fit, the newest first.
@@ -79,7 +129,28 @@ struct Along<'a> {
     next: Option<(u64, Was)>,
 }
 
-impl Along<'_> {
+fn signed(head: &Head) -> String {
+    format!("signed {}", rfc3339(head.time))
+}
+
+impl<'a> Along<'a> {
+    /// At its first row. Only a file that is sound can tell on another.
+    fn new(path: &'a Path, export: Export<BufReader<File>>) -> Result<Self, Stop> {
+        if !verify_file(path)?.findings.is_empty() {
+            return Err(failed(
+                path,
+                &"this file itself was changed or damaged; `gateway audit verify FILE` says where",
+            ));
+        }
+        let mut along = Self { path, export, next: None };
+        along.advance()?;
+        Ok(along)
+    }
+
+    fn witness(&self) -> String {
+        format!("{}, {}", self.path.display(), signed(&self.export.head))
+    }
+
     fn advance(&mut self) -> Result<(), Stop> {
         self.next = self.export.next_row().map_err(|error| failed(self.path, &error))?;
         Ok(())
@@ -118,7 +189,6 @@ impl Source {
     /// A [`Stop`] if the gateway does not answer, or a file is not one that it wrote.
     pub async fn verify(&mut self, against: &[PathBuf]) -> Result<(Verdict, Head), Stop> {
         let own: HeadView = self.ask(Request::AuditHead { size: None }).await?;
-        let signed = |head: &Head| format!("signed {}", rfc3339(head.time));
         let shown = own.disputes.into_iter().map(|dispute| {
             let witness = format!("{}'s computer, {}", dispute.patient, signed(&dispute.head));
             (dispute.head, witness)
@@ -134,15 +204,8 @@ impl Source {
                             WAS PUT BACK to a copy from before its keys were rotated, and lacks all since then";
                 return Err(failed(path, &said));
             }
-            if !verify_file(path)?.findings.is_empty() {
-                return Err(failed(
-                    path,
-                    &"this file itself was changed or damaged; `gateway audit verify FILE` says where",
-                ));
-            }
-            heads.push((export.head.clone(), format!("{}, {}", path.display(), signed(&export.head))));
-            let mut along = Along { path, export, next: None };
-            along.advance()?;
+            let along = Along::new(path, export)?;
+            heads.push((along.export.head.clone(), along.witness()));
             files.push(along);
         }
         let (mut judge, mut after) =

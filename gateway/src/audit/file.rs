@@ -156,12 +156,24 @@ impl<R: BufRead + Seek> Export<R> {
     /// # Errors
     /// [`Unfit`].
     pub fn verify(mut self) -> Result<Verdict, Unfit> {
-        let mut judge = Judge::of_file(self.before.clone(), &self.head);
-        while let Some(Line { n, leaf, row }) = self.line()? {
-            let mark = row.as_ref().map(Row::mark).unwrap_or_default();
-            judge.take(&Place { n, hashes: leaf.to_vec(), mark, row, ..Place::default() }, 0, &[]);
+        let mut judge = self.judge(Vec::new());
+        while let Some(place) = self.next_place()? {
+            judge.take(&place, 0, &[]);
         }
         Ok(judge.finish())
+    }
+
+    /// Who judges its rows by its own head, and by those that others have.
+    pub(super) fn judge(&self, heads: Vec<(Head, String)>) -> Judge {
+        Judge::of_file(self.before.clone(), &self.head, heads)
+    }
+
+    /// Its next row, as a judge takes it.
+    pub(super) fn next_place(&mut self) -> Result<Option<Place>, Unfit> {
+        Ok(self.line()?.map(|Line { n, leaf, row }| {
+            let mark = row.as_ref().map(Row::mark).unwrap_or_default();
+            Place { n, hashes: leaf.to_vec(), mark, row, ..Place::default() }
+        }))
     }
 
     /// What its next row was. Believe it only of a file that was verified.

@@ -267,8 +267,9 @@ impl Judge {
 
 /// The same for a file, whose lines have the leaves and nothing above them.
 impl Judge {
-    pub(super) fn of_file(before: Frontier, head: &Head) -> Self {
-        let mut judge = Self::new(before, head, vec![(head.clone(), "the file's last line".to_owned())]);
+    pub(super) fn of_file(before: Frontier, head: &Head, mut heads: Vec<(Head, String)>) -> Self {
+        heads.push((head.clone(), "the file's last line".to_owned()));
+        let mut judge = Self::new(before, head, heads);
         judge.size = 0;
         judge
     }

@@ -53,6 +53,9 @@ pub enum AuditVerb {
         /// Only what this person did or read.
         #[arg(long, value_name = "NAME")]
         person: Option<String>,
+        /// Only who read what: data of patients, conversations and their files, exported records.
+        #[arg(long)]
+        readings: bool,
         /// From this time on: 8h (ago), 14:00, 2026-12-20.
         #[arg(long, value_name = "TIME", value_parser = parse_moment)]
         since: Option<Moment>,
@@ -89,13 +92,13 @@ pub enum AuditVerb {
         /// Which gateway.
         #[command(flatten)]
         gateway: Which,
-        /// Check this export by itself instead, without any gateway.
+        /// Check this export instead, without any gateway.
         file: Option<PathBuf>,
         /// What that file's key must be: `gateway keys list alert` shows it there.
         #[arg(long, value_name = "FINGERPRINT", requires = "file")]
         gateway_key: Option<Fingerprint>,
-        /// An export that was kept elsewhere; may be given several times.
-        #[arg(long, value_name = "FILE", conflicts_with = "file")]
+        /// An earlier export, which the journal or that file must continue; may be given several times.
+        #[arg(long, value_name = "FILE")]
         against: Vec<PathBuf>,
     },
 }
@@ -130,13 +133,19 @@ struct OfFile {
 impl AuditVerb {
     pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
         match self {
-            Self::List { gateway, file, patient, person, since, until, last } => {
+            Self::List { gateway, file, patient, person, readings, since, until, last } => {
                 let (since_ms, until_ms) =
                     (since.map(|since| since.at.0), until.map(|until| until.after(since).0));
                 if since_ms.zip(until_ms).is_some_and(|(since, until)| until <= since) {
                     return Err(Stop::new(Exit::Usage, "--until is a time before --since"));
                 }
-                let filter = Filter { patient: patient.map(|id| id.to_string()), person, since_ms, until_ms };
+                let filter = Filter {
+                    patient: patient.map(|id| id.to_string()),
+                    person,
+                    since_ms,
+                    until_ms,
+                    readings,
+                };
                 match file {
                     Some(file) => list_file(&gateway.common, &file, &filter, last),
                     None => list(&gateway, filter, last).await,
@@ -152,8 +161,8 @@ impl AuditVerb {
                 source.export(&out, until.map(|until| until.end), head_only).await?;
                 exported(&gateway.common, &mut source, &out, remove.then_some(even_unread)).await
             }
-            Self::Verify { gateway, file: Some(file), gateway_key, .. } => {
-                verify_file(&gateway.common, &file, gateway_key)
+            Self::Verify { gateway, file: Some(file), gateway_key, against } => {
+                verify_file(&gateway.common, &file, gateway_key, &against)
             }
             Self::Verify { gateway, against, .. } => {
                 let (verdict, head) = source(&gateway).await?.verify(&against).await?;
@@ -295,7 +304,12 @@ async fn exported(
     tell(common, &Told { verdict: &verdict, head, file: Some(file) }, &said)
 }
 
-fn verify_file(common: &Common, path: &Path, wanted: Option<Fingerprint>) -> Result<Exit, Stop> {
+fn verify_file(
+    common: &Common,
+    path: &Path,
+    wanted: Option<Fingerprint>,
+    against: &[PathBuf],
+) -> Result<Exit, Stop> {
     let export = check::open(path)?;
     let (first, head, key) = (export.after() + 1, &export.head, Fingerprint::of(&export.key));
     if let Some(wanted) = wanted.filter(|wanted| *wanted != key) {
@@ -305,7 +319,7 @@ fn verify_file(common: &Common, path: &Path, wanted: Option<Fingerprint>) -> Res
         );
         return Err(Stop::new(Exit::Failed, said));
     }
-    let verdict = check::verify_file(path)?;
+    let verdict = check::verify_file_against(path, against)?;
     let what = if first > head.size {
         format!("the head of {}", several(head.size, "row"))
     } else {
@@ -315,6 +329,7 @@ fn verify_file(common: &Common, path: &Path, wanted: Option<Fingerprint>) -> Res
     if verdict.findings.is_empty() {
         let proved = if wanted.is_some() { "PROVED" } else { "PROVED if the key below is your gateway's" };
         said += &format!("{what}: {proved}, as signed {}\n", when::exactly(&rfc3339(head.time)));
+        said.extend(against.iter().map(|earlier| format!("it continues {}\n", earlier.display())));
     }
     said += &format!("gateway's key {key}");
     let file = OfFile { first, gateway_key: key.to_string(), removed: false };

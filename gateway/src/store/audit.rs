@@ -8,6 +8,7 @@ use crypto::identity::VerifyingKey;
 use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::params;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::{
     column::{Millis, Text, damaged, integer, text, time, unsigned},
@@ -53,17 +54,30 @@ pub struct Filter {
     pub since_ms: Option<u64>,
     /// Before this time.
     pub until_ms: Option<u64>,
+    /// Only that somebody was shown data of patients, or took a copy.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub readings: bool,
 }
 
 impl Filter {
     /// For a row of a file what [`View::search`] asks of those on the disk.
     pub(crate) fn fits(&self, row: &audit::Row) -> bool {
-        let happening: serde_json::Value = serde_json::from_str(&row.text).unwrap_or_default();
+        let happening: Value = serde_json::from_str(&row.text).unwrap_or_default();
         let names = |wanted: &Option<String>, places: [&str; 2]| {
             let named = places.iter().find_map(|place| happening.pointer(place)?.as_str());
             wanted.as_ref().is_none_or(|wanted| named.is_some_and(|named| named.eq_ignore_ascii_case(wanted)))
         };
-        (self.since_ms.unwrap_or_default()..self.until_ms.unwrap_or(u64::MAX)).contains(&row.time.0)
+        let is_reading = match (happening.get("event").and_then(Value::as_str), happening.get("step")) {
+            (Some("read" | "record_exported"), _) => true,
+            // Without `by` it is the patient who read.
+            (Some("consultation"), Some(step)) => {
+                (step == "read" || step == "file_opened")
+                    && happening.get("by").is_some_and(|by| !by.is_null())
+            }
+            _ => false,
+        };
+        (is_reading || !self.readings)
+            && (self.since_ms.unwrap_or_default()..self.until_ms.unwrap_or(u64::MAX)).contains(&row.time.0)
             && names(&self.patient, ["/patient", "/subject"])
             && names(&self.person, ["/by/person", "/by"])
     }
@@ -121,12 +135,15 @@ impl View<'_> {
                                coalesce((SELECT n FROM audit WHERE n < ?1 ORDER BY n DESC LIMIT 1), 0)) AS n";
         let last = self.first(last, [integer(before)], |row| unsigned(row, "n"))?.unwrap_or_default();
         let from = last.saturating_sub(SEARCHED);
-        let Filter { patient, person, since_ms, until_ms } = filter;
+        let Filter { patient, person, since_ms, until_ms, readings } = filter;
         let (since, until) = (integer(since_ms.unwrap_or_default()), integer(until_ms.unwrap_or(u64::MAX)));
-        let asked = params![integer(from), integer(last), since, until, patient, person, limit];
+        let asked = params![integer(from), integer(last), since, until, patient, person, limit, readings];
         let sql = "SELECT * FROM journal NOT INDEXED WHERE n > ?1 AND n <= ?2 AND time >= ?3 AND time < ?4
                    AND (?5 IS NULL OR happening ->> 'patient' = ?5 COLLATE NOCASE)
                    AND (?6 IS NULL OR coalesce(happening ->> '$.by.person', happening ->> 'by') = ?6 COLLATE NOCASE)
+                   AND (NOT ?8 OR happening ->> 'event' IN ('read', 'record_exported')
+                        OR happening ->> 'event' = 'consultation' AND happening ->> 'step' IN ('read', 'file_opened')
+                           AND happening ->> 'by' IS NOT NULL)
                    ORDER BY n DESC LIMIT ?7";
         // One that was made unreadable hides no other.
         let mut found = self.all(sql, asked, |row| {
@@ -138,7 +155,8 @@ impl View<'_> {
             })
         })?;
         let earlier = "SELECT * FROM audit NOT INDEXED WHERE n > ?1 AND n <= ?2 AND time >= ?3 AND time < ?4
-                       AND (?5 IS NULL OR subject = ?5 COLLATE NOCASE) AND ?6 IS NULL ORDER BY n DESC LIMIT ?7";
+                       AND (?5 IS NULL OR subject = ?5 COLLATE NOCASE) AND ?6 IS NULL AND NOT ?8
+                       ORDER BY n DESC LIMIT ?7";
         found.extend(self.all(earlier, asked, audited)?);
         found.truncate(limit as usize);
         let cut = found.last().filter(|_| found.len() == limit as usize).map(|entry| entry.n);

@@ -176,7 +176,7 @@ pub(crate) fn audit_events(
         patient: patient.map(ToString::to_string),
         since_ms: Some(query.span.start),
         until_ms: Some(query.span.end),
-        person: None,
+        ..Filter::default()
     };
     let limit = if query.is_narrow() { ROWS } else { enough(query) };
     let (rows, before) =

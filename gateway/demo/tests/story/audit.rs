@@ -43,6 +43,11 @@ fn of_patient(ward: &Ward) -> Said {
     ward.spot.run("patient", &["audit", "--id", "P001", "--json"])
 }
 
+/// As an auditor does, on a machine without a gateway.
+fn check_alone(file: &str, more: &[&str]) -> Said {
+    Spot::new().run("gateway", &[&["audit", "verify", file, "--json"], more].concat())
+}
+
 fn end(program: Program) {
     program.signal("TERM");
     program.end().ended(0, &[]);
@@ -186,6 +191,15 @@ fn a_restore_is_told_as_what_it_is() {
     assert_eq!(verified(&ward, &[], 0), json!([]));
     assert!(ward.verb(&["audit", "verify"]).text().contains("RESTORED from a copy"));
     assert_eq!(verified(&ward, &["--against", &kept], 3)[0]["what"], "lost");
+    // The files alone tell the same, once the journal is as long as it was.
+    let size = check_alone(&kept, &[]).json()["head"]["size"].as_u64().unwrap();
+    while ward.ask(&["audit", "list", "--last", "1"])[0]["n"].as_u64().unwrap() <= size {
+        ward.ask(&["patient", "add", "One More"]);
+    }
+    let since = format!("{kept}.since");
+    ward.ask(&["audit", "export", "--out", &since]);
+    let compared = check_alone(&since, &["--against", &kept]);
+    assert_eq!((compared.code, &compared.json()["findings"][0]["what"]), (Some(3), &json!("lost")));
     ward.ask(&[
         "audit",
         "export",
@@ -214,6 +228,11 @@ fn rows_leave_the_disk_for_a_file_and_stay_provable() {
     ward.verb(&["follow", "--reader", "slow", "--after", "1", "--once"]).ended(0, &[]);
     ward.ask(&["clinic", "--name", "Clinic"]);
     let read = ward.ask(&["audit", "list", "--patient", "P001", "--person", "ann"]);
+    let readings = ward.ask(&["audit", "list", "--patient", "P001", "--readings"]);
+    assert_eq!(readings, read, "not that P001 was admitted and paired");
+    let bare = format!("{early}.head");
+    ward.ask(&["audit", "export", "--head-only", "--out", &bare]);
+    ward.ask(&["clinic", "--name", "Clinic West"]);
     let remove = ["audit", "export", "--until", "2999-01-01", "--remove", "--out"];
     ward.verb(&[&remove[..], &[&early]].concat()).ended(1, &["slow", "--even-unread"]);
     let told = ward.ask(&[&remove[..], &[&file, "--even-unread"]].concat());
@@ -234,6 +253,14 @@ fn rows_leave_the_disk_for_a_file_and_stay_provable() {
     assert!(listed(&["--patient", "P001"]).text().contains("Ann"));
     assert!(listed(&["--patient", "P077"]).text().contains("no row fits"));
     assert!(listed(&["--last", "1"]).text().contains("older rows"));
+    assert_eq!(listed(&["--patient", "P001", "--readings", "--json"]).json(), &readings);
+    // And that each export continues the one before, whether it has its rows again or not.
+    let next = format!("{file}.next");
+    ward.ask(&["audit", "export", "--out", &next]);
+    check_alone(&file, &["--against", &early, "--against", &bare]).ended(0, &[]);
+    check_alone(&next, &["--against", &file]).ended(0, &[]);
+    check_alone(&next, &["--against", &bare]).ended(1, &["the rows between"]);
+    check_alone(&file, &["--against", &next]).ended(1, &["the later file first"]);
     fs::write(&file, fs::read_to_string(&file).unwrap().replace("Ann", "Bob")).unwrap();
     listed(&[]).ended(1, &["NOT PROVED"]);
     let told = of_patient(&ward);
