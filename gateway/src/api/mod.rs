@@ -245,6 +245,9 @@ impl Api {
                 value(&ward.trend(&patient, since, until, step).await.map_err(people)?)
             }
             Request::Wearables {} => value(&ward.wearables().await.map_err(store)?),
+            Request::DeviceNames {} => {
+                value(&ward.store().list(|view| view.device_names()).await.map_err(store)?)
+            }
             Request::Alarms { past: None, patient: None } => {
                 ward.watch_over();
                 value(&self.seen(by, ward.alarms(), |alarm| alarm.patient.as_deref()))

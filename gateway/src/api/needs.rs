@@ -28,6 +28,7 @@ impl Request {
             | Self::AlarmTimes { times: None }
             | Self::News2 { .. }
             | Self::Wearables {}
+            | Self::DeviceNames {}
             | Self::Alerts { .. }
             | Self::Proof { .. }
             | Self::Refusals { .. }

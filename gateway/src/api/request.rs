@@ -159,6 +159,8 @@ pub enum Request {
     },
     /// List of [`WearableView`](crate::ward::view::WearableView).
     Wearables {},
+    /// The names of all devices that have one, by UUID; of revoked ones, too.
+    DeviceNames {},
     /// List of [`AlarmView`](crate::ward::view::AlarmView): the alarms that there are, the most urgent first.
     Alarms {
         /// Instead so many of all that there ever were, newest first.

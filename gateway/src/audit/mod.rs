@@ -110,6 +110,7 @@ pub async fn answer(
             let keys = public.iter().map(|key| hex::encode(key.to_bytes())).collect();
             serde_json::to_value(HeadView { head, key, keys, frontier, archived, disputes, restores })
         }
+        Request::DeviceNames {} => serde_json::to_value(store.list(|view| view.device_names()).await?),
         _ => Ok(Value::Null),
     };
     answer.map_err(|error| StoreError::Damaged(error.to_string()))

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::Common;
 use crate::{
     control::Request,
-    ward::view::{AlertReport, PatientView, PersonView, WearableView},
+    ward::view::{AlertReport, PatientView, PersonView},
 };
 
 /// Asks whether to go on. Without a terminal, as over `ssh`, nobody can answer, and it takes `--yes`.
@@ -72,18 +72,12 @@ pub(super) async fn last_alerts(common: &Common) -> Vec<AlertReport> {
 
 /// What people call a device of which the gateway says the UUID.
 pub(super) async fn device_names(common: &Common) -> impl Fn(&str) -> String + use<> {
-    let all: Vec<WearableView> = if common.json {
-        Vec::new()
+    let all: BTreeMap<String, String> = if common.json {
+        BTreeMap::new()
     } else {
-        at_once(common, &Request::Wearables {}).await.unwrap_or_default()
+        at_once(common, &Request::DeviceNames {}).await.unwrap_or_default()
     };
-    move |id| {
-        all.iter()
-            .find(|device| device.id == id)
-            .and_then(|device| device.name.as_deref())
-            .unwrap_or(id)
-            .to_owned()
-    }
+    move |id| all.get(id).map_or(id, String::as_str).to_owned()
 }
 
 /// Asked on a connection of its own: a late answer must not be taken for that to something else.

@@ -1,6 +1,9 @@
 //! The verbs of the audit: to read the journal, to keep it elsewhere, and to check it.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use audit::Head;
 use clap::Subcommand;
@@ -27,10 +30,7 @@ use crate::{
     proof::Fingerprint,
     sentence::several,
     store::audit::Filter,
-    ward::{
-        event::rfc3339,
-        view::{EntryView, WearableView},
-    },
+    ward::{event::rfc3339, view::EntryView},
     when,
 };
 
@@ -205,12 +205,8 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
         if is_short { source.ask::<HeadView>(Request::AuditHead { size: None }).await?.archived } else { 0 };
     let archived =
         (archived > 0).then(|| format!("NOT SEARCHED: {} left the disk for a file", self::rows(1, archived)));
-    // Only a gateway that runs says names, and only of those that are paired.
-    let wearables: Vec<WearableView> = match &mut source {
-        Source::Running(gateway) => gateway.ask(&Request::Wearables {}).await.unwrap_or_default(),
-        Source::Stopped(..) => Vec::new(),
-    };
-    print_rows(&Found { rows, before }, &filter, wearables, archived)
+    let devices = source.ask(Request::DeviceNames {}).await.unwrap_or_default();
+    print_rows(&Found { rows, before }, &filter, devices, archived)
 }
 
 /// The rows of a file that was changed are shown, too, but nobody shall take them for the journal's.
@@ -225,7 +221,7 @@ fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result
         let searched = format!(
             "the file has {has}; to prove whose they are: gateway audit verify FILE --gateway-key FINGERPRINT"
         );
-        print_rows(&found, filter, Vec::new(), Some(searched))?;
+        print_rows(&found, filter, BTreeMap::new(), Some(searched))?;
     }
     if verdict.findings.is_empty() {
         return Ok(());
@@ -239,12 +235,12 @@ fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result
 fn print_rows(
     Found { rows, before }: &Found,
     filter: &Filter,
-    wearables: Vec<WearableView>,
+    devices: BTreeMap<String, String>,
     searched: Option<String>,
 ) -> Result<(), Stop> {
     let none = rows.is_empty().then(|| none_fits(filter));
     let now = Clock::start().now().wall;
-    let name = super::journal::names(wearables);
+    let name = super::journal::names(devices);
     let said = |EntryView { n, time, happening }: &EntryView| {
         let said = happening.sentence(&name).1;
         behind(&format!("{n:>7}  {}  ", when::exactly(time)), &harmless(&when::localised(&said, now)))

@@ -54,7 +54,10 @@ impl Verb {
                     web::handover(&common, since.at.0, &html, german).await.map(done)
                 }
                 Self::Web { common, network } => web::web(&common, network).await.map(done),
-                Self::Status { common } => common.print(&Request::Status {}, status).await.map(done),
+                Self::Status { common } => {
+                    let called = device_names(&common).await;
+                    common.print(&Request::Status {}, |stands| status(stands, &called)).await.map(done)
+                }
                 Self::Patients { common, wide } => {
                     let said = |beds: &Vec<PatientView>| patients(beds, wide);
                     common.print_seen(&Request::Patients {}, said).await.map(done)
@@ -83,7 +86,8 @@ impl Verb {
                 }
                 Self::Refusals { common, last } => {
                     let request = Request::Refusals { limit: last };
-                    common.print(&request, |r: &Vec<RefusalView>| refusals(r)).await.map(done)
+                    let called = device_names(&common).await;
+                    common.print(&request, |r: &Vec<RefusalView>| refusals(r, &called)).await.map(done)
                 }
                 Self::Patient(verb) => patient::patient(verb).await.map(done),
                 Self::Clinic { common, name, phone } => patient::clinic(&common, name, phone).await.map(done),

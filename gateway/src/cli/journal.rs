@@ -18,7 +18,7 @@ use crate::{
     control::Request,
     sentence,
     store::journal::Stream,
-    ward::view::{EntryView, JournalProof, PersonView, Row, WearableView},
+    ward::view::{EntryView, JournalProof, PersonView, Row},
     when,
 };
 
@@ -30,9 +30,7 @@ const AGAIN: Duration = Duration::from_secs(1);
 const WAIT: Duration = Duration::from_secs(30);
 
 /// What a row calls a device: by its name, or by the beginning of its UUID.
-pub(super) fn names(wearables: Vec<WearableView>) -> impl Fn(&DeviceId) -> String {
-    let names: BTreeMap<String, String> =
-        wearables.into_iter().filter_map(|wearable| Some((wearable.id, wearable.name?))).collect();
+pub(super) fn names(names: BTreeMap<String, String>) -> impl Fn(&DeviceId) -> String {
     move |device: &DeviceId| {
         let id = device.to_string();
         names.get(&id).cloned().unwrap_or_else(|| id.chars().take(8).collect())
@@ -46,8 +44,7 @@ pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
         common.print(&request, |_: &Vec<EntryView>| String::new()).await?;
         return Ok(());
     }
-    let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
-    let name = names(wearables);
+    let name = names(common.ask(&Request::DeviceNames {}).await.unwrap_or_default());
     let people: Vec<PersonView> = common.ask(&Request::People { all: true }).await?;
     let called = Called::of_people(&people);
     let now = Clock::start().now().wall;

@@ -30,7 +30,7 @@ use crate::{
     when,
 };
 
-pub(super) fn status(status: &Status) -> String {
+pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String {
     let uptime = Readable(Duration::from_millis(status.uptime_ms));
     let checking = status.storage_checking.as_ref().map(|table| {
         format!("\nchecking    the database (now {table}), which was not closed when the gateway ended; nothing to do")
@@ -112,7 +112,7 @@ pub(super) fn status(status: &Status) -> String {
         status.samples_stored,
         status.data_dir,
         status.key_protection,
-        refused(status),
+        refused(status, called),
         backup.into_iter().chain(second).chain(brokers).collect::<String>(),
         checking.unwrap_or_default(),
         taking_over.unwrap_or_default(),
@@ -130,7 +130,7 @@ pub(super) fn status(status: &Status) -> String {
 }
 
 /// How many were refused, which of that is harmless, and for whom somebody has to do something.
-fn refused(status: &Status) -> String {
+fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
     let mut said = format!("{} since start", status.refused);
     if status.refused_resumptions > 0 && status.replaced_since.is_none() {
         let count = status.refused_resumptions;
@@ -143,8 +143,8 @@ fn refused(status: &Status) -> String {
         said += &if kind == "patient" {
             format!("\nnot paired  the computer of {id}, from {source}: gateway pair {id}")
         } else {
-            let id: String = id.chars().take(8).collect();
-            format!("\nnot paired  wearable {id}, from {source}: gateway pair --wearable PATIENT")
+            let name = Some(called(id)).filter(|name| name != id).unwrap_or_else(|| format!("{id:.8}"));
+            format!("\nnot paired  wearable {name}, from {source}: gateway pair --wearable PATIENT")
         };
     }
     if !status.not_paired.is_empty() {
@@ -171,13 +171,13 @@ pub(super) fn firmware(images: &[ImageView]) -> String {
     table(["IMAGE", "HARDWARE", "VERSION", "BYTES", "SIGNATURE", "PUBLISHED"], rows)
 }
 
-pub(super) fn refusals(refusals: &[RefusalView]) -> String {
+pub(super) fn refusals(refusals: &[RefusalView], called: &dyn Fn(&str) -> String) -> String {
     if refusals.is_empty() {
         return "nothing was refused since the gateway started".into();
     }
     let rows = refusals
         .iter()
-        .map(|r| [when::exactly(&r.time), r.source.clone(), r.client.clone(), r.reason.clone()]);
+        .map(|r| [when::exactly(&r.time), r.source.clone(), called(&r.client), r.reason.clone()]);
     table(["TIME", "SOURCE", "CLIENT", "REASON"], rows)
 }
 

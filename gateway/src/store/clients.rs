@@ -172,6 +172,23 @@ impl View<'_> {
         )
     }
 
+    /// What people call devices, by UUID: history tells of revoked ones, too. One whose name another has taken gets the beginning of
+    /// its UUID beside it.
+    pub(crate) fn device_names(&self) -> Result<BTreeMap<String, String>, StoreError> {
+        let mut clients = self.clients()?;
+        clients.retain(|client| matches!(client.id, ClientId::Wearable(_)));
+        clients.sort_by_key(|client| (client.standing != Standing::Active, Reverse(client.paired_at)));
+        let (mut names, mut taken) = (BTreeMap::new(), BTreeSet::new());
+        for client in clients {
+            let (id, Some(name)) = (client.id.to_string(), client.name) else { continue };
+            names.entry(id).or_insert_with_key(|id| {
+                let is_own = taken.insert(name.to_string()) || client.standing == Standing::Active;
+                if is_own { name.to_string() } else { format!("{name} ({id:.8})") }
+            });
+        }
+        Ok(names)
+    }
+
     /// The patients whose computers may log in, by id.
     ///
     /// # Errors

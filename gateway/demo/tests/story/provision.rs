@@ -103,7 +103,11 @@ fn who_replaces_a_wearable_is_told_its_intervals_and_gets_its_label() {
     ward.ask(&["patient", "add", "Patient A"]);
     let _broken = ward.pair_wearable("W1", "P001", &[]);
     ward.ask(&["settings", "W1", "--upload", "30s"]);
-    ward.ask(&["revoke", "W1"]);
+    let uuid = ward.ask(&["revoke", "W1"]).as_str().unwrap().to_owned();
+    for history in [&["journal"][..], &["audit", "list"]] {
+        let said = ward.verb(history).text();
+        assert!(said.contains("W1") && !said.contains(&uuid[..8]), "it keeps its name: {said}");
+    }
     let new = showing(&ward, "W2");
     let said = ward.verb(&["provision", "scan", &shown(&new).0, "--patient", "P001"]).text();
     assert!(said.contains("sends every 30 s") && said.contains("gateway provision label W2"), "{said}");
