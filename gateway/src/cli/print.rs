@@ -131,12 +131,17 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
 
 /// How many were refused, which of that is harmless, and for whom somebody has to do something.
 fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
-    let mut said = format!("{} since start", status.refused);
+    let refused = status.refused.saturating_sub(status.refused_before_pairing);
+    let mut said = format!("{refused} since start");
+    if status.refused_before_pairing > 0 {
+        let count = status.refused_before_pairing;
+        said += &format!(", beside {count} of wearables that waited for their code and were then paired");
+    }
     if status.refused_resumptions > 0 && status.replaced_since.is_none() {
         let count = status.refused_resumptions;
         said += &format!("; {count} only had to log in afresh, as all do by themselves after a restore");
     }
-    if status.refused > status.refused_resumptions {
+    if refused > status.refused_resumptions {
         said += "; who and why: gateway refusals";
     }
     for NotPaired { kind, id, source } in &status.not_paired {

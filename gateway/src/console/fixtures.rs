@@ -345,6 +345,7 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
         certificates_ending: 0,
         unattended: Vec::new(),
         refused_resumptions: 0,
+        refused_before_pairing: 0,
         not_paired: Vec::new(),
         legacy: None,
         data_dir: "/tmp/gateway-D001".into(),

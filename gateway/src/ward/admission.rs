@@ -214,7 +214,13 @@ impl Ward {
             ledger.pin(&wanted, pinned.login.key_id(), pins)
         });
         match kept.await {
-            Ok(()) => Ok((id, granted)),
+            Ok(()) => {
+                if matches!(id, ClientId::Wearable(_)) {
+                    let at = self.now().mono;
+                    self.state().refusals.has_paired(&arrival.source, at);
+                }
+                Ok((id, granted))
+            }
             Err(StoreError::CodeInUse) => {
                 let given_back = self.store.write(move |ledger| ledger.give_back_guess(selector)).await;
                 given_back.map_err(|error| local(&error))?;

@@ -526,6 +526,10 @@ impl Ward {
                 link.errors += 1;
             }
         }
+        if *fault == Fault::DeniedCodeUnknown {
+            let at = self.now().mono;
+            self.state().refusals.came_early(source, at);
+        }
         if self.state().refusals.note(view, fault) {
             self.happened(Happening::Refused { source: source.to_owned(), client: client.cloned(), reason });
         }

@@ -287,6 +287,7 @@ impl Ward {
             to_take_over: state.stored.to_take_over,
             refused: state.refusals.total(),
             refused_resumptions: state.refusals.resumptions(),
+            refused_before_pairing: state.refusals.before_pairing(),
             not_paired: state.refusals.not_paired(now.mono),
             gateway_clock_ahead_ms: state.clocks.own_error(now),
             replaced_since: state.lives.replaced_since().map(rfc3339),

@@ -1,7 +1,12 @@
 //! What was refused since this start: the last of it for the `refusals` verb, and how much of it is worth an event line
 //! and a row of the journal. A flood is counted, not written; and noise cannot hide those who claimed to be somebody.
 
-use std::{collections::VecDeque, num::NonZeroU32, time::Duration};
+use std::{
+    collections::VecDeque,
+    net::{IpAddr, SocketAddr},
+    num::NonZeroU32,
+    time::Duration,
+};
 
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use protocol::{error::Fault, id::ClientId, mistake::Mistake, time::Monotonic};
@@ -17,6 +22,9 @@ const TOLD_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is not zero")
 const NAMED: usize = 20;
 const NAMED_FOR: Duration = Duration::from_secs(3_600);
 
+/// Tries that lie further apart are not those of one wearable that waits for its code.
+const SAME_WAIT: Duration = Duration::from_secs(120);
+
 /// The refusals of one start.
 #[derive(Debug)]
 pub(super) struct Refusals {
@@ -24,6 +32,10 @@ pub(super) struct Refusals {
     total: u64,
     /// Of these, resumptions: such a client logs in afresh by itself.
     resumptions: u64,
+    /// Who came with a code that was not open, how often, and when last. A wearable that shows its code does, until that is typed here.
+    early: VecDeque<(IpAddr, u64, Monotonic)>,
+    /// Such tries from where a wearable was paired soon after.
+    before_pairing: u64,
     not_paired: VecDeque<(ClientId, String, Monotonic)>,
     untold: u64,
     noise: DefaultDirectRateLimiter,
@@ -37,6 +49,8 @@ impl Default for Refusals {
             last: VecDeque::new(),
             total: 0,
             resumptions: 0,
+            early: VecDeque::new(),
+            before_pairing: 0,
             not_paired: VecDeque::new(),
             untold: 0,
             noise: bucket(),
@@ -55,6 +69,29 @@ impl Refusals {
         let told = bucket.check().is_ok();
         self.untold += u64::from(!told);
         told
+    }
+
+    /// Takes note of a try with a code that is not open.
+    pub(super) fn came_early(&mut self, source: &str, now: Monotonic) {
+        let Ok(source) = source.parse::<SocketAddr>() else { return };
+        let tries = self.take_early(source, now) + 1;
+        self.early.push_front((source.ip(), tries, now));
+        self.early.truncate(KEPT);
+    }
+
+    /// A wearable knew its code: its tries until then were no guesses.
+    pub(super) fn has_paired(&mut self, source: &str, now: Monotonic) {
+        self.before_pairing += source.parse().map_or(0, |source| self.take_early(source, now));
+    }
+
+    fn take_early(&mut self, source: SocketAddr, now: Monotonic) -> u64 {
+        let place = self.early.iter().position(|(known, ..)| *known == source.ip());
+        let early = place.and_then(|place| self.early.remove(place));
+        early.filter(|(.., last)| now.since(*last) < SAME_WAIT).map_or(0, |(_, tries, _)| tries)
+    }
+
+    pub(super) const fn before_pairing(&self) -> u64 {
+        self.before_pairing
     }
 
     /// Takes note of who came with keys that are not paired here.
@@ -158,6 +195,19 @@ mod tests {
         let named = refusals.not_paired(Monotonic(0));
         assert_eq!((named.len(), &*named[0].id, &*named[1].id), (NAMED, "P99", "P98"));
         assert!(refusals.not_paired(Monotonic(0) + NAMED_FOR).is_empty());
+    }
+
+    #[test]
+    fn only_tries_that_led_to_a_pairing_count_as_harmless() {
+        let mut refusals = Refusals::default();
+        refusals.came_early("192.0.2.1:1", Monotonic(0));
+        let later = Monotonic(0) + SAME_WAIT;
+        for source in ["192.0.2.1:2", "192.0.2.2:2", "192.0.2.1:3"] {
+            refusals.came_early(source, later);
+        }
+        refusals.has_paired("192.0.2.1:4", later);
+        refusals.has_paired("192.0.2.1:5", later);
+        assert_eq!(refusals.before_pairing(), 2);
     }
 
     #[test]

@@ -310,6 +310,9 @@ pub struct Status {
     /// Of these, resumptions: such a client logs in afresh by itself.
     #[serde(default)]
     pub refused_resumptions: u64,
+    /// Of these, tries of wearables whose code was not open yet, and that were paired then.
+    #[serde(default)]
+    pub refused_before_pairing: u64,
     /// The last of those who were refused within an hour for not being paired, and have not logged in since.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_paired: Vec<NotPaired>,

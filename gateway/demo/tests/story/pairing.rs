@@ -94,6 +94,7 @@ fn a_wearable_that_shows_its_own_code_is_paired_from_the_gateway() {
     let _patient = ward.pair("P001", &[]);
     let wearable = ward.wearable("W1", &["--show-code"]);
     let code = wearable.wait(&json!({"event": "code"}));
+    ward.gateway().wait(&json!({"event": "refused"}));
     let offer =
         ward.ask(&["pair", "--wearable", "--patient", "P001", "--code", code["code"].as_str().unwrap()]);
     assert_eq!(
@@ -104,6 +105,8 @@ fn a_wearable_that_shows_its_own_code_is_paired_from_the_gateway() {
     wearable.wait(&json!({"event": "session"}));
     wearable.wait(&json!({"event": "acknowledged"}));
     assert_eq!(ward.ask(&["wearables"])[0]["patient"], "P001");
+    let said = ward.verb(&["status"]).text();
+    assert!(said.contains("refused     0 since start, beside") && !said.contains("who and why"), "{said}");
 }
 
 #[test]
