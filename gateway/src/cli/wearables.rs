@@ -20,7 +20,7 @@ use serde::Serialize;
 
 use super::{
     Common,
-    ask::{agreed, device_names},
+    ask::{agreed, can_ask, device_names},
     line,
     print::{firmware, interval},
 };
@@ -35,11 +35,13 @@ use crate::{
 /// Longest file of the maker's public key, and of a signed image, in bytes.
 const MAX_KEY_FILE: usize = 256;
 const MAX_IMAGE: usize = image::HEADER + image::MAX_BODY as usize;
+const RESTARTS: &str = "Each wearable that takes this image restarts, and measures nothing meanwhile: its bed may get a \"no data\" \
+                        alarm, which ends when it measures again. Tell the ward";
 
 /// What can be done with firmware.
 #[derive(Debug, Subcommand)]
 pub enum FirmwareVerb {
-    /// Keep a signed image and offer it to the wearables that it fits.
+    /// Keep a signed image and offer it to the wearables that it fits. They restart for it, which can raise a "no data" alarm.
     Publish {
         /// Which gateway.
         #[command(flatten)]
@@ -49,6 +51,9 @@ pub enum FirmwareVerb {
         /// The maker's public key (64 hexadecimal digits): refuse what it did not sign.
         #[arg(long, value_name = "FILE")]
         key: Option<PathBuf>,
+        /// Do not ask.
+        #[arg(long)]
+        yes: bool,
     },
     /// List the images that are offered.
     List {
@@ -196,13 +201,20 @@ fn said_of_settings(set: &SettingsView, name: &str) -> String {
 
 pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
     match verb {
-        FirmwareVerb::Publish { common, file: image, key } => {
-            let image = hex::encode(read(&image, MAX_IMAGE)?);
+        FirmwareVerb::Publish { common, file: image, key, yes } => {
+            let image = read(&image, MAX_IMAGE)?;
             let key = key.as_deref().map(read_public_key).transpose()?;
             // Asked first: an error would not tell whether the image is published.
             let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
-            let published: ImageView = common.ask(&Request::PublishFirmware { image, key }).await?;
-            let offered = Offered::of(&published, &wearables);
+            // The gateway says what is wrong with an image.
+            let offered = image::split(&image)
+                .map(|(header, _)| Offered::of(header.hardware(), header.version(), &wearables))
+                .unwrap_or_default();
+            let restarts = offered.fits + offered.unknown > 0;
+            let is_asked = restarts && !yes && !common.json && can_ask();
+            agreed(!is_asked, || format!("{RESTARTS}. Publish it now?"))?;
+            let request = Request::PublishFirmware { image: hex::encode(image), key };
+            let published: ImageView = common.ask(&request).await?;
             if common.json {
                 let told =
                     Published { image: &published, offered: offered.fits, not_connected: offered.absent };
@@ -216,6 +228,9 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let ImageView { image, version, hardware, length, .. } = &published;
             line(&format!("image {image}: version {version} for {hardware}, {length} bytes, {judged}"))?;
             line(&offered.sentence(hardware))?;
+            if restarts && !is_asked {
+                line(RESTARTS)?;
+            }
             if offered.fits > 0 { line("how far each is: gateway wearables --wide") } else { Ok(()) }
         }
         FirmwareVerb::List { common } => {
@@ -272,16 +287,16 @@ struct Offered {
 }
 
 impl Offered {
-    fn of(image: &ImageView, wearables: &[WearableView]) -> Self {
+    fn of(hardware: &str, version: u32, wearables: &[WearableView]) -> Self {
         let mut offered = Self::default();
         // Old devices take no firmware.
         for wearable in wearables.iter().filter(|wearable| !wearable.only_sends()) {
             match &wearable.status {
                 None => offered.unknown += 1,
-                Some(is) if is.hardware != image.hardware => {
+                Some(is) if is.hardware != hardware => {
                     offered.others.insert(is.hardware.clone());
                 }
-                Some(is) if is.firmware_version >= image.version => offered.up_to_date += 1,
+                Some(is) if is.firmware_version >= version => offered.up_to_date += 1,
                 Some(_) => {
                     offered.fits += 1;
                     offered.absent += usize::from(!wearable.connected);
@@ -356,9 +371,7 @@ mod tests {
             });
             serde_json::from_value(view).unwrap()
         };
-        let image = json!({"image": 1, "hardware": "x", "version": 7, "length": 1, "verified": true, "published": ""});
-        let image: ImageView = serde_json::from_value(image).unwrap();
-        let said = |wearables: &[WearableView]| Offered::of(&image, wearables).sentence("x");
+        let said = |wearables: &[WearableView]| Offered::of("x", 7, wearables).sentence("x");
         let others =
             [wearable(Some("z"), 1, true), wearable(Some("y"), 1, false), wearable(Some("y"), 1, true)];
         assert_eq!(said(&others), "no wearable here is x; there are: y, z");

@@ -63,7 +63,8 @@ fn a_wearable_takes_its_makers_new_firmware_even_when_it_is_killed_half_way() {
         }
     });
     let wearable = made(&ward, &wire.address());
-    publish(&ward, &second);
+    let said = ward.verb(&["firmware", "publish", &second]).text();
+    assert!(said.contains("may get a \"no data\" alarm"), "{said}");
     wearable.wait(&json!({"event": "update", "state": "receiving", "version": 2}));
     wearable.kill();
     drop(holds);
