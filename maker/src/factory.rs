@@ -120,7 +120,10 @@ fn places(args: &FactoryArgs, serial: &Serial, label: &Path, folder: &Path) -> S
     let place =
         args.data_dir.as_ref().map_or_else(String::new, |_| format!(" --data-dir {}", folder.display()));
     let next = if args.hardware.as_str() == HARDWARE {
-        format!("start it  wearable --name {} --show-code{place}\n", serial.as_str())
+        format!(
+            "start it  wearable --name {} --provision{place}\n          it shows a QR code for `gateway provision`; with --show-code instead, a code for `gateway pair`\n",
+            serial.as_str()
+        )
     } else {
         String::new()
     };

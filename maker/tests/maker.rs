@@ -260,7 +260,7 @@ fn a_making_that_fails_or_is_cut_off_leaves_no_device_and_can_be_done_again() {
     fs::write(at.join("device.making/device-id"), "half").unwrap();
     fs::remove_file(at.join("device.making/storage-key")).unwrap();
     let said = type_in(at, &make.replace("none/", "")).unwrap();
-    for part in ["out.svg", "out.json", "wearable --name SN-7 --show-code --data-dir"] {
+    for part in ["out.svg", "out.json", "wearable --name SN-7 --provision --data-dir", "--show-code"] {
         assert!(said.contains(part), "{part} in {said}");
     }
     assert!(at.join("device/storage-key").exists() && !at.join("device.making").exists());

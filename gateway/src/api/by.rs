@@ -37,7 +37,10 @@ impl Role {
         if typed.trim().eq_ignore_ascii_case("scorer") {
             return Ok(Self::Scorer);
         }
-        typed.parse().map_err(|error| format!("{error}; for POST /predict it is scorer"))
+        typed.parse().map_err(|error| match error {
+            NoRole::Auditor => error.to_string(),
+            NoRole::Other => format!("{error}; for POST /predict it is scorer"),
+        })
     }
 
     /// Whether they treat patients, and so can be asked to come to one.
@@ -66,15 +69,24 @@ impl fmt::Display for Role {
 
 /// What was typed is no role that somebody can have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("a role is nurse, doctor, technician or administrator")]
-pub struct NoRole;
+pub enum NoRole {
+    /// Who wants one for an auditor would else make them an administrator.
+    #[error(
+        "an auditor needs no account: give them a file (gateway audit export --out FILE) and, apart from it, the fingerprint of the key (gateway keys list alert)"
+    )]
+    Auditor,
+    /// Anything else.
+    #[error("a role is nurse, doctor, technician or administrator")]
+    Other,
+}
 
 impl FromStr for Role {
     type Err = NoRole;
 
     fn from_str(typed: &str) -> Result<Self, NoRole> {
         let typed = typed.trim().to_ascii_lowercase();
-        Self::OF_STAFF.into_iter().find(|role| role.to_string() == typed).ok_or(NoRole)
+        let none = if typed.starts_with("audit") { NoRole::Auditor } else { NoRole::Other };
+        Self::OF_STAFF.into_iter().find(|role| role.to_string() == typed).ok_or(none)
     }
 }
 

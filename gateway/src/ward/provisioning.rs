@@ -43,6 +43,10 @@ pub(crate) enum ProvisionError {
         Failure::CodeInvalid
     )]
     NotFound,
+    #[error(
+        "the device was not found, since multicast DNS is off at this gateway; its code may be right. Give the whole text of its QR code, or its address: with --at, or in a table's column address"
+    )]
+    NotSought,
     #[error(transparent)]
     NotNow(#[from] NotNow),
     #[error("provisioning is not started, or its time is over; start it, and say whose the device will be")]
@@ -110,7 +114,7 @@ impl ProvisionError {
     pub(crate) const fn code(&self) -> &'static str {
         match self {
             Self::Failed(failure) => failure.code(),
-            Self::NotFound => Failure::CodeInvalid.code(),
+            Self::NotFound | Self::NotSought => Failure::CodeInvalid.code(),
             Self::NotNow(_) | Self::Started(_) | Self::NothingToRetry => "not_now",
             Self::NotStarted => "not_started",
             Self::Cancelled => "cancelled",

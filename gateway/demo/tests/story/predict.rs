@@ -105,6 +105,7 @@ fn a_scorers_token_opens_the_score_alone_and_outlives_a_restart_until_it_is_take
     refuses(&https, &good, "taken back");
     ward.verb(&["token", "create", "--role", "scorer", "--expires", "367d"]).ended(64, &["at most"]);
     ward.verb(&["staff", "add", "A", "--role", "scorer"]).ended(64, &["a role is"]);
+    ward.verb(&["staff", "add", "A", "--role", "auditor"]).ended(64, &["gateway audit export"]);
 }
 
 #[test]

@@ -109,6 +109,9 @@ fn who_replaces_a_wearable_is_told_its_intervals_and_gets_its_label() {
         assert!(said.contains("W1") && !said.contains(&uuid[..8]), "it keeps its name: {said}");
     }
     let new = showing(&ward, "W2");
+    let typed = ward.verb(&["provision", "enter", "ABC-DEF-GH2", "--patient", "P001"]);
+    typed.ended(1, &["multicast DNS is off at this gateway"]);
+    ward.ask(&["provision", "cancel"]);
     let said = ward.verb(&["provision", "scan", &shown(&new).0, "--patient", "P001"]).text();
     assert!(said.contains("sends every 30 s") && said.contains("gateway provision label W2"), "{said}");
     new.wait(&json!({"event": "settings", "upload_ms": 30_000}));

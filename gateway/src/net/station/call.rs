@@ -96,7 +96,11 @@ impl Station {
         let mut wrong = Vec::new();
         let mut address = match target.address {
             Some(address) => address,
-            None => self.find(target, &wrong).await.ok_or(ProvisionError::NotFound)?,
+            None => {
+                let asks = self.facts.mdns && nearby::is_allowed();
+                let missing = if asks { ProvisionError::NotFound } else { ProvisionError::NotSought };
+                self.find(target, &wrong).await.ok_or(missing)?
+            }
         };
         let mut pace = tokio::time::interval(PACE);
         loop {
