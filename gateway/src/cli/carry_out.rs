@@ -25,7 +25,7 @@ use super::{
 use crate::{
     control::Request,
     selftest, sentence,
-    ward::view::{AlertReport, HoursKind, PatientView, RefusalView},
+    ward::view::{AlertReport, HoursKind, PatientView, RefusalView, Status},
     when,
 };
 
@@ -55,8 +55,17 @@ impl Verb {
                 }
                 Self::Web { common, network } => web::web(&common, network).await.map(done),
                 Self::Status { common } => {
-                    let called = device_names(&common).await;
-                    common.print(&Request::Status {}, |stands| status(stands, &called)).await.map(done)
+                    let stands: Status = common.ask(&Request::Status {}).await?;
+                    if common.json {
+                        return super::json(&stands).map(done);
+                    }
+                    // Only who is turned away needs a name, and a gateway in trouble no second question.
+                    let said = if stands.not_paired.is_empty() {
+                        status(&stands, &str::to_owned)
+                    } else {
+                        status(&stands, &device_names(&common).await)
+                    };
+                    super::line(said.trim_end()).map(done)
                 }
                 Self::Patients { common, wide } => {
                     let said = |beds: &Vec<PatientView>| patients(beds, wide);

@@ -2,6 +2,7 @@
 //! full login under the new key; only then the older one is replaced. It does not judge a login.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
