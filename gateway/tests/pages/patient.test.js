@@ -105,3 +105,12 @@ test("the other clinic's emergency goes over a text, which stays with its own cl
   await page.locator("#clinic-1.notable", { hasText: "NO CONNECTION" }).waitFor();
   assert.deepEqual(troubles, []);
 });
+
+test("who is discharged during a call reads whom to telephone, and has no button that cannot work", async () => {
+  await press("I need help");
+  await page.getByText("Help is called", { exact: true }).waitFor();
+  north.ask("patient", "discharge", "P001", "--yes");
+  await press(/Clinic North/);
+  await page.getByText(/Clinic North no longer watches over you/).waitFor();
+  for (const gone of ["#call", "#over", "#return", "#write"]) assert.equal(await page.locator(gone).isVisible(), false, gone);
+});
