@@ -110,28 +110,40 @@ pub struct By {
     person: String,
     role: Role,
     via: Via,
+    /// Whether they are signed in at the owner's terminal: what is done there has their name and role, and the terminal's rights.
+    #[serde(skip)]
+    is_at_terminal: bool,
 }
 
 impl By {
+    const fn new(person: String, role: Role, via: Via) -> Self {
+        Self { person, role, via, is_at_terminal: false }
+    }
+
     /// A process at the control socket. Only the owner of the data folder and root are let in there.
     pub(crate) fn process(caller: &UCred) -> Self {
         let person = if caller.uid() == 0 { "root".into() } else { format!("uid {}", caller.uid()) };
-        Self { person, role: Role::Owner, via: via(caller) }
+        Self::new(person, Role::Owner, via(caller))
     }
 
     /// A member of the staff who has shown their PIN.
     pub(super) fn member(Member { name, role, .. }: &Member, via: Via) -> Self {
-        Self { person: name.clone(), role: *role, via }
+        Self::new(name.clone(), *role, via)
+    }
+
+    /// A process at the control socket at which this member of the staff is signed in.
+    pub(super) fn at_terminal(member: &Member, caller: &UCred) -> Self {
+        Self { is_at_terminal: true, ..Self::member(member, via(caller)) }
     }
 
     /// A program, or a screen on a wall, that has shown its token.
     pub(super) fn token(access: &Access, via: Via) -> Self {
-        Self { person: token_name(access), role: access.role, via }
+        Self::new(token_name(access), access.role, via)
     }
 
     /// The owner of the data folder before a browser, under the name that they had at the control socket.
     pub(super) fn owner(person: &str, source: IpAddr) -> Self {
-        Self { person: person.to_owned(), role: Role::Owner, via: Via::Browser(source) }
+        Self::new(person.to_owned(), Role::Owner, Via::Browser(source))
     }
 
     /// A screen at which people answer by name; it may no more than who is signed in there.
@@ -141,13 +153,13 @@ impl By {
 
     /// Somebody before a browser.
     pub(super) fn stranger(source: IpAddr) -> Self {
-        Self { person: format!("browser at {source}"), role: Role::Stranger, via: Via::Browser(source) }
+        Self::new(format!("browser at {source}"), Role::Stranger, Via::Browser(source))
     }
 
     /// A program that holds the gateway itself.
     #[must_use]
     pub fn program(name: &str) -> Self {
-        Self { person: name.to_owned(), role: Role::Owner, via: Via::Program }
+        Self::new(name.to_owned(), Role::Owner, Via::Program)
     }
 
     /// Whether a member of the staff of this name would be taken for somebody else.
@@ -163,13 +175,13 @@ impl By {
 
     /// Whether it is a member of the staff: neither the owner, nor a token, nor just whoever stands at a screen.
     pub(crate) fn is_member(&self) -> bool {
-        self.role != Role::Owner && !Self::is_taken(&self.person)
+        self.role() != Role::Owner && !Self::is_taken(&self.person)
     }
 
-    /// What they are.
+    /// Whose rights they have.
     #[must_use]
     pub const fn role(&self) -> Role {
-        self.role
+        if self.is_at_terminal { Role::Owner } else { self.role }
     }
 }
 

@@ -1,6 +1,12 @@
 //! Who asks: the owner of the data folder, a member of the staff with their PIN, or another program with its token. Browsers: `browser`.
 
-use std::{collections::BTreeMap, fmt, net::IpAddr, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    fmt,
+    net::IpAddr,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
 
 use crypto::sha256;
 use host::{
@@ -12,7 +18,7 @@ use rand_core::Rng;
 use serde::{Deserialize, Serialize};
 use tokio::{net::unix::UCred, task::spawn_blocking};
 
-use super::{Api, By, by::via};
+use super::{Api, By, Via, by::via};
 use crate::{
     happening::{Happening, StaffStep},
     pin,
@@ -114,7 +120,31 @@ impl Tries {
     }
 }
 
+/// Which process has shown whose PIN, the newest first.
+#[derive(Debug, Default)]
+pub(super) struct Proved(Mutex<VecDeque<(Via, String)>>);
+
+impl Proved {
+    fn keep(&self, via: Via, name: &str) {
+        let (mut all, new) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), (via, key(name)));
+        all.retain(|known| *known != new);
+        all.push_front(new);
+        all.truncate(MOST);
+    }
+
+    fn has(&self, via: Via, name: &str) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(&(via, key(name)))
+    }
+}
+
 impl Api {
+    /// Who asks at a terminal that says who is signed in there. The name counts if that process has shown their PIN; else it is the owner.
+    /// No PIN is looked at again, and nothing is refused: an emergency must not wait behind somebody's guessing, or fail with a lock.
+    pub(crate) fn at_terminal(&self, caller: &UCred, name: &str) -> By {
+        let member = self.ward.member(name).filter(|member| self.proved.has(via(caller), &member.name));
+        member.map_or_else(|| By::process(caller), |member| By::at_terminal(&member, caller))
+    }
+
     /// Who asks. Without a login it is the owner of the data folder: nobody else is let in at the socket.
     ///
     /// # Errors
@@ -125,6 +155,7 @@ impl Api {
             Some(Login::Token { token }) => Ok(By::token(&self.access(token)?.0, via(caller))),
             Some(Login::Pin { name, pin }) => {
                 let member = self.member(&By::process(caller), Source::User(caller.uid()), name, pin).await?;
+                self.proved.keep(via(caller), &member.name);
                 Ok(By::member(&member, via(caller)))
             }
         }
@@ -404,6 +435,37 @@ mod tests {
         assert!(half.contains("a login has a name and a pin, or a token"), "{half}");
         let watching = refused(r#"{"verb":"watch","login":{"name":"Nurse A","pin":"1"}}"#).await.unwrap();
         assert!(watching.starts_with("this is not the PIN of Nurse A"), "{watching}");
+        serving.abort();
+    }
+
+    #[tokio::test]
+    async fn what_a_terminal_does_has_the_name_of_who_has_signed_in_there_and_is_never_refused_for_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let api = Arc::new(api(folder.path()).await);
+        add(&api, "Cleo", Role::Technician).await;
+        let serving = tokio::spawn(ControlSocket::bind(folder.path()).unwrap().serve(Arc::clone(&api)));
+        let mut client = Client::connect(folder.path()).await.unwrap().signed_in(Some("Cleo".into()));
+        // A technician may admit nobody.
+        let mut admitted_by = async || {
+            let person = crate::person::Details { name: Some("A".into()), ..Default::default() };
+            let admit = Request::Admit { patient: None, person };
+            client.request::<serde_json::Value>(&admit).await.unwrap();
+            api.ward.write_journal().await.unwrap();
+            let mut told = api.ward.journal(9).await.unwrap().into_iter().map(|entry| entry.happening);
+            let newest = told.find(|told| matches!(told, Happening::Patient { .. })).unwrap();
+            let by = &serde_json::to_value(newest).unwrap()["by"];
+            ["person", "role"].map(|field| by[field].as_str().unwrap().to_owned())
+        };
+        assert_eq!(admitted_by().await[1], "owner", "a name alone proves nothing");
+        assert_eq!(code(&api, &pin("Cleo", PIN)).await, None);
+        for _ in 0..TRIES {
+            code(&api, &pin("Cleo", "4072")).await;
+        }
+        let guessing = api.tries.lock().await;
+        assert_eq!(admitted_by().await, ["Cleo", "technician"], "locked, and while PINs wait");
+        drop(guessing);
+        api.carry_out(Request::RemoveStaff { name: "Cleo".into() }, &By::program("a test")).await.unwrap();
+        assert_eq!(admitted_by().await[1], "owner");
         serving.abort();
     }
 

@@ -56,7 +56,7 @@ impl Desk {
         self.proves = Some((ask, Login::Pin { name, pin }));
     }
 
-    /// As whom something is asked for; absent: as this screen.
+    /// With whose PIN and rights something is asked for; absent: with this screen's.
     pub(super) fn login(&self, ask: &Ask) -> Option<&Login> {
         let proves = self.proves.as_ref().filter(|(proved, _)| proved == ask).map(|(_, login)| login);
         proves.or_else(|| self.here.as_ref().filter(|_| ask.is_personal()))

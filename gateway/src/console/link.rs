@@ -18,7 +18,7 @@ use tokio::{
 use super::{
     messages::life,
     screen::{Draft, Span},
-    signals::{SIGNALS, watch_signals},
+    signals::{Look, SIGNALS, watch_signals},
     talk::{self, Deed, Talked},
 };
 use crate::{
@@ -157,7 +157,8 @@ impl Ask {
         )
     }
 
-    /// Whether it is asked for as who is signed in. All else is for whoever is at the screen: an emergency waits for no PIN.
+    /// Whether it is asked for with the PIN and the rights of who is signed in. All else only has their name: an emergency waits for no PIN
+    /// and no role.
     pub(super) const fn is_personal(&self) -> bool {
         self.can_harm() || matches!(self, Self::Take { name: None, .. } | Self::Pass { name: None, .. })
     }
@@ -263,13 +264,15 @@ pub(super) struct Link {
     /// The gateway's folder, once it has said so.
     folder: Option<PathBuf>,
     wishes: JoinSet<()>,
-    readings: mpsc::Sender<Ask>,
+    /// Who is signed in at the screen.
+    signed_in: Option<String>,
+    readings: mpsc::Sender<(Option<String>, Ask)>,
     replies: mpsc::Sender<(Ask, Answer)>,
     pub(super) answers: mpsc::Receiver<(Ask, Answer)>,
     pub(super) events: Watch,
     /// Signals of the device that is looked at.
     pub(super) signals: mpsc::Receiver<WardEvent>,
-    looked_at: [watch::Sender<Option<String>>; 2],
+    looked_at: [watch::Sender<Option<Look>>; 2],
     reader: JoinHandle<()>,
     watchers: JoinSet<()>,
 }
@@ -296,6 +299,7 @@ impl Link {
         Ok(Self {
             target: target.clone(),
             folder: None,
+            signed_in: None,
             wishes: JoinSet::new(),
             readings,
             replies,
@@ -324,6 +328,11 @@ impl Link {
         self.folder.get_or_insert_with(|| folder.into());
     }
 
+    /// From now on all is asked in this name, or in the screen's own.
+    pub(super) fn sign(&mut self, name: Option<&str>) {
+        self.signed_in = name.map(str::to_owned);
+    }
+
     /// Asks; false if the gateway has not answered so much that nothing more is taken. A message always is.
     pub(super) fn ask(&mut self, ask: Ask) -> bool {
         self.ask_as(None, ask)
@@ -331,8 +340,9 @@ impl Link {
 
     /// The same for somebody who shows who they are.
     pub(super) fn ask_as(&mut self, login: Option<Login>, ask: Ask) -> bool {
+        let signed_in = self.signed_in.clone();
         if ask.is_reading() {
-            return self.readings.try_send(ask).is_ok();
+            return self.readings.try_send((signed_in, ask)).is_ok();
         }
         while self.wishes.try_join_next().is_some() {}
         if self.wishes.len() >= QUEUE && ask.text().is_none() {
@@ -340,7 +350,7 @@ impl Link {
         }
         let (target, folder, replies) = (self.target.clone(), self.folder.clone(), self.replies.clone());
         self.wishes.spawn(async move {
-            let answer = wish(&target, folder, login, ask.clone()).await;
+            let answer = wish(&target, folder, login, signed_in, ask.clone()).await;
             replies.send((ask, answer)).await.ok();
         });
         true
@@ -350,10 +360,10 @@ impl Link {
     pub(super) fn look_at(&self, devices: [Option<&str>; 2]) {
         for (looked_at, device) in self.looked_at.iter().zip(devices) {
             looked_at.send_if_modified(|looked_at| {
-                let is_other = looked_at.as_deref() != device;
-                if is_other {
-                    *looked_at = device.map(str::to_owned);
-                }
+                let look =
+                    device.map(|device| Look { device: device.to_owned(), by: self.signed_in.clone() });
+                let is_other = *looked_at != look;
+                *looked_at = look;
                 is_other
             });
         }
@@ -376,7 +386,13 @@ impl Drop for Link {
 }
 
 /// Asks on a connection of its own. How long a message waits, the person sees and decides; all else is given up after a while.
-async fn wish(target: &Target, folder: Option<PathBuf>, login: Option<Login>, ask: Ask) -> Answer {
+async fn wish(
+    target: &Target,
+    folder: Option<PathBuf>,
+    login: Option<Login>,
+    signed_in: Option<String>,
+    ask: Ask,
+) -> Answer {
     let is_message = ask.text().is_some();
     let takes_long = is_message || matches!(ask, Ask::Talk { .. });
     let done = async {
@@ -388,7 +404,7 @@ async fn wish(target: &Target, folder: Option<PathBuf>, login: Option<Login>, as
             Some(client) => client,
             None => target.connect().await?,
         };
-        carry_out(&mut client.logged_in(login), ask).await
+        carry_out(&mut client.logged_in(login).signed_in(signed_in), ask).await
     };
     let done = if takes_long { done.await } else { answered_within("gateway", ANSWER_LIMIT, done).await };
     // Whether the gateway is gone, its events tell.
@@ -408,8 +424,13 @@ async fn wish(target: &Target, folder: Option<PathBuf>, login: Option<Login>, as
     })
 }
 
-async fn read(mut client: Client, mut questions: mpsc::Receiver<Ask>, replies: mpsc::Sender<(Ask, Answer)>) {
-    while let Some(ask) = questions.recv().await {
+async fn read(
+    mut client: Client,
+    mut questions: mpsc::Receiver<(Option<String>, Ask)>,
+    replies: mpsc::Sender<(Ask, Answer)>,
+) {
+    while let Some((signed_in, ask)) = questions.recv().await {
+        client = client.signed_in(signed_in);
         let failed = |stop: Stop, ask| match (Stop::exit_of(&stop), ask) {
             (Exit::Unavailable, _) => Answer::Gone,
             (_, Ask::Trend { patient, span, .. }) => Answer::Trend { patient, span, trend: None },
@@ -523,31 +544,60 @@ async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, Stop> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{AsyncBufReadExt, BufReader};
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
     use super::*;
 
-    #[tokio::test]
-    async fn an_emergency_waits_behind_no_other_wish() {
-        let folder = tempfile::tempdir().unwrap();
-        let listener = tokio::net::UnixListener::bind(folder.path().join("control.sock")).unwrap();
-        // A gateway that hears everything and answers nothing.
-        let (heard, mut lines) = mpsc::channel::<String>(QUEUE);
+    const UNKNOWN: &str =
+        "{\"refused\":{\"exit\":2,\"message\":\"no request: unknown field `signed_in`\"}}\n";
+
+    /// A link to a gateway that hears everything, does not know `signed_in`, and answers nothing else.
+    async fn link(folder: &std::path::Path) -> (Link, mpsc::Receiver<String>, JoinHandle<()>) {
+        let listener = tokio::net::UnixListener::bind(folder.join("control.sock")).unwrap();
+        let (heard, lines) = mpsc::channel::<String>(QUEUE);
         let serving = tokio::spawn(async move {
             let mut callers = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 let heard = heard.clone();
                 callers.spawn(async move {
-                    let (reader, _writer) = stream.into_split();
+                    let (reader, mut writer) = stream.into_split();
                     let mut lines = BufReader::new(reader).lines();
                     while let Ok(Some(line)) = lines.next_line().await {
+                        if line.contains("signed_in") {
+                            writer.write_all(UNKNOWN.as_bytes()).await.ok();
+                        }
                         heard.send(line).await.ok();
                     }
                 });
             }
         });
-        let target = Target { id: None, data_dir: Some(folder.path().to_owned()) };
-        let mut link = Link::open(&target).await.unwrap();
+        let target = Target { id: None, data_dir: Some(folder.to_owned()) };
+        (Link::open(&target).await.unwrap(), lines, serving)
+    }
+
+    #[tokio::test]
+    async fn all_is_asked_in_the_name_of_who_is_signed_in_and_of_an_older_gateway_without_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let (mut link, mut lines, serving) = link(folder.path()).await;
+        let mut next = async || lines.recv().await.unwrap();
+        assert!(next().await.contains("watch"));
+        link.sign(Some("Ann"));
+        let fire = Draft { is_emergency: true, to: None, text: "Fire".into() };
+        for (ask, verb) in [(Ask::Send(fire), "alert"), (Ask::People, "people")] {
+            assert!(link.ask(ask));
+            let (first, again) = (next().await, next().await);
+            assert!(first.contains(r#""signed_in":"Ann""#) && first.contains(verb), "{first}");
+            assert!(!again.contains("Ann") && again.contains(verb), "{again}");
+        }
+        link.look_at([Some("a device"), None]);
+        assert!(next().await.contains("Ann"));
+        serving.abort();
+    }
+
+    #[tokio::test]
+    async fn an_emergency_waits_behind_no_other_wish() {
+        let folder = tempfile::tempdir().unwrap();
+        let (mut link, mut lines, serving) = link(folder.path()).await;
         let message = |text: &str| Draft { is_emergency: false, to: None, text: text.into() };
         assert!(link.ask(Ask::Standby { patient: "P001".into(), until: None }));
         assert!(link.ask(Ask::Send(message("Tea"))));

@@ -269,6 +269,7 @@ pub fn run_with(
                 }
             }
             state.tick(now);
+            link.sign(state.desk.name());
             if let Some(ask) = state.wanted_in_talk() {
                 wish(&mut link, &mut state, &ask, now);
             }

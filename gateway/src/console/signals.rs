@@ -25,28 +25,37 @@ const ASK_AGAIN: Duration = Duration::from_secs(100);
 /// A device that sends nothing was not there, or has come back since.
 const NOTHING_CAME: Duration = Duration::from_secs(10);
 
+/// A device that is looked at, by UUID, and who is signed in meanwhile.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Look {
+    pub(super) device: String,
+    pub(super) by: Option<String>,
+}
+
 /// Asks the device that is looked at for its signals, again and again, and tells it when nobody looks any more.
 pub(super) async fn watch_signals(
     target: Target,
     signals: &[Signal],
-    mut devices: watch::Receiver<Option<String>>,
+    mut devices: watch::Receiver<Option<Look>>,
     samples: mpsc::Sender<WardEvent>,
 ) {
     loop {
-        let device = devices.borrow_and_update().clone();
-        if let Some(device) = device
-            && let (Ok(watcher), Ok(mut client)) = (target.connect().await, target.connect().await)
-            && let Ok(events) = watcher.watch_signals(&device).await
+        let look = devices.borrow_and_update().clone();
+        let by = look.as_ref().and_then(|look| look.by.clone());
+        if let Some(Look { device, .. }) = &look
+            && let (Ok(watcher), Ok(client)) = (target.connect().await, target.connect().await)
+            && let Ok(events) = watcher.signed_in(by.clone()).watch_signals(device).await
         {
+            let mut client = client.signed_in(by.clone());
             tokio::select! {
-                () = keep_signals(&device, signals, &mut client, events, &samples) => {}
+                () = keep_signals(device, signals, &mut client, events, &samples) => {}
                 _ = devices.changed() => {}
             }
             // What is under way on the old connection would be taken for the answer.
-            if let Ok(mut client) = target.connect().await {
-                ask_signals(&mut client, &device, signals, 0).await;
+            if let Ok(client) = target.connect().await {
+                ask_signals(&mut client.signed_in(by), device, signals, 0).await;
             }
-            if devices.has_changed().is_ok() && devices.borrow().as_ref() != Some(&device) {
+            if devices.has_changed().is_ok() && *devices.borrow() != look {
                 continue;
             }
         }

@@ -31,7 +31,11 @@ pub const NOT_YOURS: &str = "another_user";
 
 /// A connection to a running gateway, and who asks there: without a login the owner of the data folder.
 #[derive(Debug)]
-pub struct Client(Caller, Option<Login>);
+pub struct Client {
+    caller: Caller,
+    login: Option<Login>,
+    signed_in: Option<String>,
+}
 
 /// Which gateway a verb means.
 #[derive(Debug, Clone, Default)]
@@ -124,11 +128,11 @@ async fn find_elsewhere(running: &mut Vec<Running>) -> Vec<String> {
     let mut others_users = Vec::new();
     for (doctor, caller) in Caller::running("gateway").await {
         let (Ok(peer), Ok(_)) = (caller.peer(), doctor.parse::<DoctorId>()) else { continue };
-        let is_it = |known: &Running| known.client.0.peer().is_ok_and(|known| known.pid() == peer.pid());
+        let is_it = |known: &Running| known.client.caller.peer().is_ok_and(|known| known.pid() == peer.pid());
         if !user.is_root() && user.as_raw() != peer.uid() {
             others_users.push(doctor);
         } else if !running.iter().any(is_it) {
-            running.push(Running { doctor, folder: None, client: Client(caller, None) });
+            running.push(Running { doctor, folder: None, client: Client::new(caller) });
         }
     }
     others_users
@@ -144,7 +148,7 @@ async fn flags(gateways: Vec<Running>) -> String {
             Some(folder) => folder.display().to_string(),
             None => {
                 let status: Option<Value> =
-                    client.0.request_within(FOLDER_LIMIT, &Request::Status {}).await.ok();
+                    client.caller.request_within(FOLDER_LIMIT, &Request::Status {}).await.ok();
                 let folder = status.as_ref().and_then(|status| status.get("data_dir")?.as_str());
                 folder.map_or_else(
                     || format!("(that of {doctor}, which does not answer)"),
@@ -178,18 +182,28 @@ fn not_yours(what: &str) -> Stop {
 }
 
 impl Client {
+    const fn new(caller: Caller) -> Self {
+        Self { caller, login: None, signed_in: None }
+    }
+
     /// Connects to the gateway of a data folder.
     ///
     /// # Errors
     /// The socket's; mostly that nobody listens.
     pub async fn connect(data_dir: &Path) -> io::Result<Self> {
-        Ok(Self(Caller::connect("gateway", data_dir).await?, None))
+        Ok(Self::new(Caller::connect("gateway", data_dir).await?))
     }
 
     /// The same connection for somebody who shows who they are.
     #[must_use]
     pub fn logged_in(self, login: Option<Login>) -> Self {
-        Self(self.0, login)
+        Self { login, ..self }
+    }
+
+    /// The same connection for a terminal at which somebody is signed in, whose PIN this process has shown.
+    #[must_use]
+    pub fn signed_in(self, signed_in: Option<String>) -> Self {
+        Self { signed_in, ..self }
     }
 
     /// Asks for something and waits for the answer.
@@ -197,7 +211,19 @@ impl Client {
     /// # Errors
     /// A [`Stop`] with the exit code that the gateway gave, or [`Exit::Unavailable`] if it went away.
     pub async fn request<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Stop> {
-        self.0.request(&Asked { login: self.1.as_ref(), request }).await
+        loop {
+            let asked = Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request };
+            match self.caller.request(&asked).await {
+                // An older gateway, which was not started again with its new program, must still send an emergency.
+                Err(stop)
+                    if self.signed_in.is_some()
+                        && stop.to_string().starts_with("no request: unknown field `signed_in`") =>
+                {
+                    self.signed_in = None;
+                }
+                answer => return answer,
+            }
+        }
     }
 
     /// As [`Self::request`], this once for somebody else.
@@ -209,7 +235,7 @@ impl Client {
         login: &Login,
         request: &Request,
     ) -> Result<T, Stop> {
-        self.0.request(&Asked { login: Some(login), request }).await
+        self.caller.request(&Asked { login: Some(login), signed_in: None, request }).await
     }
 
     /// As [`Self::request`], for verbs: whoever typed one hears within seconds what came of it, or that nobody answers; and
@@ -242,8 +268,8 @@ impl Client {
             _ if request.is_provisioning() => Duration::from_secs(180),
             _ => Duration::ZERO,
         };
-        let asked = Asked { login: self.1.as_ref(), request };
-        let answer = self.0.request_within(ANSWER_LIMIT.saturating_add(asked_for), &asked).await?;
+        let asked = Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request };
+        let answer = self.caller.request_within(ANSWER_LIMIT.saturating_add(asked_for), &asked).await?;
         if request.may_be_stale() {
             self.warn_of_old_copy().await?;
         }
@@ -256,7 +282,7 @@ impl Client {
         if IS_ASKED.swap(true, Ordering::Relaxed) {
             return Ok(());
         }
-        match self.0.request_within::<Option<String>>(ANSWER_LIMIT, &Request::ReplacedSince {}).await {
+        match self.caller.request_within::<Option<String>>(ANSWER_LIMIT, &Request::ReplacedSince {}).await {
             Ok(Some(since)) => {
                 let since = when::exactly(&since);
                 let said =
@@ -277,8 +303,10 @@ impl Client {
     /// The socket's.
     pub async fn watch(mut self, picture: bool) -> io::Result<Watch> {
         let request = Request::Watch { picture, parts: picture, signals_of: None };
-        self.0.send(&Asked { login: self.1.as_ref(), request }).await?;
-        Ok(Watch(self.0, Parts::default()))
+        self.caller
+            .send(&Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request })
+            .await?;
+        Ok(Watch(self.caller, Parts::default()))
     }
 
     /// Turns into a stream of the signals that somebody asks a wearable for; `device`: its UUID.
@@ -286,9 +314,15 @@ impl Client {
     /// # Errors
     /// The socket's.
     pub async fn watch_signals(mut self, device: &str) -> io::Result<Watch> {
+        if self.signed_in.is_some() {
+            // A stream is not asked for twice: this finds out whether the gateway takes the name.
+            self.request::<Value>(&Request::Clinic { name: None, phone: None }).await.ok();
+        }
         let request = Request::Watch { picture: false, parts: false, signals_of: Some(device.to_owned()) };
-        self.0.send(&Asked { login: self.1.as_ref(), request }).await?;
-        Ok(Watch(self.0, Parts::default()))
+        self.caller
+            .send(&Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request })
+            .await?;
+        Ok(Watch(self.caller, Parts::default()))
     }
 }
 

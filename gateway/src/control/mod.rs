@@ -15,6 +15,9 @@ pub use crate::api::{Login, Request};
 pub struct Asked<L = Login, R = Request> {
     #[serde(skip_serializing_if = "Option::is_none")]
     login: Option<L>,
+    /// Without a login: who is signed in at the terminal that asks. It gives a name to what is done, and changes no right.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    signed_in: Option<String>,
     #[serde(flatten)]
     request: R,
 }

@@ -12,7 +12,7 @@ use tokio::{net::unix::UCred, sync::broadcast};
 
 use super::{Asked, Request};
 use crate::{
-    api::{Api, Viewer},
+    api::{Api, By, Viewer},
     ward::event::WardEvent,
 };
 
@@ -45,6 +45,13 @@ impl Server {
     }
 }
 
+async fn who(api: &Api, asked: &Asked, caller: &UCred) -> Result<By, Stop> {
+    match (&asked.login, &asked.signed_in) {
+        (None, Some(name)) => Ok(api.at_terminal(caller, name)),
+        (login, _) => api.who(caller, login.as_ref()).await,
+    }
+}
+
 impl Desk for Api {
     type Request = Asked;
     type Event = WardEvent;
@@ -55,7 +62,7 @@ impl Desk for Api {
     }
 
     async fn may_watch(&self, asked: &Asked, caller: &UCred) -> Result<Filter<'_, WardEvent>, Stop> {
-        let by = self.who(caller, asked.login.as_ref()).await?;
+        let by = who(self, asked, caller).await?;
         self.is_watched_by(&by);
         let mut viewer = Viewer::new(by);
         Ok(Box::new(move |event| viewer.event(self, event)))
@@ -81,9 +88,9 @@ impl Desk for Api {
         }
     }
 
-    async fn carry_out(&self, Asked { login, request }: Asked, caller: &UCred) -> Result<Value, Stop> {
-        let by = self.who(caller, login.as_ref()).await?;
-        self.carry_out(request, &by).await
+    async fn carry_out(&self, asked: Asked, caller: &UCred) -> Result<Value, Stop> {
+        let by = who(self, &asked, caller).await?;
+        self.carry_out(asked.request, &by).await
     }
 }
 
@@ -101,7 +108,7 @@ mod tests {
         let told = |signals_of: Option<&str>, event| {
             let request =
                 Request::Watch { picture: false, parts: false, signals_of: signals_of.map(str::to_owned) };
-            Api::tells(&Asked { login: None, request }, &event)
+            Api::tells(&Asked { login: None, signed_in: None, request }, &event)
         };
         assert!(told(Some("a"), signal("a")));
         assert!(!told(Some("a"), signal("b")) && !told(Some("a"), WardEvent::LinesLost { count: 1 }));
@@ -114,7 +121,7 @@ mod tests {
             let WardEvent::Picture(picture) = fixtures::picture(Vec::new(), Vec::new()) else { panic!() };
             let picture = Latest::Taken(Arc::new(Picture { before, ..picture.take().unwrap() }));
             let request = Request::Watch { picture: true, parts, signals_of: None };
-            Api::tells(&Asked { login: None, request }, &WardEvent::Picture(picture))
+            Api::tells(&Asked { login: None, signed_in: None, request }, &WardEvent::Picture(picture))
         };
         assert!(told(true, 25) && told(false, 0) && !told(false, 25));
     }
