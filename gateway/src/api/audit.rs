@@ -3,14 +3,23 @@
 use host::exit::{Exit, Stop};
 use serde_json::Value;
 
-use super::{Api, By, Request, store, usage};
+use super::{Api, By, Request, Role, store, usage};
 use crate::{audit, fhir::Kind, happening::Shown, store::journal::Stream, ward::audit::ArchiveError};
+
+/// So much of the past is part of the overview of the ward.
+const OVERVIEW_MS: u64 = 3_600_000;
 
 impl Request {
     /// What its answer shows, and of whom, as they typed it. Conversations journal their own readers; an alarm, a rehearsal and a
     /// handover are journalled where it is known whose they are.
-    pub(super) fn shows(&self) -> Option<(Shown, Option<String>)> {
+    pub(super) fn shows(&self, by: &By) -> Option<(Shown, Option<String>)> {
         let what = match self {
+            // Nobody else reads a patient's past without a row by calling it so.
+            Self::Trend { overview: true, since_ms, until_ms, .. }
+                if by.role() == Role::Owner && until_ms.saturating_sub(*since_ms) <= OVERVIEW_MS =>
+            {
+                return Some((Shown::Ward, None));
+            }
             Self::Person { .. } | Self::EditPatient { .. } => Shown::Details,
             Self::Vitals { .. } | Self::Trend { .. } => Shown::Vitals,
             Self::Alarms { patient: Some(_), .. } => Shown::Alarms,
@@ -77,5 +86,24 @@ impl Api {
             };
             Stop::new(Exit::Failed, format!("no row was removed: {error}")).coded(code)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_hour_on_the_owners_screen_of_the_ward_is_no_reading_of_a_patient() {
+        let shown = |overview, until_ms, by: &By| {
+            let trend =
+                Request::Trend { patient: "P001".into(), since_ms: 0, until_ms, step_ms: 60_000, overview };
+            trend.shows(by).unwrap().0
+        };
+        let (owner, nurse) = (By::program("a test"), By::screen(Role::Nurse, [127, 0, 0, 1].into()));
+        assert_eq!(shown(true, OVERVIEW_MS, &owner), Shown::Ward);
+        assert_eq!(shown(false, OVERVIEW_MS, &owner), Shown::Vitals);
+        assert_eq!(shown(true, OVERVIEW_MS + 1, &owner), Shown::Vitals);
+        assert_eq!(shown(true, OVERVIEW_MS, &nurse), Shown::Vitals);
     }
 }

@@ -172,7 +172,7 @@ impl Api {
                 Stop::new(Exit::Failed, format!("not done: {}", replaced(&rfc3339(since)))).coded("old_copy")
             );
         }
-        let shown = request.shows();
+        let shown = request.shows(by);
         let answer = match request {
             Request::Status {} => {
                 ward.measure_store().await;
@@ -240,7 +240,7 @@ impl Api {
                 value(&self.create_token(&role, valid_ms, label, by).await?)
             }
             Request::RevokeToken { number } => value(&ward.revoke_token(number, by).await.map_err(staff)?),
-            Request::Trend { patient, since_ms, until_ms, step_ms } => {
+            Request::Trend { patient, since_ms, until_ms, step_ms, .. } => {
                 let patient = self.named(&patient).await?;
                 let (since, until) = (UnixMillis(since_ms), UnixMillis(until_ms));
                 let step = Duration::from_millis(step_ms);

@@ -156,6 +156,9 @@ pub enum Request {
         until_ms: u64,
         /// How much time a point stands for, in milliseconds.
         step_ms: u64,
+        /// The ward's screen draws it beside all beds, and nobody has opened this one. Counts only for the owner, and for an hour at most.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        overview: bool,
     },
     /// List of [`WearableView`](crate::ward::view::WearableView).
     Wearables {},

@@ -26,7 +26,7 @@ use crate::{
     cli,
     control::{
         Login, Request,
-        client::{Client, Target, Watch},
+        client::{Client, Target, Watch, is_unknown},
     },
     ward::{
         event::WardEvent,
@@ -66,6 +66,8 @@ pub(super) enum Ask {
         patient: String,
         span: Span,
         until: UnixMillis,
+        /// Whether the ward draws it by itself: nobody has opened the bed.
+        overview: bool,
     },
     Send(Draft),
     CallOff {
@@ -463,13 +465,18 @@ async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, Stop> {
         Ask::People => Answer::People(client.request(&Request::People { all: false }).await?),
         Ask::Past => Answer::Past(client.request(&Request::Journal { last: PAST }).await?),
         Ask::Shifts => Answer::Shifts(client.request(&Request::Shifts {}).await?),
-        Ask::Trend { patient, span, until } => {
+        Ask::Trend { patient, span, until, overview } => {
             let step_ms = ms(span.step());
             // Whole steps, or every point would change with each answer.
             let until_ms = (until.0 / step_ms + 1) * step_ms;
             let since_ms = until_ms.saturating_sub(ms(span.length()));
-            let request = Request::Trend { patient: patient.clone(), since_ms, until_ms, step_ms };
-            Answer::Trend { patient, span, trend: Some(client.request(&request).await?) }
+            let request =
+                |overview| Request::Trend { patient: patient.clone(), since_ms, until_ms, step_ms, overview };
+            let trend = match client.request(&request(overview)).await {
+                Err(stop) if is_unknown(&stop, "overview") => client.request(&request(false)).await,
+                trend => trend,
+            };
+            Answer::Trend { patient, span, trend: Some(trend?) }
         }
         // Without waiting: receipts are shown as they come.
         Ask::Send(Draft { is_emergency, to, text }) => {

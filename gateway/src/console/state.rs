@@ -65,6 +65,8 @@ pub(super) struct State {
     /// Absent: the gateway has not told yet.
     pub(super) shifts: Option<ShiftsView>,
     pub(super) trends: Trends,
+    /// The opened bed whose past was asked for, and who was signed in.
+    looked: Option<(String, Option<String>)>,
     /// Of the opened bed.
     pub(super) waves: Waves,
     /// When the gateway last told how everything stands.
@@ -116,6 +118,7 @@ impl State {
             refusals: Vec::new(),
             shifts: None,
             trends: Trends::default(),
+            looked: None,
             waves: Waves::default(),
             pictured: now.mono,
             log: Log::default(),
@@ -293,8 +296,15 @@ impl State {
     }
 
     /// What should be asked for next, to fill the screen.
-    pub(super) fn wanted(&self, now: Now) -> Option<Ask> {
+    pub(super) fn wanted(&mut self, now: Now) -> Option<Ask> {
         let open = self.open_bed().map(|(patient, span)| (patient.to_owned(), span));
+        // The journal learns of a look by this question, so it is asked also where the ward has drawn the same already.
+        let look = open.as_ref().map(|(patient, _)| (patient.clone(), self.desk.name().map(str::to_owned)));
+        let is_new = look != self.looked;
+        self.looked = look;
+        if let Some((patient, span)) = open.clone().filter(|_| is_new) {
+            return Some(Ask::Trend { patient, span, until: now.wall, overview: false });
+        }
         let chosen = self.chosen().map(|patient| (patient.id.clone(), Span::Hour));
         let order = self.order();
         let seen = order.get(self.seen.clone()).unwrap_or_default().iter();
@@ -307,7 +317,7 @@ impl State {
             None => chosen.into_iter().chain(seen).collect(),
         };
         let (patient, span) = self.trends.wanted(looked_at.into_iter(), now)?;
-        Some(Ask::Trend { patient, span, until: now.wall })
+        Some(Ask::Trend { patient, span, until: now.wall, overview: self.looked.is_none() })
     }
 
     /// Lays something over everything but an opened bed, in the place of what lay there.

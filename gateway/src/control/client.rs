@@ -181,6 +181,12 @@ fn not_yours(what: &str) -> Stop {
     Stop::new(Exit::Unavailable, said).coded(NOT_YOURS)
 }
 
+/// Whether a request was refused for this field by an older gateway, which was not started again with its new program. Its screens must
+/// still work.
+pub(crate) fn is_unknown(stop: &Stop, field: &str) -> bool {
+    stop.to_string().starts_with(&format!("no request: unknown field `{field}`"))
+}
+
 impl Client {
     const fn new(caller: Caller) -> Self {
         Self { caller, login: None, signed_in: None }
@@ -214,12 +220,8 @@ impl Client {
         loop {
             let asked = Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request };
             match self.caller.request(&asked).await {
-                // An older gateway, which was not started again with its new program, must still send an emergency.
-                Err(stop)
-                    if self.signed_in.is_some()
-                        && stop.to_string().starts_with("no request: unknown field `signed_in`") =>
-                {
-                    self.signed_in = None;
+                Err(stop) if self.signed_in.is_some() && is_unknown(&stop, "signed_in") => {
+                    self.signed_in = None
                 }
                 answer => return answer,
             }

@@ -119,7 +119,13 @@ pub(super) async fn chart(
     }
     let source = visitor.ends.source;
     let step_ms = ((until - since) / POINTS).max(1_000);
-    let trend = Request::Trend { patient: patient.clone(), since_ms: since, until_ms: until, step_ms };
+    let trend = Request::Trend {
+        patient: patient.clone(),
+        since_ms: since,
+        until_ms: until,
+        step_ms,
+        overview: false,
+    };
     let trend = api.carry_out_for(trend, &mut visitor.session, source).await?;
     let alarms = Request::Alarms { past: Some(ALARMS), patient: Some(patient) };
     let alarms = api.carry_out_for(alarms, &mut visitor.session, source).await?;
