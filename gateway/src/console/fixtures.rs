@@ -298,6 +298,7 @@ pub(super) fn report(recipients: usize, missing: &[&str]) -> AlertReport {
         recipients,
         decrypted: recipients - missing.len(),
         acknowledged: 1,
+        read: Vec::new(),
         missing: missing.iter().map(|id| Missing { patient: (*id).into(), reason: reason.clone() }).collect(),
         kind: AlertKind::Emergency,
         unread: Vec::new(),

@@ -39,7 +39,7 @@ fn the_main_job_a_newcomer_sees_vitals_arrive_and_a_broadcast_come_back_with_rec
     has_exactly(
         &report,
         "alert epoch recipients decrypted acknowledged missing p50_ms p99_ms last_ms
-         text created expires cancels cancelled_by recorded kind unread no_computer",
+         text created expires cancels cancelled_by recorded kind read unread no_computer",
     );
     let counts = [&report["recipients"], &report["decrypted"], &report["missing"]];
     assert_eq!(counts, [&json!(1), &json!(1), &json!([])]);

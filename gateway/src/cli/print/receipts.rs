@@ -12,6 +12,9 @@ use crate::{
     when,
 };
 
+/// So many of those who have read it are named: they must not push out those who have not.
+const NAMED: usize = 30;
+
 pub(in crate::cli) fn alerts(alerts: &[AlertReport], called: &Called) -> String {
     if alerts.is_empty() {
         return "nothing was sent to patients yet".into();
@@ -50,6 +53,11 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
             text += &format!(" (median {}, last {})", short(p50), short(last));
         }
         text.push('\n');
+    }
+    if !report.read.is_empty() {
+        let named: Vec<String> = report.read.iter().take(NAMED).map(|patient| called.of(patient)).collect();
+        let more = if report.read.len() > NAMED { ", ...; --json has all" } else { "" };
+        text += &format!("  read by: {}{more}\n", named.join(", "));
     }
     let now = Clock::start().now().wall;
     // An older gateway knows only whose computer has not got it.

@@ -137,7 +137,7 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
         }
         Some(Screen::Messages { chosen }) => {
             let is_away = chosen.as_ref().is_some_and(|chosen| state.put_away.contains(chosen));
-            let mut keys = vec![("Up Down", "choose"), ("Enter", "who has not read it")];
+            let mut keys = vec![("Up Down", "choose"), ("Enter", "who has read it")];
             keys.extend(can_end(chosen.as_deref()).then_some(("c", "call off")));
             keys.extend([("h", if is_away { "back to the ward" } else { "put away" }), back]);
             keys

@@ -184,7 +184,7 @@ pub(super) fn messages(
     list(frame, room, &format!("Messages: {at}{}", order.len()), &rows, 0)
 }
 
-/// Who has not read a message, with what somebody needs to tell them; then the message.
+/// Who has not read a message, with what somebody needs to tell them; then who has, and the message.
 pub(super) fn receipts(
     frame: &mut Frame<'_>,
     room: Room,
@@ -219,6 +219,8 @@ pub(super) fn receipts(
         ];
         Row::after(before, format!("{why}{phone}"), Style::new())
     }));
+    let read: Vec<&str> = report.read.iter().map(|id| state.names.get(id)).collect();
+    rows.extend((!read.is_empty()).then(|| plain(format!("Read by: {}", read.join(", ")))));
     let [sent, until] = [&report.created, &report.expires].map(|time| when::moment_of(time, now.wall));
     rows.extend([
         Row::default(),

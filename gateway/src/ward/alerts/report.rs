@@ -133,6 +133,8 @@ impl Ward {
             },
         };
         let latencies = state.deliveries.latencies(alert.id());
+        let read = recipients.iter().filter(|recipient| recipient.acknowledged.is_some());
+        let read: Vec<String> = read.map(|recipient| recipient.patient.to_string()).collect();
         AlertReport {
             alert: alert.id().to_string(),
             text: alert.text().to_owned(),
@@ -141,7 +143,8 @@ impl Ward {
             epoch: state.deliveries.epoch(alert.id()).map(|epoch| epoch.to_string()),
             recipients: recipients.len(),
             decrypted: recipients.iter().filter(|recipient| recipient.decrypted.is_some()).count(),
-            acknowledged: recipients.iter().filter(|recipient| recipient.acknowledged.is_some()).count(),
+            acknowledged: read.len(),
+            read,
             missing: recipients
                 .iter()
                 .filter(|recipient| recipient.decrypted.is_none())

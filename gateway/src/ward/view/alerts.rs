@@ -25,7 +25,10 @@ pub struct AlertReport {
     pub decrypted: usize,
     /// Those who confirmed having read it.
     pub acknowledged: usize,
-    /// Those whose device did not, and why.
+    /// The same by id.
+    #[serde(default)]
+    pub read: Vec<String>,
+    /// Those whose device did not open it, and why.
     pub missing: Vec<Missing>,
     /// Those who have not confirmed that they read it, and why, as far as is known.
     #[serde(default)]

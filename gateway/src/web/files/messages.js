@@ -8,7 +8,7 @@ import * as live from "./live.js";
 import { counted, isKnown, moment, t } from "./words.js";
 
 /**
- * @typedef {{alert: string, text: string, kind: "emergency" | "message", created: string, recipients: number, acknowledged: number,
+ * @typedef {{alert: string, text: string, kind: "emergency" | "message", created: string, recipients: number, acknowledged: number, read: string[],
  * unread: {patient: string, reason: string}[], no_computer: string[], cancels: string | null, cancelled_by: string | null, recorded: boolean}} Report
  */
 
@@ -82,6 +82,7 @@ export function messages(main) {
       report.kind === "emergency" && h("strong", { class: "severe" }, t("emergency")), " ", h("span", { class: "text" }, report.text), " ",
       h("strong", {}, t("read_by", { read: report.acknowledged, all: report.recipients + report.no_computer.length })),
       report.cancelled_by ? h("small", {}, t("called_off")) : waiting(report),
+      report.read.length > 0 && h("small", {}, t("read_names", { names: report.read.map((id) => live.nameOf(id)).join("; ") })),
       !report.cancelled_by && !report.cancels && may("alert") && h("button", { onclick: () => callOff(report) }, t("call_off")))));
   }
 

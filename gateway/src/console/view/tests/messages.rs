@@ -92,3 +92,12 @@ fn only_what_can_be_called_off_offers_it() {
     assert_shows(&screen, &["call-off of \"Leave", "no longer valid: EMERGENCY \"Leave"]);
     assert!(!screen.contains("c call off"), "{screen}");
 }
+
+#[test]
+fn who_has_read_an_emergency_is_named() {
+    let mut beds = beds(2);
+    beds.messages = vec![AlertReport { read: vec!["P001".into()], ..report(2, &["P002"]) }];
+    keys(&mut beds, "l\n");
+    let said = format!("Read by: {}", beds.names.get("P001"));
+    assert_shows(&drawn(&mut beds, (80, 24), START), &["Not yet:", &said]);
+}
