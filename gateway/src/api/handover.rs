@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::time::UnixMillis;
+use protocol::{id::PatientId, time::UnixMillis};
 
 use crate::{
     store::StoreError,
@@ -11,9 +11,9 @@ use crate::{
         alarms::Priority,
         pairing::PeopleError,
         picture::AT_ONCE,
-        view::{AlarmView, AlertReport},
+        view::{AlarmView, AlertKind, AlertReport, EpisodeView},
     },
-    web::handover::{Bed, Style, translated, write},
+    web::handover::{Bed, Left, Style, translated, write},
     when,
 };
 
@@ -27,7 +27,7 @@ const POINTS: u64 = 400;
 ///
 /// # Errors
 /// The store's; a time that is too long.
-pub(super) async fn page(
+pub(crate) async fn page(
     ward: &Ward,
     is_seen: impl Fn(&str) -> bool,
     since: UnixMillis,
@@ -50,33 +50,50 @@ pub(super) async fn page(
         let score = ward.news2(Some(&id)).unwrap_or_default().into_iter().next();
         let observed =
             score.into_iter().flat_map(|score| score.parts).filter(|part| part.by.is_some()).collect();
-        let lasted = |alarm: &AlarmView| {
-            alarm.ended.as_deref().is_none_or(|ended| when::parsed(ended).is_some_and(|ended| ended >= since))
-        };
-        let past = ward.past_alarms(Some(id), PAST).await?;
-        let mut alarms = Vec::new();
-        for alarm in past.into_iter().filter(|alarm| alarm.priority > Priority::Low && lasted(alarm)) {
-            alarms.extend(ward.alarm(alarm.alarm).await.ok());
-        }
-        let unread = unread(&alerts, &patient.id);
-        let notes = person.and_then(|person| person.details.notes);
-        beds.push(Bed { patient, notes, observed, since: since.max(admitted), trend, alarms, unread });
+        let alarms = alarms(ward, id, since).await?;
+        let unread = unread(&alerts, &patient.id, until);
+        let (notes, phone) =
+            person.map(|person| (person.details.notes, person.details.phone)).unwrap_or_default();
+        beds.push(Bed { patient, notes, phone, observed, since: since.max(admitted), trend, alarms, unread });
     }
-    let mut left = ward.people(true).await?;
-    left.retain(|person| {
+    let mut people = ward.people(true).await?;
+    people.retain(|person| {
         person.discharged.as_deref().and_then(when::parsed) >= Some(since) && is_seen(&person.id)
     });
-    left.sort_by(|a, b| a.discharged.cmp(&b.discharged));
+    people.sort_by(|a, b| a.discharged.cmp(&b.discharged));
+    let mut left = Vec::new();
+    for person in people {
+        let Ok(id) = person.id.parse() else { continue };
+        left.push(Left { person, alarms: alarms(ward, id, since).await? });
+    }
+    // Whoever has not heard that an emergency is over may still act on it.
+    let is_emergency = |alert: &&AlertReport| {
+        let earlier = alerts.iter().find(|earlier| alert.cancels.as_ref() == Some(&earlier.alert));
+        earlier.unwrap_or(alert).kind == AlertKind::Emergency
+    };
+    let emergencies: Vec<AlertReport> = alerts.iter().filter(is_emergency).cloned().collect();
     let clinic = ward.clinic().name.unwrap_or_else(|| ward.identity().doctor.to_string());
-    let written =
-        tokio::task::spawn_blocking(move || write(beds, &left, &clinic, since..until, german, style));
+    let written = tokio::task::spawn_blocking(move || {
+        write(beds, &left, &emergencies, &clinic, since..until, german, style)
+    });
     Ok(written.await.map_err(|_| StoreError::Closed)?)
 }
 
-/// What was sent to a patient and nobody has read there.
-fn unread(alerts: &[AlertReport], patient: &str) -> Vec<String> {
-    let is_open = |alert: &&AlertReport| {
-        alert.cancelled_by.is_none() && alert.unread.iter().any(|missing| missing.patient == patient)
+/// The alarms of a patient that called somebody since then.
+async fn alarms(ward: &Ward, patient: PatientId, since: UnixMillis) -> Result<Vec<EpisodeView>, StoreError> {
+    let lasted = |alarm: &AlarmView| {
+        alarm.ended.as_deref().is_none_or(|ended| when::parsed(ended).is_some_and(|ended| ended >= since))
     };
+    let past = ward.past_alarms(Some(patient), PAST).await?;
+    let mut alarms = Vec::new();
+    for alarm in past.into_iter().filter(|alarm| alarm.priority > Priority::Low && lasted(alarm)) {
+        alarms.extend(ward.alarm(alarm.alarm).await.ok());
+    }
+    Ok(alarms)
+}
+
+/// What a patient should still read, or be told.
+fn unread(alerts: &[AlertReport], patient: &str, now: UnixMillis) -> Vec<String> {
+    let is_open = |alert: &&AlertReport| alert.awaited(now).any(|(id, _)| id == patient);
     alerts.iter().filter(is_open).map(|alert| alert.text.clone()).collect()
 }

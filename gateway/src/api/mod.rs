@@ -9,7 +9,7 @@ pub(crate) mod channels;
 mod consultation;
 pub(crate) mod errors;
 mod fhir;
-mod handover;
+pub(crate) mod handover;
 mod jwt;
 mod keys;
 mod legacy;

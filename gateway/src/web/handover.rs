@@ -11,7 +11,7 @@ use crate::{
     ward::{
         alarms::{Condition, Standing, State, Step},
         pairing::PeopleError,
-        view::{AlarmView, EpisodeView, PartView, PatientView, PersonView, TrendView},
+        view::{AlarmView, AlertReport, EpisodeView, PartView, PatientView, PersonView, TrendView},
     },
     when,
 };
@@ -51,9 +51,11 @@ impl Says {
         format!("{}{}", name.unwrap_or(id), room.unwrap_or_default())
     }
 
-    /// `HR 72 /min · SpO2 -- · RESP 14 /min · TEMP 36.8 °C (skin) · measured 2 s ago`; nothing if nothing ever was.
-    fn numbers(self, bed: &console::bed::Bed<'_>) -> Option<String> {
-        let age = self.t("measured").replace("{age}", &Readable(bed.age()?).to_string());
+    /// `HR 72 /min · SpO2 -- · RESP 14 /min · TEMP 36.8 °C (skin) · measured 14:03:22`; nothing if nothing ever was. An age
+    /// would be wrong by the time that the page is read.
+    fn numbers(self, bed: &console::bed::Bed<'_>, now: UnixMillis) -> Option<String> {
+        let taken = UnixMillis(now.0.saturating_sub(u64::try_from(bed.age()?.as_millis()).ok()?));
+        let taken = self.t("measured.at").replace("{time}", &when::moment_in(taken, now, self.german));
         let said = |sign: Sign| {
             let number = bed.number(sign);
             let Some(value) = number.value else { return format!("{} --", sign.label()) };
@@ -63,7 +65,7 @@ impl Says {
             format!("{label} {value}{doubt} {}{skin}", sign.unit())
         };
         let pressure = bed.pressure().value.map(|both| format!("{} {both} mmHg", self.t("observe.pressure")));
-        Some(Sign::ALL.map(said).into_iter().chain(pressure).chain([age]).collect::<Vec<_>>().join(" · "))
+        Some(Sign::ALL.map(said).into_iter().chain(pressure).chain([taken]).collect::<Vec<_>>().join(" · "))
     }
 
     /// `systolic blood pressure 95 mmHg (Ann, 14:03:22)`.
@@ -79,6 +81,17 @@ impl Says {
         };
         let time = time.as_deref().map_or_else(String::new, |time| self.moment(time, now));
         format!("{value} ({}, {time})", by.as_deref().unwrap_or_default())
+    }
+
+    /// Why somebody has not read an alert: `computer off since 14:03:22`.
+    fn why(self, reason: &str, now: UnixMillis) -> String {
+        let (said, since) =
+            reason.split_once(" since ").map_or((reason, None), |(said, since)| (said, Some(since)));
+        let key = format!("unread.{said}");
+        let said = if WORDS.contains_key(&key) { self.t(&key) } else { said };
+        let since = since
+            .map(|since| format!(" {}", self.t("since_then").replace("{time}", &self.moment(since, now))));
+        format!("{said}{}", since.unwrap_or_default())
     }
 
     fn worst(self, alarm: &AlarmView) -> String {
@@ -134,6 +147,7 @@ pub(crate) fn translated(mut trend: TrendView, german: bool) -> TrendView {
 pub(crate) struct Bed {
     pub(crate) patient: PatientView,
     pub(crate) notes: Option<String>,
+    pub(crate) phone: Option<String>,
     pub(crate) observed: Vec<PartView>,
     /// Since when they are looked at here.
     pub(crate) since: UnixMillis,
@@ -141,6 +155,12 @@ pub(crate) struct Bed {
     pub(crate) trend: Result<TrendView, PeopleError>,
     pub(crate) alarms: Vec<EpisodeView>,
     pub(crate) unread: Vec<String>,
+}
+
+/// Somebody who was discharged during the shift.
+pub(crate) struct Left {
+    pub(crate) person: PersonView,
+    pub(crate) alarms: Vec<EpisodeView>,
 }
 
 /// Where the page's style is.
@@ -152,10 +172,11 @@ pub(crate) enum Style {
     Within,
 }
 
-/// `left`: who was discharged during the shift.
+/// Of `emergencies` it has those that somebody in these beds has not confirmed.
 pub(crate) fn write(
     mut beds: Vec<Bed>,
-    left: &[PersonView],
+    left: &[Left],
+    emergencies: &[AlertReport],
     clinic: &str,
     shift: Range<UnixMillis>,
     german: bool,
@@ -180,12 +201,14 @@ pub(crate) fn write(
                 main {
                     h1 { (says.t("handover")) ", " (clinic) }
                     p { (time) @if is_simulated { " · SIMULATED" } " · " (says.t("not_medical")) }
+                    @for report in emergencies { (emergency(report, &beds, says, until)) }
                     @for bed in &beds { (section(bed, says, until)) }
                     @if !left.is_empty() {
                         section {
                             h2 { (says.t("handover.left")) }
-                            @for PersonView { id, name, room, discharged, .. } in left {
+                            @for Left { person: PersonView { id, name, room, discharged, .. }, alarms } in left {
                                 p { (says.who(id, name.as_deref(), room.as_deref())) ": " (says.moment(discharged.as_deref().unwrap_or_default(), until)) }
+                                (table(alarms, says))
                             }
                         }
                     }
@@ -205,7 +228,7 @@ fn place(patient: &PatientView) -> (bool, u32, String, String) {
 }
 
 fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
-    let Bed { patient, notes, observed, since, trend, alarms, unread } = bed;
+    let Bed { patient, notes, observed, since, trend, alarms, unread, .. } = bed;
     let now = console::bed::Bed::new(patient, Duration::ZERO);
     let views: Vec<AlarmView> = alarms.iter().map(|episode| episode.alarm.clone()).collect();
     // The score has its own line.
@@ -230,7 +253,7 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
             @if let Some(origin) = now.origin() {
                 p { (says.t(if now.is_of_hospital() { "device" } else { "old.device" })) ": " (says.origin(origin)) ". " @if now.has_only_temperature() { (says.t("only_temperature")) } }
             }
-            @if let Some(numbers) = says.numbers(&now) { p { (numbers) } }
+            @if let Some(numbers) = says.numbers(&now, until) { p { (numbers) } }
             @if let Some(score) = &patient.news2 {
                 p.urgent[patient.needs.iter().any(is_score)] { "NEWS2 " (score.short().trim_end()) ": " (says.t(&format!("risk.{}", score.shown_risk))) }
             }
@@ -243,18 +266,46 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
             @if let Some(notes) = notes { p { (says.t("notes")) ": " (notes) } }
             @if !observed.is_empty() { p { (says.t("observed")) ": " (observed.iter().map(|part| says.part(part, until)).collect::<Vec<_>>().join("; ")) } }
             (drawn)
-            @if !alarms.is_empty() {
-                table {
-                    thead { tr { th { (says.t("since")) } th { (says.t("alarms")) } th { (says.t("lasted")) } th { (says.t("who")) } } }
-                    tbody { @for episode in alarms { tr {
-                        td { (when::parsed(&episode.alarm.since).map_or_else(String::new, when::clock)) }
-                        td { (says.alarm(&episode.alarm)) (says.worst(&episode.alarm)) }
-                        td { (says.lasted(&episode.alarm)) }
-                        td { (taken(episode, says).unwrap_or_else(|| says.t("nobody").to_owned())) }
-                    } } }
-                }
-            }
+            (table(alarms, says))
             @for text in unread { p { (says.t("not_read")) ": " (text) } }
+        }
+    }
+}
+
+/// An emergency, and who of these has not confirmed it, in the order of the beds; nothing if all have.
+fn emergency(report: &AlertReport, beds: &[Bed], says: Says, until: UnixMillis) -> Markup {
+    let awaited: BTreeMap<&str, &str> = report.awaited(until).collect();
+    let said = |Bed { patient, phone, .. }: &Bed| {
+        let why = says.why(awaited.get(patient.id.as_str())?, until);
+        let phone = phone.as_ref().map(|phone| format!("; {} {phone}", says.t("person.phone")));
+        let who = says.who(&patient.id, patient.name.as_deref(), patient.room.as_deref());
+        Some(format!("{who}: {why}{}", phone.unwrap_or_default()))
+    };
+    let missing: Vec<String> = beds.iter().filter_map(said).collect();
+    html! {
+        @if !missing.is_empty() {
+            section {
+                h2 { (says.t("emergency")) " " (says.moment(&report.created, until)) ": " (report.text) }
+                p class="urgent" { (says.t("handover.unconfirmed")) }
+                ul { @for said in &missing { li { (said) } } }
+            }
+        }
+    }
+}
+
+/// Alarms, and who came; nothing if there were none.
+fn table(alarms: &[EpisodeView], says: Says) -> Markup {
+    html! {
+        @if !alarms.is_empty() {
+            table {
+                thead { tr { th { (says.t("since")) } th { (says.t("alarms")) } th { (says.t("lasted")) } th { (says.t("who")) } } }
+                tbody { @for episode in alarms { tr {
+                    td { (when::parsed(&episode.alarm.since).map_or_else(String::new, when::clock)) }
+                    td { (says.alarm(&episode.alarm)) (says.worst(&episode.alarm)) }
+                    td { (says.lasted(&episode.alarm)) }
+                    td { (taken(episode, says).unwrap_or_else(|| says.t("nobody").to_owned())) }
+                } } }
+            }
         }
     }
 }
@@ -293,7 +344,7 @@ mod tests {
     use crate::{console::fixtures, ward::view::Reading};
 
     #[test]
-    fn numbers_stand_with_their_age_and_those_that_are_too_old_do_not() {
+    fn numbers_stand_with_their_time_and_those_that_are_too_old_do_not() {
         let reading = |name, text, current| Reading {
             device: String::new(),
             seq: 1,
@@ -311,8 +362,13 @@ mod tests {
         ];
         let patient = PatientView { readings, ..fixtures::patient("P001") };
         assert_eq!(
-            Says { german: true }.numbers(&console::bed::Bed::new(&patient, Duration::ZERO)).unwrap(),
-            "HR 72 /min · SpO2 -- · RESP -- · TEMP 36.8 °C (Haut) · vor 14 s gemessen"
+            Says { german: true }
+                .numbers(&console::bed::Bed::new(&patient, Duration::ZERO), UnixMillis(15_000))
+                .unwrap(),
+            format!(
+                "HR 72 /min · SpO2 -- · RESP -- · TEMP 36.8 °C (Haut) · gemessen {}",
+                when::clock(UnixMillis(1_000))
+            )
         );
     }
 }

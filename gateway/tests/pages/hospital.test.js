@@ -61,7 +61,7 @@ test("a hospital's beds show pressure and score while they are current, are name
   await shows(/h1_patient_2.*h1_patient_10/s);
   assert.deepEqual(await page.locator("td button").allInnerTexts(), ["Take back", "Take back"]);
   await visit("/handover?hours=1&german=true");
-  await shows(/Noch ohne Namen\s+Gerät: unsichere Verbindung\.\s+HR \d+ .*Blutdruck 121\/78 mmHg · vor .*Ersetzt nie NEWS2.*SYS mmHg/s);
+  await shows(/Noch ohne Namen\s+Gerät: unsichere Verbindung\.\s+HR \d+ .*Blutdruck 121\/78 mmHg · gemessen .*Ersetzt nie NEWS2.*SYS mmHg/s);
 
   await visit("/bed/patient_2");
   await shows(/121\/78.*never replaces NEWS2 or an alarm.*38 mmHg.*7\.2 × 10⁹\/L/s);

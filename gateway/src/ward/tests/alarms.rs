@@ -493,3 +493,29 @@ async fn a_discharge_raises_no_alarm_whenever_the_ward_looks_meanwhile() {
     looked_at.await.unwrap();
     assert_eq!(noted(ward, |h| matches!(h, Happening::Alarm { .. })).await, [""; 0]);
 }
+
+#[tokio::test]
+async fn the_handover_has_who_has_not_confirmed_an_emergency_and_the_alarms_of_who_has_left() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await;
+    let (ward, by) = (&bed.ward, By::program("a test"));
+    ward.discharge(&id("P001"), &by).await.unwrap();
+    ward.write_journal().await.unwrap();
+    enter(ward, "B").await;
+    let (kind, expires_in) = (view::AlertKind::Emergency, Duration::from_secs(60));
+    ward.raise_alert(AlertRequest { kind, text: "Fire".into(), to: None, expires_in, cancels: None, by })
+        .await
+        .unwrap();
+    let page = async |sees: bool| {
+        let since = UnixMillis(ward.now().wall.0 - 3_600_000);
+        let style = crate::web::handover::Style::Linked;
+        crate::api::handover::page(ward, |_| sees, since, false, style).await.unwrap()
+    };
+    let written = page(true).await;
+    let (here, left) = written.split_once("Discharged during this time").unwrap();
+    assert!(here.contains(": Fire</h2>") && here.contains("<li>B: has no computer</li>"), "{here}");
+    assert!(left.contains("<td>NO HEARTBEAT</td>"), "{left}");
+    assert!(!page(false).await.contains("<section>"), "nothing of other people's patients");
+    bed.wait(61);
+    assert!(!page(true).await.contains("Fire"), "it is too old");
+}

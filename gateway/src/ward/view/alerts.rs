@@ -1,7 +1,9 @@
 //! How far an alert has come.
 
-use protocol::alert::Priority;
+use protocol::{alert::Priority, time::UnixMillis};
 use serde::{Deserialize, Serialize};
+
+use crate::when;
 
 /// How far an alert has come.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -55,6 +57,17 @@ pub struct AlertReport {
     /// As in [`Status`](super::Status).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_clock_ahead_ms: Option<i64>,
+}
+
+impl AlertReport {
+    /// Who should still read it or be told of it, and why they have not; nobody once it was called off or is too old.
+    pub(crate) fn awaited(&self, now: UnixMillis) -> impl Iterator<Item = (&str, &str)> {
+        let holds =
+            self.cancelled_by.is_none() && when::parsed(&self.expires).is_none_or(|expires| expires > now);
+        let unread = self.unread.iter().map(|missing| (missing.patient.as_str(), missing.reason.as_str()));
+        let alone = self.no_computer.iter().map(|id| (id.as_str(), "has no computer"));
+        unread.chain(alone).filter(move |_| holds)
+    }
 }
 
 /// Two kinds of what patients are sent.
