@@ -1,6 +1,6 @@
 //! Verbs about patients as people: who is here, under which name, in which room; and what the clinic itself is called.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use clap::{Args, Subcommand};
 use host::exit::{Exit, Stop};
@@ -8,16 +8,17 @@ use protocol::time::UnixMillis;
 
 use super::{
     Common,
-    ask::{agreed, people},
+    ask::{agreed, last_alerts, people},
     line,
     moment::parse_end,
     print::table,
 };
 use crate::{
+    console::bed::{Bed, still_open},
     control::Request,
     person::Details,
     sentence::several,
-    ward::view::{ClinicView, PersonView, WearableView},
+    ward::view::{ClinicView, PatientView, PersonView, WearableView},
     when,
 };
 
@@ -182,7 +183,12 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
 async fn consequences(common: &Common, patient: &str) -> Result<String, Stop> {
     let person: PersonView = common.ask(&Request::Person { patient: patient.into() }).await?;
     let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
-    let mut question = format!("Discharge {}?", who(&person));
+    let beds: Vec<PatientView> = common.ask(&Request::Patients {}).await?;
+    let bed = beds.iter().find(|bed| bed.id == person.id).map(|bed| Bed::new(bed, Duration::ZERO));
+    let mut lines =
+        still_open(&person.id, bed.as_ref(), &last_alerts(common).await, host::Clock::start().now().wall);
+    lines.push(format!("Discharge {}?", who(&person)));
+    let mut question = lines.join("\n");
     if person.has_computer {
         question += " Their computer gets no messages any more.";
     }

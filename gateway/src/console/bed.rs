@@ -12,10 +12,11 @@ use protocol::{
 
 use super::names;
 use crate::{
+    sentence,
     ward::{
         alarms::{self, Condition, Priority, State},
         event::{NO_BEAT, QuantityView},
-        view::{self, AlarmView, PatientView, Without},
+        view::{self, AlarmView, AlertKind, AlertReport, PatientView, Without},
     },
     when,
 };
@@ -307,6 +308,12 @@ impl<'a> Bed<'a> {
         words
     }
 
+    /// Each alarm that calls somebody, as a warning to whoever is about to end the watching.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        let urgent = self.patient.needs.iter().filter(|need| need.priority > Priority::Low);
+        urgent.map(|need| format!("ALARM at this moment: {}", Word::of(need, self.later).whole()))
+    }
+
     /// That the patient waits for an answer, as long as no alarm says so.
     fn question(&self, now: UnixMillis) -> Option<Word> {
         let PatientView { needs, question_since, .. } = self.patient;
@@ -366,6 +373,31 @@ impl<'a> Bed<'a> {
         let old = old.map(|old| Duration::from_millis(old.age_ms) + self.later);
         Number { why_not: old.map(|age| format!("none for {}", Readable(age))), ..number }
     }
+}
+
+/// All that is open for a patient, for whoever is about to discharge them; the most urgent first.
+pub(crate) fn still_open(
+    id: &str,
+    bed: Option<&Bed<'_>>,
+    alerts: &[AlertReport],
+    now: UnixMillis,
+) -> Vec<String> {
+    let mut open: Vec<String> = bed.iter().flat_map(|bed| bed.warnings()).collect();
+    let since = bed.and_then(|bed| bed.patient.question_since.as_deref());
+    open.extend(
+        since.map(|since| format!("Their message of {} is NOT ANSWERED.", when::shortly(since, now))),
+    );
+    for alert in alerts
+        .iter()
+        .filter(|alert| alert.cancels.is_none() && alert.awaited(now).any(|(whose, _)| whose == id))
+    {
+        let what = if alert.kind == AlertKind::Emergency { "EMERGENCY" } else { "announcement" };
+        open.push(format!("They have not read the {what} {}", sentence::quoted(&alert.text)));
+    }
+    let needs = bed.iter().flat_map(|bed| &bed.patient.needs);
+    let low = needs.filter(|need| need.priority == Priority::Low && need.condition != Condition::Question);
+    open.extend(low.map(|need| format!("To be looked at: {}", harmless(&need.text))));
+    open
 }
 
 /// Whether the pulse is shown in the place of a heart rate that is not known. A heart that does not beat is.

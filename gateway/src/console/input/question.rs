@@ -6,6 +6,7 @@ use protocol::time::Now;
 use super::{Act, PAGE, asked, is_letter, moved, talk};
 use crate::{
     console::{
+        bed::{Bed, still_open},
         link::Ask,
         messages::life,
         names,
@@ -149,26 +150,17 @@ pub(in crate::console) fn wording(question: &Question, state: &State, now: Now) 
                 "There is one already. When the new one is connected, the old one gets no messages any more.",
             ),
         ),
-        Question::Discharge { patient } => (
-            format!("Discharge {}? y/N", state.names.get(patient)),
-            with_alarm(
-                state,
-                patient,
-                now,
-                &[
-                    "Nobody watches over them any more, and the bed leaves this screen.",
-                    "Their computer and devices can no longer connect. What was measured is kept.",
-                ],
-            )
-            .into_iter()
-            .chain(
-                state
-                    .wearables_of(patient)
-                    .any(|worn| !worn.only_sends())
-                    .then(|| sentence::NEXT_WEARER.into()),
-            )
-            .collect(),
-        ),
+        Question::Discharge { patient } => {
+            let bed = state.patient(patient).map(|patient| state.bed(patient, now));
+            let mut lines = still_open(patient, bed.as_ref(), &state.messages, now.wall);
+            lines.extend([
+                "Nobody watches over them any more, and the bed leaves this screen.".into(),
+                "Their computer and devices can no longer connect. What was measured is kept.".into(),
+            ]);
+            let has_wearable = state.wearables_of(patient).any(|worn| !worn.only_sends());
+            lines.extend(has_wearable.then(|| sentence::NEXT_WEARER.into()));
+            (format!("Discharge {}? y/N", state.names.get(patient)), lines)
+        }
         Question::Standby { patient, until } => (
             format!(
                 "No alarms for {} until {}? y/N",
@@ -230,11 +222,7 @@ pub(in crate::console) fn wording(question: &Question, state: &State, now: Now) 
 /// What one should know before a patient is watched over no more, first of all that there is an alarm.
 fn with_alarm(state: &State, patient: &str, now: Now, lines: &[&str]) -> Vec<String> {
     let bed = state.patient(patient).map(|patient| state.bed(patient, now));
-    let alarm = bed
-        .filter(|bed| bed.priority() >= Some(Priority::Medium))
-        .and_then(|bed| bed.words(now.wall).into_iter().next());
-    let alarm = alarm.map(|alarm| format!("ALARM at this moment: {}", alarm.whole()));
-    alarm.into_iter().chain(lines.iter().map(|line| (*line).to_owned())).collect()
+    bed.iter().flat_map(Bed::warnings).chain(lines.iter().map(|line| (*line).to_owned())).collect()
 }
 
 /// So many names make a title.

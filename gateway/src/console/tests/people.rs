@@ -204,3 +204,20 @@ fn after_a_discharge_the_neighbour_is_chosen_whatever_is_heard_first() {
         assert_eq!(state.chosen_on_ward(), Some("P001"));
     }
 }
+
+#[test]
+fn the_question_before_a_discharge_names_all_that_is_open() {
+    let mut state = alarmed();
+    let bed = &mut state.patients[2];
+    bed.needs.extend([need(Condition::NoPulse, "no pulse found"), need(Condition::Battery, "battery 9 %")]);
+    bed.question_since = Some(rfc3339(START.wall));
+    state.messages = vec![AlertReport { no_computer: vec!["P001".into()], ..report(1, &[]) }];
+    keys(&mut state, "/anna\nd");
+    let text = question(&state).1;
+    for open in ["NO HEARTBEAT", "no pulse found", "is NOT ANSWERED", "EMERGENCY \"Leave the", "battery 9 %"]
+    {
+        assert!(text.contains(open), "{open} in {text}");
+    }
+    keys(&mut state, "n/ben\nd");
+    assert!(question(&state).1.starts_with("Nobody watches"));
+}

@@ -147,9 +147,10 @@ async function send(alarm, verb, who = {}, login = undefined) {
 }
 
 /** What is read before a patient is watched over no more, first of all that there is an alarm. @param {string} id @param {string} hint */
-export function withAlarm(id, hint) {
+export function withAlarm(id, hint, /** @type {string[]} */ open = []) {
   const text = live.patients.get(id)?.needs.filter(({ priority }) => priority !== "low").map((alarm) => said(alarm)).join("; ");
-  return text ? [h("strong", { class: "severe" }, t("alarm.now", { text })), h("br"), hint] : hint;
+  const alarm = text ? [h("strong", { class: "severe" }, t("alarm.now", { text })), h("br")] : [];
+  return [...alarm, ...open.flatMap((one) => [h("strong", {}, one), h("br")]), hint];
 }
 
 /** @param {Alarm} alarm @param {string} verb @param {string} name */

@@ -8,7 +8,7 @@ import * as live from "./live.js";
 import { counted, isKnown, moment, t } from "./words.js";
 
 /**
- * @typedef {{alert: string, text: string, kind: "emergency" | "message", created: string, recipients: number, acknowledged: number, read: string[],
+ * @typedef {{alert: string, text: string, kind: "emergency" | "message", created: string, expires: string, recipients: number, acknowledged: number, read: string[],
  * unread: {patient: string, reason: string}[], no_computer: string[], cancels: string | null, cancelled_by: string | null, recorded: boolean}} Report
  */
 

@@ -2,6 +2,7 @@
 
 import { may, withAlarm } from "./alarms.js";
 import { ask } from "./api.js";
+import { said } from "./bed.js";
 import { table } from "./chart.js";
 import { attempt, request, show } from "./dialog.js";
 import { fill, h, say } from "./dom.js";
@@ -65,6 +66,21 @@ export async function pairing(patient, kind) {
   });
 }
 
+/** Discharges somebody after naming all that is open for them; whether it was done. @param {string} id */
+export async function discharge(id) {
+  const bed = live.patients.get(id);
+  /** @type {import("./messages.js").Report[]} */
+  const sent = await ask("alerts", { limit: 50 }).catch(() => []);
+  const unread = sent.filter((one) => !one.cancels && !one.cancelled_by && Date.parse(one.expires) > Date.now()
+    && (one.no_computer.includes(id) || one.unread.some(({ patient }) => patient === id)));
+  const open = [...(bed?.question_since ? [t("discharge.question", { time: moment(bed.question_since) })] : []),
+    ...unread.map(({ kind, text }) => `${t("not_read")}: ${kind === "emergency" ? `${t("emergency")} ` : ""}"${text}"`),
+    ...(bed?.needs ?? []).filter(({ priority, condition }) => priority === "low" && condition !== "question").map((alarm) => said(alarm))];
+  const hasWearable = live.wearables.some(({ patient, origin, brokered }) => patient === id && !origin && !brokered);
+  return request(t("discharge.sure", { who: live.nameOf(id) }), [], t("discharge"), async () => { await ask("discharge", { patient: id }); },
+    withAlarm(id, t("discharge.hint") + (hasWearable ? ` ${t("discharge.wearable")}` : ""), open));
+}
+
 /** @param {HTMLElement} main */
 export function people(main) {
   const [list, offers] = [h("div"), h("div")];
@@ -87,14 +103,9 @@ export function people(main) {
       h("div", { class: "buttons" }, may("admit") && h("button", { onclick: () => editPerson(person.id).then(draw) }, t("edit")),
         may("pair") && h("button", { onclick: () => pairing(person.id, "patient").then(draw) }, t("pair.computer")),
         may("pair") && h("button", { onclick: () => pairing(person.id, "wearable").then(draw) }, t("pair.wearable")),
-        may("unwatch") && h("button", { onclick: () => discharge(person) }, t("discharge")))])));
+        may("unwatch") && h("button", { onclick: () => discharge(person.id).then(draw) }, t("discharge")))])));
   }
 
-  /** @param {Person} person */
-  const discharge = (person) => request(t("discharge.sure", { who: person.name ?? person.id }), [], t("discharge"), async () => {
-    await ask("discharge", { patient: person.id });
-    await draw();
-  }, withAlarm(person.id, t("discharge.hint") + (live.wearables.some(({ patient, origin, brokered }) => patient === person.id && !origin && !brokered) ? ` ${t("discharge.wearable")}` : "")));
   const drawOffers = async () => {
     /** @type {{code: string, kind: string, patient: string, expires: string}[]} */
     const open = await ask("offers", {});
