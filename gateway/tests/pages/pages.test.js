@@ -180,6 +180,12 @@ test("who works here signs in with name and PIN, and takes an alarm with one pre
   await go(desk, "/patients");
   await desk.getByRole("row", { name: /Cem Ak/ }).getByRole("button", { name: "Discharge" }).click();
   await desk.getByRole("dialog").getByText(/ALARM at this moment: CALLS FOR HELP/).waitFor();
+  await desk.keyboard.press("Escape");
+  await go(desk, "/bed/P003");
+  await desk.getByRole("heading", { name: /^NEWS2: \d+ by what is known$/ }).waitFor();
+  await desk.getByText(/It still needs: .*systolic blood pressure/).waitFor();
+  await desk.getByRole("button", { name: "Discharge" }).click();
+  await desk.getByRole("dialog", { name: "Discharge Cem Ak?" }).getByText(/ALARM at this moment/).waitFor();
   await desk.context().close();
   await go(page, "/bed/P003");
   await page.getByRole("button", { name: "Observe", exact: true }).click();
@@ -189,6 +195,18 @@ test("who works here signs in with name and PIN, and takes an alarm with one pre
   await form.getByRole("button", { name: "OK" }).click();
   await page.getByText("Blood pressure 95/60, C: newly confused").waitFor();
   patient.child.stdin.write("over\n");
+  await page.context().close();
+});
+
+test("a patient is discharged from their bed's page, which leads to the ward", async () => {
+  const { id } = JSON.parse(ward.ask("patient", "add", "Dora Eng", "--json"));
+  const page = await owner();
+  await page.getByRole("link", { name: "Dora Eng" }).waitFor();
+  await go(page, `/bed/${id}`);
+  await page.getByRole("button", { name: "Discharge" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Discharge" }).click();
+  await page.locator("li.bed").first().waitFor();
+  await page.getByRole("link", { name: "Dora Eng" }).waitFor({ state: "detached" });
   await page.context().close();
 });
 

@@ -178,3 +178,6 @@ export function score({ news2 }) {
   const mark = news2.total === null ? "?" : { rising: "↑", same: "→", falling: "↓" }[news2.trend ?? "same"] ?? "";
   return `${news2.shown}${news2.trend || news2.total === null ? mark : ""}`;
 }
+
+/** The same where there is room to say what `?` means. @param {import("./types.js").News2} news2 */
+export const scoreInWords = ({ total, shown }) => (total === null ? t("score.partial", { points: shown }) : `NEWS2: ${total}`);

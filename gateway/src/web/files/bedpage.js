@@ -1,7 +1,7 @@
 // A bed: large numbers, signals as they come, how it went, and all that is known of the patient.
 
 import { ask } from "./api.js";
-import { alarmOf, current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, sign as signName, SIGNS, toldOf, whence, withWhom, worth } from "./bed.js";
+import { alarmOf, current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, scoreInWords, sign as signName, SIGNS, toldOf, whence, withWhom, worth } from "./bed.js";
 import { chart, table } from "./chart.js";
 import { may, needsList, withAlarm } from "./alarms.js";
 import { conversation } from "./conversation.js";
@@ -10,7 +10,7 @@ import { fill, h, refill, say } from "./dom.js";
 import { anomaly, naming, pressure, wantsName } from "./hospital.js";
 import { pulseSignal } from "./legacy.js";
 import * as live from "./live.js";
-import { editPerson, pairing } from "./people.js";
+import { discharge, editPerson, pairing } from "./people.js";
 import { sweep } from "./waves.js";
 import { duration, moment, t } from "./words.js";
 
@@ -147,7 +147,9 @@ export function bedPage(main, id) {
     if (!score || !news2) return;
     const rows = (news2.parts ?? []).map(({ part, value, points, by, time }) =>
       [t(`part_of_score.${part}`), ofScore(part, value), points ?? "-", by ? `${by}, ${moment(time)}` : value ? t("device") : t("missing")]);
-    fill(score, h("h2", {}, `NEWS2: ${news2.total ?? `${news2.shown}?`}`), h("p", {}, t(`risk.${news2.shown_risk}`)),
+    fill(score, h("h2", {}, scoreInWords(news2)),
+      news2.shown_risk !== "incomplete" && h("p", {}, t(`risk.${news2.shown_risk}`)),
+      news2.total === null && h("p", {}, t("score.missing", { parts: news2.missing.map((part) => t(`part_of_score.${part}`)).join(", ") })),
       news2.next && h("p", {}, t("observe.again", { time: moment(news2.next) })),
       table([t("sign"), t("value"), t("points"), t("from")], rows),
       (news2.observed ?? []).length > 0 && table([t("observed"), "NEWS2", "", t("who")], (news2.observed ?? []).slice(0, SHOWN).map((past) =>
@@ -222,7 +224,15 @@ export function bedPage(main, id) {
     h("div", { class: "buttons" },
       may("admit") && h("button", { onclick: () => editPerson(id).then(showPerson) }, t("edit")),
       may("pair") && [h("button", { onclick: () => pairing(id, "patient") }, t("pair.computer")), h("button", { onclick: () => pairing(id, "wearable") }, t("pair.wearable"))],
-      may("unwatch") && h("button", { onclick: () => standby(known.standby_until !== null) }, t(known.standby_until ? "standby.end" : "standby"))));
+      may("unwatch") && h("button", { onclick: () => standby(known.standby_until !== null) }, t(known.standby_until ? "standby.end" : "standby")),
+      may("unwatch") && h("button", { onclick: leave }, t("discharge"))));
+  }
+
+  /** There is no bed afterwards, so the ward is shown; without loading it anew, which would switch the sound off. */
+  async function leave() {
+    if (!(await discharge(id))) return;
+    history.pushState(null, "", "/");
+    dispatchEvent(new PopStateEvent("popstate"));
   }
 
   /** @param {boolean} isOn */

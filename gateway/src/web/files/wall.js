@@ -1,6 +1,6 @@
 // The wall: a tile for each bed, always in the same place.
 
-import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, isOfHospital, needs, number, oldest, originOf, rank, score, SIGNS } from "./bed.js";
+import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, isOfHospital, needs, number, oldest, originOf, rank, score, scoreInWords, SIGNS } from "./bed.js";
 import { fill, h, refill, say } from "./dom.js";
 import { anomaly, naming, pressure, wantsName } from "./hospital.js";
 import { pulseSignal, showWaiting } from "./legacy.js";
@@ -128,7 +128,7 @@ function tile(id) {
     say(room, bed.room ?? "");
     room.dataset["word"] = t("room", { room: "" });
     say(points, score(bed));
-    points.title = bed.news2 ? `NEWS2: ${t(`risk.${bed.news2.shown_risk}`)}` : "";
+    points.title = bed.news2 ? `${scoreInWords(bed.news2)}, ${t(`risk.${bed.news2.shown_risk}`)}` : "";
     points.dataset["risk"] = bed.news2?.shown_risk ?? "";
     /** Why numbers are missing. @type {string[]} */
     const missing = [];
