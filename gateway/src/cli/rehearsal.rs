@@ -77,7 +77,7 @@ pub(super) async fn limits(
         return json(&rehearsed);
     }
     let said: Vec<String> = rehearsed.iter().map(|view| told(view, &typed)).collect();
-    line(if said.is_empty() { "there is no patient yet".into() } else { said.join("\n\n") }.trim_end())
+    line(if said.is_empty() { "there is no patient here".into() } else { said.join("\n\n") }.trim_end())
 }
 
 /// The flags that make it so.

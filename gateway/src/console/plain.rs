@@ -266,7 +266,7 @@ impl Plain {
                 press(state, if line.is_empty() { KeyCode::Esc } else { KeyCode::Enter })
             }
             "y" | "yes" if is_asked => press(state, KeyCode::Char('y')),
-            _ if is_asked => press(state, KeyCode::Esc),
+            _ if is_asked => press(state, KeyCode::Char('n')),
             _ if matches!(state.screens.last(), Some(Screen::Talk(_) | Screen::Prompt { .. })) => {
                 talk::take(state, line, now)
             }

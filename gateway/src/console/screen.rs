@@ -68,7 +68,7 @@ pub(super) enum Screen {
         patient: String,
         field: Field,
     },
-    /// The code that a patient's device shows.
+    /// The code that a patient's device shows; without one, this screen shows one.
     Code {
         patient: String,
         field: Field,
@@ -192,8 +192,6 @@ pub(super) enum Menu {
     New,
     /// What a patient gets a code for.
     Connect { patient: String },
-    /// Which side shows the code of a device.
-    Side { patient: String },
 }
 
 /// Patients to choose from, narrowed down by typing.

@@ -38,7 +38,7 @@ pub(super) fn choose(
     let next = match devices.get(chosen).filter(|_| key.code == KeyCode::Enter).cloned() {
         None => None,
         Some(_) if state.patients.is_empty() => {
-            state.say(Tone::Plain, "There is no patient yet: press n to admit the first one.", now);
+            state.say(Tone::Plain, "There is no patient here: press n to admit one.", now);
             return Act::Nothing;
         }
         Some(OldDevice { name: device, patient: Some(patient) }) => {

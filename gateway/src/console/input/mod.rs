@@ -142,7 +142,7 @@ fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
     };
     match letter.to_ascii_lowercase() {
         'm' | 'c' | 'e' | '2' | '/' if state.patients.is_empty() => {
-            state.say(Tone::Plain, "There is no patient yet: press n to admit the first one.", now);
+            state.say(Tone::Plain, "There is no patient here: press n to admit one.", now);
         }
         // Whoever writes types at once; to whom stands above the text. What is for one must not go to all by mistake.
         'm' => match state.chosen().map(|patient| vec![patient.id.clone()]) {

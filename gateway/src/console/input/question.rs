@@ -1,6 +1,6 @@
 //! Questions before something happens that others notice: what is asked, with its consequences, and what a `y` does.
 
-use crossterm::event::KeyEvent;
+use crossterm::event::{KeyCode, KeyEvent};
 use protocol::time::Now;
 
 use super::{Act, PAGE, asked, is_letter, moved, talk};
@@ -33,7 +33,9 @@ pub(super) fn decide(state: &mut State, question: Question, first: usize, key: K
         state.screens.push(Screen::Ask { question, first });
         return Act::Nothing;
     }
-    if !is_letter(key, 'y') {
+    // Esc has asked this. As a no it would lead in a circle, and never to the ward.
+    let leaves = question == Question::Forget && key.code == KeyCode::Esc;
+    if !is_letter(key, 'y') && !leaves {
         let said = match question {
             // A typing error may be why.
             Question::Send(_) | Question::Talk { deed: Deed::Write { .. }, .. } => {
@@ -137,7 +139,10 @@ pub(in crate::console) fn wording(question: &Question, state: &State, now: Now) 
             });
             ("Not everybody has read this EMERGENCY. Put it away? y/N".into(), lines)
         }
-        Question::Forget => ("Throw away what you typed? y/N".into(), one("Any other key goes back to it.")),
+        Question::Forget => (
+            "Throw away what you typed? y/N".into(),
+            one("Esc once more throws it away, too. Any other key goes back to it."),
+        ),
         Question::Again { person } => {
             let [name, room] = [&person.name, &person.room].map(|text| text.as_deref().unwrap_or_default());
             let room = if room.is_empty() { "without a room".into() } else { format!("in room {room}") };

@@ -120,10 +120,6 @@ pub(in crate::console) fn choices(menu: &Menu, state: &State) -> Vec<(char, Stri
             ('c', "their computer: it shows messages and says when they are read".into()),
             ('d', "a device that is worn: it sends heart rate, oxygen, temperature".into()),
         ],
-        Menu::Side { .. } => vec![
-            ('g', "this screen shows a code, and it is typed into the device".into()),
-            ('d', "the device shows a code, and it is typed in here".into()),
-        ],
     }
 }
 
@@ -160,7 +156,7 @@ fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> Act {
             }
         }
         (Menu::New, _) if state.patients.is_empty() => {
-            state.say(Tone::Plain, "There is no patient yet: press p to admit the first one.", now);
+            state.say(Tone::Plain, "There is no patient here: press p to admit one.", now);
         }
         (Menu::New, _) => state.screens.push(pick(state, Purpose::Connect)),
         (Menu::Connect { patient }, 'c') => {
@@ -170,11 +166,8 @@ fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> Act {
             }
             return asked(state, Ask::Pair { kind: "patient", patient, replace: false, code: None }, now);
         }
-        (Menu::Connect { patient }, _) => state.screens.push(Screen::Menu(Menu::Side { patient })),
-        (Menu::Side { patient }, 'g') => {
-            return asked(state, Ask::Pair { kind: "wearable", patient, replace: false, code: None }, now);
-        }
-        (Menu::Side { patient }, _) => {
+        // No choice by letters comes between: who sees a code on the device types it at once.
+        (Menu::Connect { patient }, _) => {
             state.screens.push(Screen::Code { patient, field: Field::new(CODE) });
         }
     }
@@ -399,6 +392,9 @@ fn is_here(state: &State, person: &Details) -> bool {
 
 fn type_code(state: &mut State, patient: String, mut field: Field, key: KeyEvent, now: Now) -> Act {
     match key.code {
+        KeyCode::Enter if field.text().is_empty() => {
+            return asked(state, Ask::Pair { kind: "wearable", patient, replace: false, code: None }, now);
+        }
         KeyCode::Enter => match field.text().parse::<PairingCode>() {
             Ok(code) => {
                 let code = Some(code.to_string());

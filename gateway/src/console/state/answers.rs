@@ -235,7 +235,17 @@ impl State {
         let offered = &self.offered;
         let works = |code: &str| offered.iter().any(|offered| offered.offer.code == code);
         self.screens.retain(|screen| !matches!(screen, Screen::Offered { code } if !works(code)));
-        let said = format!("The {} of {} is connected now.", events::thing(kind), self.names.get(patient));
+        let other = match kind {
+            ClientKind::Patient if self.wearables_of(patient).next().is_none() => {
+                " For a device, too: n, then c."
+            }
+            ClientKind::Wearable if self.patient(patient).is_some_and(|bed| !bed.has_computer) => {
+                " For a computer, too: n, then c."
+            }
+            _ => "",
+        };
+        let said =
+            format!("The {} of {} is connected now.{other}", events::thing(kind), self.names.get(patient));
         self.say(Tone::Good, said, now);
     }
 

@@ -478,7 +478,7 @@ fn tab_leads_from_an_opened_bed_to_the_next_that_needs_somebody() {
 }
 
 #[test]
-fn no_answer_but_a_yes_takes_typed_text_away() {
+fn typed_text_goes_only_by_a_yes_or_a_second_escape() {
     let mut state = three();
     let is_there = |state: &State| matches!(state.screens.last(), Some(Screen::Write { field, .. }) if field.text() == "Fire");
     keys(&mut state, "eFire\n");
@@ -490,10 +490,10 @@ fn no_answer_but_a_yes_takes_typed_text_away() {
     assert!(is_there(&state), "{:?}", state.screens);
     key(&mut state, KeyCode::Esc);
     assert_eq!(question(&state).0, "Throw away what you typed? y/N");
-    key(&mut state, KeyCode::Esc);
+    key(&mut state, KeyCode::Enter);
     assert!(is_there(&state), "{:?}", state.screens);
     key(&mut state, KeyCode::Esc);
-    keys(&mut state, "y");
+    key(&mut state, KeyCode::Esc);
     assert!(state.screens.is_empty());
     keys(&mut state, "npDora");
     key(&mut state, KeyCode::Esc);

@@ -22,11 +22,11 @@ fn a_new_patient_is_entered_and_then_offered_a_code() {
         let code = code.map(str::to_owned);
         Act::Ask(Ask::Pair { kind, patient: "P004".into(), replace: false, code })
     };
-    assert_eq!(keys(&mut state, "dg"), pair("wearable", None), "a device alone is fine");
+    assert_eq!(keys(&mut state, "d\n"), pair("wearable", None), "a device alone is fine");
     // Who is here is found in the list.
     state.patients.push(named("P004", "Dora Eng", "4"));
     keys(&mut state, "ncDORA\n");
-    keys(&mut state, "ddfye-vgvm\n");
+    keys(&mut state, "dfye-vgvm\n");
     assert_eq!(notice(&state), "2 characters are missing.");
     assert_eq!(keys(&mut state, "vb\n"), pair("wearable", Some("FYE-VGV-MVB")));
 }
@@ -111,6 +111,7 @@ fn a_code_goes_from_the_screen_when_its_client_is_paired() {
     };
     state.see(enrolled("P002"), START);
     assert_eq!(state.offered.len(), 1, "another one");
+    assert_eq!(notice(&state), "The computer of Ben Carr is connected now. For a device, too: n, then c.");
     state.see(enrolled("P001"), START);
     assert!(state.offered.is_empty() && state.screens.is_empty());
     assert_eq!(notice(&state), "The computer of Anna Berg is connected now.");

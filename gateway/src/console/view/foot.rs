@@ -14,7 +14,7 @@ use super::{
     palette::{Palette, marked, strong},
 };
 use crate::console::{
-    screen::{Offered, Picker, Purpose, Screen},
+    screen::{Offered, Picker, Purpose, Question, Screen},
     state::State,
 };
 
@@ -145,6 +145,9 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
         Some(Screen::Receipts { message, .. }) => {
             let call_off = can_end(Some(message)).then_some(("c", "call off"));
             [("Up Down", "scroll")].into_iter().chain(call_off).chain([back]).collect()
+        }
+        Some(Screen::Ask { question: Question::Forget, .. }) => {
+            vec![("y Esc", "yes"), ("any other key", "no")]
         }
         Some(Screen::Ask { .. }) => vec![("y", "yes"), ("Up Down", "read on"), ("any other key", "no")],
         Some(Screen::OldDevices { devices, chosen }) => {

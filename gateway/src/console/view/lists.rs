@@ -99,7 +99,7 @@ pub(super) fn help(frame: &mut Frame<'_>, room: Room, first: usize) -> usize {
 /// Patients' computers.
 pub(super) fn computers(frame: &mut Frame<'_>, room: Room, state: &State, first: usize, now: Now) -> usize {
     if state.patients.is_empty() {
-        let said = plain("There is no patient yet: press n to admit the first one.");
+        let said = plain("There is no patient here: press n to admit one.");
         return list(frame, room, "Patients' computers", &[said], 0);
     }
     let id = state.patients.iter().map(|patient| patient.id.len()).max().unwrap_or_default();

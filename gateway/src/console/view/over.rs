@@ -74,14 +74,17 @@ pub(super) fn draw(
                 Menu::Talk => "What else?".into(),
                 Menu::New => "What is new?".into(),
                 Menu::Connect { patient } => format!("What does {} get?", state.names.get(patient)),
-                Menu::Side { patient } => {
-                    format!("Where is the code of {}'s device?", state.names.get(patient))
-                }
             };
             let choice = |(key, said): (char, String)| {
                 Row::after(vec![Span::styled(format!("{key}  "), strong())], said, Style::new())
             };
-            let rows: Vec<Row> = choices(menu, state).into_iter().map(choice).collect();
+            let mut rows: Vec<Row> = choices(menu, state).into_iter().map(choice).collect();
+            if matches!(menu, Menu::Connect { .. }) {
+                rows.push(Row::new(
+                    "Both? One after the other: n, then c leads here again.",
+                    palette.faint(),
+                ));
+            }
             dialog(frame, room, &title, &rows, 0)
         }
         Screen::OldDevices { devices, chosen } => legacy::list(frame, room, state, devices, *chosen),
@@ -94,7 +97,8 @@ pub(super) fn draw(
         }
         Screen::Code { patient, field } => {
             let title = format!("Which code does {}'s device show?", state.names.get(patient));
-            typing(frame, &title, field, "Nine letters and digits; dashes come by themselves.")
+            let hint = "Nine letters and digits; dashes come by themselves. If it shows none, just press Enter: this screen then shows a code to type into the device.";
+            typing(frame, &title, field, hint)
         }
         Screen::Who { ask, names, chosen } => draw_who(frame, room, state, ask, names, *chosen),
         Screen::Pin { name, field, .. } => {

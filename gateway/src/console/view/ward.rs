@@ -187,10 +187,7 @@ fn draw_empty(frame: &mut Frame<'_>, area: Rect, state: &State) {
     let lines = if state.status.is_none() {
         vec![Line::from("Asking the gateway ...")]
     } else {
-        vec![
-            Line::styled("There is no patient yet.", strong()),
-            Line::from("Press n to admit the first one."),
-        ]
+        vec![Line::styled("There is no patient here.", strong()), Line::from("Press n to admit one.")]
     };
     frame.render_widget(Paragraph::new(lines).alignment(Alignment::Center).wrap(Wrap { trim: true }), area);
 }

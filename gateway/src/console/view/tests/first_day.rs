@@ -20,7 +20,7 @@ fn key_1_lists_the_ids_or_says_that_there_is_no_patient() {
     assert_shows(&drawn(&mut beds, (80, 24), START), &["2 of 2 on", "P001  on", "P002  on"]);
     let mut empty = empty();
     keys(&mut empty, "1");
-    assert_shows(&drawn(&mut empty, (80, 24), START), &["│ There is no patient yet: press n"]);
+    assert_shows(&drawn(&mut empty, (80, 24), START), &["│ There is no patient here: press n"]);
 }
 
 #[test]
@@ -29,7 +29,7 @@ fn a_message_without_a_patient_says_so() {
         let mut empty = empty();
         keys(&mut empty, key);
         assert!(empty.screens.is_empty(), "{key}");
-        assert_shows(&drawn(&mut empty, (80, 24), START), &["There is no patient yet: press n"]);
+        assert_shows(&drawn(&mut empty, (80, 24), START), &["There is no patient here: press n"]);
     }
 }
 
