@@ -426,7 +426,8 @@ fn alarm(condition: Condition, step: &AlarmStep) -> String {
         AlarmStep::Began {} => format!("ALARM: {what}"),
         AlarmStep::Worse {} => format!("ALARM, worse than before: {what}"),
         AlarmStep::Again {} => format!("ALARM again: {what}"),
-        AlarmStep::Gone {} | AlarmStep::Ended {} | AlarmStep::Dismissed {} => {
+        AlarmStep::Ended {} => format!("the alarm \"{what}\" is over"),
+        AlarmStep::Gone {} | AlarmStep::Dismissed {} => {
             format!("{what}: {}", alarm_step(step))
         }
         AlarmStep::Call { .. }

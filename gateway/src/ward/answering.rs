@@ -118,7 +118,17 @@ impl State {
         } else {
             None
         };
-        let view = AlarmView::new(alarm, person, with, lasts, name.as_deref(), without);
+        let mut view = AlarmView::new(alarm, person, with, lasts, name.as_deref(), without);
+        // Else it stands beside a heart rate, and one of the two seems wrong. A device that has fallen silent since reassures nobody.
+        if alarm.condition == Condition::NoHeartbeat
+            && stopped.is_some_and(super::heart::Stopped::beats_again)
+            && patient
+                .map(|patient| self.beds.heart(patient, now.mono))
+                .is_some_and(|heart| heart.beats || heart.has_pulse)
+        {
+            let text = format!("{} (beats again, not sure yet)", view.text);
+            view.what = Some(std::mem::replace(&mut view.text, text));
+        }
         AlarmView { origin: self.origin_of(alarm), ..view }
     }
 }

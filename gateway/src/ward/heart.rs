@@ -46,6 +46,11 @@ impl Stopped {
         self.beats.is_none() && self.lasts(now) >= SURE
     }
 
+    /// Whether it was seen to beat since, and not yet for long enough.
+    pub(super) const fn beats_again(&self) -> bool {
+        self.beats.is_some()
+    }
+
     /// Hears what was so before, oldest first.
     fn hear(&mut self, taken: UnixMillis, beats: bool, now: Now) {
         let began = Moment::ago(now, now.wall.since(taken) + NOTICED_AFTER);

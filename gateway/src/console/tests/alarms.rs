@@ -227,3 +227,14 @@ fn a_bed_is_looked_at_when_it_is_opened_and_again_when_somebody_signs_in_before_
     state.answered(&ask, Answer::SignedIn, START);
     assert_eq!(is_overview(&mut state), Some(false));
 }
+
+#[test]
+fn what_is_over_is_said_to_be_the_alarm() {
+    use crate::ward::alarms::{Priority, Step};
+    let mut state = three();
+    let (patient, condition) = ("P001".parse().ok(), Condition::ComputerLost);
+    let over =
+        Happening::Alarm { alarm: 1, patient, condition, priority: Priority::Low, step: Step::Ended {} };
+    state.see(WardEvent::Happened(over), START);
+    assert_eq!(happened(&state), ["Anna Berg: the alarm \"computer off\" is over"]);
+}

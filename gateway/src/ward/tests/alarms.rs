@@ -120,7 +120,9 @@ async fn a_stopped_heart_is_an_alarm_until_it_beats_for_a_while_and_a_pulse_spea
     bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await;
     for (wait, left) in [(2, 1), (9, 1), (2, 0)] {
         bed.wait(wait);
-        assert_eq!(alarms(&bed.hear(BODY, &[(HEART, Ok(60))]).await).len(), left, "{wait}");
+        let seen = bed.hear(BODY, &[(HEART, Ok(60))]).await;
+        assert_eq!(alarms(&seen).len(), left, "{wait}");
+        assert_eq!(seen.needs[0].text == "NO HEARTBEAT (beats again, not sure yet)", left == 1);
     }
     let over = bed.ward.alarms().into_iter().find(|alarm| alarm.state == State::Latched).unwrap();
     assert_eq!((&*over.text, over.plain_text()), ("the heart beats again: go soon", "NO HEARTBEAT"));

@@ -46,7 +46,7 @@ pub struct AlarmView {
     pub call: Option<Standing>,
     /// What people are told, without how long it has been so: `NO HEARTBEAT`, `HR 132 > 120`.
     pub text: String,
-    /// What it tells of, where `text` also says what is to be done about it: `HR 35 < 50`, `NEWS2 7`.
+    /// What it tells of, where `text` also says what is to be done about it, or that it may be ending: `HR 35 < 50`, `NEWS2 7`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub what: Option<String>,
     /// `insecure link`: it rests on a value of an old device.

@@ -130,7 +130,8 @@ function plainly({ condition, text, what = text }) {
 /** The same with what is to be done. @param {Alarm} alarm */
 export function said(alarm) {
   const text = alarm.condition === "news2" ? scored(alarm) : plainly(alarm);
-  return (alarm.state === "latched" ? t("alarm.latched", { text }) : text) + whence(alarm.origin);
+  const isEnding = alarm.condition === "no_heartbeat" && alarm.what !== undefined;
+  return (alarm.state === "latched" ? t("alarm.latched", { text }) : isEnding ? t("alarm.beats", { text }) : text) + whence(alarm.origin);
 }
 
 /** One that is past, with the worst that it was. @param {Alarm} alarm */
