@@ -10,7 +10,7 @@ use std::{
 use gateway::{
     happening::Happening,
     ward::{
-        alarms::Priority,
+        alarms::{Level, Limits, Priority, Sign},
         event::{QuantityView, SampleView, WardEvent},
         view::AlertReport,
     },
@@ -418,17 +418,29 @@ impl Teller {
     }
 }
 
-/// `P001 HR  98 SpO2 97 %`; two dashes and the reason for what was not measured.
+/// `P001 HR  98 SpO2 97 %`; two dashes and the reason for what was not measured, `!` behind what is beyond its limit.
 fn cell(patient: &str, sample: &SampleView) -> String {
-    let shown = |known: KnownQuantity, unit: &str| {
+    let shown = |known: KnownQuantity, sign: Sign, unit: &str| {
+        let range = Limits::default().rule(sign).map(|rule| rule.range).unwrap_or_default();
+        let mark = |value: Level| {
+            let is_beyond =
+                range.low.is_some_and(|low| value < low) || range.high.is_some_and(|high| value > high);
+            if is_beyond { "!" } else { "" }
+        };
         let found = sample.quantities.iter().find(|quantity| quantity.name == known.name);
         match (found.and_then(QuantityView::measured), found.and_then(QuantityView::why_not)) {
-            (Some(measured), _) if measured.plausible => format!("{:>3.0}{unit}", measured.value),
+            (Some(measured), _) if measured.plausible => {
+                format!("{:>3.0}{unit}{}", measured.value, mark(Level::of(measured.value)))
+            }
             (Some(_), _) => " -- implausible".into(),
             (None, why_not) => format!(" -- {}", why_not.unwrap_or("not measured")),
         }
     };
-    format!("{patient} HR {} SpO2 {}", shown(KnownQuantity::HEART_RATE, ""), shown(KnownQuantity::SPO2, " %"))
+    format!(
+        "{patient} HR {} SpO2 {}",
+        shown(KnownQuantity::HEART_RATE, Sign::HeartRate, ""),
+        shown(KnownQuantity::SPO2, Sign::SpO2, " %")
+    )
 }
 
 /// How it went.

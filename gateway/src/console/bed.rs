@@ -110,6 +110,8 @@ pub(crate) struct Number {
     pub(crate) is_plausible: bool,
     /// Whether it came over an insecure link.
     pub(crate) is_insecure: bool,
+    /// Whether it is beyond its limit, also if that is no alarm yet.
+    pub(crate) is_beyond: bool,
     /// Why the device has no value.
     pub(crate) why_not: Option<String>,
 }
@@ -128,15 +130,17 @@ impl Number {
             is_skin: shown.is_some_and(|shown| shown.name == KnownQuantity::SKIN_TEMPERATURE.name),
             is_plausible: measured.is_none_or(|measured| measured.plausible),
             is_insecure: shown.is_some_and(QuantityView::is_insecure),
+            is_beyond: false,
             why_not: shown.and_then(QuantityView::why_not).map(str::to_owned),
         }
     }
 
-    /// `72`, `96*` for a pulse, `36.6~` over an insecure link, `290?` for what cannot be, `--` for nothing.
+    /// `72`, `96*` for a pulse, `36.6~` over an insecure link, `86!` beyond its limit, `290?` for what cannot be, `--` for nothing.
     pub(crate) fn short(&self) -> String {
         let mark = match (self.is_plausible, self.is_pulse) {
             (false, _) => "?",
             _ if self.is_insecure => "~",
+            _ if self.is_beyond => "!",
             (true, true) => "*",
             (true, false) => " ",
         };
@@ -365,7 +369,8 @@ impl<'a> Bed<'a> {
     pub(crate) fn number(&self, sign: Sign) -> Number {
         let number = Number::of(sign, |name| self.quantity(name));
         if number.value.is_some() || number.why_not.is_some() {
-            return number;
+            let is_beyond = number.value.is_some() && self.patient.beyond.contains(&sign.judged());
+            return Number { is_beyond, ..number };
         }
         // The others may be new; this one is too old to be shown.
         let is_it = |name: &str| sign.quantities().any(|known| known == name);

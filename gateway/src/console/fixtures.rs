@@ -123,6 +123,7 @@ pub(crate) fn patient(id: &str) -> PatientView {
         room: None,
         needs: Vec::new(),
         no_alarm: Vec::new(),
+        beyond: Vec::new(),
         standby_until: None,
         connected: true,
         since: Some(rfc3339(START.wall)),

@@ -30,6 +30,7 @@ pub(crate) fn pressure<'a>(of: impl Fn(&str) -> Option<&'a QuantityView>) -> Num
         is_skin: false,
         is_plausible: true,
         is_insecure: both.into_iter().flatten().any(QuantityView::is_insecure),
+        is_beyond: false,
         why_not: None,
     }
 }

@@ -335,7 +335,11 @@ fn said_of(bed: &Bed<'_>, now: Now) -> String {
             Number { is_skin: true, .. } => "skin temperature",
             _ => sign.quantity(),
         };
-        let doubt = if number.is_plausible { "" } else { ", which cannot be" };
+        let doubt = match number {
+            Number { is_plausible: false, .. } => ", which cannot be",
+            Number { is_beyond: true, .. } => " (beyond its limit)",
+            _ => "",
+        };
         let origin = bed.origin().filter(|_| number.is_insecure);
         let origin = origin.map_or_else(String::new, |origin| format!(" ({origin})"));
         Some(format!("{name} {}{origin}{doubt}", number.value?))

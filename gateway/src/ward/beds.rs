@@ -15,7 +15,10 @@ use protocol::{
     vitals::{Code, KnownQuantity, Quantity, Sample},
 };
 
-use super::{alarms::feels_body, event::SampleView};
+use super::{
+    alarms::{Level, Limits, Sign, feels_body},
+    event::SampleView,
+};
 
 /// A sample that was taken so far ahead of this clock has no time that can be believed: some gateway's clock was wrong once.
 const AHEAD: Duration = Duration::from_secs(60);
@@ -230,6 +233,31 @@ impl Beds {
         }
         best.into_iter().map(|(_, reading)| reading).collect()
     }
+}
+
+/// Which of the four numbers of a bed are beyond their limits at this moment. An alarm waits whether that lasts; a screen need not.
+pub(super) fn beyond(readings: &[Reading<'_>], limits: &Limits, now: Monotonic) -> Vec<Sign> {
+    const SHOWN: [(Sign, &[KnownQuantity]); 4] = [
+        (Sign::HeartRate, &[KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE]),
+        (Sign::SpO2, &[KnownQuantity::SPO2]),
+        (Sign::Respiration, &[KnownQuantity::RESPIRATION]),
+        (Sign::Temperature, &[KnownQuantity::BODY_TEMPERATURE, KnownQuantity::SKIN_TEMPERATURE]),
+    ];
+    let is_beyond = |sign: Sign, known: &KnownQuantity| {
+        let Reading { from, quantity } = readings
+            .iter()
+            .find(|reading| reading.quantity.code == known.code && reading.from.is_current(now))?;
+        let (value, range) = (Level::of(quantity.reading.ok()?.value.to_f64()), limits.rule(sign)?.range);
+        // As for alarms: cool skin says nothing of the body, and neither does a device on a table.
+        let is_low =
+            range.low.is_some_and(|low| value < low) && quantity.code != KnownQuantity::SKIN_TEMPERATURE.code;
+        let counts = quantity.is_plausible() && feels_body(&from.sample) != Some(false);
+        Some(counts && (is_low || range.high.is_some_and(|high| value > high)))
+    };
+    let found = SHOWN
+        .into_iter()
+        .filter(|(sign, shown)| shown.iter().find_map(|known| is_beyond(*sign, known)) == Some(true));
+    found.map(|(sign, _)| sign).collect()
 }
 
 /// What a sample measures, and in which units.

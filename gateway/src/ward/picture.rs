@@ -169,6 +169,9 @@ impl Ward {
         let away = state.away.contains(patient);
         let standby = person.and_then(|person| person.on_standby(time.wall));
         let readings = state.beds.readings(patient, now);
+        // On standby a device may lie on a table.
+        let watched = person.filter(|_| standby.is_none());
+        let beyond = watched.map(|person| beds::beyond(&readings, &person.limits, now)).unwrap_or_default();
         let readings: Vec<Reading> = readings.iter().map(|reading| reading_view(reading, now)).collect();
         let mut needs: Vec<&Alarm> = state.watching.alarms.of(patient).collect();
         // First what calls somebody and nobody has taken.
@@ -180,6 +183,7 @@ impl Ward {
             room: person.and_then(|person| person.details.room.clone()),
             needs: needs.into_iter().map(|alarm| state.alarm_view(alarm, time)).collect(),
             no_alarm: person.iter().flat_map(|person| person.limits.off()).collect(),
+            beyond,
             standby_until: standby.map(rfc3339),
             connected: session.is_some(),
             since: session.map(|s| s.since).or_else(|| computer.and_then(|c| c.last_seen)).map(rfc3339),

@@ -238,3 +238,11 @@ fn what_is_over_is_said_to_be_the_alarm() {
     state.see(WardEvent::Happened(over), START);
     assert_eq!(happened(&state), ["Anna Berg: the alarm \"computer off\" is over"]);
 }
+
+#[test]
+fn a_number_beyond_its_limit_has_a_mark_without_an_alarm() {
+    let mut state = ward();
+    state.patients[0].beyond = vec![crate::ward::alarms::Sign::SpO2];
+    assert_eq!(shown(&state, 0), ["72", "98!", "14", "36.8"]);
+    assert_eq!(shown(&state, 13), ["--"; 4]);
+}

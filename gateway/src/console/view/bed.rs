@@ -187,7 +187,12 @@ fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palet
             (false, true) => format!("{} {}", sign.label(), sign.unit()),
         };
         let shown = number.value.as_deref().unwrap_or("--");
-        let mut lines = vec![Line::styled(format!("  {label}"), palette.faint())];
+        let (mark, above, large) = if number.is_beyond {
+            ("! ", palette.warning(), palette.warning().patch(strong()))
+        } else {
+            ("", palette.faint(), strong())
+        };
+        let mut lines = vec![Line::styled(format!("  {mark}{label}"), above)];
         if let (None, Some(why)) = (&number.value, &number.why_not) {
             lines.extend([
                 Line::styled("  --", strong()),
@@ -197,9 +202,8 @@ fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palet
             let said = if area.width >= 14 { "  not measured" } else { "  none" };
             lines.extend([Line::default(), Line::raw(said)]);
         } else {
-            lines.extend(
-                glyphs::number(shown).into_iter().map(|row| Line::styled(format!("  {row}"), strong())),
-            );
+            lines
+                .extend(glyphs::number(shown).into_iter().map(|row| Line::styled(format!("  {row}"), large)));
         }
         frame.render_widget(Paragraph::new(lines), *area);
     }

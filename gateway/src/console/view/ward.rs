@@ -266,10 +266,13 @@ fn line(
     for sign in columns.signs {
         let number = bed.number(*sign);
         let short = match &number.value {
-            Some(value) if number.is_skin && number.is_plausible && columns.has_body => format!("{value}^"),
+            Some(value) if number.is_skin && number.is_plausible && !number.is_beyond && columns.has_body => {
+                format!("{value}^")
+            }
             _ => number.short(),
         };
-        let style = bed.alarm_of(*sign).map_or_else(Style::new, |priority| palette.priority(priority));
+        let calm = if number.is_beyond { palette.warning() } else { Style::new() };
+        let style = bed.alarm_of(*sign).map_or(calm, |priority| palette.priority(priority));
         spans.push(Span::styled(format!("{short:>SIGN$}"), style));
     }
     if columns.has_pressure {

@@ -521,3 +521,20 @@ async fn the_handover_has_who_has_not_confirmed_an_emergency_and_the_alarms_of_w
     bed.wait(61);
     assert!(!page(true).await.contains("Fire"), "it is too old");
 }
+
+#[tokio::test]
+async fn a_value_is_beyond_its_limit_at_once_and_before_it_is_an_alarm() {
+    use crate::ward::alarms::Sign;
+    let mut bed = Bed::new().await;
+    let seen = bed
+        .hear(
+            BODY,
+            &[(HEART, Ok(70)), (KnownQuantity::SPO2, Ok(86)), (KnownQuantity::SKIN_TEMPERATURE, Ok(31))],
+        )
+        .await;
+    assert_eq!((seen.beyond, seen.needs), (vec![Sign::SpO2], Vec::new()));
+    let seen = bed.hear(BODY, &[LEAD_OFF, (PULSE, Ok(130)), (KnownQuantity::SPO2, Ok(90))]).await;
+    assert_eq!(seen.beyond, [Sign::HeartRate]);
+    bed.wait(60);
+    assert_eq!(beds(&bed.ward).await[0].beyond, []);
+}

@@ -47,6 +47,9 @@ pub struct PatientView {
     /// Signs of which somebody has switched off the alarm.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub no_alarm: Vec<Sign>,
+    /// Which of heart rate, SpO2, respiration and temperature are beyond their limits now, also if that is no alarm yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub beyond: Vec<Sign>,
     /// Until when nobody needs to watch over the patient, RFC 3339; null: somebody does.
     #[serde(default)]
     pub standby_until: Option<String>,

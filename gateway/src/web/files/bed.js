@@ -32,7 +32,7 @@ export function current(bed) {
  * @param {Patient} bed
  * @param {(typeof SIGNS)[number]} sign
  */
-export function number(bed, { quantities, digits }) {
+export function number(bed, { quantities, digits, limit }) {
   const found = current(bed);
   const of = (/** @type {string} */ name) => found.find((reading) => reading.quantity.name === name)?.quantity;
   const [first, second] = quantities.map(of);
@@ -42,13 +42,14 @@ export function number(bed, { quantities, digits }) {
     return { text: "--", why: hasOnlyTemperature(bed) && found.length > 0 ? t("not_measured") : reason(shown?.reason), mark: "", isSkin: false };
   }
   const isPulse = shown === second && quantities[1] === "pulse rate";
-  return { text: shown.value.toFixed(digits), why: link(found.find(({ quantity }) => quantity === shown)?.origin), mark: shown.plausible === false ? "?" : isPulse ? "*" : "", isSkin: shown.name === "skin temperature" };
+  return { text: shown.value.toFixed(digits), why: link(found.find(({ quantity }) => quantity === shown)?.origin), mark: shown.plausible === false ? "?" : (isPulse ? "*" : "") + (bed.beyond?.includes(limit) ? "!" : ""), isSkin: shown.name === "skin temperature" };
 }
 
-/** How urgent the alarm is that a vital sign is in now, taken or not. @param {Patient | undefined} bed @param {(typeof SIGNS)[number]} sign */
+/** How urgent the alarm is that a vital sign is in now, taken or not; `beyond` while it is none yet. @param {Patient | undefined} bed @param {(typeof SIGNS)[number]} sign */
 export function alarmOf(bed, { limit }) {
   const name = limit === "sp_o2" ? "spo2" : limit;
-  return bed?.needs.find(({ condition, state }) => state !== "latched" && [`${name}_low`, `${name}_high`].includes(condition))?.priority ?? "";
+  return bed?.needs.find(({ condition, state }) => state !== "latched" && [`${name}_low`, `${name}_high`].includes(condition))?.priority
+    ?? (bed?.beyond?.includes(limit) ? "beyond" : "");
 }
 
 /** An origin in words. @param {string | undefined} origin */

@@ -126,7 +126,7 @@ export function bedPage(main, id) {
       const now = bed ? number(bed, sign) : { text: "--", mark: "", why: "", isSkin: false };
       say(value, now.text + now.mark);
       value.dataset["alarm"] = alarmOf(bed, sign);
-      say(why, [now.isSkin && t("skin"), now.why, bed?.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
+      say(why, [now.isSkin && t("skin"), now.why, now.mark.includes("!") && t("beyond"), bed?.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
     }
     if (bed) showValues(bed);
     showOld(bed);

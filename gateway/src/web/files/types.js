@@ -63,6 +63,7 @@
  * @property {string | null} name
  * @property {string | null} room
  * @property {string[]} [no_alarm] signs of which somebody has switched off the alarm
+ * @property {string[]} [beyond] signs that are beyond their limits, also if that is no alarm yet
  * @property {boolean} connected
  * @property {string | null} since when it connected, or was there last
  * @property {boolean} has_computer
