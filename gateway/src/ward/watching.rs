@@ -8,6 +8,7 @@ use std::{
 };
 
 use protocol::{
+    cadence::Cadence,
     id::{ClientId, DeviceId, PatientId},
     message::Instruction,
     reading::Reason,
@@ -72,6 +73,10 @@ pub(super) struct Watching {
     /// Whose heart does not beat.
     pub(super) stopped: BTreeMap<PatientId, Stopped>,
     worn: BTreeMap<PatientId, Vec<Worn>>,
+    /// Whether the disk has said who wore what at the start.
+    knows_worn: bool,
+    /// When somebody last got a device or lost one, with all that it had sent. Nobody was missed before that, unless an alarm says so.
+    changed: BTreeMap<PatientId, Monotonic>,
     /// Patients whose computers were lost without a goodbye.
     pub(super) cut_off: BTreeSet<PatientId>,
     /// Signals that are coming for alarms.
@@ -170,7 +175,9 @@ impl State {
             Without::Standby
         } else if newest.is_none()
             && !worn.iter().any(is_overdue)
-            && (now < super::picture::COMING_BACK || worn.iter().any(|worn| !worn.was_here || session(worn)))
+            && (now < super::picture::COMING_BACK
+                || worn.iter().any(|worn| !worn.was_here || session(worn))
+                || self.first_is_late(patient, now) <= MISSED)
         {
             Without::Waiting
         } else if worn.iter().any(|worn| self.waits_for_disk(&ClientId::Wearable(worn.device), now)) {
@@ -180,6 +187,16 @@ impl State {
         } else {
             Without::Lost
         })
+    }
+
+    /// By how much the first sample is late of the devices that a patient has now.
+    fn first_is_late(&self, patient: &PatientId, now: Monotonic) -> Duration {
+        let due = |worn: &Worn| {
+            let known = self.devices.get(&worn.device).filter(|_| !self.only_sends(worn.device));
+            known.map_or(Cadence::UNTOLD, super::device::Device::cadence).age_by_design()
+        };
+        let since = self.watching.changed.get(patient).copied().unwrap_or(Monotonic(0));
+        now.since(since).saturating_sub(self.worn_by(patient).iter().map(due).min().unwrap_or_default())
     }
 
     /// For how long nobody has been monitoring a patient, if that is so.
@@ -200,7 +217,10 @@ impl State {
                     |felt: &Duration| *felt >= Duration::from_millis(self.watching.times.unwatched_ms);
                 late.filter(|_| is_gone).or_else(|| felt.filter(is_bare))
             }
-            Some(Without::Lost | Without::Disk) => Some(late.unwrap_or_else(|| now.since(Monotonic(0)))),
+            Some(Without::Lost | Without::Disk) => {
+                let late = late.unwrap_or_else(|| self.first_is_late(patient, now));
+                Some(self.watching.changed.get(patient).map_or(late, |at| late.min(now.since(*at))))
+            }
             Some(_) => None,
         };
         // Whoever comes back from an examination was not forgotten there.
@@ -330,7 +350,9 @@ impl State {
         if let Some(watch) = self.watching.watches.get_mut(patient) {
             watch.forget(device);
         }
+        self.watching.changed.insert(patient.clone(), now.mono);
         if self.worn_by(patient).is_empty() {
+            self.watching.changed.remove(patient);
             self.forget(patient);
             self.watching.alarms.leave(patient, now);
         }
@@ -357,10 +379,7 @@ impl State {
         let others: Vec<PatientId> =
             self.watching.worn.iter().filter(wears_it).map(|(other, _)| other.clone()).collect();
         others.iter().for_each(|other| self.take_off(other, device, now));
-        if self.worn_by(patient).is_empty() && self.only_sends(device) {
-            // If it never sends, it is missing since now.
-            self.watching.rested.insert(patient.clone(), now.mono);
-        }
+        self.watching.changed.insert(patient.clone(), now.mono);
         let worn = self.watching.worn.entry(patient.clone()).or_default();
         if !worn.iter().any(|worn| worn.device == device) {
             worn.push(Worn { device, name, was_here: false });
@@ -521,10 +540,17 @@ impl Ward {
     pub(super) fn learn_worn(&self, paired: &Paired) {
         self.with_alarms(|state, now| {
             let before = std::mem::take(&mut state.watching.worn);
+            let knew = std::mem::replace(&mut state.watching.knows_worn, true);
             for client in
                 paired.clients.iter().filter(|client| !state.unwritten.is_revoked(&client.id, client.key_id))
             {
                 let ClientId::Wearable(device) = client.id else { continue };
+                // The disk may tell of a new device before its first login is through.
+                if knew
+                    && !before.get(&client.patient).into_iter().flatten().any(|worn| worn.device == device)
+                {
+                    state.watching.changed.insert(client.patient.clone(), now.mono);
+                }
                 let worn = Worn {
                     device,
                     name: client.name.as_ref().map(ToString::to_string),

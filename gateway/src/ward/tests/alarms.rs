@@ -325,6 +325,48 @@ async fn a_patient_without_monitoring_is_an_alarm_of_low_and_then_of_high_priori
 }
 
 #[tokio::test]
+async fn a_new_device_that_restarts_before_its_first_upload_is_not_missed_since_the_gateways_start() {
+    for is_revoked_first in [true, false] {
+        let mut bed = Bed::new().await;
+        bed.wait(360);
+        bed.hear(BODY, &[(HEART, Ok(70))]).await;
+        if is_revoked_first {
+            bed.ward.revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
+        }
+        let next = proved(&bed.ward, pair(&bed.ward, "JKM-NPQ-RS3").await).await;
+        let next = bed.ward.admit(next, here(2)).await.unwrap().0;
+        bed.ward.take_status(
+            BODY,
+            &id("P001"),
+            &status(Cadence { sample_ms: 30_000, upload_ms: 60_000 }, None),
+        );
+        let lost = LeavingSession { client: DEVICE, patient: id("P001"), session: next.session_id };
+        bed.ward.leave(&lost, &SessionEnd::Lost("an update".into())).await;
+        bed.wait(10);
+        assert_eq!(found(&beds(&bed.ward).await[0]), [], "nothing is due yet");
+        // It never comes back.
+        for (wait, priority) in [(90, Priority::Low), (120, Priority::High)] {
+            bed.wait(wait);
+            assert_eq!(found(&beds(&bed.ward).await[0]), [(Condition::NoData, priority, State::On)]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn who_is_left_with_a_silent_device_is_missed_from_then_on() {
+    let mut bed = Bed::new().await;
+    let spare = pair_as(&bed.ward, "JKM-NPQ-RS3", "P001", ClientId::Wearable(DRAWER)).await;
+    let _spare = bed.ward.admit(proved(&bed.ward, spare).await, here(2)).await.unwrap();
+    bed.wait(360);
+    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    bed.ward.revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
+    for (wait, priority) in [(10, Priority::Low), (120, Priority::High)] {
+        bed.wait(wait);
+        assert_eq!(found(&beds(&bed.ward).await[0]), [(Condition::NoData, priority, State::On)]);
+    }
+}
+
+#[tokio::test]
 async fn an_alarm_goes_from_one_to_the_next_until_a_person_has_it_and_a_restart_changes_nothing() {
     let mut bed = Bed::new().await;
     for name in ["Ann", "Bob"] {
