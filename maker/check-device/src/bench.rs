@@ -45,6 +45,8 @@ pub(super) struct Bench {
     name: Option<WearableName>,
     pub(super) status: Option<DeviceStatus>,
     came: bool,
+    /// It was waited for in vain.
+    pub(super) is_gone: bool,
     /// The device was told that everything up to here is safe.
     acknowledged: Seq,
     /// What it sent and was not told so.
@@ -71,6 +73,7 @@ impl Bench {
             name: None,
             status: None,
             came: false,
+            is_gone: false,
             acknowledged: Seq(0),
             owed: BTreeMap::new(),
             sent: Seq(0),
@@ -110,7 +113,10 @@ impl Bench {
                 Ok(Talk::new(stream, self.clock))
             }
             Ok(Err(error)) => Err(format!("the connection could not be taken: {error}")),
-            Err(_) => Err(format!("the device did not come back in {} s", self.wait.as_secs())),
+            Err(_) => {
+                self.is_gone = true;
+                Err(format!("the device did not come back in {} s", self.wait.as_secs()))
+            }
         }
     }
 

@@ -90,6 +90,8 @@ struct Verdict {
     passed: usize,
     /// Gateways that it did not.
     failed: usize,
+    /// Gateways that were left out, because it was gone or not paired.
+    not_played: usize,
 }
 
 /// What `--json` prints first.
@@ -122,7 +124,7 @@ impl CheckArgs {
         self.introduce(address, &bench)?;
 
         let chosen = |case: &&Case| **case == Case::Good || self.only.is_empty() || self.only.contains(case);
-        let mut rows = Vec::new();
+        let (mut rows, all) = (Vec::new(), Case::ALL.iter().filter(chosen).count());
         for case in Case::ALL.iter().filter(chosen) {
             self.tell(&format!("  {:<18} ", case.name()))?;
             let outcome = case.play(&mut bench).await;
@@ -130,7 +132,7 @@ impl CheckArgs {
                 self.tell("no device\n")?;
                 let said = format!("no device came in {} s", self.wait.as_secs());
                 self.tell_json(&Row::of(*case, Err(said.clone())))?;
-                self.tell_json(&Verdict { device: None, passed: 0, failed: 1 })?;
+                self.tell_json(&Verdict { device: None, passed: 0, failed: 1, not_played: all - 1 })?;
                 return Err(Stop::new(Exit::Unavailable, said));
             }
             let row = Row::of(*case, outcome);
@@ -138,12 +140,12 @@ impl CheckArgs {
             self.tell_json(&row)?;
             let passed = row.passed;
             rows.push(row);
-            // Without a pairing there is nothing to play the others with.
-            if *case == Case::Good && !passed {
+            // Without a pairing or a device there is nothing to play the others with.
+            if (*case == Case::Good && !passed) || bench.is_gone {
                 break;
             }
         }
-        self.conclude(&rows, bench.device())
+        self.conclude(&rows, all - rows.len(), &bench)
     }
 
     fn introduce(&self, address: SocketAddr, bench: &Bench) -> Result<(), Stop> {
@@ -167,7 +169,8 @@ impl CheckArgs {
         written(write!(out, "{text}").and_then(|()| out.flush()))
     }
 
-    fn conclude(&self, rows: &[Row], device: Option<String>) -> Result<Exit, Stop> {
+    fn conclude(&self, rows: &[Row], not_played: usize, bench: &Bench) -> Result<Exit, Stop> {
+        let device = bench.device();
         let failed: Vec<&Row> = rows.iter().filter(|row| !row.passed).collect();
         let passed = rows.len() - failed.len();
         let who = device.as_deref().unwrap_or("the device");
@@ -177,7 +180,13 @@ impl CheckArgs {
                 "\n{name}: the gateway {gateway}.\n  The device must {device_must}.\n  Seen: {seen}.\n"
             ))?;
         }
-        self.tell_json(&Verdict { device, passed, failed: failed.len() })?;
+        if bench.is_gone && not_played > 0 {
+            self.tell(&format!(
+                "\nThe device is gone, so the check ends here, with {not_played} not played. Keep it running and measuring \
+                 throughout; if it only takes longer to come back, raise --wait.\n"
+            ))?;
+        }
+        self.tell_json(&Verdict { device, passed, failed: failed.len(), not_played })?;
         Ok(if failed.is_empty() { Exit::Done } else { Exit::Failed })
     }
 }

@@ -1,10 +1,11 @@
 /*
  * A whole device in C: pairs with a code, sends ten SIMULATED samples, waits until the gateway has them, ends.
  *
- *   device ADDRESS PORT FILE [CODE]
+ *   device [--forever] ADDRESS PORT FILE [CODE]
  *
  * FILE is its storage and its identity, made at the first start. CODE is what `gateway pair --wearable` shows; a device that
- * is paired needs none. One line for each event; ends with 0 when everything is acknowledged.
+ * is paired needs none. One line for each event; ends with 0 when everything is acknowledged. With --forever it measures as
+ * often as its gateway wants until Ctrl-C, as a real device does: `maker check-device` needs that.
  *
  *   cargo build --release -p wearable-capi
  *   gcc -std=c11 -Wall -Wextra -Iwearable-fw/capi/include wearable-fw/capi/example/device.c \
@@ -15,6 +16,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,7 +30,7 @@
 #define SAMPLES 10
 #define PAGES 16
 #define IDENTITY 48        /* Bytes of UUID and storage key, in front of the pages. */
-#define LIMIT_MS 60000     /* It gives up then. */
+#define LIMIT_MS 60000     /* Without --forever it gives up then. */
 #define LISTEN_MS 200      /* Longest sleep. */
 
 static void fail(const char *what) {
@@ -143,6 +145,34 @@ static int send_all(vw_device *device, int wire) {
     }
 }
 
+/* An event as a line for people. */
+static void tell(const vw_event *event) {
+    const unsigned long long number = event->number;
+    const char *text = event->text;
+    switch (event->kind) {
+    case VW_EVENT_MODE: printf("state: %s\n", text); break;
+    case VW_EVENT_CODE: break; /* Its own, to be shown by a device that is given none. */
+    case VW_EVENT_GRANTED: printf("gateway %s took the code\n", text); break;
+    case VW_EVENT_BOUND: printf("paired with %s\n", text); break;
+    case VW_EVENT_SESSION: printf("logged in at %s\n", text); break;
+    case VW_EVENT_ACKNOWLEDGED: printf("acknowledged up to sample %llu\n", number); break;
+    case VW_EVENT_LOST: printf("%llu samples are lost: %s\n", number, text); break;
+    case VW_EVENT_DISCONNECTED: printf("disconnected: %s\n", text); break;
+    case VW_EVENT_SETTINGS: printf("the gateway wants a sample every %llu ms\n", number); break;
+    case VW_EVENT_MISSED: printf("%llu events were not read in time\n", number); break;
+    case VW_EVENT_RESET: puts("the factory reset is done"); break;
+    default: puts(text);
+    }
+    fflush(stdout);
+}
+
+static volatile sig_atomic_t stopped;
+
+static void stop(int signal) {
+    (void)signal;
+    stopped = 1;
+}
+
 int main(int argc, char **argv) {
     vw_config config = {
         .size = sizeof config,
@@ -152,8 +182,15 @@ int main(int argc, char **argv) {
         .hardware = "c-example",
         .random = {.fill = system_random},
     };
+    const int forever = argc > 1 && strcmp(argv[1], "--forever") == 0;
+    if (forever) {
+        argc--;
+        argv++;
+        signal(SIGINT, stop);
+        signal(SIGTERM, stop);
+    }
     if (argc != 4 && argc != 5) {
-        fprintf(stderr, "usage: device ADDRESS PORT FILE [CODE]\n");
+        fprintf(stderr, "usage: device [--forever] ADDRESS PORT FILE [CODE]\n");
         return 64;
     }
     int file = open_storage(argv[3], &config);
@@ -165,24 +202,27 @@ int main(int argc, char **argv) {
         check(vw_device_act(device, VW_ACT_PAIR, argv[4], now_ms()), "vw_device_act");
 
     const uint64_t end = now_ms() + LIMIT_MS;
-    uint64_t acknowledged = 0, last = 0;
-    int wire = -1, pushed = 0;
-    while (pushed < SAMPLES || acknowledged < last) {
+    uint64_t acknowledged = 0, last = 0, pushed = 0, pushed_at = 0, every_ms = 1000;
+    int wire = -1;
+    while (forever ? !stopped : pushed < SAMPLES || acknowledged < last) {
         vw_event event;
         int32_t more;
         while ((more = vw_device_event(device, &event)) > 0) {
-            printf("%u %llu %s\n", event.kind, (unsigned long long)event.number, event.text);
-            fflush(stdout);
+            tell(&event);
+            if (event.kind == VW_EVENT_SETTINGS)
+                every_ms = event.number;
             if (event.kind == VW_EVENT_ACKNOWLEDGED)
                 acknowledged = event.number;
         }
         check(more, "vw_device_event");
 
-        if (pushed < SAMPLES) {
+        if (forever ? now_ms() - pushed_at >= every_ms : pushed < SAMPLES) {
+            const int32_t step = (int32_t)(pushed % SAMPLES);
+            pushed_at = now_ms();
             const vw_value values[] = {
-                {.mdc = 147842, .unit = "/min", .mantissa = 60 + pushed, .quality = 90},
+                {.mdc = 147842, .unit = "/min", .mantissa = 60 + step, .quality = 90},
                 {.mdc = 150456, .unit = "%", .missing = 5, .quality = VW_NOT_ASSESSED}, /* no finger on it */
-                {.mdc = 150388, .unit = "Cel", .mantissa = 3650 + pushed, .exponent = -2, .quality = VW_NOT_ASSESSED},
+                {.mdc = 150388, .unit = "Cel", .mantissa = 3650 + step, .exponent = -2, .quality = VW_NOT_ASSESSED},
             };
             int32_t result = vw_device_push(device, values, 3, 1 /* SIMULATED */, now_ms(), &last);
             if (result == VW_OK)
@@ -215,7 +255,7 @@ int main(int argc, char **argv) {
         }
 
         uint64_t now = now_ms();
-        if (now > end) {
+        if (!forever && now > end) {
             fprintf(stderr, "device: nothing came of it in time\n");
             return 1;
         }
@@ -233,7 +273,12 @@ int main(int argc, char **argv) {
             }
         }
     }
-    printf("all %d SIMULATED samples up to number %llu are acknowledged\n", SAMPLES, (unsigned long long)last);
+    if (!forever) {
+        printf("all %d SIMULATED samples up to number %llu are acknowledged\n", SAMPLES, (unsigned long long)last);
+    } else if (wire >= 0) {
+        check(vw_device_act(device, VW_ACT_GOODBYE, NULL, now_ms()), "vw_device_act");
+        send_all(device, wire);
+    }
     check(vw_device_free(device), "vw_device_free");
     return 0;
 }

@@ -6,8 +6,12 @@ use std::{
     sync::LazyLock,
 };
 
+use serde_json::json;
+use wearable::agent::Pairing;
+
 use crate::{
-    support::{Ward, program::built},
+    conformance::check_device,
+    support::{Spot, Ward, program::built},
     vitals::has_no_gap,
 };
 
@@ -48,8 +52,12 @@ fn a_device_in_c_pairs_sends_its_samples_and_goes_on_after_a_restart() {
     let code = ward.code(&["--wearable", "--patient", "P001"]);
     let said = ward.spot.run(device, &[host, port, storage, &code]);
     said.ended(0, &[]);
-    for part in ["4 0 D001", "5 0 D001", "6 10 ", "all 10 SIMULATED samples up to number 10 are acknowledged"]
-    {
+    for part in [
+        "paired with D001",
+        "logged in at D001",
+        "acknowledged up to sample 10",
+        "all 10 SIMULATED samples up to number 10 are acknowledged",
+    ] {
         assert!(said.text().contains(part), "{part}: {said:?}");
     }
     let vitals = ward.ask(&["vitals", "--patient", "P001", "--last", "100"]);
@@ -62,4 +70,23 @@ fn a_device_in_c_pairs_sends_its_samples_and_goes_on_after_a_restart() {
     assert!(said.text().contains("up to number 20"), "{said:?}");
     let vitals = ward.ask(&["vitals", "--patient", "P001", "--last", "100"]);
     assert_eq!(has_no_gap(&vitals), 20, "numbers are never used twice");
+}
+
+#[test]
+fn the_example_passes_the_check_while_it_runs_and_the_check_ends_when_it_is_gone() {
+    let (device, spot) = (DEVICE.to_str().unwrap(), Spot::new());
+    let only = ["lost-ack", "two-acks", "future-ack", "altered", "old-image"].map(|name| ["--only", name]);
+    let (checking, gateway, code) = check_device(&[only.as_flattened(), &["--wait", "10s"]].concat());
+    let ((host, port), Pairing::Enter(code)) = (address(&gateway), code) else { unreachable!() };
+    let storage = spot.path().join("c-device");
+    let device = spot.start(device, &["--forever", host, port, storage.to_str().unwrap(), &code.to_string()]);
+    for name in ["good", "lost-ack"] {
+        let row = checking.wait(&json!({ "name": name }));
+        assert_eq!(row["passed"], true, "{row}");
+    }
+    device.signal("TERM");
+    device.end().ended(0, &[]);
+    let said = checking.end();
+    assert_eq!(said.code, Some(1), "{said:?}");
+    assert!(said.lines.last().unwrap()["not_played"].as_u64() > Some(0), "{said:?}");
 }

@@ -11,7 +11,7 @@ use crate::support::{
 };
 
 /// `gateway check-device` on a free port, its address and code.
-fn check_device(more: &[&str]) -> (Program, String, Pairing) {
+pub(crate) fn check_device(more: &[&str]) -> (Program, String, Pairing) {
     let mut command = Command::new(path_of("gateway"));
     command.args(["check-device", "--listen", "127.0.0.1:0", "--json"]).args(more);
     let checking = Program::start(command, None);
