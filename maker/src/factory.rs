@@ -37,6 +37,8 @@ use crate::key;
 /// What a person typed behind `factory`.
 #[derive(Debug, Clone, Arguments)]
 #[command(
+    override_usage = "maker factory [OPTIONS] --serial <SN-...> --key <FILE> --label <FILE.svg>\n       \
+                      maker factory [OPTIONS] --check <FILE.json> --key <FILE>",
     after_help = "The device's folder is --data-dir, else $VITALWARD_HOME or ~/.local/share/vitalward, wearable-SN-...; start the\n\
                   device with --name SN-... (or its --data-dir). Without --hardware it is a SIMULATED device, and marked so."
 )]

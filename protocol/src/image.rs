@@ -68,7 +68,7 @@ open_set! {
     /// The battery is too low for it.
     BATTERY = 12, "needs more battery; charge the device";
     /// The device was made without a maker's key, and so could trust no image.
-    NO_MAKER = 13, "comes to a device without a maker's key, which takes none; make one with maker factory --serial SN-... --key KEY";
+    NO_MAKER = 13, "comes to a device without a maker's key, which takes none; if its firmware can be updated, see: maker factory --help";
 }
 
 impl core::error::Error for Refusal {}

@@ -96,7 +96,7 @@ impl Offer {
             Refusal::NOT_NEWER | Refusal::ROLLED_BACK if self.signed => None,
             // What a device says that takes no images at all; earlier ones say that it is for other hardware, which it is not.
             Refusal::NO_MAKER | Refusal::OTHER_HARDWARE => {
-                return Ok(format!("it takes no images: the image {why}"));
+                return Ok("it takes no updates at all".into());
             }
             Refusal::BATTERY => Some("charge it"),
             Refusal::BUSY => Some("wait until what it runs is confirmed"),
@@ -155,6 +155,7 @@ mod tests {
             assert!(!passes(&unsigned, why) && !passes(&old, why), "{why}");
         }
         assert!(passes(&unsigned, Refusal::UNSIGNED) && !passes(&unsigned, Refusal::NOT_NEWER));
+        assert_eq!(unsigned.refused(Refusal::NO_MAKER).unwrap(), "it takes no updates at all");
         assert!(passes(&old, Refusal::NOT_NEWER) && !passes(&old, Refusal::OTHER_MAKER));
     }
 
