@@ -17,11 +17,12 @@ use super::{
     Common,
     ask::people,
     json, line,
-    provision::{Network, warn_if_second},
+    provision::{Network, SPARE, warn_if_second},
 };
 use crate::{
     api::Assignment,
     control::{Request, client::Client},
+    sentence::several,
     ward::view::{DeviceView, JobView, PersonView, WearableView},
 };
 
@@ -29,6 +30,8 @@ use crate::{
 const LONGEST: usize = 4 << 20;
 /// How long labels wait for a device's first sample.
 const FIRST_SAMPLE: Duration = Duration::from_secs(5);
+/// What is wrong with a row whose patient is left empty.
+const NOBODYS: &str = "it names no patient";
 /// By this a sheet is known that may be written over.
 const TITLE: &str = "Vitalward device labels";
 /// Three labels of 63.5 x 38.1 mm in a row, 21 on a page of A4.
@@ -230,15 +233,24 @@ fn rows(text: &str) -> Result<Vec<Row>, String> {
         .map_err(|error| format!("{error}; the first line names the columns patient and code"))?;
     let mut lines = table.rows().iter().skip(head);
     let names = lines.next().map(|(_, names)| names.clone()).unwrap_or_default();
-    let (mut rows, mut wrong) = (Vec::<Row>::new(), Vec::new());
+    let (mut rows, mut wrong, mut spares) = (Vec::<Row>::new(), Vec::new(), Vec::new());
     for (line, cells) in lines {
         match row(*line, &names, cells) {
             Ok(row) => match rows.iter().find(|earlier| earlier.code == row.code) {
                 Some(twin) => wrong.push(format!("line {line} has the code of line {}", twin.line)),
                 None => rows.push(row),
             },
+            Err(why) if why.to_string() == NOBODYS => spares.push(line),
             Err(why) => wrong.push(format!("line {line}: {why}")),
         }
+    }
+    if let Some((first, more)) = spares.split_first() {
+        let more = if more.is_empty() {
+            String::new()
+        } else {
+            format!(", like {}", several(more.len(), "later line"))
+        };
+        wrong.push(format!("line {first}: {NOBODYS}{more}. {SPARE}: take the lines of spares out"));
     }
     if !wrong.is_empty() {
         return Err(wrong.join("\n"));
@@ -251,7 +263,7 @@ fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, B
         let (_, cell) = names.iter().zip(cells).find(|(name, _)| name.eq_ignore_ascii_case(wanted))?;
         Some(cell.trim()).filter(|cell| !cell.is_empty())
     };
-    let patient = cell("patient").ok_or("it names no patient")?.parse()?;
+    let patient = cell("patient").ok_or(NOBODYS)?.parse()?;
     let (code, serial) = (cell("code").ok_or("it has no code")?, cell("serial").map(str::to_owned));
     // A scanner types the whole QR code into the cell.
     if code.starts_with('{') {
@@ -329,6 +341,10 @@ mod tests {
             ("patient,code\nP001,\nP002,\n", "line 2: it has no code\nline 3: it has no code"),
             ("patient,code\nP001,ABC-DEF-GH2\nP002,abcdefgh2\n", "line 3 has the code of line 2"),
             ("patient,code\n,ABC-DEF-GH2\n", "line 2: it names no patient"),
+            (
+                "patient,code,serial\n,,W1\n,,W2\n,,W3\n",
+                "line 2: it names no patient, like 2 later lines. A spare",
+            ),
             ("P001,ABC-DEF-GH2\n", "names the columns patient and code"),
             ("patient,code\n", "no device"),
         ] {

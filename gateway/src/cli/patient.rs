@@ -226,7 +226,14 @@ async fn show(common: &Common, patient: &str) -> Result<(), Stop> {
             "computer",
             Some(if person.has_computer { "yes" } else { "none: messages do not reach them" }.into()),
         ),
-        ("wearables", Some(person.wearables.join(", ")).filter(|names| !names.is_empty())),
+        (
+            "devices",
+            Some(if person.wearables.is_empty() {
+                "none: nothing is measured".into()
+            } else {
+                person.wearables.join(", ")
+            }),
+        ),
         ("notes", person.notes.as_ref().map(|notes| notes.replace('\n', "\n              "))),
     ];
     let known = lines.into_iter().filter_map(|(what, text)| Some(format!("\n{what:<13} {}", text?)));

@@ -30,6 +30,9 @@ use crate::{
     when,
 };
 
+/// What to do with stock: a device that is provisioned is somebody's, and is missed when it is off.
+pub(super) const SPARE: &str = "A spare is provisioned only when a patient gets it";
+
 /// The network that wearables are given.
 #[derive(Debug, Args)]
 pub struct Network {
@@ -83,7 +86,7 @@ pub struct Named {
 /// What is typed behind `provision`.
 #[derive(Debug, Subcommand)]
 pub enum ProvisionVerb {
-    /// Begin: the next code that you scan or enter is taken. Without --patient the device gets a new bed.
+    /// Begin: the next code that you scan or enter is taken. Without --patient the device gets a new patient without a name.
     Start {
         #[command(flatten)]
         whose: For,
@@ -364,9 +367,15 @@ fn job(view: &JobView, called: &Called) -> String {
         (State::Provisioned, _) => format!(
             "{state}: {device} has connected for {whose} after all; `gateway provision reset` undoes that"
         ),
-        (State::ReadyToPair, _) => format!(
-            "{state} for {whose}, {left}\non the device: wearable --provision (or patient --provision)\n{next}"
-        ),
+        (State::ReadyToPair, _) => {
+            let nameless = patient.is_none().then(|| {
+                format!("\nThis admits a patient without a name. {SPARE}; to stop: gateway provision cancel")
+            });
+            format!(
+                "{state} for {whose}, {left}{}\non the device: wearable --provision (or patient --provision)\n{next}",
+                nameless.unwrap_or_default()
+            )
+        }
         (State::Reprovisioning, _) => format!(
             "{state} {device} for {whose}, {left}\nif it shows no code by itself, start it with --provision\n{next}"
         ),

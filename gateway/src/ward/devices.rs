@@ -180,7 +180,7 @@ impl Ward {
             (client.id.clone(), client.standing != Standing::Active, client.standing != Standing::Pending)
         });
         clients.dedup_by(|later, first| later.id == first.id);
-        let mut devices = Vec::new();
+        let (mut devices, mut left) = (Vec::new(), BTreeMap::new());
         for client in clients {
             let issued = newest.get(&(&client.id, client.key_id));
             let certificate = issued.map(|issued| certificates::view(issued, now));
@@ -192,7 +192,10 @@ impl Ward {
                 Standing::Revoked(_) if state.people.contains_key(&client.patient) => {
                     Provisioning::NotProvisioned
                 }
-                Standing::Revoked(_) => continue,
+                Standing::Revoked(_) => {
+                    left.insert(client.id, client.last_seen);
+                    continue;
+                }
             };
             let (session, link) = (state.roster.session(&client.id), state.links.get(&client.id));
             let restarts = match &client.id {
@@ -226,6 +229,7 @@ impl Ward {
         let made = manifests.into_iter().map(|(serial, device)| DeviceView {
             id: device.to_string(),
             serial: Some(serial.clone()),
+            last_connected: left.get(&ClientId::Wearable(device)).copied().flatten().map(rfc3339),
             ..unknown(serial, ClientKind::Wearable, Provisioning::NotProvisioned)
         });
         devices.extend(made.filter(|made| !listed.contains(&made.id)));

@@ -282,8 +282,13 @@ fn a_factorys_manifest_is_imported_unless_it_was_altered() {
     let wearable = showing(&ward, "SN-7");
     let (text, fields) = shown(&wearable);
     assert!(imported["verified"] == true && imported["device"] == fields["deviceId"]);
-    ward.ask(&["provision", "start"]);
-    assert_eq!(ward.ask(&["provision", "scan", &text])["device"], "SN-7");
+    assert!(ward.verb(&["provision", "start"]).text().contains("admits a patient without a name. A spare"));
+    let done = ward.ask(&["provision", "scan", &text]);
+    assert_eq!(done["device"], "SN-7");
+    let patient = done["patient"].as_str().unwrap();
+    ward.ask(&["patient", "discharge", patient, "--yes"]);
+    assert!(ward.ask(&["provision", "list"])[0]["last_connected"].is_string(), "it has been here");
+    assert!(ward.verb(&["patient", "show", patient]).text().contains("none: nothing is measured"));
     fs::write(&manifest, fs::read_to_string(&manifest).unwrap().replace("SN-7", "SN-8")).unwrap();
     ward.verb(&["provision", "import-manifest", &manifest]).ended(64, &["was altered"]);
 }
