@@ -212,10 +212,15 @@ impl Settings {
         let mut flags: Vec<OsString> = Vec::new();
         for (key, value) in toml::Table::try_from(&self.flags).unwrap_or_default() {
             let flag = format!("--{}", key.replace('_', "-"));
+            let word = |wanted| if wanted { "yes" } else { "no" };
             match value {
                 // Flags that need no value.
                 toml::Value::Boolean(wanted) if key == "require_post_quantum" || key == "appliance" => {
-                    flags.push(format!("{flag}={wanted}").into());
+                    flags.push(format!("{flag}={}", word(wanted)).into());
+                }
+                toml::Value::Boolean(wanted) => flags.extend([flag.into(), word(wanted).into()]),
+                toml::Value::String(text) if DURATIONS.contains(&key.as_str()) => {
+                    flags.extend([flag.into(), in_largest_unit(&text).unwrap_or(text).into()]);
                 }
                 toml::Value::String(text) => flags.extend([flag.into(), text.into()]),
                 other => flags.extend([flag.into(), other.to_string().into()]),
@@ -225,6 +230,17 @@ impl Settings {
         flags.extend(config);
         flags
     }
+}
+
+/// Settings that are remembered in milliseconds.
+const DURATIONS: [&str; 4] = ["code_lifetime", "clock_tolerance", "thin_vitals_after", "keep_vitals"];
+
+/// `2h` for `7200000ms`.
+fn in_largest_unit(duration: &str) -> Option<String> {
+    let ms = parse_duration(duration).ok()?.as_millis();
+    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
+    let (length, unit) = units.into_iter().find(|(length, _)| ms.is_multiple_of(*length))?;
+    Some(format!("{}{unit}", ms / length))
 }
 
 /// A gateway that is to run.
@@ -394,6 +410,14 @@ mod tests {
         first.keep(&DataDir::open(&folder).unwrap(), taken, taken);
         let config = start("gateway", &folder).config().unwrap();
         assert_eq!((config.listen, config.wearable_listen.port()), (taken, WEARABLES_PORT));
+    }
+
+    #[test]
+    fn remembered_flags_are_shown_as_people_type_them() {
+        let parent = tempfile::tempdir().unwrap();
+        let flags = "--clock-tolerance 1500ms --code-lifetime 2h --mdns no";
+        let first = start(&format!("gateway --id D001 {flags}"), &parent.path().join("gateway-D001"));
+        assert_eq!(first.settings.flags().join(" ".as_ref()), flags);
     }
 
     #[test]
