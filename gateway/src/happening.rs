@@ -431,6 +431,9 @@ pub enum Happening {
         version: u32,
         /// Whether the maker's signature was checked.
         verified: bool,
+        /// The wearables that it is tried on; absent: it is for all.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        only: Vec<DeviceId>,
         /// By whom.
         by: By,
     },

@@ -306,9 +306,15 @@ impl Happening {
             Self::WaveformAsked { device, signal, seconds, by } => {
                 (Tone::Plain, format!("{} was asked for {seconds} s of {signal}, by {by}", name(device)))
             }
-            Self::FirmwarePublished { hardware, version, verified, by, .. } => {
+            Self::FirmwarePublished { hardware, version, verified, only, by, .. } => {
+                let names: Vec<String> = only.iter().map(&name).collect();
+                let whom =
+                    if only.is_empty() { String::new() } else { format!(" to {} only", names.join(", ")) };
                 let checked = if *verified { "" } else { " (signature NOT checked)" };
-                (Tone::Plain, format!("firmware {version} for {hardware} is published{checked}, by {by}"))
+                (
+                    Tone::Plain,
+                    format!("firmware {version} for {hardware} is published{whom}{checked}, by {by}"),
+                )
             }
             Self::FirmwareWithdrawn { image, by } => {
                 (Tone::Plain, format!("firmware image {image} is not offered any more, by {by}"))

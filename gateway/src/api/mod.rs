@@ -432,10 +432,10 @@ impl Api {
                 }
                 value(&ward.ask_waveform(&name, signal, seconds, by).await.map_err(wearables)?)
             }
-            Request::PublishFirmware { image, key } => {
+            Request::PublishFirmware { image, key, only } => {
                 let file = hex::decode(image).map_err(usage)?;
                 let key = key.map(|key| maker_key(&key)).transpose()?;
-                value(&ward.publish_firmware(&file, key.as_ref(), by).await.map_err(wearables)?)
+                value(&ward.publish_firmware(&file, key.as_ref(), &only, by).await.map_err(wearables)?)
             }
             Request::Firmware {} => value(&ward.firmware().await.map_err(wearables)?),
             Request::WithdrawFirmware { image } => {

@@ -455,6 +455,9 @@ pub enum Request {
         image: String,
         /// The maker's public key, in hexadecimal.
         key: Option<String>,
+        /// The wearables to try it on, by name or start of UUID; absent: it is for all.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        only: Vec<String>,
     },
     /// List of [`ImageView`](crate::ward::view::ImageView).
     Firmware {},

@@ -158,7 +158,7 @@ fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
     said
 }
 
-pub(super) fn firmware(images: &[ImageView]) -> String {
+pub(super) fn firmware(images: &[ImageView], called: impl Fn(&str) -> String) -> String {
     if images.is_empty() {
         return "no image is published; publish one with: gateway firmware publish FILE".into();
     }
@@ -171,9 +171,15 @@ pub(super) fn firmware(images: &[ImageView]) -> String {
             image.length.to_string(),
             judged.into(),
             when::exactly(&image.published),
+            if image.only.is_empty() { "all".into() } else { several(image.only.len(), "wearable") },
         ]
     });
-    table(["IMAGE", "HARDWARE", "VERSION", "BYTES", "SIGNATURE", "PUBLISHED"], rows)
+    let tried = images.iter().filter(|image| !image.only.is_empty()).map(|image| {
+        let names: Vec<String> = image.only.iter().map(|id| called(id)).collect();
+        format!("\nimage {} is only for {}, until the gateway ends", image.image, names.join(", "))
+    });
+    table(["IMAGE", "HARDWARE", "VERSION", "BYTES", "SIGNATURE", "PUBLISHED", "FOR"], rows)
+        + &tried.collect::<String>()
 }
 
 pub(super) fn refusals(refusals: &[RefusalView], called: &dyn Fn(&str) -> String) -> String {

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use clap::Subcommand;
+use clap::{Subcommand, builder::NonEmptyStringValueParser};
 use host::{
     Clock,
     exit::{Exit, Stop},
@@ -51,6 +51,9 @@ pub enum FirmwareVerb {
         /// The maker's public key (64 hexadecimal digits): refuse what it did not sign.
         #[arg(long, value_name = "FILE")]
         key: Option<PathBuf>,
+        /// Offer it to these wearables alone, until the gateway ends. Publish it again without this for all.
+        #[arg(long, value_name = "DEVICE,...", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
+        only: Vec<String>,
         /// Do not ask.
         #[arg(long)]
         yes: bool,
@@ -201,19 +204,26 @@ fn said_of_settings(set: &SettingsView, name: &str) -> String {
 
 pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
     match verb {
-        FirmwareVerb::Publish { common, file: image, key, yes } => {
+        FirmwareVerb::Publish { common, file: image, key, only, yes } => {
             let image = read(&image, MAX_IMAGE)?;
             let key = key.as_deref().map(read_public_key).transpose()?;
             // Asked first: an error would not tell whether the image is published.
-            let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
-            // The gateway says what is wrong with an image.
+            let mut wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
+            let is_for_all = only.is_empty();
+            if !is_for_all {
+                let ids: Vec<String> =
+                    only.iter().filter_map(|name| Some(named(&wearables, name)?.id.clone())).collect();
+                wearables.retain(|wearable| ids.contains(&wearable.id));
+            }
+            // The gateway says what is wrong with an image, or a name.
             let offered = image::split(&image)
                 .map(|(header, _)| Offered::of(header.hardware(), header.version(), &wearables))
                 .unwrap_or_default();
             let restarts = offered.fits + offered.unknown > 0;
             let is_asked = restarts && !yes && !common.json && can_ask();
-            agreed(!is_asked, || format!("{RESTARTS}. Publish it now?"))?;
-            let request = Request::PublishFirmware { image: hex::encode(image), key };
+            let whom = if is_for_all { " for all (--only NAME,NAME tries it on a few first)" } else { "" };
+            agreed(!is_asked, || format!("{RESTARTS}. Publish it now{whom}?"))?;
+            let request = Request::PublishFirmware { image: hex::encode(image), key, only };
             let published: ImageView = common.ask(&request).await?;
             if common.json {
                 let told =
@@ -227,14 +237,30 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             };
             let ImageView { image, version, hardware, length, .. } = &published;
             line(&format!("image {image}: version {version} for {hardware}, {length} bytes, {judged}"))?;
-            line(&offered.sentence(hardware))?;
+            line(&offered.sentence(hardware, if is_for_all { "here" } else { "that you named" }))?;
             if restarts && !is_asked {
                 line(RESTARTS)?;
             }
-            if offered.fits > 0 { line("how far each is: gateway wearables --wide") } else { Ok(()) }
+            if offered.fits > 0 {
+                line("how far each is: gateway wearables --wide")?;
+            }
+            if !is_for_all {
+                line(
+                    "no other is offered it, and the offer ends with the gateway. For all: the same command without --only",
+                )?;
+            } else if offered.fits > 1 && !is_asked {
+                line(&format!(
+                    "to try it on a few first: gateway firmware withdraw {image}, then publish it with --only NAME,NAME"
+                ))?;
+            }
+            Ok(())
         }
         FirmwareVerb::List { common } => {
-            common.print(&Request::Firmware {}, |images: &Vec<ImageView>| firmware(images)).await.map(drop)
+            let called = device_names(&common).await;
+            common
+                .print(&Request::Firmware {}, |images: &Vec<ImageView>| firmware(images, &called))
+                .await
+                .map(drop)
         }
         FirmwareVerb::Withdraw { common, image } => {
             let said = |image: &u32| format!("image {image} is offered no more");
@@ -306,13 +332,13 @@ impl Offered {
         offered
     }
 
-    fn sentence(&self, hardware: &str) -> String {
+    fn sentence(&self, hardware: &str, which: &str) -> String {
         let Self { fits, absent, up_to_date, unknown, others } = self;
         let mut said = match (fits, up_to_date) {
-            (0, 0) if others.is_empty() => "no wearable here has told what it is".to_owned(),
+            (0, 0) if others.is_empty() => format!("no wearable {which} has told what it is"),
             (0, 0) => {
                 let others = others.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-                format!("no wearable here is {hardware}; there are: {others}")
+                format!("no wearable {which} is {hardware}; there are: {others}")
             }
             (0, _) => "all wearables that it is for run this version or a newer one".to_owned(),
             (fits, _) => format!("offered to {fits} wearable{}", if *fits == 1 { "" } else { "s" }),
@@ -371,7 +397,7 @@ mod tests {
             });
             serde_json::from_value(view).unwrap()
         };
-        let said = |wearables: &[WearableView]| Offered::of("x", 7, wearables).sentence("x");
+        let said = |wearables: &[WearableView]| Offered::of("x", 7, wearables).sentence("x", "here");
         let others =
             [wearable(Some("z"), 1, true), wearable(Some("y"), 1, false), wearable(Some("y"), 1, true)];
         assert_eq!(said(&others), "no wearable here is x; there are: y, z");

@@ -106,6 +106,7 @@ fn all() -> Vec<Happening> {
             hardware: "board".parse().unwrap(),
             version: 2,
             verified: true,
+            only: Vec::new(),
             by: by.clone(),
         },
         Happening::FirmwareWithdrawn { image: 1, by: by.clone() },

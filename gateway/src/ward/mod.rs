@@ -75,6 +75,7 @@ pub(crate) mod senders;
 mod shifts;
 pub mod staff;
 pub(crate) mod trend;
+mod trials;
 mod unwritten;
 mod update;
 mod upkeep;
@@ -101,7 +102,6 @@ use protocol::{
 };
 use tokio::{sync::broadcast, time::MissedTickBehavior};
 
-pub(crate) use self::watching::BATTERY_LOW;
 use self::{
     access::{Grants, Taken},
     beds::Beds,
@@ -130,6 +130,7 @@ pub(crate) use self::{
     ending::{LeavingSession, SessionEnd},
     roster::{End, Outbound},
 };
+pub(crate) use self::{update::OFFER_AGAIN, watching::BATTERY_LOW};
 use crate::{
     config::Profile,
     happening::Happening,
@@ -154,7 +155,7 @@ pub struct Ward {
     clock: Clock,
     events: broadcast::Sender<WardEvent>,
     happenings: broadcast::Sender<Happening>,
-    /// Held from keeping a wearable's settings until they are on their way: what is kept last is told last.
+    /// Held from keeping a wearable's settings, or an image, until they are on their way: what is kept last is told last.
     setting: tokio::sync::Mutex<()>,
     /// Held while what is known of people is brought up to date with the disk.
     refreshing: tokio::sync::Mutex<()>,
@@ -178,6 +179,8 @@ struct State {
     deliveries: Deliveries,
     reach: Reach,
     devices: BTreeMap<DeviceId, Device>,
+    /// Images that only some of them are offered.
+    trials: trials::Trials,
     links: BTreeMap<ClientId, Link>,
     certificates: Certificates,
     legacy: Legacy,
@@ -251,6 +254,7 @@ impl Ward {
             deliveries: Deliveries::default(),
             reach: Reach::default(),
             devices: BTreeMap::new(),
+            trials: trials::Trials::default(),
             links: BTreeMap::new(),
             certificates: Certificates::default(),
             legacy: Legacy::default(),

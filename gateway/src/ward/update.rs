@@ -14,7 +14,7 @@ const PACE: Duration = Duration::from_secs(1);
 /// Ends of updates that may wait to be told; of more, the oldest gives way.
 const ENDS: usize = 4;
 /// How long after a wearable could not take an image now it is offered again.
-const OFFER_AGAIN: Duration = Duration::from_secs(10 * 60);
+pub(crate) const OFFER_AGAIN: Duration = Duration::from_secs(10 * 60);
 
 /// The last update that a wearable heard of.
 #[derive(Debug, Default)]

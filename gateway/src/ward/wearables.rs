@@ -2,6 +2,8 @@
 //! and firmware. Settings and images are in the store; what a device told is in `device`. Whoever asked for something is in
 //! the journal.
 
+use std::collections::BTreeSet;
+
 use crypto::identity::VerifyingKey;
 use protocol::{
     cadence::{Cadence, Settings},
@@ -9,7 +11,7 @@ use protocol::{
     error::Fault,
     firmware::{Firmware, FirmwareChunk, FirmwareOffer, FirmwareRequest, FirmwareStatus},
     id::{ClientId, DeviceId, PatientId},
-    image::{self, Refusal},
+    image::{self, Header, Refusal},
     message::Instruction,
     reading::Method,
     status::DeviceStatus,
@@ -26,6 +28,7 @@ use super::{
     local,
     pairing::PeopleError,
     roster::Outbound,
+    trials::Trial,
     update::is_end,
     view::{ClockSet, ImageView, SettingsView, UpdateView, WaveformAsked},
 };
@@ -55,6 +58,9 @@ pub enum WearableError {
     /// The file is no image, or not one of this maker's.
     #[error("the image {0}")]
     Image(Refusal),
+    /// An image of this version cannot be tried on a few: all are offered one.
+    #[error("this version is offered to all already; to end that: gateway firmware withdraw {0}")]
+    ForAll(u32),
     /// No image of this number.
     #[error("no image {0} is published; `gateway firmware list` lists them")]
     NoSuchImage(u32),
@@ -68,7 +74,7 @@ impl WearableError {
             Self::NotConnected(_) => "not_connected",
             Self::KeepsItsTime(..) => "not_supported",
             Self::OwnClock(_) => "own_clock",
-            Self::Image(_) => "bad_image",
+            Self::Image(_) | Self::ForAll(_) => "bad_image",
             Self::NoSuchImage(_) => "unknown",
         }
     }
@@ -106,10 +112,16 @@ impl Ward {
     ///
     /// # Errors
     /// [`Fault::LocalStorage`].
-    pub(crate) async fn firmware_offer(&self, firmware: Firmware) -> Result<Option<FirmwareOffer>, Fault> {
-        let offered =
-            self.store.read(move |view| view.firmware_for(&firmware.hardware, firmware.version)).await;
-        offered.map_err(|error| local(&error))
+    pub(crate) async fn firmware_offer(
+        &self,
+        device: DeviceId,
+        runs: Firmware,
+    ) -> Result<Option<FirmwareOffer>, Fault> {
+        let tried =
+            self.state().trials.newest_for(device, &runs).map(|trial| (trial.image.version, trial.offer()));
+        let (above, tried) = tried.map_or((runs.version, None), |(version, offer)| (version, Some(offer)));
+        let newer = self.store.read(move |view| view.firmware_for(&runs.hardware, above)).await;
+        Ok(newer.map_err(|error| local(&error))?.or(tried))
     }
 
     /// How far a wearable is with an image.
@@ -161,8 +173,7 @@ impl Ward {
             devices.iter_mut().filter_map(due).collect()
         };
         for (device, runs) in due {
-            let offer = self.store.read(move |view| view.firmware_for(&runs.hardware, runs.version)).await;
-            match offer {
+            match self.firmware_offer(device, runs).await {
                 Ok(Some(offer)) => drop(self.instruct(device, Instruction::Offer(offer))),
                 Ok(None) => {}
                 Err(error) => tracing::warn!(%error, "an image could not be offered again"),
@@ -180,11 +191,13 @@ impl Ward {
         request: FirmwareRequest,
     ) -> Result<Instruction, Fault> {
         let runs = self.state().devices.get(&device).and_then(Device::firmware).cloned();
-        let bytes = match runs {
-            Some(runs) => {
+        let tried = runs.as_ref().and_then(|runs| self.state().trials.piece(device, runs, request));
+        let bytes = match (tried, runs) {
+            (Some(piece), _) => Ok(piece),
+            (None, Some(runs)) => {
                 self.store.read(move |view| view.firmware_piece(&runs.hardware, runs.version, request)).await
             }
-            None => Ok(Vec::new()),
+            (None, None) => Ok(Vec::new()),
         };
         let FirmwareRequest { image, offset, .. } = request;
         Ok(Instruction::Chunk(FirmwareChunk { image, offset, bytes: bytes.map_err(|error| local(&error))? }))
@@ -341,54 +354,115 @@ impl Ward {
         Ok(WaveformAsked { device: device.to_string(), signal })
     }
 
-    /// Publishes an image: kept, then offered to the wearables that it fits and whose version is lower. Without the
-    /// maker's key only its form and its digest are judged; each device judges the signature.
+    /// Publishes an image: kept, then offered to the wearables that it fits and whose version is lower. If `only` names some, it
+    /// is offered to them alone, beside those named for it before, until the gateway ends. Without the maker's key only its form and
+    /// its digest are judged; each device judges the signature.
     ///
     /// # Errors
-    /// [`WearableError::Image`], [`WearableError::People`].
+    /// [`WearableError::Image`], [`WearableError::ForAll`], [`WearableError::People`].
     pub async fn publish_firmware(
         &self,
         file: &[u8],
         maker: Option<&VerifyingKey>,
+        only: &[String],
         by: &By,
     ) -> Result<ImageView, WearableError> {
         let (header, body) = image::split(file).map_err(WearableError::Image)?;
         header.check_body(body).map_err(WearableError::Image)?;
         maker.map_or(Ok(()), |key| header.verify(key)).map_err(WearableError::Image)?;
-        let (body, verified) = (body.to_vec(), maker.is_some());
-        let (now, by) = (self.now().wall, by.clone());
+        let mut named = BTreeSet::new();
+        for name in only {
+            let device = self.wearable(name).await?;
+            if self.state().only_sends(device) {
+                return Err(PeopleError::OnlySends(name.clone()).into());
+            }
+            named.insert(device);
+        }
+        let _in_order = self.setting.lock().await;
+        if self.state().trials.have_another(&header) {
+            return Err(StoreError::SameVersion.into());
+        }
+        let (published, told) =
+            self.keep_image(header.clone(), body.to_vec(), maker.is_some(), &named, by).await?;
+        self.publish(told);
+        let fitting: Vec<(DeviceId, Firmware)> = {
+            let mut state = self.state();
+            let before = state.trials.take(&header);
+            if !named.is_empty() {
+                named.extend(before.into_iter().flat_map(|trial| trial.only));
+                state.trials.begin(Trial {
+                    image: published.clone(),
+                    header,
+                    body: body.to_vec(),
+                    only: named.clone(),
+                });
+            }
+            let runs =
+                state.devices.iter().filter_map(|(id, device)| Some((*id, device.firmware()?.clone())));
+            runs.filter(|(_, runs)| runs.hardware == published.hardware && runs.version < published.version)
+                .collect()
+        };
+        let (hardware, version) = (published.hardware.clone(), published.version);
+        let for_all = self.store.read(move |view| view.firmware_for(&hardware, version - 1)).await?;
+        let state = self.state();
+        for (device, runs) in fitting {
+            let tried = state.trials.newest_for(device, &runs).filter(|trial| trial.image.version >= version);
+            let offer = if named.is_empty() {
+                for_all.clone().filter(|_| tried.is_none())
+            } else {
+                tried.map(Trial::offer).filter(|_| for_all.is_none())
+            };
+            // Whom a newer image is offered has heard of that.
+            if let Some(offer) = offer.filter(|offer| offer.image == published.image) {
+                state
+                    .roster
+                    .send(&ClientId::Wearable(device), Outbound::Instruction(Instruction::Offer(offer)));
+            }
+        }
+        Ok(image_view(&published, &named))
+    }
+
+    /// Writes down that an image is published. Of one that is only tried the store keeps nothing but that its number is taken.
+    async fn keep_image(
+        &self,
+        header: Header,
+        body: Vec<u8>,
+        verified: bool,
+        only: &BTreeSet<DeviceId>,
+        by: &By,
+    ) -> Result<(PublishedImage, Happening), WearableError> {
+        let (now, by, only) = (self.now().wall, by.clone(), only.iter().copied().collect::<Vec<_>>());
+        if !only.is_empty() {
+            let is_it = |kept: &PublishedImage| {
+                kept.hardware.as_str() == header.hardware() && kept.version == header.version()
+            };
+            if let Some(kept) = self.store.list(|view| view.firmware()).await?.into_iter().find(is_it) {
+                return Err(WearableError::ForAll(kept.image));
+            }
+        }
         let kept = self.store.write(move |ledger| {
             let published = ledger.publish_firmware(&header, &body, verified, now)?;
             let PublishedImage { image, version, hardware, .. } = published.clone();
-            let told = Happening::FirmwarePublished { image, hardware, version, verified, by };
+            if !only.is_empty() {
+                ledger.withdraw_firmware(image)?;
+            }
+            let told = Happening::FirmwarePublished { image, hardware, version, verified, only, by };
             ledger.note(&told, now)?;
             Ok((published, told))
         });
-        let (published, told) = kept.await?;
-        self.publish(told);
-        let (hardware, version) = (published.hardware.clone(), published.version);
-        let offer = self.store.read(move |view| view.firmware_for(&hardware, version - 1)).await?;
-        if let Some(offer) = offer.filter(|offer| offer.image == published.image) {
-            let fits = |device: &Device| {
-                device.firmware().is_some_and(|runs| {
-                    runs.hardware == published.hardware && runs.version < published.version
-                })
-            };
-            let state = self.state();
-            for (device, _) in state.devices.iter().filter(|(_, device)| fits(device)) {
-                let offer = Outbound::Instruction(Instruction::Offer(offer.clone()));
-                state.roster.send(&ClientId::Wearable(*device), offer);
-            }
-        }
-        Ok(image_view(&published))
+        Ok(kept.await?)
     }
 
-    /// The published images.
+    /// The published images, then those that are tried.
     ///
     /// # Errors
     /// [`WearableError::People`].
     pub async fn firmware(&self) -> Result<Vec<ImageView>, WearableError> {
-        Ok(self.store.list(|view| view.firmware()).await?.iter().map(image_view).collect())
+        let kept = self.store.list(|view| view.firmware()).await?;
+        let kept = kept.iter().map(|image| image_view(image, &BTreeSet::new()));
+        Ok(kept
+            .chain(self.state().trials.iter().map(|trial| image_view(&trial.image, &trial.only)))
+            .collect())
     }
 
     /// Offers an image no more. A device that is fetching it is told at its next piece.
@@ -399,8 +473,9 @@ impl Ward {
         let now = self.now().wall;
         let told = Happening::FirmwareWithdrawn { image, by: by.clone() };
         let noted = told.clone();
+        let was_tried = self.state().trials.withdraw(image);
         let withdrawn = self.store.write(move |ledger| {
-            let is_gone = ledger.withdraw_firmware(image)?;
+            let is_gone = was_tried || ledger.withdraw_firmware(image)?;
             if is_gone { ledger.note(&noted, now).map(|()| true) } else { Ok(false) }
         });
         if !withdrawn.await? {
@@ -436,7 +511,7 @@ impl Ward {
             let late = |(id, device): (&DeviceId, &Device)| {
                 (device.is_overdue(now) && in_session(id)).then_some(*id)
             };
-            let late: std::collections::BTreeSet<DeviceId> = state.devices.iter().filter_map(late).collect();
+            let late: BTreeSet<DeviceId> = state.devices.iter().filter_map(late).collect();
             let new = late.difference(&state.overdue).copied().collect();
             state.overdue = late;
             new
@@ -451,7 +526,7 @@ fn updated(device: DeviceId, update: FirmwareStatus) -> Happening {
     Happening::Firmware { device, update: UpdateView::new(update) }
 }
 
-fn image_view(image: &PublishedImage) -> ImageView {
+fn image_view(image: &PublishedImage, only: &BTreeSet<DeviceId>) -> ImageView {
     ImageView {
         image: image.image,
         hardware: image.hardware.to_string(),
@@ -459,5 +534,6 @@ fn image_view(image: &PublishedImage) -> ImageView {
         length: image.length,
         verified: image.verified,
         published: rfc3339(image.published),
+        only: only.iter().map(ToString::to_string).collect(),
     }
 }

@@ -96,6 +96,8 @@ fn a_wearable_refuses_what_another_maker_signed_and_what_is_for_other_hardware()
     assert!(refused["refusal"].as_str().unwrap().contains("another maker"), "{refused}");
     is_told(&ward, &json!({"firmware_version": 1, "update": {"state": "refused", "version": 3}}));
     publish(&ward, &at(&ward, "maker-lm3s6965-9.img"));
-    publish(&ward, &image(&ward, "maker", "vitalward-sim", 4));
+    ward.verb(&["firmware", "publish", &image(&ward, "maker", "vitalward-sim", 4), "--only", "SN-1"])
+        .ended(0, &[]);
+    assert!(ward.verb(&["firmware", "list"]).text().contains("is only for SN-1"));
     wearable.wait(&json!({"event": "update", "state": "confirmed", "version": 4}));
 }

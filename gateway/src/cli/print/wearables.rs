@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
-use protocol::time::{Readable, UnixMillis};
+use protocol::{
+    image::Refusal,
+    time::{Readable, UnixMillis},
+};
 
 use super::{behind, table, wide_table};
 use crate::{
     cli::ask::Called,
     console::bed::pieces,
     ward::{
-        BATTERY_LOW,
+        BATTERY_LOW, OFFER_AGAIN,
         view::{PatientView, StatusView, UpdateView, WearableView},
     },
     when,
@@ -186,7 +189,19 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
     let first = copied.into_iter().chain(timeless);
     let Some(told) = &wearable.status else { return first.collect() };
     let refusal = told.update.as_ref().and_then(|update| Some((update, update.refusal.as_ref()?)));
-    let refused = refusal.map(|(update, why)| format!("firmware {}: the image {why}", update.version));
+    let refused = refusal.map(|(UpdateView { version, .. }, why)| {
+        if *why != Refusal::BATTERY.to_string() {
+            return format!("firmware {version}: the image {why}");
+        }
+        // It may have been charged since it said so.
+        let is_low =
+            told.charging != Some(true) && told.battery.is_none_or(|percent| percent <= BATTERY_LOW.0);
+        let todo = if is_low { "; charge the device" } else { "" };
+        format!(
+            "firmware {version}: the battery was too low; it is tried again within {}{todo}",
+            Readable(OFFER_AGAIN)
+        )
+    });
     let set = wearable.set.filter(|set| *set != (told.sample_ms, told.upload_ms));
     // Only the wide table has the mark that this explains.
     let mark = if is_wide { "* " } else { "" };
@@ -266,7 +281,7 @@ mod tests {
                 version: 2,
                 received: 0,
                 length: 0,
-                refusal: Some("needs more battery".into()),
+                refusal: Some(Refusal::BATTERY.to_string()),
                 failed: true,
             }),
             age_ms: 13_000,
@@ -310,7 +325,7 @@ mod tests {
             "",
             "W001: TWO DEVICES have its keys, a copy of its memory: pair the worn one again, without a reset",
             "W001: HAS NO TIME: it remembers a later one than this gateway's. If this one is right: gateway set-clock",
-            "W001: firmware 2: the image needs more battery",
+            "W001: firmware 2: the battery was too low; it is tried again within 10 min",
             "W001: * set to 1 s/1 s; it did not tell yet that it does so",
             "OVERDUE: connected, but its samples do not come; see whether the device measures, and restart it",
             "NO: whoever records this link can read it with a later quantum computer; suite 4 prevents it",

@@ -110,9 +110,10 @@ impl Connection {
                 }
                 self.store_vitals(device, Arc::new(batches), Duration::ZERO);
             }
-            (Event::Status(status), Some(ClientId::Wearable(_)), _) => {
+            (Event::Status(status), Some(ClientId::Wearable(device)), _) => {
+                let device = *device;
                 self.start(async move {
-                    let offer = ward.firmware_offer(status.firmware).await?;
+                    let offer = ward.firmware_offer(device, status.firmware).await?;
                     Ok(offer.map_or(Done::Noted, |offer| Done::Instruct(Instruction::Offer(offer))))
                 });
             }

@@ -138,10 +138,10 @@ async fn an_image_that_found_the_battery_low_is_offered_again_while_the_device_i
         update: Some(refused),
     };
     ward.take_status(id, &"P001".parse().unwrap(), &status);
-    assert_eq!(ward.firmware_offer(status.firmware).await, Ok(None));
+    assert_eq!(ward.firmware_offer(id, status.firmware).await, Ok(None));
     let maker = SigningKey::generate(&mut system_rng());
     let header = Header::sign(&[1, 2, 3], &hardware, 2, &maker).unwrap();
-    ward.publish_firmware(&[&header.bytes()[..], &[1, 2, 3]].concat(), None, &By::program("a test"))
+    ward.publish_firmware(&[&header.bytes()[..], &[1, 2, 3]].concat(), None, &[], &By::program("a test"))
         .await
         .unwrap();
     let mut offers = || {
@@ -154,4 +154,66 @@ async fn an_image_that_found_the_battery_low_is_offered_again_while_the_device_i
     assert_eq!(offers(), 0);
     ward.offer_again(now + Duration::from_secs(601)).await;
     assert_eq!(offers(), 1);
+}
+
+#[tokio::test]
+async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_for_all() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = started(folder.path()).await;
+    let (named, other) = (DeviceId::from_bytes([7; 16]), DeviceId::from_bytes([8; 16]));
+    let runs = Firmware { name: String::new(), version: 1, hardware: "board".parse().unwrap() };
+    let mut sessions = Vec::new();
+    for (device, code) in [(named, "ABC-DEF-GH2"), (other, "JKM-NPQ-RS3")] {
+        let client = pair_as(&ward, code, "P001", ClientId::Wearable(device)).await;
+        sessions.push(ward.admit(proved(&ward, client).await, here(1)).await.unwrap().0);
+        let status = DeviceStatus {
+            cadence: Settings::LIVE.cadence(),
+            battery: None,
+            link: LinkQuality::default(),
+            waiting: 0,
+            lost: 0,
+            firmware: runs.clone(),
+            update: None,
+        };
+        ward.take_status(device, &"P001".parse().unwrap(), &status);
+    }
+    let mut offers = || -> Vec<usize> {
+        let is_offer = |said: &Outbound| matches!(said, Outbound::Instruction(Instruction::Offer(_)));
+        let count = |session: &mut Admitted| {
+            std::iter::from_fn(|| session.queue.try_recv().ok()).filter(|said| is_offer(said)).count()
+        };
+        sessions.iter_mut().map(count).collect()
+    };
+    let (maker, by) = (SigningKey::generate(&mut system_rng()), By::program("a test"));
+    let publish = async |body: &[u8], only: &[&str]| {
+        let header = Header::sign(body, &runs.hardware, 2, &maker).unwrap();
+        let only: Vec<String> = only.iter().map(ToString::to_string).collect();
+        ward.publish_firmware(&[&header.bytes()[..], body].concat(), None, &only, &by).await
+    };
+    let is_offered =
+        async |ward: &Ward, device| ward.firmware_offer(device, runs.clone()).await.unwrap().is_some();
+
+    publish(b"new", &["0707", "nobody"]).await.unwrap_err();
+    let image = publish(b"new", &["0707"]).await.unwrap().image;
+    assert_eq!(offers(), [1, 0]);
+    assert_eq!([is_offered(&ward, named).await, is_offered(&ward, other).await], [true, false]);
+    for (device, wanted) in [(named, &b"ew"[..]), (other, b"")] {
+        let request = protocol::firmware::FirmwareRequest { image, offset: 1, length: 9 };
+        let Ok(Instruction::Chunk(piece)) = ward.firmware_piece(device, request).await else { panic!() };
+        assert_eq!(piece.bytes, wanted);
+    }
+    publish(b"another of that version", &[]).await.unwrap_err();
+    assert_eq!(ward.store.list(|view| view.firmware()).await.unwrap(), [], "no later start knows it");
+    ward.withdraw_firmware(image, &by).await.unwrap();
+    assert!(!is_offered(&ward, named).await);
+
+    publish(b"new", &["0707"]).await.unwrap();
+    assert_eq!(publish(b"new", &["0808"]).await.unwrap().only.len(), 2, "a few more");
+    offers();
+    publish(b"new", &[]).await.unwrap();
+    assert_eq!(offers(), [1, 1]);
+    assert_eq!(ward.firmware().await.unwrap().len(), 1);
+    assert!(publish(b"new", &["0707"]).await.unwrap_err().to_string().contains("offered to all already"));
+    let said = noted(&ward, |h| matches!(h, Happening::FirmwarePublished { .. })).await;
+    assert!(said[0].contains("is published to W1 only"), "{said:?}");
 }

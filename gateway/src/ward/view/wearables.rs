@@ -164,4 +164,7 @@ pub struct ImageView {
     pub verified: bool,
     /// When it was published, RFC 3339.
     pub published: String,
+    /// The UUIDs of the wearables that alone are offered it, until the gateway ends; absent: all are.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub only: Vec<String>,
 }
