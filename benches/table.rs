@@ -6,13 +6,13 @@
 //! cargo bench -p benches --bench table -- --write          as docs/benchmarks.md
 //! cargo bench -p benches --bench table -- --check [WORD]   measures the goals that contain WORD; exit code 1: a miss
 //! cargo bench -p benches --bench table -- --accept-instructions
-//!                                                          makes the instructions counted last the budget
+//!                                                          is `cargo instructions --accept`
 //! ```
 //! Cargo passes it the arguments of criterion too, which it ignores.
 
 #![expect(clippy::print_stdout, reason = "the table is what this program is for")]
 
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 use benches::{
     check::{self, Outcome},
@@ -29,8 +29,8 @@ fn main() -> ExitCode {
         return check_goals(filter, has("--json"));
     }
     if has("--accept-instructions") {
-        print!("{}", instructions::budget::accept(&table::target()));
-        return ExitCode::SUCCESS;
+        let run = Command::new(env!("CARGO")).args(["instructions", "--accept"]).status();
+        return if run.is_ok_and(|run| run.success()) { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
     let table = Table::read(&table::target().join("criterion"));
     if has("--json") {

@@ -70,7 +70,7 @@ impl Clinic {
         let wearables = Builder::new_current_thread().enable_all().build().unwrap();
         let (address, pinned) =
             (gateway.facts().wearables, gateway.ward().identity().pinned(ClientKind::Wearable));
-        let measured = instructions::calm();
+        let measured = crate::worn::calm();
         let (places, (ready, mut all_ready)) = (Arc::new(Semaphore::new(AT_ONCE)), mpsc::channel::<()>(1));
         let hearts = wearables.block_on(async {
             let mut hearts = Vec::new();

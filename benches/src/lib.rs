@@ -30,4 +30,5 @@ pub mod reference;
 pub mod rehearsal;
 pub mod report;
 pub mod table;
+mod worn;
 pub mod years;

@@ -186,11 +186,8 @@ The noise of a machine does not change them, so CI fails when one is more than 5
 
     cargo instructions
 
-It needs valgrind and `cargo install gungraun-runner --version 0.20.0`. Setting up is not counted. When a change is worth
-more instructions, raise the budgets in the same commit, whose message must say why; this takes what the command above
-counted last:
-
-    cargo bench -p benches --bench table -- --accept-instructions
+It needs valgrind. Setting up is not counted. When a change is worth more instructions, `cargo instructions --accept` raises
+the budgets; do that in the same commit, whose message must say why.
 
 Valgrind 3.19 shows every x86-64 with AVX2 as the same Haswell, and `OPENSSL_ia32cap` forbids AWS-LC anything newer, so the
 counts are of that code, not of the fastest that a processor has (no ADX, no SHA extensions, no VAES): they tell change, not

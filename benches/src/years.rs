@@ -146,7 +146,7 @@ impl Ward {
             runtime.block_on(pair).unwrap();
             devices.push((device, 0, [0; 32]));
         }
-        let mut worn = instructions::recorded();
+        let mut worn = crate::worn::recorded();
         let hour = (0..HOUR).map(|_| sensing::quantities(&worn.next_second().1.sensed.second)).collect();
         Self { runtime, store: Some(store), hour, devices, folder }
     }

@@ -14,9 +14,15 @@ const UNKNOWN: &[(&[&str], &[&str])] = &[
         &["gateway/src/ward", "gateway/src/store", "gateway/src/fhir"],
         &["cli", "console", "control", "web", "bridge", "metrics"],
     ),
-    (&["gateway/src/ward/alarms"], &["tokio", "store"]),
     (
-        &["crypto/src", "protocol/src", "protocol/audit/src", "protocol/hospital/src", "protocol/pico/src"],
+        &[
+            "crypto/src",
+            "protocol/src",
+            "protocol/audit/src",
+            "protocol/hospital/src",
+            "protocol/pico/src",
+            "gateway/alarms/src",
+        ],
         &["tokio", "host", "net", "fs", "Instant", "SystemTime", "SysRng", "getrandom"],
     ),
 ];
@@ -92,7 +98,10 @@ fn no_code_compares_what_people_read() {
         ["== ", "!= ", ".contains(", ".starts_with(", ".ends_with(", ".strip_prefix(", ".strip_suffix("];
     let is_words = |text: &&str| text.contains(' ') && text.contains(char::is_alphabetic);
     let mut found = Vec::new();
-    for (path, code) in ["gateway/src", "gateway/central/src", "patient/src"].into_iter().flat_map(sources) {
+    for (path, code) in ["gateway/src", "gateway/alarms/src", "gateway/central/src", "patient/src"]
+        .into_iter()
+        .flat_map(sources)
+    {
         for way in WAYS.map(|way| format!("{way}\"")) {
             let texts = code.split(&way).skip(1).filter_map(|rest| rest.split('"').next());
             let texts = texts.filter(is_words).filter(|text| !COMPARED.contains(text));

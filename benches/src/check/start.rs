@@ -17,7 +17,11 @@ const STARTS: usize = 3;
 const TICK_MS: f64 = 10.0;
 
 /// Builds the release program, as `cargo build --release` does: with the package named it would be compiled once more.
+/// `VITALWARD_PROGRAMS` names a folder that has one.
 pub(crate) fn program() -> PathBuf {
+    if let Some(folder) = std::env::var_os("VITALWARD_PROGRAMS") {
+        return PathBuf::from(folder).join("gateway");
+    }
     let build = escargot::CargoBuild::new()
         .manifest_path(concat!(env!("CARGO_MANIFEST_DIR"), "/../Cargo.toml"))
         .bin("gateway")

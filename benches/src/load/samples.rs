@@ -55,7 +55,7 @@ impl Devices {
         clock: Clock,
         run: impl Fn(Device) -> F,
     ) -> Self {
-        let (wanted, quantities) = (watch::Sender::new(0), instructions::calm());
+        let (wanted, quantities) = (watch::Sender::new(0), crate::worn::calm());
         let done = Arc::new(Marks::new("wearables have all acknowledged", clock));
         let device = |number| Device {
             number,

@@ -26,7 +26,6 @@
 
 pub mod access;
 mod admission;
-pub mod alarms;
 pub mod alerts;
 pub mod answering;
 pub(crate) mod audit;
@@ -92,6 +91,7 @@ use std::{
     time::Duration,
 };
 
+pub use alarms;
 use host::{Clock, entropy::system_rng};
 use protocol::{
     credential::GatewayIdentity,

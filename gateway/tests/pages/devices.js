@@ -1,5 +1,5 @@
 // Old devices from end to end: a client that shares no code with the gateway, mosquitto, aedes, and Node-RED as `deploy/up` starts it.
-// It needs optimised programs: `.ci/pages devices`.
+// `.ci/pages devices` runs it.
 import assert from "node:assert/strict";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { createCipheriv, createDecipheriv } from "node:crypto";
@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
@@ -19,6 +19,8 @@ const gateway = join(process.env.VITALWARD_PROGRAMS, "gateway");
 const old = join(source, "../shared/pico");
 const noCaptures = !existsSync(old) && `SKIP: there are no captures in ${old}`;
 const noMosquitto = spawnSync("mosquitto_sub", ["--help"]).error && "SKIP: apt-get install mosquitto mosquitto-clients";
+/** Unoptimised programs get a load that they can bear. */
+const [CROWD, MINUTES] = basename(process.env.VITALWARD_PROGRAMS) === "debug" ? [20, 3] : [100, 60];
 const RATE = 19.3;
 const PATIENCE = 240_000;
 const IV = "A".repeat(16);
@@ -76,7 +78,7 @@ async function hasStored(ward, count) {
   assert.deepEqual(ward.gateway.lines.filter((line) => /"event":"(gap|refused|renumbered)"/.test(line)), []);
 }
 
-for (const count of [5, 100]) {
+for (const count of [5, CROWD]) {
   test(`the captures, replayed by ${count} devices at their pace, are stored and reach aedes in order`, { skip: noCaptures }, async (t) => {
     const heard = range(count).map(() => []);
     const broker = await Aedes.createBroker();
@@ -99,11 +101,11 @@ for (const count of [5, 100]) {
 
 const made = (n) => ({ Temp: "37.125", TempMcu: "24.250", PulseSig: (n / 1000).toFixed(3), Acel_x: "-0.11", Acel_y: "-0.22", Acel_z: "0.933", TempMpu: "25.375" });
 
-test("an hour of five devices, sent as fast as the gateway reads, is there after kill -9, each record once and in order", async (t) => {
+test(`${MINUTES} minutes of five devices, sent as fast as the gateway reads, are there after kill -9, each record once and in order`, async (t) => {
   const ward = await wardOf(t, 5);
-  const hour = range(Math.round(3600 * RATE)).map(made);
-  await Promise.all(range(5).map((n) => send(ward.at.legacy, n, hour, Infinity)));
-  await hasStored(ward, 5 * hour.length);
+  const records = range(Math.round(60 * MINUTES * RATE)).map(made);
+  await Promise.all(range(5).map((n) => send(ward.at.legacy, n, records, Infinity)));
+  await hasStored(ward, 5 * records.length);
   await ward.gateway.stop("SIGKILL");
   await ward.begin([], "off");
   const follow = ["follow", "--data-dir", ward.data, "--reader", "test", "--stream", "samples", "--after", "0", "--once", "--json"];
@@ -113,10 +115,10 @@ test("an hour of five devices, sent as fast as the gateway reads, is there after
   for await (const line of createInterface({ input: reader.stdout })) {
     const { patient, quantities, origin } = JSON.parse(line);
     const at = next.get(patient) ?? 0;
-    assert.deepEqual([quantities[2].text, origin], [hour[at].PulseSig, "insecure link"]);
+    assert.deepEqual([quantities[2].text, origin], [records[at].PulseSig, "insecure link"]);
     next.set(patient, at + 1);
   }
-  assert.deepEqual([...next.values()], range(5).map(() => hour.length));
+  assert.deepEqual([...next.values()], range(5).map(() => records.length));
 });
 
 test("one command starts everything, and a new box is on the ward's screen and with every topic on the board", { skip: noMosquitto }, async (t) => {

@@ -258,7 +258,7 @@ fn median(last: &mut VecDeque<f64>, next: f64) -> f64 {
 }
 
 /// Whether a real device has sent it before. It may raise an alarm, since that finding can be wrong, but it reassures nobody.
-pub(in crate::ward) fn is_replayed(sample: &Sample) -> bool {
+pub fn is_replayed(sample: &Sample) -> bool {
     !sample.simulated && sample.insecure_origin() == Some(Method::REPLAYED)
 }
 
@@ -267,7 +267,7 @@ fn has(sample: &Sample, known: KnownQuantity) -> bool {
 }
 
 /// Whether a device feels a body; absent: it has nothing to tell that by.
-pub(in crate::ward) fn feels_body(sample: &Sample) -> Option<bool> {
+pub fn feels_body(sample: &Sample) -> Option<bool> {
     const SIGNS: [KnownQuantity; 4] = [
         KnownQuantity::HEART_RATE,
         KnownQuantity::PULSE_RATE,

@@ -52,7 +52,8 @@ impl fmt::Display for Level {
 }
 
 /// A vital sign that has limits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "described", derive(clap::ValueEnum))]
 #[serde(rename_all = "snake_case")]
 pub enum Sign {
     /// From the ECG; where that gives none, from the pulse.
@@ -117,7 +118,7 @@ impl Sign {
     }
 
     /// The sign that a quantity tells, and how well.
-    pub(super) fn of(code: &Code) -> Option<(Self, Witness)> {
+    pub(crate) fn of(code: &Code) -> Option<(Self, Witness)> {
         const fn mdc(known: KnownQuantity) -> u32 {
             match known.code {
                 protocol::vitals::KnownCode::Mdc(code) => code,
@@ -153,7 +154,7 @@ impl Sign {
 
 /// How well a quantity tells of a sign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Witness {
+pub(crate) enum Witness {
     /// It is the sign.
     Own,
     /// It counts where there is no better one.
@@ -275,9 +276,8 @@ impl Range {
 }
 
 /// A set of rules to begin with.
-#[derive(
-    Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum, utoipa::ToSchema,
-)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "described", derive(clap::ValueEnum, utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Profile {
     /// Limits that hold for some seconds; far beyond them an alarm is of high priority.
@@ -318,7 +318,7 @@ pub struct Rule {
 
 /// Where a value is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(crate) enum Place {
     Within,
     /// Not beyond this end, and not back by enough to end an alarm of it.
     Near(Side),
@@ -329,7 +329,7 @@ pub(super) enum Place {
 
 impl Place {
     /// The end that was passed.
-    pub(super) const fn beyond(self) -> Option<Side> {
+    pub(crate) const fn beyond(self) -> Option<Side> {
         match self {
             Self::Within | Self::Near(_) => None,
             Self::Barely(side) | Self::Beyond(side) | Self::Far(side) => Some(side),
@@ -347,7 +347,7 @@ pub enum Side {
 }
 
 impl Rule {
-    pub(super) fn place(&self, value: Level) -> Place {
+    pub(crate) fn place(&self, value: Level) -> Place {
         let Self { range: Range { low, high }, margin, .. } = *self;
         let far = self.far();
         let is_far_below = far.low.is_some_and(|far| value < far);
@@ -378,7 +378,7 @@ impl Rule {
     }
 
     /// The end that was passed.
-    pub(super) const fn limit(&self, side: Side) -> Option<Level> {
+    pub(crate) const fn limit(&self, side: Side) -> Option<Level> {
         match side {
             Side::Low => self.range.low,
             Side::High => self.range.high,

@@ -24,13 +24,12 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-pub(super) use self::watch::{feels_body, is_replayed};
 pub use self::{
     call::{Call, Moment, Standing, Times},
     condition::{Condition, Priority},
     limits::{Level, Limits, NoRange, Profile, Range, Rule, Senseless, Side, Sign},
     signs::{Heard, OUT_OF_SIGHT, is_judged},
-    watch::{BACK, IMPLAUSIBLE, Watch},
+    watch::{BACK, IMPLAUSIBLE, Watch, feels_body, is_replayed},
 };
 
 /// Longest time without sound.
@@ -123,7 +122,7 @@ impl Alarm {
     }
 
     /// Whether everybody was asked and nobody answers.
-    pub(in crate::ward) fn is_unanswered(&self) -> bool {
+    pub fn is_unanswered(&self) -> bool {
         self.told == Some(Standing::Unanswered {})
     }
 

@@ -38,7 +38,7 @@ impl Moment {
     }
 
     /// After a restart, time has gone on.
-    pub(super) fn resume(&mut self, now: Now) {
+    pub(crate) fn resume(&mut self, now: Now) {
         (self.at, self.before) = (now.mono, now.wall.since(self.wall));
     }
 }
@@ -56,7 +56,8 @@ impl From<Moment> for UnixMillis {
 }
 
 /// When an alarm that nobody answers goes on, and how long a patient may be without monitoring.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "described", derive(utoipa::ToSchema))]
 pub struct Times {
     /// Then the next person is asked, in milliseconds.
     pub next_ms: u64,
@@ -139,7 +140,7 @@ pub struct Call {
 }
 
 impl Call {
-    pub(super) const fn new(now: Now) -> Self {
+    pub(crate) const fn new(now: Now) -> Self {
         Self {
             since: Moment::of(now),
             turn: Moment::of(now),
@@ -157,7 +158,7 @@ impl Call {
     }
 
     /// Since when people are asked, and who has passed it on since.
-    pub(in crate::ward) const fn so_far(&self) -> (UnixMillis, &BTreeSet<String>) {
+    pub const fn so_far(&self) -> (UnixMillis, &BTreeSet<String>) {
         (self.since.wall, &self.passed)
     }
 
@@ -186,16 +187,16 @@ impl Call {
     }
 
     /// People are told with whom it is.
-    pub(super) fn tell(&mut self, standing: &Standing) {
+    pub(crate) fn tell(&mut self, standing: &Standing) {
         self.is_for_all |= matches!(standing, Standing::Everybody {} | Standing::Unanswered {});
     }
 
-    pub(super) fn take(&mut self, name: &str) {
+    pub(crate) fn take(&mut self, name: &str) {
         self.owner = Some(name.to_owned());
     }
 
     /// Who had it gives it back, and others are asked from the beginning; who was asked does not take it.
-    pub(super) fn pass(&mut self, name: &str, now: Now) {
+    pub(crate) fn pass(&mut self, name: &str, now: Now) {
         if self.owner.take().is_some() {
             (self.since, self.is_for_all) = (Moment::of(now), false);
         }
@@ -204,16 +205,16 @@ impl Call {
     }
 
     /// It has become more urgent than what somebody took, or whoever has it is not there any more: all are asked anew.
-    pub(super) fn renew(&mut self, now: Now) {
+    pub(crate) fn renew(&mut self, now: Now) {
         *self = Self::new(now);
     }
 
     /// Whoever has it has not come: all are asked anew, the others first.
-    pub(super) fn ask_others(&mut self, now: Now) {
+    pub(crate) fn ask_others(&mut self, now: Now) {
         *self = Self { last: self.owner.take(), ..Self::new(now) };
     }
 
-    pub(super) fn resume(&mut self, now: Now) {
+    pub(crate) fn resume(&mut self, now: Now) {
         self.since.resume(now);
         self.turn.resume(now);
     }

@@ -72,7 +72,7 @@ pub enum Condition {
 
 impl Condition {
     /// Before all others.
-    pub(super) const FIRST: Self = Self::NoHeartbeat;
+    pub(crate) const FIRST: Self = Self::NoHeartbeat;
 
     /// All that there are.
     pub fn all() -> impl Iterator<Item = Self> {
@@ -169,12 +169,12 @@ impl Condition {
     }
 
     /// Whether it is over when a patient has no device any more.
-    pub(super) const fn is_said_by_devices(self) -> bool {
+    pub(crate) const fn is_said_by_devices(self) -> bool {
         !matches!(self, Self::Help | Self::Score | Self::ObservationDue | Self::Question)
     }
 
     /// The worse of two values.
-    pub(super) fn worse(self, a: Option<Level>, b: Option<Level>) -> Option<Level> {
+    pub(crate) fn worse(self, a: Option<Level>, b: Option<Level>) -> Option<Level> {
         let (Some(a), Some(b)) = (a, b) else { return a.or(b) };
         Some(if matches!(self, Self::TooHigh(_) | Self::Score) { a.max(b) } else { a.min(b) })
     }
