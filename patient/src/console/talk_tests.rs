@@ -262,6 +262,11 @@ fn under_an_emergency_over_a_text_it_says_how_to_call_and_that_works() {
 }
 
 #[test]
+fn the_german_word_for_help_is_a_cry_too() {
+    assert!(super::typing::is_cry("Hilfe!") && !super::typing::is_cry("Danke für die Hilfe"));
+}
+
+#[test]
 fn a_word_is_no_cry_and_what_is_typed_after_a_cry_ends_no_call() {
     assert!(!is_call(typed(&mut opened(Vec::new(), 0), "ahhh", NOW)));
     let mut screen = opened(Vec::new(), 0);

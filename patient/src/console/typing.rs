@@ -23,13 +23,15 @@ const CRY: usize = 3;
 const PAUSE: Duration = Duration::from_secs(3);
 /// After so long without a key the next one is no part of the same word.
 const APART: Duration = Duration::from_secs(1);
+/// In the languages of the ward's pages.
+const HELP: [&str; 2] = ["help", "hilfe"];
 /// Wherever h is a letter.
 pub(super) const HOW_TO_CALL: &str = "To call for help press Esc, then h.";
 
 /// Whether a message is nothing but a call for help. That must not wait until somebody reads it.
 pub(super) fn is_cry(text: &str) -> bool {
     let word = text.trim().trim_end_matches(['!', '.']).to_lowercase();
-    word == "help" || !word.is_empty() && word.chars().all(|c| c == 'h')
+    HELP.contains(&word.as_str()) || !word.is_empty() && word.chars().all(|c| c == 'h')
 }
 
 /// A path as people type it, or as a terminal does when a file is dropped on it.
