@@ -221,7 +221,7 @@ impl Client {
             let asked = Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request };
             match self.caller.request(&asked).await {
                 Err(stop) if self.signed_in.is_some() && is_unknown(&stop, "signed_in") => {
-                    self.signed_in = None
+                    self.signed_in = None;
                 }
                 answer => return answer,
             }
