@@ -48,14 +48,7 @@ impl Screen {
 
     /// Whether that is so for this clinic.
     pub(super) const fn has_line(&self) -> bool {
-        self.patient.is_some() && !self.is_stopped() && !self.is_shut_out()
-    }
-
-    /// Nothing passes a call on any more: whoever waits for help must learn that.
-    pub(super) fn lose_call(&mut self, now: Now) {
-        if self.call.is_some() {
-            self.hear_of_call(&Call::NotReached { phone: self.names.phone.clone() }, now);
-        }
+        self.patient.is_some() && !self.is_stopped()
     }
 
     pub(super) fn hear_of_call(&mut self, call: &Call, now: Now) {
@@ -63,8 +56,9 @@ impl Screen {
         let is_lost = matches!(call, Call::NotReached { .. } | Call::Unanswered { .. });
         self.unheard = is_lost.then_some(now.mono);
         self.bell |= matches!(call, Call::Heard | Call::Coming { .. });
-        // A clinic that has shut this computer out was reached, and there is no call left to end.
-        self.call = Some(call.clone()).filter(|call| *call != Call::Over && !self.is_shut_out());
+        // After a discharge there is no call left to end. A computer that is only turned away, as with an expired certificate, keeps its call.
+        let is_gone = self.is_shut_out() && self.is_stopped();
+        self.call = Some(call.clone()).filter(|call| *call != Call::Over && !is_gone);
         if is_lost && !self.came_with_message() {
             // Whoever comes must see whom to call.
             self.reading = Reading::came(Page::Home, now);

@@ -276,7 +276,9 @@ impl Screen {
                 self.disconnect(now);
                 self.refused = None;
                 self.stand(Standing::Stopped { message: message.clone(), end: self.ending }, now);
-                self.lose_call(now);
+                if self.call.is_some() {
+                    self.hear_of_call(&Call::NotReached { phone: self.names.phone.clone() }, now);
+                }
             }
         }
     }
@@ -319,9 +321,6 @@ impl Screen {
         self.stand(Standing::Waiting { reason: reason.to_owned(), refusal, retry_at }, now);
         if goes_on {
             self.since = since;
-        }
-        if self.is_shut_out() {
-            self.lose_call(now);
         }
     }
 
@@ -532,14 +531,15 @@ impl Screen {
 
     /// Whether there is no connection, and the person can have it tried now.
     pub(super) const fn can_return(&self) -> bool {
-        matches!(self.standing, Standing::Out { .. } | Standing::Waiting { .. }) && !self.is_shut_out()
+        matches!(self.standing, Standing::Out { .. } | Standing::Waiting { .. })
     }
 
     /// The lines of a list of keys, without those that lead to a clinic which has shut this computer out.
     pub(super) fn offered<'a>(&self, keys: &'a str) -> Vec<&'a str> {
         let works = |line: &&str| match line.split([' ', ',', ':']).next() {
             Some("h" | "x") => self.can_call(),
-            Some("w" | "f" | "t" | "r" | "1") => false,
+            Some("r" | "1") => self.can_return(),
+            Some("w" | "f" | "t") => false,
             _ => true,
         };
         keys.lines().filter(|line| !self.is_shut_out() || works(line)).collect()
@@ -547,6 +547,6 @@ impl Screen {
 
     /// Whether messages come here, or will again by themselves: then closing the program loses some.
     pub(super) const fn loses_by_closing(&self) -> bool {
-        self.has_line() && !matches!(self.standing, Standing::Out { .. })
+        self.has_line() && !self.is_shut_out() && !matches!(self.standing, Standing::Out { .. })
     }
 }

@@ -144,7 +144,7 @@ impl Talk {
 impl Screen {
     /// Whether what is written here can ever reach the clinic. After a discharge it cannot; what was written can still be read.
     pub(super) const fn can_write(&self) -> bool {
-        self.has_line()
+        self.has_line() && !self.is_shut_out()
     }
 
     /// Opens it at the first message that is new.

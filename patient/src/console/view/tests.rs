@@ -311,29 +311,36 @@ fn whoever_the_clinic_discharged_is_told_so_in_plain_words_while_it_runs_and_at_
 
 #[test]
 fn who_is_discharged_during_a_call_reads_whom_to_telephone_and_is_offered_nothing_that_cannot_work() {
-    let ways: [fn(&mut Screen); 2] =
-        [|screen| stop(screen, Ending::Revoked, "Off."), |screen| keep_out(screen, Refusal::NotPaired)];
-    for shut_out in ways {
-        let mut screen = connected();
-        screen.see(&names(), NOW);
-        screen.see(&AgentEvent::Help(Call::Coming { by: "Ann".into() }), NOW);
-        shut_out(&mut screen);
-        // What the agent says of a call that it still has.
-        screen.see(&AgentEvent::Help(Call::NotReached { phone: "030 1234".into() }), later(1_000));
-        assert_eq!([1_000, 60_000].map(|at| screen.rings(later(at))), [Some(Priority::High), None]);
-        let said = words(&mut screen, SIZE, later(60_000));
-        assert_shows(&said, &["no longer watches over you", "call Clinic West: 030 1234."]);
-        screen.open(Page::Keys, later(60_000));
-        let said = said + &words(&mut screen, SIZE, later(60_000));
-        for gone in ["NOT REACHED", "Ann", "h call for help", "no help", "r try"] {
-            assert!(!said.contains(gone), "{gone} in {said}");
-        }
-        screen.call_for_help(later(61_000));
-        assert_shows(
-            &words(&mut screen, SIZE, later(61_000)),
-            &["cannot call for help. Please call Clinic West"],
-        );
+    let mut screen = connected();
+    screen.see(&names(), NOW);
+    screen.see(&AgentEvent::Help(Call::Coming { by: "Ann".into() }), NOW);
+    stop(&mut screen, Ending::Revoked, "Off.");
+    // What the agent says of a call that it still has.
+    screen.see(&AgentEvent::Help(Call::NotReached { phone: "030 1234".into() }), later(1_000));
+    assert_eq!([1_000, 60_000].map(|at| screen.rings(later(at))), [Some(Priority::High), None]);
+    let said = words(&mut screen, SIZE, later(60_000));
+    assert_shows(&said, &["no longer watches over you", "call Clinic West: 030 1234."]);
+    screen.open(Page::Keys, later(60_000));
+    let said = said + &words(&mut screen, SIZE, later(60_000));
+    for gone in ["NOT REACHED", "Ann", "h call for help", "no help", "r try"] {
+        assert!(!said.contains(gone), "{gone} in {said}");
     }
+    screen.call_for_help(later(61_000));
+    assert_shows(
+        &words(&mut screen, SIZE, later(61_000)),
+        &["cannot call for help. Please call Clinic West"],
+    );
+}
+
+#[test]
+fn a_computer_that_is_turned_away_but_still_tries_keeps_a_call_for_help() {
+    let mut screen = connected();
+    screen.see(&names(), NOW);
+    keep_out(&mut screen, Refusal::NotPaired);
+    let call = screen.call_for_help(NOW);
+    assert!(matches!(call, crate::console::input::Act::Tell(crate::agent::AgentCommand::Help(true))));
+    screen.see(&AgentEvent::Help(Call::NotReached { phone: "030 1234".into() }), NOW);
+    assert!(screen.call.is_some(), "so that it can be taken back");
 }
 
 #[test]
