@@ -8,7 +8,10 @@ use serde_json::Value;
 use super::{Api, By, Request, Role, rights::Right, staff, value};
 use crate::{
     happening::{AccessStep, Happening},
-    ward::{access::Tie, view::AccessView},
+    ward::{
+        access::Tie,
+        view::{AccessView, AlertReport},
+    },
 };
 
 /// What somebody may have of a patient, as far as their role has the right to it at all.
@@ -69,6 +72,12 @@ impl Api {
         let is_seen =
             |told: Value| told.get("patient").and_then(|id| id.as_str()).is_none_or(|id| self.sees(by, id));
         self.sees_all(by) || serde_json::to_value(happening).is_ok_and(is_seen)
+    }
+
+    /// Who lacks an alert is everybody's matter; who has read it is not.
+    pub(super) fn seen_report(&self, by: &By, mut report: AlertReport) -> AlertReport {
+        report.read.retain(|patient| self.sees(by, patient));
+        report
     }
 
     /// What somebody may see of a list.

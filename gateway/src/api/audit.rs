@@ -1,22 +1,23 @@
 //! Which requests read a patient's data, so that the journal says who did; and the requests of `gateway audit`.
 
 use host::exit::{Exit, Stop};
+use protocol::time::UnixMillis;
 use serde_json::Value;
 
 use super::{Api, By, Request, Role, store, usage};
 use crate::{audit, fhir::Kind, happening::Shown, store::journal::Stream, ward::audit::ArchiveError};
 
-/// So much of the past is part of the overview of the ward.
-const OVERVIEW_MS: u64 = 3_600_000;
+/// So much of the past is part of the overview of the ward: an hour, and a minute for the question's way.
+const OVERVIEW_MS: u64 = 61 * 60_000;
 
 impl Request {
     /// What its answer shows, and of whom, as they typed it. Conversations journal their own readers; an alarm, a rehearsal and a
     /// handover are journalled where it is known whose they are.
-    pub(super) fn shows(&self, by: &By) -> Option<(Shown, Option<String>)> {
+    pub(super) fn shows(&self, by: &By, now: UnixMillis) -> Option<(Shown, Option<String>)> {
         let what = match self {
             // Nobody else reads a patient's past without a row by calling it so.
-            Self::Trend { overview: true, since_ms, until_ms, .. }
-                if by.role() == Role::Owner && until_ms.saturating_sub(*since_ms) <= OVERVIEW_MS =>
+            Self::Trend { overview: true, since_ms, .. }
+                if by.role() == Role::Owner && now.0.saturating_sub(*since_ms) <= OVERVIEW_MS =>
             {
                 return Some((Shown::Ward, None));
             }
@@ -95,10 +96,15 @@ mod tests {
 
     #[test]
     fn only_the_last_hour_on_the_owners_screen_of_the_ward_is_no_reading_of_a_patient() {
-        let shown = |overview, until_ms, by: &By| {
-            let trend =
-                Request::Trend { patient: "P001".into(), since_ms: 0, until_ms, step_ms: 60_000, overview };
-            trend.shows(by).unwrap().0
+        let shown = |overview, now, by: &By| {
+            let trend = Request::Trend {
+                patient: "P001".into(),
+                since_ms: 0,
+                until_ms: 60_000,
+                step_ms: 60_000,
+                overview,
+            };
+            trend.shows(by, UnixMillis(now)).unwrap().0
         };
         let (owner, nurse) = (By::program("a test"), By::screen(Role::Nurse, [127, 0, 0, 1].into()));
         assert_eq!(shown(true, OVERVIEW_MS, &owner), Shown::Ward);

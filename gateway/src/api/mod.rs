@@ -172,7 +172,7 @@ impl Api {
                 Stop::new(Exit::Failed, format!("not done: {}", replaced(&rfc3339(since)))).coded("old_copy")
             );
         }
-        let shown = request.shows(by);
+        let shown = request.shows(by, self.ward.now().wall);
         let answer = match request {
             Request::Status {} => {
                 ward.measure_store().await;
@@ -326,7 +326,10 @@ impl Api {
             Request::AlarmTimes { times: Some(times) } => {
                 value(&ward.set_alarm_times(times, by).await.map_err(alarms)?)
             }
-            Request::Alerts { limit } => value(&ward.alerts(limit).await.map_err(alerts)?),
+            Request::Alerts { limit } => {
+                let reports = ward.alerts(limit).await.map_err(alerts)?;
+                value(&reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())
+            }
             Request::Proof { alert } => value(&ward.proof(&alert).await.map_err(alerts)?),
             Request::Drill { wait_ms } => {
                 let wait = Duration::from_millis(wait_ms).min(LONGEST_WAIT);
@@ -465,7 +468,7 @@ impl Api {
                     .await
                     .map_err(alerts)?;
                 let report = ward.await_receipts(id, Duration::from_millis(wait_ms)).await;
-                value(&report.map_err(|error| {
+                value(&report.map(|report| self.seen_report(by, report)).map_err(|error| {
                     let said = format!("the alert was sent, but {error}; ask later with: gateway alerts");
                     Stop::new(Exit::InPart, said)
                 })?)

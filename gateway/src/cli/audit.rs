@@ -325,7 +325,13 @@ fn verify_file(
     if verdict.findings.is_empty() {
         let proved = if wanted.is_some() { "PROVED" } else { "PROVED if the key below is your gateway's" };
         said += &format!("{what}: {proved}, as signed {}\n", when::exactly(&rfc3339(head.time)));
-        said.extend(against.iter().map(|earlier| format!("it continues {}\n", earlier.display())));
+        for earlier in against {
+            // In order after a rotation; else anybody may have added rows and signed them.
+            let its = Fingerprint::of(&check::open(earlier)?.key);
+            let other =
+                if its == key { String::new() } else { format!(", which is signed by ANOTHER KEY, {its}") };
+            said += &format!("it continues {}{other}\n", earlier.display());
+        }
     }
     said += &format!("gateway's key {key}");
     let file = OfFile { first, gateway_key: key.to_string(), removed: false };

@@ -289,7 +289,7 @@ pub fn run_with(
                 if let Some(priority) = state.bell.rings(now.mono) {
                     speaker.play(urgency(priority));
                 }
-                if !awaits_trend && let Some(ask) = state.wanted(now) {
+                if let Some(ask) = state.wanted(awaits_trend, now) {
                     awaits_trend = link.ask(ask);
                 }
                 if state.gone.is_some() && face.is_alone() {

@@ -296,7 +296,8 @@ impl State {
     }
 
     /// What should be asked for next, to fill the screen.
-    pub(super) fn wanted(&mut self, now: Now) -> Option<Ask> {
+    /// `is_awaiting`: an earlier question is not answered yet, and only a new look is asked for.
+    pub(super) fn wanted(&mut self, is_awaiting: bool, now: Now) -> Option<Ask> {
         let open = self.open_bed().map(|(patient, span)| (patient.to_owned(), span));
         // The journal learns of a look by this question, so it is asked also where the ward has drawn the same already.
         let look = open.as_ref().map(|(patient, _)| (patient.clone(), self.desk.name().map(str::to_owned)));
@@ -304,6 +305,9 @@ impl State {
         self.looked = look;
         if let Some((patient, span)) = open.clone().filter(|_| is_new) {
             return Some(Ask::Trend { patient, span, until: now.wall, overview: false });
+        }
+        if is_awaiting {
+            return None;
         }
         let chosen = self.chosen().map(|patient| (patient.id.clone(), Span::Hour));
         let order = self.order();

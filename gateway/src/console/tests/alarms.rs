@@ -216,7 +216,7 @@ fn a_taken_alarm_is_given_back_at_its_bed_while_another_one_has_the_line() {
 fn a_bed_is_looked_at_when_it_is_opened_and_again_when_somebody_signs_in_before_it() {
     let mut state = staffed();
     let is_overview = |state: &mut State| {
-        let Ask::Trend { patient, span, overview, .. } = state.wanted(START)? else { panic!() };
+        let Ask::Trend { patient, span, overview, .. } = state.wanted(false, START)? else { panic!() };
         state.trends.take(patient, span, None, START);
         Some(overview)
     };
@@ -225,7 +225,10 @@ fn a_bed_is_looked_at_when_it_is_opened_and_again_when_somebody_signs_in_before_
     assert_eq!([is_overview(&mut state), is_overview(&mut state)], [Some(false), None]);
     let Act::Ask(ask) = keys(&mut state, "u24071\n") else { panic!("{:?}", state.screens) };
     state.answered(&ask, Answer::SignedIn, START);
-    assert_eq!(is_overview(&mut state), Some(false));
+    assert!(
+        matches!(state.wanted(true, START), Some(Ask::Trend { overview: false, .. })),
+        "it waits for no other answer"
+    );
 }
 
 #[test]
