@@ -75,7 +75,7 @@ impl Api {
     }
 
     /// Who lacks an alert is everybody's matter; who has read it is not.
-    pub(super) fn seen_report(&self, by: &By, mut report: AlertReport) -> AlertReport {
+    pub(crate) fn seen_report(&self, by: &By, mut report: AlertReport) -> AlertReport {
         report.read.retain(|patient| self.sees(by, patient));
         report
     }
