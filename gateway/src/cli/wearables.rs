@@ -20,7 +20,7 @@ use serde::Serialize;
 
 use super::{
     Common,
-    ask::{agreed, can_ask, device_names},
+    ask::{agreed, device_names},
     line,
     print::{firmware, interval},
 };
@@ -54,9 +54,6 @@ pub enum FirmwareVerb {
         /// Offer it to these wearables alone, until the gateway ends. Publish it again without this for all.
         #[arg(long, value_name = "DEVICE,...", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
         only: Vec<String>,
-        /// Do not ask.
-        #[arg(long)]
-        yes: bool,
     },
     /// List the images that are offered.
     List {
@@ -204,7 +201,7 @@ fn said_of_settings(set: &SettingsView, name: &str) -> String {
 
 pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
     match verb {
-        FirmwareVerb::Publish { common, file: image, key, only, yes } => {
+        FirmwareVerb::Publish { common, file: image, key, only } => {
             let image = read(&image, MAX_IMAGE)?;
             let key = key.as_deref().map(read_public_key).transpose()?;
             // Asked first: an error would not tell whether the image is published.
@@ -219,10 +216,6 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let offered = image::split(&image)
                 .map(|(header, _)| Offered::of(header.hardware(), header.version(), &wearables))
                 .unwrap_or_default();
-            let restarts = offered.fits + offered.unknown > 0;
-            let is_asked = restarts && !yes && !common.json && can_ask();
-            let whom = if is_for_all { " for all (--only NAME,NAME tries it on a few first)" } else { "" };
-            agreed(!is_asked, || format!("{RESTARTS}. Publish it now{whom}?"))?;
             let request = Request::PublishFirmware { image: hex::encode(image), key, only };
             let published: ImageView = common.ask(&request).await?;
             if common.json {
@@ -238,7 +231,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let ImageView { image, version, hardware, length, .. } = &published;
             line(&format!("image {image}: version {version} for {hardware}, {length} bytes, {judged}"))?;
             line(&offered.sentence(hardware, if is_for_all { "here" } else { "that you named" }))?;
-            if restarts && !is_asked {
+            if offered.fits + offered.unknown > 0 {
                 line(RESTARTS)?;
             }
             if offered.fits > 0 {
@@ -248,7 +241,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
                 line(
                     "no other is offered it, and the offer ends with the gateway. For all: the same command without --only",
                 )?;
-            } else if offered.fits > 1 && !is_asked {
+            } else if offered.fits > 1 {
                 line(&format!(
                     "to try it on a few first: gateway firmware withdraw {image}, then publish it with --only NAME,NAME"
                 ))?;

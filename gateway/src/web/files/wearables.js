@@ -52,7 +52,9 @@ export function devices(main) {
 
   async function drawImages() {
     const all = await ask("firmware", {});
-    fill(images, table([t("hardware"), t("version"), t("since"), ""], all.map((/** @type {any} */ image) => [image.hardware, image.version, moment(image.published),
+    const called = (/** @type {string} */ id) => live.wearables.find((device) => device.id === id)?.name ?? id.slice(0, 8);
+    fill(images, table([t("hardware"), t("version"), t("since"), ""], all.map((/** @type {any} */ image) => [image.hardware,
+      image.only?.length ? `${image.version} (${t("firmware.only")} ${image.only.map(called).join(", ")})` : image.version, moment(image.published),
       may("equip") && h("button", { onclick: () => attempt(() => ask("withdraw_firmware", { image: image.image }).then(drawImages)) }, t("firmware.withdraw"))])));
   }
 
