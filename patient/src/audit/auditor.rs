@@ -26,7 +26,7 @@ const ORDERS: usize = 64;
 const AGAIN: u32 = 2;
 const PATIENCE: u32 = 12;
 
-const NO_SESSION: &str = "there is no connection to your clinic";
+const NO_SESSION: &str = "there is no connection to your clinic (the window of `patient` says why)";
 const TOO_OLD: &str = "your clinic's computer gives no proofs";
 const SILENT: &str = "your clinic's computer does not answer";
 

@@ -83,7 +83,7 @@ pub(super) fn in_short(call: &Call) -> [String; 2] {
 
 /// The same in full, with what the patient can do.
 pub(super) fn in_full(screen: &Screen) -> Option<String> {
-    let tries = if screen.is_stopped() {
+    let tries = if screen.is_stopped() || screen.is_shut_out() {
         ""
     } else {
         " This program goes on trying, and says when your clinic has heard you."

@@ -262,12 +262,15 @@ fn row(screen: &Screen, message: &Message, is_chosen: bool, width: usize, now: N
 
 fn keys(screen: &Screen) -> String {
     let is_out = matches!(screen.standing, Standing::Out { .. });
+    // Who is shut out is told to telephone. The keys still work, for a computer that is let in again.
+    let is_let_in = !screen.is_shut_out();
+    let reaches_any = (is_let_in && screen.has_line()) || screen.others().any(|other| other.can_call);
     let keys = [
         (screen.call.is_some(), "x no help needed"),
-        (screen.call.is_none() && screen.can_call(), "h call for help"),
+        (screen.call.is_none() && reaches_any, "h call for help"),
         (screen.can_write(), "m write"),
         (screen.messages.newest_first().next().is_some(), "Up Down Enter read"),
-        (screen.can_return(), if is_out { "r get messages again" } else { "r try now" }),
+        (screen.can_return() && is_let_in, if is_out { "r get messages again" } else { "r try now" }),
         (screen.is_stopped() || screen.is_shut_out(), "d details"),
         (true, "? keys"),
         (true, "q close"),

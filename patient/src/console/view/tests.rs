@@ -303,7 +303,7 @@ fn whoever_the_clinic_discharged_is_told_so_in_plain_words_while_it_runs_and_at_
         let said = words(screen, SIZE, NOW);
         let whom = "If you need help, or this is a mistake, call Clinic West: 030 1234.";
         assert_shows(&said, &["Your clinic no longer watches over you", whom]);
-        assert!(!screen.loses_by_closing());
+        assert!(!screen.loses_by_closing() && !said.contains("h call") && !said.contains("r try"), "{said}");
         screen.open(Page::Details, NOW);
         assert_shows(&words(screen, SIZE, NOW), &["gateway pair --patient P001"]);
     }
