@@ -312,8 +312,15 @@ impl State {
             first(&|worn| worn.was_here && self.roster.session(&ClientId::Wearable(worn.device)).is_none());
         let no_time = first(&|worn| device(worn).is_some_and(|device| device.uptime.has_no_time()));
         let is_wrong = self.clocks.of(&computer, time).is_some();
+        // After a start nobody knows that it was charged until the device has told.
+        let is_untold = |worn: &Worn| {
+            stands(Condition::Battery).is_some_and(|alarm| alarm.device == Some(worn.device))
+                && device(worn).and_then(super::device::Device::firmware).is_none()
+        };
+        if !worn.iter().any(is_untold) {
+            found.push((Condition::Battery, battery));
+        }
         found.extend([
-            (Condition::Battery, battery),
             (Condition::DeviceOff, off.filter(|_| worn.len() > 1 && without.is_none())),
             (
                 Condition::DeviceCopied,

@@ -446,6 +446,21 @@ async fn a_battery_that_is_nearly_empty_is_an_alarm_until_it_is_charged() {
 }
 
 #[tokio::test]
+async fn a_restart_charges_no_battery() {
+    let mut bed = Bed::new().await;
+    let is_low =
+        async |ward: &Ward| found(&beds(ward).await[0]).iter().any(|(what, ..)| *what == Condition::Battery);
+    bed.ward.take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(8)));
+    assert!(is_low(&bed.ward).await);
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    bed.ward.watch_over();
+    assert!(is_low(&bed.ward).await);
+    bed.ward.take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(90)));
+    assert!(!is_low(&bed.ward).await);
+}
+
+#[tokio::test]
 async fn an_oximeter_alone_that_finds_no_pulse_calls_somebody_and_not_only_while_it_is_heard() {
     let mut bed = Bed::new().await;
     for _ in 0..12 {
