@@ -411,6 +411,9 @@ pub enum Happening {
     },
     /// A wearable was asked for a signal.
     WaveformAsked {
+        /// Whose it is; absent in older rows.
+        #[serde(default, with = "text::option", skip_serializing_if = "Option::is_none")]
+        patient: Option<PatientId>,
         /// Which device.
         #[serde(with = "text")]
         device: DeviceId,

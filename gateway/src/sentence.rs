@@ -300,10 +300,10 @@ impl Happening {
             Self::ClockSet { device, set_to, by } => {
                 (Tone::Plain, format!("{} was told the time {set_to}, by {by}", name(device)))
             }
-            Self::WaveformAsked { device, signal, seconds: 0, by } => {
+            Self::WaveformAsked { device, signal, seconds: 0, by, .. } => {
                 (Tone::Plain, format!("{signal} of {} is not watched any more by {by}", name(device)))
             }
-            Self::WaveformAsked { device, signal, seconds, by } => {
+            Self::WaveformAsked { device, signal, seconds, by, .. } => {
                 (Tone::Plain, format!("{} was asked for {seconds} s of {signal}, by {by}", name(device)))
             }
             Self::FirmwarePublished { hardware, version, verified, only, by, .. } => {
@@ -554,6 +554,16 @@ pub(crate) fn called_off(text: &str) -> String {
         said += CUT;
     }
     said
+}
+
+/// As one word of a shell.
+pub(crate) fn shell_word(path: &std::path::Path) -> String {
+    let path = path.to_string_lossy();
+    if path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) {
+        path.into_owned()
+    } else {
+        format!("'{}'", path.replace('\'', r"'\''"))
+    }
 }
 
 #[cfg(test)]

@@ -14,7 +14,10 @@ use host::{
 use rustls::pki_types::ServerName;
 
 use super::{done, json, line, print::table};
-use crate::broker::{CLIENT, CONFIGURATION, Held, Outcome, PID, SERVER, SETTINGS, Setup};
+use crate::{
+    broker::{CLIENT, CONFIGURATION, Held, Outcome, PID, SERVER, SETTINGS, Setup},
+    sentence::shell_word,
+};
 
 /// What is done with the folder of a broker. No gateway has to run.
 #[derive(Debug, Clone, Subcommand)]
@@ -152,7 +155,10 @@ impl BrokerVerb {
                 format!("Give each device certs/ca.crt, its .crt and its .key; the broker is at {network}.")
             }
             (Self::Allow { .. }, None) => {
-                format!("No device gets in before: gateway broker setup {} --network ADDRESS", typed(dir))
+                format!(
+                    "No device gets in before: gateway broker setup {} --network ADDRESS",
+                    shell_word(dir)
+                )
             }
             (Self::Renew { .. }, _) => "Renewed. Keys and certs/ca.crt are as before.".into(),
             (Self::Revoke { holders, .. }, _) => format!("Revoked: {}.", holders.join(", ")),
@@ -160,7 +166,10 @@ impl BrokerVerb {
         let running = if outcome.needs_restart {
             "If mosquitto runs, end it and start it again: its settings have changed.".into()
         } else {
-            format!("A mosquitto that runs knows of it after:\n  kill -HUP $(cat {})", typed(&dir.join(PID)))
+            format!(
+                "A mosquitto that runs knows of it after:\n  kill -HUP $(cat {})",
+                shell_word(&dir.join(PID))
+            )
         };
         let parts = [
             Some(what),
@@ -177,24 +186,15 @@ impl BrokerVerb {
 }
 
 fn next_commands(dir: &Path) -> String {
-    let elsewhere = (dir != Path::new("config/mosquitto")).then(|| format!(" --broker-dir {}", typed(dir)));
+    let elsewhere =
+        (dir != Path::new("config/mosquitto")).then(|| format!(" --broker-dir {}", shell_word(dir)));
     format!(
         "Next, in this order and each in a terminal of its own (the patients are SIMULATED):
   mosquitto -c {}
   wearable --protocol ascon --patients 15{}
   gateway --id D001 --config {}",
-        typed(&dir.join(CONFIGURATION)),
+        shell_word(&dir.join(CONFIGURATION)),
         elsewhere.unwrap_or_default(),
-        typed(&dir.join(SETTINGS))
+        shell_word(&dir.join(SETTINGS))
     )
-}
-
-/// As one word of a shell.
-fn typed(path: &Path) -> String {
-    let path = path.to_string_lossy();
-    if path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) {
-        path.into_owned()
-    } else {
-        format!("'{}'", path.replace('\'', r"'\''"))
-    }
 }

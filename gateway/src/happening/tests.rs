@@ -100,7 +100,13 @@ fn all() -> Vec<Happening> {
         Happening::Overdue { device },
         Happening::Settings { device, sample_ms: 1_000, upload_ms: 1_000, by: Some(by.clone()) },
         Happening::ClockSet { device, set_to: "2026-01-01T00:00:00.000Z".into(), by: by.clone() },
-        Happening::WaveformAsked { device, signal: "ecg".into(), seconds: 10, by: by.clone() },
+        Happening::WaveformAsked {
+            patient: Some(patient.clone()),
+            device,
+            signal: "ecg".into(),
+            seconds: 10,
+            by: by.clone(),
+        },
         Happening::FirmwarePublished {
             image: 1,
             hardware: "board".parse().unwrap(),

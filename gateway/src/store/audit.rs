@@ -69,6 +69,7 @@ impl Filter {
         };
         let is_reading = match (happening.get("event").and_then(Value::as_str), happening.get("step")) {
             (Some("read" | "record_exported"), _) => true,
+            (Some("waveform_asked"), _) => happening.get("seconds").is_some_and(|seconds| seconds != 0),
             // Without `by` it is the patient who read.
             (Some("consultation"), Some(step)) => {
                 (step == "read" || step == "file_opened")
@@ -142,6 +143,7 @@ impl View<'_> {
                    AND (?5 IS NULL OR happening ->> 'patient' = ?5 COLLATE NOCASE)
                    AND (?6 IS NULL OR coalesce(happening ->> '$.by.person', happening ->> 'by') = ?6 COLLATE NOCASE)
                    AND (NOT ?8 OR happening ->> 'event' IN ('read', 'record_exported')
+                        OR happening ->> 'event' = 'waveform_asked' AND happening ->> 'seconds' > 0
                         OR happening ->> 'event' = 'consultation' AND happening ->> 'step' IN ('read', 'file_opened')
                            AND happening ->> 'by' IS NOT NULL)
                    ORDER BY n DESC LIMIT ?7";

@@ -345,6 +345,7 @@ impl Ward {
         // A page that is open for a day asks again and again.
         if !goes_on {
             self.happened(Happening::WaveformAsked {
+                patient: self.owner_of(ClientKind::Wearable, name).await,
                 device,
                 signal: signal.clone(),
                 seconds,

@@ -112,6 +112,11 @@ async fn a_signal_is_audited_as_asked_for_only_if_the_device_was_asked() {
         noted(&ward, |h| matches!(h, Happening::WaveformAsked { .. })).await,
         ["W1 was asked for 10 s of ecg, by a test", "ecg of W1 is not watched any more by a test"]
     );
+    // An auditor who asks for the patient finds who watched.
+    let filter =
+        crate::store::audit::Filter { patient: Some("P001".into()), readings: true, ..Default::default() };
+    let rows = ward.store().list(move |view| view.search(&filter, u64::MAX >> 1, 9)).await.unwrap();
+    assert_eq!(format!("{rows:?}").matches("WaveformAsked").count(), 1, "{rows:?}");
 }
 
 #[tokio::test]
