@@ -167,7 +167,11 @@ impl Common {
     /// Connects to it, as who asks.
     async fn connect(&self) -> Result<Client, Stop> {
         let login = self.login()?;
-        Ok(self.target().connect().await?.logged_in(login))
+        let client = self.target().connect().await?;
+        if self.id.is_none() && !self.json {
+            client.say_if_elsewhere();
+        }
+        Ok(client.logged_in(login))
     }
 
     async fn ask<T: DeserializeOwned>(&self, request: &Request) -> Result<T, Stop> {

@@ -32,7 +32,7 @@ pub enum Unfit {
     Form,
     /// One of those that are tried first.
     #[error(
-        "this PIN is one of the first that others would try; take digits without an order, not 1234, 0000 or 1212"
+        "this PIN is one of the first that others would try; take three different digits or more that neither repeat nor go in equal steps, as 1212, 1234 and 4826 do"
     )]
     Trivial,
 }

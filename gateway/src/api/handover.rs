@@ -64,7 +64,9 @@ pub(crate) async fn page(
     let mut left = Vec::new();
     for person in people {
         let Ok(id) = person.id.parse() else { continue };
-        left.push(Left { person, alarms: alarms(ward, id, since).await? });
+        let is_simulated =
+            ward.vitals(&id, None, 1).await.is_ok_and(|last| last.iter().any(|sample| sample.simulated));
+        left.push(Left { person, is_simulated, alarms: alarms(ward, id, since).await? });
     }
     // Whoever has not heard that an emergency is over may still act on it.
     let is_emergency = |alert: &&AlertReport| {

@@ -206,7 +206,7 @@ fn let_in(client: &LetIn) -> String {
         (_, Some(name)) => format!("wearable {name}"),
         (_, None) => format!("wearable {}", client.id.chars().take(8).collect::<String>()),
     };
-    let seen = client.last_seen.as_deref().map(|time| format!(", last here {}", when::exactly(time)));
+    let seen = client.last_seen.as_deref().map(|time| format!(", last came or went {}", when::exactly(time)));
     let paired = when::exactly(&client.paired);
     format!("    {}'s {what}, paired {paired}{}\n", client.patient, seen.unwrap_or_default())
 }

@@ -121,5 +121,6 @@ pub(super) async fn stop(common: &Common, yes: bool) -> Result<(), Stop> {
     if common.json {
         return json(&json!({ "stopped": status.doctor }));
     }
-    line(&format!("The gateway of {} is stopped. To start it again: gateway", status.doctor))
+    let again = if common.data_dir.is_some() { status.start_command() } else { "gateway".into() };
+    line(&format!("The gateway of {} is stopped. To start it again: {again}", status.doctor))
 }

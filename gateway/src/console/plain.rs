@@ -303,10 +303,10 @@ impl Drop for Plain {
 
 /// What to do about a gateway that is gone.
 fn way_back(state: &State) -> String {
-    let doctor = state.status.as_ref().map_or("ID", |status| &status.doctor);
+    let command = state.status.as_ref().map_or_else(|| "gateway".into(), |status| status.start_command());
     let second = state.status.as_ref().and_then(|status| status.second.as_ref()?.way_out());
     let second = second.map_or_else(String::new, |way_out| format!(". {way_out}"));
-    format!("Start it again with: gateway --id {doctor}{second}")
+    format!("Start it again with: {command}{second}")
 }
 
 /// Whether the terminal shows what is typed.

@@ -35,6 +35,8 @@ pub struct Client {
     caller: Caller,
     login: Option<Login>,
     signed_in: Option<String>,
+    /// Its doctor, if it is this user's but was found outside their folders: perhaps not the one that they mean.
+    elsewhere: Option<String>,
 }
 
 /// Which gateway a verb means.
@@ -132,7 +134,13 @@ async fn find_elsewhere(running: &mut Vec<Running>) -> Vec<String> {
         if !user.is_root() && user.as_raw() != peer.uid() {
             others_users.push(doctor);
         } else if !running.iter().any(is_it) {
-            running.push(Running { doctor, folder: None, client: Client::new(caller) });
+            // The packaged service is another user's, and is always reached so.
+            let elsewhere = (user.as_raw() == peer.uid()).then(|| doctor.clone());
+            running.push(Running {
+                doctor,
+                folder: None,
+                client: Client { elsewhere, ..Client::new(caller) },
+            });
         }
     }
     others_users
@@ -189,7 +197,7 @@ pub(crate) fn is_unknown(stop: &Stop, field: &str) -> bool {
 
 impl Client {
     const fn new(caller: Caller) -> Self {
-        Self { caller, login: None, signed_in: None }
+        Self { caller, login: None, signed_in: None, elsewhere: None }
     }
 
     /// Connects to the gateway of a data folder.
@@ -276,6 +284,15 @@ impl Client {
             self.warn_of_old_copy().await?;
         }
         Ok(answer)
+    }
+
+    /// Says once which gateway a verb goes to, where nobody named it and its folder is not among the user's.
+    pub(crate) fn say_if_elsewhere(&self) {
+        static IS_SAID: AtomicBool = AtomicBool::new(false);
+        if let Some(doctor) = self.elsewhere.as_ref().filter(|_| !IS_SAID.swap(true, Ordering::Relaxed)) {
+            let said = "whose data folder is elsewhere; --data-dir or VITALWARD_HOME chooses another";
+            writeln!(io::stderr(), "note: this goes to the running gateway of {doctor}, {said}").ok();
+        }
     }
 
     async fn warn_of_old_copy(&mut self) -> Result<(), Stop> {

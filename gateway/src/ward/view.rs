@@ -344,6 +344,16 @@ pub struct Status {
 }
 
 impl Status {
+    /// The command that starts this gateway again.
+    #[must_use]
+    pub fn start_command(&self) -> String {
+        let Self { doctor, data_dir, .. } = self;
+        if data_dir.ends_with(&format!("/gateway-{doctor}")) {
+            return format!("gateway --id {doctor}");
+        }
+        format!("gateway --id {doctor} --data-dir {}", crate::sentence::shell_word(data_dir.as_ref()))
+    }
+
     /// What a person should know: a sentence for each.
     #[must_use]
     pub fn all_worries(&self) -> Vec<String> {

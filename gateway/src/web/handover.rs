@@ -161,6 +161,8 @@ pub(crate) struct Bed {
 pub(crate) struct Left {
     pub(crate) person: PersonView,
     pub(crate) alarms: Vec<EpisodeView>,
+    /// Whether their last sample was.
+    pub(crate) is_simulated: bool,
 }
 
 /// Where the page's style is.
@@ -185,7 +187,8 @@ pub(crate) fn write(
     beds.sort_by_cached_key(|bed| (place(&bed.patient), console::bed::pieces(&bed.patient.id)));
     let (says, until) = (Says { german }, shift.end);
     let time = [shift.start, until].map(|end| when::exactly(&crate::ward::event::rfc3339(end))).join(" – ");
-    let is_simulated = beds.iter().flat_map(|bed| &bed.patient.readings).any(|reading| reading.simulated);
+    let is_simulated = beds.iter().flat_map(|bed| &bed.patient.readings).any(|reading| reading.simulated)
+        || left.iter().any(|left| left.is_simulated);
     let css = Files::get("paper.css").map(|file| String::from_utf8_lossy(&file.data).into_owned());
     let page = html! {
         (DOCTYPE)
@@ -206,7 +209,7 @@ pub(crate) fn write(
                     @if !left.is_empty() {
                         section {
                             h2 { (says.t("handover.left")) }
-                            @for Left { person: PersonView { id, name, room, discharged, .. }, alarms } in left {
+                            @for Left { person: PersonView { id, name, room, discharged, .. }, alarms, .. } in left {
                                 p { (says.who(id, name.as_deref(), room.as_deref())) ": " (says.moment(discharged.as_deref().unwrap_or_default(), until)) }
                                 (table(alarms, says))
                             }

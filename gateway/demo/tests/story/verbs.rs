@@ -324,6 +324,7 @@ fn verbs_find_every_gateway_of_the_machine_and_never_take_one_for_another() {
     for words in [&["status", "--json"][..], &["status", "--json", "--id", "D001"]] {
         assert_eq!(verb(words).json()["data_dir"], *service);
     }
+    verb(&["patient", "add", "A"]).ended(0, &["this goes to the running gateway of D001"]);
     let instead = format!("for one that runs add --data-dir: {service}");
     verb(&["status", "--id", "D002"]).ended(69, &["no gateway runs for D002", &instead]);
     verb(&["status", "--data-dir", &copy]).ended(69, &["no gateway runs with"]);

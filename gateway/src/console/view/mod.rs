@@ -105,7 +105,7 @@ fn ward_areas(area: Rect, state: &State) -> Rc<[Rect]> {
 }
 
 fn draw_gone(frame: &mut Frame<'_>, area: Rect, state: &State, now: Now) {
-    let doctor = state.status.as_ref().map_or("ID", |status| &status.doctor);
+    let command = state.status.as_ref().map_or_else(|| "gateway".into(), |status| status.start_command());
     // Whoever has just sent one must not believe that it went out.
     let unsent = state.unsent().map(|text| format!("Perhaps NOT SENT: {}", sentence::quoted(text)));
     let unsent = state.wishes.said(now.mono).into_iter().chain(unsent).take(3);
@@ -115,7 +115,7 @@ fn draw_gone(frame: &mut Frame<'_>, area: Rect, state: &State, now: Now) {
         Line::styled("The gateway is not there any more.", strong()),
         Line::default(),
         Line::from("NOBODY is watched over from here. It was stopped, or it crashed."),
-        Line::from(format!("Start it again with: gateway --id {doctor}")),
+        Line::from(format!("Start it again with: {command}")),
         Line::from("The ward is shown again as soon as it runs."),
         Line::default(),
         Line::from("q, Esc or Enter leaves."),
