@@ -288,7 +288,7 @@ pub(super) fn told(interval_ms: u32) -> StatusView {
     }
 }
 
-pub(super) fn report(recipients: usize, missing: &[&str]) -> AlertReport {
+pub(crate) fn report(recipients: usize, missing: &[&str]) -> AlertReport {
     let reason = format!("not connected since {}", rfc3339(START.wall));
     AlertReport {
         alert: "alert-1".into(),

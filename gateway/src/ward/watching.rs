@@ -1,4 +1,4 @@
-//! Watching over patients. What devices tell and what is missing becomes [`alarms`](super::alarms); they are told at once, kept as soon as
+//! Watching over patients. What devices tell and what is missing becomes [`alarms`]; they are told at once, kept as soon as
 //! the disk takes them, and answered by people (`answering`). What is judged here is judged whatever the disk does.
 
 use std::{

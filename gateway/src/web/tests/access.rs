@@ -351,11 +351,10 @@ async fn the_handover_says_a_score_once_and_who_has_left_to_those_who_may_see_th
 async fn who_has_read_an_alert_is_named_only_to_those_who_may_see_them() {
     let folder = tempfile::tempdir().unwrap();
     let (api, _) = divided_ward(folder.path()).await;
-    let alert = json!({ "verb": "alert", "text": "Fire", "to": null, "cancels": null, "wait_ms": 0, "expires_ms": 60_000 });
-    let mut report = do_it(&api, alert).await;
-    report["read"] = json!(["P002", "P005"]);
+    let mut report = crate::console::fixtures::report(2, &[]);
+    report.read = vec!["P002".into(), "P005".into()];
     let (_, caller) = asked(&Value::Null, json!({ "verb": "status" }));
     let nurse = control::Login::Pin { name: "nurse".into(), pin: "4071".into() };
     let nurse = api.who(&caller, Some(&nurse)).await.unwrap();
-    assert_eq!(api.seen_report(&nurse, serde_json::from_value(report).unwrap()).read, ["P002"]);
+    assert_eq!(api.seen_report(&nurse, report).read, ["P002"]);
 }
