@@ -476,6 +476,9 @@ pub enum Happening {
         /// Whether it is on the disk; if not, it will be when that is possible.
         #[serde(default = "yes")]
         recorded: bool,
+        /// Emergency or message; absent in older rows.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        kind: Option<crate::ward::view::AlertKind>,
         /// By whom.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<By>,

@@ -325,8 +325,13 @@ impl Happening {
                 let why = refusal.as_ref().map_or_else(String::new, |why| format!(": the image {why}"));
                 (tone, format!("{}: firmware {version} {state}{why}", name(device)))
             }
-            Self::Alert { text, recipients, sent, cancels, by: who, .. } => {
-                let what = if cancels.is_some() { "calling off" } else { "alert" };
+            Self::Alert { text, recipients, sent, cancels, kind, by: who, .. } => {
+                let what = match (cancels, kind) {
+                    (Some(_), _) => "calling off",
+                    (None, Some(crate::ward::view::AlertKind::Emergency)) => "emergency",
+                    (None, Some(crate::ward::view::AlertKind::Message)) => "message",
+                    (None, None) => "alert",
+                };
                 let sent = sent.map_or_else(String::new, |sent| format!(", {sent} reached at once"));
                 let said = format!("{what} to {}{sent}{}: {}", patients(*recipients), by(who), quoted(text));
                 (Tone::Plain, said)

@@ -248,7 +248,21 @@ fn print_rows(
     let more = before
         .filter(|before| *before > 1)
         .map(|_| "there may be older rows: add --last 1000, or --until TIME".to_owned());
-    line(&rows.iter().map(said).chain(more).chain(none).chain(searched).collect::<Vec<_>>().join("\n"))
+    // An alert is one row for all to whom it went.
+    let has_receipt = |row: &EntryView| matches!(row.happening, crate::happening::Happening::Receipt { .. });
+    let alerts = (filter.patient.is_some() && rows.iter().any(has_receipt))
+        .then(|| "an alert's words, its kind and who sent it stand before its receipts in the list without --patient".to_owned());
+    line(
+        &rows
+            .iter()
+            .map(said)
+            .chain(alerts)
+            .chain(more)
+            .chain(none)
+            .chain(searched)
+            .collect::<Vec<_>>()
+            .join("\n"),
+    )
 }
 
 /// Says what was searched: the time may be why, as well as a name.

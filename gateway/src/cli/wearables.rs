@@ -241,10 +241,6 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
                 line(
                     "no other is offered it, and the offer ends with the gateway. For all: the same command without --only",
                 )?;
-            } else if offered.fits > 1 {
-                line(&format!(
-                    "to try it on a few first: gateway firmware withdraw {image}, then publish it with --only NAME,NAME"
-                ))?;
             }
             Ok(())
         }

@@ -132,6 +132,7 @@ fn all() -> Vec<Happening> {
             sent: Some(1),
             cancels: Some(alert),
             recorded: false,
+            kind: None,
             by: Some(by.clone()),
         },
         Happening::Receipt { alert, patient, stage: Stage::Decrypted, after_ms: 4 },

@@ -405,6 +405,7 @@ fn raised(alert: &Alert, recipients: usize, by: Option<By>) -> Happening {
         sent: None,
         cancels: alert.cancels(),
         recorded: true,
+        kind: Some(AlertKind::of(alert.priority())),
         by,
     }
 }

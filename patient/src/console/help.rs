@@ -52,6 +52,9 @@ impl Screen {
     }
 
     pub(super) fn hear_of_call(&mut self, call: &Call, now: Now) {
+        // Who is shut out must not wait for an answer, not even for seconds.
+        let lost = Call::NotReached { phone: self.names.phone.clone() };
+        let call = if *call == Call::Sent && self.is_shut_out() { &lost } else { call };
         self.note(now, format!("Call for help: {call:?}"));
         let is_lost = matches!(call, Call::NotReached { .. } | Call::Unanswered { .. });
         self.unheard = is_lost.then_some(now.mono);

@@ -34,7 +34,8 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
         Mode::Withdraw(_) => "y withdraw it|Up an earlier one|N leave it",
     };
     let keys = keys.replace(' ', "\u{a0}").replace('|', "    ");
-    let mut below = rows(&format!("Messages are not for emergencies. {HOW_TO_CALL}"), area, BOLD);
+    let how = if screen.is_shut_out() { "" } else { HOW_TO_CALL };
+    let mut below = rows(&format!("Messages are not for emergencies. {how}"), area, BOLD);
     below.extend(foot(screen, &keys, area, palette, now));
     let mut warnings = beside(screen, area, palette, now);
     warnings.extend(

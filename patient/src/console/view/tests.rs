@@ -339,8 +339,12 @@ fn a_computer_that_is_turned_away_but_still_tries_keeps_a_call_for_help() {
     keep_out(&mut screen, Refusal::NotPaired);
     let call = screen.call_for_help(NOW);
     assert!(matches!(call, crate::console::input::Act::Tell(crate::agent::AgentCommand::Help(true))));
-    screen.see(&AgentEvent::Help(Call::NotReached { phone: "030 1234".into() }), NOW);
-    assert!(screen.call.is_some(), "so that it can be taken back");
+    screen.see(&AgentEvent::Help(Call::Sent), NOW);
+    assert_eq!(
+        screen.call,
+        Some(Call::NotReached { phone: "030 1234".into() }),
+        "at once, and it can be taken back"
+    );
 }
 
 #[test]

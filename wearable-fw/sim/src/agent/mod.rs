@@ -212,7 +212,7 @@ pub enum DeviceError {
     Unpaired,
     /// The gateway revoked this device, and said so in a session.
     #[error(
-        "the gateway does not take this wearable (any more); ask the clinic for a code and start with --pair CODE or --show-code. The samples taken so far are kept."
+        "the gateway does not take this wearable (any more); ask the clinic for a code and start with --pair CODE, --show-code or --provision. The samples taken so far are kept."
     )]
     Revoked,
     /// Pairing was refused.
