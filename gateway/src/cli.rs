@@ -64,7 +64,6 @@ use host::{
 use protocol::id::DoctorId;
 use serde::{Serialize, de::DeserializeOwned};
 
-pub(crate) use self::print::{csv, shifts};
 pub use self::{
     access::AccessVerb,
     alarms::{AlarmVerb, TypedLimits},
@@ -75,9 +74,7 @@ pub use self::{
     help::{arranged, command, instead},
     message::MessageArgs,
     messages::MessagesArgs,
-    news2::{Typed, typed},
     open::{open, show},
-    pairing::{only_here, short_line},
     patient::PatientVerb,
     proof::AlertsVerb,
     provision::{CertVerb, ProvisionVerb},
@@ -90,6 +87,7 @@ pub use self::{
     verb::Verb,
     wearables::FirmwareVerb,
 };
+pub use crate::console::observed::Typed;
 use crate::control::{
     Login, Request,
     client::{Client, Target},

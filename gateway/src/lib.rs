@@ -5,13 +5,17 @@
 //! `ward::Ward::take_vitals`, and only then acknowledged. An alert goes out from [`control`] through
 //! [`ward::Ward::raise_alert`] to every session's queue; its receipts come back the way of the samples.
 
+#![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports, reason = "some of it is only for verbs"))]
+
 pub mod api;
 pub mod app;
 pub mod audit;
+#[cfg(feature = "cli")]
 pub mod background;
 pub mod backup;
 pub mod bridge;
 mod broker;
+#[cfg(feature = "cli")]
 pub mod cli;
 pub mod config;
 pub mod console;
@@ -35,6 +39,7 @@ pub mod second;
 mod selftest;
 mod sentence;
 pub mod store;
+mod table;
 pub mod unrecorded;
 pub mod ward;
 pub(crate) mod web;

@@ -9,10 +9,11 @@ use serde::de::DeserializeOwned;
 
 use super::{
     Common, json, line,
-    print::{self, behind, table},
+    print::{behind, table},
 };
 use crate::{
     config::parse_duration,
+    console,
     control::Request,
     sentence::several,
     ward::{
@@ -152,7 +153,7 @@ pub(super) async fn list(common: &Common, past: Option<u32>, patient: Option<Str
 
 /// How often alarms called somebody, shift by shift.
 pub(super) async fn by_shift(common: &Common) -> Result<(), Stop> {
-    let said = |shifts: &ShiftsView| print::shifts(shifts).join("\n");
+    let said = |shifts: &ShiftsView| console::shifts::shifts(shifts).join("\n");
     common.print(&Request::Shifts {}, said).await.map(drop)
 }
 

@@ -4,7 +4,6 @@
 mod messages;
 mod patients;
 mod receipts;
-mod shifts;
 mod vitals;
 mod wearables;
 
@@ -12,7 +11,7 @@ use std::time::Duration;
 
 use host::{
     Clock, plain,
-    text::{begin, columns, wrap},
+    text::{columns, wrap},
 };
 use protocol::time::Readable;
 
@@ -23,9 +22,10 @@ pub(super) use self::{
     vitals::{every_quantity, vitals},
     wearables::{interval, wearables},
 };
-pub(crate) use self::{shifts::shifts, vitals::csv};
+pub(super) use crate::table::table;
 use crate::{
     sentence::{bytes, several},
+    table::wide_table,
     ward::view::{ImageView, LastDrillView, NotPaired, RefusalView, SecondState, Status},
     when,
 };
@@ -192,16 +192,6 @@ pub(super) fn refusals(refusals: &[RefusalView], called: &dyn Fn(&str) -> String
     table(["TIME", "SOURCE", "CLIENT", "REASON"], rows)
 }
 
-/// Rows below a head, in columns that fit the terminal. What goes into a file or another program has whole lines.
-pub(super) fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
-    laid_out(head, rows, plain::width())
-}
-
-/// A table with more columns than a terminal may have room for: its lines stay whole.
-fn wide_table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
-    laid_out(head, rows, None)
-}
-
 /// A text behind a label. On a terminal it goes on below itself.
 pub(super) fn behind(label: &str, text: &str) -> String {
     let indent = columns(label);
@@ -210,54 +200,13 @@ pub(super) fn behind(label: &str, text: &str) -> String {
     format!("{label}{}", rows.join(&format!("\n{:indent$}", "")))
 }
 
-/// Where there is too little room the widest columns give way; the last one goes on below itself.
-fn laid_out<const N: usize>(
-    head: [&str; N],
-    rows: impl Iterator<Item = [String; N]>,
-    room: Option<usize>,
-) -> String {
-    const GAP: usize = 2;
-    /// Columns that the last one has at least, and to which others give way.
-    const LAST: usize = 20;
-    const LEAST: usize = 8;
-    let rows: Vec<[String; N]> = std::iter::once(head.map(str::to_owned))
-        .chain(rows.map(|row| row.map(|cell| plain::shown(&cell))))
-        .collect();
-    let mut widths: [usize; N] = std::array::from_fn(|column| {
-        rows.iter().filter_map(|row| row.get(column)).map(|cell| columns(cell)).max().unwrap_or_default()
-    });
-    if let (Some(room), Some((last, others))) = (room, widths.split_last_mut()) {
-        let used = |others: &[usize]| others.iter().map(|width| width + GAP).sum::<usize>();
-        let least = (*last).min(LAST);
-        while used(others) + least > room
-            && let Some(widest) = others.iter_mut().max().filter(|widest| **widest > LEAST)
-        {
-            *widest -= 1;
-        }
-        *last = (*last).min(room.saturating_sub(used(others)).max(least));
-    }
-    let mut text = String::new();
-    for row in &rows {
-        let mut line = String::new();
-        for (at, (cell, width)) in row.iter().zip(widths).enumerate() {
-            if at + 1 == N {
-                let indent = columns(&line);
-                line += &wrap(cell, width).join(&format!("\n{:indent$}", ""));
-            } else {
-                let cell = begin(cell, width);
-                line += &format!("{cell}{:gap$}", "", gap = width.saturating_sub(columns(&cell)) + GAP);
-            }
-        }
-        text += line.trim_end();
-        text.push('\n');
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::console::fixtures::{hospital_bed, hospital_device, old_bed, old_device, old_sample};
+    use crate::{
+        console::fixtures::{hospital_bed, hospital_device, old_bed, old_device, old_sample},
+        record::samples::csv,
+    };
 
     #[test]
     fn every_list_says_what_came_over_an_insecure_link() {
@@ -314,17 +263,5 @@ mod tests {
             );
         }
         assert_eq!(csv(&[], true).split(',').position(|title| title == "origin"), Some(23));
-    }
-
-    #[test]
-    fn a_table_fits_its_terminal_and_a_file_gets_whole_lines() {
-        let rows = || {
-            let reason = "the clocks differ by an hour and three minutes, which is too much for a login";
-            [["Jörg Müßig".into(), "x".repeat(60), reason.into()]].into_iter()
-        };
-        let narrow = laid_out(["NAME", "SOURCE", "REASON"], rows(), Some(80));
-        assert!(narrow.lines().all(|line| columns(line) <= 80) && narrow.lines().count() > 2, "{narrow}");
-        assert!(narrow.contains("Jörg Müßig  "), "{narrow}");
-        assert_eq!(laid_out(["NAME", "SOURCE", "REASON"], rows(), None).lines().count(), 2);
     }
 }

@@ -6,14 +6,13 @@ use clap::{Subcommand, builder::BoolishValueParser};
 use protocol::{id::PatientId, pairing::code::PairingCode, waveform::Signal};
 
 use super::{
-    AccessVerb, ChannelArgs, Common, EraseArgs, ExportArgs, HoursArgs, MessageArgs, MessagesArgs,
+    AccessVerb, ChannelArgs, Common, EraseArgs, ExportArgs, HoursArgs, MessageArgs, MessagesArgs, Typed,
     alarms::{AlarmVerb, TypedLimits},
     appliance::HotspotVerb,
     broker::BrokerVerb,
     keys::KeysVerb,
     legacy::LegacyVerb,
     moment::{Moment, parse_moment},
-    news2::Typed,
     patient::PatientVerb,
     proof::AlertsVerb,
     provision::{CertVerb, ProvisionVerb},

@@ -12,6 +12,7 @@ use protocol::id::PatientId;
 use super::{Common, moment::Moment, print, progress};
 use crate::{
     control::Request,
+    record::samples::csv,
     ward::{event::SampleView, pairing::PAGE},
 };
 
@@ -57,7 +58,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
         let is_first = printed == 0;
         let put = match asked.form {
             Form::Json => write_json(&mut out, &samples, is_first),
-            Form::Csv => out.write_all(print::csv(&samples, is_first).as_bytes()),
+            Form::Csv => out.write_all(csv(&samples, is_first).as_bytes()),
             _ if wanted > 0 && is_first && samples.is_empty() => {
                 writeln!(out, "{}", if has_time { "no vitals of that time" } else { "no vitals yet" })
             }

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::HashMap, time::Duration};
 use host::text::harmless;
 use protocol::time::{Monotonic, Now};
 
-use super::{link::Ask, names, state::State};
+use super::{ask::Ask, names, state::State};
 use crate::ward::{
     alarms::{Priority, Standing},
     view::{AlarmList, AlarmView},

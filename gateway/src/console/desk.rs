@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use protocol::time::Monotonic;
 
-use super::link::Ask;
+use super::ask::Ask;
 use crate::control::Login;
 
 /// After so long without a key, whoever comes next is somebody else.

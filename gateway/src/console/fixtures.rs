@@ -11,8 +11,8 @@ use protocol::{
 };
 
 use super::{
+    ask::{Answer, Ask, Lists},
     input::{self, Act},
-    link::{Answer, Ask, Lists},
     state::State,
     talk::Talked,
 };

@@ -9,7 +9,7 @@ use protocol::{
 };
 
 use super::{
-    link::{Answer, Ask},
+    ask::{Answer, Ask},
     screen::Screen,
     state::State,
 };

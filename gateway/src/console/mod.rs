@@ -2,6 +2,7 @@
 //! process: there is one way to see and to ask. What is shown is `state`, how it looks `view`, what a key means `input`; this
 //! file only carries events, answers, keys and time between them. `plain` says in sentences what the screen would show.
 
+mod ask;
 pub(crate) mod bed;
 mod bell;
 mod calls;
@@ -16,9 +17,12 @@ mod link;
 mod lists;
 mod messages;
 mod names;
+pub(crate) mod observed;
+pub(crate) mod pairing;
 mod plain;
 pub(crate) mod said;
 mod screen;
+pub(crate) mod shifts;
 mod signals;
 mod state;
 mod talk;
@@ -49,8 +53,9 @@ use tokio::{
 };
 
 use self::{
+    ask::{Answer, Ask},
     input::Act,
-    link::{Answer, Ask, Link},
+    link::Link,
     lists::Asking,
     plain::Plain,
     state::{State, Tone},

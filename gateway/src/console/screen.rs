@@ -6,8 +6,8 @@ use std::{collections::BTreeSet, time::Duration};
 use protocol::time::{Monotonic, UnixMillis};
 
 use super::{
+    ask::Ask,
     field::Field,
-    link::Ask,
     talk::{Deed, Prompt, Talk},
 };
 use crate::{api::Details, ward::view::OfferView};

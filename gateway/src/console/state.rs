@@ -8,12 +8,12 @@ use std::{collections::BTreeSet, ops::Range, time::Duration};
 use protocol::time::{Monotonic, Now};
 
 use super::{
+    ask::Ask,
     bed::{self, Bed},
     bell::Bell,
     calls::Calls,
     desk::Desk,
     events::{Entry, Log},
-    link::Ask,
     lists,
     names::Names,
     screen::{Offered, Screen, Span},

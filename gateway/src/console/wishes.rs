@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use protocol::time::{Monotonic, Readable};
 
-use super::{link::Ask, screen::Screen, talk::Deed};
+use super::{ask::Ask, screen::Screen, talk::Deed};
 use crate::sentence;
 
 /// Answers come within milliseconds. Whoever waits for longer is told what to do meanwhile.

@@ -5,10 +5,11 @@
 //! |---|---|
 //! | JSON lines | here |
 //! | FHIR | [`fhir`](crate::fhir) |
-//! | CSV | `table` |
+//! | CSV | `table`; of samples alone, `samples` |
 //! | HTML | `paper`, with `summary`; what both say in words: `words` |
 
 mod paper;
+pub(crate) mod samples;
 mod summary;
 mod table;
 mod words;

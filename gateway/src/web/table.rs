@@ -14,7 +14,7 @@ use serde::Deserialize;
 use super::ask::{Refusal, Visitor};
 use crate::{
     api::{Api, Request},
-    cli::csv,
+    record::samples::csv,
     ward::{event::SampleView, pairing::PAGE},
 };
 

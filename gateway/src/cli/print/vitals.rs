@@ -1,7 +1,6 @@
 //! A patient's samples: as a table of the four numbers that everybody knows, with every quantity, or for a spreadsheet.
 
 use host::{plain, text::begin};
-use protocol::vitals::KnownQuantity;
 
 use crate::{
     console::{
@@ -71,38 +70,6 @@ pub(in crate::cli) fn vitals(samples: &[SampleView], says_skin: &mut Option<bool
 
 fn time(sample: &SampleView) -> String {
     sample.taken().map_or_else(|| "time uncertain".into(), when::exactly)
-}
-
-/// Rows for a spreadsheet: a column for each quantity that has a name, empty where there is no value; the first part has the head.
-pub(crate) fn csv(samples: &[SampleView], is_first: bool) -> String {
-    // Newer quantities follow `origin`, so that every column is where scripts know it.
-    let row = |first: &str, origin: &str, cell: &dyn Fn(&KnownQuantity) -> String| {
-        let mut row = first.to_owned();
-        for known in KnownQuantity::ALL {
-            if known.code == KnownQuantity::SYSTOLIC.code {
-                row.extend([",", origin]);
-            }
-            row.extend([",", &cell(known)]);
-        }
-        row + "\n"
-    };
-    // A unit that lists its values has commas.
-    let title = |KnownQuantity { name, unit, .. }: &KnownQuantity| {
-        if unit.starts_with('{') { (*name).to_owned() } else { format!("{name} ({unit})") }
-    };
-    let head = is_first.then(|| row("time,device,number,simulated", "origin", &title));
-    let rows = samples.iter().map(|sample| {
-        let time = sample.taken().map(when::exactly).unwrap_or_default();
-        let simulated = if sample.simulated { "yes" } else { "no" };
-        let origin = sample.origin.as_ref().map_or_else(String::new, |origin| format!("\"{origin}\""));
-        row(&format!("{time},{},{},{simulated}", sample.device, sample.seq), &origin, &|known| {
-            let quantity = sample.quantities.iter().find(|quantity| quantity.name == known.name);
-            quantity
-                .and_then(QuantityView::measured)
-                .map_or_else(String::new, |measured| measured.text.clone())
-        })
-    });
-    head.into_iter().chain(rows).collect()
 }
 
 /// Every quantity of a part of a patient's samples, as rows below one head, which the first part brings; `number_width` is kept from part to part.

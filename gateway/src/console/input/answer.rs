@@ -8,8 +8,8 @@ use protocol::time::Now;
 use super::{Act, PAGE, asked, is_letter, moved};
 use crate::{
     console::{
+        ask::Ask,
         field::Field,
-        link::Ask,
         names,
         screen::Screen,
         state::{State, Tone},

@@ -20,9 +20,9 @@ pub(super) use self::{
     steps::{choices, matching},
 };
 use super::{
+    ask::Ask,
     bed::{Bed, Rank},
     field::Field,
-    link::Ask,
     screen::{Draft, Menu, Purpose, Question, Screen, Span},
     state::{State, Tone},
     talk::Prompt,

@@ -6,8 +6,8 @@ use protocol::time::Now;
 use super::{Act, PAGE, asked, is_letter, moved, talk};
 use crate::{
     console::{
+        ask::Ask,
         bed::{Bed, still_open},
-        link::Ask,
         messages::life,
         names,
         screen::{Draft, Question, Screen},

@@ -11,11 +11,11 @@ use protocol::{
 use super::{Act, answer, asked, legacy, open, question, talk};
 use crate::{
     api::Details,
-    cli,
+    console::observed,
     console::{
+        ask::Ask,
         bed::Sign,
         field::Field,
-        link::Ask,
         names,
         screen::{About, Form, Line, Menu, Picker, Purpose, Question, Screen},
         state::{State, Tone},
@@ -285,7 +285,7 @@ pub(super) fn observe(state: &State, patient: &str, now: Now) -> Screen {
     Screen::Form(Form { about: About::Observed(patient.to_owned()), lines: lines.collect(), at: 0 })
 }
 
-/// The lines in which observations are typed, in the order of [`cli::typed`].
+/// The lines in which observations are typed, in the order of [`observed::typed`].
 const OBSERVED: [&str; 7] = [
     "Blood pressure (120/80)",
     "Awake (A, C, V, P, U)",
@@ -366,13 +366,13 @@ fn observed(state: &mut State, mut form: Form, now: Now) -> Act {
     // The cursor goes where the fault is.
     let alone =
         |label: &'static str| OBSERVED.map(|other| if other == label { text(label) } else { String::new() });
-    let is_wrong = |line: &Line| !text(line.label).is_empty() && cli::typed(&alone(line.label)).is_err();
+    let is_wrong = |line: &Line| !text(line.label).is_empty() && observed::typed(&alone(line.label)).is_err();
     let wrong = form.lines.iter().position(is_wrong);
     form.at = wrong.unwrap_or(form.at);
     state.screens.push(Screen::Form(form));
     if typed.iter().all(String::is_empty) {
         state.say(Tone::Plain, "Type what you observed, or Esc to leave; what you did not stays empty.", now);
-    } else if let Err(why) = cli::typed(&typed) {
+    } else if let Err(why) = observed::typed(&typed) {
         state.say(Tone::Warning, format!("{}.", sentence::begin(&why)), now);
     } else {
         return asked(state, Ask::Observe { patient, typed }, now);

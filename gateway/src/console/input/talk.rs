@@ -6,8 +6,8 @@ use protocol::time::Now;
 use super::{Act, PAGE, anywhere, asked};
 use crate::{
     console::{
+        ask::Ask,
         field::Field,
-        link::Ask,
         said,
         screen::{Menu, Question, Screen},
         state::{State, Tone},

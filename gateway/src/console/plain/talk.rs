@@ -101,8 +101,8 @@ pub(super) fn take(state: &mut State, line: &str, now: Now) -> Act {
 mod tests {
     use super::*;
     use crate::console::{
+        ask::Ask,
         fixtures::{START, give, keys as pressed, ward, written},
-        link::Ask,
         talk::Deed,
     };
 

@@ -11,8 +11,8 @@ use protocol::{
 use super::{State, Tone};
 use crate::{
     console::{
+        ask::{Answer, Ask, Lists},
         events::{self, Entry},
-        link::{Answer, Ask, Lists},
         lists, names,
         screen::{Menu, Offered, Screen},
         talk::Talked,

@@ -6,7 +6,7 @@ use host::exit::{Exit, Stop};
 use protocol::time::Monotonic;
 
 use crate::{
-    console::{link::Answer, said},
+    console::{ask::Answer, said},
     control::{
         Request,
         client::Client,

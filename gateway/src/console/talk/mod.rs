@@ -9,8 +9,8 @@ use protocol::{consult::MAX_TEXT, time::Now};
 
 pub(super) use self::asking::{Deed, Talked, carry_out};
 use super::{
+    ask::{Answer, Ask},
     field::Field,
-    link::{Answer, Ask},
     screen::Screen,
     state::{State, Tone},
 };

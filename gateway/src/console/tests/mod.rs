@@ -17,13 +17,13 @@ use protocol::{
 };
 
 use super::{
+    ask::{Answer, Ask, Lists},
     bed::{Rank, Sign},
     fixtures::{
         START, WORN, after, ecg, hear, key, keys, lists, measured, named, need, no_reading, offer, patient,
         picture, quantity, report, sample, state, ward, wearable,
     },
     input::{self, Act},
-    link::{Answer, Ask, Lists},
     messages::life,
     screen::{Draft, Menu, Question, Screen, Span},
     state::{State, Tone},

@@ -13,7 +13,7 @@ use super::{
     window::{Room, list},
 };
 use crate::{
-    cli,
+    console::shifts,
     console::{names, state::State},
     sentence,
     ward::view::{AlertReport, PatientView, RefusalView},
@@ -142,7 +142,7 @@ pub(super) fn refusals(frame: &mut Frame<'_>, room: Room, state: &State, first: 
 /// How often alarms called somebody in the last days.
 pub(super) fn shifts(frame: &mut Frame<'_>, room: Room, state: &State, first: usize) -> usize {
     let rows: Vec<Row> = match &state.shifts {
-        Some(shifts) => cli::shifts(shifts).into_iter().map(plain).collect(),
+        Some(view) => shifts::shifts(view).into_iter().map(plain).collect(),
         None => vec![plain("The gateway counts; a moment.")],
     };
     list(frame, room, "Alarms that called somebody, by shift", &rows, first)

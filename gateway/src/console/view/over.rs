@@ -12,11 +12,11 @@ use super::{
     window::{Room, dialog},
 };
 use crate::{
-    cli::{only_here, short_line},
+    console::pairing::{only_here, short_line},
     console::{
+        ask::Ask,
         field::Field,
         input::{choices, matching, whom, wording},
-        link::Ask,
         names,
         screen::{About, Form, Menu, Offered, Picker, Purpose, Screen},
         state::State,

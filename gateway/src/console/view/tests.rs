@@ -13,12 +13,12 @@ use ratatui::{Terminal, backend::TestBackend, buffer::Buffer, style::Color};
 use super::*;
 use crate::{
     console::{
+        ask::{Answer, Ask},
         fixtures::{
             START, WORN, after, ecg, hear, key, keys, lists, measured, named, need, no_reading, offer,
             patient, picture, report, sample, state, trend, ward, wearable,
         },
         input::Act,
-        link::{Answer, Ask},
         screen,
     },
     happening::Happening,

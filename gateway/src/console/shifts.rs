@@ -5,8 +5,8 @@ use std::time::Duration;
 use host::{plain::local, text::begin};
 use protocol::time::Readable;
 
-use super::wide_table;
 use crate::{
+    table::wide_table,
     ward::view::{CallsView, ShiftsView},
     when,
 };
