@@ -131,16 +131,22 @@ impl<'a> Ledger<'a> {
         self.device.set(None);
         self.execute("SAVEPOINT job", [])?;
         let result = caught(|| job(self));
-        let is_ended = (result.is_ok() || self.execute("ROLLBACK TO job", []).is_ok())
+        self.end_savepoint(result.as_ref().err())?;
+        result
+    }
+
+    /// Apart from the job, so that it is compiled once and not for each.
+    fn end_savepoint(&self, failure: Option<&StoreError>) -> Result<(), StoreError> {
+        let is_ended = (failure.is_none() || self.execute("ROLLBACK TO job", []).is_ok())
             && self.execute("RELEASE job", []).is_ok();
         if self.db.is_autocommit() || !is_ended {
             // After some failures SQLite itself undoes the whole transaction, whatever the job made of them; after a page that
             // SQLCipher cannot open, this connection can only give it up.
             self.db.execute_batch("ROLLBACK").ok();
-            let cause = result.err().filter(|error| error.reveals().is_some());
+            let cause = failure.filter(|error| error.reveals().is_some()).cloned();
             return Err(cause.unwrap_or_else(|| StoreError::Unavailable("transaction undone".into())));
         }
-        result
+        Ok(())
     }
 
     /// Refuses where only the reserve of the disk is left.
