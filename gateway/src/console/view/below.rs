@@ -167,14 +167,16 @@ pub(super) fn past(
         let said = |value: f32| sign.said(value.into());
         // The last point still grows: two screens would have it differently.
         let whole = middles.split_last().map_or(&[][..], |(_, whole)| whole);
+        // What some seconds have shown is not yet usual.
+        let word = if usual(whole).is_some() { "usual" } else { "so far" };
         let usual = usual(whole).or_else(|| usual(&middles)).map(|(low, high)| (said(low), said(high)));
         let is_insecure =
             trend.signs.iter().any(|drawn| drawn.name == sign.quantity() && drawn.origin.is_some());
         let mark = if is_insecure { "~" } else { "" };
         let usual = match usual {
             None => "not measured".into(),
-            Some((low, high)) if low == high => format!("usual {low}{mark}"),
-            Some((low, high)) => format!("usual {low} to {high}{mark}"),
+            Some((low, high)) if low == high => format!("{word} {low}{mark}"),
+            Some((low, high)) => format!("{word} {low} to {high}{mark}"),
         };
         let is_skin =
             state.patient(patient).is_some_and(|bed| Bed::new(bed, Duration::ZERO).number(sign).is_skin);
