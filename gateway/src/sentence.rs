@@ -7,6 +7,7 @@ use protocol::{
     credential::ClientKind,
     id::{ClientId, DeviceId},
     time::Readable,
+    waveform::signal_in_words,
 };
 use ratatui::text::Span;
 
@@ -300,12 +301,18 @@ impl Happening {
             Self::ClockSet { device, set_to, by } => {
                 (Tone::Plain, format!("{} was told the time {set_to}, by {by}", name(device)))
             }
-            Self::WaveformAsked { device, signal, seconds: 0, by, .. } => {
-                (Tone::Plain, format!("{signal} of {} is not watched any more by {by}", name(device)))
-            }
-            Self::WaveformAsked { device, signal, seconds, by, .. } => {
-                (Tone::Plain, format!("{} was asked for {seconds} s of {signal}, by {by}", name(device)))
-            }
+            Self::WaveformAsked { device, signal, seconds: 0, by, .. } => (
+                Tone::Plain,
+                format!("{by} stopped watching the {} of {}", signal_in_words(signal), name(device)),
+            ),
+            Self::WaveformAsked { device, signal, seconds, by, .. } => (
+                Tone::Plain,
+                format!(
+                    "{by} watched the {} of {}, for up to {seconds} s",
+                    signal_in_words(signal),
+                    name(device)
+                ),
+            ),
             Self::FirmwarePublished { hardware, version, verified, only, by, .. } => {
                 let names: Vec<String> = only.iter().map(&name).collect();
                 let whom =
@@ -325,17 +332,7 @@ impl Happening {
                 let why = refusal.as_ref().map_or_else(String::new, |why| format!(": the image {why}"));
                 (tone, format!("{}: firmware {version} {state}{why}", name(device)))
             }
-            Self::Alert { text, recipients, sent, cancels, kind, by: who, .. } => {
-                let what = match (cancels, kind) {
-                    (Some(_), _) => "calling off",
-                    (None, Some(crate::ward::view::AlertKind::Emergency)) => "emergency",
-                    (None, Some(crate::ward::view::AlertKind::Message)) => "message",
-                    (None, None) => "alert",
-                };
-                let sent = sent.map_or_else(String::new, |sent| format!(", {sent} reached at once"));
-                let said = format!("{what} to {}{sent}{}: {}", patients(*recipients), by(who), quoted(text));
-                (Tone::Plain, said)
-            }
+            Self::Alert { text, sent, .. } => (Tone::Plain, self.alert_sent(text, *sent)),
             Self::Receipt { patient, stage, after_ms, .. } => {
                 let did = if *stage == Stage::Decrypted { "got" } else { "has read" };
                 (Tone::Good, format!("{patient} {did} the alert after {}", short(*after_ms)))

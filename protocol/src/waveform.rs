@@ -59,6 +59,17 @@ open_set! {
     PULSE = 6, "pulse";
 }
 
+/// What nurses and patients call the signal of this name; one of a later release keeps its name.
+#[must_use]
+pub fn signal_in_words(name: &str) -> &str {
+    match name {
+        "ecg" => "ECG",
+        "ppg-infrared" | "ppg-red" | "pulse" => "pulse wave",
+        "acceleration-x" | "acceleration-y" | "acceleration-z" => "movement",
+        other => other,
+    }
+}
+
 /// Body of WAVEFORM_REQUEST: send this signal from now on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WaveformRequest {

@@ -75,12 +75,7 @@ pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, 
             );
             return Err(failed(path, &said));
         }
-        // After a rotation that is in order; else anybody may have made that file.
-        let key = if kept.key == export.key {
-            String::new()
-        } else {
-            format!(", by ANOTHER KEY, {}", Fingerprint::of(&kept.key))
-        };
+        let key = other_key(&kept, &export);
         let mut along = Along::new(earlier, kept)?;
         while along.next.is_some_and(|(n, _)| n <= after) {
             along.advance()?;
@@ -94,6 +89,13 @@ pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, 
     }
     judge_up_to(&mut judge, &mut files, None, 0)?;
     Ok(judge.finish())
+}
+
+/// A remark on an earlier file that another key has signed. After a rotation that is in order; else anybody may have made either file.
+#[must_use]
+pub fn other_key(earlier: &Export<BufReader<File>>, later: &Export<BufReader<File>>) -> String {
+    let other = (earlier.key != later.key).then(|| Fingerprint::of(&earlier.key));
+    other.map_or_else(String::new, |key| format!(", signed by ANOTHER KEY, {key}"))
 }
 
 /// The `last` rows of a file that fit, the newest first.

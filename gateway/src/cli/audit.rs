@@ -53,7 +53,7 @@ pub enum AuditVerb {
         /// Only what this person did or read.
         #[arg(long, value_name = "NAME")]
         person: Option<String>,
-        /// Only who read what: data of patients, conversations and their files, exported records.
+        /// Only who read what: data of patients, signals, conversations and their files, exported records.
         #[arg(long)]
         readings: bool,
         /// From this time on: 8h (ago), 14:00, 2026-12-20.
@@ -340,10 +340,7 @@ fn verify_file(
         let proved = if wanted.is_some() { "PROVED" } else { "PROVED if the key below is your gateway's" };
         said += &format!("{what}: {proved}, as signed {}\n", when::exactly(&rfc3339(head.time)));
         for earlier in against {
-            // In order after a rotation; else anybody may have added rows and signed them.
-            let its = Fingerprint::of(&check::open(earlier)?.key);
-            let other =
-                if its == key { String::new() } else { format!(", which is signed by ANOTHER KEY, {its}") };
+            let other = check::other_key(&check::open(earlier)?, &export);
             said += &format!("it continues {}{other}\n", earlier.display());
         }
     }

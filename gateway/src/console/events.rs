@@ -165,15 +165,9 @@ impl Entry {
                 };
                 (Tone::Plain, said)
             }
-            H::Alert { text, recipients, cancels, .. } => {
+            alert @ H::Alert { text, cancels, .. } => {
                 let earlier = cancels.and_then(|id| state.message(&id.to_string()));
-                let text = sentence::quoted(earlier.map_or(text, |earlier| &earlier.text));
-                let what = if cancels.is_some() { "called off for" } else { "sent to" };
-                let whom = match recipients {
-                    0 => "nobody's computer".into(),
-                    count => sentence::patients(*count),
-                };
-                (Tone::Plain, format!("{what} {whom}: {text}"))
+                (Tone::Plain, alert.alert_sent(earlier.map_or(text, |earlier| &earlier.text), None))
             }
             H::Gap { patient, .. } => {
                 (Tone::Warning, format!("{}: some vitals are missing", name(patient.as_str())))

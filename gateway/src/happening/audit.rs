@@ -12,7 +12,9 @@ impl Happening {
     pub(crate) const fn shown_to(&self) -> Option<&PatientId> {
         use ConsultationStep::{FileOpened, Read};
         match self {
-            Self::Read { patient, .. } => patient.as_ref(),
+            Self::Read { patient, .. } | Self::WaveformAsked { patient, seconds: 1.., .. } => {
+                patient.as_ref()
+            }
             Self::Consultation { patient, step: Read { .. } | FileOpened { .. }, by: Some(_) } => {
                 Some(patient)
             }

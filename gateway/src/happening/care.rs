@@ -3,7 +3,10 @@
 use protocol::id::DeviceId;
 
 use super::{AccessStep, ConsultationStep, Happening, KeyStep, LegacyStep, Step};
-use crate::sentence::{patients, quoted};
+use crate::{
+    sentence::{patients, quoted},
+    ward::view::AlertKind,
+};
 
 impl Happening {
     /// As a nurse says it, if it concerns care. Of a device or computer that is missed, its alarm tells.
@@ -13,10 +16,7 @@ impl Happening {
                 Some(by) => format!("{by} wrote to {patient}"),
                 None => format!("{patient} wrote to the clinic"),
             },
-            Self::Alert { text, recipients, cancels, .. } => {
-                let what = if cancels.is_some() { "called off for" } else { "sent to" };
-                format!("{what} {}: {}", patients(*recipients), quoted(text))
-            }
+            Self::Alert { text, .. } => self.alert_sent(text, None),
             Self::Alarm { .. }
             | Self::Heartbeat { .. }
             | Self::Silenced { .. }
@@ -35,5 +35,20 @@ impl Happening {
             Self::Started { .. } => "the gateway started".into(),
             _ => return None,
         })
+    }
+
+    /// Of an alert: its kind, to how many it went and from whom, on every screen and in the journal. `at_once`: how many of them were there.
+    pub(crate) fn alert_sent(&self, text: &str, at_once: Option<usize>) -> String {
+        let Self::Alert { recipients, cancels, kind, by, .. } = self else { return String::new() };
+        let what = match (cancels, kind) {
+            (Some(_), _) => "called off for",
+            (None, Some(AlertKind::Emergency)) => "emergency to",
+            (None, Some(AlertKind::Message)) => "message to",
+            (None, None) => "alert to",
+        };
+        let whom = if *recipients == 0 { "nobody's computer".into() } else { patients(*recipients) };
+        let at_once = at_once.map_or_else(String::new, |count| format!(", {count} reached at once"));
+        let by = by.as_ref().map_or_else(String::new, |by| format!(", by {by}"));
+        format!("{what} {whom}{at_once}{by}: {}", quoted(text))
     }
 }

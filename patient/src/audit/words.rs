@@ -5,7 +5,7 @@ use audit::{
     witness::{Fate, Finding},
 };
 use host::{plain::local, text::harmless};
-use protocol::time::UnixMillis;
+use protocol::{time::UnixMillis, waveform::signal_in_words};
 use serde_json::{Value, json};
 
 use super::{Report, Verdict};
@@ -58,6 +58,7 @@ fn deed(row: &Row) -> (String, String) {
         ("access", "opened") => "gave the whole ward access to your data".to_owned(),
         ("access", "emergency") => format!("took EMERGENCY ACCESS: {}", field("/reason")),
         ("access", "refused") => "asked for your conversation or your access, and was refused".to_owned(),
+        ("waveform_asked", _) => format!("watched your {}", signal_in_words(field("/signal"))),
         ("record_exported", _) => "took a copy of your record".to_owned(),
         _ => format!("{event} {detail}").trim().replace('_', " "),
     };

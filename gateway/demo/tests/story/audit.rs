@@ -11,6 +11,7 @@ use crate::{
     releases::{self, released},
     restore::restoring,
     support::{Program, Said, Spot, Ward, fits, ward::in_group},
+    vitals::more_acknowledgements,
 };
 
 /// A ward in which doctor Ann has read the vitals of P001 and P002, and P001's computer knows it; the number of that row.
@@ -266,6 +267,34 @@ fn rows_leave_the_disk_for_a_file_and_stay_provable() {
     let told = of_patient(&ward);
     told.ended(0, &[]);
     assert_eq!(told.json()["rows"][0]["n"], n);
+}
+
+#[test]
+fn a_patient_is_shown_who_watched_their_ecg() {
+    let ward = Ward::open();
+    let _patient = ward.pair("P001", &[]);
+    let wearable = ward.pair_wearable("W1", "P001", &[]);
+    more_acknowledgements(&wearable, 1);
+    ward.verb(&["waveform", "--wearable", "W1", "--signal", "ecg", "--seconds", "1"]);
+    ward.has_recorded(&json!({"event": "waveform_asked"}));
+    let told = of_patient(&ward);
+    assert_eq!(told.text().matches("watched your ECG").count(), 1, "{told:?}");
+}
+
+#[test]
+fn an_earlier_export_under_another_key_is_said_to_be_so() {
+    let ward = Ward::open();
+    let [first, second, third] =
+        ["1", "2", "3"].map(|name| ward.spot.path().join(name).display().to_string());
+    ward.ask(&["audit", "export", "--out", &first]);
+    ward.ask(&["keys", "rotate", "alert"]);
+    for file in [&second, &third] {
+        ward.ask(&["audit", "export", "--out", file]);
+    }
+    let against =
+        |earlier: &str| Spot::new().run("gateway", &["audit", "verify", &third, "--against", earlier]);
+    assert!(against(&first).text().contains(&format!("it continues {first}, signed by ANOTHER KEY")));
+    assert!(against(&second).text().contains(&format!("it continues {second}\n")));
 }
 
 #[test]

@@ -110,7 +110,7 @@ async fn a_signal_is_audited_as_asked_for_only_if_the_device_was_asked() {
     ask(10).await.unwrap_err();
     assert_eq!(
         noted(&ward, |h| matches!(h, Happening::WaveformAsked { .. })).await,
-        ["W1 was asked for 10 s of ecg, by a test", "ecg of W1 is not watched any more by a test"]
+        ["a test watched the ECG of W1, for up to 10 s", "a test stopped watching the ECG of W1"]
     );
     // An auditor who asks for the patient finds who watched.
     let filter =
