@@ -87,7 +87,6 @@ pub use self::{
     verb::Verb,
     wearables::FirmwareVerb,
 };
-pub use crate::console::observed::Typed;
 use crate::control::{
     Login, Request,
     client::{Client, Target},

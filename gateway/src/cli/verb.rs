@@ -6,7 +6,7 @@ use clap::{Subcommand, builder::BoolishValueParser};
 use protocol::{id::PatientId, pairing::code::PairingCode, waveform::Signal};
 
 use super::{
-    AccessVerb, ChannelArgs, Common, EraseArgs, ExportArgs, HoursArgs, MessageArgs, MessagesArgs, Typed,
+    AccessVerb, ChannelArgs, Common, EraseArgs, ExportArgs, HoursArgs, MessageArgs, MessagesArgs,
     alarms::{AlarmVerb, TypedLimits},
     appliance::HotspotVerb,
     broker::BrokerVerb,
@@ -24,7 +24,9 @@ use super::{
     wearables::FirmwareVerb,
     whom::{Which, Whose},
 };
-use crate::{config::parse_duration, store::journal::Stream, ward::alerts::LIFE_TYPED};
+use crate::{
+    config::parse_duration, console::observed::Typed, store::journal::Stream, ward::alerts::LIFE_TYPED,
+};
 
 /// What can be asked of a running gateway, and of this program.
 #[derive(Debug, Subcommand)]

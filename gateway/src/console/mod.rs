@@ -17,7 +17,7 @@ mod link;
 mod lists;
 mod messages;
 mod names;
-pub(crate) mod observed;
+pub mod observed;
 pub(crate) mod pairing;
 mod plain;
 pub(crate) mod said;
