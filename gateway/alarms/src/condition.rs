@@ -118,6 +118,12 @@ impl Condition {
         })
     }
 
+    /// For how long it must not be so before its alarm is over. A score that dips for seconds would otherwise call nobody for
+    /// the minutes for which it is [`held`](Self::held).
+    pub(crate) const fn lingers(self) -> Duration {
+        Duration::from_secs(if matches!(self, Self::Score) { 60 } else { 0 })
+    }
+
     /// What people call it, without a value.
     #[must_use]
     pub fn said(self) -> String {

@@ -236,6 +236,8 @@ type Key = (Option<PatientId>, Condition);
 pub struct Alarms {
     active: BTreeMap<Key, Alarm>,
     pending: Pending,
+    /// Since when what an alarm says has not been so, while it [lingers](Condition::lingers).
+    better: BTreeMap<Key, Moment>,
     /// The highest number that was ever given.
     last: u64,
     silence: Option<Silence>,
@@ -306,14 +308,27 @@ impl Alarms {
     ) {
         match found {
             Some(found) => self.begin(patient, condition, found, now),
+            None if self.lingers(patient, condition, now) => {}
             None => self.end(patient, condition, now),
         }
     }
 
-    /// Somebody has seen it with their own eyes: if it is so, it is an alarm at once.
+    fn lingers(&mut self, patient: Option<&PatientId>, condition: Condition, now: Now) -> bool {
+        let key = || (patient.cloned(), condition);
+        !condition.lingers().is_zero() && self.active.contains_key(&key()) && {
+            self.pending.remove(&key());
+            let since = self.better.entry(key()).or_insert_with(|| Moment::of(now));
+            since.elapsed(now.mono) < condition.lingers()
+        }
+    }
+
+    /// Somebody has seen it with their own eyes: if it is so, it is an alarm at once; if not, the alarm is over at once.
     pub fn expect(&mut self, patient: &PatientId, condition: Condition, now: Now) {
         let long_ago = Moment::ago(now, condition.held());
         self.pending.insert((Some(patient.clone()), condition), (long_ago, Priority::High));
+        if self.get(Some(patient), condition).is_some() {
+            self.better.insert((Some(patient.clone()), condition), Moment::ago(now, condition.lingers()));
+        }
     }
 
     /// Whoever has taken it has not come: others are asked.
@@ -338,6 +353,7 @@ impl Alarms {
     fn begin(&mut self, patient: Option<&PatientId>, condition: Condition, found: Finding, now: Now) {
         let Finding { mut priority, value, limit, device, since } = found;
         let key = (patient.cloned(), condition);
+        self.better.remove(&key);
         let known = self.active.get(&key).map(|alarm| alarm.priority);
         if known.is_some_and(|known| priority <= known) {
             self.pending.remove(&key);
@@ -420,6 +436,7 @@ impl Alarms {
     }
 
     fn finish(&mut self, key: &Key, step: Step, now: Now) {
+        self.better.remove(key);
         if let Some(mut alarm) = self.active.remove(key) {
             self.changes.push(alarm.change(Some(step), now));
         }

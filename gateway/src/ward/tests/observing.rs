@@ -79,7 +79,30 @@ async fn a_score_that_rises_while_every_value_is_within_its_limits_calls_somebod
     assert!(seen.needs.iter().any(|need| need.condition == Condition::Score));
     let seen = bed.hear(BODY, &WELL).await;
     assert_eq!(seen.news2.unwrap().total, Some(1));
-    assert!(!seen.needs.iter().any(|need| need.condition == Condition::Score), "{:?}", seen.needs);
+    assert!(!has_alarm_after(&mut bed, &WELL, 60).await);
+}
+
+/// Whether the score's alarm stands after so many seconds of this.
+async fn has_alarm_after(bed: &mut Bed, said: &[Said], seconds: u64) -> bool {
+    let mut seen = bed.hear(BODY, said).await;
+    for _ in 0..seconds / 10 {
+        bed.wait(10);
+        seen = bed.hear(BODY, said).await;
+    }
+    seen.needs.iter().any(|need| need.condition == Condition::Score)
+}
+
+#[tokio::test]
+async fn a_score_that_dips_for_seconds_keeps_its_alarm_unless_somebody_has_observed_that() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &ILL).await;
+    observe(&bed.ward, Observation { systolic: Some(120.0), ..at_the_bed() }).await;
+    for _dip in 0..2 {
+        assert!(has_alarm_after(&mut bed, &ILL, 10).await);
+        assert!(has_alarm_after(&mut bed, &WELL, 40).await);
+    }
+    observe(&bed.ward, at_the_bed()).await;
+    assert!(!has_alarm_after(&mut bed, &WELL, 0).await);
 }
 
 #[tokio::test]
