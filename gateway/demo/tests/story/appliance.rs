@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    io::{Read, Write},
+    io::{ErrorKind, Read, Write},
     net::{SocketAddr, TcpStream},
     os::unix::fs::PermissionsExt,
     path::Path,
@@ -66,8 +66,12 @@ impl Phone {
         assert!(!answer.contains(passphrase));
     }
 
+    /// A port of this process outlives its closing while another story's child is between fork and exec; it resets who came then.
     fn finds_nobody(&self) -> bool {
-        TcpStream::connect(self.page).is_err()
+        let Ok(mut page) = TcpStream::connect(self.page) else { return true };
+        page.set_read_timeout(Some(PATIENCE)).unwrap();
+        let answer = page.write_all(b"GET / HTTP/1.1\r\n\r\n").and_then(|()| page.read(&mut [0]));
+        answer.is_err_and(|error| matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe))
     }
 }
 
