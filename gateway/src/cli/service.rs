@@ -121,6 +121,9 @@ pub(super) async fn stop(common: &Common, yes: bool) -> Result<(), Stop> {
     if common.json {
         return json(&json!({ "stopped": status.doctor }));
     }
-    let again = if common.data_dir.is_some() { status.start_command() } else { "gateway".into() };
-    line(&format!("The gateway of {} is stopped. To start it again: {again}", status.doctor))
+    line(&format!(
+        "The gateway of {} is stopped. To start it again: {}",
+        status.doctor,
+        status.start_command()
+    ))
 }

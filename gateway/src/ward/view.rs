@@ -21,7 +21,7 @@ mod shifts;
 mod staff;
 mod wearables;
 
-use std::fmt;
+use std::{fmt, path::Path};
 
 use serde::{Deserialize, Serialize};
 
@@ -348,8 +348,13 @@ impl Status {
     #[must_use]
     pub fn start_command(&self) -> String {
         let Self { doctor, data_dir, .. } = self;
-        if data_dir.ends_with(&format!("/gateway-{doctor}")) {
+        let lies_in = |home: &Path| home.join(format!("gateway-{doctor}")) == Path::new(data_dir);
+        if host::datadir::home().is_ok_and(|home| lies_in(&home)) {
             return format!("gateway --id {doctor}");
+        }
+        // Where the package's service has it, which is another user.
+        if lies_in(Path::new("/var/lib/vitalward")) {
+            return format!("sudo systemctl start vitalward-gateway@{doctor}");
         }
         format!("gateway --id {doctor} --data-dir {}", crate::sentence::shell_word(data_dir.as_ref()))
     }

@@ -105,6 +105,10 @@ fn twelve_beds_fit_with_everything_that_matters() {
         &["!!! Name 3", "!   Name 5", "device battery 4 %", "Name 12", "72", "98", "14", "36.8"],
     );
     assert_shows(&screen, &["Name 1, last hour", "▄", "usual 95 to 104", "m message", "? help"]);
+    let mut begun = trend();
+    begun.signs[0].points = [vec![None; 59], vec![Some((87.0, 87.0))]].concat();
+    beds.trends.take("P001".into(), screen::Span::Hour, Some(begun), START);
+    assert_shows(&drawn(&mut beds, (80, 24), START), &["so far 87"]);
 }
 
 #[test]
@@ -329,7 +333,12 @@ fn a_gateway_in_trouble_says_so_in_its_own_place() {
     ward.status.as_mut().unwrap().replaced_since = Some("2026-12-21T12:10:00.000Z".into());
     assert_shows(&drawn(&mut ward, (120, 40), START), &["OLD COPY"]);
     ward.gone = Some(START.mono);
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["not there any more", "gateway --id D001"]);
+    assert_shows(
+        &drawn(&mut ward, (80, 24), START),
+        &["not there any more", "gateway --id D001 --data-dir /tmp/"],
+    );
+    ward.status.as_mut().unwrap().data_dir = "/var/lib/vitalward/gateway-D001".into();
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["sudo systemctl start vitalward-gateway@D001"]);
 }
 
 #[test]
