@@ -330,8 +330,8 @@ pub(super) fn offer(kind: &str) -> OfferView {
     }
 }
 
-pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) -> WardEvent {
-    let status = Status {
+pub(crate) fn status() -> Status {
+    Status {
         clinic: ClinicView::default(),
         doctor: "D001".into(),
         gateway: "uuid".into(),
@@ -354,9 +354,9 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
         pid: 1,
         uptime_ms: 3_600_000,
         patients_connected: 0,
-        patients_paired: patients.len(),
+        patients_paired: 0,
         wearables_connected: 0,
-        wearables_paired: wearables.len(),
+        wearables_paired: 0,
         reach: None,
         last_drill: None,
         alert_key: String::new(),
@@ -388,7 +388,11 @@ pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) 
             ..BackupView::default()
         }),
         load: Load::default(),
-    };
+    }
+}
+
+pub(crate) fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) -> WardEvent {
+    let status = Status { patients_paired: patients.len(), wearables_paired: wearables.len(), ..status() };
     let calls = calls(&patients);
     WardEvent::Picture(Latest::Taken(Arc::new(Picture { status, patients, before: 0, wearables, calls })))
 }

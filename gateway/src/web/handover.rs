@@ -174,6 +174,17 @@ pub(crate) enum Style {
     Within,
 }
 
+impl Style {
+    /// For the head of a page that is printed.
+    pub(super) fn of_paper(self) -> Markup {
+        let css = Files::get("paper.css").map(|file| String::from_utf8_lossy(&file.data).into_owned());
+        html! {
+            @if self == Self::Linked { link rel="stylesheet" href="/files/paper.css"; }
+            @else { style { (PreEscaped(css.unwrap_or_default())) } }
+        }
+    }
+}
+
 /// Of `emergencies` it has those that somebody in these beds has not confirmed.
 pub(crate) fn write(
     mut beds: Vec<Bed>,
@@ -189,7 +200,6 @@ pub(crate) fn write(
     let time = [shift.start, until].map(|end| when::exactly(&crate::ward::event::rfc3339(end))).join(" – ");
     let is_simulated = beds.iter().flat_map(|bed| &bed.patient.readings).any(|reading| reading.simulated)
         || left.iter().any(|left| left.is_simulated);
-    let css = Files::get("paper.css").map(|file| String::from_utf8_lossy(&file.data).into_owned());
     let page = html! {
         (DOCTYPE)
         html lang=(if says.german { "de" } else { "en" }) {
@@ -197,8 +207,7 @@ pub(crate) fn write(
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width";
                 title { (says.t("handover")) " - " (clinic) }
-                @if style == Style::Linked { link rel="stylesheet" href="/files/paper.css"; }
-                @else { style { (PreEscaped(css.unwrap_or_default())) } }
+                (style.of_paper())
             }
             body {
                 main {

@@ -14,6 +14,7 @@
 //! | signals | `signals` |
 //! | charts, and tables for spreadsheets | `chart`, `table` |
 //! | what the next shift has to know, on paper | [`handover`] |
+//! | the sheet that a patient takes home | [`invitation`] |
 //! | the page and its files | `page`, `files/` |
 
 mod ask;
@@ -24,6 +25,7 @@ pub(crate) mod chart;
 mod fhir;
 mod guard;
 pub(crate) mod handover;
+pub(crate) mod invitation;
 mod live;
 mod openapi;
 mod page;
@@ -314,6 +316,7 @@ fn routes(api: Arc<Api>) -> Router {
         .route("/signals", any(signals::signals))
         .route("/chart.svg", get(chart::chart))
         .route("/handover", get(page::handover))
+        .route("/invitation", get(invitation::invitation))
         .route("/attachment", get(attachment::attachment))
         .route("/vitals.csv", get(table::vitals))
         .route("/authority.crt", get(page::authority))

@@ -198,6 +198,37 @@ test("who works here signs in with name and PIN, and takes an alarm with one pre
   await page.context().close();
 });
 
+test("a patient at home gets an invitation to print, and a code that was used is not shown any more", async (t) => {
+  const clinic = Object.assign(new Ward(), { listen: "0.0.0.0:0" });
+  t.after(() => clinic.close());
+  await clinic.begin([], "127.0.0.1:0", ["--address", "clinic.example"]);
+  if (!JSON.parse(clinic.ask("status", "--json")).patients_address) return t.skip("SKIP: this machine has no network card");
+  clinic.ask("patient", "add", "Dora <b>Eng");
+  const page = await look(opened, {}, troubles);
+  await page.goto(JSON.parse(clinic.ask("web", "--json")).link);
+  await page.getByRole("link", { name: "Patients" }).click();
+  await page.getByRole("button", { name: "Pair a computer" }).click();
+  await page.getByLabel("Where is the computer?").selectOption("home");
+  await page.getByRole("button", { name: "Go on" }).click();
+  const code = await page.locator("dialog .code").textContent();
+  await page.screenshot({ path: join(pictures, "invite.png") });
+  const [sheet] = await Promise.all([page.context().waitForEvent("page"), page.getByRole("link", { name: "Invitation to print" }).click()]);
+  await sheet.getByText("For Dora <b>Eng").waitFor();
+  await sheet.screenshot({ path: join(pictures, "invitation.png"), fullPage: true });
+  const port = clinic.at.patients.split(":")[1];
+  assert.equal(await sheet.locator("code").textContent(), `patient --invite "D001@clinic.example:${port} ${code}"`);
+  clinic.run("patient", ["--gateway", `127.0.0.1:${port}`, "--id", "P001", "--pair", code, "--headless"]);
+  await page.getByRole("dialog").getByText("It is connected.").waitFor();
+  assert.equal(await page.locator("dialog .code").count(), 0);
+
+  await page.getByRole("button", { name: "OK" }).click();
+  await page.getByRole("button", { name: "Pair a device" }).click();
+  await page.getByLabel("Code that the device shows").fill("ABC-DEF-GH2");
+  await page.getByRole("button", { name: "Go on" }).click();
+  await page.getByText("Waiting for the device that shows this code").waitFor();
+  await page.context().close();
+});
+
 test("a patient is discharged from their bed's page, which leads to the ward", async () => {
   const { id } = JSON.parse(ward.ask("patient", "add", "Dora Eng", "--json"));
   const page = await owner();

@@ -41,6 +41,8 @@ export function start(name, args, home, more = {}) {
 export class Ward {
   home = mkdtempSync(join(tmpdir(), "vitalward-pages-"));
   programs = [];
+  /** The patients' port. */
+  listen = "127.0.0.1:0";
 
   /** `env` is for the gateway. */
   constructor(env = {}) {
@@ -59,7 +61,7 @@ export class Ward {
 
   async begin(patients, web, flags = []) {
     this.data = join(this.home, "gateway-D001");
-    this.gateway = this.run("gateway", ["--id", "D001", "--create", "--data-dir", this.data, "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0", "--web", web, "--headless", ...flags]);
+    this.gateway = this.run("gateway", ["--id", "D001", "--create", "--data-dir", this.data, "--listen", this.listen, "--wearable-listen", "127.0.0.1:0", "--web", web, "--headless", ...flags]);
     this.at = JSON.parse(await this.gateway.line('"listening"'));
     this.ask("clinic", "--name", "Clinic North", "--phone", "030 1234");
     for (const [place, { name, scenario }] of patients.entries()) {

@@ -152,7 +152,7 @@ export function bedPage(main, id) {
       news2.total === null && h("p", {}, t("score.missing", { parts: news2.missing.map((part) => t(`part_of_score.${part}`)).join(", ") })),
       news2.next && h("p", {}, t("observe.again", { time: moment(news2.next) })),
       table([t("sign"), t("value"), t("points"), t("from")], rows),
-      (news2.observed ?? []).length > 0 && table([t("observed"), "NEWS2", "", t("who")], (news2.observed ?? []).slice(0, SHOWN).map((past) =>
+      (news2.observed ?? []).length > 0 && table([t("observed"), "NEWS2", t("what"), t("who")], (news2.observed ?? []).slice(0, SHOWN).map((past) =>
         [moment(past.time), h("span", { class: "score", "data-risk": past.risk }, past.total ?? "?"), observed(past.observation), past.by])),
       h("div", { class: "buttons" }, may("observe") && h("button", { class: "main", onclick: observe }, t("observe")), may("order") && h("button", { onclick: () => order(news2.scale === 2 ? 1 : 2) }, t(news2.scale === 2 ? "scale.end" : "scale.order"))));
   }

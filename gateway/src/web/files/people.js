@@ -29,9 +29,18 @@ export async function editPerson(id) {
   });
 }
 
+/** For how long the code of an invitation works. */
+const DAY_MS = 86_400_000;
+
 /** Opens a code for somebody's computer or device, and shows it until it is left. @param {string} patient @param {"patient" | "wearable"} kind */
 export async function pairing(patient, kind) {
-  const who = live.whoIs(patient);
+  const [who, address] = [live.whoIs(patient), live.status?.patients_address];
+  /** More than the usual minutes, for a computer at home. @type {number | null} */
+  let valid_ms = null;
+  if (kind === "patient" && address) {
+    const where = { name: "where", label: t("pair.where"), type: "select", options: /** @type {[string, string][]} */ ([["here", t("pair.here")], ["home", t("pair.home")]]) };
+    if (!(await request(t("pair.patient.of", { who }), [where], t("pair.go"), async (values) => { valid_ms = values["where"] === "home" ? DAY_MS : null; }))) return;
+  }
   /** What the device shows, if it shows a code. @type {string | null} */
   let code = null;
   if (kind === "wearable") {
@@ -42,26 +51,34 @@ export async function pairing(patient, kind) {
     /** @type {any} */
     let offer;
     try {
-      offer = await ask("pair", { kind, patient, replace: false, code });
+      offer = await ask("pair", { kind, patient, replace: false, code, valid_ms });
     } catch (error) {
       if (kind !== "patient" || !(error instanceof Error && "code" in error && error.code === "already_paired")) throw error;
       const isMeant = await request(t("pair.replace", { who }), [], t("pair.replace.yes"), async () => {
-        offer = await ask("pair", { kind, patient, replace: true, code: null });
+        offer = await ask("pair", { kind, patient, replace: true, code: null, valid_ms });
       });
       if (!isMeant) return;
     }
-    const address = live.status?.patients_address;
-    const state = h("p", { role: "status" });
     // It says when somebody has typed it.
     const count = () => (kind === "patient" ? Date.parse((live.patients.get(patient)?.connected && live.patients.get(patient)?.since) || "1970-01-01") : live.wearables.filter((device) => device.patient === patient).length);
     const before = count();
-    const end = live.watch(() => say(state, count() > before ? t("pair.done") : ""));
-    await show(t(`pair.${kind}.of`, { who }), (close) => [
-      h("p", { class: "code" }, offer.code), h("p", {}, t(`pair.${kind}.how`)), state,
-      kind === "patient" && address && h("p", {}, h("code", {}, `patient --invite "${live.status.doctor}@${address} ${offer.code}"`)),
-      h("p", {}, t("pair.until", { time: moment(offer.expires), tries: offer.tries_left })),
-      h("div", { class: "buttons" }, h("button", { class: "main", onclick: close }, t("ok")),
-        h("button", { onclick: () => attempt(() => ask("cancel_offer", { code: offer.code })).then(close) }, t("pair.cancel")))]);
+    const how = code ? "pair.wearable.waits" : valid_ms ? "pair.home.how" : `pair.${kind}.how`;
+    const [state, cancel] = [h("p", { role: "status" }), h("button", {}, t("pair.cancel"))];
+    const open = h("div", {}, h("p", { class: "code" }, offer.code), h("p", {}, t(how)),
+      valid_ms && h("p", {}, h("a", { class: "button", href: `/invitation?patient=${encodeURIComponent(patient)}`, target: "_blank" }, t("pair.sheet"))),
+      kind === "patient" && !valid_ms && h("p", {}, address ? h("code", {}, `patient --invite "${live.status.doctor}@${address} ${offer.code}"`) : t("pair.only_here", { doctor: live.status?.doctor })),
+      h("p", {}, t("pair.until", { time: moment(offer.expires), tries: offer.tries_left })));
+    const end = live.watch(() => {
+      if (count() <= before) return;
+      // Nothing of it holds any more.
+      open.remove();
+      cancel.remove();
+      say(state, t("pair.done"));
+    });
+    await show(t(`pair.${kind}.of`, { who }), (close) => {
+      cancel.addEventListener("click", () => attempt(() => ask("cancel_offer", { code: offer.code })).then(close));
+      return [open, state, h("div", { class: "buttons" }, h("button", { class: "main", onclick: close }, t("ok")), cancel)];
+    });
     end();
   });
 }
