@@ -90,6 +90,17 @@ impl Api {
         if self.sees(by, patient) { Ok(()) } else { Err(no_access(by, patient)) }
     }
 
+    /// For what is signed as a whole, so that nobody can be left out of it.
+    pub(super) fn must_see_all(&self, by: &By) -> Result<(), Stop> {
+        if self.sees_all(by) {
+            return Ok(());
+        }
+        let said = format!(
+            "not done: this may name patients who were not given to {by}. Ask for it on the gateway's machine, without --as"
+        );
+        Err(Stop::new(Exit::Failed, said).coded("no_access"))
+    }
+
     /// Looks into the matrix for a request about a patient.
     pub(super) fn allow_for(&self, patient: &PatientId, request: &Request, by: &By) -> Result<(), Stop> {
         let (may, right) = (self.may(by, patient), request.right());

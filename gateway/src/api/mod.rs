@@ -330,7 +330,10 @@ impl Api {
                 let reports = ward.alerts(limit).await.map_err(alerts)?;
                 value(&reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())
             }
-            Request::Proof { alert } => value(&ward.proof(&alert).await.map_err(alerts)?),
+            Request::Proof { alert } => {
+                self.must_see_all(by)?;
+                value(&ward.proof(&alert).await.map_err(alerts)?)
+            }
             Request::Drill { wait_ms } => {
                 let wait = Duration::from_millis(wait_ms).min(LONGEST_WAIT);
                 value(&ward.drill(wait, by).await.map_err(alerts)?)

@@ -107,6 +107,15 @@ impl Browser {
 }
 
 #[tokio::test]
+async fn a_file_of_receipts_is_not_for_who_sees_only_some_patients() {
+    let folder = tempfile::tempdir().unwrap();
+    let (api, _) = divided_ward(folder.path()).await;
+    let proof = json!({ "verb": "proof", "alert": "0190" });
+    let refusal = at_socket(&api, &json!({ "name": "nurse", "pin": "4071" }), proof).await.unwrap_err();
+    assert_eq!(refusal.code(), Some("no_access"));
+}
+
+#[tokio::test]
 async fn every_door_shows_what_the_matrix_says_and_nothing_else() {
     let folder = tempfile::tempdir().unwrap();
     let (api, token) = divided_ward(folder.path()).await;
@@ -152,6 +161,9 @@ async fn every_door_shows_what_the_matrix_says_and_nothing_else() {
                     fhir,
                     "{case}: {path}"
                 );
+            }
+            if !bed {
+                assert_eq!(browser.text(&format!("/invitation?patient={patient}")).await, None, "{case}");
             }
             let file = browser.text(&format!("/attachment?patient={patient}&message=1")).await;
             assert_eq!(file, conversation.then(|| format!("FILE{n}")), "{case}");
