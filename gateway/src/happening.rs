@@ -421,6 +421,9 @@ pub enum Happening {
         signal: String,
         /// For how long; 0: for no more of it.
         seconds: u16,
+        /// Whether the same person has a row for the same within the last hour: the patient is shown only that one.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        again: bool,
         /// By whom.
         by: By,
     },

@@ -301,18 +301,11 @@ impl Happening {
             Self::ClockSet { device, set_to, by } => {
                 (Tone::Plain, format!("{} was told the time {set_to}, by {by}", name(device)))
             }
-            Self::WaveformAsked { device, signal, seconds: 0, by, .. } => (
-                Tone::Plain,
-                format!("{by} stopped watching the {} of {}", signal_in_words(signal), name(device)),
-            ),
-            Self::WaveformAsked { device, signal, seconds, by, .. } => (
-                Tone::Plain,
-                format!(
-                    "{by} watched the {} of {}, for up to {seconds} s",
-                    signal_in_words(signal),
-                    name(device)
-                ),
-            ),
+            Self::WaveformAsked { patient, device, signal, seconds, by, .. } => {
+                let did = if *seconds == 0 { "stopped watching" } else { "watched" };
+                let whose = patient.as_ref().map_or_else(|| name(device), ToString::to_string);
+                (Tone::Plain, format!("{by} {did} the {} of {whose}", signal_in_words(signal)))
+            }
             Self::FirmwarePublished { hardware, version, verified, only, by, .. } => {
                 let names: Vec<String> = only.iter().map(&name).collect();
                 let whom =

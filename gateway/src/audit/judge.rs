@@ -71,8 +71,12 @@ pub struct Verdict {
     /// By their first rows.
     pub findings: Vec<Finding>,
     /// Rows that tell of a restore, and their times.
-    #[serde(skip)]
+    #[serde(serialize_with = "numbers")]
     pub restores: Vec<(u64, UnixMillis)>,
+}
+
+fn numbers<S: serde::Serializer>(rows: &[(u64, UnixMillis)], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(rows.iter().map(|(n, _)| n))
 }
 
 /// On its way through a journal.

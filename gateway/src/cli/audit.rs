@@ -221,13 +221,16 @@ fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result
         let searched = format!(
             "the file has {has}; to prove whose they are: gateway audit verify FILE --gateway-key FINGERPRINT"
         );
-        print_rows(&found, filter, BTreeMap::new(), Some(searched))?;
+        let searched: Vec<String> = restored(&verdict).chain([searched]).collect();
+        print_rows(&found, filter, BTreeMap::new(), Some(searched.join("\n")))?;
     }
     if verdict.findings.is_empty() {
         return Ok(());
     }
-    let said =
-        format!("NOT PROVED: rows were changed; this names them: gateway audit verify {}", path.display());
+    let said = format!(
+        "NOT PROVED: rows were changed or removed; this names them: gateway audit verify {}",
+        path.display()
+    );
     Err(Stop::new(Exit::Failed, said))
 }
 
@@ -252,6 +255,9 @@ fn print_rows(
     let has_receipt = |row: &EntryView| matches!(row.happening, crate::happening::Happening::Receipt { .. });
     let alerts = (filter.patient.is_some() && rows.iter().any(has_receipt))
         .then(|| "an alert's words, its kind and who sent it stand before its receipts in the list without --patient".to_owned());
+    let overviews = filter.patient.as_ref().map(|patient| {
+        format!("NOT LISTED: who saw {patient} among all beds. Those rows say \"overview of the ward\": --readings without --patient has them")
+    });
     line(
         &rows
             .iter()
@@ -259,6 +265,7 @@ fn print_rows(
             .chain(alerts)
             .chain(more)
             .chain(none)
+            .chain(overviews)
             .chain(searched)
             .collect::<Vec<_>>()
             .join("\n"),
@@ -344,13 +351,22 @@ fn verify_file(
             said += &format!("it continues {}{other}\n", earlier.display());
         }
     }
+    said.extend(restored(&verdict).map(|line| line + "\n"));
     said += &format!("gateway's key {key}");
     let file = OfFile { first, gateway_key: key.to_string(), removed: false };
     tell(common, &Told { verdict: &verdict, head, file: Some(file) }, &said)
 }
 
+/// What is left after a restore is sound, and nothing in it shows how much is gone.
+fn restored(verdict: &Verdict) -> impl Iterator<Item = String> {
+    verdict.restores.iter().map(|(n, time)| {
+        let time = when::exactly(&rfc3339(*time));
+        format!("RESTORED from a copy at {time} (row {n}): any rows newer than that copy are lost; `audit verify --against` an export from before names them")
+    })
+}
+
 fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
-    let Verdict { rows: read, archived, findings, restores } = verdict;
+    let Verdict { rows: read, archived, findings, .. } = verdict;
     let mut said = vec![match findings.len() {
         0 => format!("all {} on the disk are as they were written", several(*read, "row")),
         _ => format!("{} on the disk were read", several(*read, "row")),
@@ -358,11 +374,7 @@ fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
     if *archived > 0 {
         said.push(format!("{} left the disk for a file", rows(1, *archived)));
     }
-    // What is left is sound, and nothing in it shows how much is gone.
-    said.extend(restores.iter().map(|(n, time)| {
-        let time = when::exactly(&rfc3339(*time));
-        format!("RESTORED from a copy at {time} (row {n}): any rows newer than that copy are lost; --against an export from before names them")
-    }));
+    said.extend(restored(verdict));
     // A few may have come since the head.
     if let Some(behind) = (read + archived).checked_sub(head.size).filter(|behind| *behind > 1_000) {
         said.push(format!("{behind} rows are not in the tree yet; a running gateway takes them in"));

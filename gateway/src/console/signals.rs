@@ -20,7 +20,7 @@ use crate::{
 pub(super) const SIGNALS: [&[Signal]; 2] = [&[Signal::ECG, Signal::PPG_INFRARED], &[Signal::PULSE]];
 /// For how long a device is asked for its signals: if this program dies, it goes on for no longer.
 const ASKED_FOR: u16 = 120;
-/// When it is asked again. Each time is written down in the journal.
+/// When it is asked again.
 const ASK_AGAIN: Duration = Duration::from_secs(100);
 /// A device that sends nothing was not there, or has come back since.
 const NOTHING_CAME: Duration = Duration::from_secs(10);

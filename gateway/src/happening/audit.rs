@@ -12,7 +12,7 @@ impl Happening {
     pub(crate) const fn shown_to(&self) -> Option<&PatientId> {
         use ConsultationStep::{FileOpened, Read};
         match self {
-            Self::Read { patient, .. } | Self::WaveformAsked { patient, seconds: 1.., .. } => {
+            Self::Read { patient, .. } | Self::WaveformAsked { patient, seconds: 1.., again: false, .. } => {
                 patient.as_ref()
             }
             Self::Consultation { patient, step: Read { .. } | FileOpened { .. }, by: Some(_) } => {

@@ -101,6 +101,7 @@ fn all() -> Vec<Happening> {
         Happening::Settings { device, sample_ms: 1_000, upload_ms: 1_000, by: Some(by.clone()) },
         Happening::ClockSet { device, set_to: "2026-01-01T00:00:00.000Z".into(), by: by.clone() },
         Happening::WaveformAsked {
+            again: false,
             patient: Some(patient.clone()),
             device,
             signal: "ecg".into(),
@@ -214,6 +215,16 @@ fn every_happening_comes_back_from_the_journal_from_a_stream_and_from_an_event_l
         );
         assert!(!happening.sentence(ToString::to_string).1.is_empty());
     }
+}
+
+#[test]
+fn nurses_read_of_an_alert_what_kind_it_was_and_who_sent_it() {
+    let mut alert = all().into_iter().find(|one| matches!(one, Happening::Alert { .. })).unwrap();
+    if let Happening::Alert { cancels, kind, by, .. } = &mut alert {
+        (*cancels, *kind, *by) =
+            (None, Some(crate::ward::view::AlertKind::Emergency), Some(By::program("Ann")));
+    }
+    assert_eq!(alert.for_nurses(ToString::to_string).unwrap(), "emergency to 2 patients, by Ann: \"Fire\"");
 }
 
 #[test]

@@ -14,6 +14,7 @@ use protocol::{
     error::Fault,
     id::{ClientId, PatientId},
     time::{Monotonic, UnixMillis},
+    waveform::Signal,
 };
 use thiserror::Error;
 use tokio::time::timeout;
@@ -33,11 +34,18 @@ const LOOKED: Duration = Duration::from_secs(60);
 /// For how long the status tells of a rewritten journal; `gateway audit verify` does for ever.
 const WORRIES: Duration = Duration::from_secs(30 * 86_400);
 
+/// What somebody looks at.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reading {
+    Data(Shown),
+    Signal(Signal),
+}
+
 /// What is known of the audit besides the disk.
 #[derive(Debug, Default)]
 pub(super) struct Audit {
     /// When somebody's reading was last journalled.
-    read: BTreeMap<(String, Option<PatientId>, Shown), Monotonic>,
+    read: BTreeMap<(String, Option<PatientId>, Reading), Monotonic>,
     /// When a patient's computer last proved that the journal was rewritten.
     disputed: Option<UnixMillis>,
 }
@@ -63,15 +71,20 @@ pub(crate) enum ArchiveError {
 impl Ward {
     /// Journals that somebody was shown something. It waits for no disk.
     pub(crate) fn was_read(&self, patient: Option<PatientId>, what: Shown, by: &By) {
-        let (key, now) = ((by.to_string(), patient.clone(), what), self.now().mono);
-        {
-            let read = &mut self.state().audit.read;
-            if read.get(&key).is_some_and(|at| now.since(*at) < SAME) {
-                return;
-            }
+        if !self.reads_again(patient.clone(), Reading::Data(what), by) {
+            self.happened(Happening::Read { patient, what, by: by.clone() });
+        }
+    }
+
+    /// Whether the journal has this reading already, of the last hour. If not, the caller writes it there.
+    pub(super) fn reads_again(&self, patient: Option<PatientId>, what: Reading, by: &By) -> bool {
+        let (key, now) = ((by.to_string(), patient, what), self.now().mono);
+        let read = &mut self.state().audit.read;
+        let again = read.get(&key).is_some_and(|at| now.since(*at) < SAME);
+        if !again {
             read.insert(key, now);
         }
-        self.happened(Happening::Read { patient, what, by: by.clone() });
+        again
     }
 
     /// Answers a patient's program, which trusts this alert key. What the disk cannot give now it asks for again; its session is needed for emergencies.

@@ -22,6 +22,7 @@ use thiserror::Error;
 
 use super::{
     State, Ward,
+    audit::Reading,
     clocks::own_clock,
     device::Device,
     event::{WardEvent, rfc3339},
@@ -322,7 +323,7 @@ impl Ward {
         seconds: u16,
         by: &By,
     ) -> Result<WaveformAsked, WearableError> {
-        let device = self.wearable(name).await?;
+        let (device, patient) = self.worn(name).await?;
         if self.state().brokered.contains(&device) {
             return Err(PeopleError::OnlySends(name.to_owned()).into());
         }
@@ -341,11 +342,13 @@ impl Ward {
         if !asked {
             return Err(WearableError::NotConnected(name.to_owned()));
         }
+        let again = seconds > 0 && self.reads_again(Some(patient.clone()), Reading::Signal(signal), by);
         let signal = signal.to_string();
-        // A page that is open for a day asks again and again.
-        if !goes_on {
+        // A page that is open for a day asks again and again: it gets a row an hour.
+        if !(goes_on && again) {
             self.happened(Happening::WaveformAsked {
-                patient: self.owner_of(ClientKind::Wearable, name).await,
+                patient: Some(patient),
+                again,
                 device,
                 signal: signal.clone(),
                 seconds,
@@ -488,8 +491,14 @@ impl Ward {
 
     /// The wearable of a name or the start of a UUID.
     async fn wearable(&self, name: &str) -> Result<DeviceId, PeopleError> {
-        match self.find(ClientKind::Wearable, name).await?.id {
-            ClientId::Wearable(device) => Ok(device),
+        Ok(self.worn(name).await?.0)
+    }
+
+    /// A wearable, and who wears it.
+    async fn worn(&self, name: &str) -> Result<(DeviceId, PatientId), PeopleError> {
+        let client = self.find(ClientKind::Wearable, name).await?;
+        match client.id {
+            ClientId::Wearable(device) => Ok((device, client.patient)),
             ClientId::Patient(_) => {
                 Err(PeopleError::NoSuchClient { kind: ClientKind::Wearable, name: name.to_owned() })
             }

@@ -17,6 +17,7 @@ use host::{
 };
 use protocol::{
     endpoint::client::Event,
+    error::{Fault, Refusal},
     id::{DoctorId, PatientId},
     message::{Farewell, FromClient},
     opcode::Opcode,
@@ -191,6 +192,10 @@ async fn session(
                     .ok();
             }
             Event::Disconnected(farewell) => return Err(format!("the connection ended ({farewell})")),
+            Event::Closed(Fault::Refused(Refusal::NotPaired)) => {
+                let said = "your clinic has taken this computer off its list, as at a discharge; ask there for later entries";
+                return Err(said.to_owned());
+            }
             Event::Closed(fault) => return Err(format!("the login failed ({fault})")),
             _ => {}
         }

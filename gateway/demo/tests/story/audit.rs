@@ -199,6 +199,10 @@ fn a_restore_is_told_as_what_it_is() {
     }
     let since = format!("{kept}.since");
     ward.ask(&["audit", "export", "--out", &since]);
+    assert_eq!(check_alone(&since, &[]).json()["restores"].as_array().unwrap().len(), 1);
+    for verb in ["verify", "list"] {
+        assert!(Spot::new().run("gateway", &["audit", verb, &since]).text().contains("RESTORED from a copy"));
+    }
     let compared = check_alone(&since, &["--against", &kept]);
     assert_eq!((compared.code, &compared.json()["findings"][0]["what"]), (Some(3), &json!("lost")));
     ward.ask(&[
@@ -253,6 +257,7 @@ fn rows_leave_the_disk_for_a_file_and_stay_provable() {
     assert_eq!(listed(&["--patient", "P001", "--person", "ann", "--json"]).json(), &read);
     assert!(listed(&["--patient", "P001"]).text().contains("Ann"));
     assert!(listed(&["--patient", "P077"]).text().contains("no row fits"));
+    assert!(listed(&["--patient", "P001"]).text().contains("NOT LISTED: who saw P001 among all beds"));
     assert!(listed(&["--last", "1"]).text().contains("older rows"));
     assert_eq!(listed(&["--patient", "P001", "--readings", "--json"]).json(), &readings);
     // And that each export continues the one before, whether it has its rows again or not.
@@ -272,13 +277,18 @@ fn rows_leave_the_disk_for_a_file_and_stay_provable() {
 #[test]
 fn a_patient_is_shown_who_watched_their_ecg() {
     let ward = Ward::open();
-    let _patient = ward.pair("P001", &[]);
+    let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &[]);
     more_acknowledgements(&wearable, 1);
     ward.verb(&["waveform", "--wearable", "W1", "--signal", "ecg", "--seconds", "1"]);
     ward.has_recorded(&json!({"event": "waveform_asked"}));
     let told = of_patient(&ward);
     assert_eq!(told.text().matches("watched your ECG").count(), 1, "{told:?}");
+    // After a discharge the list stays, and nobody is sent for a new code.
+    end(patient);
+    ward.ask(&["patient", "discharge", "P001", "--yes"]);
+    let told = ward.spot.run("patient", &["audit", "--id", "P001"]);
+    assert!(told.text().contains("watched your ECG") && told.text().contains("discharge"), "{told:?}");
 }
 
 #[test]
@@ -287,7 +297,7 @@ fn an_earlier_export_under_another_key_is_said_to_be_so() {
     let [first, second, third] =
         ["1", "2", "3"].map(|name| ward.spot.path().join(name).display().to_string());
     ward.ask(&["audit", "export", "--out", &first]);
-    ward.ask(&["keys", "rotate", "alert"]);
+    ward.ask(&["keys", "rotate", "alert", "--yes"]);
     for file in [&second, &third] {
         ward.ask(&["audit", "export", "--out", file]);
     }

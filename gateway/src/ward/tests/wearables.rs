@@ -105,18 +105,26 @@ async fn a_signal_is_audited_as_asked_for_only_if_the_device_was_asked() {
     };
     ask(10).await.unwrap();
     ask(0).await.unwrap();
+    for _renewed in 0..2 {
+        ask(10).await.unwrap();
+    }
     let leaving = LeavingSession { client: DEVICE, patient: device.patient, session: device.session_id };
     ward.leave(&leaving, &SessionEnd::Lost("gone".into())).await;
     ask(10).await.unwrap_err();
     assert_eq!(
         noted(&ward, |h| matches!(h, Happening::WaveformAsked { .. })).await,
-        ["a test watched the ECG of W1, for up to 10 s", "a test stopped watching the ECG of W1"]
+        [
+            "a test watched the ECG of P001",
+            "a test stopped watching the ECG of P001",
+            "a test watched the ECG of P001"
+        ]
     );
+    assert_eq!(noted(&ward, |h| h.shown_to().is_some()).await.len(), 1, "the patient gets a row an hour");
     // An auditor who asks for the patient finds who watched.
     let filter =
         crate::store::audit::Filter { patient: Some("P001".into()), readings: true, ..Default::default() };
     let rows = ward.store().list(move |view| view.search(&filter, u64::MAX >> 1, 9)).await.unwrap();
-    assert_eq!(format!("{rows:?}").matches("WaveformAsked").count(), 1, "{rows:?}");
+    assert_eq!(format!("{rows:?}").matches("WaveformAsked").count(), 2, "{rows:?}");
 }
 
 #[tokio::test]
