@@ -55,7 +55,7 @@ impl Screen {
         // Who is shut out must not wait for an answer, not even for seconds.
         let lost = Call::NotReached { phone: self.names.phone.clone() };
         let call = if *call == Call::Sent && self.is_shut_out() { &lost } else { call };
-        self.note(now, format!("Call for help: {call:?}"));
+        self.note(now, format!("Call for help: {}", in_a_word(call)));
         let is_lost = matches!(call, Call::NotReached { .. } | Call::Unanswered { .. });
         self.unheard = is_lost.then_some(now.mono);
         self.bell |= matches!(call, Call::Heard | Call::Coming { .. });
@@ -66,6 +66,18 @@ impl Screen {
             // Whoever comes must see whom to call.
             self.reading = Reading::came(Page::Home, now);
         }
+    }
+}
+
+/// How the call stands, among the last events.
+const fn in_a_word(call: &Call) -> &'static str {
+    match call {
+        Call::Sent => "sent",
+        Call::NotReached { .. } => "the clinic was not reached",
+        Call::Heard => "heard",
+        Call::Unanswered { .. } => "nobody has answered",
+        Call::Coming { .. } => "somebody is coming",
+        Call::Over => "over",
     }
 }
 

@@ -40,7 +40,8 @@ r: try to connect now, or get messages again.
 1: get no more messages until you type r.
 d: details, for somebody who helps you.
 p: set-up, for your clinic's technician.
-q: close this program. Then no messages come.";
+q: close this program. Then no messages come.
+Who at the clinic read your data: in another window, type patient audit.";
 
 const CONNECTED: &str =
     "You are connected to your clinic. Leave this program open: messages are read out here.";

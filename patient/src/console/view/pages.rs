@@ -25,7 +25,8 @@ q or 2       close this program; then no messages come
 1            get no more messages until you press r
 ?            this page
 
-What cuts you off from messages asks first; any key but y means no.";
+What cuts you off from messages asks first; any key but y means no.
+Who at the clinic read your data: in another window, type  patient audit";
 
 pub(super) fn keys(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Sheet {
     page("Keys", &screen.offered(KEYS).join("\n"), area, |keys| foot(screen, keys, area, palette, now))
