@@ -120,7 +120,8 @@ impl Condition {
 
     /// For how long it must not be so before its alarm is over. A score that dips for seconds would otherwise call nobody for
     /// the minutes for which it is [`held`](Self::held).
-    pub(crate) const fn lingers(self) -> Duration {
+    #[must_use]
+    pub const fn lingers(self) -> Duration {
         Duration::from_secs(if matches!(self, Self::Score) { 60 } else { 0 })
     }
 

@@ -79,6 +79,9 @@ pub struct Alarm {
     pub began: Moment,
     /// When what it tells of was over.
     pub gone: Option<Moment>,
+    /// Since when it has not been so, and the value now, while it [lingers](Condition::lingers).
+    #[serde(skip)]
+    pub better: Option<(Moment, Level)>,
     /// The last value beyond its limit.
     pub value: Option<Level>,
     /// The worst.
@@ -110,6 +113,10 @@ pub enum State {
 }
 
 impl Alarm {
+    fn lingers(&self, now: Monotonic) -> bool {
+        self.better.is_some_and(|(since, _)| since.elapsed(now) < self.condition.lingers())
+    }
+
     /// How it is.
     #[must_use]
     pub fn state(&self) -> State {
@@ -236,8 +243,6 @@ type Key = (Option<PatientId>, Condition);
 pub struct Alarms {
     active: BTreeMap<Key, Alarm>,
     pending: Pending,
-    /// Since when what an alarm says has not been so, while it [lingers](Condition::lingers).
-    better: BTreeMap<Key, Moment>,
     /// The highest number that was ever given.
     last: u64,
     silence: Option<Silence>,
@@ -308,17 +313,23 @@ impl Alarms {
     ) {
         match found {
             Some(found) => self.begin(patient, condition, found, now),
-            None if self.lingers(patient, condition, now) => {}
+            None if !condition.lingers().is_zero()
+                && self.get(patient, condition).is_some_and(|alarm| alarm.lingers(now.mono)) => {}
             None => self.end(patient, condition, now),
         }
     }
 
-    fn lingers(&mut self, patient: Option<&PatientId>, condition: Condition, now: Now) -> bool {
-        let key = || (patient.cloned(), condition);
-        !condition.lingers().is_zero() && self.active.contains_key(&key()) && {
-            self.pending.remove(&key());
-            let since = self.better.entry(key()).or_insert_with(|| Moment::of(now));
-            since.elapsed(now.mono) < condition.lingers()
+    /// It is not so, and the value is this. An alarm that stands [lingers](Condition::lingers) when that is found.
+    pub fn improve(&mut self, patient: &PatientId, condition: Condition, value: Level, now: Now) {
+        let key = (Some(patient.clone()), condition);
+        if let Some(alarm) = self.active.get_mut(&key).filter(|alarm| alarm.gone.is_none()) {
+            // Unless somebody has just seen it.
+            let is_seen = self
+                .pending
+                .remove(&key)
+                .is_some_and(|(since, _)| since.elapsed(now.mono) >= condition.held());
+            let since = alarm.better.map_or_else(|| Moment::of(now), |(since, _)| since);
+            alarm.better = (!is_seen).then_some((since, value));
         }
     }
 
@@ -326,9 +337,6 @@ impl Alarms {
     pub fn expect(&mut self, patient: &PatientId, condition: Condition, now: Now) {
         let long_ago = Moment::ago(now, condition.held());
         self.pending.insert((Some(patient.clone()), condition), (long_ago, Priority::High));
-        if self.get(Some(patient), condition).is_some() {
-            self.better.insert((Some(patient.clone()), condition), Moment::ago(now, condition.lingers()));
-        }
     }
 
     /// Whoever has taken it has not come: others are asked.
@@ -353,7 +361,6 @@ impl Alarms {
     fn begin(&mut self, patient: Option<&PatientId>, condition: Condition, found: Finding, now: Now) {
         let Finding { mut priority, value, limit, device, since } = found;
         let key = (patient.cloned(), condition);
-        self.better.remove(&key);
         let known = self.active.get(&key).map(|alarm| alarm.priority);
         if known.is_some_and(|known| priority <= known) {
             self.pending.remove(&key);
@@ -380,6 +387,7 @@ impl Alarms {
                 priority,
                 began: Moment::ago(now, since.unwrap_or_default()),
                 gone: None,
+                better: None,
                 value,
                 worst: value,
                 limit,
@@ -406,7 +414,7 @@ impl Alarms {
             alarm.gone.map(|_| Step::Again {})
         };
         alarm.priority = alarm.priority.max(priority);
-        alarm.gone = None;
+        (alarm.gone, alarm.better) = (None, None);
         (alarm.value, alarm.limit, alarm.device) = (value, limit, device.or(alarm.device));
         let worst = condition.worse(alarm.worst, value);
         let is_new = std::mem::replace(&mut alarm.worst, worst) != worst;
@@ -427,6 +435,7 @@ impl Alarms {
         let is_urgent = alarm.priority == Priority::High && condition.is_of_body();
         let stays = alarm.call.owner().is_none() && is_urgent;
         let was_gone = alarm.gone.is_some();
+        alarm.better = None;
         alarm.gone.get_or_insert_with(|| Moment::of(now));
         if !stays {
             self.finish(&key, Step::Ended {}, now);
@@ -436,7 +445,6 @@ impl Alarms {
     }
 
     fn finish(&mut self, key: &Key, step: Step, now: Now) {
-        self.better.remove(key);
         if let Some(mut alarm) = self.active.remove(key) {
             self.changes.push(alarm.change(Some(step), now));
         }

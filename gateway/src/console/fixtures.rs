@@ -156,6 +156,7 @@ pub(super) fn named(id: &str, name: &str, room: &str) -> PatientView {
 pub(super) fn need(condition: Condition, text: &str) -> AlarmView {
     let is_heart = condition == Condition::NoHeartbeat;
     AlarmView {
+        better: false,
         alarm: 1,
         patient: None,
         name: None,

@@ -186,8 +186,11 @@ impl State {
                 Risk::Medium => Some(Priority::Medium),
                 Risk::High => Some(Priority::High),
             };
-            let value = Some(Level::of(assessed.shown.points.into()));
-            score = priority.map(|priority| Finding { value, ..Finding::of(priority) });
+            let value = Level::of(assessed.shown.points.into());
+            score = priority.map(|priority| Finding { value: Some(value), ..Finding::of(priority) });
+            if score.is_none() {
+                self.watching.alarms.improve(patient, Condition::Score, value, now);
+            }
             due = (!assessed.due.is_empty()).then(|| Finding::of(Priority::Low));
         }
         found.extend([(Condition::Score, score), (Condition::ObservationDue, due)]);

@@ -100,6 +100,7 @@ async fn a_score_that_dips_for_seconds_keeps_its_alarm_unless_somebody_has_obser
     for _dip in 0..2 {
         assert!(has_alarm_after(&mut bed, &ILL, 10).await);
         assert!(has_alarm_after(&mut bed, &WELL, 40).await);
+        assert_eq!(bed.hear(BODY, &WELL).await.needs[0].text, "NEWS2 0, was 6: over if this lasts a minute");
     }
     observe(&bed.ward, at_the_bed()).await;
     assert!(!has_alarm_after(&mut bed, &WELL, 0).await);

@@ -55,6 +55,9 @@ pub struct AlarmView {
     /// The worst value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worst: Option<f64>,
+    /// Whether a score is low again, and its alarm only stands until that has lasted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub better: bool,
     /// When it ended, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<String>,
@@ -209,6 +212,7 @@ impl AlarmView {
             what,
             origin: None,
             worst: alarm.worst.map(Level::to_f64),
+            better: alarm.better.is_some(),
             ended: None,
         }
     }
@@ -307,6 +311,13 @@ fn advice(alarm: &Alarm, what: &str) -> Option<String> {
 
 /// A score changes at once. Its alarm becomes more urgent only when that lasts or somebody has observed it, and never less.
 fn score(alarm: &Alarm, value: &str) -> String {
+    if let Some((_, now)) = alarm.better {
+        return format!(
+            "NEWS2 {}, was {}: over if this lasts a minute",
+            said(Some(now), alarm),
+            said(alarm.worst, alarm)
+        );
+    }
     let risk = risk(alarm.value);
     let marked = match alarm.priority {
         Priority::Low => Risk::LowMedium,

@@ -115,8 +115,9 @@ export const sign = (name) => word(`quantity.${name}`, name);
 const RISKS = ["low_medium", "medium", "high"];
 
 /** The alarm of a score becomes more urgent only when that lasts, and never less: words ask for no more haste than its colour. @param {Alarm} alarm */
-function scored({ text, priority, worst }) {
+function scored({ text, priority, worst, better }) {
   const points = Number(text.match(/NEWS2 (\d+)/)?.[1]);
+  if (better) return t("score.was", { points, worst: worst ?? "", advice: t("score.better") });
   const [risk, marked] = [Number(points >= 5) + Number(points >= 7), ["low", "medium", "high"].indexOf(priority)];
   const advice = risk > marked && priority === "low" ? t("score.observe") : t(`risk.${RISKS[Math.min(risk, marked)]}`);
   return t(risk > marked ? "score.rising" : risk < marked ? "score.was" : "score.is", { points, worst: worst ?? "", advice });
