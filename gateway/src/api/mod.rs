@@ -166,7 +166,7 @@ impl Api {
         // Whatever an old copy would change or send, nobody would see it.
         if let Some(since) = replaced_since
             && request.right().is_lost_in_an_old_copy()
-            && !matches!(request, Request::Offers {} | Request::Tokens {})
+            && !matches!(request, Request::Offers { .. } | Request::Tokens {})
         {
             return Err(
                 Stop::new(Exit::Failed, format!("not done: {}", replaced(&rfc3339(since)))).coded("old_copy")
@@ -339,9 +339,12 @@ impl Api {
                 value(&ward.drill(wait, by).await.map_err(alerts)?)
             }
             Request::Refusals { limit } => value(&ward.refusals(limit)),
-            Request::Offers {} => {
+            Request::Offers { patient } => {
                 let mut offers = ward.offers().await.map_err(people)?;
                 offers.retain(|offer| self.may_pair(by, &offer.patient));
+                offers.retain(|offer| {
+                    patient.as_ref().is_none_or(|id| id.eq_ignore_ascii_case(&offer.patient))
+                });
                 value(&offers)
             }
             Request::DisconnectAll {} => value(&ward.disconnect_all(by)),

@@ -69,7 +69,7 @@ impl Request {
             | Self::RevokeToken { .. }
             | Self::Clinic { .. } => Right::Staff,
             // An open code lets somebody in.
-            Self::Offers {}
+            Self::Offers { .. }
             | Self::Pair { .. }
             | Self::CancelOffer { .. }
             | Self::Revoke { .. }
@@ -190,6 +190,7 @@ impl Request {
     pub(super) fn patient(&self) -> Option<&str> {
         match self {
             Self::Person { patient }
+            | Self::Offers { patient: Some(patient) }
             | Self::EditPatient { patient, .. }
             | Self::Standby { patient, .. }
             | Self::Discharge { patient }

@@ -275,7 +275,11 @@ pub enum Request {
         limit: usize,
     },
     /// List of [`OfferView`](crate::ward::view::OfferView).
-    Offers {},
+    Offers {
+        /// Only this patient's.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        patient: Option<String>,
+    },
     /// Number of sessions ended.
     DisconnectAll {},
     /// [`OfferView`](crate::ward::view::OfferView).

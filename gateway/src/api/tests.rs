@@ -66,8 +66,12 @@ async fn an_old_copy_changes_and_sends_nothing_before_it_takes_over() {
     for changes in [Request::DisconnectAll {}, enter, leave] {
         assert_eq!(code(changes).await.as_deref(), Some("old_copy"));
     }
-    for seen in [Request::Offers {}, Request::Patients {}, Request::People { all: true }, Request::Status {}]
-    {
+    for seen in [
+        Request::Offers { patient: None },
+        Request::Patients {},
+        Request::People { all: true },
+        Request::Status {},
+    ] {
         assert_eq!(code(seen).await, None);
     }
 }

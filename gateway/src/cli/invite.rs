@@ -88,7 +88,7 @@ pub(super) async fn invite(
     let where_ = sheet.map_or_else(String::new, |sheet| format!("\n\nTo print it: {}", sheet.display()));
     line(&format!(
         "Invitation for {name}, until {until} and for 3 tries:\n\n    {}\n\n\
-         They start the program patient and type this code. If it does not find the clinic, they type:\n  \
+         At the clinic they start the program patient and type this code. At home they type:\n  \
          patient --invite \"{invitation}\"{where_}",
         offer.code
     ))

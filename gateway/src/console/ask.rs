@@ -249,7 +249,7 @@ pub(super) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
                 0 => Vec::new(),
                 limit => client.request(&Request::Alerts { limit }).await?,
             },
-            offers: client.request(&Request::Offers {}).await?,
+            offers: client.request(&Request::Offers { patient: None }).await?,
             refusals: match refusals {
                 true => Some(client.request(&Request::Refusals { limit: REFUSALS }).await?),
                 false => None,

@@ -12,6 +12,7 @@ use host::{
 };
 use maud::{DOCTYPE, html};
 use serde::Deserialize;
+use serde_json::{Value, json};
 
 use super::{
     ask::{Refusal, Visitor, wrong},
@@ -19,7 +20,7 @@ use super::{
 };
 use crate::{
     api::{Api, Request},
-    ward::view::{OfferView, PersonView, Status},
+    ward::view::{OfferView, Status},
     when,
 };
 
@@ -58,16 +59,19 @@ pub(crate) fn sheet(name: &str, status: &Status, offer: &OfferView, line: &str, 
                 main {
                     h1 { @match &clinic.name { Some(name) => (name), None => { "The clinic of " (doctor) } } }
                     p { "For " b { (name) } }
-                    p { "With this code your computer gets messages and emergencies from us:" }
-                    p class="code" { (offer.code) }
+                    p { "This is how your computer gets messages and emergencies from us:" }
                     ol {
-                        li { "Start the program " b { "patient" } " on your computer. If it is not there, ask us: you get it from us." }
-                        li { "Type the code." }
+                        li {
+                            "Open a terminal window, type this line, and press Enter:"
+                            p { code { "patient --invite \"" (line) "\"" } }
+                            "If the program " b { "patient" } " is not there, you get it from us."
+                        }
+                        li { "Leave the window open. Next time, " b { "patient" } " is all that you type." }
                     }
-                    p { "The code works until " (when::exactly(&offer.expires)) ", for one computer." }
+                    p { "While you are at the clinic, it is enough to start " b { "patient" } " and type this code:" }
+                    p class="code" { (offer.code) }
+                    p { "Both work until " (when::exactly(&offer.expires)) ", for one computer and " (offer.tries_left) " tries." }
                     @if let Some(phone) = &clinic.phone { p { "If anything does not work, call us: " b class="large" { (phone) } } }
-                    p { "If the program does not find us, start it with this line:" }
-                    p { code { "patient --invite \"" (line) "\"" } }
                 }
             }
         }
@@ -82,23 +86,24 @@ pub(super) struct Wanted {
     patient: String,
 }
 
-/// The sheet for the code of a patient's computer that works longest.
+/// The sheet for the newest code of a patient's computer.
 pub(super) async fn invitation(
     State(api): State<Arc<Api>>,
     mut visitor: Visitor,
     Query(Wanted { patient }): Query<Wanted>,
 ) -> Result<Html<String>, Refusal> {
-    let mut answers = Vec::new();
-    for request in [Request::Offers {}, Request::Status {}, Request::Person { patient }] {
-        answers.push(api.carry_out_for(request, &mut visitor.session, visitor.ends.source).await?);
-    }
-    let (offers, status, person): (Vec<OfferView>, Status, PersonView) =
-        serde_json::from_value(answers.into()).map_err(|error| wrong(&error))?;
-    let own = offers.iter().filter(|offer| offer.kind == "patient" && offer.patient == person.id);
-    let offer = own.max_by_key(|offer| &offer.expires);
+    let (session, source) = (&mut visitor.session, visitor.ends.source);
+    let offers =
+        api.carry_out_for(Request::Offers { patient: Some(patient.clone()) }, session, source).await?;
+    let status = api.carry_out_for(Request::Status {}, session, source).await?;
+    let (offers, status): (Vec<OfferView>, Status) =
+        serde_json::from_value(json!([offers, status])).map_err(|error| wrong(&error))?;
+    let offer = offers.iter().rfind(|offer| offer.kind == "patient");
     let offer =
         offer.ok_or_else(|| wrong(&"no code is open for this patient's computer; invite them again"))?;
-    let name = person.name.as_deref().unwrap_or(&person.id);
+    // A technician pairs also those whose names are not for them.
+    let person = api.carry_out_for(Request::Person { patient }, session, source).await.unwrap_or_default();
+    let name = person.get("name").and_then(Value::as_str).unwrap_or(&offer.patient);
     Ok(Html(sheet(name, &status, offer, &line(&status, offer)?, Style::Linked)))
 }
 

@@ -22,7 +22,7 @@ async function write(isEmergency) {
   const fields = [{ name: "text", label: t("text"), type: "textarea", required: true, hint: t(isEmergency ? "emergency.public" : "message.public") },
     { name: "to", label: t("to"), type: "several", value: counted("everybody", with_.length), options: with_.map(({ id }) => [id, live.whoIs(id)]) }];
   const hasOthers = live.status?.patients_paired > with_.length;
-  const hints = [isEmergency && t("emergency.hint"), isEmergency && hasOthers && t("emergency.others"),
+  const hints = [isEmergency && t("emergency.hint"), isEmergency && t("emergency.later"), isEmergency && hasOthers && t("emergency.others"),
     without.length > 0 && t("without_computer", { names: without.map(({ id }) => live.whoIs(id)).join("; ") })];
   const id = crypto.randomUUID();
   return request(t(isEmergency ? "emergency" : "message"), fields, t(isEmergency ? "emergency.send" : "message.send"), async ({ text, to = "" }) => {

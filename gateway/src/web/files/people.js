@@ -59,17 +59,14 @@ export async function pairing(patient, kind) {
       });
       if (!isMeant) return;
     }
-    // It says when somebody has typed it.
-    const count = () => (kind === "patient" ? Date.parse((live.patients.get(patient)?.connected && live.patients.get(patient)?.since) || "1970-01-01") : live.wearables.filter((device) => device.patient === patient).length);
-    const before = count();
     const how = code ? "pair.wearable.waits" : valid_ms ? "pair.home.how" : `pair.${kind}.how`;
     const [state, cancel] = [h("p", { role: "status" }), h("button", {}, t("pair.cancel"))];
-    const open = h("div", {}, h("p", { class: "code" }, offer.code), h("p", {}, t(how)),
-      valid_ms && h("p", {}, h("a", { class: "button", href: `/invitation?patient=${encodeURIComponent(patient)}`, target: "_blank" }, t("pair.sheet"))),
+    const open = h("div", { class: "steps" }, h("p", { class: "code" }, offer.code), h("p", {}, t(how)),
+      valid_ms && h("p", {}, h("a", { class: "button main", href: `/invitation?patient=${encodeURIComponent(patient)}`, target: "_blank" }, t("pair.sheet"))),
       kind === "patient" && !valid_ms && h("p", {}, address ? h("code", {}, `patient --invite "${live.status.doctor}@${address} ${offer.code}"`) : t("pair.only_here", { doctor: live.status?.doctor })),
       h("p", {}, t("pair.until", { time: moment(offer.expires), tries: offer.tries_left })));
-    const end = live.watch(() => {
-      if (count() <= before) return;
+    const end = live.hear((happened) => {
+      if (happened.event !== "pairing" || happened.step !== "enrolled" || happened.kind !== kind || happened.patient !== patient) return;
       // Nothing of it holds any more.
       open.remove();
       cancel.remove();
@@ -77,7 +74,7 @@ export async function pairing(patient, kind) {
     });
     await show(t(`pair.${kind}.of`, { who }), (close) => {
       cancel.addEventListener("click", () => attempt(() => ask("cancel_offer", { code: offer.code })).then(close));
-      return [open, state, h("div", { class: "buttons" }, h("button", { class: "main", onclick: close }, t("ok")), cancel)];
+      return [open, state, h("div", { class: "buttons" }, h("button", { class: valid_ms ? "" : "main", onclick: close }, t("ok")), cancel)];
     });
     end();
   });

@@ -39,6 +39,7 @@
  * @property {string} text
  * @property {string} [what] without what is to be done
  * @property {number} [worst]
+ * @property {boolean} [better] a score is low again, not yet for long
  * @property {string} [origin] of the value that it rests on
  * @property {string} [ended]
  */
@@ -88,7 +89,7 @@
  * @property {boolean} overdue
  * @property {string} [origin] only of an old device
  * @property {boolean} [brokered] a hospital's device
- * @property {{sample_ms: number, upload_ms: number, battery: number | null, charging: boolean | null, waiting: number, lost: number, firmware: string, firmware_version: number, hardware: string} | null} status
+ * @property {{sample_ms: number, upload_ms: number, battery: number | null, charging: boolean | null, waiting: number, lost: number, firmware: string, firmware_version: number, hardware: string, age_ms: number} | null} status
  */
 
 /**

@@ -32,7 +32,9 @@ export function devices(main) {
       const first = [(name ?? id) + whence(origin), h("a", { href: `/bed/${device.patient}` }, live.nameOf(device.patient)), device.connected ? t("on") : t("off_since", { time: moment(device.since) })];
       // An old device or a hospital's tells nothing of itself, and can be told nothing.
       if (origin || device.brokered) return [...first, null, null, null, null, may("pair") && h("button", { onclick: () => revoke(device, "old.take") }, t("old.take"))];
-      return [...first, typeof status?.battery === "number" ? `${status.battery} %` : "--", `${seconds(status?.sample_ms)} / ${seconds(status?.upload_ms)}`, status?.waiting ?? "--", status ? `${status.firmware} ${status.firmware_version}` : "--",
+      return [...first, typeof status?.battery === "number" ? `${status.battery} %` : "--", `${seconds(status?.sample_ms)} / ${seconds(status?.upload_ms)}`,
+        // A device tells this only now and then.
+        status ? t("waits.at", { count: status.waiting, time: moment(Date.now() - status.age_ms) }) : "--", status ? `${status.firmware}, v${status.firmware_version}` : "--",
         h("div", { class: "buttons" }, may("equip") && h("button", { onclick: () => set(device) }, t("intervals")), may("pair") && h("button", { onclick: () => revoke(device, "revoke") }, t("revoke")))];
     })));
   };

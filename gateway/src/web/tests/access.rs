@@ -162,7 +162,7 @@ async fn every_door_shows_what_the_matrix_says_and_nothing_else() {
                     "{case}: {path}"
                 );
             }
-            if !bed {
+            if !bed && !["technician", "administrator"].contains(&who) {
                 assert_eq!(browser.text(&format!("/invitation?patient={patient}")).await, None, "{case}");
             }
             let file = browser.text(&format!("/attachment?patient={patient}&message=1")).await;
