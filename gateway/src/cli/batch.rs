@@ -267,6 +267,9 @@ fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, B
     let (code, serial) = (cell("code").ok_or("it has no code")?, cell("serial").map(str::to_owned));
     // A scanner types the whole QR code into the cell.
     if code.starts_with('{') {
+        if !code.ends_with('}') {
+            return Err("the QR code's text is cut at one of its commas: put ; between the columns, or save the table from a spreadsheet".into());
+        }
         let scan = Scan::parse(code)?;
         let serial = serial.or_else(|| Some(scan.claims().identity.serial.to_string()));
         return Ok(Row {
@@ -317,6 +320,12 @@ fn sheet(devices: &[&DeviceView], simulated: &[String], people: &[PersonView]) -
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_scanned_text_between_commas_is_not_blamed_on_the_scan() {
+        let why = rows("patient,code\nP001,{\"deviceId\":\"a\",\"pairingCode\":\"b\"}\n").unwrap_err();
+        assert!(why.contains("put ; between the columns"), "{why}");
+    }
 
     #[test]
     fn a_table_reads_the_same_however_it_was_saved() {

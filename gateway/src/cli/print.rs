@@ -176,7 +176,7 @@ pub(super) fn firmware(images: &[ImageView], called: impl Fn(&str) -> String) ->
     });
     let tried = images.iter().filter(|image| !image.only.is_empty()).map(|image| {
         let names: Vec<String> = image.only.iter().map(|id| called(id)).collect();
-        format!("\nimage {} is only for {}, until the gateway ends", image.image, names.join(", "))
+        format!("\nimage {} is only for {}, until the gateway is restarted", image.image, names.join(", "))
     });
     table(["IMAGE", "HARDWARE", "VERSION", "BYTES", "SIGNATURE", "PUBLISHED", "FOR"], rows)
         + &tried.collect::<String>()

@@ -51,7 +51,7 @@ pub enum FirmwareVerb {
         /// The maker's public key (64 hexadecimal digits): refuse what it did not sign.
         #[arg(long, value_name = "FILE")]
         key: Option<PathBuf>,
-        /// Offer it to these wearables alone, until the gateway ends. Publish it again without this for all.
+        /// Offer it to these wearables alone, until the gateway is restarted. Publish it again without this for all.
         #[arg(long, value_name = "DEVICE,...", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
         only: Vec<String>,
     },
@@ -239,7 +239,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             }
             if !is_for_all {
                 line(
-                    "no other is offered it, and the offer ends with the gateway. For all: the same command without --only",
+                    "no other is offered it, and only until the gateway is restarted. For all: the same command without --only",
                 )?;
             }
             Ok(())

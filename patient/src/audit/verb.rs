@@ -193,7 +193,7 @@ async fn session(
             }
             Event::Disconnected(farewell) => return Err(format!("the connection ended ({farewell})")),
             Event::Closed(Fault::Refused(Refusal::NotPaired)) => {
-                let said = "your clinic has taken this computer off its list, as at a discharge; ask there for later entries";
+                let said = "your clinic does not know this computer any more, for example after a discharge; ask there for later entries";
                 return Err(said.to_owned());
             }
             Event::Closed(fault) => return Err(format!("the login failed ({fault})")),

@@ -63,7 +63,10 @@ pub(super) fn trouble(screen: &Screen, now: Now) -> Option<String> {
             );
             if screen.patient.is_none() {
                 // Only the person can say whether the address is right.
-                format!("Your clinic was not reached. {} {again}", without_numbers(reason))
+                format!(
+                    "Your clinic was not reached. {} {again} If you have an invitation on paper, close this program and type the line on it.",
+                    without_numbers(reason)
+                )
             } else if screen.is_unseen(now) {
                 format!(
                     "NOBODY AT YOUR CLINIC SEES YOU, as far as this computer knows: no connection since {since}, and no \

@@ -118,7 +118,11 @@ fn other_clinics(frame: &mut Frame<'_>, screen: &Screen, palette: Palette) -> Re
 
 /// What no page may hide.
 fn beside(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'static>> {
-    let beside = [help::in_full(screen), news(screen), trouble(screen, now)].into_iter().flatten();
+    // While somebody writes, x and h are letters.
+    let is_writing = screen.is_typing() && screen.reading.page == Page::Talk;
+    let call = help::in_full(screen)
+        .map(|said| if is_writing { said.replace("Press x", "Press Esc, then x") } else { said });
+    let beside = [call, news(screen), trouble(screen, now)].into_iter().flatten();
     beside.flat_map(|said| rows(&said, area, palette.warning())).collect()
 }
 
