@@ -76,7 +76,7 @@ const fn in_a_word(call: &Call) -> &'static str {
         Call::NotReached { .. } => "the clinic was not reached",
         Call::Heard => "heard",
         Call::Unanswered { .. } => "nobody has answered",
-        Call::Coming { .. } => "somebody is coming",
+        Call::Coming { .. } => "somebody has it",
         Call::Over => "over",
     }
 }
@@ -90,8 +90,8 @@ pub(super) fn in_short(call: &Call) -> [String; 2] {
         }
         Call::NotReached { .. } | Call::Unanswered { .. } => ["Call your clinic", "Call"],
         Call::Heard | Call::Over => ["Help is called", "Called"],
-        Call::Coming { by } if !by.is_empty() => [&*format!("{by} is coming"), "Help is coming"],
-        Call::Coming { .. } => ["Help is coming", "Coming"],
+        Call::Coming { by } if !by.is_empty() => [&*format!("{by} has your call"), "Call is answered"],
+        Call::Coming { .. } => ["Call is answered", "Answered"],
     };
     [said.to_owned(), otherwise.to_owned()]
 }
@@ -114,18 +114,22 @@ pub(super) fn in_full(screen: &Screen) -> Option<String> {
         Call::Unanswered { phone } => {
             let whom = whom(phone);
             format!(
-                "NOBODY HAS ANSWERED YET. Call {whom}. Your clinic is still asked to come. Press x if you need no help."
+                "NOBODY HAS ANSWERED YET. Call {whom}. Your clinic is still being asked. Press x if you need no help."
             )
         }
         Call::Heard | Call::Over => {
             let whom = whom(&screen.names.phone);
             format!(
-                "HELP IS CALLED. Your clinic has heard you and asks somebody to come. If nobody does, call {whom}. Press x if it was a mistake."
+                "HELP IS CALLED. Your clinic has heard you and asks somebody to answer. If nobody does, call {whom}. Press x if it was a mistake."
             )
         }
         Call::Coming { by } => {
             let who = if by.is_empty() { "Somebody" } else { by };
-            format!("{who} is coming to you. Press x if you need no help any more, or h to call again.")
+            // Nobody here knows whether the patient is next door or at home.
+            let whom = whom(&screen.names.phone);
+            format!(
+                "{who} has your call, and will come or telephone you. If you cannot wait, call {whom}. Press x if you need no help any more, or h to call again."
+            )
         }
     };
     Some(screen.named(&said))

@@ -54,7 +54,7 @@ impl Screens {
         self.iter_mut().skip(at).take(1).for_each(|screen| screen.see(event, now));
         match event {
             AgentEvent::CodeWanted { .. } if at != self.at => self.unasked.push(at),
-            // A call goes to all. Who is coming counts more than who was not reached.
+            // A call goes to all. Who has it counts more than who was not reached.
             AgentEvent::Help(_) if self.shown.messages.next().is_none() => {
                 let best = self.iter().map(hope).enumerate().max_by_key(|(_, hope)| *hope);
                 if let Some((best, _)) = best.filter(|(_, best)| *best > hope(&self.shown)) {

@@ -487,7 +487,11 @@ fn what_became_of_a_call_for_help_stands_in_large_letters_and_a_lost_one_rings_u
         (lost, "Call", "YOUR CLINIC WAS NOT REACHED. Call 030 1234."),
         (Call::Heard, "Help is called", "HELP IS CALLED."),
         (unanswered, "Call", "NOBODY HAS ANSWERED YET. Call 030 1234."),
-        (coming, "Ann is coming", "Ann is coming to you."),
+        (
+            coming,
+            "Ann has your call",
+            "Ann has your call, and will come or telephone you. If you cannot wait, call",
+        ),
     ];
     for (second, (call, letters, words)) in (1..).zip(said) {
         let now = later(second * 1_000);
