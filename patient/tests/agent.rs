@@ -102,6 +102,20 @@ async fn another_gateway_is_told_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn on_a_screen_it_goes_on_trying_after_another_gateway_has_answered() {
+    let (ward, stranger) = (Ward::start().await, Ward::start().await);
+    let (_parent, folder) = folder();
+    Patient::paired(&ward, &folder).await.stop().await;
+    let on_a_screen = AgentConfig { asks_for_code: true, ..config(None) };
+    let mut patient = Patient::start(on_a_screen, &folder, stranger.address);
+    patient.next("that it waits", |event| matches!(event, AgentEvent::Waiting { .. }).then_some(())).await;
+    patient.tell(AgentCommand::Return).await;
+    stranger.until_tried(2).await;
+    assert_eq!(stranger.heard.load(Ordering::SeqCst), 0);
+    patient.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_right_certificate_with_another_key_is_another_gateway() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();

@@ -122,7 +122,8 @@ impl Agent {
     pub(super) async fn not_the_gateway(&mut self, member: &Member) -> Result<After, Halt> {
         let reason = wording::not_the_gateway(&self.link.gateway, &member.binding.patient);
         self.tell_refusal(&reason, None).await;
-        if self.expects_keys() {
+        // Who sits at a screen would not know to start again when the right one is back, as after a restore.
+        if self.expects_keys() || self.config.asks_for_code {
             self.trial.again();
             return Ok(After::Slowly(reason));
         }

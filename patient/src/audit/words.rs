@@ -88,7 +88,10 @@ fn found(Finding { n, fate, was, .. }: &Finding) -> String {
 
 /// For a person: the newest last, and below it how all stands.
 pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &Report) -> Vec<String> {
-    let mut said = vec![format!("Who read the data of {patient} at the clinic of {doctor}"), String::new()];
+    let mut said = vec![
+        format!("Who read your data at your clinic (your number: {patient}, the clinic's: {doctor})"),
+        String::new(),
+    ];
     if memory.forgotten > 0 {
         said.push("Older entries are not kept on this computer; your clinic has them.".to_owned());
     }
@@ -98,6 +101,7 @@ pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &R
             memory.archived
         ));
     }
+    said.extend((!memory.rows.is_empty()).then(|| format!("{:>7}  {:<16}  Who did what", "Entry", "When")));
     said.extend(memory.rows.iter().map(|(n, row)| format!("{n:>7}  {}", in_a_line(row))));
     if memory.rows.is_empty() {
         said.push(
