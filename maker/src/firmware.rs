@@ -91,6 +91,9 @@ pub fn run(args: &FirmwareArgs, out: &mut impl Write) -> anyhow::Result<()> {
                 let said = format!("{} is signed already: {}", image.display(), sentence_of(&signed));
                 return Err(Stop::new(Exit::Usage, said).into());
             }
+            if body.is_empty() {
+                return Err(Stop::new(Exit::Usage, format!("{} is empty", image.display())).into());
+            }
             let header = Header::sign(&body, hardware, *version, &key)
                 .map_err(|refusal| Stop::new(Exit::Usage, format!("{} {refusal}", image.display())))?;
             key::create(out, &[header.bytes().as_slice(), &body].concat(), 0o644)?;

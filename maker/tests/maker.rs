@@ -142,7 +142,7 @@ fn keys_are_not_mixed_up_and_nothing_is_written_over() {
         refused(at, &line, Exit::Usage, option);
     }
     fs::write(at.join("empty"), b"").unwrap();
-    refused(at, &sign.replace("@built.bin", "@empty").replace("a.img", "c.img"), Exit::Usage, "length");
+    refused(at, &sign.replace("@built.bin", "@empty").replace("a.img", "c.img"), Exit::Usage, "is empty");
     assert!(!at.join("c.img").exists());
 }
 

@@ -45,7 +45,7 @@ pub enum IntervalError {
     #[error("an interval is 1s (live) or 30s to 5m")]
     Range,
     /// Uploads without a new sample.
-    #[error("the upload interval is not shorter than the sample interval")]
+    #[error("a device cannot send more often than it measures")]
     Order,
 }
 
