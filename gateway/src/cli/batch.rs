@@ -1,7 +1,7 @@
 //! `gateway provision batch`: the devices of a table one after the other, and a sheet of labels for them. What is done the gateway
 //! knows, so the same command goes on where it stopped.
 
-use std::{fs, net::SocketAddr, path::Path, time::Duration};
+use std::{collections::BTreeMap, fs, net::SocketAddr, path::Path, time::Duration};
 
 use host::{
     exit::{Exit, Stop},
@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use super::{
     Common,
-    ask::people,
+    ask::{agreed, people},
     json, line,
     provision::{Network, SPARE, warn_if_second},
 };
@@ -53,19 +53,47 @@ struct Row {
 }
 
 impl Row {
-    /// The device of this row, if it is provisioned.
-    fn done<'a>(&self, devices: &'a [DeviceView]) -> Option<&'a DeviceView> {
-        let is = |known: &Option<String>, wanted: &str| {
-            known.as_ref().is_some_and(|known| known.eq_ignore_ascii_case(wanted))
-        };
-        let mut own = devices.iter().filter(|device| {
-            device.state == State::Provisioned && is(&device.patient, self.patient.as_str())
-        });
-        own.find(|device| match &self.serial {
-            Some(serial) => is(&device.serial, serial),
-            None => is(&device.code_group, &self.code.selector.to_string()),
+    /// Provisioned devices that may be this row's, whoever has them.
+    fn alike<'a>(&self, devices: &'a [DeviceView]) -> impl Iterator<Item = &'a DeviceView> {
+        devices.iter().filter(|device| device.state == State::Provisioned).filter(|device| {
+            match &self.serial {
+                Some(serial) => is(device.serial.as_deref(), serial),
+                None => is(device.code_group.as_deref(), &self.code.selector.to_string()),
+            }
         })
     }
+
+    /// The device of this row, if it is provisioned.
+    fn done<'a>(&self, devices: &'a [DeviceView]) -> Option<&'a DeviceView> {
+        self.alike(devices).find(|device| is(device.patient.as_deref(), self.patient.as_str()))
+    }
+
+    /// For a row that failed: who has its device, if somebody seems to.
+    fn elsewhere(&self, devices: &[DeviceView]) -> String {
+        let said = |DeviceView { name, patient, .. }: &DeviceView| {
+            let (has, wanted) = (patient.as_deref().unwrap_or_default(), &self.patient);
+            format!(
+                " If it is {name}: {has} has that. To move it: gateway provision reprovision {name} --patient {wanted}"
+            )
+        };
+        self.alike(devices).next().map(said).unwrap_or_default()
+    }
+}
+
+fn is(known: Option<&str>, wanted: &str) -> bool {
+    known.is_some_and(|known| known.eq_ignore_ascii_case(wanted))
+}
+
+/// What to ask if a patient stands in several rows: by a slip of the finger, somebody's vitals would count for another.
+fn doubled(rows: &[Row], devices: &[DeviceView]) -> Option<String> {
+    let mut of = BTreeMap::<String, Vec<&Row>>::new();
+    rows.iter().for_each(|row| of.entry(row.patient.as_str().to_uppercase()).or_default().push(row));
+    of.retain(|_, rows| rows.len() > 1 && rows.iter().any(|row| row.done(devices).is_none()));
+    let lines = |rows: &[&Row]| rows.iter().map(|row| row.line.to_string()).collect::<Vec<_>>().join(", ");
+    let said: Vec<String> =
+        of.iter().map(|(patient, rows)| format!("{patient} is in the lines {}", lines(rows))).collect();
+    (!said.is_empty())
+        .then(|| format!("{}. Devices of one patient must be on the same body. Go on?", said.join("; ")))
 }
 
 /// What became of a row.
@@ -84,6 +112,7 @@ pub(super) async fn batch(
     table: &Path,
     labels: Option<&Path>,
     network: Network,
+    yes: bool,
 ) -> Result<Exit, Stop> {
     let saved = file::read(table, LONGEST).map_err(|error| refused(table, &error.to_string()))?;
     let rows = text(&saved).and_then(|text| rows(&text)).map_err(|why| refused(table, &why))?;
@@ -91,6 +120,9 @@ pub(super) async fn batch(
     let network = network.read(common)?;
     let mut client = common.connect().await?;
     let before: Vec<DeviceView> = client.ask(&Request::Devices {}).await?;
+    if let Some(question) = doubled(&rows, &before) {
+        agreed(yes, || question)?;
+    }
     let mut failed = 0;
     for (number, row) in rows.iter().enumerate() {
         let patient = row.patient.to_string();
@@ -119,7 +151,9 @@ pub(super) async fn batch(
                         format!("stopped at line {}: {stop}. The same command goes on from there", row.line),
                     ));
                 }
-                Err(stop) => ("failed", row.serial.clone(), Some(stop.to_string())),
+                Err(stop) => {
+                    ("failed", row.serial.clone(), Some(format!("{stop}{}", row.elsewhere(&before))))
+                }
             },
         };
         failed += usize::from(error.is_some());
@@ -240,7 +274,7 @@ fn rows(text: &str) -> Result<Vec<Row>, String> {
                 Some(twin) => wrong.push(format!("line {line} has the code of line {}", twin.line)),
                 None => rows.push(row),
             },
-            Err(why) if why.to_string() == NOBODYS => spares.push(line),
+            Err(_) if cell(&names, cells, "patient").is_none() => spares.push(line),
             Err(why) => wrong.push(format!("line {line}: {why}")),
         }
     }
@@ -258,17 +292,19 @@ fn rows(text: &str) -> Result<Vec<Row>, String> {
     if rows.is_empty() { Err("there is no device below the names of the columns".into()) } else { Ok(rows) }
 }
 
+fn cell<'a>(names: &StringRecord, cells: &'a StringRecord, wanted: &str) -> Option<&'a str> {
+    let (_, cell) = names.iter().zip(cells).find(|(name, _)| name.eq_ignore_ascii_case(wanted))?;
+    Some(cell.trim()).filter(|cell| !cell.is_empty())
+}
+
 fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, Box<dyn std::error::Error>> {
-    let cell = |wanted: &str| {
-        let (_, cell) = names.iter().zip(cells).find(|(name, _)| name.eq_ignore_ascii_case(wanted))?;
-        Some(cell.trim()).filter(|cell| !cell.is_empty())
-    };
+    let cell = |wanted: &str| cell(names, cells, wanted);
     let patient = cell("patient").ok_or(NOBODYS)?.parse()?;
     let (code, serial) = (cell("code").ok_or("it has no code")?, cell("serial").map(str::to_owned));
     // A scanner types the whole QR code into the cell.
     if code.starts_with('{') {
         if !code.ends_with('}') {
-            return Err("the QR code's text is cut at one of its commas: put ; between the columns, or save the table from a spreadsheet".into());
+            return Err("the QR code's text is cut: scan it again. If it ends at one of its commas, put ; between the columns, or save the table from a spreadsheet".into());
         }
         let scan = Scan::parse(code)?;
         let serial = serial.or_else(|| Some(scan.claims().identity.serial.to_string()));
@@ -320,6 +356,15 @@ fn sheet(devices: &[&DeviceView], simulated: &[String], people: &[PersonView]) -
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_patient_in_two_rows_is_asked_about_before_any_device_is_given() {
+        let asked = |last: &str| {
+            doubled(&rows(&format!("patient,code\nP011,ABC-DEF-GH2\n{last},JKM-NPQ-RS3\n")).unwrap(), &[])
+        };
+        assert_eq!(asked("P012"), None);
+        assert!(asked("p011").unwrap().starts_with("P011 is in the lines 2, 3."));
+    }
 
     #[test]
     fn a_scanned_text_between_commas_is_not_blamed_on_the_scan() {

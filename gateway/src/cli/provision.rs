@@ -140,6 +140,9 @@ pub enum ProvisionVerb {
         /// Write a sheet of labels to print.
         #[arg(long = "out", alias = "labels", value_name = "FILE.html")]
         labels: Option<PathBuf>,
+        /// Do not ask about a patient who stands in several rows.
+        #[arg(long)]
+        yes: bool,
         #[command(flatten)]
         network: Network,
         #[command(flatten)]
@@ -230,8 +233,8 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
         ProvisionVerb::List(common) => {
             return common.print(&Request::Devices {}, |all: &Vec<_>| devices(all)).await.map(done);
         }
-        ProvisionVerb::Batch { file, labels, network, common } => {
-            return batch::batch(&common, &file, labels.as_deref(), network).await;
+        ProvisionVerb::Batch { file, labels, yes, network, common } => {
+            return batch::batch(&common, &file, labels.as_deref(), network, yes).await;
         }
         ProvisionVerb::Label { devices, out, common } => {
             return batch::label(&common, &devices, &out).await.map(done);

@@ -44,7 +44,7 @@ pub(crate) enum ProvisionError {
     )]
     NotFound,
     #[error(
-        "the device was not found, since multicast DNS is off at this gateway; its code may be right. Give the whole text of its QR code, or its address: with --at, or in a table's column address"
+        "the device was not found, since multicast DNS is off at this gateway; its code may be right. Scan its QR code, or give the whole text of that; in a terminal its address does it, too: --at, or a table's column address"
     )]
     NotSought,
     #[error(transparent)]
