@@ -280,7 +280,7 @@ impl Happening {
             }
             Self::BrokenChain { patient, device } => {
                 let said = format!(
-                    "{patient}: a batch of {} does not follow the one before: one was lost or altered, or the device's chain is wrong",
+                    "{patient}: a batch of {} does not follow the one before: one was lost or altered (a restore from a backup loses some), or the device's chain is wrong",
                     name(device)
                 );
                 (Tone::Warning, said)

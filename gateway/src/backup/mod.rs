@@ -580,6 +580,13 @@ const fn matters_at_once(happening: &Happening) -> bool {
             | Happening::OwnKeysRotated { .. }
             | Happening::Settings { .. }
             | Happening::Hold { .. }
+            | Happening::Staff { .. }
+            | Happening::Duty { .. }
+            | Happening::Access { .. }
+            | Happening::Patient { .. }
+            | Happening::Limits { .. }
+            | Happening::Observed { .. }
+            | Happening::OxygenScale { .. }
             | Happening::FirmwarePublished { .. }
             | Happening::FirmwareWithdrawn { .. }
     )

@@ -67,6 +67,9 @@ use crate::{
     ward::{alarms::Priority, event::WardEvent},
 };
 
+/// A start without its folder makes another gateway, which no computer and no device knows.
+const IF_LOST: &str = "If its disk or folder is lost, FIRST: gateway restore DIR";
+
 /// How often it is looked whether something is due.
 const TICK: Duration = Duration::from_millis(50);
 /// How soon a key is seen after the last drawing. Not each is drawn: a terminal may type in a whole text that somebody has pasted.

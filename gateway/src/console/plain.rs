@@ -306,7 +306,7 @@ fn way_back(state: &State) -> String {
     let command = state.status.as_ref().map_or_else(|| "gateway".into(), |status| status.start_command());
     let second = state.status.as_ref().and_then(|status| status.second.as_ref()?.way_out());
     let second = second.map_or_else(String::new, |way_out| format!(". {way_out}"));
-    format!("Start it again with: {command}{second}")
+    format!("Start it again with: {command}{second}. {}", super::IF_LOST)
 }
 
 /// Whether the terminal shows what is typed.

@@ -116,12 +116,13 @@ fn draw_gone(frame: &mut Frame<'_>, area: Rect, state: &State, now: Now) {
         Line::default(),
         Line::from("NOBODY is watched over from here. It was stopped, or it crashed."),
         Line::from(format!("Start it again with: {command}")),
+        Line::from(super::IF_LOST),
         Line::from("The ward is shown again as soon as it runs."),
         Line::default(),
         Line::from("q, Esc or Enter leaves."),
     ];
     let second = state.status.as_ref().and_then(|status| status.second.as_ref()?.way_out()).map(Line::from);
-    lines.splice(4..4, second.into_iter().chain(unsent));
+    lines.splice(5..5, second.into_iter().chain(unsent));
     let height = u16::try_from(lines.len() + 3).unwrap_or(u16::MAX);
     let [middle] = Layout::vertical([Constraint::Length(height)]).flex(Flex::Center).areas(area);
     frame.render_widget(Clear, area);
