@@ -65,6 +65,12 @@ impl Ward {
         });
         let (alert, computers, receipts) = read.await?;
         let alert = alert.ok_or(AlertError::NoSuchAlert(id))?;
+        for (patient, reason) in &mut why {
+            let known = patient.parse().ok().and_then(|patient| self.known(&patient));
+            if known.is_some_and(|person| person.admitted > alert.created()) {
+                reason.push_str("; admitted after it was sent");
+            }
+        }
         let (keyring, now) = (self.keyring(), self.now().wall);
         // Of a large ward that is a second's work for a core.
         let written = tokio::task::spawn_blocking(move || {
