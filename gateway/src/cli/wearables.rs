@@ -159,6 +159,9 @@ pub(super) async fn settings(
     if let Some(wearable) = wearable {
         // The gateway says what is wrong with a name.
         let before = named(&all, &wearable).map_or(Cadence::UNTOLD, cadence_of);
+        let slower =
+            wanted.question(&[before]).map_or("", |_| "\nalarms of its limits come later from now on");
+        let said = |set: &SettingsView| said(set) + slower;
         return common.print(&request(wearable, before), said).await.map(drop);
     }
     all.sort_by_cached_key(|wearable| (pieces(&wearable.patient), wearable.name.clone()));
@@ -230,6 +233,11 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             };
             let ImageView { image, version, hardware, length, .. } = &published;
             line(&format!("image {image}: version {version} for {hardware}, {length} bytes, {judged}"))?;
+            if let Some(newer) = published.behind {
+                return line(&format!(
+                    "HELD BACK: image {newer} has a higher version, and is offered in its place; to end that: gateway firmware withdraw {newer}"
+                ));
+            }
             line(&offered.sentence(hardware, if is_for_all { "here" } else { "that you named" }))?;
             if offered.fits + offered.unknown > 0 {
                 line(RESTARTS)?;
@@ -252,7 +260,12 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
                 .map(drop)
         }
         FirmwareVerb::Withdraw { common, image } => {
-            let said = |image: &u32| format!("image {image} is offered no more");
+            let all: Vec<ImageView> = common.ask(&Request::Firmware {}).await?;
+            let known = all.iter().find(|known| known.image == image);
+            let what = known.map(|known| format!(" (version {} for {})", known.version, known.hardware));
+            let said = |image: &u32| {
+                format!("image {image}{} is offered no more", what.as_deref().unwrap_or_default())
+            };
             common.print(&Request::WithdrawFirmware { image }, said).await.map(drop)
         }
     }

@@ -173,7 +173,12 @@ impl Ward {
             };
             devices.iter_mut().filter_map(due).collect()
         };
-        for (device, runs) in due {
+        self.offer(due).await;
+    }
+
+    /// Offers each the newest that there is for it.
+    async fn offer(&self, devices: Vec<(DeviceId, Firmware)>) {
+        for (device, runs) in devices {
             match self.firmware_offer(device, runs).await {
                 Ok(Some(offer)) => drop(self.instruct(device, Instruction::Offer(offer))),
                 Ok(None) => {}
@@ -408,6 +413,7 @@ impl Ward {
         };
         let (hardware, version) = (published.hardware.clone(), published.version);
         let for_all = self.store.read(move |view| view.firmware_for(&hardware, version - 1)).await?;
+        let kept = self.store.list(|view| view.firmware()).await?;
         let state = self.state();
         for (device, runs) in fitting {
             let tried = state.trials.newest_for(device, &runs).filter(|trial| trial.image.version >= version);
@@ -423,7 +429,7 @@ impl Ward {
                     .send(&ClientId::Wearable(device), Outbound::Instruction(Instruction::Offer(offer)));
             }
         }
-        Ok(image_view(&published, &named))
+        Ok(image_view(&published, &named, &kept))
     }
 
     /// Writes down that an image is published. Of one that is only tried the store keeps nothing but that its number is taken.
@@ -463,9 +469,9 @@ impl Ward {
     /// [`WearableError::People`].
     pub async fn firmware(&self) -> Result<Vec<ImageView>, WearableError> {
         let kept = self.store.list(|view| view.firmware()).await?;
-        let kept = kept.iter().map(|image| image_view(image, &BTreeSet::new()));
-        Ok(kept
-            .chain(self.state().trials.iter().map(|trial| image_view(&trial.image, &trial.only)))
+        let for_all = kept.iter().map(|image| image_view(image, &BTreeSet::new(), &kept));
+        Ok(for_all
+            .chain(self.state().trials.iter().map(|trial| image_view(&trial.image, &trial.only, &kept)))
             .collect())
     }
 
@@ -477,6 +483,8 @@ impl Ward {
         let now = self.now().wall;
         let told = Happening::FirmwareWithdrawn { image, by: by.clone() };
         let noted = told.clone();
+        let gone =
+            self.firmware().await?.into_iter().find(|known| known.image == image && known.behind.is_none());
         let was_tried = self.state().trials.withdraw(image);
         let withdrawn = self.store.write(move |ledger| {
             let is_gone = was_tried || ledger.withdraw_firmware(image)?;
@@ -486,6 +494,15 @@ impl Ward {
             return Err(WearableError::NoSuchImage(image));
         }
         self.publish(told);
+        // An older one may have waited behind it.
+        let was_offered = |(id, device): (&DeviceId, &Device)| {
+            let (runs, gone) = (device.firmware()?, gone.as_ref()?);
+            let is_for_it = gone.only.is_empty() || gone.only.contains(&id.to_string());
+            (is_for_it && runs.hardware.as_str() == gone.hardware && runs.version < gone.version)
+                .then(|| (*id, runs.clone()))
+        };
+        let devices = self.state().devices.iter().filter_map(was_offered).collect();
+        self.offer(devices).await;
         Ok(image)
     }
 
@@ -536,8 +553,11 @@ fn updated(device: DeviceId, update: FirmwareStatus) -> Happening {
     Happening::Firmware { device, update: UpdateView::new(update) }
 }
 
-fn image_view(image: &PublishedImage, only: &BTreeSet<DeviceId>) -> ImageView {
+fn image_view(image: &PublishedImage, only: &BTreeSet<DeviceId>, for_all: &[PublishedImage]) -> ImageView {
+    let newer =
+        for_all.iter().filter(|other| other.hardware == image.hardware && other.version > image.version);
     ImageView {
+        behind: newer.max_by_key(|other| other.version).map(|other| other.image),
         image: image.image,
         hardware: image.hardware.to_string(),
         version: image.version,

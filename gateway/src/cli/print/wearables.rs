@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use protocol::{
     image::Refusal,
+    reading::Reason,
     time::{Readable, UnixMillis},
 };
 
@@ -34,7 +35,7 @@ pub(in crate::cli) fn wearables(
     // What holds for fifty is said once.
     let mut shared: Vec<(String, Vec<String>)> = Vec::new();
     for wearable in &sorted {
-        for note in notes(wearable, is_wide) {
+        for note in dead_sensors(wearable, patients).into_iter().chain(notes(wearable, is_wide)) {
             match shared.iter_mut().find(|(known, _)| *known == note) {
                 Some((_, names)) => names.push(name(wearable)),
                 None => shared.push((note, vec![name(wearable)])),
@@ -168,6 +169,20 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
         ],
         rows,
     )
+}
+
+/// It is connected and sends, so nothing else in the list tells of this.
+fn dead_sensors(wearable: &WearableView, patients: &[PatientView]) -> Option<String> {
+    let readings = patients.iter().filter(|bed| bed.id == wearable.patient).flat_map(|bed| &bed.readings);
+    let own = readings.filter(|reading| reading.current && reading.device == wearable.id);
+    let dead = own.filter(|reading| reading.quantity.why_not() == Some(&Reason::NO_SIGNAL.to_string()));
+    let names: Vec<&str> = dead.map(|reading| &*reading.quantity.name).collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "NO SIGNAL for {}: a sensor does not answer; restart the device, or change it",
+            names.join(", ")
+        )
+    })
 }
 
 /// What of a wearable takes a sentence.

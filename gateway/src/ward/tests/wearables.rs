@@ -220,7 +220,13 @@ async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_f
     ward.withdraw_firmware(image, &by).await.unwrap();
     assert!(!is_offered(&ward, named).await);
 
-    publish(b"new", &["0707"]).await.unwrap();
+    let newer = Header::sign(b"bad", &runs.hardware, 5, &maker).unwrap();
+    let newer = ward.publish_firmware(&[&newer.bytes()[..], b"bad"].concat(), None, &[], &by).await.unwrap();
+    offers();
+    assert_eq!(publish(b"new", &["0707"]).await.unwrap().behind, Some(newer.image));
+    assert_eq!(offers(), [0, 0]);
+    ward.withdraw_firmware(newer.image, &by).await.unwrap();
+    assert_eq!(offers(), [1, 0], "what waited behind it");
     assert_eq!(publish(b"new", &["0808"]).await.unwrap().only.len(), 2, "a few more");
     offers();
     publish(b"new", &[]).await.unwrap();

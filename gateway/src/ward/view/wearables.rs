@@ -167,4 +167,7 @@ pub struct ImageView {
     /// The UUIDs of the wearables that alone are offered it, until the gateway ends; absent: all are.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub only: Vec<String>,
+    /// The number of a newer image that all are offered in its place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub behind: Option<u32>,
 }
