@@ -3,6 +3,7 @@
 use std::{fmt, str::FromStr, time::Duration};
 
 use serde::{Deserialize, Serialize};
+use strum::IntoEnumIterator;
 
 use super::limits::{Level, Sign};
 
@@ -19,7 +20,7 @@ pub enum Priority {
 }
 
 /// What an alarm tells of, in the order in which it stands where several are said of a bed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::EnumIter)]
 #[serde(try_from = "String", into = "String")]
 pub enum Condition {
     /// The heart does not beat: the ECG shows none, and no pulse speaks against it.
@@ -42,6 +43,8 @@ pub enum Condition {
     LooseElectrode,
     /// The finger sensor is off.
     FingerOff,
+    /// A device sends, and its sensors tell it nothing.
+    NoSignal,
     /// Values that cannot be true, for long.
     Implausible(Sign),
     /// No emergency reaches the patient until somebody at their computer presses r.
@@ -76,34 +79,12 @@ impl Condition {
 
     /// All that there are.
     pub fn all() -> impl Iterator<Item = Self> {
-        let signs = |of: fn(Sign) -> Self| Sign::ALL.into_iter().map(of);
-        let others = [
-            Self::NoHeartbeat,
-            Self::Help,
-            Self::DevicesDisagree,
-            Self::NoPulse,
-            Self::NoData,
-            Self::ElectrodeOff,
-            Self::LooseElectrode,
-            Self::FingerOff,
-            Self::SignedOut,
-            Self::ComputerLost,
-            Self::Battery,
-            Self::DeviceOff,
-            Self::DeviceCopied,
-            Self::Replayed,
-            Self::Gap,
-            Self::Clock,
-            Self::Storage,
-            Self::Score,
-            Self::ObservationDue,
-            Self::Question,
-        ];
-        others
-            .into_iter()
-            .chain(signs(Self::TooLow))
-            .chain(signs(Self::TooHigh))
-            .chain(signs(Self::Implausible))
+        Self::iter().flat_map(|condition| match condition {
+            Self::TooLow(_) => Sign::ALL.map(Self::TooLow).to_vec(),
+            Self::TooHigh(_) => Sign::ALL.map(Self::TooHigh).to_vec(),
+            Self::Implausible(_) => Sign::ALL.map(Self::Implausible).to_vec(),
+            other => vec![other],
+        })
     }
 
     /// For how long it must be so before it is an alarm: sensors slip for a moment.
@@ -111,7 +92,11 @@ impl Condition {
     pub const fn held(self) -> Duration {
         Duration::from_secs(match self {
             Self::NoPulse => 10,
-            Self::DevicesDisagree | Self::ElectrodeOff | Self::LooseElectrode | Self::FingerOff => 5,
+            Self::DevicesDisagree
+            | Self::ElectrodeOff
+            | Self::LooseElectrode
+            | Self::FingerOff
+            | Self::NoSignal => 5,
             Self::Clock => 60,
             Self::Score => 300,
             _ => 0,
@@ -139,6 +124,7 @@ impl Condition {
             Self::ElectrodeOff => "ECG electrode off".into(),
             Self::LooseElectrode => "check electrodes: pulse, no beat".into(),
             Self::FingerOff => "finger sensor off".into(),
+            Self::NoSignal => "sensors give no signal: change the device".into(),
             Self::Implausible(sign) => format!("{} cannot be true: check the sensor", sign.label()),
             Self::SignedOut => "signed out: gets NO emergencies".into(),
             Self::ComputerLost => "computer off".into(),
@@ -152,6 +138,15 @@ impl Condition {
             Self::Score => "NEWS2".into(),
             Self::ObservationDue => "observation due".into(),
             Self::Question => "question not answered".into(),
+        }
+    }
+
+    /// The vital sign whose values it tells of.
+    #[must_use]
+    pub const fn sign(self) -> Option<Sign> {
+        match self {
+            Self::TooLow(sign) | Self::TooHigh(sign) | Self::Implausible(sign) => Some(sign),
+            _ => None,
         }
     }
 
@@ -201,6 +196,7 @@ impl fmt::Display for Condition {
             Self::ElectrodeOff => "electrode_off",
             Self::LooseElectrode => "loose_electrode",
             Self::FingerOff => "finger_off",
+            Self::NoSignal => "no_signal",
             Self::SignedOut => "signed_out",
             Self::ComputerLost => "computer_lost",
             Self::Battery => "battery",

@@ -52,11 +52,12 @@ impl fmt::Display for Level {
 }
 
 /// A vital sign that has limits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "described", derive(clap::ValueEnum))]
 #[serde(rename_all = "snake_case")]
 pub enum Sign {
     /// From the ECG; where that gives none, from the pulse.
+    #[default]
     HeartRate,
     /// Oxygen in the blood.
     SpO2,

@@ -9,9 +9,10 @@ use crate::{
     ward::{
         Ward,
         alarms::Priority,
+        news2::Part,
         pairing::PeopleError,
         picture::AT_ONCE,
-        view::{AlarmView, AlertKind, AlertReport, EpisodeView},
+        view::{AlarmView, AlertKind, AlertReport, EpisodeView, LimitsView, ObservedView},
     },
     web::handover::{Bed, Left, Style, translated, write},
     when,
@@ -47,14 +48,23 @@ pub(crate) async fn page(
         let trend = ward.trend(&id, since, until, step).await.map(|trend| translated(trend, german));
         let person = ward.known(&id);
         let admitted = person.as_ref().map_or(since, |person| person.admitted);
-        let score = ward.news2(Some(&id)).unwrap_or_default().into_iter().next();
-        let observed =
-            score.into_iter().flat_map(|score| score.parts).filter(|part| part.by.is_some()).collect();
+        let observed = ward.observed(&id).await.map(|all| still_told(all, since));
+        let limits = person.as_ref().map(|person| LimitsView::new(&person.limits));
         let alarms = alarms(ward, id, since).await?;
         let unread = unread(&alerts, &patient.id, until);
         let (notes, phone) =
             person.map(|person| (person.details.notes, person.details.phone)).unwrap_or_default();
-        beds.push(Bed { patient, notes, phone, observed, since: since.max(admitted), trend, alarms, unread });
+        beds.push(Bed {
+            patient,
+            notes,
+            phone,
+            limits,
+            observed,
+            since: since.max(admitted),
+            trend,
+            alarms,
+            unread,
+        });
     }
     let mut people = ward.people(true).await?;
     people.retain(|person| {
@@ -79,6 +89,17 @@ pub(crate) async fn page(
         write(beds, &left, &emergencies, &clinic, since..until, german, style)
     });
     Ok(written.await.map_err(|_| StoreError::Closed)?)
+}
+
+/// Of all observations, the newest first: those since then, and each older one that is the last to tell of a sign, however overdue that is.
+fn still_told(mut observed: Vec<ObservedView>, since: UnixMillis) -> Vec<ObservedView> {
+    let mut untold = Part::ALL.to_vec();
+    observed.retain(|one| {
+        let (signs, before) = (one.observation.signs().unwrap_or_default(), untold.len());
+        untold.retain(|part| signs.get(*part).is_none());
+        untold.len() < before || when::parsed(&one.time) >= Some(since)
+    });
+    observed
 }
 
 /// The alarms of a patient that called somebody since then.

@@ -156,8 +156,7 @@ impl Api {
             self.note_refusal(&request, by).await;
             return Err(refusal);
         }
-        if self.facts.is_only_shown && !matches!(request.right(), Right::See | Right::Export | Right::Record)
-        {
+        if self.facts.is_only_shown && !request.right().only_reads() {
             let said = "this is a backup that is only looked at; nothing can be changed in it";
             return Err(Stop::new(Exit::Failed, said).coded("only_shown"));
         }
@@ -205,6 +204,13 @@ impl Api {
             }
             Request::Discharge { patient } => {
                 let patient = self.named(&patient).await?;
+                // It would outlast their stay, with no name or telephone number beside it.
+                if ward.calls_in_vain(&patient) {
+                    let said = format!(
+                        "not discharged: {patient} has called for help, and nobody has taken that call; take it first"
+                    );
+                    return Err(Stop::new(Exit::Failed, said).coded("alarm_open"));
+                }
                 value(&ward.discharge(&patient, by).await.map_err(people)?)
             }
             Request::Clinic { name: None, phone: None } => value(&ward.clinic()),
@@ -342,9 +348,10 @@ impl Api {
             Request::Offers { patient } => {
                 let mut offers = ward.offers().await.map_err(people)?;
                 offers.retain(|offer| self.may_pair(by, &offer.patient));
-                offers.retain(|offer| {
-                    patient.as_ref().is_none_or(|id| id.eq_ignore_ascii_case(&offer.patient))
-                });
+                if let Some(patient) = patient {
+                    let patient = self.named(&patient).await?;
+                    offers.retain(|offer| offer.patient == patient.as_str());
+                }
                 value(&offers)
             }
             Request::DisconnectAll {} => value(&ward.disconnect_all(by)),

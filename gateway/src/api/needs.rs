@@ -5,8 +5,7 @@ use super::{Request, rights::Right};
 impl Request {
     /// Whether an old copy answers it as if nothing were wrong.
     pub(crate) fn may_be_stale(&self) -> bool {
-        matches!(self.right(), Right::See | Right::Export | Right::Record)
-            && !matches!(self, Self::Status {} | Self::Second {})
+        self.right().only_reads() && !matches!(self, Self::Status {} | Self::Second {})
     }
 
     pub(super) const fn right(&self) -> Right {

@@ -158,12 +158,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_alarm_is_seen_to_before_an_erasure_and_its_number_is_not_given_again() {
+    async fn a_call_is_seen_to_before_a_discharge_or_an_erasure_and_its_number_is_not_given_again() {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
         ask(&api, "a", json!({"verb": "admit", "person": {"name": "Ann"}})).await.unwrap();
         api.ward.take_help(&"P001".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
-        ask(&api, "a", json!({"verb": "discharge", "patient": "P001"})).await.unwrap();
+        let discharge = ask(&api, "a", json!({"verb": "discharge", "patient": "P001"}));
+        assert_eq!(discharge.await, Err("alarm_open".into()));
+        // As if the call had come in the middle of it.
+        api.ward.discharge(&"P001".parse().unwrap(), &By::program("a test")).await.unwrap();
         let erase = || ask(&api, "a", json!({"verb": "erase", "patient": "P001", "confirmed": true}));
         assert_eq!(erase().await, Err("alarm_open".into()));
         ask(&api, "a", json!({"verb": "take_alarm", "alarm": 1})).await.unwrap();

@@ -77,6 +77,11 @@ impl Right {
         Erase, Maintain, Staff, Export, Backup, Open, Record, Forget, Phone,
     ];
 
+    /// Whether what needs it changes nothing.
+    pub(super) const fn only_reads(self) -> bool {
+        matches!(self, See | Export | Record)
+    }
+
     /// Whether it is about what only the gateway that all follow can do or remember.
     pub(super) const fn is_lost_in_an_old_copy(self) -> bool {
         match self {

@@ -156,6 +156,10 @@ pub(super) fn named(id: &str, name: &str, room: &str) -> PatientView {
 pub(super) fn need(condition: Condition, text: &str) -> AlarmView {
     let is_heart = condition == Condition::NoHeartbeat;
     AlarmView {
+        phone: None,
+        sign: None,
+        value: None,
+        risk: None,
         better: false,
         alarm: 1,
         patient: None,

@@ -87,10 +87,7 @@ impl State {
 
     /// The insecure link over which the value came that an alarm rests on.
     fn origin_of(&self, alarm: &Alarm) -> Option<String> {
-        let is_of_value = matches!(
-            alarm.condition,
-            Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Implausible(_)
-        );
+        let is_of_value = alarm.condition.sign().is_some();
         let is_old = alarm.device.is_some_and(|device| self.legacy.has(device));
         (is_of_value && is_old).then(|| Method::INSECURE_LINK.to_string())
     }
@@ -109,7 +106,10 @@ impl State {
             {
                 // Samples that come late say since when.
                 (Condition::NoHeartbeat, Some(stopped), _) => stopped.lasts(now.mono),
-                (Condition::NoData, _, Some(newest)) if alarm.gone.is_none() => newest.age(now.mono),
+                // A device that feels no body still sends.
+                (Condition::NoData, _, Some(newest)) if alarm.gone.is_none() => {
+                    newest.age(now.mono).max(alarm.began.elapsed(now.mono))
+                }
                 _ => alarm.began.elapsed(now.mono),
             };
         let with = if alarm.is_called() || alarm.call.owner().is_some() {
@@ -127,6 +127,16 @@ impl State {
                 .is_some_and(|heart| heart.beats || heart.has_pulse)
         {
             let text = format!("{} (beats again, not sure yet)", view.text);
+            view.what = Some(std::mem::replace(&mut view.text, text));
+        }
+        // Else a heart that has stopped since reads as one that is a little fast.
+        if let Condition::TooLow(sign) | Condition::TooHigh(sign) = alarm.condition
+            && alarm.gone.is_none()
+            && !patient
+                .and_then(|patient| self.watching.watches.get(patient))
+                .is_some_and(|watch| watch.is_measured(sign, now.mono))
+        {
+            let text = format!("{} (last value, none now)", view.text);
             view.what = Some(std::mem::replace(&mut view.text, text));
         }
         AlarmView { origin: self.origin_of(alarm), ..view }

@@ -62,6 +62,15 @@ pub(super) fn without_call(sample: &Sample) -> Cow<'_, Sample> {
 }
 
 impl Ward {
+    /// Whether a patient has called for help, and nobody has taken that.
+    pub(crate) fn calls_in_vain(&self, patient: &PatientId) -> bool {
+        self.state()
+            .watching
+            .alarms
+            .get(Some(patient), Condition::Help)
+            .is_some_and(|call| call.call.owner().is_none())
+    }
+
     /// A patient's program says that the patient calls for help, or needs none any more.
     pub(crate) fn take_help(&self, patient: &PatientId, help: Help) {
         self.with_alarms(|state, now| {

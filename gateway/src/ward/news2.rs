@@ -331,6 +331,13 @@ pub struct Total {
 }
 
 impl Total {
+    /// As an alarm has kept it. One that is low has called because of a single sign.
+    pub(crate) fn of_alarm(value: Option<alarms::Level>) -> Self {
+        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a score is 0 to 20")]
+        let points = value.map_or(0, |value| value.to_f64().clamp(0.0, 20.0) as u8);
+        Self { points, has_three: true }
+    }
+
     /// What it means.
     #[must_use]
     pub const fn risk(self) -> Risk {

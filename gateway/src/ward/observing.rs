@@ -198,9 +198,7 @@ impl State {
 
     /// An alarm stood when the gateway ended: the score was so high.
     pub(super) fn resume_score(&mut self, patient: &PatientId, value: Option<Level>) {
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a score is 0 to 20")]
-        let points = value.map_or(0, |value| value.to_f64().clamp(0.0, 20.0) as u8);
-        self.charts.entry(patient.clone()).or_default().floor = Total { points, has_three: true };
+        self.charts.entry(patient.clone()).or_default().floor = Total::of_alarm(value);
     }
 
     /// The score of a patient of whom something was observed, for screens.
@@ -292,7 +290,7 @@ impl Ward {
         let observed = observed.await?;
         let mut state = self.state();
         for Observed { patient, at, by, observation, score } in observed.into_iter().flatten() {
-            // Devices may have measured these since, and nobody knows what.
+            // Devices may have measured these since, and nobody knows what: that they were good counts no more, that they were bad does.
             let has_monitor =
                 state.worn_by(&patient).iter().any(|worn| state.brokered.contains(&worn.device));
             let is_old = |part: &Part| match part {
@@ -302,10 +300,16 @@ impl Ward {
                 Part::Consciousness | Part::Temperature => false,
             };
             let is_measured = state.worn_by(&patient).iter().any(|worn| !state.legacy.has(worn.device));
-            let old = Part::ALL.into_iter().filter(is_old).filter(|_| is_measured);
             let Ok(signs) = observation.signs() else { continue };
-            let signs = old.fold(signs, |signs, part| signs.with(part, None));
+            let scored = signs.score(state.scale(&patient));
+            let is_good = |part: &Part| scored.points(*part).is_none_or(|points| points == 0);
+            let old = Part::ALL.into_iter().filter(is_old).filter(is_good).filter(|_| is_measured);
             let chart = state.charts.entry(patient).or_default();
+            // A good value has taken the place of an earlier bad one all the same.
+            old.clone()
+                .filter(|part| signs.get(*part).is_some())
+                .for_each(|part| drop(chart.known.remove(&part)));
+            let signs = old.fold(signs, |signs, part| signs.with(part, None));
             chart.take(&signs, Moment::ago(now, now.wall.since(at)), Some(&by));
             if let Some(score) = score {
                 chart.hurry(score);

@@ -17,7 +17,7 @@ use protocol::{
 
 use super::{
     State, Ward,
-    alarms::{Alarm, Priority},
+    alarms::{Alarm, Condition, Priority},
     beds::{self, Newest},
     elapsed_ms,
     event::{QuantityView, rfc3339},
@@ -174,8 +174,11 @@ impl Ward {
         let beyond = watched.map(|person| beds::beyond(&readings, &person.limits, now)).unwrap_or_default();
         let readings: Vec<Reading> = readings.iter().map(|reading| reading_view(reading, now)).collect();
         let mut needs: Vec<&Alarm> = state.watching.alarms.of(patient).collect();
-        // First what calls somebody and nobody has taken.
-        let waits = |alarm: &Alarm| alarm.call.owner().is_none() && alarm.urgency() > Priority::Low;
+        // First what calls somebody and nobody has taken; a heart that stands still gives way to nothing.
+        let waits = |alarm: &Alarm| {
+            alarm.call.owner().is_none() && alarm.urgency() > Priority::Low
+                || alarm.condition == Condition::NoHeartbeat
+        };
         needs.sort_by_key(|alarm| (Reverse(waits(alarm)), Reverse(alarm.urgency()), alarm.condition));
         PatientView {
             id: patient.to_string(),

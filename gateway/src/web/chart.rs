@@ -212,7 +212,7 @@ impl Chart<'_> {
             .label_style(label.clone())
             .x_labels(ticks.len())
             .x_label_formatter(&|at| if self.is_last { said(*at, form) } else { String::new() })
-            .y_labels(4)
+            .y_labels(if panel.dim_in_pixel().1 < 2 * ROOMY { 3 } else { 4 })
             .y_label_formatter(&|value| {
                 if span < 5.0 { format!("{value:.1}") } else { format!("{value:.0}") }
             })

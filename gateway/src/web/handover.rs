@@ -1,139 +1,30 @@
 //! What the next shift has to know of each patient, on a page that can be printed.
 
-use std::{collections::BTreeMap, ops::Range, sync::LazyLock, time::Duration};
+mod says;
+
+use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use protocol::time::{Readable, UnixMillis};
 
+use self::says::Says;
 use super::{chart, page::Files};
 use crate::{
-    console::{self, bed::Sign},
+    console,
     ward::{
-        alarms::{Condition, Standing, State, Step},
+        alarms::{Condition, Standing, Step},
         pairing::PeopleError,
-        view::{AlarmView, AlertReport, EpisodeView, PartView, PatientView, PersonView, TrendView},
+        view::{
+            AlarmView, AlertReport, EpisodeView, LimitsView, ObservedView, PatientView, PersonView, TrendView,
+        },
     },
     when,
 };
 
 /// A drawing of a patient's time, in pixels.
-const SIZE: (u32, u32) = (900, 300);
+const SIZE: (u32, u32) = (900, 360);
 /// So long without a value is a gap that the next shift reads of.
 const GAP: Duration = Duration::from_secs(600);
-
-/// What the pages say, by key: in English and in German.
-static WORDS: LazyLock<BTreeMap<String, [String; 2]>> = LazyLock::new(|| {
-    let words = Files::get("words.json").map(|file| file.data).unwrap_or_default();
-    serde_json::from_slice(&words).unwrap_or_default()
-});
-
-/// Says things in somebody's language.
-#[derive(Clone, Copy)]
-struct Says {
-    german: bool,
-}
-
-impl Says {
-    fn t<'a>(self, key: &'a str) -> &'a str
-    where
-        'static: 'a,
-    {
-        WORDS.get(key).map_or(key, |[english, german]| if self.german { german } else { english })
-    }
-
-    fn moment(self, time: &str, now: UnixMillis) -> String {
-        when::parsed(time).map_or_else(String::new, |time| when::moment_in(time, now, self.german))
-    }
-
-    /// `Anna Berg, room 12`.
-    fn who(self, id: &str, name: Option<&str>, room: Option<&str>) -> String {
-        let room = room.map(|room| format!(", {}", self.t("room").replace("{room}", room)));
-        format!("{}{}", name.unwrap_or(id), room.unwrap_or_default())
-    }
-
-    /// `HR 72 /min · SpO2 -- · RESP 14 /min · TEMP 36.8 °C (skin) · measured 14:03:22`; nothing if nothing ever was. An age
-    /// would be wrong by the time that the page is read.
-    fn numbers(self, bed: &console::bed::Bed<'_>, now: UnixMillis) -> Option<String> {
-        let taken = UnixMillis(now.0.saturating_sub(u64::try_from(bed.age()?.as_millis()).ok()?));
-        let taken = self.t("measured.at").replace("{time}", &when::moment_in(taken, now, self.german));
-        let said = |sign: Sign| {
-            let number = bed.number(sign);
-            let Some(value) = number.value else { return format!("{} --", sign.label()) };
-            let label = if number.is_pulse { self.t("part_of_score.pulse") } else { sign.label() };
-            let doubt = if number.is_plausible { "" } else { "?" };
-            let skin = if number.is_skin { format!(" ({})", self.t("skin")) } else { String::new() };
-            format!("{label} {value}{doubt} {}{skin}", sign.unit())
-        };
-        let pressure = bed.pressure().value.map(|both| format!("{} {both} mmHg", self.t("observe.pressure")));
-        Some(Sign::ALL.map(said).into_iter().chain(pressure).chain([taken]).collect::<Vec<_>>().join(" · "))
-    }
-
-    /// `systolic blood pressure 95 mmHg (Ann, 14:03:22)`.
-    fn part(self, PartView { part, value, by, time, .. }: &PartView, now: UnixMillis) -> String {
-        let name = serde_json::to_value(part)
-            .ok()
-            .and_then(|part| Some(format!("part_of_score.{}", part.as_str()?)));
-        let (name, value) = (name.unwrap_or_default(), value.clone().unwrap_or_default());
-        let said = [format!("given.{value}"), format!("awake.{}", value.get(..1).unwrap_or_default())];
-        let value = match said.iter().find(|key| WORDS.contains_key(*key)) {
-            Some(key) => self.t(key).to_owned(),
-            None => format!("{} {value}", self.t(&name)),
-        };
-        let time = time.as_deref().map_or_else(String::new, |time| self.moment(time, now));
-        format!("{value} ({}, {time})", by.as_deref().unwrap_or_default())
-    }
-
-    /// Why somebody has not read an alert: `computer off since 14:03:22`.
-    fn why(self, reason: &str, now: UnixMillis) -> String {
-        let (said, since) =
-            reason.split_once(" since ").map_or((reason, None), |(said, since)| (said, Some(since)));
-        let key = format!("unread.{said}");
-        let said = if WORDS.contains_key(&key) { self.t(&key) } else { said };
-        let since = since
-            .map(|since| format!(" {}", self.t("since_then").replace("{time}", &self.moment(since, now))));
-        format!("{said}{}", since.unwrap_or_default())
-    }
-
-    fn worst(self, alarm: &AlarmView) -> String {
-        let worst = alarm.worst.filter(|_| alarm.plain_text().contains(['<', '>']));
-        worst.map_or_else(String::new, |worst| {
-            format!(", {}", self.t("worst").replace("{value}", &worst.to_string()))
-        })
-    }
-
-    fn lasted(self, alarm: &AlarmView) -> String {
-        let time = Readable(Duration::from_millis(alarm.for_ms)).to_string();
-        if matches!(alarm.state, State::Latched | State::Off) {
-            time
-        } else {
-            self.t("lasts").replace("{time}", &time)
-        }
-    }
-
-    fn origin(self, origin: &str) -> String {
-        self.t(&format!("origin.{origin}")).to_owned()
-    }
-
-    fn alarm(self, alarm: &AlarmView) -> String {
-        let origin = alarm.origin.as_ref().map(|origin| format!(" ({})", self.origin(origin)));
-        self.condition(alarm) + &origin.unwrap_or_default()
-    }
-
-    fn condition(self, alarm: &AlarmView) -> String {
-        let condition = alarm.condition.to_string();
-        let text = alarm.plain_text();
-        if condition.ends_with("_implausible") {
-            return self.t("alarm.implausible").replace("{sign}", text.split(' ').next().unwrap_or_default());
-        }
-        // Numbers and limits are the same in all languages.
-        let key = format!("alarm.{condition}");
-        if !WORDS.contains_key(&key) {
-            return text.to_owned();
-        }
-        let number = text.split(' ').find(|word| word.parse::<u32>().is_ok());
-        self.t(&key).replace("{number}", number.unwrap_or_default())
-    }
-}
 
 /// A trend with the words that are drawn into it in somebody's language.
 pub(crate) fn translated(mut trend: TrendView, german: bool) -> TrendView {
@@ -148,7 +39,9 @@ pub(crate) struct Bed {
     pub(crate) patient: PatientView,
     pub(crate) notes: Option<String>,
     pub(crate) phone: Option<String>,
-    pub(crate) observed: Vec<PartView>,
+    pub(crate) limits: Option<LimitsView>,
+    /// The newest first.
+    pub(crate) observed: Result<Vec<ObservedView>, PeopleError>,
     /// Since when they are looked at here.
     pub(crate) since: UnixMillis,
     /// How their vital signs went, or why nobody can say.
@@ -240,9 +133,10 @@ fn place(patient: &PatientView) -> (bool, u32, String, String) {
 }
 
 fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
-    let Bed { patient, notes, observed, since, trend, alarms, unread, .. } = bed;
+    let Bed { patient, notes, limits, observed, since, trend, alarms, unread, .. } = bed;
     let now = console::bed::Bed::new(patient, Duration::ZERO);
     let views: Vec<AlarmView> = alarms.iter().map(|episode| episode.alarm.clone()).collect();
+    let limits = limits.iter().flat_map(|limits| says.limits(limits)).collect::<Vec<_>>().join("; ");
     // The score has its own line.
     let is_score = |need: &AlarmView| need.condition == Condition::Score;
     let drawn = match trend {
@@ -267,16 +161,20 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
             }
             @if let Some(numbers) = says.numbers(&now, until) { p { (numbers) } }
             @if let Some(score) = &patient.news2 {
-                p.urgent[patient.needs.iter().any(is_score)] { "NEWS2 " (score.short().trim_end()) ": " (says.t(&format!("risk.{}", score.shown_risk))) }
+                p.urgent[patient.needs.iter().any(is_score)] { (says.score(score, until)) }
             }
             @for need in patient.needs.iter().filter(|need| !is_score(need)) {
-                p class="urgent" { (says.alarm(need)) @if need.state == State::Latched { " (" (says.t("over")) ")" } }
+                p class="urgent" { (says.need(need)) }
             }
             @if let Some(since) = &patient.question_since { p class="urgent" { (says.t("question.since").replace("{time}", &says.moment(since, until))) } }
             @if let Some(score) = now.anomaly() { p { (says.t("anomaly")) " " (score) ". " (says.t("anomaly.about")) } }
             @if let Some(back) = &patient.standby_until { p { (says.t("away_until").replace("{time}", &says.moment(back, until))) } }
+            @if !limits.is_empty() { p { (says.t("limits.changed")) ": " (limits) } }
             @if let Some(notes) = notes { p { (says.t("notes")) ": " (notes) } }
-            @if !observed.is_empty() { p { (says.t("observed")) ": " (observed.iter().map(|part| says.part(part, until)).collect::<Vec<_>>().join("; ")) } }
+            @match observed {
+                Ok(observed) => (observations(observed, says, until)),
+                Err(error) => p class="urgent" { (says.t("observed")) ": " (error) },
+            }
             (drawn)
             (table(alarms, says))
             @for text in unread { p { (says.t("not_read")) ": " (text) } }
@@ -297,9 +195,26 @@ fn emergency(report: &AlertReport, beds: &[Bed], says: Says, until: UnixMillis) 
     html! {
         @if !missing.is_empty() {
             section {
-                h2 { (says.t("emergency")) " " (says.moment(&report.created, until)) ": " (report.text) }
+                h2 { @if report.cancels.is_none() { (says.t("emergency")) " " } (says.moment(&report.created, until)) ": " (report.text) }
                 p class="urgent" { (says.t("handover.unconfirmed")) }
                 ul { @for said in &missing { li { (said) } } }
+            }
+        }
+    }
+}
+
+/// What people observed; nothing if nobody did.
+fn observations(observed: &[ObservedView], says: Says, until: UnixMillis) -> Markup {
+    html! {
+        @if !observed.is_empty() {
+            table {
+                thead { tr { th { (says.t("observed")) } th { "NEWS2" } th { (says.t("what")) } th { (says.t("who")) } } }
+                tbody { @for ObservedView { time, total, observation, by, .. } in observed { tr {
+                    td { (says.moment(time, until)) }
+                    td { (total.map_or_else(|| says.t("risk.incomplete").to_owned(), |total| total.to_string())) }
+                    td { (says.observation(observation)) }
+                    td { (by) }
+                } } }
             }
         }
     }
@@ -348,39 +263,4 @@ fn gaps(trend: &TrendView, since: UnixMillis, until: UnixMillis) -> Vec<String> 
     let long = pairs.filter(|(from, to)| Duration::from_millis(to.saturating_sub(*from)) >= GAP);
     long.map(|(from, to)| format!("{} – {}", when::clock(UnixMillis(from)), when::clock(UnixMillis(to))))
         .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{console::fixtures, ward::view::Reading};
-
-    #[test]
-    fn numbers_stand_with_their_time_and_those_that_are_too_old_do_not() {
-        let reading = |name, text, current| Reading {
-            device: String::new(),
-            seq: 1,
-            quantity: fixtures::quantity(name, text, ""),
-            age_ms: 14_000,
-            current,
-            limit_ms: Some(20_000),
-            simulated: true,
-            origin: None,
-        };
-        let readings = vec![
-            reading("heart rate", "72", true),
-            reading("SpO2", "97", false),
-            reading("skin temperature", "36.8", true),
-        ];
-        let patient = PatientView { readings, ..fixtures::patient("P001") };
-        assert_eq!(
-            Says { german: true }
-                .numbers(&console::bed::Bed::new(&patient, Duration::ZERO), UnixMillis(15_000))
-                .unwrap(),
-            format!(
-                "HR 72 /min · SpO2 -- · RESP -- · TEMP 36.8 °C (Haut) · gemessen {}",
-                when::clock(UnixMillis(1_000))
-            )
-        );
-    }
 }

@@ -96,11 +96,11 @@ test("what is wrong with the gateway stands above the beds, and its times are re
   const said = await page.evaluate(async () => new (await import("/files/api.js")).Refused("failed", "since 2020-03-04T12:00:00Z").message);
   assert.match(said, /^since Mar \d, 2020 \d\d:\d\d$/);
   await go(page, "/bed/P001");
-  await page.getByRole("cell", { name: "at least 90" }).waitFor();
+  await page.getByRole("cell", { name: "below 90" }).waitFor();
   await page.context().close();
 });
 
-test("a call for help is taken by name, and the patient reads who comes", async () => {
+test("a call for help is taken by name, and the patient reads who has it", async () => {
   const patient = await ward.computer("P003");
   const page = await owner();
   patient.child.stdin.write("help\n");
@@ -270,7 +270,7 @@ test("a bed's past is read by pointing, enlarged by dragging, and a table; the h
   assert.ok((await table.text()).trim().split("\n").length > 10);
   await page.goto(`${ward.at.web}/handover?hours=8&german=false`);
   await page.getByRole("heading", { name: "Ben <b>Carr</b>, room 2" }).waitFor();
-  await page.locator("section", { hasText: "Cem Ak, room 3" }).getByText(/systolic blood pressure 95 mmHg \(Ann/).waitFor();
+  await page.locator("section", { hasText: "Cem Ak, room 3" }).getByRole("row", { name: /blood pressure 95\/\d+, .* Ann$/ }).waitFor();
   assert.ok(await page.locator("section svg").count() >= 3);
   await page.locator("section", { hasText: "Cem Ak, room 3" }).getByText(/^HR \d+ .*\(skin\) · measured/).waitFor();
   await page.screenshot({ path: join(pictures, "handover.png"), fullPage: true });
@@ -343,13 +343,13 @@ test("firmware is published from the page, and what is no signed image is refuse
   await page.getByRole("button", { name: "Publish firmware" }).click();
   const form = page.getByRole("dialog");
   const publish = async (name) => {
-    await form.getByLabel("File").setInputFiles(file(name));
+    await form.getByLabel("File", { exact: true }).setInputFiles(file(name));
     await form.getByRole("button", { name: "OK" }).click();
   };
   await publish("app.bin");
   await form.locator(".trouble").getByText(/image/).waitFor();
   await publish("v7.img");
-  await page.getByRole("row", { name: /other-board 7/ }).waitFor();
+  await page.getByRole("row", { name: /other-board 7 NO DEVICE .* not checked/ }).waitFor();
   await page.context().close();
 });
 

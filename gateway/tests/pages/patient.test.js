@@ -109,6 +109,8 @@ test("the other clinic's emergency goes over a text, which stays with its own cl
 test("who is discharged during a call reads whom to telephone, and has no button that cannot work", async () => {
   await press("I need help");
   await page.getByText("Help is called", { exact: true }).waitFor();
+  const call = JSON.parse(north.ask("alarms", "--json")).find(({ condition }) => condition === "help");
+  north.ask("alarm", "accept", String(call.alarm));
   north.ask("patient", "discharge", "P001", "--yes");
   await press(/Clinic North/);
   await page.getByText(/Clinic North no longer watches over you/).waitFor();

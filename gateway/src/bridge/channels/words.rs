@@ -120,8 +120,10 @@ pub(super) fn alarm(call: &Calling, is_simulated: bool, reader: &Reader) -> Note
         if alarm.owner.is_some() || call.is_unanswered() { String::new() } else { format!("{with}. ") };
     let how =
         if reader.has_buttons() || alarm.owner.is_some() { "" } else { " Take it at a screen of the ward." };
-    let text =
-        format!("{with}Alarm {}, since {}.{how}", alarm.alarm, when::moment_of(&alarm.since, reader.now));
+    // A number says who somebody is as well as a name does.
+    let phone = if reader.names { harmless(&alarm.telephone()) } else { String::new() };
+    let since = when::moment_of(&alarm.since, reader.now);
+    let text = format!("{with}Alarm {}, since {since}{phone}.{how}", alarm.alarm);
     Note { title: format!("{head} {}", about(alarm, is_simulated, reader)), text, ..Note::default() }
 }
 

@@ -165,6 +165,7 @@ impl State {
                 } else {
                     harmless(&alarm.text)
                 };
+                let name = name + &harmless(&alarm.telephone());
                 let place: Vec<String> = room.into_iter().chain([name, what]).collect();
                 let who = alarm.owner.as_deref().map_or_else(|| "taken".into(), names::owner);
                 self.say(Tone::Good, format!("{}: {}.", sentence::begin(&who), place.join(", ")), now);

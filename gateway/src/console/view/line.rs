@@ -1,6 +1,6 @@
 //! The line at the top that is always there: the alarm that somebody has to take, and with which keys.
 
-use host::text::columns;
+use host::text::{columns, harmless};
 use protocol::time::{Now, Readable};
 use ratatui::{
     Frame,
@@ -94,8 +94,10 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     let (room, name) = state.whereto(alarm);
     let who = room.as_ref().map_or_else(|| name.clone(), |room| format!("{room}, {name}"));
     let whence = &word.whence;
+    let phone = harmless(&alarm.telephone());
     let ways = [
-        format!(": {}{whence}{with}{}{long}", word.with(" for"), word.ends),
+        format!(": {}{whence}{phone}{with}{}{long}", word.with(" for"), word.ends),
+        format!(": {}{whence}{phone}{with}{long}", word.with(" for")),
         format!(": {}{whence}{with}{long}", word.with(" for")),
         format!(": {}{whence}{with}{short}", word.with("")),
         format!(": {}{whence}{with}{short}", word.text),
@@ -104,7 +106,7 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
         format!(": {}{short}", word.text),
     ];
     let left = |what: &String| width.saturating_sub(columns(&before) + columns(what));
-    let what = ways.iter().find(|what| left(what) >= columns(&who).min(WHO)).unwrap_or(&ways[6]);
+    let what = ways.iter().find(|what| left(what) >= columns(&who).min(WHO)).unwrap_or(&ways[7]);
     let left = left(what);
     let who = match room {
         _ if columns(&who) <= left => who,

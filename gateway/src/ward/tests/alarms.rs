@@ -514,6 +514,35 @@ async fn a_device_that_feels_no_body_monitors_nobody() {
     }
     let seen = beds(&bed.ward).await.remove(0);
     assert_eq!(found(&seen)[0], (Condition::NoData, Priority::High, State::On));
+    assert!(seen.needs[0].for_ms >= 120_000, "since it felt one, not since its last sample");
+}
+
+#[tokio::test]
+async fn a_device_whose_sensors_are_dead_is_an_alarm_within_seconds() {
+    let mut bed = Bed::new().await;
+    let dead = |quantity| (quantity, Err(Reason::NO_SIGNAL));
+    for (oxygen, alarms) in [((KnownQuantity::SPO2, Ok(97)), 0), (dead(KnownQuantity::SPO2), 1)] {
+        bed.hear(BODY, &[dead(HEART), oxygen]).await;
+        bed.wait(6);
+        let seen = bed.hear(BODY, &[dead(HEART), oxygen]).await;
+        assert_eq!(found(&seen), [(Condition::NoSignal, Priority::Low, State::On)].repeat(alarms));
+    }
+}
+
+#[tokio::test]
+async fn a_fast_heart_that_stops_does_not_go_on_reading_as_fast() {
+    let mut bed = Bed::new().await;
+    for said in [&[(HEART, Ok(130))][..], &[NO_BEAT, NO_PULSE]] {
+        for _ in 0..6 {
+            bed.hear(BODY, said).await;
+            bed.wait(5);
+        }
+    }
+    works(&bed.ward, "Ann").await;
+    bed.ward.take_alarm(bed.ward.alarms()[0].alarm, &by(), Some("Ann")).await.unwrap();
+    let needs = bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await.needs;
+    let texts: Vec<&str> = needs.iter().take(2).map(|need| &*need.text).collect();
+    assert_eq!(texts, ["NO HEARTBEAT", "HR 130 > 120 (last value, none now)"]);
 }
 
 #[tokio::test]
@@ -560,7 +589,9 @@ async fn the_handover_has_who_has_not_confirmed_an_emergency_and_the_alarms_of_w
     let (ward, by) = (&bed.ward, By::program("a test"));
     ward.discharge(&id("P001"), &by).await.unwrap();
     ward.write_journal().await.unwrap();
-    enter(ward, "B").await;
+    let other = enter(ward, "B").await.id;
+    let own = [(Sign::SpO2, Some("82..".parse().unwrap()))];
+    ward.limit(&id(&other), None, own.into(), &by).await.unwrap();
     let (kind, expires_in) = (view::AlertKind::Emergency, Duration::from_secs(60));
     ward.raise_alert(AlertRequest { kind, text: "Fire".into(), to: None, expires_in, cancels: None, by })
         .await
@@ -573,6 +604,7 @@ async fn the_handover_has_who_has_not_confirmed_an_emergency_and_the_alarms_of_w
     let written = page(true).await;
     let (here, left) = written.split_once("Discharged during this time").unwrap();
     assert!(here.contains(": Fire</h2>") && here.contains("<li>B: has no computer</li>"), "{here}");
+    assert!(here.contains("Own limits: SpO₂ % below 82 (urgent below 77)"), "{here}");
     assert!(left.contains("<td>NO HEARTBEAT</td>"), "{left}");
     assert!(!page(false).await.contains("<section>"), "nothing of other people's patients");
     bed.wait(61);

@@ -151,3 +151,18 @@ async fn what_is_taken_back_late_ends_no_newer_call() {
     call(&bed, 10);
     assert_eq!(found(&bed).unwrap().2, State::On);
 }
+
+#[tokio::test]
+async fn an_alarm_has_the_telephone_number_of_who_calls_or_has_no_room() {
+    let mut bed = Bed::new().await;
+    call(&bed, 0);
+    bed.hear(BODY, &[(HEART, Err(protocol::reading::Reason::NO_BEAT))]).await;
+    for (room, of_the_heart) in [("", Some("030 1234")), ("12", None)] {
+        let change =
+            serde_json::from_value(serde_json::json!({ "room": room, "phone": "030 1234" })).unwrap();
+        bed.ward.edit_person(&id("P001"), change, &by()).await.unwrap();
+        let alarms = bed.ward.alarms();
+        let phones: Vec<_> = alarms.iter().take(2).map(|alarm| alarm.phone.as_deref()).collect();
+        assert_eq!(phones, [of_the_heart, Some("030 1234")]);
+    }
+}

@@ -196,16 +196,16 @@ async fn the_anomaly_score_reaches_neither_news2_nor_an_alarm_nor_the_patient() 
 }
 
 #[tokio::test]
-async fn the_words_of_a_scores_alarm_never_ask_for_more_haste_than_its_mark() {
+async fn the_words_of_a_scores_alarm_ask_for_what_the_score_does_whatever_its_mark() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &WELL).await;
     observe(&bed.ward, Observation { systolic: Some(85.0), ..at_the_bed() }).await;
     let fast = [(KnownQuantity::HEART_RATE, Ok(115)), WELL[1], WELL[2]];
     for (wait, said, priority, text) in [
         (0, WELL, Urgency::Low, "NEWS2 3: ask a doctor"),
-        (0, fast, Urgency::Low, "NEWS2 5, rising: observe again"),
+        (0, fast, Urgency::Low, "NEWS2 5, rising: doctor NOW"),
         (31, fast, Urgency::Medium, "NEWS2 5: doctor NOW"),
-        (0, ILL, Urgency::Medium, "NEWS2 9, rising: doctor NOW"),
+        (0, ILL, Urgency::Medium, "NEWS2 9, rising: critical care NOW"),
         (0, WELL, Urgency::Medium, "NEWS2 3, was 9: ask a doctor"),
     ] {
         for _ in 0..wait {
@@ -214,5 +214,43 @@ async fn the_words_of_a_scores_alarm_never_ask_for_more_haste_than_its_mark() {
         }
         let need = bed.hear(BODY, &said).await.needs.remove(0);
         assert_eq!((need.priority, &*need.text), (priority, text));
+    }
+}
+
+#[tokio::test]
+async fn the_handover_has_what_was_observed_last_of_each_sign_however_overdue_it_is() {
+    let bed = Bed::new().await;
+    observe(&bed.ward, Observation { temperature: Some(36.1), ..Observation::default() }).await;
+    let ill = Observation { temperature: Some(38.4), oxygen: Some(true), ..at_the_bed() };
+    observe(&bed.ward, ill).await;
+    bed.wait(13 * 3_600);
+    observe(&bed.ward, Observation { pulse: Some(80.0), ..Observation::default() }).await;
+    let (since, style) = (UnixMillis(bed.ward.now().wall.0 - 3_600_000), crate::web::handover::Style::Linked);
+    let page = crate::api::handover::page(&bed.ward, |_| true, since, false, style).await.unwrap();
+    for said in [
+        "NEWS2: 4 by what is known",
+        "OVERDUE, and counted as last observed: air or oxygen, systolic blood pressure, consciousness, body temperature.",
+        "It still needs: breaths, SpO₂.",
+        "<td>blood pressure 105/70, A: alert, on oxygen, 38.4 °C</td>",
+        "<td>pulse 80</td>",
+    ] {
+        assert!(page.contains(said), "{said}: {page}");
+    }
+    assert!(!page.contains("36.1"), "a newer temperature is known, and it is of an earlier shift");
+}
+
+#[tokio::test]
+async fn breaths_that_a_nurse_found_worse_than_the_device_still_count_after_a_restart() {
+    for (counted, points) in [(&[23.0][..], 2), (&[23.0, 16.0], 0)] {
+        let mut bed = Bed::new().await;
+        bed.hear(BODY, &WELL).await;
+        for breaths in counted {
+            observe(&bed.ward, Observation { respiration: Some(*breaths), ..at_the_bed() }).await;
+            bed.wait(1);
+        }
+        bed.ward = restarted(&bed.ward).await;
+        let score = bed.ward.news2(Some(&id("P001"))).unwrap().remove(0);
+        let breaths = score.parts.iter().find(|part| part.part == Part::Respiration).unwrap();
+        assert_eq!(breaths.points.unwrap_or_default(), points, "{counted:?}");
     }
 }

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use super::patients::Without;
 use crate::{
     api::Role,
-    person::Person,
+    person::{Details, Person},
     ward::{
         alarms::{Alarm, Condition, Level, Limits, Priority, Profile, Range, Sign, Standing, State, Step},
         event::rfc3339,
-        news2::Risk,
+        news2::{Risk, Total},
     },
 };
 
@@ -29,6 +29,9 @@ pub struct AlarmView {
     /// Room or bed.
     #[serde(default)]
     pub room: Option<String>,
+    /// The patient's telephone number, while they call for help, or need somebody and have no room to go to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phone: Option<String>,
     /// What it tells of, such as `no_heartbeat` or `heart_rate_high`.
     pub condition: Condition,
     /// How soon somebody must come.
@@ -52,6 +55,15 @@ pub struct AlarmView {
     /// `insecure link`: it rests on a value of an old device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
+    /// The sign that it tells of, as screens call it: `HR`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sign: Option<String>,
+    /// The last value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<f64>,
+    /// What that calls for, if it is a score.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub risk: Option<Risk>,
     /// The worst value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worst: Option<f64>,
@@ -196,7 +208,11 @@ impl AlarmView {
             Some(advice) => (advice, Some(what)),
             None => (what, None),
         };
+        let is_far = |details: &&Details| alarm.condition == Condition::Help || details.room.is_none();
+        let phone =
+            details.filter(|_| call.is_some()).filter(is_far).and_then(|details| details.phone.clone());
         Self {
+            phone,
             alarm: alarm.number,
             patient: alarm.patient.as_ref().map(ToString::to_string),
             name: details.and_then(|details| details.name.clone()),
@@ -211,6 +227,9 @@ impl AlarmView {
             text,
             what,
             origin: None,
+            sign: alarm.condition.sign().map(|sign| sign.label().to_owned()),
+            value: alarm.better.map(|(_, now)| now).or(alarm.value).map(Level::to_f64),
+            risk: (alarm.condition == Condition::Score).then(|| Total::of_alarm(alarm.value).risk()),
             worst: alarm.worst.map(Level::to_f64),
             better: alarm.better.is_some(),
             ended: None,
@@ -238,6 +257,12 @@ impl AlarmView {
         self.origin.as_ref().map_or_else(String::new, |origin| format!(" ({origin})"))
     }
 
+    /// `, telephone 030 1234`, or nothing.
+    #[must_use]
+    pub fn telephone(&self) -> String {
+        self.phone.as_ref().map_or_else(String::new, |phone| format!(", telephone {phone}"))
+    }
+
     /// For how long it has been so, where that matters: how a device's battery came to be empty tells nobody anything.
     #[must_use]
     pub fn lasts(&self, later: Duration) -> Option<Duration> {
@@ -261,15 +286,6 @@ impl AlarmView {
     }
 }
 
-/// What a score calls for; where it is low, a single sign has brought it there.
-fn risk(value: Option<Level>) -> Risk {
-    match value.map_or(0.0, Level::to_f64) {
-        7.0.. => Risk::High,
-        5.0.. => Risk::Medium,
-        _ => Risk::LowMedium,
-    }
-}
-
 fn said(value: Option<Level>, alarm: &Alarm) -> String {
     value.map_or_else(|| "--".into(), |value| value.said(alarm.limit))
 }
@@ -290,12 +306,12 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String
         },
         Condition::Battery => format!("{whose}battery {value} %"),
         Condition::Score => format!("NEWS2 {}", said(alarm.worst, alarm)),
-        Condition::DeviceOff => format!("device {} is off", device.unwrap_or_default()),
+        Condition::DeviceOff if device.is_some() => format!("device {} is off", device.unwrap_or_default()),
         condition => whose + &condition.said(),
     }
 }
 
-/// The text of an alarm that says what is to be done. It never asks for more haste than the alarm's mark does, and says why if for less.
+/// The text of an alarm that says what is to be done.
 fn advice(alarm: &Alarm, what: &str) -> Option<String> {
     let value = said(alarm.value, alarm);
     let over = match alarm.condition {
@@ -309,7 +325,8 @@ fn advice(alarm: &Alarm, what: &str) -> Option<String> {
     Some(over + ": go soon")
 }
 
-/// A score changes at once. Its alarm becomes more urgent only when that lasts or somebody has observed it, and never less.
+/// A score changes at once, and with it what it calls for. Its alarm's mark rises only when that lasts or somebody has observed it, and
+/// never falls: the words say why the two differ.
 fn score(alarm: &Alarm, value: &str) -> String {
     if let Some((_, now)) = alarm.better {
         return format!(
@@ -318,7 +335,7 @@ fn score(alarm: &Alarm, value: &str) -> String {
             said(alarm.worst, alarm)
         );
     }
-    let risk = risk(alarm.value);
+    let risk = Total::of_alarm(alarm.value).risk();
     let marked = match alarm.priority {
         Priority::Low => Risk::LowMedium,
         Priority::Medium => Risk::Medium,
@@ -327,7 +344,6 @@ fn score(alarm: &Alarm, value: &str) -> String {
     match risk.cmp(&marked) {
         Ordering::Equal => format!("NEWS2 {value}: {}", risk.short()),
         Ordering::Less => format!("NEWS2 {value}, was {}: {}", said(alarm.worst, alarm), risk.short()),
-        Ordering::Greater if alarm.is_called() => format!("NEWS2 {value}, rising: {}", marked.short()),
-        Ordering::Greater => format!("NEWS2 {value}, rising: observe again"),
+        Ordering::Greater => format!("NEWS2 {value}, rising: {}", risk.short()),
     }
 }

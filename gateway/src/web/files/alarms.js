@@ -22,6 +22,9 @@ function place({ room, name, patient }) {
   return [room && t("room", { room }), patient ? live.nameOf(patient) : name ?? t("the_gateway")].filter(Boolean).join(", ");
 }
 
+/** @param {Alarm} alarm */
+const telephone = ({ phone }) => (phone ? `${t("person.phone")} ${phone}` : "");
+
 /** A button for an alarm that may change under the finger: it waits until the new one was read. @param {string} label @param {(alarm: Alarm) => unknown} act */
 function answerButton(label, act) {
   /** @type {Alarm | undefined} */
@@ -32,7 +35,7 @@ function answerButton(label, act) {
   const hold = (next) => {
     if (next?.alarm !== alarm?.alarm) since = live.now();
     alarm = next;
-    button.hidden = !next;
+    button.hidden = !next || !may("alarms");
     button.disabled = live.now() - since < UNREAD;
   };
   return { button, hold };
@@ -60,7 +63,7 @@ export function needsList(list) {
         line = { element: h("li", {}, text, " ", take.button, pass.button), text, hold };
         lines.set(key, line);
       }
-      say(line.text, alarm?.owner && alarm.condition === "help" ? `${words}. ${t("alarm.help.ends")}` : words);
+      say(line.text, [words, alarm && telephone(alarm), alarm?.owner && alarm.condition === "help" && t("alarm.help.ends")].filter(Boolean).join(" · "));
       line.element.className = priority ?? "";
       line.hold(alarm);
     }
@@ -76,7 +79,7 @@ export function alarmLine() {
   const [text, more] = [h("p", { role: "alert" }), h("p")];
   const [take, pass] = [answerButton(t("alarm.take"), (alarm) => answer(alarm, "take_alarm")), answerButton(t("alarm.pass"), (alarm) => answer(alarm, "pass_alarm"))];
   take.button.className = "main";
-  const silence = h("button", { type: "button", onclick: () => attempt(() => ask("silence", { time_ms: live.calls.silent_ms ? 0 : 120_000 })) });
+  const silence = h("button", { type: "button", hidden: !may("alarms"), onclick: () => attempt(() => ask("silence", { time_ms: live.calls.silent_ms ? 0 : 120_000 })) });
   const line = h("section", { class: "alarm-line", "aria-label": t("alarm.line") }, h("div", {}, text, more), h("div", { class: "buttons" }, take.button, pass.button, silence));
   live.watch(() => {
     const { alarms, silent_ms: silent } = live.calls;
@@ -87,7 +90,7 @@ export function alarmLine() {
     line.dataset["priority"] = open[0]?.priority ?? "";
     say(text, next ? `${place(next)}: ${said(next)}` : "");
     const age = next ? t("for", { age: duration(next.for_ms + live.now() - live.called) }) : "";
-    say(more, next ? [age, withWhom(next), open.length > 1 && t("alarm.more", { count: open.length - 1 })].filter(Boolean).join(" · ") : "");
+    say(more, next ? [age, withWhom(next), telephone(next), open.length > 1 && t("alarm.more", { count: open.length - 1 })].filter(Boolean).join(" · ") : "");
     take.hold(next?.owner ? undefined : next);
     pass.hold(next?.call ? next : undefined);
     say(silence, silent ? t("alarm.sound_again", { age: duration(Math.ceil((silent - (live.now() - live.called)) / 60_000) * 60_000) }) : t("alarm.silence"));
@@ -143,7 +146,7 @@ export async function answer(alarm, verb) {
 /** @param {Alarm} alarm @param {string} verb @param {{name?: string}} [who] @param {{name: string, pin: string}} [login] */
 async function send(alarm, verb, who = {}, login = undefined) {
   await ask(verb, { alarm: alarm.alarm, ...who }, login);
-  if (verb === "take_alarm" && alarm.condition === "help" && alarm.state === "on") notice(t("alarm.help.ends"));
+  if (verb === "take_alarm" && alarm.condition === "help" && alarm.state === "on") notice([t("alarm.help.taken"), telephone(alarm), t("alarm.help.ends")].filter(Boolean).join(" · "));
 }
 
 /** What is read before a patient is watched over no more, first of all that there is an alarm. @param {string} id @param {string} hint */
@@ -159,9 +162,9 @@ const answerWithPin = (alarm, verb, name) =>
     await send(alarm, verb, {}, { name, pin });
   });
 
-/** How many beds somebody has to go to, and how many to look at. */
+/** How many alarms somebody has to take, and how many beds to look at. */
 export function counts() {
-  const beds = [...live.patients.values()];
-  const of = (/** @type {(alarm: Alarm) => boolean} */ is) => beds.filter((bed) => bed.needs.some((alarm) => !alarm.owner && is(alarm))).length;
-  return { alarms: of((alarm) => alarm.priority !== "low"), looks: of((alarm) => alarm.priority === "low") };
+  const open = live.calls.alarms.filter(({ owner, priority }) => !owner && priority !== "low");
+  const beds = [...live.patients.values()].filter(({ needs }) => needs.some(({ owner, priority }) => !owner && priority === "low"));
+  return { alarms: open.length, looks: beds.length };
 }

@@ -114,33 +114,34 @@ export const sign = (name) => word(`quantity.${name}`, name);
 /** What a score calls for, by the priority of its alarm. */
 const RISKS = ["low_medium", "medium", "high"];
 
-/** The alarm of a score becomes more urgent only when that lasts, and never less: words ask for no more haste than its colour. @param {Alarm} alarm */
-function scored({ text, priority, worst, better }) {
-  const points = Number(text.match(/NEWS2 (\d+)/)?.[1]);
-  if (better) return t("score.was", { points, worst: worst ?? "", advice: t("score.better") });
-  const [risk, marked] = [Number(points >= 5) + Number(points >= 7), ["low", "medium", "high"].indexOf(priority)];
-  const advice = risk > marked && priority === "low" ? t("score.observe") : t(`risk.${RISKS[Math.min(risk, marked)]}`);
-  return t(risk > marked ? "score.rising" : risk < marked ? "score.was" : "score.is", { points, worst: worst ?? "", advice });
+/** What a score calls for changes at once, its alarm's colour only when that lasts: the words say why the two differ. @param {Alarm} alarm */
+function scored({ value: points = 0, risk = "", priority, worst = 0, better }) {
+  if (better) return t("score.was", { points, worst, advice: t("score.better") });
+  const above = RISKS.indexOf(risk) - ["low", "medium", "high"].indexOf(priority);
+  return t(above > 0 ? "score.rising" : above < 0 ? "score.was" : "score.is", { points, worst, advice: t(`risk.${risk}`) });
 }
 
 /** What an alarm tells of, with its values. Numbers and limits are the same in all languages. @param {Alarm} alarm */
-function plainly({ condition, text, what = text }) {
-  if (/_implausible$/.test(condition)) return t("alarm.implausible", { sign: what.split(" ")[0] ?? "" });
-  return isKnown(`alarm.${condition}`) ? t(`alarm.${condition}`, { number: what.match(/(\d+) %/)?.[1] ?? "" }) : what;
+function plainly({ condition, text, what = text, sign: label = "", value }) {
+  if (condition.endsWith("_implausible")) return t("alarm.implausible", { sign: label });
+  return isKnown(`alarm.${condition}`) ? t(`alarm.${condition}`, { number: value ?? "" }) : what;
 }
 
-/** The same with what is to be done. @param {Alarm} alarm */
+/** @param {Alarm} alarm */
+const isOfLimit = ({ condition }) => /_(low|high)$/.test(condition);
+
+/** The same with what is to be done, or how sure it is. @param {Alarm} alarm */
 export function said(alarm) {
   const text = alarm.condition === "news2" ? scored(alarm) : plainly(alarm);
-  const isEnding = alarm.condition === "no_heartbeat" && alarm.what !== undefined;
-  return (alarm.state === "latched" ? t("alarm.latched", { text }) : isEnding ? t("alarm.beats", { text }) : text) + whence(alarm.origin);
+  const doubt = alarm.what !== undefined && (alarm.condition === "no_heartbeat" ? "alarm.beats" : isOfLimit(alarm) && "alarm.unmeasured");
+  const key = alarm.state === "latched" ? "alarm.latched" : doubt;
+  return (key ? t(key, { text }) : text) + whence(alarm.origin);
 }
 
 /** One that is past, with the worst that it was. @param {Alarm} alarm */
 export function toldOf(alarm) {
-  const text = plainly(alarm);
-  const worst = / [<>] /.test(text) && typeof alarm.worst === "number" ? `, ${t("worst", { value: alarm.worst })}` : "";
-  return text + whence(alarm.origin) + worst;
+  const worst = isOfLimit(alarm) && typeof alarm.worst === "number" ? `, ${t("worst", { value: alarm.worst })}` : "";
+  return plainly(alarm) + whence(alarm.origin) + worst;
 }
 
 /** Who has an alarm, or is asked. @param {Alarm} alarm */
@@ -183,4 +184,4 @@ export function score({ news2 }) {
 }
 
 /** The same where there is room to say what `?` means. @param {import("./types.js").News2} news2 */
-export const scoreInWords = ({ total, shown }) => (total === null ? t("score.partial", { points: shown }) : `NEWS2: ${total}`);
+export const scoreInWords = ({ total, shown }) => (total === null && shown === 0 ? `NEWS2: ${t("risk.incomplete")}` : total === null ? t("score.partial", { points: shown }) : `NEWS2: ${total}`);

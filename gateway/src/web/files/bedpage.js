@@ -18,7 +18,7 @@ import { duration, moment, t } from "./words.js";
 
 /** What devices do not measure all the time, as it is typed. */
 const OBSERVED = /** @type {import("./dialog.js").Field[]} */ ([
-  { name: "pressure", label: "observe.pressure", hint: "120/80" },
+  { name: "pressure", label: "observe.pressure", hint: "observe.pressure.hint" },
   { name: "consciousness", label: "observe.awake", type: "select", options: ["", "A", "C", "V", "P", "U"].map((key) => [key, key && `awake.${key}`]) },
   { name: "oxygen", label: "observe.oxygen", type: "select", options: [["", ""], ["no", "no"], ["yes", "yes"]] },
   { name: "temperature", label: "observe.temperature" },
@@ -30,8 +30,8 @@ const OBSERVED = /** @type {import("./dialog.js").Field[]} */ ([
 /** What somebody observed, in a line. @param {Record<string, any>} observation */
 function observed(observation) {
   const { systolic, diastolic, consciousness, oxygen, ...numbers } = observation;
-  return [systolic && `${t("observe.pressure")} ${systolic}${diastolic ? `/${diastolic}` : ""}`, consciousness && t(`awake.${consciousness}`),
-    oxygen !== undefined && t(oxygen ? "given.oxygen" : "given.air"), ...Object.entries(numbers).map(([sign, value]) => `${t(`observe.${sign}`)} ${value}`)].filter(Boolean).join(", ");
+  return [systolic && t("observed.pressure", { value: `${systolic}${diastolic ? `/${diastolic}` : ""}` }), consciousness && t(`awake.${consciousness}`),
+    oxygen !== undefined && t(oxygen ? "given.oxygen" : "given.air"), ...Object.entries(numbers).map(([sign, value]) => t(`observed.${sign}`, { value }))].filter(Boolean).join(", ");
 }
 
 /** A value of the score in the words of whoever reads it. @param {string} part @param {string | null} value */
@@ -57,10 +57,10 @@ function range(text, what) {
   return tidy;
 }
 
-/** `50 to 120` for `50..120`. @param {string} limits */
+/** `below 50, above 120` for `50..120`. @param {string} limits */
 function inWords(limits) {
   const [low = "", high] = limits.split("..");
-  return high === undefined ? limits : t(`limits.${low && high ? "between" : low ? "least" : "most"}`, { low, high });
+  return high === undefined ? limits : [low && t("limits.below", { low }), high && t("limits.above", { high })].filter(Boolean).join(", ");
 }
 
 /** @param {HTMLElement} main @param {string} id */
@@ -78,7 +78,7 @@ export function bedPage(main, id) {
   const [both, unusual, nameless] = [h("span"), h("p", { class: "anomaly" }), naming(id)];
   const blood = h("div", { class: "pressure" }, h("dt", {}, `${t("pressure.short")} mmHg`), h("dd", {}, both));
   const [trend, talk] = [chart(id), conversation(id)];
-  fill(main, h("div", { class: "title" }, name, nameless, place), only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), unusual, talk.element, strips, figure, trend.element,
+  fill(main, h("div", { class: "title" }, name, nameless, place, may("observe") && h("button", { class: "main", onclick: () => observe() }, t("observe"))), only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), unusual, talk.element, strips, figure, trend.element,
     h("div", { class: "cards" }, score ?? null, limits ?? null, alarms ?? null, person ?? null, values ?? null));
   /** @type {{device: string, end: () => void} | null} */
   let shown = null;
@@ -146,19 +146,21 @@ export function bedPage(main, id) {
     const [news2] = await ask("news2", { patient: id });
     if (!score || !news2) return;
     const rows = (news2.parts ?? []).map(({ part, value, points, by, time }) =>
-      [t(`part_of_score.${part}`), ofScore(part, value), points ?? "-", by ? `${by}, ${moment(time)}` : value ? t("device") : t("missing")]);
+      [t(`part_of_score.${part}`), ofScore(part, value), points ?? "-", by ? `${by}, ${moment(time)}` : t(value ? "device" : news2.due.includes(part) ? "overdue" : "missing")]);
+    const lacks = (/** @type {string} */ key, /** @type {string[]} */ parts) => parts.length > 0 && h("p", {}, t(key, { parts: parts.map((part) => t(`part_of_score.${part}`)).join(", ") }));
     fill(score, h("h2", {}, scoreInWords(news2)),
       news2.shown_risk !== "incomplete" && h("p", {}, t(`risk.${news2.shown_risk}`)),
-      news2.total === null && h("p", {}, t("score.missing", { parts: news2.missing.map((part) => t(`part_of_score.${part}`)).join(", ") })),
+      lacks("score.due", news2.due), lacks("score.missing", news2.missing.filter((part) => !news2.due.includes(part))),
       news2.next && h("p", {}, t("observe.again", { time: moment(news2.next) })),
       table([t("sign"), t("value"), t("points"), t("from")], rows),
       (news2.observed ?? []).length > 0 && table([t("observed"), "NEWS2", t("what"), t("who")], (news2.observed ?? []).slice(0, SHOWN).map((past) =>
         [moment(past.time), h("span", { class: "score", "data-risk": past.risk }, past.total ?? "?"), observed(past.observation), past.by])),
-      h("div", { class: "buttons" }, may("observe") && h("button", { class: "main", onclick: observe }, t("observe")), may("order") && h("button", { onclick: () => order(news2.scale === 2 ? 1 : 2) }, t(news2.scale === 2 ? "scale.end" : "scale.order"))));
+      h("div", { class: "buttons" }, may("order") && h("button", { onclick: () => order(news2.scale === 2 ? 1 : 2) }, t(news2.scale === 2 ? "scale.end" : "scale.order"))));
   }
 
   const observe = () => request(`${t("observe")}: ${live.whoIs(id)}`, OBSERVED.map((field) => ({
-    ...field, label: t(field.label), ...(field.options ? { options: field.options.map(([key, said]) => /** @type {[string, string]} */ ([key, said && t(said)])) } : {}),
+    ...field, label: t(field.label), ...(field.hint ? { hint: t(field.hint) } : {}),
+    ...(field.options ? { options: field.options.map(([key, said]) => /** @type {[string, string]} */ ([key, said && t(said)])) } : {}),
   })), t("ok"), async (values) => {
     const [systolic, diastolic] = (values["pressure"] ?? "").split("/");
     const observation = Object.fromEntries(Object.entries({

@@ -27,6 +27,8 @@ let number = 0;
  * @returns {Promise<void>} when it is closed
  */
 export function show(title, content) {
+  // What was refused before says nothing of this.
+  document.querySelector("#notice .bad")?.remove();
   const id = `dialog-${++number}`;
   const dialog = h("dialog", { "aria-labelledby": id });
   fill(dialog, h("h2", { id }, title), ...content(() => dialog.close()).flat());
@@ -80,8 +82,9 @@ function input({ name, type = "text", value = "", options = [], required, autoco
  * @param {Field[]} fields
  * @param {string} submit
  * @param {(values: Record<string, string>) => Promise<void>} act
+ * @param {Child} [beside] the button
  */
-export function form(fields, submit, act) {
+export function form(fields, submit, act, beside) {
   const trouble = h("p", { class: "trouble", role: "alert" });
   const button = h("button", { class: "main" }, submit);
   const lines = fields.map((field) => {
@@ -89,6 +92,7 @@ export function form(fields, submit, act) {
     const hint = field.hint && h("small", { id: `${id}-hint` }, field.hint);
     return h("div", { class: `field ${field.type ?? "text"}` }, h("label", { for: id }, field.label), input(field, id), hint);
   });
+  const foot = [trouble, h("p", { class: "buttons" }, button, beside)];
   const element = h("form", {
     onsubmit: async (/** @type {SubmitEvent} */ event) => {
       event.preventDefault();
@@ -106,7 +110,7 @@ export function form(fields, submit, act) {
       element.removeAttribute("aria-busy");
       button.disabled = false;
     },
-  }, lines, trouble, h("p", { class: "buttons" }, button));
+  }, lines, beside ? h("div", { class: "foot" }, foot) : foot);
   return element;
 }
 
@@ -126,8 +130,7 @@ export async function request(title, fields, submit, act, before) {
       await act(values);
       isDone = true;
       close();
-    }),
-    cancel(close),
+    }, cancel(close)),
   ]);
   return isDone;
 }

@@ -8,7 +8,7 @@ import * as live from "./live.js";
 import { counted, isKnown, moment, t } from "./words.js";
 
 /**
- * @typedef {{alert: string, text: string, kind: "emergency" | "message", created: string, expires: string, recipients: number, acknowledged: number, read: string[],
+ * @typedef {{alert: string, text: string, kind: "emergency" | "message", created: string, expires: string, recipients: number, addressed?: number, acknowledged: number, read: string[],
  * unread: {patient: string, reason: string}[], no_computer: string[], cancels: string | null, cancelled_by: string | null, recorded: boolean}} Report
  */
 
@@ -79,8 +79,8 @@ export function messages(main) {
     const reports = await ask("alerts", { limit: 50 });
     phones = new Map((await ask("people", {})).map((/** @type {{id: string, phone: string | null}} */ { id, phone }) => [id, phone ?? ""]));
     fill(list, reports.map((report) => h("li", { class: report.kind }, h("time", {}, moment(report.created)),
-      report.kind === "emergency" && h("strong", { class: "severe" }, t("emergency")), " ", h("span", { class: "text" }, report.text), " ",
-      h("strong", {}, t("read_by", { read: report.acknowledged, all: report.recipients + report.no_computer.length })),
+      report.kind === "emergency" && !report.cancels && h("strong", { class: "severe" }, t("emergency")), " ", h("span", { class: "text" }, report.text), " ",
+      h("strong", {}, t("read_by", { read: report.acknowledged, all: report.addressed ?? report.recipients })),
       report.cancelled_by ? h("small", {}, t("called_off")) : waiting(report),
       report.read.length > 0 && h("small", {}, t("read_names", { names: report.read.map((id) => live.nameOf(id)).join("; ") })),
       !report.cancelled_by && !report.cancels && may("alert") && h("button", { onclick: () => callOff(report) }, t("call_off")))));

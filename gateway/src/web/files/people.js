@@ -18,6 +18,14 @@ const fields = (person = {}) => /** @type {import("./dialog.js").Field[]} */ ([
   { name: "phone", label: t("person.phone"), value: person.phone ?? "" }, { name: "born", label: t("person.born"), value: person.born ?? "", type: "date" },
   { name: "notes", label: t("person.notes"), value: person.notes ?? "", type: "textarea" }]);
 
+export const admit = () => request(t("admit"), fields(), t("ok"), async (values) => {
+  const person = Object.fromEntries(Object.entries(values).filter(([, value]) => value !== ""));
+  const same = [...live.patients.values()].find(({ name }) => name?.toLowerCase() === person["name"]?.trim().toLowerCase());
+  const send = () => ask("admit", { person });
+  if (!same) await send();
+  else if (!(await request(t("admit.same", { who: `${live.whoIs(same.id)}, ${same.id}` }), [], t("admit.another"), async () => { await send(); }))) throw new Error(t("admit.not"));
+});
+
 /** Changes what is known of somebody; what was not touched stays as others have written it meanwhile. @param {string} id */
 export async function editPerson(id) {
   await attempt(async () => {
@@ -32,8 +40,13 @@ export async function editPerson(id) {
 /** For how long the code of an invitation works. */
 const DAY_MS = 86_400_000;
 
+/** @param {string} patient @param {string} look */
+const invitation = (patient, look) => h("a", { class: look, href: `/invitation?patient=${encodeURIComponent(patient)}`, target: "_blank" }, t("pair.sheet"));
+
 /** Opens a code for somebody's computer or device, and shows it until it is left. @param {string} patient @param {"patient" | "wearable"} kind */
 export async function pairing(patient, kind) {
+  // Who may not hears it before they have typed anything.
+  if (!(await attempt(() => ask("offers", { patient })))) return;
   const [who, address] = [live.whoIs(patient), live.status?.patients_address];
   /** More than the usual minutes, for a computer at home. @type {number | null} */
   let valid_ms = null;
@@ -62,7 +75,7 @@ export async function pairing(patient, kind) {
     const how = code ? "pair.wearable.waits" : valid_ms ? "pair.home.how" : `pair.${kind}.how`;
     const [state, cancel] = [h("p", { role: "status" }), h("button", {}, t("pair.cancel"))];
     const open = h("div", { class: "steps" }, h("p", { class: "code" }, offer.code), h("p", {}, t(how)),
-      valid_ms && h("p", {}, h("a", { class: "button main", href: `/invitation?patient=${encodeURIComponent(patient)}`, target: "_blank" }, t("pair.sheet"))),
+      valid_ms && h("p", {}, invitation(patient, "button main")),
       kind === "patient" && !valid_ms && h("p", {}, address ? h("code", {}, `patient --invite "${live.status.doctor}@${address} ${offer.code}"`) : t("pair.only_here", { doctor: live.status?.doctor })),
       h("p", {}, t("pair.until", { time: moment(offer.expires), tries: offer.tries_left })));
     const end = live.hear((happened) => {
@@ -98,14 +111,7 @@ export async function discharge(id) {
 /** @param {HTMLElement} main */
 export function people(main) {
   const [list, offers] = [h("div"), h("div")];
-  const admit = () => request(t("admit"), fields(), t("ok"), async (values) => {
-    const person = Object.fromEntries(Object.entries(values).filter(([, value]) => value !== ""));
-    const same = [...live.patients.values()].find(({ name }) => name?.toLowerCase() === person["name"]?.trim().toLowerCase());
-    const send = () => ask("admit", { person });
-    if (!same) await send();
-    else if (!(await request(t("admit.same", { who: `${live.whoIs(same.id)}, ${same.id}` }), [], t("admit.another"), async () => { await send(); }))) throw new Error(t("admit.not"));
-  }).then(draw);
-  fill(main, h("h1", {}, t("part.patients")), h("div", { class: "buttons" }, may("admit") && h("button", { class: "main", onclick: admit }, t("admit")), handovers()), list, offers);
+  fill(main, h("h1", {}, t("part.patients")), h("div", { class: "buttons" }, may("admit") && h("button", { class: "main", onclick: () => admit().then(draw) }, t("admit")), handovers()), list, offers);
 
   async function draw() {
     /** @type {Person[]} */
@@ -118,15 +124,17 @@ export function people(main) {
         may("pair") && h("button", { onclick: () => pairing(person.id, "patient").then(draw) }, t("pair.computer")),
         may("pair") && h("button", { onclick: () => pairing(person.id, "wearable").then(draw) }, t("pair.wearable")),
         may("unwatch") && h("button", { onclick: () => discharge(person.id).then(draw) }, t("discharge")))])));
+    // Who may not see them needs no word about it.
+    await drawOffers().catch(() => undefined);
   }
 
   const drawOffers = async () => {
     /** @type {{code: string, kind: string, patient: string, expires: string}[]} */
     const open = await ask("offers", {});
     fill(offers, open.length > 0 && h("h2", {}, t("offers")), open.length > 0 && table([t("code"), t("patient"), t("what"), t("until"), ""], open.map(({ code, kind, patient, expires }) =>
-      [code, live.nameOf(patient), t(kind === "patient" ? "computer" : "network.device"), moment(expires), h("button", { onclick: () => attempt(() => ask("cancel_offer", { code }).then(drawOffers)) }, t("pair.cancel"))])));
+      [code, live.nameOf(patient), t(kind === "patient" ? "computer" : "network.device"), moment(expires), h("div", { class: "buttons" },
+        kind === "patient" && live.status?.patients_address && invitation(patient, "button"),
+        h("button", { onclick: () => attempt(() => ask("cancel_offer", { code }).then(drawOffers)) }, t("pair.cancel")))])));
   };
   attempt(draw);
-  // Who may not see them needs no word about it.
-  drawOffers().catch(() => undefined);
 }

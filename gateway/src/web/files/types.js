@@ -1,5 +1,7 @@
 // What the gateway tells, as far as the page uses it. docs/verbs.md says more of each.
 
+/** @typedef {{state: string, version: number, received: number, length: number, refusal: string | null, failed: boolean}} Update */
+
 /** @typedef {"high" | "medium" | "low"} Priority */
 
 /**
@@ -29,6 +31,7 @@
  * @property {string | null} patient
  * @property {string | null} name
  * @property {string | null} room
+ * @property {string} [phone] of who calls for help, or has no room to go to
  * @property {string} condition
  * @property {Priority} priority
  * @property {"on" | "latched" | "ack" | "off"} state
@@ -38,6 +41,9 @@
  * @property {{with: "taken" | "asked" | "everybody" | "unanswered", by?: string, who?: string} | null} call
  * @property {string} text
  * @property {string} [what] without what is to be done
+ * @property {string} [sign] as screens call it
+ * @property {number} [value]
+ * @property {string} [risk] what a score calls for
  * @property {number} [worst]
  * @property {boolean} [better] a score is low again, not yet for long
  * @property {string} [origin] of the value that it rests on
@@ -89,7 +95,7 @@
  * @property {boolean} overdue
  * @property {string} [origin] only of an old device
  * @property {boolean} [brokered] a hospital's device
- * @property {{sample_ms: number, upload_ms: number, battery: number | null, charging: boolean | null, waiting: number, lost: number, firmware: string, firmware_version: number, hardware: string, age_ms: number} | null} status
+ * @property {{sample_ms: number, upload_ms: number, battery: number | null, charging: boolean | null, waiting: number, lost: number, firmware: string, firmware_version: number, hardware: string, update: Update | null, age_ms: number} | null} status
  */
 
 /**

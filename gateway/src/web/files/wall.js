@@ -1,10 +1,12 @@
 // The wall: a tile for each bed, always in the same place.
 
+import { may, me } from "./alarms.js";
 import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, isOfHospital, needs, number, oldest, originOf, rank, score, scoreInWords, SIGNS } from "./bed.js";
 import { fill, h, refill, say } from "./dom.js";
 import { anomaly, naming, pressure, wantsName } from "./hospital.js";
 import { pulseSignal, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
+import { admit } from "./people.js";
 import { sweep } from "./waves.js";
 import { duration, t } from "./words.js";
 
@@ -23,19 +25,23 @@ const chosen = () => JSON.parse(localStorage.getItem("waves") ?? "[]");
 /** That somebody waits, until an alarm says so. @param {Patient} bed */
 const question = (bed) => (bed.question_since && !bed.needs.some(({ condition }) => condition === "question") ? t("question.waits") : "");
 
+/** What is typed at the gateway is not for everybody who reads of it. @param {string} worry */
+const forWhom = (worry) => /: gateway [a-z]/.test(worry) && !may("backup") && `${t("worries.tell")} `;
+
 /** What is wrong with the gateway itself: nobody on a ward goes and looks. @param {HTMLElement} place */
 function showWorries(place) {
   // An old device that is nobody's has a line of its own, with a button.
   const all = /** @type {string[]} */ (live.status?.worries ?? []).filter((worry) => !worry.includes("gateway legacy assign")).map(live.named);
+  if (live.calls.staff[me.name] === "nurse" && !live.calls.on_duty.includes(me.name)) all.unshift(t("duty.not"));
   place.hidden = all.length === 0;
-  refill(place, all, () => [...all.slice(0, WORRIES).map((worry) => h("li", {}, worry)),
+  refill(place, all, () => [...all.slice(0, WORRIES).map((worry) => h("li", {}, forWhom(worry), worry)),
     all.length > WORRIES && h("li", {}, h("a", { href: "/gateway" }, t("worries.more", { count: all.length - WORRIES })))]);
 }
 
 /** @param {HTMLElement} main */
 export function wall(main) {
   const list = h("ul", { class: "wall" });
-  const empty = h("p", { class: "empty" }, t("wall.empty"), " ", h("a", { href: "/patients" }, t("patients")));
+  const empty = h("p", { class: "empty" }, t("wall.empty"), " ", may("admit") && h("button", { class: "main", onclick: admit }, t("admit")));
   const [waiting, worries] = [h("p", { class: "waiting" }), h("ul", { class: "worries" })];
   fill(main, h("h1", { class: "unseen" }, t("wall")), worries, waiting, empty, list);
   /** @type {Map<string, ReturnType<typeof tile>>} */
@@ -145,7 +151,7 @@ function tile(id) {
     });
     const [all, old] = [needs(bed), oldest(bed)];
     element.dataset["rank"] = rank(bed) ?? "";
-    element.dataset["priority"] = all[0]?.priority ?? "";
+    element.dataset["priority"] = ["high", "medium", "low"].find((priority) => all.some((one) => one.priority === priority)) ?? "";
     say(need, [...all.map(({ text }) => text), question(bed), ...(all.length === 0 && nameless.hidden ? missing : [])].filter(Boolean).join(" · "));
     need.title = need.textContent ?? "";
     say(age, old === null ? "" : duration(old));

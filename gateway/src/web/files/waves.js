@@ -168,7 +168,7 @@ export function sweep(device, canvas, isOld = false) {
   const style = getComputedStyle(canvas);
   const kinds = isOld ? KINDS.slice(OLD) : KINDS.slice(0, OLD);
   const colours = kinds.map(({ colour }) => style.getPropertyValue(colour));
-  const label = h("p", { class: "behind" });
+  const label = h("p", { class: "behind" }, t("waves.waiting"));
   canvas.after(label);
   strips.set(device, { canvas, label, behind: 0, traces: kinds.map((kind) => new Trace(kind)), speed: isOld ? SPEED / 2 : SPEED, lag: null, wiped: performance.now() / 1000, colours });
   if (socket) tell();

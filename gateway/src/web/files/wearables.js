@@ -2,27 +2,68 @@
 
 import { may } from "./alarms.js";
 import { ask } from "./api.js";
-import { whence } from "./bed.js";
+import { current, whence } from "./bed.js";
 import { table } from "./chart.js";
-import { attempt, request } from "./dialog.js";
-import { fill, h } from "./dom.js";
+import { attempt, notice, request } from "./dialog.js";
+import { fill, h, refill } from "./dom.js";
 import { showRefused, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
 import { moment, t } from "./words.js";
 
 /** @import { Wearable } from "./types.js" */
 
+/** @typedef {{image: number, hardware: string, version: number, verified: boolean, published: string, only?: string[], behind?: number}} Image */
+
+/** How far a device is with a new image, or why it does not take it. @param {import("./types.js").Update | null} update */
+function updating(update) {
+  if (!update) return null;
+  const { version, state, received, length, refusal, failed } = update;
+  const how = state === "receiving" && length > 0 ? `${state}, ${Math.floor((100 * received) / length)} %` : refusal ? `${state}: ${t("firmware.image")} ${refusal}` : state;
+  return h("small", {}, h("span", { class: failed ? "caution" : "" }, t("firmware.update", { version, how })));
+}
+
+/** Whom an image is offered. @param {Image} image */
+function reach({ hardware, version, only, behind }) {
+  if (behind !== undefined) return t("firmware.behind");
+  const meant = live.wearables.filter(({ id, status }) => status?.hardware === hardware && (only?.includes(id) ?? true));
+  if (meant.length === 0) return t("firmware.nobody");
+  const count = meant.filter(({ status }) => (status?.firmware_version ?? 0) >= version).length;
+  return t("firmware.have", { count, all: meant.length }) + (only ? `, ${t("firmware.only")} ${meant.map(called).join(", ")}` : "");
+}
+
+/** @param {Wearable} device */
+const called = ({ name, id }) => name ?? id.slice(0, 8);
+
+/** Whether it sends that a sensor tells it nothing. @param {Wearable} device */
+function hasDeadSensor({ id, patient }) {
+  const bed = live.patients.get(patient);
+  return bed !== undefined && current(bed).some(({ device, quantity }) => device === id && quantity.reason === "no signal");
+}
+
+/** Those of fifty that need somebody. @param {HTMLElement} place */
+function showTroubles(place) {
+  const isLow = (/** @type {Wearable} */ { patient, status }) => live.patients.get(patient)?.needs.some(({ condition, value }) => condition === "battery" && value === status?.battery);
+  const lines = Object.entries({ silent: (/** @type {Wearable} */ { connected, overdue }) => !connected || overdue, dead: hasDeadSensor, low: isLow }).flatMap(([key, is]) => {
+    const names = live.wearables.filter(is).map(called).sort().join(", ");
+    return names ? [t(`devices.${key}`, { names })] : [];
+  });
+  place.hidden = lines.length === 0;
+  refill(place, lines, () => lines.map((line) => h("li", {}, line)));
+}
+
 /** @param {HTMLElement} main */
 export function devices(main) {
   const [list, images, refused, waiting] = [h("div"), h("div"), h("div"), h("p", { class: "waiting" })];
-  fill(main, h("h1", {}, t("part.devices")), waiting, list, refused, h("h2", {}, t("firmware")), images,
+  const troubles = h("ul", { class: "worries" });
+  fill(main, h("h1", {}, t("part.devices")), waiting, troubles, list, refused, h("h2", {}, t("firmware.published")), images,
     may("equip") && h("div", { class: "buttons" }, h("button", { onclick: publish }, t("firmware.publish"))));
   let drawn = "";
 
   const draw = () => {
     showWaiting(waiting);
     showRefused(refused);
-    const now = JSON.stringify(live.wearables.map((device) => [device.id, device.connected, device.status?.battery, device.patient, device.status?.sample_ms, device.status?.upload_ms, device.status?.waiting, device.status?.firmware_version, live.nameOf(device.patient)]));
+    showTroubles(troubles);
+    const now = JSON.stringify(live.wearables.map((device) => [device.id, device.connected, device.status?.battery, device.patient, device.status?.sample_ms, device.status?.upload_ms, device.status?.waiting, device.status?.firmware_version, device.status?.update, live.nameOf(device.patient)]));
     if (now === drawn) return;
     drawn = now;
     const sorted = [...live.wearables].sort((a, b) => live.compare(a.patient, b.patient));
@@ -34,7 +75,7 @@ export function devices(main) {
       if (origin || device.brokered) return [...first, null, null, null, null, may("pair") && h("button", { onclick: () => revoke(device, "old.take") }, t("old.take"))];
       return [...first, typeof status?.battery === "number" ? `${status.battery} %` : "--", `${seconds(status?.sample_ms)} / ${seconds(status?.upload_ms)}`,
         // A device tells this only now and then.
-        status ? t("waits.at", { count: status.waiting, time: moment(Date.now() - status.age_ms) }) : "--", status ? `${status.firmware}, v${status.firmware_version}` : "--",
+        status ? t("waits.at", { count: status.waiting, time: moment(Date.now() - status.age_ms) }) : "--", status ? [`${status.firmware}, v${status.firmware_version}`, updating(status.update)] : "--",
         h("div", { class: "buttons" }, may("equip") && h("button", { onclick: () => set(device) }, t("intervals")), may("pair") && h("button", { onclick: () => revoke(device, "revoke") }, t("revoke")))];
     })));
   };
@@ -52,23 +93,33 @@ export function devices(main) {
     await ask("revoke", { kind: "wearable", name: id });
   }, t(`${key}.hint`));
 
-  async function drawImages() {
-    const all = await ask("firmware", {});
-    const called = (/** @type {string} */ id) => live.wearables.find((device) => device.id === id)?.name ?? id.slice(0, 8);
-    fill(images, table([t("hardware"), t("version"), t("since"), ""], all.map((/** @type {any} */ image) => [image.hardware,
-      image.only?.length ? `${image.version} (${t("firmware.only")} ${image.only.map(called).join(", ")})` : image.version, moment(image.published),
-      may("equip") && h("button", { onclick: () => attempt(() => ask("withdraw_firmware", { image: image.image }).then(drawImages)) }, t("firmware.withdraw"))])));
+  /** What was published when it was asked last. @type {Image[]} */
+  let published = [];
+  const drawImages = () => refill(images, published.map((image) => [image, reach(image)]), () => [
+    table([t("hardware"), t("version"), t("firmware.reach"), t("since"), ""], published.map((image) => [image.hardware, image.version,
+      [reach(image), !image.verified && h("small", {}, t("firmware.unchecked"))], moment(image.published),
+      may("equip") && h("button", { onclick: () => attempt(() => ask("withdraw_firmware", { image: image.image }).then(askImages)) }, t("firmware.withdraw"))]))]);
+  async function askImages() {
+    published = await ask("firmware", {});
+    drawImages();
   }
 
   function publish() {
-    return request(t("firmware.publish"), [{ name: "file", label: t("file"), type: "file", required: true }, { name: "key", label: t("firmware.key") }], t("ok"), async (values) => {
-      const file = /** @type {HTMLInputElement | null} */ (document.querySelector('dialog input[type="file"]'))?.files?.[0];
+    return request(t("firmware.publish"), [{ name: "file", label: t("file"), type: "file", required: true }, { name: "key", label: t("firmware.key"), type: "file" },
+      { name: "only", label: t("firmware.few"), hint: t("firmware.few.hint") }], t("ok"), async (values) => {
+      const [file, key] = [.../** @type {NodeListOf<HTMLInputElement>} */ (document.querySelectorAll('dialog input[type="file"]'))].map(({ files }) => files?.[0]);
       const bytes = new Uint8Array(await (file?.arrayBuffer() ?? new ArrayBuffer(0)));
       const image = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-      await ask("publish_firmware", { image, key: values["key"] || null });
-      await drawImages();
+      const text = (await key?.text())?.trim() ?? null;
+      // A private key stays on this computer.
+      if (text !== null && !/^[0-9a-f]{64}$/i.test(text)) throw new Error(t("firmware.key.wrong"));
+      const only = (values["only"] ?? "").split(/[,;]/).map((name) => name.trim()).filter(Boolean);
+      /** @type {Image} */
+      const done = await ask("publish_firmware", { image, key: text, only });
+      notice(`${t("version")} ${done.version}: ${reach(done)}`);
+      await askImages();
     }, t("firmware.hint"));
   }
-  attempt(drawImages);
-  return live.watch(draw);
+  attempt(askImages);
+  return live.watch(() => [drawImages(), draw()]);
 }

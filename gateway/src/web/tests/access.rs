@@ -50,10 +50,10 @@ async fn divided_ward(folder: &Path) -> (Arc<Api>, String) {
     }
     // P005 has had an alarm, which is over.
     api.ward.take_help(&"P005".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
+    do_it(&api, json!({ "verb": "take_alarm", "alarm": 1, "name": "nurse" })).await;
     do_it(&api, json!({ "verb": "discharge", "patient": "P005" })).await;
     do_it(&api, json!({ "verb": "admit", "patient": "P005", "person": { "name": "NAME5" } })).await;
     api.ward.take_help(&"P004".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
-    do_it(&api, json!({ "verb": "take_alarm", "alarm": 1, "name": "nurse" })).await;
     api.ward.write_journal().await.unwrap();
     (api, token["token"].as_str().unwrap().into())
 }
@@ -355,7 +355,7 @@ async fn the_handover_says_a_score_once_and_who_has_left_to_those_who_may_see_th
     browser.post("/enter", &json!({ "name": "nurse", "pin": "4071" })).await;
     let page = browser.text("/handover?hours=1").await.unwrap();
     let (here, left) = page.split_once("Discharged during this time").unwrap();
-    assert_eq!(here.matches("NEWS2 3").count(), 1, "{here}");
+    assert_eq!(here.matches("NEWS2 3").count() + here.matches("NEWS2: 3").count(), 1, "{here}");
     assert!(left.contains("NAME2") && !left.contains("NAME1") && !page.contains("NAME5"), "{left}");
 }
 

@@ -1,0 +1,218 @@
+//! What is not in a patient's values, and so is looked for once a second: what is missing, loose, empty or wrong.
+
+use std::time::Duration;
+
+use protocol::{
+    cadence::Cadence,
+    id::{ClientId, DeviceId, PatientId},
+    reading::Reason,
+    time::{Monotonic, Now},
+    vitals::KnownQuantity,
+};
+
+use super::{BATTERY_LOW, Watching, Worn};
+use crate::ward::{
+    State,
+    alarms::{Condition, Finding, Level, Priority},
+    beds,
+    device::Device,
+    picture,
+    view::Without,
+};
+
+/// So much later than its samples are due, a device that is out of reach is missed.
+const MISSED: Duration = Duration::from_secs(3);
+/// For so long it is said that samples were lost.
+const GAP: Duration = Duration::from_secs(600);
+
+impl State {
+    /// Why there are no current vitals of a patient; absent: there are.
+    pub(in crate::ward) fn without(&self, patient: &PatientId, time: Now) -> Option<Without> {
+        let now = time.mono;
+        let newest = self.beds.newest(patient, now);
+        if newest.is_some_and(|newest| newest.is_current(now)) {
+            return None;
+        }
+        let worn = self.worn_by(patient);
+        let session = |worn: &Worn| self.roster.session(&ClientId::Wearable(worn.device)).is_some();
+        let is_overdue = |worn: &Worn| {
+            session(worn) && self.devices.get(&worn.device).is_some_and(|device| device.is_overdue(now))
+        };
+        let standby = self.people.get(patient).and_then(|person| person.on_standby(time.wall));
+        Some(if worn.is_empty() {
+            Without::NoWearable
+        } else if standby.is_some() {
+            Without::Standby
+        } else if newest.is_none()
+            && !worn.iter().any(is_overdue)
+            && (now < picture::COMING_BACK
+                || worn.iter().any(|worn| !worn.was_here || session(worn))
+                || self.first_is_late(patient, now) <= MISSED)
+        {
+            Without::Waiting
+        } else if worn.iter().any(|worn| self.waits_for_disk(&ClientId::Wearable(worn.device), now)) {
+            Without::Disk
+        } else if self.clocks.was_just_set(time) && newest.is_some() {
+            Without::ClockChanged
+        } else {
+            Without::Lost
+        })
+    }
+
+    /// By how much the first sample is late of the devices that a patient has now.
+    fn first_is_late(&self, patient: &PatientId, now: Monotonic) -> Duration {
+        let due = |worn: &Worn| {
+            let known = self.devices.get(&worn.device).filter(|_| !self.only_sends(worn.device));
+            known.map_or(Cadence::UNTOLD, Device::cadence).age_by_design()
+        };
+        let since = self.watching.changed.get(patient).copied().unwrap_or(Monotonic(0));
+        now.since(since).saturating_sub(self.worn_by(patient).iter().map(due).min().unwrap_or_default())
+    }
+
+    /// For how long nobody has been monitoring a patient, if that is so.
+    fn unwatched(&self, patient: &PatientId, time: Now) -> Option<Duration> {
+        let now = time.mono;
+        let newest = self.beds.newest(patient, now);
+        let due = newest.map(beds::Newest::due).unwrap_or_default();
+        let late = newest.map(|newest| newest.age(now).saturating_sub(due));
+        let without = self.without(patient, time);
+        let lost = match without {
+            None => {
+                // Numbers are still shown, but a device that is out of reach sends no new ones.
+                let is_there = |worn: &Worn| self.roster.session(&ClientId::Wearable(worn.device)).is_some();
+                let is_gone = late > Some(MISSED) && !self.worn_by(patient).iter().any(is_there);
+                // A device that feels no body monitors nobody.
+                let felt = self.watching.felt.get(patient).map(|felt| now.since(*felt).saturating_sub(due));
+                let is_bare =
+                    |felt: &Duration| *felt >= Duration::from_millis(self.watching.times.unwatched_ms);
+                late.filter(|_| is_gone).or_else(|| felt.filter(is_bare))
+            }
+            Some(Without::Lost | Without::Disk) => {
+                let late = late.unwrap_or_else(|| self.first_is_late(patient, now));
+                Some(self.watching.changed.get(patient).map_or(late, |at| late.min(now.since(*at))))
+            }
+            Some(_) => None,
+        };
+        // Whoever comes back from an examination was not forgotten there.
+        let rested = self.watching.rested.get(patient).map(|until| now.since(*until));
+        lost.map(|lost| rested.map_or(lost, |rested| rested.min(lost)))
+    }
+
+    /// Looks at all that is not in a patient's values: what is missing, loose, empty or wrong. What nobody can tell stays as it was.
+    pub(super) fn look_at(&mut self, patient: &PatientId, time: Now) {
+        let now = time.mono;
+        self.look_at_question(patient, time);
+        let known = self.people.get(patient);
+        if known.is_some_and(|person| person.on_standby(time.wall).is_some()) {
+            self.watching.rested.insert(patient.clone(), now);
+            return;
+        }
+        let without = self.without(patient, time);
+        let alarms = &self.watching.alarms;
+        let stands = |condition| alarms.get(Some(patient), condition);
+        let low = |is_so: bool| is_so.then(|| Finding::of(Priority::Low));
+        let of_device = |device: DeviceId| Finding { device: Some(device), ..Finding::of(Priority::Low) };
+        let mut found: Vec<(Condition, Option<Finding>)> = Vec::with_capacity(12);
+
+        if !matches!(without, Some(Without::Waiting | Without::ClockChanged)) {
+            let unwatched = self.unwatched(patient, time).map(|time| {
+                let before = stands(Condition::NoData).filter(|alarm| alarm.gone.is_none());
+                let time = before.map_or(time, |alarm| time.max(alarm.began.elapsed(now)));
+                let is_long = time >= Duration::from_millis(self.watching.times.unwatched_ms);
+                let priority = if is_long { Priority::High } else { Priority::Low };
+                Finding { since: Some(time), ..Finding::of(priority) }
+            });
+            found.push((Condition::NoData, unwatched));
+        }
+
+        let current = |known: KnownQuantity| {
+            let reading = self.beds.current(patient, known, now)?;
+            Some((reading.quantity.reading.err(), reading.from.device))
+        };
+        let (ecg, oxygen) = (current(KnownQuantity::HEART_RATE), current(KnownQuantity::SPO2));
+        let sensor = |said: Option<(Option<Reason>, DeviceId)>, wanted: Reason| {
+            said.filter(|(reason, _)| *reason == Some(wanted)).map(|(_, device)| of_device(device))
+        };
+        let has_stopped = self.watching.stopped.contains_key(patient);
+        let heart = self.beds.heart(patient, now);
+        let silent = heart.silent.filter(|_| !has_stopped);
+        let loose = sensor(ecg, Reason::NO_BEAT).filter(|_| !has_stopped && silent.is_none());
+        // Without an ECG that sees something there is no other witness: this matters more than its electrode.
+        let no_pulse = sensor(oxygen, Reason::LOW_PERFUSION).filter(|_| !heart.beats && !heart.has_no_beat);
+        let medium = |found: Finding| Finding { priority: Priority::Medium, ..found };
+        // What was so when a device was last heard is neither over nor sure.
+        if oxygen.is_some() || no_pulse.is_some() {
+            found.push((Condition::NoPulse, no_pulse.map(medium)));
+        }
+        if without.is_none() {
+            found.push((Condition::DevicesDisagree, silent.map(of_device).map(medium)));
+        }
+        found.extend([
+            (Condition::LooseElectrode, loose),
+            (Condition::ElectrodeOff, sensor(ecg, Reason::LEAD_OFF)),
+            (Condition::FingerOff, sensor(oxygen, Reason::FINGER_OFF)),
+            (
+                Condition::NoSignal,
+                sensor(ecg, Reason::NO_SIGNAL).and_then(|_| sensor(oxygen, Reason::NO_SIGNAL)),
+            ),
+        ]);
+
+        let computer = ClientId::Patient(patient.clone());
+        let is_out = self.paired.contains(patient) && self.roster.session(&computer).is_none();
+        let signed_out = is_out && (self.away.contains(patient) || self.ended.contains(patient));
+        let is_lost = is_out && !signed_out && self.watching.cut_off.contains(patient);
+        let has_gap = self.watching.gaps.get(patient).is_some_and(|at| now.since(*at) < GAP);
+        found.extend([
+            (Condition::SignedOut, low(signed_out)),
+            (Condition::ComputerLost, low(is_lost)),
+            (Condition::Gap, low(has_gap)),
+        ]);
+
+        let worn = self.worn_by(patient);
+        let device = |worn: &Worn| self.devices.get(&worn.device);
+        let battery = worn.iter().filter_map(|worn| {
+            let told = device(worn)?.battery().filter(|battery| battery.charging != Some(true))?;
+            Some((told.percent, worn.device))
+        });
+        let limit = if stands(Condition::Battery).is_some() { BATTERY_LOW.1 } else { BATTERY_LOW.0 };
+        let battery = battery.min().filter(|(percent, _)| *percent <= limit);
+        let battery = battery
+            .map(|(percent, device)| Finding { value: Some(Level::of(percent.into())), ..of_device(device) });
+        let first = |is_so: &dyn Fn(&Worn) -> bool| {
+            worn.iter().find(|worn| is_so(worn)).map(|worn| of_device(worn.device))
+        };
+        // Of the only one, the missing data tell.
+        let off =
+            first(&|worn| worn.was_here && self.roster.session(&ClientId::Wearable(worn.device)).is_none());
+        let no_time = first(&|worn| device(worn).is_some_and(|device| device.uptime.has_no_time()));
+        let is_wrong = self.clocks.of(&computer, time).is_some();
+        // After a start nobody knows that it was charged until the device has told.
+        let is_untold = |worn: &Worn| {
+            stands(Condition::Battery).is_some_and(|alarm| alarm.device == Some(worn.device))
+                && device(worn).and_then(Device::firmware).is_none()
+        };
+        if !worn.iter().any(is_untold) {
+            found.push((Condition::Battery, battery));
+        }
+        found.extend([
+            (Condition::DeviceOff, off.filter(|_| worn.len() > 1 && without.is_none())),
+            (
+                Condition::DeviceCopied,
+                first(&|worn| device(worn).is_some_and(|device| device.copies.are_known(now))),
+            ),
+            (Condition::Replayed, first(&|worn| self.legacy.was_just_replayed(worn.device, now))),
+            (Condition::Clock, no_time.or_else(|| low(is_wrong))),
+        ]);
+        self.look_at_score(patient, time, &mut found);
+        self.judge_heart(patient, time);
+        // Of most there is nothing to tell.
+        if found.iter().all(|(_, found)| found.is_none()) && !self.watching.alarms.concern(patient) {
+            return;
+        }
+        for (condition, found) in found {
+            self.watching.alarms.find(Some(patient), condition, found, time);
+        }
+        let Watching { alarms, watches, felt, .. } = &mut self.watching;
+        alarms.judge_again(patient, watches.get(patient), felt.get(patient).copied(), time);
+    }
+}
