@@ -47,7 +47,7 @@ use crate::{
 };
 
 /// Longest that a login waits for the disk; the client gives up after 10 s.
-const DISK_LIMIT: Duration = Duration::from_secs(2);
+const COMMIT_LIMIT: Duration = Duration::from_secs(2);
 /// Unread alerts that are looked at after a full login; they leave room in its queue for those that it has missed.
 const SENT_AGAIN: u32 = 16;
 
@@ -416,7 +416,7 @@ impl Ward {
     ) -> Result<(EnrolledClient, bool), Fault> {
         let (client, key, resumes) = (record.client.clone(), record.key_id, arrival.token.is_some());
         let commit = self.commit_login(record, token, arrival.clone(), now, came.clone());
-        let committed = if arrival.is_first { Ok(commit.await) } else { timeout(DISK_LIMIT, commit).await };
+        let committed = if arrival.is_first { Ok(commit.await) } else { timeout(COMMIT_LIMIT, commit).await };
         match committed {
             Ok(Ok((enrolled, paired))) => {
                 self.state().void.remove(&client);

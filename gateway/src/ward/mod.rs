@@ -22,6 +22,8 @@
 //! - what needs somebody, and who takes it: `watching` and [`answering`], with [`alarms`], `heart` and `help`
 //! - what people observe, and the score that comes of all: [`observing`], with [`news2`]
 //! - what other limits would have changed: [`rehearsal`]; how often alarms call somebody: `shifts`
+//! - who is in session: `roster`; what they still have to get: `delivery`; whose clock is wrong: `clocks`
+//! - what waits for a disk that takes nothing: `unwritten`, `journal`
 //! - what wearables tell of themselves and are told: [`wearables`]
 
 pub mod access;
