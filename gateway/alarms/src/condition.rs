@@ -43,7 +43,7 @@ pub enum Condition {
     LooseElectrode,
     /// The finger sensor is off.
     FingerOff,
-    /// A device sends, and its sensors tell it nothing.
+    /// A device sends, and its ECG or its oximeter tells it nothing.
     NoSignal,
     /// Values that cannot be true, for long.
     Implausible(Sign),
@@ -124,7 +124,7 @@ impl Condition {
             Self::ElectrodeOff => "ECG electrode off".into(),
             Self::LooseElectrode => "check electrodes: pulse, no beat".into(),
             Self::FingerOff => "finger sensor off".into(),
-            Self::NoSignal => "sensors give no signal: change the device".into(),
+            Self::NoSignal => "a sensor gives no signal: change the device".into(),
             Self::Implausible(sign) => format!("{} cannot be true: check the sensor", sign.label()),
             Self::SignedOut => "signed out: gets NO emergencies".into(),
             Self::ComputerLost => "computer off".into(),

@@ -74,7 +74,9 @@ pub enum Trouble {
     #[error("{0} is there and is no backup; choose another folder")]
     Other(String),
     /// Two gateways must not write into one copy.
-    #[error("{0} is the backup of another gateway; choose another folder")]
+    #[error(
+        "{0} is the backup of another gateway; choose another folder. If that one is lost and this one is to replace it: gateway stop, then gateway restore DIR"
+    )]
     Foreign(String),
     /// This gateway was restored somewhere else.
     #[error(

@@ -269,7 +269,7 @@ fn of(alarm: &AlarmView) -> String {
     let id = alarm.patient.as_deref().unwrap_or("the gateway");
     let who = alarm.name.as_ref().map_or_else(|| id.to_owned(), |name| format!("{name} ({id})"));
     let room = alarm.room.as_ref().map_or_else(String::new, |room| format!(", room {room}"));
-    format!("{who}{room}: {}", alarm.sentence(Duration::ZERO))
+    format!("{who}{room}{}: {}", alarm.telephone(), alarm.sentence(Duration::ZERO))
 }
 
 fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {

@@ -201,12 +201,14 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
         return json(&rows);
     }
     let is_short = before.is_none_or(|before| before <= 1);
-    let archived =
-        if is_short { source.ask::<HeadView>(Request::AuditHead { size: None }).await?.archived } else { 0 };
-    let archived =
-        (archived > 0).then(|| format!("NOT SEARCHED: {} left the disk for a file", self::rows(1, archived)));
+    let HeadView { archived, restores, later_restores, .. } =
+        source.ask(Request::AuditHead { size: None }).await?;
+    let archived = (is_short && archived > 0)
+        .then(|| format!("NOT SEARCHED: {} left the disk for a file", self::rows(1, archived)));
+    let searched: Vec<String> =
+        restored(&restores).chain(restored(&later_restores)).chain(archived).collect();
     let devices = source.ask(Request::DeviceNames {}).await.unwrap_or_default();
-    print_rows(&Found { rows, before }, &filter, devices, archived)
+    print_rows(&Found { rows, before }, &filter, devices, (!searched.is_empty()).then(|| searched.join("\n")))
 }
 
 /// The rows of a file that was changed are shown, too, but nobody shall take them for the journal's.
@@ -221,7 +223,7 @@ fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result
         let searched = format!(
             "the file has {has}; to prove whose they are: gateway audit verify FILE --gateway-key FINGERPRINT"
         );
-        let searched: Vec<String> = restored(&verdict).chain([searched]).collect();
+        let searched: Vec<String> = restored(&verdict.restores).chain([searched]).collect();
         print_rows(&found, filter, BTreeMap::new(), Some(searched.join("\n")))?;
     }
     if verdict.findings.is_empty() {
@@ -351,17 +353,17 @@ fn verify_file(
             said += &format!("it continues {}{other}\n", earlier.display());
         }
     }
-    said.extend(restored(&verdict).map(|line| line + "\n"));
+    said.extend(restored(&verdict.restores).map(|line| line + "\n"));
     said += &format!("gateway's key {key}");
     let file = OfFile { first, gateway_key: key.to_string(), removed: false };
     tell(common, &Told { verdict: &verdict, head, file: Some(file) }, &said)
 }
 
 /// What is left after a restore is sound, and nothing in it shows how much is gone.
-fn restored(verdict: &Verdict) -> impl Iterator<Item = String> {
-    verdict.restores.iter().map(|(n, time)| {
+fn restored(restores: &[(u64, UnixMillis)]) -> impl Iterator<Item = String> {
+    restores.iter().map(|(n, time)| {
         let time = when::exactly(&rfc3339(*time));
-        format!("RESTORED from a copy at {time} (row {n}): any rows newer than that copy are lost; `audit verify --against` an export from before names them")
+        format!("RESTORED from a copy; that was done {time}, and row {n} says how old the copy was. Rows newer than the copy are lost, also of who read what; only earlier exports and `patient audit` have them")
     })
 }
 
@@ -374,7 +376,7 @@ fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
     if *archived > 0 {
         said.push(format!("{} left the disk for a file", rows(1, *archived)));
     }
-    said.extend(restored(verdict));
+    said.extend(restored(&verdict.restores));
     // A few may have come since the head.
     if let Some(behind) = (read + archived).checked_sub(head.size).filter(|behind| *behind > 1_000) {
         said.push(format!("{behind} rows are not in the tree yet; a running gateway takes them in"));

@@ -197,7 +197,10 @@ impl Verb {
                         ClientKind::Patient => {
                             format!("the computer of {id} is revoked; {id} stays a patient here")
                         }
-                        ClientKind::Wearable => format!("device {} is revoked", called(id)),
+                        ClientKind::Wearable => format!(
+                            "device {} is revoked: nobody is watched through it any more, and no alarm says so",
+                            called(id)
+                        ),
                     };
                     common.print(&request, said).await.map(done)
                 }

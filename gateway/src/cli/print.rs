@@ -171,7 +171,11 @@ pub(super) fn firmware(images: &[ImageView], called: impl Fn(&str) -> String) ->
             image.length.to_string(),
             judged.into(),
             when::exactly(&image.published),
-            if image.only.is_empty() { "all".into() } else { several(image.only.len(), "wearable") },
+            match image.behind {
+                Some(newer) => format!("behind {newer}"),
+                None if image.only.is_empty() => "all".into(),
+                None => several(image.only.len(), "wearable"),
+            },
         ]
     });
     let tried = images.iter().filter(|image| !image.only.is_empty()).map(|image| {

@@ -128,6 +128,10 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
     if let Some(more) = verdict.received.len().checked_sub(LISTED + 1) {
         said += &format!("  and {} more: --json\n", more + 1);
     }
+    if !verdict.received.is_empty() {
+        said +=
+            "  (times at which the receipts came: a computer that was not connected sent its own later)\n";
+    }
     let label = if verdict.drill { "not reached" } else { "not read" };
     for Missing { patient, reason } in &verdict.missing {
         said += &format!("  {label}: {patient}  {}\n", when::localised(reason, now));

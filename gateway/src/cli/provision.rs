@@ -126,7 +126,7 @@ pub enum ProvisionVerb {
         #[command(flatten)]
         whose: For,
     },
-    /// Revoke a device, as `gateway revoke` does: it is Not Provisioned again, and keeps what it has not sent.
+    /// Revoke a device, as `gateway revoke` does, in a script without asking: it is Not Provisioned again, and keeps what it has not sent.
     Reset(Named),
     /// Erase a device that is connected, after saying what it has not sent. For administrators.
     FactoryReset(Named),

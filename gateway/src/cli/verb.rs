@@ -495,7 +495,7 @@ pub enum Verb {
         /// The device, by name or the start of its UUID.
         #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "whom")]
         wearable: Option<String>,
-        /// Do not ask.
+        /// Do not ask. A script is never asked: it revokes without this, too.
         #[arg(long)]
         yes: bool,
     },

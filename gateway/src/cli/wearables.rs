@@ -221,6 +221,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
                 .unwrap_or_default();
             let request = Request::PublishFirmware { image: hex::encode(image), key, only };
             let published: ImageView = common.ask(&request).await?;
+            let offered = if published.behind.is_some() { Offered::default() } else { offered };
             if common.json {
                 let told =
                     Published { image: &published, offered: offered.fits, not_connected: offered.absent };
@@ -235,7 +236,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             line(&format!("image {image}: version {version} for {hardware}, {length} bytes, {judged}"))?;
             if let Some(newer) = published.behind {
                 return line(&format!(
-                    "HELD BACK: image {newer} has a higher version, and is offered in its place; to end that: gateway firmware withdraw {newer}"
+                    "HELD BACK: image {newer} has a higher version, and is offered in its place. No device goes back to a lower version; only if the higher one is bad: gateway firmware withdraw {newer}"
                 ));
             }
             line(&offered.sentence(hardware, if is_for_all { "here" } else { "that you named" }))?;
@@ -263,9 +264,13 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let all: Vec<ImageView> = common.ask(&Request::Firmware {}).await?;
             let known = all.iter().find(|known| known.image == image);
             let what = known.map(|known| format!(" (version {} for {})", known.version, known.hardware));
-            let said = |image: &u32| {
-                format!("image {image}{} is offered no more", what.as_deref().unwrap_or_default())
-            };
+            let next =
+                all.iter().filter(|other| other.behind == Some(image)).max_by_key(|other| other.version);
+            let next = next.map(|ImageView { image, version, .. }| {
+                format!("\nimage {image} (version {version}) waited behind it: devices with a lower version take that now, and restart")
+            });
+            let [what, next] = [what, next].map(Option::unwrap_or_default);
+            let said = |image: &u32| format!("image {image}{what} is offered no more{next}");
             common.print(&Request::WithdrawFirmware { image }, said).await.map(drop)
         }
     }

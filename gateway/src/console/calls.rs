@@ -1,6 +1,6 @@
 //! Alarms as this screen has them: which one stands in the line at the top, and who may take it.
 
-use std::{cmp::Reverse, collections::HashMap, time::Duration};
+use std::{collections::HashMap, time::Duration};
 
 use host::text::harmless;
 use protocol::time::{Monotonic, Now};
@@ -115,10 +115,7 @@ impl State {
         }
         for patient in &mut self.patients {
             patient.needs = needs.remove(patient.id.as_str()).unwrap_or_default();
-            let waits = |alarm: &AlarmView| alarm.owner.is_none() && alarm.priority > Priority::Low;
-            patient
-                .needs
-                .sort_by_key(|alarm| (Reverse(waits(alarm)), Reverse(alarm.priority), alarm.condition));
+            patient.needs.sort_by_key(AlarmView::place_at_bed);
         }
         self.call(list, now);
     }

@@ -180,10 +180,11 @@ impl View<'_> {
         })
     }
 
-    /// Number and time of each row that told of a restore and has left the disk.
-    pub(crate) fn archived_restores(&self) -> Result<Vec<(u64, UnixMillis)>, StoreError> {
-        let sql = "SELECT n, time FROM restores WHERE n <= ?1 ORDER BY n";
-        self.all(sql, [integer(self.archived()?.n)], |row| Ok((unsigned(row, "n")?, time(row, "time")?)))
+    /// Number and time of each row that told of a restore, also if it has left the disk.
+    pub(crate) fn restores(&self) -> Result<Vec<(u64, UnixMillis)>, StoreError> {
+        self.all("SELECT n, time FROM restores ORDER BY n", [], |row| {
+            Ok((unsigned(row, "n")?, time(row, "time")?))
+        })
     }
 
     /// Whether rows are still on the disk that have left it by the books.

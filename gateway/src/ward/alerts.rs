@@ -353,6 +353,8 @@ impl Ward {
             let is_unwritten = unwritten.map(|raised| raised.alert.content_hash() == receipt.content_hash());
             (state.deliveries.hear(alert, &patient, now.mono), is_unwritten)
         };
+        // It was delivered before this start, or long ago.
+        let after = after.unwrap_or_else(|| now.wall.since(alert.made()));
         let after_ms = u64::try_from(after.as_millis()).unwrap_or(u64::MAX);
         let happening = Happening::Receipt { alert, patient: patient.clone(), stage, after_ms };
         let received = Received { receipt, at: now.wall, happenings: vec![happening.clone()] };

@@ -129,14 +129,14 @@ impl Deliveries {
         on_its_way.waiting.insert(patient.clone(), waiting);
     }
 
-    /// A receipt came, and will be stored. Returns how long after the alert that was.
-    pub(crate) fn hear(&mut self, alert: AlertId, patient: &PatientId, now: Monotonic) -> Duration {
-        let Some(on_its_way) = self.alerts.get_mut(&alert) else { return Duration::ZERO };
+    /// A receipt came, and will be stored. Returns how long after the alert that was, if that is on its way.
+    pub(crate) fn hear(&mut self, alert: AlertId, patient: &PatientId, now: Monotonic) -> Option<Duration> {
+        let on_its_way = self.alerts.get_mut(&alert)?;
         // Who repeats a receipt does not make the others wait.
         if on_its_way.waiting.contains_key(patient) {
             on_its_way.heard = now;
         }
-        on_its_way.age + now.since(on_its_way.since)
+        Some(on_its_way.age + now.since(on_its_way.since))
     }
 
     /// A patient's program says why there is no receipt.
@@ -262,7 +262,10 @@ mod tests {
         let id = AlertId::from_bytes([1; 16]);
         let after = deliveries.hear(id, &patient, Monotonic(300));
         deliveries.confirm(id, &patient, Stage::Decrypted, Monotonic(300));
-        assert_eq!((after, deliveries.latencies(id).last), (Duration::from_millis(50_200), Some(50_200)));
+        assert_eq!(
+            (after, deliveries.latencies(id).last),
+            (Some(Duration::from_millis(50_200)), Some(50_200))
+        );
     }
 
     #[test]

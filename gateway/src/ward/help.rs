@@ -1,5 +1,5 @@
 //! Patients who call for help, by a key of their computer or two presses on a wearable: an alarm of its own, which no standby hides,
-//! and the patient is told who comes.
+//! and the patient is told who has it.
 
 use std::{borrow::Cow, time::Duration};
 

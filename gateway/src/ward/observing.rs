@@ -1,7 +1,7 @@
 //! What people observe of a patient and no device measures, and the score that comes of both (`news2`, `chart`). What was observed counts until it
 //! is due again by the score. A sign that is missing never makes the shown score lower: it counts as it was known last.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 use jiff::{Timestamp, civil::Date, tz::TimeZone};
 use protocol::{
@@ -289,8 +289,9 @@ impl Ward {
         });
         let observed = observed.await?;
         let mut state = self.state();
+        let mut outdone = BTreeMap::new();
         for Observed { patient, at, by, observation, score } in observed.into_iter().flatten() {
-            // Devices may have measured these since, and nobody knows what: that they were good counts no more, that they were bad does.
+            // Devices may have measured these since, and nobody knows what.
             let has_monitor =
                 state.worn_by(&patient).iter().any(|worn| state.brokered.contains(&worn.device));
             let is_old = |part: &Part| match part {
@@ -302,19 +303,21 @@ impl Ward {
             let is_measured = state.worn_by(&patient).iter().any(|worn| !state.legacy.has(worn.device));
             let Ok(signs) = observation.signs() else { continue };
             let scored = signs.score(state.scale(&patient));
-            let is_good = |part: &Part| scored.points(*part).is_none_or(|points| points == 0);
-            let old = Part::ALL.into_iter().filter(is_old).filter(is_good).filter(|_| is_measured);
-            let chart = state.charts.entry(patient).or_default();
-            // A good value has taken the place of an earlier bad one all the same.
-            old.clone()
-                .filter(|part| signs.get(*part).is_some())
-                .for_each(|part| drop(chart.known.remove(&part)));
-            let signs = old.fold(signs, |signs, part| signs.with(part, None));
+            let chart = state.charts.entry(patient.clone()).or_default();
             chart.take(&signs, Moment::ago(now, now.wall.since(at)), Some(&by));
+            chart.hurry(score.unwrap_or_else(|| scored.at_least()));
             if let Some(score) = score {
-                chart.hurry(score);
                 chart.note(score, at);
             }
+            for part in Part::ALL.into_iter().filter(|part| signs.get(*part).is_some()) {
+                let is_good = scored.points(part).is_none_or(|points| points == 0);
+                outdone.insert((patient.clone(), part), (is_measured && is_old(&part)).then_some(is_good));
+            }
+        }
+        // That they were good counts no more; that they were bad does, until that is due.
+        for ((patient, part), is_good) in outdone {
+            let (Some(is_good), Some(chart)) = (is_good, state.charts.get_mut(&patient)) else { continue };
+            chart.known.retain(|known, value| *known != part || !(is_good || value.is_due(now.mono)));
         }
         Ok(())
     }

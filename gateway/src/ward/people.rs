@@ -281,8 +281,14 @@ impl Ward {
         }
         let step = until.map_or(Stay::Watched {}, |until| Stay::Standby { until: rfc3339(until) });
         let view = self.change(patient, step, by, false, move |person| person.standby = until).await?;
-        // A device on a table has no heart, and what was before is dealt with.
-        self.with_alarms(|state, now| state.unwatch(patient, now));
+        self.with_alarms(|state, now| {
+            // A device on a table has no heart, and what was before is dealt with.
+            state.unwatch(patient, now);
+            // A standby must not buy a high score minutes of silence.
+            if state.charts.contains_key(patient) {
+                state.watching.alarms.expect(patient, alarms::Condition::Score, now);
+            }
+        });
         Ok(view)
     }
 

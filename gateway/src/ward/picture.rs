@@ -2,7 +2,6 @@
 //! knows at the moment.
 
 use std::{
-    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
@@ -17,7 +16,6 @@ use protocol::{
 
 use super::{
     State, Ward,
-    alarms::{Alarm, Condition, Priority},
     beds::{self, Newest},
     elapsed_ms,
     event::{QuantityView, rfc3339},
@@ -173,18 +171,14 @@ impl Ward {
         let watched = person.filter(|_| standby.is_none());
         let beyond = watched.map(|person| beds::beyond(&readings, &person.limits, now)).unwrap_or_default();
         let readings: Vec<Reading> = readings.iter().map(|reading| reading_view(reading, now)).collect();
-        let mut needs: Vec<&Alarm> = state.watching.alarms.of(patient).collect();
-        // First what calls somebody and nobody has taken; a heart that stands still gives way to nothing.
-        let waits = |alarm: &Alarm| {
-            alarm.call.owner().is_none() && alarm.urgency() > Priority::Low
-                || alarm.condition == Condition::NoHeartbeat
-        };
-        needs.sort_by_key(|alarm| (Reverse(waits(alarm)), Reverse(alarm.urgency()), alarm.condition));
+        let mut needs: Vec<_> =
+            state.watching.alarms.of(patient).map(|alarm| state.alarm_view(alarm, time)).collect();
+        needs.sort_by_key(super::view::AlarmView::place_at_bed);
         PatientView {
             id: patient.to_string(),
             name: person.and_then(|person| person.details.name.clone()),
             room: person.and_then(|person| person.details.room.clone()),
-            needs: needs.into_iter().map(|alarm| state.alarm_view(alarm, time)).collect(),
+            needs,
             no_alarm: person.iter().flat_map(|person| person.limits.off()).collect(),
             beyond,
             standby_until: standby.map(rfc3339),

@@ -68,7 +68,7 @@ impl Ward {
         for (patient, reason) in &mut why {
             let known = patient.parse().ok().and_then(|patient| self.known(&patient));
             if known.is_some_and(|person| person.admitted > alert.created()) {
-                reason.push_str("; admitted after it was sent");
+                reason.push_str("; their present stay began after it was sent");
             }
         }
         let (keyring, now) = (self.keyring(), self.now().wall);

@@ -15,7 +15,8 @@ use crate::{
         alarms::{Condition, Standing, Step},
         pairing::PeopleError,
         view::{
-            AlarmView, AlertReport, EpisodeView, LimitsView, ObservedView, PatientView, PersonView, TrendView,
+            AlarmView, AlertReport, EpisodeView, LimitsView, ObservedView, PatientView, PersonView, StepView,
+            TrendView,
         },
     },
     when,
@@ -113,7 +114,7 @@ pub(crate) fn write(
                             h2 { (says.t("handover.left")) }
                             @for Left { person: PersonView { id, name, room, discharged, .. }, alarms, .. } in left {
                                 p { (says.who(id, name.as_deref(), room.as_deref())) ": " (says.moment(discharged.as_deref().unwrap_or_default(), until)) }
-                                (table(alarms, says))
+                                (table(alarms, "handover.dismissed", says))
                             }
                         }
                     }
@@ -133,7 +134,7 @@ fn place(patient: &PatientView) -> (bool, u32, String, String) {
 }
 
 fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
-    let Bed { patient, notes, limits, observed, since, trend, alarms, unread, .. } = bed;
+    let Bed { patient, notes, phone, limits, observed, since, trend, alarms, unread } = bed;
     let now = console::bed::Bed::new(patient, Duration::ZERO);
     let views: Vec<AlarmView> = alarms.iter().map(|episode| episode.alarm.clone()).collect();
     let limits = limits.iter().flat_map(|limits| says.limits(limits)).collect::<Vec<_>>().join("; ");
@@ -155,6 +156,7 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
     html! {
         section {
             h2 { (says.who(&patient.id, patient.name.as_deref(), patient.room.as_deref())) }
+            @if let (None, Some(phone)) = (&patient.room, phone) { p { (says.t("person.phone")) " " (phone) } }
             @if now.wants_name() { p { (says.t("nameless")) } }
             @if let Some(origin) = now.origin() {
                 p { (says.t(if now.is_of_hospital() { "device" } else { "old.device" })) ": " (says.origin(origin)) ". " @if now.has_only_temperature() { (says.t("only_temperature")) } }
@@ -176,7 +178,7 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
                 Err(error) => p class="urgent" { (says.t("observed")) ": " (error) },
             }
             (drawn)
-            (table(alarms, says))
+            (table(alarms, "handover.standby", says))
             @for text in unread { p { (says.t("not_read")) ": " (text) } }
         }
     }
@@ -220,8 +222,9 @@ fn observations(observed: &[ObservedView], says: Says, until: UnixMillis) -> Mar
     }
 }
 
-/// Alarms, and who came; nothing if there were none.
-fn table(alarms: &[EpisodeView], says: Says) -> Markup {
+/// Alarms, and who came; nothing if there were none. `dismissed`: the key of what is said of one that did not end by itself.
+fn table(alarms: &[EpisodeView], dismissed: &str, says: Says) -> Markup {
+    let is_dismissal = |step: &StepView| matches!(step.step, Step::Dismissed {});
     html! {
         @if !alarms.is_empty() {
             table {
@@ -229,7 +232,7 @@ fn table(alarms: &[EpisodeView], says: Says) -> Markup {
                 tbody { @for episode in alarms { tr {
                     td { (when::parsed(&episode.alarm.since).map_or_else(String::new, when::clock)) }
                     td { (says.alarm(&episode.alarm)) (says.worst(&episode.alarm)) }
-                    td { (says.lasted(&episode.alarm)) }
+                    td { (says.lasted(&episode.alarm)) @if episode.history.iter().any(is_dismissal) { ", " (says.t(dismissed)) } }
                     td { (taken(episode, says).unwrap_or_else(|| says.t("nobody").to_owned())) }
                 } } }
             }

@@ -14,7 +14,8 @@ use crate::{
     console::bed::pieces,
     ward::{
         BATTERY_LOW, OFFER_AGAIN,
-        view::{PatientView, StatusView, UpdateView, WearableView},
+        alarms::Condition,
+        view::{PatientView, Reading, StatusView, UpdateView, WearableView},
     },
     when,
 };
@@ -173,16 +174,13 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
 
 /// It is connected and sends, so nothing else in the list tells of this.
 fn dead_sensors(wearable: &WearableView, patients: &[PatientView]) -> Option<String> {
-    let readings = patients.iter().filter(|bed| bed.id == wearable.patient).flat_map(|bed| &bed.readings);
-    let own = readings.filter(|reading| reading.current && reading.device == wearable.id);
-    let dead = own.filter(|reading| reading.quantity.why_not() == Some(&Reason::NO_SIGNAL.to_string()));
-    let names: Vec<&str> = dead.map(|reading| &*reading.quantity.name).collect();
-    (!names.is_empty()).then(|| {
-        format!(
-            "NO SIGNAL for {}: a sensor does not answer; restart the device, or change it",
-            names.join(", ")
-        )
-    })
+    let bed = patients.iter().find(|bed| bed.id == wearable.patient)?;
+    let is_dead = |reading: &Reading| {
+        reading.device == wearable.id && reading.quantity.why_not() == Some(&Reason::NO_SIGNAL.to_string())
+    };
+    let is_so = bed.needs.iter().any(|need| need.condition == Condition::NoSignal)
+        && bed.readings.iter().any(is_dead);
+    is_so.then(|| "a sensor gives NO SIGNAL; restart the device, or change it".into())
 }
 
 /// What of a wearable takes a sentence.
@@ -262,7 +260,6 @@ fn update(UpdateView { state, version, received, length, .. }: &UpdateView) -> S
 mod tests {
     use super::*;
     use crate::console::fixtures::{patient as bed, quantity};
-    use crate::ward::view::Reading;
 
     fn reading(device: &str, age_ms: u64) -> Reading {
         Reading {

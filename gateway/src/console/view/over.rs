@@ -91,8 +91,7 @@ pub(super) fn draw(
         Screen::Pick(picker) => draw_picker(frame, room, picker, state, palette),
         Screen::Form(form) => draw_form(frame, room, form, state),
         Screen::Until { patient, field } => {
-            let hint =
-                "A time such as 14:30, or how long: 2 h, 30 min. Until then nothing of theirs is an alarm.";
+            let hint = "A time such as 14:30, or how long: 2 h, 30 min. Until then only their call for help is an alarm.";
             typing(frame, &format!("Standby for {}: until when?", state.names.get(patient)), field, hint)
         }
         Screen::Code { patient, field } => {

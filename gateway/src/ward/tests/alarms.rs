@@ -518,13 +518,19 @@ async fn a_device_that_feels_no_body_monitors_nobody() {
 }
 
 #[tokio::test]
-async fn a_device_whose_sensors_are_dead_is_an_alarm_within_seconds() {
-    let mut bed = Bed::new().await;
-    let dead = |quantity| (quantity, Err(Reason::NO_SIGNAL));
-    for (oxygen, alarms) in [((KnownQuantity::SPO2, Ok(97)), 0), (dead(KnownQuantity::SPO2), 1)] {
-        bed.hear(BODY, &[dead(HEART), oxygen]).await;
+async fn a_dead_sensor_is_an_alarm_within_seconds_and_one_that_is_not_built_in_is_none() {
+    let (ecg, oxygen) = ((HEART, Ok(70)), (KnownQuantity::SPO2, Ok(97)));
+    let dead = |(quantity, _): Said| (quantity, Err(Reason::NO_SIGNAL));
+    for (before, after, alarms) in [
+        ([ecg, oxygen], [ecg, dead(oxygen)], 1),
+        ([dead(ecg), oxygen], [dead(ecg), oxygen], 0),
+        ([dead(ecg), dead(oxygen)], [dead(ecg), dead(oxygen)], 1),
+    ] {
+        let mut bed = Bed::new().await;
+        bed.hear(BODY, &before).await;
+        bed.hear(BODY, &after).await;
         bed.wait(6);
-        let seen = bed.hear(BODY, &[dead(HEART), oxygen]).await;
+        let seen = bed.hear(BODY, &after).await;
         assert_eq!(found(&seen), [(Condition::NoSignal, Priority::Low, State::On)].repeat(alarms));
     }
 }

@@ -241,16 +241,33 @@ async fn the_handover_has_what_was_observed_last_of_each_sign_however_overdue_it
 
 #[tokio::test]
 async fn breaths_that_a_nurse_found_worse_than_the_device_still_count_after_a_restart() {
-    for (counted, points) in [(&[23.0][..], 2), (&[23.0, 16.0], 0)] {
+    for (counted, seconds, points) in [(&[23.0][..], 1, 2), (&[23.0, 16.0], 1, 0), (&[23.0], 7 * 3_600, 0)] {
         let mut bed = Bed::new().await;
         bed.hear(BODY, &WELL).await;
         for breaths in counted {
             observe(&bed.ward, Observation { respiration: Some(*breaths), ..at_the_bed() }).await;
-            bed.wait(1);
+            bed.wait(seconds);
         }
         bed.ward = restarted(&bed.ward).await;
         let score = bed.ward.news2(Some(&id("P001"))).unwrap().remove(0);
         let breaths = score.parts.iter().find(|part| part.part == Part::Respiration).unwrap();
         assert_eq!(breaths.points.unwrap_or_default(), points, "{counted:?}");
+        assert!(!score.due.contains(&Part::Respiration), "the device has had its turn since");
     }
+}
+
+#[tokio::test]
+async fn a_high_score_is_an_alarm_again_as_soon_as_a_standby_is_over() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &ILL).await;
+    observe(&bed.ward, at_the_bed()).await;
+    let (until, by) = (bed.ward.now().wall + Duration::from_secs(20), By::program("Nurse A"));
+    bed.ward.standby(&id("P001"), Some(until), &by).await.unwrap();
+    assert_eq!(bed.hear(BODY, &ILL).await.needs, []);
+    bed.wait(21);
+    assert_eq!(bed.hear(BODY, &ILL).await.needs[0].text, "NEWS2 7: critical care NOW");
+    let (since, style) = (UnixMillis(until.0 - 3_600_000), crate::web::handover::Style::Linked);
+    bed.ward.write_journal().await.unwrap();
+    let page = crate::api::handover::page(&bed.ward, |_| true, since, false, style).await.unwrap();
+    assert_eq!(page.matches(", ended by a standby</td>").count(), 1, "{page}");
 }

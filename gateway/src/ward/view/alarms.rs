@@ -1,6 +1,10 @@
 //! What is told of alarms.
 
-use std::{cmp::Ordering, collections::BTreeMap, time::Duration};
+use std::{
+    cmp::{Ordering, Reverse},
+    collections::BTreeMap,
+    time::Duration,
+};
 
 use protocol::time::Readable;
 use serde::{Deserialize, Serialize};
@@ -244,6 +248,12 @@ impl AlarmView {
             None => self.text.clone(),
         };
         said + &self.whence()
+    }
+
+    /// Where it stands among those of its bed: first what calls somebody and nobody has taken. A heart that stands still gives way to nothing.
+    pub(crate) fn place_at_bed(&self) -> impl Ord + use<> {
+        let waits = self.owner.is_none() && self.priority > Priority::Low;
+        (Reverse(waits || self.condition == Condition::NoHeartbeat), Reverse(self.priority), self.condition)
     }
 
     /// Its text for who reads it later, without what was to be done.

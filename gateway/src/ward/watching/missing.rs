@@ -98,6 +98,34 @@ impl State {
         lost.map(|lost| rested.map_or(lost, |rested| rested.min(lost)))
     }
 
+    /// The device whose ECG or oximeter gives no signal. One that never did is not built in, unless the other gives none either.
+    fn dead_sensor(&mut self, patient: &PatientId, now: Monotonic) -> Option<DeviceId> {
+        let sensors = [KnownQuantity::HEART_RATE, KnownQuantity::SPO2].map(|known| {
+            let reading = self.beds.current(patient, known, now)?;
+            Some((reading.from.device, reading.quantity.reading == Err(Reason::NO_SIGNAL)))
+        });
+        let is_sure = sensors.iter().all(|sensor| sensor.is_some_and(|(_, is_dead)| is_dead));
+        let mut dead = None;
+        for (at, sensor) in sensors.into_iter().enumerate() {
+            let Some((device, is_dead)) = sensor else { continue };
+            let Some(has_worked) =
+                self.devices.get_mut(&device).and_then(|known| known.has_sensed.get_mut(at))
+            else {
+                continue;
+            };
+            *has_worked |= !is_dead;
+            // After a start only the alarm knows that it has worked.
+            if is_dead
+                && (*has_worked
+                    || is_sure
+                    || self.watching.alarms.get(Some(patient), Condition::NoSignal).is_some())
+            {
+                dead = Some(device);
+            }
+        }
+        dead
+    }
+
     /// Looks at all that is not in a patient's values: what is missing, loose, empty or wrong. What nobody can tell stays as it was.
     pub(super) fn look_at(&mut self, patient: &PatientId, time: Now) {
         let now = time.mono;
@@ -107,6 +135,7 @@ impl State {
             self.watching.rested.insert(patient.clone(), now);
             return;
         }
+        let dead = self.dead_sensor(patient, now);
         let without = self.without(patient, time);
         let alarms = &self.watching.alarms;
         let stands = |condition| alarms.get(Some(patient), condition);
@@ -151,10 +180,7 @@ impl State {
             (Condition::LooseElectrode, loose),
             (Condition::ElectrodeOff, sensor(ecg, Reason::LEAD_OFF)),
             (Condition::FingerOff, sensor(oxygen, Reason::FINGER_OFF)),
-            (
-                Condition::NoSignal,
-                sensor(ecg, Reason::NO_SIGNAL).and_then(|_| sensor(oxygen, Reason::NO_SIGNAL)),
-            ),
+            (Condition::NoSignal, dead.map(of_device)),
         ]);
 
         let computer = ClientId::Patient(patient.clone());

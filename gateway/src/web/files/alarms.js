@@ -146,7 +146,7 @@ export async function answer(alarm, verb) {
 /** @param {Alarm} alarm @param {string} verb @param {{name?: string}} [who] @param {{name: string, pin: string}} [login] */
 async function send(alarm, verb, who = {}, login = undefined) {
   await ask(verb, { alarm: alarm.alarm, ...who }, login);
-  if (verb === "take_alarm" && alarm.condition === "help" && alarm.state === "on") notice([t("alarm.help.taken"), telephone(alarm), t("alarm.help.ends")].filter(Boolean).join(" · "));
+  if (verb === "take_alarm" && alarm.condition === "help" && alarm.state === "on") notice([t("alarm.help.taken", { who: place(alarm) }), telephone(alarm), t("alarm.help.ends")].filter(Boolean).join(" · "));
 }
 
 /** What is read before a patient is watched over no more, first of all that there is an alarm. @param {string} id @param {string} hint */

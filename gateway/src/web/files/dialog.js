@@ -31,7 +31,7 @@ export function show(title, content) {
   document.querySelector("#notice .bad")?.remove();
   const id = `dialog-${++number}`;
   const dialog = h("dialog", { "aria-labelledby": id });
-  fill(dialog, h("h2", { id }, title), ...content(() => dialog.close()).flat());
+  fill(dialog, h("h2", { id }, title), h("div", { class: "body" }, content(() => dialog.close()).flat()));
   document.body.append(dialog);
   // Whoever fills in something must still be able to take an alarm.
   const line = document.querySelector(".alarm-line");

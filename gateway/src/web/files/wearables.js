@@ -28,7 +28,8 @@ function reach({ hardware, version, only, behind }) {
   const meant = live.wearables.filter(({ id, status }) => status?.hardware === hardware && (only?.includes(id) ?? true));
   if (meant.length === 0) return t("firmware.nobody");
   const count = meant.filter(({ status }) => (status?.firmware_version ?? 0) >= version).length;
-  return t("firmware.have", { count, all: meant.length }) + (only ? `, ${t("firmware.only")} ${meant.map(called).join(", ")}` : "");
+  const failed = meant.filter(({ status }) => status?.update?.failed && status.update.version === version).length;
+  return t("firmware.have", { count, all: meant.length }) + (failed > 0 ? `, ${t("firmware.failed", { count: failed })}` : "") + (only ? `, ${t("firmware.only")} ${meant.map(called).join(", ")}` : "");
 }
 
 /** @param {Wearable} device */
@@ -37,7 +38,7 @@ const called = ({ name, id }) => name ?? id.slice(0, 8);
 /** Whether it sends that a sensor tells it nothing. @param {Wearable} device */
 function hasDeadSensor({ id, patient }) {
   const bed = live.patients.get(patient);
-  return bed !== undefined && current(bed).some(({ device, quantity }) => device === id && quantity.reason === "no signal");
+  return bed !== undefined && bed.needs.some(({ condition }) => condition === "no_signal") && current(bed).some(({ device, quantity }) => device === id && quantity.reason === "no signal");
 }
 
 /** Those of fifty that need somebody. @param {HTMLElement} place */
@@ -70,7 +71,7 @@ export function devices(main) {
     fill(list, table([t("name"), t("patient"), t("state"), t("battery"), t("measures"), t("waits"), t("firmware"), ""], sorted.map((device) => {
       const { status, name, id, origin } = device;
       const seconds = (/** @type {number | undefined} */ ms) => (ms === undefined ? "--" : `${ms / 1000} s`);
-      const first = [(name ?? id) + whence(origin), h("a", { href: `/bed/${device.patient}` }, live.nameOf(device.patient)), device.connected ? t("on") : t("off_since", { time: moment(device.since) })];
+      const first = [[h("b", {}, name ?? id), whence(origin)], h("a", { href: `/bed/${device.patient}` }, live.nameOf(device.patient)), device.connected ? t("on") : t("off_since", { time: moment(device.since) })];
       // An old device or a hospital's tells nothing of itself, and can be told nothing.
       if (origin || device.brokered) return [...first, null, null, null, null, may("pair") && h("button", { onclick: () => revoke(device, "old.take") }, t("old.take"))];
       return [...first, typeof status?.battery === "number" ? `${status.battery} %` : "--", `${seconds(status?.sample_ms)} / ${seconds(status?.upload_ms)}`,
@@ -98,11 +99,18 @@ export function devices(main) {
   const drawImages = () => refill(images, published.map((image) => [image, reach(image)]), () => [
     table([t("hardware"), t("version"), t("firmware.reach"), t("since"), ""], published.map((image) => [image.hardware, image.version,
       [reach(image), !image.verified && h("small", {}, t("firmware.unchecked"))], moment(image.published),
-      may("equip") && h("button", { onclick: () => attempt(() => ask("withdraw_firmware", { image: image.image }).then(askImages)) }, t("firmware.withdraw"))]))]);
+      may("equip") && h("button", { onclick: () => withdraw(image) }, t("firmware.withdraw"))]))]);
   async function askImages() {
     published = await ask("firmware", {});
+    published.sort((a, b) => a.hardware.localeCompare(b.hardware) || b.version - a.version);
     drawImages();
   }
+
+  /** @param {Image} image */
+  const withdraw = ({ image, version, hardware }) => request(t("firmware.withdraw.sure", { version, hardware }), [], t("firmware.withdraw"), async () => {
+    await ask("withdraw_firmware", { image });
+    await askImages();
+  }, t(published.some(({ behind }) => behind === image) ? "firmware.withdraw.next" : "firmware.withdraw.hint"));
 
   function publish() {
     return request(t("firmware.publish"), [{ name: "file", label: t("file"), type: "file", required: true }, { name: "key", label: t("firmware.key"), type: "file" },

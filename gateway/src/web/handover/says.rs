@@ -181,7 +181,8 @@ impl Says {
             let far = rule.far.map(|far| format!(" ({} {})", self.t("limits.urgent"), beyond(far)));
             format!("{} {}{}", self.named("limit", sign), beyond(rule.range), far.unwrap_or_default())
         };
-        limits.limits.iter().filter(|(_, rule)| rule.own).map(said).collect()
+        let profile = (limits.profile == alarms::Profile::Minute).then(|| self.t("limits.minute").to_owned());
+        limits.limits.iter().filter(|(_, rule)| rule.own).map(said).chain(profile).collect()
     }
 
     /// What the pages call a value, by its name in JSON.

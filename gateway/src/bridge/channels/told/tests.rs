@@ -175,3 +175,13 @@ fn a_button_works_once_for_its_own_alarm_and_not_after_a_restart() {
     let third = ticket(&mut told);
     assert!(told.spend(alarm, &third));
 }
+
+#[test]
+fn a_telephone_number_goes_only_where_names_do() {
+    let mut calls = [call(1, "high", &with("asked"))];
+    calls[0].alarm.phone = Some("030 1234".into());
+    for names in [false, true] {
+        let notes = sent(&mut Told::default(), &calls, &Reader { names, ..ann(false) }, false);
+        assert_eq!(format!("{notes:?}").contains("030 1234"), names);
+    }
+}
