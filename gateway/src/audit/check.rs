@@ -210,8 +210,9 @@ impl Source {
             heads.push((along.export.head.clone(), along.witness()));
             files.push(along);
         }
-        let (mut judge, mut after) =
-            (Judge::new(Frontier::default(), &own.head, heads).after(own.restores), 0);
+        // The others come with their rows.
+        let archived = own.restores.into_iter().filter(|(n, _)| *n <= own.archived).collect();
+        let (mut judge, mut after) = (Judge::new(Frontier::default(), &own.head, heads).after(archived), 0);
         loop {
             let Page { places, archived } = self.ask(Request::AuditRows { after }).await?;
             for place in &places {

@@ -50,11 +50,8 @@ pub struct HeadView {
     pub archived: u64,
     /// What patients hold against the journal.
     pub disputes: Vec<Dispute>,
-    /// Number and time of the archived rows that told of a restore.
+    /// Number and time of the rows that told of a restore, archived or not.
     pub restores: Vec<(u64, UnixMillis)>,
-    /// The same of those on the disk.
-    #[serde(default)]
-    pub later_restores: Vec<(u64, UnixMillis)>,
 }
 
 /// What lies on the disk, in the order of its numbers.
@@ -104,23 +101,13 @@ pub async fn answer(
                 Ok((view.frontier(head.size)?.to_bytes(), head, view.archived()?.n, view.disputes()?))
             });
             let (frontier, head, archived, mut disputes) = read.await?;
-            let (own, all) = store.list(|view| Ok((view.alert_keys()?, view.restores()?))).await?;
-            let (restores, later_restores) = all.into_iter().partition(|(n, _)| *n <= archived);
+            let (own, restores) = store.list(|view| Ok((view.alert_keys()?, view.restores()?))).await?;
             let newest = own.first().ok_or_else(|| StoreError::Damaged("there is no identity".into()))?;
             let public: Vec<_> = own.iter().map(SigningKey::verifying_key).collect();
             disputes.retain(|dispute| signer(&dispute.head, gateway, &public).is_some());
             let (head, key) = (head.signed(newest), newest.verifying_key().to_bytes());
             let keys = public.iter().map(|key| hex::encode(key.to_bytes())).collect();
-            serde_json::to_value(HeadView {
-                head,
-                key,
-                keys,
-                frontier,
-                archived,
-                disputes,
-                restores,
-                later_restores,
-            })
+            serde_json::to_value(HeadView { head, key, keys, frontier, archived, disputes, restores })
         }
         Request::DeviceNames {} => serde_json::to_value(store.list(|view| view.device_names()).await?),
         _ => Ok(Value::Null),

@@ -201,12 +201,10 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
         return json(&rows);
     }
     let is_short = before.is_none_or(|before| before <= 1);
-    let HeadView { archived, restores, later_restores, .. } =
-        source.ask(Request::AuditHead { size: None }).await?;
+    let HeadView { archived, restores, .. } = source.ask(Request::AuditHead { size: None }).await?;
     let archived = (is_short && archived > 0)
         .then(|| format!("NOT SEARCHED: {} left the disk for a file", self::rows(1, archived)));
-    let searched: Vec<String> =
-        restored(&restores).chain(restored(&later_restores)).chain(archived).collect();
+    let searched: Vec<String> = restored(&restores).chain(archived).collect();
     let devices = source.ask(Request::DeviceNames {}).await.unwrap_or_default();
     print_rows(&Found { rows, before }, &filter, devices, (!searched.is_empty()).then(|| searched.join("\n")))
 }
