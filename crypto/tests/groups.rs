@@ -25,7 +25,7 @@ fn the_shipped_group_is_what_its_round_and_counter_give() {
 }
 
 #[test]
-#[ignore = "about 3 s in release; .ci/run runs it with --release -- --ignored"]
+#[ignore = "slow; .ci/release runs it with -- --ignored"]
 fn the_sentence_gives_the_shipped_group_and_no_earlier_one() {
     let found = (0..).find_map(|round| {
         let seed = seed(round);
@@ -55,7 +55,7 @@ fn nist_primes_come_out_at_their_counter() {
 }
 
 #[test]
-#[ignore = "about 20 s in release; .ci/run runs it with --release -- --ignored"]
+#[ignore = "slow; .ci/release runs it with -- --ignored"]
 fn nist_primes_are_the_first_of_their_seed() {
     for case in records(include_str!("vectors/pqg_primes.rsp")) {
         let first = first_prime(&bytes(&case, "domain_parameter_seed"), &number(case["Q"]));
