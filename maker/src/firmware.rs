@@ -80,7 +80,7 @@ pub fn run(args: &FirmwareArgs, out: &mut impl Write) -> anyhow::Result<()> {
             (
                 json!({ "maker": MakerId::of(&key).to_string(), "secret": secret.to_string(), "public": public.to_string() }),
                 format!(
-                    "{secret} signs firmware: keep it secret, and a copy of it safe. {public} goes into devices and to gateways."
+                    "{secret} signs firmware: keep it secret, and a copy of it safe; no update can replace it in devices. {public} goes into devices and to gateways."
                 ),
             )
         }

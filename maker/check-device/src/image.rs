@@ -108,7 +108,10 @@ impl Offer {
             _ => Some("it has to check the signature first"),
         };
         match todo {
-            None => Ok(format!("refused: it {why}")),
+            // What follows is advice for who made the image.
+            None => {
+                Ok(format!("rightly refused: it {}", why.to_string().split(';').next().unwrap_or_default()))
+            }
             Some(todo) => {
                 Err(format!("not proven: it refused, but because the image {why}; {todo}, and check again"))
             }
