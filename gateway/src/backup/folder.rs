@@ -75,7 +75,7 @@ pub enum Trouble {
     Other(String),
     /// Two gateways must not write into one copy.
     #[error(
-        "{0} is the backup of another gateway; choose another folder. If that one is lost and this one is to replace it: gateway stop, then gateway restore DIR"
+        "{0} is the backup of another gateway; choose another folder. If that one is lost and this one is to replace it: gateway stop, move its data folder away, then gateway restore DIR"
     )]
     Foreign(String),
     /// This gateway was restored somewhere else.

@@ -327,7 +327,7 @@ fn make_room(data_dir: &Path, draft: &Path) -> Result<(), Stop> {
 pub(crate) fn refuse_taken(data_dir: &Path) -> Result<(), Stop> {
     if fs::read_dir(data_dir).is_ok_and(|mut files| files.next().is_some()) {
         let said = format!(
-            "there is something in {} already; move it away, or choose another folder with --data-dir. If a gateway was started there by mistake, FIRST end it: gateway stop",
+            "there is something in {0} already. If a gateway was started there by mistake, end it (gateway stop) and move that away: mv {0} {0}.mistake. Or choose another folder with --data-dir",
             data_dir.display()
         );
         return Err(Stop::new(Exit::Configuration, said));

@@ -367,9 +367,11 @@ fn restored(restores: &[(u64, UnixMillis)]) -> impl Iterator<Item = String> {
 
 fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
     let Verdict { rows: read, archived, findings, .. } = verdict;
-    let mut said = vec![match findings.len() {
-        0 => format!("all {} on the disk are as they were written", several(*read, "row")),
-        _ => format!("{} on the disk were read", several(*read, "row")),
+    let is_changed = findings.iter().any(|finding| finding.what != What::Lost);
+    let mut said = vec![if is_changed {
+        format!("{} on the disk were read", several(*read, "row"))
+    } else {
+        format!("all {} on the disk are as they were written", several(*read, "row"))
     }];
     if *archived > 0 {
         said.push(format!("{} left the disk for a file", rows(1, *archived)));
@@ -380,7 +382,7 @@ fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
         said.push(format!("{behind} rows are not in the tree yet; a running gateway takes them in"));
     }
     said.push(format!("head: {}, root {}", several(head.size, "row"), hex::encode(head.root)));
-    if findings.iter().any(|finding| finding.what != What::Lost) {
+    if is_changed {
         said.push(
             "an older copy of the data folder that was put back looks like this, too. Next: take the backup's disk away, keep a \
              `gateway audit export`, and verify --against every earlier one"

@@ -139,7 +139,7 @@ pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &R
             )
         }
     });
-    said.push("Looks at the overview of all beds are not in this list.".to_owned());
+    said.push("Looks at the overview of all beds are not in this list, and reading the same again within an hour may not be.".to_owned());
     said
 }
 

@@ -15,8 +15,8 @@ use protocol::{
 use crate::clock::utc;
 
 /// Whoever answers does not prove to be the pinned gateway, or says that it is another one.
-pub(super) const OTHER_GATEWAY: &str = "This is NOT the gateway that you paired with. Nothing was sent. If the clinic \
-    replaced its gateway, pair again: slide switch to Configuration, then hold the button for 2 s. The samples taken so \
+pub(super) const OTHER_GATEWAY: &str = "This is NOT the gateway that you paired with. Nothing was sent. It tries again. Only if the clinic \
+    replaced its gateway for good, pair again: slide switch to Configuration, then hold the button for 2 s. The samples taken so \
     far are kept.";
 
 const NOT_PAIRED: &str = "this wearable is not paired (any more), says the gateway that answers; if so, pair again: slide \
