@@ -215,6 +215,17 @@ pub enum Happening {
         /// Who did.
         by: By,
     },
+    /// An observation was entered by mistake.
+    ObservationWithdrawn {
+        /// Whose.
+        patient: PatientId,
+        /// Its number.
+        number: u64,
+        /// What it said.
+        observation: Observation,
+        /// Who withdrew it.
+        by: By,
+    },
     /// Somebody ordered by which scale of the score a patient's oxygen is judged.
     OxygenScale {
         /// Whose.
@@ -346,6 +357,14 @@ pub enum Happening {
     NobodysSamples {
         /// Who wears the device now.
         patient: PatientId,
+        /// Which device.
+        #[serde(with = "text")]
+        device: DeviceId,
+        /// How many.
+        count: usize,
+    },
+    /// Samples from after a device was revoked, and before the next patient got it, were not stored.
+    UnwornSamples {
         /// Which device.
         #[serde(with = "text")]
         device: DeviceId,

@@ -203,6 +203,12 @@ impl Happening {
                 let score = news2.map_or_else(String::new, |score| format!(": NEWS2 {score}"));
                 (Tone::Plain, format!("{patient} was observed ({observation}), by {by}{score}"))
             }
+            Self::ObservationWithdrawn { patient, observation, by, .. } => (
+                Tone::Plain,
+                format!(
+                    "an observation of {patient} ({observation}) was a mistake, and is withdrawn by {by}"
+                ),
+            ),
             Self::OxygenScale { patient, scale, by } => (
                 Tone::Plain,
                 format!("{patient}'s oxygen is judged by scale {scale} of NEWS2, by order of {by}"),
@@ -262,6 +268,13 @@ impl Happening {
                     name(device)
                 );
                 (Tone::Severe, said)
+            }
+            Self::UnwornSamples { device, count } => {
+                let samples = several(*count, "sample");
+                (
+                    Tone::Plain,
+                    format!("{samples} of {} not stored: taken while it was nobody's", name(device)),
+                )
             }
             Self::LateSamples { patient, device, count } => {
                 let said = format!(

@@ -43,7 +43,7 @@ pub enum Condition {
     LooseElectrode,
     /// The finger sensor is off.
     FingerOff,
-    /// A device sends, and its ECG or its oximeter tells it nothing.
+    /// A device sends, and one of its sensors tells it nothing.
     NoSignal,
     /// Values that cannot be true, for long.
     Implausible(Sign),
@@ -67,6 +67,8 @@ pub enum Condition {
     Storage,
     /// The seven signs together call for somebody.
     Score,
+    /// Somebody has observed a value that is beyond its limit.
+    Observed(Sign),
     /// What people observe themselves must be observed again.
     ObservationDue,
     /// The patient has written, and nobody has answered for long.
@@ -83,6 +85,7 @@ impl Condition {
             Self::TooLow(_) => Sign::ALL.map(Self::TooLow).to_vec(),
             Self::TooHigh(_) => Sign::ALL.map(Self::TooHigh).to_vec(),
             Self::Implausible(_) => Sign::ALL.map(Self::Implausible).to_vec(),
+            Self::Observed(_) => Sign::ALL.map(Self::Observed).to_vec(),
             other => vec![other],
         })
     }
@@ -136,6 +139,7 @@ impl Condition {
             Self::Clock => "a clock is wrong".into(),
             Self::Storage => "the disk takes nothing".into(),
             Self::Score => "NEWS2".into(),
+            Self::Observed(sign) => format!("observed {} beyond its limit", sign.label()),
             Self::ObservationDue => "observation due".into(),
             Self::Question => "question not answered".into(),
         }
@@ -145,7 +149,9 @@ impl Condition {
     #[must_use]
     pub const fn sign(self) -> Option<Sign> {
         match self {
-            Self::TooLow(sign) | Self::TooHigh(sign) | Self::Implausible(sign) => Some(sign),
+            Self::TooLow(sign) | Self::TooHigh(sign) | Self::Implausible(sign) | Self::Observed(sign) => {
+                Some(sign)
+            }
             _ => None,
         }
     }
@@ -172,12 +178,13 @@ impl Condition {
 
     /// Whether it is over when a patient has no device any more.
     pub(crate) const fn is_said_by_devices(self) -> bool {
-        !matches!(self, Self::Help | Self::Score | Self::ObservationDue | Self::Question)
+        !matches!(self, Self::Help | Self::Score | Self::Observed(_) | Self::ObservationDue | Self::Question)
     }
 
     /// The worse of two values.
     pub(crate) fn worse(self, a: Option<Level>, b: Option<Level>) -> Option<Level> {
-        let (Some(a), Some(b)) = (a, b) else { return a.or(b) };
+        // It may be beyond either end.
+        let (Some(a), Some(b), false) = (a, b, matches!(self, Self::Observed(_))) else { return b.or(a) };
         Some(if matches!(self, Self::TooHigh(_) | Self::Score) { a.max(b) } else { a.min(b) })
     }
 }
@@ -188,6 +195,7 @@ impl fmt::Display for Condition {
             Self::TooLow(sign) => return write!(f, "{}_low", sign.name()),
             Self::TooHigh(sign) => return write!(f, "{}_high", sign.name()),
             Self::Implausible(sign) => return write!(f, "{}_implausible", sign.name()),
+            Self::Observed(sign) => return write!(f, "{}_observed", sign.name()),
             Self::NoHeartbeat => "no_heartbeat",
             Self::Help => "help",
             Self::DevicesDisagree => "devices_disagree",

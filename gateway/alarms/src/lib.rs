@@ -52,6 +52,8 @@ pub struct Finding {
     pub limit: Option<Level>,
     /// The device that told.
     pub device: Option<DeviceId>,
+    /// The sign whose sensor fails, if that is what was found.
+    pub sensor: Option<Sign>,
     /// For how long it has been so, if longer than since now.
     pub since: Option<Duration>,
 }
@@ -60,7 +62,7 @@ impl Finding {
     /// Without a value.
     #[must_use]
     pub const fn of(priority: Priority) -> Self {
-        Self { priority, value: None, limit: None, device: None, since: None }
+        Self { priority, value: None, limit: None, device: None, sensor: None, since: None }
     }
 }
 
@@ -90,6 +92,9 @@ pub struct Alarm {
     pub limit: Option<Level>,
     /// The device that told of it.
     pub device: Option<DeviceId>,
+    /// The sign whose sensor fails.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sensor: Option<Sign>,
     /// Who was asked, and what they said.
     pub call: Call,
     /// With whom it was when that was last told.
@@ -359,7 +364,7 @@ impl Alarms {
     }
 
     fn begin(&mut self, patient: Option<&PatientId>, condition: Condition, found: Finding, now: Now) {
-        let Finding { mut priority, value, limit, device, since } = found;
+        let Finding { mut priority, value, limit, device, sensor, since } = found;
         let key = (patient.cloned(), condition);
         let known = self.active.get(&key).map(|alarm| alarm.priority);
         if known.is_some_and(|known| priority <= known) {
@@ -392,6 +397,7 @@ impl Alarms {
                 worst: value,
                 limit,
                 device,
+                sensor,
                 call: Call::new(now),
                 told: None,
                 history: Vec::new(),

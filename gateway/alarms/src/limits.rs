@@ -232,7 +232,7 @@ impl FromStr for Range {
                 .map(Some)
                 .ok_or(NoRange),
         };
-        let (low, high) = text.split_once("..").ok_or(NoRange)?;
+        let (low, high) = text.split_once("..").or_else(|| text.split_once(['-', '–'])).ok_or(NoRange)?;
         let range = Self { low: end(low)?, high: end(high)? };
         let is_some = range.low.is_some() || range.high.is_some();
         let is_ordered = range.low.zip(range.high).is_none_or(|(low, high)| low < high);
@@ -243,7 +243,7 @@ impl FromStr for Range {
 /// Limits that call for nothing, or always.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error(
-    "{sign} limits lie between {least} and {most}, with {usual} inside, for example {usual_range}; \"off\" is none"
+    "{sign} limits lie between {least} and {most}, and a healthy {usual} must be no alarm, for example {usual_range}; \"off\" is none"
 )]
 pub struct Senseless {
     sign: &'static str,
@@ -376,6 +376,12 @@ impl Rule {
         let Self { range: Range { low, high }, far, .. } = *self;
         let low = low.zip(far.0).map(|(low, far)| low.below(far));
         Range { low, high: high.zip(far.1).map(|(high, far)| high.above(far)) }
+    }
+
+    /// The limit that a value is beyond.
+    #[must_use]
+    pub fn passed_by(&self, value: Level) -> Option<Level> {
+        self.limit(self.place(value).beyond()?)
     }
 
     /// The end that was passed.
@@ -539,7 +545,7 @@ mod tests {
         let refused = check(Sign::SpO2, "9..").unwrap_err().to_string();
         assert_eq!(
             refused,
-            "SpO2 limits lie between 50 and 100, with 97 inside, for example 90..; \"off\" is none"
+            "SpO2 limits lie between 50 and 100, and a healthy 97 must be no alarm, for example 90..; \"off\" is none"
         );
     }
 
@@ -565,8 +571,13 @@ mod tests {
 
     #[test]
     fn limits_are_typed_as_people_write_them() {
-        for (typed, read) in [("50..120", "50..120"), ("90..", "90.."), (" ..38,5", "..38.5"), ("off", "off")]
-        {
+        for (typed, read) in [
+            ("50..120", "50..120"),
+            ("50-120", "50..120"),
+            ("90..", "90.."),
+            (" ..38,5", "..38.5"),
+            ("off", "off"),
+        ] {
             assert_eq!(typed.parse::<Range>().unwrap().to_string(), read);
         }
         for typed in ["", "..", "120..50", "50", "50..50", "a..b", "-1..5", "NaN..", "1e9.."] {

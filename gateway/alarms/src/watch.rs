@@ -225,7 +225,7 @@ impl Watch {
         let found = self.devices.iter().filter(|(_, worn)| counts(worn)).filter_map(|(device, worn)| {
             let course = worn.course(sign)?;
             let (_, priority) = course.alarm.filter(|(known, _)| *known == side)?;
-            Some(Finding { priority, value: course.value, limit, device: Some(*device), since: None })
+            Some(Finding { value: course.value, limit, device: Some(*device), ..Finding::of(priority) })
         });
         found.max_by_key(|finding| finding.priority)
     }

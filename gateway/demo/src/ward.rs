@@ -85,7 +85,7 @@ impl Ward {
         let gateway = Gateway::start(&config, board.clock()).await?;
         board.post(What::Gateway(gateway.listening()));
         let by = By::program("the demo");
-        gateway.ward().name_clinic(Some("Demo clinic".into()), None, &by).await?;
+        gateway.ward().name_clinic(Some("Demo clinic".into()), Some("555 0100".into()), &by).await?;
         let mut relay = JoinSet::new();
         relay.spawn(pass_on(gateway.ward().subscribe(), board.clone()));
         Ok(Self { gateway, beds: Vec::new(), board, _relay: relay, folder })

@@ -96,7 +96,7 @@ fn still_told(mut observed: Vec<ObservedView>, since: UnixMillis) -> Vec<Observe
     let mut untold = Part::ALL.to_vec();
     observed.retain(|one| {
         let (signs, before) = (one.observation.signs().unwrap_or_default(), untold.len());
-        untold.retain(|part| signs.get(*part).is_none());
+        untold.retain(|part| one.withdrawn_by.is_some() || signs.get(*part).is_none());
         untold.len() < before || when::parsed(&one.time) >= Some(since)
     });
     observed

@@ -305,6 +305,10 @@ impl Api {
                 let patient = self.named(&patient).await?;
                 value(&ward.observe(&patient, observation, by).await.map_err(people)?)
             }
+            Request::WithdrawObservation { patient, number } => {
+                let patient = self.named(&patient).await?;
+                value(&ward.withdraw_observation(&patient, number, by).await.map_err(people)?)
+            }
             Request::OxygenScale { patient, scale } => {
                 let patient = self.named(&patient).await?;
                 if !matches!(scale, 1 | 2) {

@@ -50,7 +50,7 @@ impl Request {
             Self::Limits { profile: None, own: None, .. } => Right::See,
             Self::Limits { .. } | Self::AlarmTimes { .. } => Right::Limits,
             Self::OxygenScale { .. } => Right::Order,
-            Self::Observe { .. } => Right::Observe,
+            Self::Observe { .. } | Self::WithdrawObservation { .. } => Right::Observe,
             Self::TakeAlarm { .. } | Self::PassAlarm { .. } | Self::Silence { .. } => Right::Alarms,
             Self::Alert { .. } | Self::Drill { .. } => Right::Alert,
             Self::Admit { .. } | Self::EditPatient { .. } => Right::Admit,
@@ -200,6 +200,7 @@ impl Request {
             | Self::Vitals { patient, .. }
             | Self::Limits { patient, .. }
             | Self::Observe { patient, .. }
+            | Self::WithdrawObservation { patient, .. }
             | Self::OxygenScale { patient, .. }
             | Self::Messages { patient, .. }
             | Self::Message { patient, .. }

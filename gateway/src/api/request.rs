@@ -224,6 +224,13 @@ pub enum Request {
         /// What.
         observation: Observation,
     },
+    /// [`News2View`](crate::ward::view::News2View) after it: an observation was entered by mistake.
+    WithdrawObservation {
+        /// Whose.
+        patient: String,
+        /// Its number.
+        number: u64,
+    },
     /// [`News2View`](crate::ward::view::News2View) after it: a clinician orders how a patient's oxygen is judged.
     OxygenScale {
         /// Whose.

@@ -1,8 +1,9 @@
-//! The backup that nobody has to think of: when something is copied, how it stands, and what people are told. How it is copied is
+//! The backup that nobody has to think of: how it stands, and what people are told. When something is copied is `due`, how is
 //! `folder`, and for the database [`copy`](crate::store::copy).
 //!
 //! Each job runs on a thread of its own, so a disk that hangs holds up nothing but the backup.
 
+mod due;
 mod erased;
 mod folder;
 pub mod restore;
@@ -18,11 +19,7 @@ use std::{
 };
 
 use host::entropy::system_rng;
-use jiff::{Timestamp, civil, tz::TimeZone};
-use protocol::{
-    id::GatewayId,
-    time::{Monotonic, Now, UnixMillis},
-};
+use protocol::time::{Monotonic, UnixMillis};
 use thiserror::Error;
 use tokio::{
     sync::{Notify, broadcast::error::RecvError, oneshot, watch},
@@ -31,10 +28,13 @@ use tokio::{
 
 pub use self::folder::Trouble;
 
-use self::folder::{Folder, Found, Progress, Whose};
+use self::{
+    due::{Due, matters_at_once},
+    folder::{Folder, Found, Progress, Whose},
+};
 use crate::{
     api::By,
-    happening::{BackupStep, Happening, Step},
+    happening::{BackupStep, Happening},
     recovery::RecoveryKey,
     store::{
         Store, StoreError,
@@ -49,20 +49,12 @@ use crate::{
 
 /// How often it is looked whether something is due.
 const TICK: Duration = Duration::from_millis(250);
-/// How soon after a pairing or an alert: what comes together is copied together.
-const SOON: Duration = Duration::from_millis(500);
-/// How often samples are copied, and whatever else there is.
-const OFTEN: Duration = Duration::from_secs(300);
-/// How often a folder that is not there is looked for.
-const AGAIN: Duration = Duration::from_secs(10);
 /// Trouble that comes and goes is told so often at most.
 const TOLD: Duration = Duration::from_secs(3_600);
 /// A disk that does nothing for so long is said not to answer.
 const SILENCE: Duration = Duration::from_secs(60);
 /// How long the gateway's end waits for a job.
 const FAREWELL: Duration = Duration::from_secs(2);
-/// Checks begin between this hour, local time, and two hours later, each gateway at its own time.
-const NIGHT: i8 = 2;
 
 /// The backup of a gateway that runs.
 #[derive(Debug)]
@@ -104,43 +96,6 @@ struct Job {
     progress: Arc<Progress>,
     /// How far it was when it was last seen to move.
     moved: (u64, Monotonic),
-}
-
-/// What is due.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Due {
-    Copy,
-    Check,
-}
-
-impl State {
-    fn due(&self, now: Now, gateway: GatewayId, answered: u64) -> Option<Due> {
-        self.record.folder.as_ref()?;
-        let since = |then: Option<Monotonic>| then.map_or(Duration::MAX, |then| now.mono.since(then));
-        let pause = if matches!(self.trouble, Some(Trouble::NotThere(_))) { AGAIN } else { OFTEN };
-        let is_changed =
-            self.trouble.is_none() && self.changed.is_some_and(|changed| now.mono.since(changed) >= SOON);
-        if self.asked > answered || is_changed || since(self.tried) >= pause {
-            return Some(Due::Copy);
-        }
-        let night = last_night(now.wall, &TimeZone::system(), gateway);
-        let is_night = night.is_some_and(|night| self.record.checked.is_none_or(|checked| checked < night));
-        (self.trouble.is_none() && (is_night || self.check.is_some())).then_some(Due::Check)
-    }
-}
-
-/// When the last check was due.
-fn last_night(now: UnixMillis, zone: &TimeZone, gateway: GatewayId) -> Option<UnixMillis> {
-    let now = Timestamp::from_millisecond(i64::try_from(now.0).ok()?).ok()?.to_zoned(zone.clone());
-    let minute = gateway.as_bytes().last().map_or(0, |byte| i8::try_from(byte % 120).unwrap_or_default());
-    let time = civil::time(NIGHT + minute / 60, minute % 60, 0, 0);
-    let today = now.date().to_datetime(time).to_zoned(zone.clone()).ok()?;
-    let last = if today <= now {
-        today
-    } else {
-        now.date().yesterday().ok()?.to_datetime(time).to_zoned(zone.clone()).ok()?
-    };
-    u64::try_from(last.timestamp().as_millisecond()).ok().map(UnixMillis)
 }
 
 /// Why something about the backup was not done.
@@ -568,28 +523,6 @@ impl Backup {
             tracing::warn!("the backup's disk does not answer; the copy there is as it was before");
         }
     }
-}
-
-/// What is worth more than samples: who may log in, and what patients were told.
-const fn matters_at_once(happening: &Happening) -> bool {
-    matches!(
-        happening,
-        Happening::Pairing { step: Step::Enrolled { .. } | Step::Revoked { .. }, .. }
-            | Happening::Alert { .. }
-            | Happening::Key { .. }
-            | Happening::OwnKeysRotated { .. }
-            | Happening::Settings { .. }
-            | Happening::Hold { .. }
-            | Happening::Staff { .. }
-            | Happening::Duty { .. }
-            | Happening::Access { .. }
-            | Happening::Patient { .. }
-            | Happening::Limits { .. }
-            | Happening::Observed { .. }
-            | Happening::OxygenScale { .. }
-            | Happening::FirmwarePublished { .. }
-            | Happening::FirmwareWithdrawn { .. }
-    )
 }
 
 /// Does something on a thread of its own, which nobody has to wait for: not the runtime's, whose end would.

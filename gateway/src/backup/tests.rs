@@ -8,11 +8,14 @@ use rustix::fs::{CWD, FileType, Mode, mknodat};
 use tempfile::TempDir;
 use tokio::sync::broadcast::Receiver;
 
+use super::due::last_night;
 use super::{
     restore::{Found, Restored},
     *,
 };
 use crate::{app::DATABASE, net::tls::new_identity};
+use jiff::{Timestamp, tz::TimeZone};
+use protocol::id::GatewayId;
 
 /// A clock that somebody sets, in milliseconds.
 #[derive(Debug)]

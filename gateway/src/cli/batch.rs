@@ -73,7 +73,7 @@ impl Row {
         let said = |DeviceView { name, patient, .. }: &DeviceView| {
             let (has, wanted) = (patient.as_deref().unwrap_or_default(), &self.patient);
             format!(
-                " If it is {name}: {has} has that. To move it: gateway provision reprovision {name} --patient {wanted}"
+                " (If it is {name}: {has} has that. To move it: gateway provision reprovision {name} --patient {wanted})"
             )
         };
         self.alike(devices).next().map(said).unwrap_or_default()

@@ -25,7 +25,7 @@ use super::{
 use crate::{
     control::Request,
     selftest, sentence,
-    ward::view::{AlertReport, HoursKind, PatientView, RefusalView, Status},
+    ward::view::{AlertReport, HoursKind, PatientView, RefusalView, Status, WearableView},
     when,
 };
 
@@ -82,8 +82,8 @@ impl Verb {
                 Self::Limits { common, patient, limits, .. } => {
                     alarms::limits(&common, patient.unwrap_or_default(), &limits).await.map(done)
                 }
-                Self::Observe { common, patient, typed } => {
-                    news2::observe(&common, patient, &typed).await.map(done)
+                Self::Observe { common, patient, typed, withdraw } => {
+                    news2::observe(&common, patient, &typed, withdraw).await.map(done)
                 }
                 Self::News2 { common, what, scale } => news2::news2(&common, what, scale).await.map(done),
                 Self::Alerts { verb: Some(verb), .. } => proof::alerts(verb).await,
@@ -192,14 +192,21 @@ impl Verb {
                         }
                     })?;
                     let called = device_names(&common).await;
+                    // Afterwards it is nobody's.
+                    let worn: Vec<WearableView> =
+                        common.ask(&Request::Wearables {}).await.unwrap_or_default();
+                    let whose = |id: &String| {
+                        worn.iter().find(|one| one.id == *id).map_or("its patient", |one| &one.patient)
+                    };
                     let request = Request::Revoke { kind: kind.to_string(), name };
                     let said = |id: &String| match kind {
                         ClientKind::Patient => {
                             format!("the computer of {id} is revoked; {id} stays a patient here")
                         }
                         ClientKind::Wearable => format!(
-                            "device {} is revoked: nobody is watched through it any more, and no alarm says so",
-                            called(id)
+                            "device {} is revoked: {} is not watched through it any more, and no alarm says so",
+                            called(id),
+                            whose(id)
                         ),
                     };
                     common.print(&request, said).await.map(done)

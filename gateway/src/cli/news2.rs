@@ -41,8 +41,16 @@ const NOTHING: [&str; 7] = ["", "-", "--", "?", "na", "n/a", "null"];
 /// Faults that are said at once.
 const FAULTS: usize = 5;
 
-pub(super) async fn observe(common: &Common, patient: String, typed: &Typed) -> Result<(), Stop> {
-    let request = Request::Observe { patient, observation: typed.observation() };
+pub(super) async fn observe(
+    common: &Common,
+    patient: String,
+    typed: &Typed,
+    withdraw: Option<u64>,
+) -> Result<(), Stop> {
+    let request = match withdraw {
+        Some(number) => Request::WithdrawObservation { patient, number },
+        None => Request::Observe { patient, observation: typed.observation() },
+    };
     common.print(&request, whole).await.map(drop)
 }
 
@@ -131,11 +139,17 @@ fn whole(score: &News2View) -> String {
         said += &format!("\nto complete it: gateway observe {id} {}", flags.join(" "));
     }
     let before = score.observed.iter().take(OBSERVED).map(|observed| {
-        let total = observed.total.map_or_else(|| "?".into(), |total| total.to_string());
-        [when::exactly(&observed.time), total, observed.observation.to_string(), observed.by.clone()]
+        let (total, what) = match (&observed.withdrawn_by, &observed.observation) {
+            (Some(name), what) => ("--".into(), format!("WITHDRAWN by {name}: {what}")),
+            (None, what) => {
+                (observed.total.map_or_else(|| "?".into(), |total| total.to_string()), what.to_string())
+            }
+        };
+        [observed.number.to_string(), when::exactly(&observed.time), total, what, observed.by.clone()]
     });
     if before.len() > 0 {
-        said += &format!("\n\n{}", table(["OBSERVED", "SCORE", "", "BY"], before));
+        said += &format!("\n\n{}", table(["NO.", "OBSERVED", "SCORE", "", "BY"], before));
+        said += &format!("\none that was a mistake: gateway observe {id} --withdraw NUMBER");
     }
     said
 }

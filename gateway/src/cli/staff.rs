@@ -209,7 +209,9 @@ pub(super) async fn duty(
     let said = |duty: &DutyView| {
         let whose = duty.patient.as_deref().unwrap_or("the ward");
         if duty.on_duty.is_empty() {
-            format!("NOBODY is on duty for {whose} now")
+            format!(
+                "NOBODY is on duty for {whose} now. For a ward without anybody, a doctor or an administrator names the next"
+            )
         } else {
             format!("on duty for {whose}: {}", duty.on_duty.join(", "))
         }

@@ -189,6 +189,9 @@ pub enum Verb {
         /// What.
         #[command(flatten)]
         typed: Typed,
+        /// Withdraw an observation that was a mistake; `gateway news2 PATIENT` has its number.
+        #[arg(long, value_name = "NUMBER", conflicts_with = "Typed")]
+        withdraw: Option<u64>,
     },
     /// Show the early warning score (NEWS2) and what it calls for: of all, of a patient, or of each row of a table.
     #[command(name = "news2")]
@@ -307,7 +310,7 @@ pub enum Verb {
         /// Which gateway.
         #[command(flatten)]
         common: Common,
-        /// The wearable, by its name.
+        /// The wearable, by its name; several with commas between them.
         #[arg(value_name = "WEARABLE", required_unless_present_any = ["wearable", "all"])]
         which: Option<String>,
         /// The same, with a flag; the start of its UUID will do.
@@ -322,7 +325,7 @@ pub enum Verb {
         /// Between two uploads; not shorter [default: as it is, at least --sample].
         #[arg(long, value_parser = parse_duration)]
         upload: Option<Duration>,
-        /// Do not ask before --all slows some.
+        /// Do not ask before --all, or a list of names, slows some.
         #[arg(long)]
         yes: bool,
     },

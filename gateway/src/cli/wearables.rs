@@ -139,7 +139,7 @@ pub(super) fn named<'a>(all: &'a [WearableView], typed: &str) -> Option<&'a Wear
     called.or_else(|| all.iter().find(|one| one.id.starts_with(&typed.to_ascii_lowercase())))
 }
 
-/// Sets one wearable; `None`: all that take settings.
+/// Sets one wearable, or several with commas between them; `None`: all that take settings.
 pub(super) async fn settings(
     common: &Common,
     wearable: Option<String>,
@@ -156,7 +156,21 @@ pub(super) async fn settings(
     let said = |set: &SettingsView| said_of_settings(set, &called(&set.wearable));
     let mut gateway = common.connect().await?;
     let mut all: Vec<WearableView> = gateway.ask(&Request::Wearables {}).await?;
-    if let Some(wearable) = wearable {
+    if let Some(list) = wearable.as_ref().filter(|typed| typed.contains(',') && named(&all, typed).is_none())
+    {
+        let unknown = |name| {
+            Stop::new(
+                Exit::Failed,
+                format!("no wearable called {name} is paired and takes settings; nothing was changed"),
+            )
+        };
+        let names = list.split(',').map(str::trim).filter(|name| !name.is_empty());
+        all = names
+            .map(|name| {
+                named(&all, name).filter(|one| !one.only_sends()).cloned().ok_or_else(|| unknown(name))
+            })
+            .collect::<Result<_, _>>()?;
+    } else if let Some(wearable) = wearable {
         // The gateway says what is wrong with a name.
         let before = named(&all, &wearable).map_or(Cadence::UNTOLD, cadence_of);
         let slower =

@@ -46,7 +46,7 @@ impl Which {
     }
 }
 
-/// The wearable that was typed with its flag, which takes the beginning of a UUID, or without, which does not.
+/// The wearable that was typed with its flag, which takes the beginning of a UUID, or without, which does not; or several.
 pub(super) async fn meant(
     common: &Common,
     which: Option<String>,
@@ -54,12 +54,15 @@ pub(super) async fn meant(
 ) -> Result<Option<String>, Stop> {
     let Some(typed) = which else { return Ok(flagged) };
     let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
-    if wearables.iter().any(|wearable| is_called(wearable, &typed)) {
+    let is_known = |name: &str| wearables.iter().any(|wearable| is_called(wearable, name));
+    let Some(unknown) =
+        typed.split(',').map(str::trim).find(|name| !is_known(name)).filter(|_| !is_known(&typed))
+    else {
         return Ok(Some(typed));
-    }
+    };
     Err(Stop::new(
         Exit::Failed,
-        format!("no wearable called {typed} is paired; `gateway wearables` lists them"),
+        format!("no wearable called {unknown} is paired; `gateway wearables` lists them"),
     ))
 }
 

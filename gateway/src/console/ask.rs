@@ -18,8 +18,8 @@ use crate::{
         client::{Client, is_unknown},
     },
     ward::view::{
-        AlarmView, AlertReport, ClinicView, EntryView, LegacyDeviceView, News2View, OfferView, PersonView,
-        RefusalView, ShiftsView, TrendView,
+        AlarmView, AlertReport, ClinicView, EntryView, LegacyDeviceView, News2View, ObservedView, OfferView,
+        PersonView, RefusalView, ShiftsView, TrendView,
     },
 };
 
@@ -95,6 +95,14 @@ pub(super) enum Ask {
         patient: String,
         typed: [String; 7],
     },
+    /// Which observation of a patient would be withdrawn.
+    LastObserved {
+        patient: String,
+    },
+    WithdrawObservation {
+        patient: String,
+        number: u64,
+    },
     /// To end the gateway.
     Stop,
     /// Somebody says "I take it"; `name`: who, if that needs no PIN.
@@ -133,6 +141,7 @@ impl Ask {
                 | Self::Discharge { .. }
                 | Self::Standby { until: Some(_), .. }
                 | Self::Observe { .. }
+                | Self::WithdrawObservation { .. }
                 | Self::Talk { .. }
                 | Self::Give { .. }
                 | Self::TakeOff { .. }
@@ -224,6 +233,11 @@ pub(super) enum Answer {
     Admitted(PersonView),
     Changed(PersonView),
     Observed(Box<News2View>),
+    LastObserved {
+        patient: String,
+        last: ObservedView,
+    },
+    Withdrawn,
     Taken(Box<AlarmView>),
     Passed(Box<AlarmView>),
     /// For so long there is no sound.
@@ -318,6 +332,18 @@ pub(super) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
             }
             Err(why) => Answer::Refused(why),
         },
+        Ask::LastObserved { patient } => {
+            let scores: Vec<News2View> =
+                client.request(&Request::News2 { patient: Some(patient.clone()) }).await?;
+            match scores.into_iter().flat_map(|score| score.observed).find(|one| one.withdrawn_by.is_none()) {
+                Some(last) => Answer::LastObserved { patient, last },
+                None => Answer::Refused("there is no observation to withdraw".into()),
+            }
+        }
+        Ask::WithdrawObservation { patient, number } => {
+            client.request::<News2View>(&Request::WithdrawObservation { patient, number }).await?;
+            Answer::Withdrawn
+        }
         Ask::Stop => {
             client.request::<()>(&Request::Stop {}).await?;
             Answer::Stopping

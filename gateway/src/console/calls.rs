@@ -78,7 +78,9 @@ impl Calls {
     pub(super) fn is_with(&self, alarm: u64, name: &str) -> bool {
         self.get(alarm).is_some_and(|alarm| match &alarm.call {
             Some(Standing::Asked { who } | Standing::Taken { by: who }) => who == name,
-            Some(Standing::Everybody {} | Standing::Unanswered {}) => true,
+            Some(Standing::Everybody {} | Standing::Unanswered {}) => {
+                self.list.on_duty.is_empty() || self.is_near(None, name)
+            }
             // Nobody has to; the gateway knows who would be asked.
             None => true,
         })
@@ -95,6 +97,12 @@ impl State {
         if self.bell.watch(&list) {
             // A hint must not stand beside it.
             self.notice = None;
+        }
+        // Whoever goes home leaves the screen, or the next alarm would be taken in their name.
+        let has_left =
+            |name| self.calls.is_near(None, name) && !list.on_duty.iter().any(|known| known == name);
+        if self.desk.name().is_some_and(has_left) {
+            self.desk.leave();
         }
         self.calls.silent_until = list.silent_ms.map(|ms| now.mono + Duration::from_millis(ms));
         self.calls.list = list;

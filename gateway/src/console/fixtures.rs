@@ -337,7 +337,7 @@ pub(super) fn offer(kind: &str) -> OfferView {
 
 pub(crate) fn status() -> Status {
     Status {
-        clinic: ClinicView::default(),
+        clinic: ClinicView { name: None, phone: Some("555 0100".into()) },
         doctor: "D001".into(),
         gateway: "uuid".into(),
         version: "0.1.0".into(),

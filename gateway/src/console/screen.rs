@@ -280,6 +280,12 @@ pub(super) enum Question {
         patient: String,
         until: UnixMillis,
     },
+    /// To withdraw an observation; `said`: what, when and by whom.
+    WithdrawObservation {
+        patient: String,
+        number: u64,
+        said: String,
+    },
     /// To watch over a patient again.
     Watch {
         patient: String,

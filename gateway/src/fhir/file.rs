@@ -49,8 +49,15 @@ impl<W: Write> Writer for Resources<W> {
                 devices.insert(device.clone(), resources::device(device, name.as_deref(), is_theirs, wearer));
                 Ok(())
             }
-            Entry::Observation { number, time, by, observation, news2 } => {
-                let typed = observation::typed(patient, (ms(time), *number), by, observation, *news2);
+            Entry::Observation { number, time, by, observation, news2, withdrawn_by } => {
+                let typed = observation::typed(
+                    patient,
+                    (ms(time), *number),
+                    by,
+                    observation,
+                    *news2,
+                    withdrawn_by.is_some(),
+                );
                 typed.iter().try_for_each(|(_, one)| line(one))
             }
             Entry::Alarm(episode) => episode.ecg.iter().try_for_each(|ecg| {

@@ -239,6 +239,7 @@ pub(crate) fn typed(
     by: &str,
     typed: &Observation,
     news2: Option<u8>,
+    is_withdrawn: bool,
 ) -> Vec<(Place, Value)> {
     let origin = |part| Origin::at(patient, Place { time, source: id::TYPED, number, part });
     let value = |number: Option<f64>, unit| Some(json!({ "valueQuantity": quantity(number?, unit) }));
@@ -275,7 +276,8 @@ pub(crate) fn typed(
             survey(7, LOINC, AWAKE, "consciousness (ACVPU)", value)
         }),
     ];
-    let signed = |one| tidy(joined(one, json!({ "performer": [{ "display": by }] })));
+    let status = if is_withdrawn { "entered-in-error" } else { "final" };
+    let signed = |one| tidy(joined(one, json!({ "status": status, "performer": [{ "display": by }] })));
     (0..).zip(all).filter_map(|(part, one)| Some((origin(part).place, signed(one?)))).collect()
 }
 

@@ -22,6 +22,7 @@ impl Happening {
             | Self::Silenced { .. }
             | Self::Limits { .. }
             | Self::Observed { .. }
+            | Self::ObservationWithdrawn { .. }
             | Self::OxygenScale { .. }
             | Self::Patient { .. }
             | Self::Duty { .. }

@@ -57,7 +57,15 @@ pub enum Entry {
         happening: Happening,
     },
     /// What somebody observed, and the score that it gave.
-    Observation { number: u64, time: String, by: String, observation: Observation, news2: Option<u8> },
+    Observation {
+        number: u64,
+        time: String,
+        by: String,
+        observation: Observation,
+        news2: Option<u8>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        withdrawn_by: Option<String>,
+    },
     /// With all that became of it.
     Alarm(EpisodeView),
     /// An emergency or an announcement; `delivered` and `read` say when its receipts came.

@@ -159,7 +159,7 @@ impl<W: Write> Writer for Table<W> {
         let (mut values, mut score) = ([None; KNOWN], String::new());
         match entry {
             Entry::Sample(stored) => return self.sample(stored),
-            Entry::Observation { observation, news2, .. } => {
+            Entry::Observation { observation, news2, withdrawn_by: None, .. } => {
                 values = observed(observation);
                 score.extend(news2.map(|points| points.to_string()));
             }

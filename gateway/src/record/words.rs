@@ -9,7 +9,7 @@ use super::{Entry, Head};
 use crate::{
     sentence::bytes,
     ward::{
-        alarms::{Range, Standing, Step},
+        alarms::Range,
         view::{EpisodeView, LimitsView, MessageKind, MessageState, MessageView},
     },
     when::{exactly, parsed},
@@ -75,15 +75,16 @@ impl Words {
                 let (_, said) = happening.sentence(|device| self.device(&device.to_string()));
                 row("event", time, "", said, String::new())
             }
-            Entry::Observation { time, by, observation, news2, .. } => {
-                let score = news2.map(|points| format!("NEWS2 {points}"));
-                row("observation", time, by, observation.to_string(), score.unwrap_or_default())
+            Entry::Observation { time, by, observation, news2, withdrawn_by, .. } => {
+                let withdrawn = withdrawn_by.as_ref().map(|name| format!("A MISTAKE, withdrawn by {name}"));
+                let outcome = withdrawn.or_else(|| news2.map(|points| format!("NEWS2 {points}")));
+                row("observation", time, by, observation.to_string(), outcome.unwrap_or_default())
             }
             Entry::Alarm(episode @ EpisodeView { alarm, .. }) => {
                 let text =
                     format!("{} priority: {}{}", said(&alarm.priority), alarm.plain_text(), alarm.whence());
                 let (who, outcome) = answered(episode);
-                row("alarm", &alarm.since, who, text, outcome)
+                row("alarm", &alarm.since, &who, text, outcome)
             }
             Entry::Alert { time, emergency, text, cancels, delivered, read, .. } => {
                 let receipt = match (read, delivered) {
@@ -140,12 +141,8 @@ pub(super) fn about(head: &Head) -> String {
 }
 
 /// Who took an alarm first, and how it went.
-fn answered(EpisodeView { alarm, history, ecg }: &EpisodeView) -> (&str, String) {
-    let taken = history.iter().find_map(|step| match &step.step {
-        Step::Call { standing: Standing::Taken { by } } => Some((by.as_str(), step.time.as_str())),
-        _ => None,
-    });
-    let after = taken.and_then(|(_, time)| Some(parsed(time)?.since(parsed(&alarm.since)?)));
+fn answered(episode @ EpisodeView { alarm, ecg, .. }: &EpisodeView) -> (String, String) {
+    let (names, after) = episode.takers().unzip();
     let lasted = Readable(Duration::from_millis(alarm.for_ms));
     let outcome = [
         Some(after.map_or_else(|| "not taken".into(), |after| format!("taken after {}", Readable(after)))),
@@ -153,7 +150,7 @@ fn answered(EpisodeView { alarm, history, ecg }: &EpisodeView) -> (&str, String)
         alarm.worst.map(|worst| format!("worst {worst}")),
         ecg.as_ref().map(|_| format!("its ECG is kept as alarm {}", alarm.alarm)),
     ];
-    (taken.unwrap_or_default().0, outcome.into_iter().flatten().collect::<Vec<_>>().join("; "))
+    (names.unwrap_or_default().join(", then "), outcome.into_iter().flatten().collect::<Vec<_>>().join("; "))
 }
 
 fn became_of(message: &MessageView) -> String {

@@ -43,6 +43,7 @@ pub(super) const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0026-channels.sql")),
     M::up(include_str!("migrations/0027-ecg.sql")),
     M::up(include_str!("migrations/0028-partners.sql")),
+    M::up(include_str!("migrations/0029-withdrawals.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

@@ -17,13 +17,14 @@ use super::{
 };
 
 /// Each table with rows of a patient `?1`, and which. In an order in which each condition still finds what it asks for.
-const ROWS: [(&str, &str); 17] = [
+const ROWS: [(&str, &str); 18] = [
     ("sample_keys", "patient = ?1"),
     ("blocks", "patient = ?1"),
     ("hours", "patient = ?1"),
     ("drawn", "patient = ?1"),
     ("undrawn", "patient = ?1"),
     ("observations", "patient = ?1"),
+    ("withdrawals", "patient = ?1"),
     ("alarms", "patient = ?1"),
     ("chunks", "attachment IN (SELECT n FROM attachments WHERE patient = ?1)"),
     ("attachments", "patient = ?1"),

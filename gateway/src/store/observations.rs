@@ -4,11 +4,16 @@ use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::params;
 
 use super::{
-    column::{Millis, Text, damaged, time},
+    column::{Millis, Text, damaged, integer},
     error::StoreError,
     ledger::{Ledger, View},
+    record::observed,
 };
-use crate::ward::{news2::Total, observing::Observation};
+use crate::ward::{
+    alarms::{Alarm, Condition},
+    news2::Total,
+    observing::Observation,
+};
 
 /// Among so many, each sign that people observe has been.
 const LAST: u32 = 100;
@@ -26,10 +31,12 @@ pub struct Observed {
     pub observation: Observation,
     /// The score that it gave, if nothing was missing.
     pub score: Option<Total>,
+    /// Who said that it was entered by mistake.
+    pub withdrawn_by: Option<String>,
 }
 
 impl View<'_> {
-    /// The last of what was observed of a patient since then, in order. Whatever a later version wrote that cannot be read is left out.
+    /// The last of what was observed of a patient since then, in order, with their numbers. Whatever a later version wrote that cannot be read is left out.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -37,18 +44,29 @@ impl View<'_> {
         &self,
         patient: &PatientId,
         since: UnixMillis,
-    ) -> Result<Vec<Observed>, StoreError> {
-        let sql = "SELECT * FROM observations WHERE patient = ?1 AND time >= ?2 ORDER BY time DESC, n DESC LIMIT ?3";
-        let rows = self.all(sql, params![Text(patient), Millis(since), LAST], |row| {
-            let json = |column| row.get::<_, Option<String>>(column);
-            Ok((time(row, "time")?, row.get("who")?, json("observed")?, json("score")?))
-        })?;
-        let observed = |(at, by, observed, score): (_, _, Option<String>, Option<String>)| {
-            let observation = serde_json::from_str(&observed?).ok()?;
-            let score = score.and_then(|score| serde_json::from_str(&score).ok());
-            Some(Observed { patient: patient.clone(), at, by, observation, score })
+    ) -> Result<Vec<(u64, Observed)>, StoreError> {
+        let sql =
+            "SELECT * FROM observed WHERE patient = ?1 AND time >= ?2 ORDER BY time DESC, n DESC LIMIT ?3";
+        let rows = self
+            .all(sql, params![Text(patient), Millis(since), LAST], |row| Ok(observed(patient, row).ok()))?;
+        Ok(rows.into_iter().rev().flatten().collect())
+    }
+
+    /// Whether an alarm began with an observation that was withdrawn.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn follows_mistake(&self, alarm: &Alarm) -> Result<bool, StoreError> {
+        let (Some(patient), Condition::Score | Condition::Observed(_)) = (&alarm.patient, alarm.condition)
+        else {
+            return Ok(false);
         };
-        Ok(rows.into_iter().rev().filter_map(observed).collect())
+        // The last before it, and the time that the disk may have taken.
+        let sql = "SELECT withdrawn_by FROM observed WHERE patient = ?1 AND time BETWEEN ?2 - 5000 AND ?2 ORDER BY time DESC, n DESC LIMIT 1";
+        let by = self.first(sql, params![Text(patient), Millis(alarm.began.wall)], |row| {
+            row.get::<_, Option<String>>(0)
+        })?;
+        Ok(by.flatten().is_some())
     }
 }
 
@@ -58,7 +76,7 @@ impl Ledger<'_> {
     /// # Errors
     /// The disk's.
     pub fn keep_observed(&self, observed: &Observed) -> Result<(), StoreError> {
-        let Observed { patient, at, by, observation, score } = observed;
+        let Observed { patient, at, by, observation, score, .. } = observed;
         self.insert(
             "INSERT INTO observations (patient, time, who, observed, score) VALUES (?1, ?2, ?3, ?4, ?5)",
             params![
@@ -69,6 +87,22 @@ impl Ledger<'_> {
                 score.map(|score| serde_json::to_string(&score)).transpose().map_err(damaged)?,
             ],
         )?;
+        Ok(())
+    }
+
+    /// Keeps that an observation of this patient was a mistake.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn withdraw_observed(
+        &self,
+        patient: &PatientId,
+        number: u64,
+        by: &str,
+        now: UnixMillis,
+    ) -> Result<(), StoreError> {
+        let sql = "INSERT INTO withdrawals (observation, patient, time, who) VALUES (?1, ?2, ?3, ?4)";
+        self.insert(sql, params![integer(number), Text(patient), Millis(now), by])?;
         Ok(())
     }
 }

@@ -140,7 +140,7 @@ impl View<'_> {
         after: (UnixMillis, u64),
         until: UnixMillis,
     ) -> Result<Vec<(u64, Observed)>, StoreError> {
-        let sql = "SELECT * FROM observations WHERE patient = ?1 AND (time, n) > (?2, ?3) AND time < ?4 ORDER BY time, n LIMIT ?5";
+        let sql = "SELECT * FROM observed WHERE patient = ?1 AND (time, n) > (?2, ?3) AND time < ?4 ORDER BY time, n LIMIT ?5";
         self.all(sql, params![Text(patient), Millis(after.0), integer(after.1), Millis(until), PAGE], |row| {
             observed(patient, row)
         })
@@ -202,6 +202,7 @@ pub(super) fn observed(patient: &PatientId, row: &Row<'_>) -> rusqlite::Result<(
         by: row.get("who")?,
         observation: observation.map_err(FromSqlError::other)?,
         score: score.and_then(|score| serde_json::from_str(&score).ok()),
+        withdrawn_by: row.get("withdrawn_by")?,
     };
     Ok((unsigned(row, "n")?, observed))
 }

@@ -26,7 +26,7 @@ impl View<'_> {
         (time, n): UpTo,
         limit: u32,
     ) -> Result<Vec<(u64, Observed)>, StoreError> {
-        let sql = "SELECT * FROM observations WHERE patient = ?1 AND time >= ?2 AND (time, n) <= (?3, ?4)
+        let sql = "SELECT * FROM observed WHERE patient = ?1 AND time >= ?2 AND (time, n) <= (?3, ?4)
                    ORDER BY time DESC, n DESC LIMIT ?5";
         self.all(sql, params![Text(patient), Millis(since), Millis(time), integer(n), limit], |row| {
             observed(patient, row)

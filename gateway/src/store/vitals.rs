@@ -23,7 +23,7 @@ use super::{
     error::StoreError,
     ledger::{Ledger, View},
     piece::{Head, Piece, taken},
-    wearers::worn_by,
+    wearers::{was_unworn, worn_by},
 };
 
 /// How many batches a device may have sent without an acknowledgement, and so send again, and be understood. Ours sends four.
@@ -157,6 +157,8 @@ pub struct Appended {
     /// Samples without a time from a device that more than one patient has worn: nobody can say whose they are. They were
     /// **not** stored.
     pub nobodys: usize,
+    /// Samples from between one patient and the next. They were **not** stored.
+    pub unworn: usize,
     /// How many were there before.
     pub duplicates: usize,
     /// How many came since the device began its numbers again, if it did so in this batch. They are stored like all others.
@@ -301,6 +303,7 @@ impl Ledger<'_> {
             stored: Vec::new(),
             earlier: BTreeMap::new(),
             nobodys: 0,
+            unworn: 0,
             duplicates: 0,
             counted_anew: 0,
             gaps: Vec::new(),
@@ -317,7 +320,9 @@ impl Ledger<'_> {
             let (before, begins_anew) = self.find_place(device, sample, &mut sender, &mut past)?;
             let is_stored = before.as_ref().is_some_and(|before| before.seq == sample.seq);
             let dated = switched_on.and_then(|switched_on| switched_on.date(sample));
-            let wearer = match worn_by(&wearers, sample.taken.wall.or(dated), received) {
+            let taken = sample.taken.wall.or(dated);
+            let is_unworn = taken.is_some_and(|taken| was_unworn(&wearers, taken, received));
+            let wearer = match worn_by(&wearers, taken, received).filter(|_| !is_unworn) {
                 _ if is_stored => before.map(|before| before.patient),
                 // Numbers only grow: what comes after a sample of the present wearer is the present wearer's.
                 None => before.map(|before| before.patient).filter(|owner| *owner == appended.patient),
@@ -330,6 +335,7 @@ impl Ledger<'_> {
             appended.counted_anew += usize::from(begins_anew || appended.counted_anew > 0);
             match &wearer {
                 _ if is_stored => appended.duplicates += 1,
+                None if is_unworn => appended.unworn += 1,
                 None => appended.nobodys += 1,
                 Some(patient) if *patient == appended.patient => appended.stored.push(sample.seq),
                 Some(patient) => *appended.earlier.entry(patient.clone()).or_default() += 1,
@@ -345,7 +351,7 @@ impl Ledger<'_> {
                 Part::extend(&mut parts, at, patient, sender.series, is_stored);
             }
         }
-        let new = batch.samples.len() - appended.duplicates - appended.nobodys;
+        let new = batch.samples.len() - appended.duplicates - appended.nobodys - appended.unworn;
         let mut cursor = self.last_cursor()?;
         for Part { samples, patient, series, repeated } in parts {
             let place = (u8::try_from(samples.start), u8::try_from(batch.samples.len()));

@@ -7,7 +7,7 @@ use protocol::{
 use rusqlite::params;
 
 use super::{
-    column::{Millis, Text, text, time},
+    column::{Millis, Text, optional_time, text, time},
     error::StoreError,
     ledger::{Ledger, View},
 };
@@ -15,6 +15,7 @@ use super::{
 /// Who wears a device, or did.
 pub(super) struct Worn {
     since: UnixMillis,
+    until: Option<UnixMillis>,
     pub(super) patient: PatientId,
     pub(super) is_now: bool,
     pub(super) is_erased: bool,
@@ -34,6 +35,16 @@ pub(super) fn worn_by(
     let taken = taken?;
     let worn = wearers.iter().rev().find(|worn| worn.since <= taken || worn.since > received);
     worn.or_else(|| wearers.first()).map(|worn| &worn.patient)
+}
+
+/// Whether the device was nobody's then: revoked for one patient, and not paired for the next yet. Anybody may have had it on. Times
+/// that are out of order are of a wrong clock, and say nothing.
+pub(super) fn was_unworn(wearers: &[Worn], taken: UnixMillis, received: UnixMillis) -> bool {
+    wearers.iter().zip(wearers.iter().skip(1)).any(|(one, next)| {
+        let is_between =
+            |until| one.since <= until && until < taken && taken < next.since && next.since <= received;
+        one.patient != next.patient && one.until.is_some_and(is_between)
+    })
 }
 
 impl Ledger<'_> {
@@ -73,7 +84,7 @@ impl View<'_> {
     /// All who have worn a device, in the order of their pairings.
     pub(super) fn wearers(&self, device: DeviceId) -> Result<Vec<Worn>, StoreError> {
         self.all(
-            "SELECT paired_at, patient, state = 'active' AS is_now,
+            "SELECT paired_at, ended_at, patient, state = 'active' AS is_now,
                     EXISTS (SELECT 1 FROM erased WHERE erased.patient = bindings.patient) AS is_erased FROM bindings
              WHERE doctor = ?1 AND kind = 'wearable' AND client = ?2 AND state != 'pending'
              ORDER BY binding",
@@ -81,6 +92,7 @@ impl View<'_> {
             |row| {
                 Ok(Worn {
                     since: time(row, "paired_at")?,
+                    until: optional_time(row, "ended_at")?,
                     patient: text(row, "patient")?,
                     is_now: row.get("is_now")?,
                     is_erased: row.get("is_erased")?,

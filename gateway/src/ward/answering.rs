@@ -22,7 +22,7 @@ use super::{
 use crate::{
     api::By,
     happening::Happening,
-    store::{StoreError, alarms::Episode, staff::key},
+    store::{StoreError, View, alarms::Episode, staff::key},
 };
 
 /// Why an alarm was not answered, or limits were not changed.
@@ -65,24 +65,57 @@ impl AlarmError {
     }
 }
 
+/// All that the store has of an alarm.
+pub(super) struct Whole {
+    episode: Episode,
+    is_mistake: bool,
+    ecg: Option<Vec<u8>>,
+}
+
+impl Whole {
+    pub(super) fn read(view: &View<'_>, episode: Episode) -> Result<Self, StoreError> {
+        Ok(Self {
+            is_mistake: view.follows_mistake(&episode.alarm)?,
+            ecg: view.ecg(episode.alarm.number)?,
+            episode,
+        })
+    }
+}
+
 impl State {
-    /// One that may be over.
-    pub(super) fn episode_view(&self, Episode { alarm, ended }: &Episode, now: Now) -> AlarmView {
-        let Some(ended) = ended else {
-            let live = self.watching.alarms.iter().find(|live| live.number == alarm.number);
-            return self.alarm_view(live.unwrap_or(alarm), now);
-        };
-        let person = alarm.patient.as_ref().and_then(|patient| self.people.get(patient));
-        let view = AlarmView::new(alarm, person, None, ended.since(alarm.began.wall), None, None);
-        AlarmView {
-            state: AlarmState::Off,
-            // Nothing is to be done about it any more.
-            text: view.plain_text().to_owned(),
-            what: None,
-            ended: Some(rfc3339(*ended)),
-            origin: self.origin_of(alarm),
-            ..view
+    /// One that may be over, for who looks back. `is_mistake`: it began with an observation that was withdrawn.
+    pub(super) fn episode_view(
+        &self,
+        Episode { alarm, ended }: &Episode,
+        is_mistake: bool,
+        now: Now,
+    ) -> AlarmView {
+        let live = self.watching.alarms.iter().find(|live| live.number == alarm.number);
+        let alarm = live.filter(|_| ended.is_none()).unwrap_or(alarm);
+        let mut view = ended.map_or_else(
+            || self.alarm_view(alarm, now),
+            |ended| {
+                let person = alarm.patient.as_ref().and_then(|patient| self.people.get(patient));
+                let view = AlarmView::new(alarm, person, None, ended.since(alarm.began.wall), None, None);
+                AlarmView {
+                    state: AlarmState::Off,
+                    // Nothing is to be done about it any more.
+                    text: view.plain_text().to_owned(),
+                    what: None,
+                    ended: Some(rfc3339(ended)),
+                    origin: self.origin_of(alarm),
+                    ..view
+                }
+            },
+        );
+        // A heart stood still until it beat again, not until somebody had seen the alarm.
+        if let Some(gone) = alarm.gone {
+            view.for_ms = gone.wall.0.saturating_sub(alarm.began.wall.0);
         }
+        if is_mistake {
+            view.origin = Some("after a mistaken observation".into());
+        }
+        view
     }
 
     /// The insecure link over which the value came that an alarm rests on.
@@ -182,10 +215,15 @@ impl Ward {
         limit: u32,
     ) -> Result<Vec<AlarmView>, StoreError> {
         self.written_soon().await;
-        let past = self.store.list(move |view| view.past_alarms(patient.as_ref(), limit)).await?;
+        let past = self.store.list(move |view| {
+            let past = view.past_alarms(patient.as_ref(), limit)?.into_iter();
+            past.map(|episode| Ok((view.follows_mistake(&episode.alarm)?, episode)))
+                .collect::<Result<Vec<_>, _>>()
+        });
+        let past = past.await?;
         let now = self.now();
         let state = self.state();
-        Ok(past.iter().map(|episode| state.episode_view(episode, now)).collect())
+        Ok(past.iter().map(|(is_mistake, episode)| state.episode_view(episode, *is_mistake, now)).collect())
     }
 
     /// All that there is to tell of an alarm.
@@ -194,13 +232,18 @@ impl Ward {
     /// [`AlarmError::NotTaken`] if there never was one with this number; [`AlarmError::People`].
     pub async fn alarm(&self, number: u64) -> Result<EpisodeView, AlarmError> {
         self.written_soon().await;
-        let read = self.store.list(move |view| Ok((view.alarm(number)?, view.ecg(number)?)));
-        let (episode, ecg) = read.await.map_err(PeopleError::from)?;
-        let episode = episode.ok_or(NotTaken::Over(number))?;
-        let alarm = self.state().episode_view(&episode, self.now());
+        let read = self
+            .store
+            .list(move |view| view.alarm(number)?.map(|episode| Whole::read(view, episode)).transpose());
+        let whole = read.await.map_err(PeopleError::from)?.ok_or(NotTaken::Over(number))?;
+        Ok(self.whole_alarm(whole))
+    }
+
+    pub(super) fn whole_alarm(&self, Whole { episode, is_mistake, ecg }: Whole) -> EpisodeView {
+        let alarm = self.state().episode_view(&episode, is_mistake, self.now());
         let history =
             episode.alarm.history.into_iter().map(|(at, step)| StepView { time: rfc3339(at), step });
-        Ok(EpisodeView { alarm, history: history.collect(), ecg: ecg.and_then(|ecg| ecg::read(&ecg)) })
+        EpisodeView { alarm, history: history.collect(), ecg: ecg.and_then(|ecg| ecg::read(&ecg)) }
     }
 
     /// Who answers: a member of the staff who has shown that it is they, or who is asked at this moment.
@@ -224,7 +267,8 @@ impl Ward {
         let is_asked = |name: &String| match alarm.call.standing(&on_duty, &all, &state.watching.times, now) {
             Standing::Asked { who } => who == *name,
             Standing::Taken { by } => by == *name,
-            Standing::Everybody {} | Standing::Unanswered {} => true,
+            // A slip in the list must not give it to somebody who is at home.
+            Standing::Everybody {} | Standing::Unanswered {} => on_duty.is_empty() || on_duty.contains(name),
         };
         member.filter(|name| is_asked(name)).cloned().ok_or_else(|| AlarmError::NotAsked(typed.to_owned()))
     }

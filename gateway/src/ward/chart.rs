@@ -8,8 +8,9 @@ use std::{
 use protocol::time::{Monotonic, Now, UnixMillis};
 
 use super::{
-    alarms::Moment,
+    alarms::{Moment, Sign},
     news2::{LONGEST, Part, Scale, Score, Signs, Total},
+    observing::Observation,
     view::Trend,
 };
 
@@ -39,6 +40,10 @@ impl Known {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Chart {
     pub(super) known: BTreeMap<Part, Known>,
+    /// What was known of a sign before its last observation, and when that was made: for when it is withdrawn.
+    replaced: BTreeMap<Part, (UnixMillis, Option<Known>)>,
+    /// What people found last of the signs that have limits, in tenths, whatever devices say.
+    pub(super) found: BTreeMap<Sign, Known>,
     /// What an alarm said when the gateway ended: so high the score is at least, until nothing is missing.
     pub(super) floor: Total,
     /// The last score of each hour.
@@ -67,9 +72,56 @@ impl Chart {
         }
     }
 
+    /// Takes note of what somebody observed.
+    pub(super) fn observe(&mut self, observation: &Observation, at: Moment, by: &str) {
+        let signs = observation.signs().unwrap_or_default();
+        for part in Part::ALL.into_iter().filter(|part| signs.get(*part).is_some()) {
+            self.replaced.insert(part, (at.wall, self.known.remove(&part)));
+        }
+        self.take(&signs, at, Some(by));
+        let known = |value| Known { value, at, by: Some(by.to_owned()), lasts: LONGEST };
+        self.found.extend(observation.limited().map(|(sign, tenths)| (sign, known(tenths))));
+    }
+
+    /// Takes back the signs that were observed then. `without`: what the other observations give. Deadlines stay as near as they are:
+    /// devices may have called for them, too.
+    pub(super) fn withdraw(&mut self, signs: &Signs, then: UnixMillis, mut without: Self) {
+        for part in Part::ALL.into_iter().filter(|part| signs.get(*part).is_some()) {
+            let before = match self.replaced.remove(&part) {
+                Some((at, before)) if at == then => before,
+                Some((at, before)) if at > then => {
+                    // It may hold what is withdrawn.
+                    self.replaced.insert(
+                        part,
+                        (at, before.filter(|known| known.by.is_none() || known.at.wall != then)),
+                    );
+                    continue;
+                }
+                _ => None,
+            };
+            let before = before.or_else(|| without.known.remove(&part));
+            // What a device has measured since outdoes its earlier value; against a person's, `see` decides.
+            let since = self.known.remove(&part).filter(|known| known.by.is_none());
+            let is_worse = |known: &Known| {
+                let points = |value| Signs::default().with(part, Some(value)).score(Scale::One).points(part);
+                since
+                    .as_ref()
+                    .is_none_or(|since| known.by.is_some() && points(known.value) > points(since.value))
+            };
+            self.known.extend(before.filter(is_worse).or(since).map(|known| (part, known)));
+        }
+        self.found.retain(|_, known| known.at.wall != then);
+        for (sign, known) in without.found {
+            self.found.entry(sign).or_insert(known);
+        }
+    }
+
     /// A score that was so high calls for observations as often.
     pub(super) fn hurry(&mut self, total: Total) {
-        self.known.values_mut().for_each(|known| known.lasts = known.lasts.min(total.due()));
+        let replaced = self.replaced.values_mut().filter_map(|(_, known)| known.as_mut());
+        for known in self.known.values_mut().chain(self.found.values_mut()).chain(replaced) {
+            known.lasts = known.lasts.min(total.due());
+        }
     }
 
     /// What counts of what devices measure now: not what is better than somebody has found, as long as that is not due again.
@@ -141,10 +193,7 @@ impl Chart {
 mod tests {
     use proptest::prelude::*;
 
-    use super::{
-        super::{news2::Consciousness, observing::Observation},
-        *,
-    };
+    use super::{super::news2::Consciousness, *};
 
     const NOW: UnixMillis = UnixMillis(1_797_840_000_000);
 

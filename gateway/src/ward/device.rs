@@ -37,8 +37,8 @@ pub(super) struct Device {
     pub(super) heard: Option<(Monotonic, bool)>,
     /// Whether it can be told to take this gateway's time, whatever it heard before.
     pub(super) takes_clock: bool,
-    /// Whether its ECG, and its oximeter, have given a signal.
-    pub(super) has_sensed: [bool; 2],
+    /// Whether its ECG, its oximeter and its thermometer have given a signal.
+    pub(super) has_sensed: [bool; 3],
     pub(super) uptime: Uptime,
     /// From when on its last samples wait for the disk longer than they should, unless they are stored by then.
     pub(super) late_from: Option<Monotonic>,
@@ -56,7 +56,7 @@ impl Device {
             uploaded: now,
             heard: None,
             takes_clock: false,
-            has_sensed: [false; 2],
+            has_sensed: [false; 3],
             uptime: Uptime::new(),
             late_from: None,
             copies: Copies::default(),

@@ -10,11 +10,11 @@ use protocol::{
 
 use super::{
     Ward,
+    answering::Whole,
     consultation::message_view,
-    ecg,
     event::rfc3339,
     pairing::PeopleError,
-    view::{AlertKind, Computer, EpisodeView, LimitsView, StepView},
+    view::{AlertKind, Computer, LimitsView},
 };
 use crate::{
     api::By,
@@ -151,18 +151,17 @@ impl Ward {
         let alerts = Next::Alerts(AlertId::new(wanted.span.start, [0; 10]));
         let read = self.store.list(move |view| {
             let alarms = view.alarms_of(&wanted.patient, &wanted.span, after)?.into_iter();
-            alarms.map(|(number, episode)| Ok((number, episode, view.ecg(number)?))).collect()
+            alarms
+                .map(|(number, episode)| {
+                    Ok((number, episode.map(|episode| Whole::read(view, episode)).transpose()?))
+                })
+                .collect()
         });
         let alarms: Vec<_> = read.await?;
         let next = alarms.last().map_or(alerts, |(number, ..)| Next::Alarms(*number));
-        let entries = alarms.into_iter().map(|(number, episode, ecg)| {
-            let Some(episode) = episode else {
-                return damaged(format!("alarm {number}"), "it cannot be read");
-            };
-            let alarm = self.state().episode_view(&episode, self.now());
-            let history = episode.alarm.history.into_iter();
-            let history = history.map(|(at, step)| StepView { time: rfc3339(at), step }).collect();
-            Entry::Alarm(EpisodeView { alarm, history, ecg: ecg.and_then(|ecg| ecg::read(&ecg)) })
+        let entries = alarms.into_iter().map(|(number, whole)| match whole {
+            Some(whole) => Entry::Alarm(self.whole_alarm(whole)),
+            None => damaged(format!("alarm {number}"), "it cannot be read"),
         });
         Ok((Part::new(entries.collect(), &[]), next))
     }
@@ -238,6 +237,7 @@ fn entries(view: &View<'_>, wanted: &Wanted, next: Next) -> Result<(Vec<Entry>, 
                 by: one.by,
                 observation: one.observation,
                 news2: one.score.map(|score| score.points),
+                withdrawn_by: one.withdrawn_by,
             });
             (entries.collect(), next)
         }

@@ -20,7 +20,7 @@
 //! - who reads what, and proofs of the journal for patients: `audit`
 //! - how everything stands: `picture`, from `beds`; in numbers: `census`
 //! - what needs somebody, and who takes it: `watching` and [`answering`], with [`alarms`], `heart` and `help`
-//! - what people observe, and the score that comes of all: [`observing`], with [`news2`]
+//! - what people observe, and the score that comes of all: [`observing`], with [`news2`] and `chart`; what was kept, and withdrawing it: `charting`
 //! - what other limits would have changed: [`rehearsal`]; how often alarms call somebody: `shifts`
 //! - who is in session: `roster`; what they still have to get: `delivery`; whose clock is wrong: `clocks`
 //! - what waits for a disk that takes nothing: `unwritten`, `journal`
@@ -39,6 +39,7 @@ mod central;
 mod certificates;
 pub(crate) mod channels;
 mod chart;
+mod charting;
 pub(crate) mod clocks;
 pub mod consultation;
 mod copies;

@@ -1,7 +1,7 @@
 //! What people observe of a patient and no device measures, and the score that comes of both (`news2`, `chart`). What was observed counts until it
 //! is due again by the score. A sign that is missing never makes the shown score lower: it counts as it was known last.
 
-use std::{collections::BTreeMap, fmt};
+use std::fmt;
 
 use jiff::{Timestamp, civil::Date, tz::TimeZone};
 use protocol::{
@@ -14,13 +14,13 @@ use thiserror::Error;
 
 use super::{
     State, Ward,
-    alarms::{Condition, Finding, Level, Moment, Priority},
+    alarms::{Condition, Finding, Level, Moment, Priority, Sign},
     chart::{Assessed, Chart},
     event::rfc3339,
     news2::{ADULT, Consciousness, Impossible, Part, Risk, Scale, Signs, Total},
     pairing::PeopleError,
     people::StayError,
-    view::{News2View, ObservedView, PartView},
+    view::{News2View, PartView},
 };
 use crate::{
     api::By,
@@ -31,6 +31,16 @@ use crate::{
 
 /// From this share of oxygen on, in percent, it is more than the 21 of air.
 const ENRICHED: f64 = 21.5;
+/// What people observe and has limits, too.
+const LIMITED: [Sign; 7] = [
+    Sign::HeartRate,
+    Sign::SpO2,
+    Sign::Respiration,
+    Sign::Systolic,
+    Sign::Diastolic,
+    Sign::MeanPressure,
+    Sign::Temperature,
+];
 
 /// What somebody observed; what they did not is absent.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
@@ -98,9 +108,25 @@ pub enum BadObservation {
     /// The score is for adults.
     #[error("{0} is under {ADULT}: NEWS2 says nothing of children")]
     Child(PatientId),
+    /// It was withdrawn already, is of an earlier stay, or never was.
+    #[error("there is no such observation to withdraw; gateway news2 {0} lists them")]
+    NoneToWithdraw(PatientId),
 }
 
 impl Observation {
+    /// As limits judge them, in tenths.
+    #[expect(clippy::cast_possible_truncation, reason = "`signs` refuses what is not some hundreds at most")]
+    pub(super) fn limited(&self) -> impl Iterator<Item = (Sign, i16)> {
+        let mean =
+            self.systolic.zip(self.diastolic).map(|(upper, lower)| ((upper + lower + lower) / 3.0).round());
+        let values =
+            [self.pulse, self.spo2, self.respiration, self.systolic, self.diastolic, mean, self.temperature];
+        LIMITED
+            .into_iter()
+            .zip(values)
+            .filter_map(|(sign, value)| Some((sign, (value? * 10.0).round() as i16)))
+    }
+
     /// As the score judges them.
     pub(crate) fn signs(&self) -> Result<Signs, BadObservation> {
         let typed = [
@@ -156,7 +182,7 @@ impl State {
         chart.assess(&self.measured(patient, now), self.scale(patient), now)
     }
 
-    fn scale(&self, patient: &PatientId) -> Scale {
+    pub(super) fn scale(&self, patient: &PatientId) -> Scale {
         self.people.get(patient).map(scale).unwrap_or_default()
     }
 
@@ -194,6 +220,15 @@ impl State {
             due = (!assessed.due.is_empty()).then(|| Finding::of(Priority::Low));
         }
         found.extend([(Condition::Score, score), (Condition::ObservationDue, due)]);
+        found.extend(LIMITED.map(|sign| (Condition::Observed(sign), self.beyond(patient, sign, now.mono))));
+    }
+
+    /// What somebody found beyond the patient's limits. They know, so it calls nobody; it stands at the bed for everybody else.
+    fn beyond(&self, patient: &PatientId, sign: Sign, now: Monotonic) -> Option<Finding> {
+        let known = self.charts.get(patient)?.found.get(&sign).filter(|known| !known.is_due(now))?;
+        let value = Level::of(f64::from(known.value) / 10.0);
+        let limit = self.people.get(patient)?.limits.rule(sign)?.passed_by(value)?;
+        Some(Finding { value: Some(value), limit: Some(limit), ..Finding::of(Priority::Low) })
     }
 
     /// An alarm stood when the gateway ended: the score was so high.
@@ -206,7 +241,7 @@ impl State {
         self.is_scored(patient, now).then(|| self.news2_view(patient, now, false))
     }
 
-    fn news2_view(&self, patient: &PatientId, now: Now, is_whole: bool) -> News2View {
+    pub(super) fn news2_view(&self, patient: &PatientId, now: Now, is_whole: bool) -> News2View {
         let person = self.people.get(patient);
         let Assessed { signs, score, shown, due, next } = self.assess(patient, now.mono);
         let (chart, measured) = (self.charts.get(patient), self.measured(patient, now.mono));
@@ -278,50 +313,6 @@ fn is_child(person: &Person, now: UnixMillis) -> bool {
 }
 
 impl Ward {
-    /// Reads what was observed last of those who are here.
-    pub(super) async fn learn_observed(&self) -> Result<(), StoreError> {
-        let now = self.now();
-        let here: Vec<(PatientId, UnixMillis)> =
-            self.state().people.values().map(|person| (person.patient.clone(), person.admitted)).collect();
-        let observed = self.store.read(move |view| {
-            let all = here.iter().map(|(patient, admitted)| view.observed_since(patient, *admitted));
-            all.collect::<Result<Vec<_>, _>>()
-        });
-        let observed = observed.await?;
-        let mut state = self.state();
-        let mut outdone = BTreeMap::new();
-        for Observed { patient, at, by, observation, score } in observed.into_iter().flatten() {
-            // Devices may have measured these since, and nobody knows what.
-            let has_monitor =
-                state.worn_by(&patient).iter().any(|worn| state.brokered.contains(&worn.device));
-            let is_old = |part: &Part| match part {
-                Part::Respiration | Part::SpO2 | Part::Pulse => true,
-                Part::Systolic => has_monitor,
-                Part::Oxygen => has_monitor && observation.oxygen == Some(false),
-                Part::Consciousness | Part::Temperature => false,
-            };
-            let is_measured = state.worn_by(&patient).iter().any(|worn| !state.legacy.has(worn.device));
-            let Ok(signs) = observation.signs() else { continue };
-            let scored = signs.score(state.scale(&patient));
-            let chart = state.charts.entry(patient.clone()).or_default();
-            chart.take(&signs, Moment::ago(now, now.wall.since(at)), Some(&by));
-            chart.hurry(score.unwrap_or_else(|| scored.at_least()));
-            if let Some(score) = score {
-                chart.note(score, at);
-            }
-            for part in Part::ALL.into_iter().filter(|part| signs.get(*part).is_some()) {
-                let is_good = scored.points(part).is_none_or(|points| points == 0);
-                outdone.insert((patient.clone(), part), (is_measured && is_old(&part)).then_some(is_good));
-            }
-        }
-        // That they were good counts no more; that they were bad does, until that is due.
-        for ((patient, part), is_good) in outdone {
-            let (Some(is_good), Some(chart)) = (is_good, state.charts.get_mut(&patient)) else { continue };
-            chart.known.retain(|known, value| *known != part || !(is_good || value.is_due(now.mono)));
-        }
-        Ok(())
-    }
-
     /// The score of a patient, or of all of whom something was observed.
     ///
     /// # Errors
@@ -339,24 +330,6 @@ impl Ward {
         Ok(vec![state.news2_view(patient, now, true)])
     }
 
-    /// What was observed of a patient since they are here, the newest first.
-    ///
-    /// # Errors
-    /// [`PeopleError::Store`].
-    pub async fn observed(&self, patient: &PatientId) -> Result<Vec<ObservedView>, PeopleError> {
-        let (id, since) =
-            (patient.clone(), self.known(patient).map_or(UnixMillis(0), |person| person.admitted));
-        let observed = self.store.list(move |view| view.observed_since(&id, since)).await?;
-        let view = |Observed { at, by, observation, score, .. }| ObservedView {
-            time: rfc3339(at),
-            by,
-            observation,
-            total: score.map(|total| total.points),
-            risk: score.map_or(Risk::Incomplete, Total::risk),
-        };
-        Ok(observed.into_iter().rev().map(view).collect())
-    }
-
     /// Somebody has observed something. It counts when it is on the disk.
     ///
     /// # Errors
@@ -367,13 +340,13 @@ impl Ward {
         observation: Observation,
         by: &By,
     ) -> Result<News2View, PeopleError> {
-        let signs = observation.signs()?;
+        observation.signs()?;
         // Whoever is not here, or a child, has no score.
         self.news2(Some(patient))?;
         let (now, who) = (self.now(), by.to_string());
         let chart = |state: &State| {
             let mut chart = state.charts.get(patient).cloned().unwrap_or_default();
-            chart.take(&signs, Moment::of(now), Some(&who));
+            chart.observe(&observation, Moment::of(now), &who);
             chart.see(&state.measured(patient, now.mono), state.scale(patient), now);
             chart
         };
@@ -388,10 +361,11 @@ impl Ward {
             by: who.clone(),
             observation: observation.clone(),
             score,
+            withdrawn_by: None,
         };
         let happening = Happening::Observed {
             patient: patient.clone(),
-            observation,
+            observation: observation.clone(),
             news2: score.map(|score| score.points),
             by: by.clone(),
         };

@@ -67,7 +67,7 @@ pub(crate) enum ProvisionError {
     #[error("{0}")]
     Unconfirmed(String),
     #[error(
-        "{described} is paired already. If this is another one in its place, reset the old one first; if it is the same, re-provision it: gateway provision reprovision {name}"
+        "{described} is paired already. If this is another one in its place, reset the old one first; if it is the same, re-provision it, which can also give a wearable to another patient: gateway provision reprovision {name} [--patient ID]"
     )]
     Paired { described: String, name: String },
     #[error("this is {found}, not {wanted}; nothing was changed")]
@@ -168,6 +168,11 @@ impl Ward {
             }
             _ => Ok(patient),
         }
+    }
+
+    /// How many devices a patient wears.
+    pub(crate) fn devices_worn(&self, patient: &PatientId) -> usize {
+        self.state().worn_by(patient).len()
     }
 
     /// Keeps a device as pending with its certificate, in one commit, and signs its configuration. The device comes back either way.

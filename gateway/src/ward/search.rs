@@ -134,7 +134,14 @@ pub(crate) fn observations(view: &View<'_>, patient: &PatientId, query: &Query) 
         let rows = rows.into_iter().map(|(n, one)| ((one.at.0, n), (n, one)));
         merged.take(id::TYPED, enough(query), rows, |(n, one)| {
             let score = one.score.map(|score| score.points);
-            Ok(observation::typed(whose, (one.at.0, n), &one.by, &one.observation, score))
+            Ok(observation::typed(
+                whose,
+                (one.at.0, n),
+                &one.by,
+                &one.observation,
+                score,
+                one.withdrawn_by.is_some(),
+            ))
         })?;
     }
     if is_asked(id::ECG) && query.has_codes(&observation::ecg_head()) {

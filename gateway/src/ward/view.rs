@@ -373,6 +373,9 @@ impl Status {
             let devices = several(self.certificates_ending as u64, "device");
             format!("certificate ending or ended on {devices}; switched on, a device renews it. See: gateway cert list")
         });
+        let phone = (self.patients_paired > 0 && self.clinic.phone.is_none()).then(|| {
+            "patients have no number to telephone for help: gateway clinic --phone NUMBER".to_owned()
+        });
         worries
             .chain(self.audit_disputed.iter().map(|at| {
                 format!("THE JOURNAL WAS REWRITTEN, as a patient's computer proved at {at}. See: gateway audit verify")
@@ -388,6 +391,7 @@ impl Status {
             .chain(backup)
             .chain(self.web_trouble.clone())
             .chain(certificates)
+            .chain(phone)
             .collect()
     }
 }

@@ -199,6 +199,9 @@ fn remarks(device: DeviceId, appended: &Appended) -> Vec<Happening> {
     if appended.nobodys > 0 {
         remarks.push(Happening::NobodysSamples { patient: patient(), device, count: appended.nobodys });
     }
+    if appended.unworn > 0 {
+        remarks.push(Happening::UnwornSamples { device, count: appended.unworn });
+    }
     let late = appended.earlier.iter();
     remarks.extend(late.map(|(patient, count)| Happening::LateSamples {
         patient: patient.clone(),

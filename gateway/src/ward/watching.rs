@@ -427,7 +427,7 @@ impl Ward {
             };
             let limits = state.people.get(patient).map(|person| person.limits.clone()).unwrap_or_default();
             let Alarm { priority, value, limit, device, .. } = *alarm;
-            let found = Finding { priority, value, limit, device, since: None };
+            let found = Finding { value, limit, device, ..Finding::of(priority) };
             let watch = state.watching.watches.entry(patient.clone()).or_insert_with(|| Watch::new(limits));
             watch.resume(sign, side, found, now.mono);
         }

@@ -12,7 +12,7 @@ use super::{chart, page::Files};
 use crate::{
     console,
     ward::{
-        alarms::{Condition, Standing, Step},
+        alarms::{Condition, Step},
         pairing::PeopleError,
         view::{
             AlarmView, AlertReport, EpisodeView, LimitsView, ObservedView, PatientView, PersonView, StepView,
@@ -211,10 +211,15 @@ fn observations(observed: &[ObservedView], says: Says, until: UnixMillis) -> Mar
         @if !observed.is_empty() {
             table {
                 thead { tr { th { (says.t("observed")) } th { "NEWS2" } th { (says.t("what")) } th { (says.t("who")) } } }
-                tbody { @for ObservedView { time, total, observation, by, .. } in observed { tr {
+                tbody { @for ObservedView { time, total, observation, by, withdrawn_by, .. } in observed { tr {
                     td { (says.moment(time, until)) }
-                    td { (total.map_or_else(|| says.t("risk.incomplete").to_owned(), |total| total.to_string())) }
-                    td { (says.observation(observation)) }
+                    @if let Some(name) = withdrawn_by {
+                        td { "--" }
+                        td { s { (says.observation(observation)) } " " b { (says.t("observed.withdrawn").replace("{name}", name)) } }
+                    } @else {
+                        td { (total.map_or_else(|| says.t("risk.incomplete").to_owned(), |total| total.to_string())) }
+                        td { (says.observation(observation)) }
+                    }
                     td { (by) }
                 } } }
             }
@@ -240,16 +245,13 @@ fn table(alarms: &[EpisodeView], dismissed: &str, says: Says) -> Markup {
     }
 }
 
-/// Who took an alarm first, and how soon.
+/// Who took an alarm first and how soon, and who had it after them.
 fn taken(episode: &EpisodeView, says: Says) -> Option<String> {
-    let began = when::parsed(&episode.alarm.since)?;
-    episode.history.iter().find_map(|step| match &step.step {
-        Step::Call { standing: Standing::Taken { by } } => {
-            let after = Readable(when::parsed(&step.time)?.since(began)).to_string();
-            Some(format!("{by}, {}", says.t("taken_after").replace("{time}", &after)))
-        }
-        _ => None,
-    })
+    let (names, after) = episode.takers()?;
+    let (first, later) = names.split_first()?;
+    let first = format!("{first}, {}", says.t("taken_after").replace("{time}", &Readable(after).to_string()));
+    let later = later.iter().map(|name| says.t("taken_then").replace("{name}", name));
+    Some([first].into_iter().chain(later).collect::<Vec<_>>().join("; "))
 }
 
 /// When nothing was measured for long.

@@ -123,6 +123,7 @@ fn fields(verb: &str) -> Value {
         "alarm" | "take_alarm" | "pass_alarm" => json!({ "alarm": 9 }),
         "silence" => json!({ "time_ms": 0 }),
         "observe" => json!({ "patient": "P001", "observation": {} }),
+        "withdraw_observation" => json!({ "patient": "P001", "number": 1 }),
         "oxygen_scale" => json!({ "patient": "P001", "scale": 1 }),
         "rehearse" => json!({ "since_ms": 0 }),
         "alarm_times" => json!({ "times": { "next_ms": 1, "all_ms": 2, "nobody_ms": 3, "unwatched_ms": 4 } }),

@@ -194,6 +194,14 @@ test("who works here signs in with name and PIN, and takes an alarm with one pre
   await form.getByLabel("How awake").selectOption("C");
   await form.getByRole("button", { name: "OK" }).click();
   await page.getByText("Blood pressure 95/60, C: newly confused").waitFor();
+  // Another patient's fever.
+  ward.ask("observe", "P003", "--temp", "39.6");
+  const fever = page.locator(".needs").getByText("observed TEMP 39.6: beyond its limit");
+  await fever.waitFor();
+  await page.getByRole("row", { name: /39\.6.*Withdraw/ }).getByRole("button").click();
+  await page.getByRole("dialog").getByRole("button", { name: "Withdraw", exact: true }).click();
+  await page.getByRole("row", { name: /39\.6.* A MISTAKE, withdrawn by Ann/ }).waitFor();
+  await fever.waitFor({ state: "detached" });
   patient.child.stdin.write("over\n");
   await page.context().close();
 });
@@ -271,13 +279,26 @@ test("a bed's past is read by pointing, enlarged by dragging, and a table; the h
   await page.goto(`${ward.at.web}/handover?hours=8&german=false`);
   await page.getByRole("heading", { name: "Ben <b>Carr</b>, room 2" }).waitFor();
   await page.locator("section", { hasText: "Cem Ak, room 3" }).getByRole("row", { name: /blood pressure 95\/\d+, .* Ann$/ }).waitFor();
+  await page.getByRole("row", { name: /39\.6.* A MISTAKE, withdrawn by Ann/ }).waitFor();
   assert.ok(await page.locator("section svg").count() >= 3);
   await page.locator("section", { hasText: "Cem Ak, room 3" }).getByText(/^HR \d+ .*\(skin\) · measured/).waitFor();
   await page.screenshot({ path: join(pictures, "handover.png"), fullPage: true });
   await page.goto(`${ward.at.web}/events`);
-  await page.getByText(/Cem Ak was observed/).waitFor();
+  await page.getByText(/Cem Ak was observed \(blood/).waitFor();
   assert.doesNotMatch(await page.locator("main").innerText(), /logged in|a code for/);
   await page.screenshot({ path: join(pictures, "events.png") });
+  await page.context().close();
+});
+
+test("the last one on duty is asked before the ward is left without anybody", async () => {
+  const page = await owner();
+  await go(page, "/staff");
+  const leave = (name) => page.getByRole("row", { name }).getByRole("button", { name: "Take off duty" }).click();
+  await leave(/^Ben/);
+  await page.getByRole("button", { name: "Put on duty" }).waitFor();
+  await leave(/^Ann/);
+  await page.getByRole("dialog", { name: /Ann is the last one on duty/ }).getByRole("button", { name: "Cancel" }).click();
+  assert.deepEqual(JSON.parse(ward.ask("duty", "Ben", "on", "--json")).on_duty, ["Ann", "Ben"]);
   await page.context().close();
 });
 

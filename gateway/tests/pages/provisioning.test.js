@@ -83,7 +83,15 @@ test("a device without a certificate is offered one, and the camera is on only w
   await row.getByText(/Re-provisioning gives it one/).waitFor();
   await isForEverybody(page, "done");
   await page.route("**/camera", (route) => route.fulfill({ json: { texts: [] } }));
+  // For another patient, who was chosen before.
+  await page.getByLabel("Whose device").selectOption("P002");
   await press(row, "Re-provision: W001");
+  await press(page.getByRole("dialog"), "Go on");
+  await page.getByText(/makes it Patient B's\. Patient A is left WITHOUT A DEVICE.* Patient B wears another one already/).waitFor();
+  await press(page.getByRole("dialog"), "Cancel");
+  await press(row, "Re-provision: W001");
+  await page.getByRole("dialog").getByLabel("Whose device").selectOption({ label: "Patient A, room 1, as now" });
+  await press(page.getByRole("dialog"), "Go on");
   await page.getByText(/This gives Patient A's wearable W001 new keys/).waitFor();
   await press(page.getByRole("dialog"), "Re-provision");
   await state(page, "Re-provisioning");
@@ -121,6 +129,17 @@ test("without the camera a code is typed, and errors are told in German", async 
   await state(page, "Eingerichtet");
   await page.getByText("Netzwerk: Station 3").waitFor();
   await program.stop();
+});
+
+test("intervals that a device was not told yet stand beside those that it has", async () => {
+  const page = await phone("technician", {}, "/devices");
+  // It was switched off after it was provisioned.
+  const row = page.getByRole("row", { name: /W2/ });
+  await press(row, "Intervals");
+  await page.getByLabel("Seconds between two measurements").fill("300");
+  await press(page.getByRole("dialog"), "OK");
+  await row.getByText("set to 300 s / 300 s").waitFor();
+  await isForEverybody(page, "intervals");
 });
 
 test("a device that does not answer is tried again or given up; in development all is simulated", async () => {

@@ -11,6 +11,8 @@ use crate::support::*;
 
 const WITHOUT_OBSERVATIONS: &str = "
     ALTER TABLE patients DROP COLUMN low_oxygen;
+    DROP VIEW observed;
+    DROP TABLE withdrawals;
     DROP TABLE observations;";
 
 const WITHOUT_PARTNERS: &str = "DROP TABLE partners;";
@@ -219,7 +221,7 @@ async fn a_ward_from_before_the_newest_migrations_is_all_there_after_them() {
     assert_eq!((more.acknowledged, more.duplicates, more.chain_ok), (Seq(4), 1, true));
     store.close().await;
     let version: u32 = folder.by_hand().query_row("PRAGMA user_version", [], |row| row.get(0)).unwrap();
-    assert_eq!(version, 28);
+    assert_eq!(version, 29);
     let db = folder.by_hand();
     let indexes = "SELECT count(*) FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'batches'";
     for (question, answer) in [("PRAGMA integrity_check", "ok"), (indexes, "0")] {

@@ -219,3 +219,29 @@ async fn samples_that_come_late_are_those_of_who_wore_the_device_then() {
         assert_eq!(found.iter().map(|found| found.sample.seq.0).collect::<Vec<_>>(), numbers, "{who}");
     }
 }
+
+#[tokio::test]
+async fn what_a_lost_device_measured_is_not_its_last_patients_when_another_gets_it() {
+    for (next, unworn, of_the_first) in [("P002", 1, &[1][..]), ("P001", 0, &[3, 2, 1])] {
+        let folder = Folder::new();
+        let store = with_wearable(&folder).await;
+        let again = client(ClientId::Wearable(device(1)), 2);
+        let mut handed = offer("BCD-EFG-HJ3", ClientKind::Wearable, &patient(next));
+        handed.expires = after(70);
+        let mut sent = batch([0; 32], 1..=3);
+        for (sample, minutes) in sent.samples.iter_mut().zip([5, 30, 61]) {
+            sample.taken.wall = Some(after(minutes));
+        }
+        let appended = store.write(move |ledger| {
+            ledger.revoke(&again.id, after(10))?;
+            ledger.create_offer(&handed)?;
+            ledger.enrol_pending(&again, None, handed.code.selector, after(60))?;
+            ledger.confirm_enrolment(&again.id, again.login.key_id(), after(60))?;
+            ledger.append_vitals(device(1), &sent, None, after(62))
+        });
+        let appended = appended.await.unwrap();
+        assert_eq!((appended.unworn, appended.nobodys, appended.acknowledged), (unworn, 0, Seq(3)));
+        let found = store.read(|view| view.last_vitals(&patient("P001"), 10)).await.unwrap();
+        assert_eq!(found.iter().map(|found| found.sample.seq.0).collect::<Vec<_>>(), of_the_first);
+    }
+}

@@ -182,7 +182,10 @@ fn a_change_of_the_intervals_at_the_gateway_reaches_the_wearable_and_stays() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--button"]);
-    ward.ask(&["settings", "--wearable", "W1", "--sample", "30s", "--upload", "60s"]);
+    let _second = ward.pair_wearable("W2", "P001", &[]);
+    ward.verb(&["settings", "W1,W3", "--sample", "30s"]).ended(1, &["called W3"]);
+    let both = ward.ask(&["settings", "W1,W2", "--sample", "30s", "--upload", "60s", "--yes"]);
+    assert_eq!(both.as_array().unwrap().len(), 2);
     wearable.wait(&json!({"event": "settings", "sample_ms": 30_000, "upload_ms": 60_000}));
     ctl(&ward, "W1", "reboot");
     wearable.wait(&json!({"event": "session", "resumed": false}));

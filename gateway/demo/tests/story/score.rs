@@ -19,3 +19,23 @@ fn what_was_observed_stands_with_its_score_also_after_a_crash() {
     assert_eq!((&again["total"], &again["parts"][3]["value"]), (&json!(8), &json!("105 mmHg")), "{again}");
     ward.verb(&["observe", "P001", "--bp", "80/120"]).ended(64, &["the higher number first"]);
 }
+
+#[test]
+fn an_observation_that_was_a_mistake_stays_in_every_export_as_one() {
+    let ward = Ward::open();
+    ward.ask(&["patient", "add", "Ada Quokka"]);
+    ward.ask(&["observe", "P001", "--bp", "70/40"]);
+    ward.verb(&["observe", "P001", "--withdraw", "1", "--bp", "120/80"]).ended(64, &[]);
+    assert_eq!(ward.ask(&["observe", "P001", "--withdraw", "1"])["shown"], 0);
+    assert!(ward.verb(&["news2", "P001"]).text().contains("WITHDRAWN by"));
+    for (format, mark) in
+        [("html", "A MISTAKE"), ("csv", "A MISTAKE"), ("jsonl", "withdrawn_by"), ("fhir", "entered-in-error")]
+    {
+        let file = ward.spot.path().join(format);
+        ward.ask(&["export", "P001", "--format", format, "--out", file.to_str().unwrap()]);
+        assert!(
+            String::from_utf8_lossy(&std::fs::read(file).unwrap()).replace('\0', "").contains(mark),
+            "{format}"
+        );
+    }
+}

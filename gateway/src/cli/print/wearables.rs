@@ -204,7 +204,9 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
     let refusal = told.update.as_ref().and_then(|update| Some((update, update.refusal.as_ref()?)));
     let refused = refusal.map(|(UpdateView { version, .. }, why)| {
         if *why != Refusal::BATTERY.to_string() {
-            return format!("firmware {version}: the image {why}");
+            return format!(
+                "firmware {version}: the image {why}. No lower version is offered until it is withdrawn"
+            );
         }
         // It may have been charged since it said so.
         let is_low =

@@ -280,7 +280,7 @@ fn within_bed(state: &mut State, patient: String, span: Span, key: KeyEvent, now
             }
             return Act::Nothing;
         }
-        KeyCode::Char('t' | 'T' | 'd' | 'D' | 'i' | 'I' | 'o' | 'O') if !is_here => {
+        KeyCode::Char('t' | 'T' | 'd' | 'D' | 'i' | 'I' | 'o' | 'O' | 'z' | 'Z') if !is_here => {
             state.screens.push(bed);
             state.say(Tone::Plain, "This patient is not here any more; Esc goes back.", now);
             return Act::Nothing;
@@ -290,6 +290,10 @@ fn within_bed(state: &mut State, patient: String, span: Span, key: KeyEvent, now
         KeyCode::Char('d' | 'D') => Some(Screen::ask(Question::Discharge { patient })),
         KeyCode::Char('i' | 'I') => Some(steps::edit(state, &patient)),
         KeyCode::Char('o' | 'O') => Some(steps::observe(state, &patient, now)),
+        KeyCode::Char('z' | 'Z') => {
+            state.screens.push(bed);
+            return asked(state, Ask::LastObserved { patient }, now);
+        }
         _ => {
             state.screens.push(bed);
             return anywhere(state, key, now);

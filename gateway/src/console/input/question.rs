@@ -100,6 +100,7 @@ pub(super) fn decide(state: &mut State, question: Question, first: usize, key: K
         Question::Replace { patient } => Ask::Pair { kind: "patient", patient, replace: true, code: None },
         Question::Discharge { patient } => Ask::Discharge { patient },
         Question::Standby { patient, until } => Ask::Standby { patient, until: Some(until) },
+        Question::WithdrawObservation { patient, number, .. } => Ask::WithdrawObservation { patient, number },
         Question::Watch { patient } => Ask::Standby { patient, until: None },
     };
     asked(state, ask, now)
@@ -178,6 +179,10 @@ pub(in crate::console) fn wording(question: &Question, state: &State, now: Now) 
                 now,
                 &["Nobody is called to them until then, not even if the heart stops."],
             ),
+        ),
+        Question::WithdrawObservation { patient, said, .. } => (
+            format!("Withdraw the last observation of {}? y/N", state.names.get(patient)),
+            vec![said.clone(), "It counts no more, and stays in the record as a mistake.".into()],
         ),
         Question::Watch { patient } => (
             format!("Watch over {} again? y/N", state.names.get(patient)),

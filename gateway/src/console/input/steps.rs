@@ -21,7 +21,11 @@ use crate::{
         state::{State, Tone},
     },
     sentence,
-    ward::view::PatientView,
+    ward::{
+        alarms::Condition,
+        news2::Part,
+        view::{PartView, PatientView},
+    },
     when,
 };
 
@@ -275,9 +279,21 @@ pub(super) fn edit(state: &State, patient: &str) -> Screen {
     Screen::Form(form(About::Patient(patient.to_owned()), details))
 }
 
-/// What somebody observes at a bed; of what devices measure only what they do not say now.
+/// What somebody observes at a bed; of what devices measure only what they do not say now, unless a bad value that somebody
+/// observed stands: only another observation ends that.
 pub(super) fn observe(state: &State, patient: &str, now: Now) -> Screen {
     let bed = state.patient(patient).map(|patient| state.bed(patient, now));
+    let is_by_hand = |bed: &PatientView| {
+        let is_of_device =
+            |part: &PartView| matches!(part.part, Part::Respiration | Part::SpO2 | Part::Pulse);
+        bed.needs.iter().any(|need| matches!(need.condition, Condition::Observed(_)))
+            || bed
+                .news2
+                .iter()
+                .flat_map(|score| &score.parts)
+                .any(|part| part.by.is_some() && is_of_device(part))
+    };
+    let bed = bed.filter(|bed| !is_by_hand(bed.patient));
     let is_measured = |sign| bed.as_ref().is_some_and(|bed| bed.number(sign).value.is_some());
     let signs = [None, None, None, None, Some(Sign::Respiration), Some(Sign::Oxygen), Some(Sign::Heart)];
     let lines = OBSERVED.into_iter().zip(signs).filter(|(_, sign)| !sign.is_some_and(is_measured));

@@ -14,7 +14,7 @@ use crate::{
         ask::{Answer, Ask, Lists},
         events::{self, Entry},
         lists, names,
-        screen::{Menu, Offered, Screen},
+        screen::{Menu, Offered, Question, Screen},
         talk::Talked,
     },
     sentence,
@@ -154,8 +154,20 @@ impl State {
                         )
                     }
                 };
-                self.say(tone, said, now);
+                self.say(tone, said + " A mistake? z withdraws it.", now);
             }
+            Answer::LastObserved { patient, last } => {
+                let said =
+                    format!("{}, {}: {}", when::shortly(&last.time, now.wall), last.by, last.observation);
+                let question =
+                    Question::WithdrawObservation { patient, number: last.number, said: harmless(&said) };
+                self.lead_to(
+                    Screen::ask(question),
+                    "Nothing was withdrawn; z in the bed asks again.".into(),
+                    now,
+                );
+            }
+            Answer::Withdrawn => self.say(Tone::Good, "The observation is withdrawn.", now),
             Answer::Taken(alarm) => {
                 let (room, name) = self.whereto(&alarm);
                 // Nothing that is measured ends it, so it stays on the screen after somebody was there.

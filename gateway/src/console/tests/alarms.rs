@@ -136,6 +136,11 @@ fn two_keys_take_an_alarm_for_who_is_asked_and_others_type_their_pin() {
         ("Ann has it: room 12, Anna Berg, NO HEARTBEAT.", Some("Ann"))
     );
     assert_eq!(keys(&mut state, "a"), take(3, None), "who is signed in is not asked again");
+    for (on_duty, here) in [("Ann", Some("Ann")), ("Ben", None)] {
+        let list = AlarmList { on_duty: vec![on_duty.into()], ..state.calls.list.clone() };
+        tell(&mut state, list);
+        assert_eq!(state.desk.name(), here, "who goes off duty is signed out");
+    }
 }
 
 #[test]

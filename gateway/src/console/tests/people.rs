@@ -222,3 +222,17 @@ fn the_question_before_a_discharge_names_all_that_is_open() {
     keys(&mut state, "n/ben\nd");
     assert!(question(&state).1.starts_with("Nobody watches"));
 }
+
+#[test]
+fn the_last_observation_is_shown_before_it_is_withdrawn() {
+    let (mut state, patient) = (three(), "P002".to_owned());
+    assert_eq!(keys(&mut state, "\nz"), Act::Ask(Ask::LastObserved { patient: patient.clone() }));
+    let last = serde_json::json!({
+        "number": 7, "time": "2026-12-20T10:00:00Z", "by": "Ann", "observation": { "systolic": 70 }, "risk": "incomplete",
+    });
+    let answer =
+        Answer::LastObserved { patient: patient.clone(), last: serde_json::from_value(last).unwrap() };
+    state.answered(&Ask::LastObserved { patient: patient.clone() }, answer, START);
+    assert!(format!("{:?}", state.screens).contains("Ann: blood pressure 70"));
+    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::WithdrawObservation { patient, number: 7 }));
+}

@@ -51,7 +51,7 @@ const KEYS: [&[(&str, &str)]; 2] = [
         ("b", "give a taken alarm back"),
         ("Up Down", "the next bed"),
         ("Left Right", "hour, 8 hours, 3 days"),
-        ("o", "observe, for NEWS2"),
+        ("o, z", "observe; withdraw that"),
         ("t", "standby: nobody watches"),
         ("i", "name, room, phone, notes"),
         ("d", "discharge"),

@@ -198,10 +198,17 @@ impl Station {
                 " While it tests them, for up to half a minute, its vitals and alarms wait."
             };
 
-            let moves =
-                if *patient == device.patient { String::new() } else { format!(" and makes it {patient}'s") };
+            let moves = if *patient == device.patient {
+                ".".to_owned()
+            } else {
+                let (from, wears) = (&device.patient, |patient| self.ward.devices_worn(patient));
+                let left = (wears(from) < 2)
+                    .then(|| format!(" {from} is left WITHOUT A DEVICE, and is not watched."));
+                let has = (wears(patient) > 0).then(|| format!(" {patient} wears another one already."));
+                format!(" and makes it {patient}'s.{}{}", left.unwrap_or_default(), has.unwrap_or_default())
+            };
             return Err(ProvisionError::Unconfirmed(format!(
-                "This gives {} new keys{moves}. What was recorded stays with whom it is, and it works as before until the new ones do.{pause}",
+                "This gives {} new keys{moves} What was recorded stays with whom it is, and it works as before until the new ones do.{pause}",
                 described(&device)
             )));
         }

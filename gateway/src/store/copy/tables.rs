@@ -197,6 +197,7 @@ pub(super) const TABLES: &[Table] = &[
     growing("journal", "n"),
     growing("tree", "n"),
     growing("observations", "n"),
+    growing("withdrawals", "n"),
     growing("legacy_connections", "n"),
     growing("hospital_keys", "n"),
     growing("recent", "cursor"),

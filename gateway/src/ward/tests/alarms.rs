@@ -520,9 +520,12 @@ async fn a_device_that_feels_no_body_monitors_nobody() {
 #[tokio::test]
 async fn a_dead_sensor_is_an_alarm_within_seconds_and_one_that_is_not_built_in_is_none() {
     let (ecg, oxygen) = ((HEART, Ok(70)), (KnownQuantity::SPO2, Ok(97)));
+    let skin = (KnownQuantity::SKIN_TEMPERATURE, Ok(36));
     let dead = |(quantity, _): Said| (quantity, Err(Reason::NO_SIGNAL));
     for (before, after, alarms) in [
         ([ecg, oxygen], [ecg, dead(oxygen)], 1),
+        ([ecg, skin], [ecg, dead(skin)], 1),
+        ([ecg, dead(skin)], [ecg, dead(skin)], 0),
         ([dead(ecg), oxygen], [dead(ecg), oxygen], 0),
         ([dead(ecg), dead(oxygen)], [dead(ecg), dead(oxygen)], 1),
     ] {
@@ -532,6 +535,15 @@ async fn a_dead_sensor_is_an_alarm_within_seconds_and_one_that_is_not_built_in_i
         bed.wait(6);
         let seen = bed.hear(BODY, &after).await;
         assert_eq!(found(&seen), [(Condition::NoSignal, Priority::Low, State::On)].repeat(alarms));
+        bed.ward.write_journal().await.unwrap();
+        bed.ward = restarted(&bed.ward).await;
+        bed.wait(1);
+        bed.ward.look_after(&[id("P001")]);
+        assert_eq!(bed.hear(BODY, &after).await.needs.len(), alarms, "after a restart");
+        // One that is not built in keeps no alarm going.
+        let seen =
+            bed.hear(BODY, &[ecg, oxygen, if before.contains(&skin) { skin } else { dead(skin) }]).await;
+        assert_eq!(found(&seen), []);
     }
 }
 

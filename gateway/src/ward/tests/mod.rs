@@ -2,6 +2,7 @@
 
 mod alarms;
 mod alerts;
+mod answering;
 mod consultation;
 mod help;
 mod hospital;

@@ -13,7 +13,7 @@ use crate::ward::{
     alarms::{Condition, Priority as Urgency},
     news2::{Consciousness, Part, Risk},
     observing::Observation,
-    view::News2View,
+    view::{AlarmView, News2View},
 };
 
 const WELL: [Said; 3] = [
@@ -111,7 +111,7 @@ async fn what_somebody_has_just_observed_is_an_alarm_at_once() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &WELL).await;
     observe(&bed.ward, Observation { systolic: Some(85.0), ..at_the_bed() }).await;
-    let need = |needs: &[view::AlarmView]| needs.iter().map(|need| (need.condition, need.priority)).next();
+    let need = |needs: &[AlarmView]| needs.iter().map(|need| (need.condition, need.priority)).next();
     let seen = bed.hear(BODY, &WELL).await;
     assert_eq!(need(&seen.needs), Some((Condition::Score, Urgency::Low)), "3 for one sign");
     let confused = Observation { consciousness: Some(Consciousness::Confusion), ..Observation::default() };
@@ -270,4 +270,143 @@ async fn a_high_score_is_an_alarm_again_as_soon_as_a_standby_is_over() {
     bed.ward.write_journal().await.unwrap();
     let page = crate::api::handover::page(&bed.ward, |_| true, since, false, style).await.unwrap();
     assert_eq!(page.matches(", ended by a standby</td>").count(), 1, "{page}");
+}
+
+#[tokio::test]
+async fn an_observation_of_the_wrong_patient_is_withdrawn_and_counts_no_more_also_after_a_restart() {
+    let (mut bed, patient, by) = (Bed::new().await, id("P001"), By::program("Nurse B"));
+    bed.hear(BODY, &WELL).await;
+    observe(&bed.ward, at_the_bed()).await;
+    bed.wait(5);
+    bed.hear(BODY, &WELL).await;
+    let collapsed = Observation {
+        systolic: Some(70.0),
+        pulse: Some(140.0),
+        consciousness: "U".parse().ok(),
+        ..Observation::default()
+    };
+    assert_eq!(observe(&bed.ward, collapsed).await.total, Some(9));
+    let numbers: Vec<u64> = bed.ward.observed(&patient).await.unwrap().iter().map(|one| one.number).collect();
+
+    let after = bed.ward.withdraw_observation(&patient, numbers[0], &by).await.unwrap();
+    assert_eq!(after.total, Some(1));
+    assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
+    let kept = bed.ward.observed(&patient).await.unwrap();
+    assert_eq!(
+        kept.iter().map(|one| one.withdrawn_by.clone()).collect::<Vec<_>>(),
+        [Some(by.to_string()), None]
+    );
+    for number in [numbers[0], 99] {
+        let refused = bed.ward.withdraw_observation(&patient, number, &by).await.unwrap_err();
+        assert!(refused.to_string().contains("no such observation"), "{refused}");
+    }
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    assert_eq!(bed.hear(BODY, &WELL).await.news2.unwrap().total, Some(1));
+
+    bed.ward.withdraw_observation(&patient, numbers[1], &by).await.unwrap();
+    assert!(bed.hear(BODY, &WELL).await.news2.is_none(), "as if nobody had observed anything");
+}
+
+#[tokio::test]
+async fn a_fever_that_somebody_measured_stands_at_the_bed_until_it_is_measured_again_or_due() {
+    let mut bed = Bed::new().await;
+    let fever = Observation { temperature: Some(39.6), ..at_the_bed() };
+    let said =
+        |needs: Vec<AlarmView>| needs.into_iter().map(|need| (need.priority, need.text)).collect::<Vec<_>>();
+    bed.hear(BODY, &WELL).await;
+    observe(&bed.ward, fever.clone()).await;
+    assert_eq!(
+        said(bed.hear(BODY, &WELL).await.needs),
+        [(Urgency::Low, "observed TEMP 39.6: beyond its limit".into())]
+    );
+    observe(&bed.ward, at_the_bed()).await;
+    assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
+    observe(&bed.ward, fever).await;
+    bed.wait(6 * 3_600);
+    assert_eq!(said(bed.hear(BODY, &WELL).await.needs), [(Urgency::Low, "observation due".into())]);
+}
+
+/// Observes this a moment later, and withdraws it.
+async fn mistake(bed: &mut Bed, observation: Observation) -> News2View {
+    bed.wait(1);
+    observe(&bed.ward, observation).await;
+    let number = bed.ward.observed(&id("P001")).await.unwrap()[0].number;
+    bed.ward.withdraw_observation(&id("P001"), number, &By::program("Nurse B")).await.unwrap()
+}
+
+#[tokio::test]
+async fn withdrawing_a_good_value_brings_back_the_bad_one_that_it_replaced() {
+    let good = Observation {
+        respiration: Some(16.0),
+        spo2: Some(97.0),
+        pulse: Some(75.0),
+        ..Observation::default()
+    };
+    // Of a person, against a device that finds nothing.
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &WELL).await;
+    observe(&bed.ward, Observation { respiration: Some(26.0), ..at_the_bed() }).await;
+    assert_eq!(mistake(&mut bed, good.clone()).await.total, Some(4));
+    // Of a device whose sensor has slipped since.
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &ILL).await;
+    observe(&bed.ward, at_the_bed()).await;
+    let slipped = ILL.map(|(known, _)| (known, Err(Reason::LEAD_OFF)));
+    bed.hear(BODY, &slipped).await;
+    assert_eq!(mistake(&mut bed, good).await.shown, 7);
+    assert!(has_alarm_after(&mut bed, &slipped, 0).await);
+    // Of which only an alarm knows, after a restart.
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    assert_eq!(
+        mistake(&mut bed, Observation { temperature: Some(36.8), ..Observation::default() }).await.shown,
+        7
+    );
+}
+
+#[tokio::test]
+async fn an_observed_value_is_held_against_its_limit_whatever_a_device_says() {
+    let mut bed = Bed::new().await;
+    let device = [(KnownQuantity::SPO2, Ok(91))];
+    bed.hear(BODY, &device).await;
+    observe(
+        &bed.ward,
+        Observation {
+            spo2: Some(85.0),
+            systolic: Some(70.0),
+            diastolic: Some(40.0),
+            ..Observation::default()
+        },
+    )
+    .await;
+    let texts: Vec<String> = bed.hear(BODY, &device).await.needs.into_iter().map(|need| need.text).collect();
+    assert_eq!(texts[1..], ["observed SpO2 85: beyond its limit", "observed MAP 50: beyond its limit"]);
+}
+
+#[tokio::test]
+async fn what_a_withdrawn_observation_caused_does_not_read_as_true_afterwards() {
+    let (mut bed, patient) = (Bed::new().await, id("P001"));
+    let collapsed = Observation {
+        systolic: Some(70.0),
+        diastolic: None,
+        consciousness: "U".parse().ok(),
+        ..at_the_bed()
+    };
+    for observation in
+        [collapsed, Observation { temperature: Some(37.5), ..Observation::default() }, at_the_bed()]
+    {
+        bed.hear(BODY, &WELL).await;
+        observe(&bed.ward, observation).await;
+        bed.wait(6);
+    }
+    let told = async || {
+        bed.ward.write_journal().await.unwrap();
+        let totals: Vec<_> = bed.ward.observed(&patient).await.unwrap().iter().map(|one| one.total).collect();
+        let alarms = bed.ward.past_alarms(Some(patient.clone()), 9).await.unwrap();
+        (totals, alarms.into_iter().find(|alarm| alarm.condition == Condition::Score).unwrap().origin)
+    };
+    assert_eq!(told().await, (vec![Some(1), Some(6), Some(6)], None));
+    bed.ward.withdraw_observation(&patient, 1, &By::program("Nurse B")).await.unwrap();
+    assert_eq!(told().await, (vec![Some(1), None, Some(6)], Some("after a mistaken observation".into())));
 }

@@ -18,6 +18,7 @@ use crate::{
         event::rfc3339,
         news2::{Risk, Total},
     },
+    when,
 };
 
 /// An alarm.
@@ -44,7 +45,7 @@ pub struct AlarmView {
     pub state: State,
     /// Since when, RFC 3339.
     pub since: String,
-    /// For how long it has been so, in milliseconds.
+    /// For how long it has been so, in milliseconds; for who looks back, until its cause was over.
     pub for_ms: u64,
     /// Who has taken it.
     pub owner: Option<String>,
@@ -56,7 +57,7 @@ pub struct AlarmView {
     /// What it tells of, where `text` also says what is to be done about it, or that it may be ending: `HR 35 < 50`, `NEWS2 7`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub what: Option<String>,
-    /// `insecure link`: it rests on a value of an old device.
+    /// `insecure link`: it rests on a value of an old device. `after a mistaken observation`: it began with one that was withdrawn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
     /// The sign that it tells of, as screens call it: `HR`.
@@ -90,6 +91,24 @@ pub struct EpisodeView {
     /// The ECG that was asked for when it began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ecg: Option<EcgView>,
+}
+
+impl EpisodeView {
+    /// Who had it, one after the other, and how soon the first took it.
+    pub(crate) fn takers(&self) -> Option<(Vec<&str>, Duration)> {
+        let mut taken = self
+            .history
+            .iter()
+            .filter_map(|step| match &step.step {
+                Step::Call { standing: Standing::Taken { by } } => Some((by.as_str(), &step.time)),
+                _ => None,
+            })
+            .peekable();
+        let after = when::parsed(taken.peek()?.1)?.since(when::parsed(&self.alarm.since)?);
+        let mut names: Vec<&str> = taken.map(|(name, _)| name).collect();
+        names.dedup();
+        Some((names, after))
+    }
 }
 
 /// A step of an alarm.
@@ -310,6 +329,7 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String
         }
         Condition::TooLow(sign) => format!("{} {value} < {limit}", sign.label()),
         Condition::TooHigh(sign) => format!("{} {value} > {limit}", sign.label()),
+        Condition::Observed(sign) => format!("observed {} {value}: beyond its limit", sign.label()),
         Condition::NoData => match without {
             Some(reason @ (Without::Disk | Without::ClockChanged)) => reason.sentence(None),
             _ => "no data".into(),

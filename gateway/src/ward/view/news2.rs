@@ -51,6 +51,9 @@ pub struct News2View {
 /// What somebody observed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ObservedView {
+    /// By which it is withdrawn.
+    #[serde(default)]
+    pub number: u64,
     /// When, RFC 3339.
     pub time: String,
     /// Who did.
@@ -61,6 +64,9 @@ pub struct ObservedView {
     pub total: Option<u8>,
     /// What that meant.
     pub risk: Risk,
+    /// Who said that it was entered by mistake; it counts no more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub withdrawn_by: Option<String>,
 }
 
 /// One of the seven signs.

@@ -13,7 +13,7 @@ use protocol::{
 use super::{BATTERY_LOW, Watching, Worn};
 use crate::ward::{
     State,
-    alarms::{Condition, Finding, Level, Priority},
+    alarms::{Condition, Finding, Level, Priority, Sign},
     beds,
     device::Device,
     picture,
@@ -24,6 +24,12 @@ use crate::ward::{
 const MISSED: Duration = Duration::from_secs(3);
 /// For so long it is said that samples were lost.
 const GAP: Duration = Duration::from_secs(600);
+/// A wearable's sensors, by what they measure.
+const SENSORS: [(Sign, KnownQuantity); 3] = [
+    (Sign::HeartRate, KnownQuantity::HEART_RATE),
+    (Sign::SpO2, KnownQuantity::SPO2),
+    (Sign::Temperature, KnownQuantity::SKIN_TEMPERATURE),
+];
 
 impl State {
     /// Why there are no current vitals of a patient; absent: there are.
@@ -98,35 +104,42 @@ impl State {
         lost.map(|lost| rested.map_or(lost, |rested| rested.min(lost)))
     }
 
-    /// The device whose ECG or oximeter gives no signal. One that never did is not built in, unless the other gives none either.
-    fn dead_sensor(&mut self, patient: &PatientId, now: Monotonic) -> Option<DeviceId> {
-        let sensors = [KnownQuantity::HEART_RATE, KnownQuantity::SPO2].map(|known| {
+    /// Whether an ECG, oximeter or thermometer gives no signal; absent: no device tells. One that never gave any is not built in, unless
+    /// the first two both give none.
+    fn dead_sensor(&mut self, patient: &PatientId, now: Monotonic) -> Option<(Condition, Option<Finding>)> {
+        let sensors = SENSORS.map(|(sign, known)| {
             let reading = self.beds.current(patient, known, now)?;
-            Some((reading.from.device, reading.quantity.reading == Err(Reason::NO_SIGNAL)))
+            Some((sign, reading.from.device, reading.quantity.reading == Err(Reason::NO_SIGNAL)))
         });
-        let is_sure = sensors.iter().all(|sensor| sensor.is_some_and(|(_, is_dead)| is_dead));
+        let is_sure = sensors.iter().take(2).all(|sensor| sensor.is_some_and(|(.., is_dead)| is_dead));
+        // After a start only the alarm knows that it has worked.
+        let alarm = self
+            .watching
+            .alarms
+            .get(Some(patient), Condition::NoSignal)
+            .map(|alarm| (alarm.device, alarm.sensor));
         let mut dead = None;
         for (at, sensor) in sensors.into_iter().enumerate() {
-            let Some((device, is_dead)) = sensor else { continue };
+            let Some((sign, device, is_dead)) = sensor else { continue };
             let Some(has_worked) =
                 self.devices.get_mut(&device).and_then(|known| known.has_sensed.get_mut(at))
             else {
                 continue;
             };
             *has_worked |= !is_dead;
-            // After a start only the alarm knows that it has worked.
-            if is_dead
-                && (*has_worked
-                    || is_sure
-                    || self.watching.alarms.get(Some(patient), Condition::NoSignal).is_some())
-            {
-                dead = Some(device);
+            if is_dead && (*has_worked || is_sure || alarm == Some((Some(device), Some(sign)))) {
+                dead.get_or_insert(Finding {
+                    device: Some(device),
+                    sensor: Some(sign),
+                    ..Finding::of(Priority::Low)
+                });
             }
         }
-        dead
+        sensors.iter().any(Option::is_some).then_some((Condition::NoSignal, dead))
     }
 
-    /// Looks at all that is not in a patient's values: what is missing, loose, empty or wrong. What nobody can tell stays as it was.
+    /// Looks at all that is not in a patient's values: what is missing, loose, empty or wrong. What nobody can tell stays as it was;
+    /// only what each sample says anew, such as an electrode that is off, ends with the samples.
     pub(super) fn look_at(&mut self, patient: &PatientId, time: Now) {
         let now = time.mono;
         self.look_at_question(patient, time);
@@ -180,8 +193,8 @@ impl State {
             (Condition::LooseElectrode, loose),
             (Condition::ElectrodeOff, sensor(ecg, Reason::LEAD_OFF)),
             (Condition::FingerOff, sensor(oxygen, Reason::FINGER_OFF)),
-            (Condition::NoSignal, dead.map(of_device)),
         ]);
+        found.extend(dead);
 
         let computer = ClientId::Patient(patient.clone());
         let is_out = self.paired.contains(patient) && self.roster.session(&computer).is_none();

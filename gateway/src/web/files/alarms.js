@@ -122,8 +122,9 @@ export async function answer(alarm, verb) {
     }
   }
   const { call: standing } = alarm;
+  const isThere = (/** @type {string} */ name) => live.calls.on_duty.length === 0 || live.calls.on_duty.includes(name);
   const isAsked = (/** @type {string} */ name) =>
-    (standing?.with === "asked" ? standing.who === name : standing?.with === "taken" ? standing.by === name : true);
+    (standing?.with === "asked" ? standing.who === name : standing?.with === "taken" ? standing.by === name : !standing || isThere(name));
   const first = (/** @type {string} */ name) => Number(name !== me.name) * 4 + Number(!isAsked(name)) * 2 + Number(!live.calls.on_duty.includes(name));
   staff.sort((a, b) => first(a) - first(b) || a.localeCompare(b));
   await show(t(`${verb}.who`), (close) => [

@@ -123,8 +123,8 @@ function scored({ value: points = 0, risk = "", priority, worst = 0, better }) {
 
 /** What an alarm tells of, with its values. Numbers and limits are the same in all languages. @param {Alarm} alarm */
 function plainly({ condition, text, what = text, sign: label = "", value }) {
-  if (condition.endsWith("_implausible")) return t("alarm.implausible", { sign: label });
-  return isKnown(`alarm.${condition}`) ? t(`alarm.${condition}`, { number: value ?? "" }) : what;
+  const key = `alarm.${condition.replace(/.*_(implausible|observed)$/, "$1")}`;
+  return isKnown(key) ? t(key, { sign: label, number: value ?? "" }) : what;
 }
 
 /** @param {Alarm} alarm */
@@ -134,7 +134,7 @@ const isOfLimit = ({ condition }) => /_(low|high)$/.test(condition);
 export function said(alarm) {
   const text = alarm.condition === "news2" ? scored(alarm) : plainly(alarm);
   const doubt = alarm.what !== undefined && (alarm.condition === "no_heartbeat" ? "alarm.beats" : isOfLimit(alarm) && "alarm.unmeasured");
-  const key = alarm.state === "latched" ? "alarm.latched" : doubt;
+  const key = alarm.state !== "latched" ? doubt : alarm.condition === "help" ? "alarm.help.back" : "alarm.latched";
   return (key ? t(key, { text }) : text) + whence(alarm.origin);
 }
 

@@ -1,6 +1,6 @@
 // A bed: large numbers, signals as they come, how it went, and all that is known of the patient.
 
-import { ask } from "./api.js";
+import { ask, Refused } from "./api.js";
 import { alarmOf, current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, scoreInWords, sign as signName, SIGNS, toldOf, whence, withWhom, worth } from "./bed.js";
 import { chart, table } from "./chart.js";
 import { may, needsList, withAlarm } from "./alarms.js";
@@ -14,7 +14,7 @@ import { discharge, editPerson, pairing } from "./people.js";
 import { sweep } from "./waves.js";
 import { duration, moment, t } from "./words.js";
 
-/** @import { Alarm, News2 } from "./types.js" */
+/** @import { Alarm, News2, Observed } from "./types.js" */
 
 /** What devices do not measure all the time, as it is typed. */
 const OBSERVED = /** @type {import("./dialog.js").Field[]} */ ([
@@ -102,18 +102,23 @@ export function bedPage(main, id) {
     only.hidden = !(bed && origin && hasOnlyTemperature(bed));
   };
 
+  /** A discharge changes the bed, too, and then nothing is to be had of it. @param {Promise<void>[]} asked */
+  const quietly = (asked) => attempt(() => Promise.all(asked).catch((error) => {
+    if (!(error instanceof Refused && error.code === "unknown")) throw error;
+  }));
+
   /** Asks for what does not come by itself, if it may be another now. @param {import("./types.js").Patient} bed */
   const renew = (bed) => {
     const latest = JSON.stringify([bed.news2, bed.needs.map(({ alarm, state, owner }) => [alarm, state, owner])]);
     if (latest !== points) {
       points = latest;
-      attempt(() => Promise.all([showScore(), showAlarms()]));
+      quietly([showScore(), showAlarms()]);
     }
     if (live.count === events) return;
     const [isFirst, fresh] = [events < 0, live.happened.slice(0, live.count - events)];
     events = live.count;
     // Somebody else may have changed them.
-    if (!isFirst && fresh.some(({ patient }) => patient === id)) attempt(() => Promise.all([showLimits(), showPerson()]));
+    if (!isFirst && fresh.some(({ patient }) => patient === id)) quietly([showLimits(), showPerson()]);
   };
 
   const draw = () => {
@@ -153,9 +158,20 @@ export function bedPage(main, id) {
       lacks("score.due", news2.due), lacks("score.missing", news2.missing.filter((part) => !news2.due.includes(part))),
       news2.next && h("p", {}, t("observe.again", { time: moment(news2.next) })),
       table([t("sign"), t("value"), t("points"), t("from")], rows),
-      (news2.observed ?? []).length > 0 && table([t("observed"), "NEWS2", t("what"), t("who")], (news2.observed ?? []).slice(0, SHOWN).map((past) =>
-        [moment(past.time), h("span", { class: "score", "data-risk": past.risk }, past.total ?? "?"), observed(past.observation), past.by])),
+      (news2.observed ?? []).length > 0 && table([t("observed"), "NEWS2", t("what"), t("who")], (news2.observed ?? []).slice(0, SHOWN).map(pastRow)),
       h("div", { class: "buttons" }, may("order") && h("button", { onclick: () => order(news2.scale === 2 ? 1 : 2) }, t(news2.scale === 2 ? "scale.end" : "scale.order"))));
+  }
+
+  /** @param {Observed} past */
+  function pastRow({ number: which, time, risk, total, observation, by, withdrawn_by: name }) {
+    const [when, what] = [moment(time), observed(observation)];
+    if (name) return [when, "--", [h("s", {}, what), " ", h("b", {}, t("observed.withdrawn", { name }))], by];
+    const withdraw = () => request(t("observed.withdraw.sure", { who: live.whoIs(id) }), [], t("observed.withdraw"), async () => {
+      await ask("withdraw_observation", { patient: id, number: which });
+      await showScore();
+    }, [h("b", {}, `${when}: ${what}.`), " ", t("observed.withdraw.hint")]);
+    return [when, h("span", { class: "score", "data-risk": risk }, total ?? "?"), what,
+      [by, may("observe") && h("div", { class: "buttons" }, h("button", { "aria-label": `${t("observed.withdraw")}: ${when}`, onclick: withdraw }, t("observed.withdraw")))]];
   }
 
   const observe = () => request(`${t("observe")}: ${live.whoIs(id)}`, OBSERVED.map((field) => ({
@@ -169,6 +185,7 @@ export function bedPage(main, id) {
       ...Object.fromEntries(["temperature", "respiration", "spo2", "pulse"].map((sign) => [sign, typed(values[sign], t(`observe.${sign}`))])),
     }).filter(([, value]) => value !== undefined));
     await ask("observe", { patient: id, observation });
+    attempt(showScore);
   }, t("observe.hint"));
 
   /** @param {number} scale */

@@ -5,6 +5,7 @@ import { ask } from "./api.js";
 import { attempt, notice, request } from "./dialog.js";
 import { fill, h, refill } from "./dom.js";
 import * as live from "./live.js";
+import { LISTED, poll } from "./network.js";
 import { duration, moment, size, t } from "./words.js";
 
 /** @param {HTMLElement} main */
@@ -28,9 +29,8 @@ export function gateway(main) {
   fill(main, h("h1", {}, t("part.gateway")), worries, h("div", { class: "cards" }, h("section", { class: "card" }, facts)), h("div", { class: "buttons" },
     may("staff") && h("button", { onclick: clinic }, t("clinic")), may("limits") && h("button", { onclick: () => attempt(times) }, t("times")),
     may("backup") && h("button", { onclick: backup }, t("backup"))));
-  return live.watch(() => {
-    const status = live.status;
-    if (!status) return;
+  // The ward's picture has the gateway's numbers only when something else changes.
+  const asked = poll("status", LISTED, (status) => {
     refill(worries, status.worries, () => (status.worries ?? []).map((/** @type {string} */ worry) => h("li", { class: "warning" }, live.named(worry))));
     const lines = [
       [t("version"), status.version], [t("runs_for"), duration(status.uptime_ms)], [t("computers"), `${status.patients_connected} / ${status.patients_paired}`],
@@ -41,4 +41,6 @@ export function gateway(main) {
       [t("refused"), status.refused], [t("alert_key"), status.alert_key], [t("data_dir"), status.data_dir]];
     refill(facts, lines, () => lines.flatMap(([key, value]) => [h("dt", {}, key), h("dd", {}, value)]));
   });
+  worries.before(asked.warning);
+  return asked.end;
 }

@@ -4,7 +4,7 @@ import { may, withAlarm } from "./alarms.js";
 import { ask } from "./api.js";
 import { said } from "./bed.js";
 import { table } from "./chart.js";
-import { attempt, request, show } from "./dialog.js";
+import { attempt, notice, request, show } from "./dialog.js";
 import { fill, h, say } from "./dom.js";
 import { handovers } from "./events.js";
 import * as live from "./live.js";
@@ -104,7 +104,11 @@ export async function discharge(id) {
     ...unread.map(({ kind, text }) => `${t("not_read")}: ${kind === "emergency" ? `${t("emergency")} ` : ""}"${text}"`),
     ...(bed?.needs ?? []).filter(({ priority, condition }) => priority === "low" && condition !== "question").map((alarm) => said(alarm))];
   const hasWearable = live.wearables.some(({ patient, origin, brokered }) => patient === id && !origin && !brokered);
-  return request(t("discharge.sure", { who: live.nameOf(id) }), [], t("discharge"), async () => { await ask("discharge", { patient: id }); },
+  return request(t("discharge.sure", { who: live.nameOf(id) }), [], t("discharge"), async () => {
+    const who = live.nameOf(id);
+    await ask("discharge", { patient: id });
+    notice(t("discharge.done", { who }));
+  },
     withAlarm(id, t("discharge.hint") + (hasWearable ? ` ${t("discharge.wearable")}` : ""), open));
 }
 

@@ -18,6 +18,9 @@ function reason(said, code = said.replace(/:.*/s, "").toLowerCase().replaceAll("
   return language !== "en" && isKnown(key) ? t(key) : live.named(said.replace(/: gateway provision .*/s, "."));
 }
 
+/** The beds to choose from. @returns {[string, string][]} */
+const beds = () => [...live.patients.values()].map(({ id, without }) => [id, live.whoIs(id) + (without === "no_wearable" ? ` (${t("without.no_wearable")})` : "")]);
+
 /** Whose the next device will be, and its network, which stays from one device to the next. */
 function choice() {
   const patient = h("select", { id: "whose" });
@@ -31,8 +34,8 @@ function choice() {
     element: h("div", {}, field(patient), h("details", {}, summary, field(ssid), field(passphrase))),
     draw() {
       say(summary, ssid.value ? `${t("network")}: ${ssid.value}` : t("provision.network"));
-      const beds = [...live.patients.values()].map(({ id, without }) => [id, live.whoIs(id) + (without === "no_wearable" ? ` (${t("without.no_wearable")})` : "")]);
-      refill(patient, beds, () => [["", t("provision.new_bed")], ...beds].map(([id, said]) => h("option", { value: id, selected: id === patient.value }, said)));
+      const all = beds();
+      refill(patient, all, () => [["", t("provision.new_bed")], ...all].map(([id, said]) => h("option", { value: id, selected: id === patient.value }, said)));
     },
   };
 }
@@ -45,6 +48,15 @@ async function agreed(verb, device, more = {}) {
     throw error;
   });
   return request(`${t(verb)}: ${called(device)}`, [], t(verb), () => act(true), live.named(would));
+}
+
+/** Whose a wearable is to be after it is provisioned again; null: nobody said. @param {Device} device @param {string} chosen before */
+async function wearer(device, chosen) {
+  let patient = null;
+  const options = beds().map(([id, said]) => /** @type {[string, string]} */ ([id, id === device.patient ? t("provision.stays", { who: said }) : said]));
+  await request(`${t("reprovision")}: ${called(device)}`, [{ name: "patient", label: t("provision.whose"), type: "select", options, value: chosen || (device.patient ?? "") }],
+    t("provision.further"), async (values) => { patient = values["patient"]; });
+  return patient;
 }
 
 /** The devices that are here, and what can be done with each. @param {Device[]} all @param {boolean} canStart @param {(verb: string, device: Device) => Promise<void>} act */
@@ -120,7 +132,10 @@ export function provisioning(main) {
   /** @param {string} verb @param {Device} device */
   async function change(verb, device) {
     const isAgain = verb === "reprovision";
-    const done = verb === "rotate_certificate" ? ask(verb, { device: device.id }) : agreed(verb, device, isAgain ? { assignment: { network: next.network() } } : {});
+    const chosen = (job?.state === "Error" ? job.patient : next.patient.value) ?? "";
+    const patient = isAgain && device.kind === "wearable" ? await wearer(device, chosen) : undefined;
+    if (patient === null) return;
+    const done = verb === "rotate_certificate" ? ask(verb, { device: device.id }) : agreed(verb, device, isAgain ? { assignment: { patient, network: next.network() } } : {});
     if (!await done) return;
     await Promise.all([jobs.again(), listed.again()]);
     if (isAgain) camera(true);

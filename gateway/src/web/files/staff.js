@@ -29,11 +29,16 @@ export function staff(main) {
 
   async function draw() {
     const all = await ask("staff", {});
+    const hasWard = (/** @type {any} */ member) => member.duties.some((/** @type {any} */ duty) => duty.patient === null);
+    /** No nurse could undo it. @param {string} name @param {boolean} on */
+    const duty = (name, on) => {
+      const set = () => ask("duty", { name, on }).then(draw);
+      return on || all.filter(hasWard).length > 1 ? attempt(set) : request(t("duty.last", { name }), [], t("duty.end"), set, t("duty.last.hint"));
+    };
     fill(list, table([t("name"), t("role"), t("duty"), ""], all.map((/** @type {any} */ member) => {
-      const isOn = member.duties.some((/** @type {any} */ duty) => duty.patient === null);
-      const { name } = member;
+      const [isOn, { name }] = [hasWard(member), member];
       return [name, t(`role.${member.role}`), isOn ? t("on_duty") : "", h("div", { class: "buttons" },
-        ["nurse", "doctor"].includes(member.role) && may("duty") && h("button", { onclick: () => attempt(() => ask("duty", { name, on: !isOn }).then(draw)) }, t(isOn ? "duty.end" : "duty.begin")),
+        ["nurse", "doctor"].includes(member.role) && may("duty") && h("button", { onclick: () => duty(name, !isOn) }, t(isOn ? "duty.end" : "duty.begin")),
         may("staff") && h("button", { onclick: () => request(t("pin.new", { name }), [], t("ok"), async () => { await tell(t("pin.of", { name }), (await ask("change_pin", { name })).pin); }) }, t("pin.change")),
         may("staff") && h("button", { onclick: () => request(t("staff.remove.sure", { name }), [], t("staff.remove"), async () => { await ask("remove_staff", { name }); await draw(); }) }, t("staff.remove")))];
     })));

@@ -61,8 +61,10 @@
  * @property {string | null} next
  * @property {number} scale
  * @property {{part: string, value: string | null, points: number | null, by: string | null, time: string | null}[]} [parts]
- * @property {{time: string, by: string, total: number | null, risk: string, observation: Record<string, any>}[]} [observed] the newest first
+ * @property {Observed[]} [observed] the newest first
  */
+
+/** @typedef {{number: number, time: string, by: string, total: number | null, risk: string, observation: Record<string, any>, withdrawn_by?: string}} Observed */
 
 /**
  * @typedef {object} Patient
@@ -93,6 +95,7 @@
  * @property {boolean} connected
  * @property {string | null} since
  * @property {boolean} overdue
+ * @property {[number, number] | null} set between samples and between uploads, in milliseconds
  * @property {string} [origin] only of an old device
  * @property {boolean} [brokered] a hospital's device
  * @property {{sample_ms: number, upload_ms: number, battery: number | null, charging: boolean | null, waiting: number, lost: number, firmware: string, firmware_version: number, hardware: string, update: Update | null, age_ms: number} | null} status

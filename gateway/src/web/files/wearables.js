@@ -22,6 +22,13 @@ function updating(update) {
   return h("small", {}, h("span", { class: failed ? "caution" : "" }, t("firmware.update", { version, how })));
 }
 
+/** What a device does, and what it was set to if that is something else. @param {Wearable} device */
+function intervals({ status, set }) {
+  const said = (/** @type {number[]} */ both) => both.map((ms) => `${ms / 1000} s`).join(" / ");
+  const does = status ? said([status.sample_ms, status.upload_ms]) : "--";
+  return [does, set && said(set) !== does && h("small", {}, h("span", { class: "caution" }, t("intervals.waits", { set: said(set) })))];
+}
+
 /** Whom an image is offered. @param {Image} image */
 function reach({ hardware, version, only, behind }) {
   if (behind !== undefined) return t("firmware.behind");
@@ -56,38 +63,43 @@ function showTroubles(place) {
 export function devices(main) {
   const [list, images, refused, waiting] = [h("div"), h("div"), h("div"), h("p", { class: "waiting" })];
   const troubles = h("ul", { class: "worries" });
-  fill(main, h("h1", {}, t("part.devices")), waiting, troubles, list, refused, h("h2", {}, t("firmware.published")), images,
-    may("equip") && h("div", { class: "buttons" }, h("button", { onclick: publish }, t("firmware.publish"))));
+  fill(main, h("h1", {}, t("part.devices")), waiting, troubles,
+    may("equip") && h("div", { class: "buttons" }, h("button", { onclick: publish }, t("firmware.publish")), h("a", { href: "/settings/network/provisioning" }, t("devices.provision"))),
+    images, list, refused);
   let drawn = "";
 
   const draw = () => {
     showWaiting(waiting);
     showRefused(refused);
     showTroubles(troubles);
-    const now = JSON.stringify(live.wearables.map((device) => [device.id, device.connected, device.status?.battery, device.patient, device.status?.sample_ms, device.status?.upload_ms, device.status?.waiting, device.status?.firmware_version, device.status?.update, live.nameOf(device.patient)]));
+    const now = JSON.stringify(live.wearables.map((device) => [device.id, device.connected, device.status?.battery, device.patient, device.set, device.status?.sample_ms, device.status?.upload_ms, device.status?.waiting, device.status?.firmware_version, device.status?.update, live.whoIs(device.patient), published.length]));
     if (now === drawn) return;
     drawn = now;
     const sorted = [...live.wearables].sort((a, b) => live.compare(a.patient, b.patient));
     fill(list, table([t("name"), t("patient"), t("state"), t("battery"), t("measures"), t("waits"), t("firmware"), ""], sorted.map((device) => {
       const { status, name, id, origin } = device;
-      const seconds = (/** @type {number | undefined} */ ms) => (ms === undefined ? "--" : `${ms / 1000} s`);
-      const first = [[h("b", {}, name ?? id), whence(origin)], h("a", { href: `/bed/${device.patient}` }, live.nameOf(device.patient)), device.connected ? t("on") : t("off_since", { time: moment(device.since) })];
+      const first = [[h("b", {}, name ?? id), whence(origin)], h("a", { href: `/bed/${device.patient}` }, live.whoIs(device.patient)), device.connected ? t("on") : t("off_since", { time: moment(device.since) })];
       // An old device or a hospital's tells nothing of itself, and can be told nothing.
       if (origin || device.brokered) return [...first, null, null, null, null, may("pair") && h("button", { onclick: () => revoke(device, "old.take") }, t("old.take"))];
-      return [...first, typeof status?.battery === "number" ? `${status.battery} %` : "--", `${seconds(status?.sample_ms)} / ${seconds(status?.upload_ms)}`,
+      return [...first, typeof status?.battery === "number" ? `${status.battery} %` : "--", intervals(device),
         // A device tells this only now and then.
-        status ? t("waits.at", { count: status.waiting, time: moment(Date.now() - status.age_ms) }) : "--", status ? [`${status.firmware}, v${status.firmware_version}`, updating(status.update)] : "--",
+        status ? t("waits.at", { count: status.waiting, time: moment(Date.now() - status.age_ms) }) : "--", status ? [`${status.firmware}, v${status.firmware_version}`, published.some(({ version, hardware }) => version === status.update?.version && hardware === status.hardware) && updating(status.update)] : "--",
         h("div", { class: "buttons" }, may("equip") && h("button", { onclick: () => set(device) }, t("intervals")), may("pair") && h("button", { onclick: () => revoke(device, "revoke") }, t("revoke")))];
     })));
   };
 
   /** @param {Wearable} device */
-  const set = ({ name, id, status }) => request(t("intervals.of", { name: name ?? id }), [
-    { name: "sample", label: t("intervals.sample"), type: "number", value: String((status?.sample_ms ?? 1000) / 1000), required: true },
-    { name: "upload", label: t("intervals.upload"), type: "number", value: String((status?.upload_ms ?? 1000) / 1000), required: true },
-  ], t("ok"), async (values) => {
-    await ask("settings", { name: id, sample_ms: Number(values["sample"]) * 1000, upload_ms: Number(values["upload"]) * 1000 });
-  }, t("intervals.hint"));
+  function set({ name, id, status, set: known }) {
+    const [measures, sends] = known ?? [status?.sample_ms ?? 1000, status?.upload_ms ?? 1000];
+    return request(t("intervals.of", { name: name ?? id }), [
+      { name: "sample", label: t("intervals.sample"), type: "number", value: String(measures / 1000), required: true },
+      { name: "upload", label: t("intervals.upload"), type: "number", value: String(sends / 1000), required: true },
+    ], t("ok"), async (values) => {
+      const [sample, upload] = [Number(values["sample"]) * 1000, Number(values["upload"]) * 1000];
+      // The one that was left alone gives way, as with the verb.
+      await ask("settings", { name: id, sample_ms: sample === measures ? Math.min(sample, upload) : sample, upload_ms: upload === sends ? Math.max(sample, upload) : upload });
+    }, t("intervals.hint"));
+  }
 
   /** @param {Wearable} device @param {string} key of its words */
   const revoke = ({ name, id, patient }, key) => request(t(`${key}.sure`, { name: name ?? id, who: live.nameOf(patient) }), [], t(key), async () => {
@@ -96,10 +108,10 @@ export function devices(main) {
 
   /** What was published when it was asked last. @type {Image[]} */
   let published = [];
-  const drawImages = () => refill(images, published.map((image) => [image, reach(image)]), () => [
+  const drawImages = () => refill(images, published.map((image) => [image, reach(image)]), () => (published.length === 0 ? [] : [h("h2", {}, t("firmware.published")),
     table([t("hardware"), t("version"), t("firmware.reach"), t("since"), ""], published.map((image) => [image.hardware, image.version,
       [reach(image), !image.verified && h("small", {}, t("firmware.unchecked"))], moment(image.published),
-      may("equip") && h("button", { onclick: () => withdraw(image) }, t("firmware.withdraw"))]))]);
+      may("equip") && h("button", { onclick: () => withdraw(image) }, t("firmware.withdraw"))])), h("h2", {}, t("part.devices"))]));
   async function askImages() {
     published = await ask("firmware", {});
     published.sort((a, b) => a.hardware.localeCompare(b.hardware) || b.version - a.version);

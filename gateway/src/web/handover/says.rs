@@ -147,15 +147,17 @@ impl Says {
     }
 
     pub(super) fn condition(self, alarm: &AlarmView) -> String {
-        if let Condition::Implausible(sign) = alarm.condition {
-            return self.t("alarm.implausible").replace("{sign}", sign.label());
-        }
         // Numbers and limits are the same in all languages.
-        let key = format!("alarm.{}", alarm.condition);
+        let key = match alarm.condition {
+            Condition::Implausible(_) => "alarm.implausible".into(),
+            Condition::Observed(_) => "alarm.observed".into(),
+            other => format!("alarm.{other}"),
+        };
         if !WORDS.contains_key(&key) {
             return alarm.plain_text().to_owned();
         }
-        self.t(&key).replace("{number}", &alarm.value.unwrap_or_default().to_string())
+        let said = self.t(&key).replace("{sign}", alarm.condition.sign().map_or("", alarms::Sign::label));
+        said.replace("{number}", &alarm.value.unwrap_or_default().to_string())
     }
 
     /// What needs somebody now, and how sure that is.

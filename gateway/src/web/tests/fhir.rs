@@ -110,7 +110,8 @@ async fn pages_lose_and_double_nothing_while_samples_come_and_go_into_files() {
     for second in [3, 3, 7] {
         let observation = Observation { temperature: Some(37.0), ..Observation::default() };
         let (patient, at) = ("P001".parse().unwrap(), UnixMillis(NOON + second * 1_000));
-        let observed = Observed { patient, at, by: "Ann".into(), observation, score: None };
+        let observed =
+            Observed { patient, at, by: "Ann".into(), observation, score: None, withdrawn_by: None };
         api.ward.store().write(move |ledger| ledger.keep_observed(&observed)).await.unwrap();
     }
     let whole = nurse.all("Observation?patient=P001", async || {}).await;

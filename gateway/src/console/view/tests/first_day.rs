@@ -51,3 +51,11 @@ fn the_clinics_name_is_not_cut_for_the_number_of_patients() {
         assert_shows(&drawn(&mut beds, (width, 24), START), &[" Clinic of the North "]);
     }
 }
+
+#[test]
+fn the_ward_is_told_while_patients_have_no_number_to_telephone() {
+    let mut beds = beds(3);
+    assert!(!drawn(&mut beds, (80, 24), START).contains("no number"));
+    beds.status.as_mut().unwrap().clinic.phone = None;
+    assert_shows(&drawn(&mut beds, (80, 24), START), &["patients have no number to telephone"]);
+}
