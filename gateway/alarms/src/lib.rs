@@ -40,6 +40,8 @@ const HISTORY: usize = 200;
 
 /// What was over for so long and is so again calls people anew.
 const ANEW: Duration = Duration::from_secs(60);
+/// So soon after something was entered, the disk has it and its alarm is there.
+pub const AT_ONCE: Duration = Duration::from_secs(5);
 
 /// Something that was found to be so.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,8 +54,8 @@ pub struct Finding {
     pub limit: Option<Level>,
     /// The device that told.
     pub device: Option<DeviceId>,
-    /// The sign whose sensor fails, if that is what was found.
-    pub sensor: Option<Sign>,
+    /// Which of a device's ECG, oximeter and thermometer fail.
+    pub failing: [bool; 3],
     /// For how long it has been so, if longer than since now.
     pub since: Option<Duration>,
 }
@@ -62,7 +64,7 @@ impl Finding {
     /// Without a value.
     #[must_use]
     pub const fn of(priority: Priority) -> Self {
-        Self { priority, value: None, limit: None, device: None, sensor: None, since: None }
+        Self { priority, value: None, limit: None, device: None, failing: [false; 3], since: None }
     }
 }
 
@@ -92,9 +94,9 @@ pub struct Alarm {
     pub limit: Option<Level>,
     /// The device that told of it.
     pub device: Option<DeviceId>,
-    /// The sign whose sensor fails.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub sensor: Option<Sign>,
+    /// As in [`Finding`].
+    #[serde(default)]
+    pub failing: [bool; 3],
     /// Who was asked, and what they said.
     pub call: Call,
     /// With whom it was when that was last told.
@@ -118,6 +120,12 @@ pub enum State {
 }
 
 impl Alarm {
+    /// When it began, and when it became more urgent.
+    pub fn raised(&self) -> impl Iterator<Item = UnixMillis> {
+        let worse = self.history.iter().filter(|(_, step)| matches!(step, Step::Worse {}));
+        [self.began.wall].into_iter().chain(worse.map(|(at, _)| *at))
+    }
+
     fn lingers(&self, now: Monotonic) -> bool {
         self.better.is_some_and(|(since, _)| since.elapsed(now) < self.condition.lingers())
     }
@@ -344,6 +352,24 @@ impl Alarms {
         self.pending.insert((Some(patient.clone()), condition), (long_ago, Priority::High));
     }
 
+    /// What was found then was a mistake. An alarm that became more urgent by it than `rightly` ends; what is so begins another.
+    pub fn correct(
+        &mut self,
+        patient: &PatientId,
+        condition: Condition,
+        then: UnixMillis,
+        rightly: Option<Priority>,
+        now: Now,
+    ) {
+        let is_wrong = |alarm: &Alarm| {
+            Some(alarm.priority) > rightly && alarm.raised().any(|at| at >= then && at.since(then) <= AT_ONCE)
+        };
+        if self.get(Some(patient), condition).is_some_and(is_wrong) {
+            self.end(Some(patient), condition, now);
+        }
+        self.expect(patient, condition, now);
+    }
+
     /// Whoever has taken it has not come: others are asked.
     pub fn ask_others(&mut self, patient: &PatientId, condition: Condition, now: Now) {
         let alarm = self.active.get_mut(&(Some(patient.clone()), condition));
@@ -364,7 +390,7 @@ impl Alarms {
     }
 
     fn begin(&mut self, patient: Option<&PatientId>, condition: Condition, found: Finding, now: Now) {
-        let Finding { mut priority, value, limit, device, sensor, since } = found;
+        let Finding { mut priority, value, limit, device, failing, since } = found;
         let key = (patient.cloned(), condition);
         let known = self.active.get(&key).map(|alarm| alarm.priority);
         if known.is_some_and(|known| priority <= known) {
@@ -397,7 +423,7 @@ impl Alarms {
                 worst: value,
                 limit,
                 device,
-                sensor,
+                failing,
                 call: Call::new(now),
                 told: None,
                 history: Vec::new(),
@@ -419,11 +445,13 @@ impl Alarms {
             }
             alarm.gone.map(|_| Step::Again {})
         };
+        // It does not fall: whoever was called for the worst must still come.
         alarm.priority = alarm.priority.max(priority);
         (alarm.gone, alarm.better) = (None, None);
         (alarm.value, alarm.limit, alarm.device) = (value, limit, device.or(alarm.device));
         let worst = condition.worse(alarm.worst, value);
-        let is_new = std::mem::replace(&mut alarm.worst, worst) != worst;
+        let is_new = (alarm.worst, alarm.failing) != (worst, failing);
+        (alarm.worst, alarm.failing) = (worst, failing);
         if step.is_some() || is_new {
             let is_heard = step.is_some();
             self.changes.push(alarm.change(step, now));

@@ -134,7 +134,7 @@ impl Role {
 }
 
 impl Api {
-    /// Looks into the table whether they may.
+    /// Looks into the table whether they may; the owner may do everything.
     ///
     /// # Errors
     /// A [`Stop`] coded `not_allowed` that says who may; `no_access` if the patient is somebody else's.

@@ -188,7 +188,9 @@ impl Verb {
                             "Revoke the computer of {name}? No emergency reaches them any more. Their bed stays."
                         ),
                         ClientKind::Wearable => {
-                            format!("Revoke {name}? What it measures is not taken any more.")
+                            format!(
+                                "Revoke {name}? Its patient is not watched through it any more, and no alarm says so."
+                            )
                         }
                     })?;
                     let called = device_names(&common).await;

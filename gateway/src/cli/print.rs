@@ -139,7 +139,7 @@ fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
     }
     if status.refused_resumptions > 0 && status.replaced_since.is_none() {
         let count = status.refused_resumptions;
-        said += &format!("; {count} only had to log in afresh, as all do by themselves after a restore");
+        said += &format!("; {count} only had to log in afresh, as after a restore or a revocation");
     }
     if refused > status.refused_resumptions {
         said += "; who and why: gateway refusals";

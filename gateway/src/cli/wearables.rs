@@ -37,6 +37,8 @@ const MAX_KEY_FILE: usize = 256;
 const MAX_IMAGE: usize = image::HEADER + image::MAX_BODY as usize;
 const RESTARTS: &str = "Each wearable that takes this image restarts, and measures nothing meanwhile: its bed may get a \"no data\" \
                         alarm, which ends when it measures again. Tell the ward";
+const NO_WAY_BACK: &str = "A device that runs a version keeps it until it gets a HIGHER one: to go back, have the maker sign the earlier \
+                           firmware under a higher version, and publish that";
 
 /// What can be done with firmware.
 #[derive(Debug, Subcommand)]
@@ -173,9 +175,12 @@ pub(super) async fn settings(
     } else if let Some(wearable) = wearable {
         // The gateway says what is wrong with a name.
         let before = named(&all, &wearable).map_or(Cadence::UNTOLD, cadence_of);
-        let slower =
-            wanted.question(&[before]).map_or("", |_| "\nalarms of its limits come later from now on");
-        let said = |set: &SettingsView| said(set) + slower;
+        let slower = wanted
+            .question(&[before])
+            .map_or("", |_| "\nalarms of its limits come later than with a live device");
+        let waits = upload.is_none() && wanted.over(before).upload_ms > wanted.over(before).sample_ms;
+        let waits = if waits { "\nto have its values sooner, give --upload, too" } else { "" };
+        let said = |set: &SettingsView| said(set) + slower + waits;
         return common.print(&request(wearable, before), said).await.map(drop);
     }
     all.sort_by_cached_key(|wearable| (pieces(&wearable.patient), wearable.name.clone()));
@@ -250,7 +255,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             line(&format!("image {image}: version {version} for {hardware}, {length} bytes, {judged}"))?;
             if let Some(newer) = published.behind {
                 return line(&format!(
-                    "HELD BACK: image {newer} has a higher version, and is offered in its place. No device goes back to a lower version; only if the higher one is bad: gateway firmware withdraw {newer}"
+                    "HELD BACK: image {newer} has a higher version, and is offered in its place. If that is bad, keep it from further devices: gateway firmware withdraw {newer}. {NO_WAY_BACK}"
                 ));
             }
             line(&offered.sentence(hardware, if is_for_all { "here" } else { "that you named" }))?;
@@ -281,10 +286,10 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let next =
                 all.iter().filter(|other| other.behind == Some(image)).max_by_key(|other| other.version);
             let next = next.map(|ImageView { image, version, .. }| {
-                format!("\nimage {image} (version {version}) waited behind it: devices with a lower version take that now, and restart")
+                format!("\nimage {image} (version {version}) waited behind it: only devices below version {version} take that now, and restart")
             });
             let [what, next] = [what, next].map(Option::unwrap_or_default);
-            let said = |image: &u32| format!("image {image}{what} is offered no more{next}");
+            let said = |image: &u32| format!("image {image}{what} is offered no more{next}\n{NO_WAY_BACK}");
             common.print(&Request::WithdrawFirmware { image }, said).await.map(drop)
         }
     }

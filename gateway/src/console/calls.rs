@@ -78,11 +78,8 @@ impl Calls {
     pub(super) fn is_with(&self, alarm: u64, name: &str) -> bool {
         self.get(alarm).is_some_and(|alarm| match &alarm.call {
             Some(Standing::Asked { who } | Standing::Taken { by: who }) => who == name,
-            Some(Standing::Everybody {} | Standing::Unanswered {}) => {
-                self.list.on_duty.is_empty() || self.is_near(None, name)
-            }
-            // Nobody has to; the gateway knows who would be asked.
-            None => true,
+            // The gateway knows who is on duty for this patient, or would be asked, and wants a PIN of the others.
+            Some(Standing::Everybody {} | Standing::Unanswered {}) | None => true,
         })
     }
 

@@ -140,7 +140,7 @@ pub(super) fn about(head: &Head) -> String {
     format!("Record{span} at {clinic}. Times are those of {zone}. Not a medical device.")
 }
 
-/// Who took an alarm first, and how it went.
+/// Who had an alarm, and how it went.
 fn answered(episode @ EpisodeView { alarm, ecg, .. }: &EpisodeView) -> (String, String) {
     let (names, after) = episode.takers().unzip();
     let lasted = Readable(Duration::from_millis(alarm.for_ms));

@@ -4,13 +4,13 @@ use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::params;
 
 use super::{
-    column::{Millis, Text, damaged, integer},
+    column::{Millis, Text, damaged, integer, optional_time},
     error::StoreError,
     ledger::{Ledger, View},
     record::observed,
 };
 use crate::ward::{
-    alarms::{Alarm, Condition},
+    alarms::{AT_ONCE, Alarm, Condition},
     news2::Total,
     observing::Observation,
 };
@@ -52,21 +52,28 @@ impl View<'_> {
         Ok(rows.into_iter().rev().flatten().collect())
     }
 
-    /// Whether an alarm began with an observation that was withdrawn.
+    /// Whether an alarm came with an observation that was withdrawn, and did not outlast that.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn follows_mistake(&self, alarm: &Alarm) -> Result<bool, StoreError> {
-        let (Some(patient), Condition::Score | Condition::Observed(_)) = (&alarm.patient, alarm.condition)
+        let (Some(patient), Condition::Score | Condition::Observed(_), Some(gone)) =
+            (&alarm.patient, alarm.condition, alarm.gone)
         else {
             return Ok(false);
         };
-        // The last before it, and the time that the disk may have taken.
-        let sql = "SELECT withdrawn_by FROM observed WHERE patient = ?1 AND time BETWEEN ?2 - 5000 AND ?2 ORDER BY time DESC, n DESC LIMIT 1";
-        let by = self.first(sql, params![Text(patient), Millis(alarm.began.wall)], |row| {
-            row.get::<_, Option<String>>(0)
-        })?;
-        Ok(by.flatten().is_some())
+        let sql = "SELECT (SELECT time FROM withdrawals WHERE observation = observations.n) AS withdrawn FROM observations
+                   WHERE patient = ?1 AND time BETWEEN ?2 - ?3 AND ?2 ORDER BY time DESC, n DESC LIMIT 1";
+        let slack = i64::try_from(AT_ONCE.as_millis()).unwrap_or_default();
+        for at in alarm.raised() {
+            let last = self.first(sql, params![Text(patient), Millis(at), slack], |row| {
+                optional_time(row, "withdrawn")
+            })?;
+            if last.flatten().is_some_and(|withdrawn| gone.wall <= withdrawn + AT_ONCE) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 

@@ -14,7 +14,7 @@ use super::{
 };
 
 /// Tables that have more of a patient than the id.
-const TABLES: &str = r#"["sample_keys", "patients", "recent", "samples", "drawn", "observations", "alarms", "alerts", "messages", "chunks"]"#;
+const TABLES: &str = r#"["sample_keys", "patients", "recent", "samples", "drawn", "observations", "withdrawals", "alarms", "alerts", "messages", "chunks"]"#;
 /// Pages that are written in one transaction: some milliseconds.
 const AT_ONCE: usize = 200;
 /// So long nothing is written while readers of the log are waited for; then it is the ward's turn for as long.

@@ -42,6 +42,8 @@ pub(super) struct Chart {
     pub(super) known: BTreeMap<Part, Known>,
     /// What was known of a sign before its last observation, and when that was made: for when it is withdrawn.
     replaced: BTreeMap<Part, (UnixMillis, Option<Known>)>,
+    /// When the last observation was made, and for how long the earlier ones counted until then, by their times.
+    unhurried: Option<(UnixMillis, BTreeMap<UnixMillis, Duration>)>,
     /// What people found last of the signs that have limits, in tenths, whatever devices say.
     pub(super) found: BTreeMap<Sign, Known>,
     /// What an alarm said when the gateway ended: so high the score is at least, until nothing is missing.
@@ -75,6 +77,10 @@ impl Chart {
     /// Takes note of what somebody observed.
     pub(super) fn observe(&mut self, observation: &Observation, at: Moment, by: &str) {
         let signs = observation.signs().unwrap_or_default();
+        self.unhurried = Some((at.wall, self.observed().map(|known| (known.at.wall, known.lasts)).collect()));
+        if observation.systolic.is_some() {
+            self.found.retain(|sign, _| !matches!(sign, Sign::Diastolic | Sign::MeanPressure));
+        }
         for part in Part::ALL.into_iter().filter(|part| signs.get(*part).is_some()) {
             self.replaced.insert(part, (at.wall, self.known.remove(&part)));
         }
@@ -83,23 +89,31 @@ impl Chart {
         self.found.extend(observation.limited().map(|(sign, tenths)| (sign, known(tenths))));
     }
 
-    /// Takes back the signs that were observed then. `without`: what the other observations give. Deadlines stay as near as they are:
-    /// devices may have called for them, too.
+    /// Takes back the signs that were observed then. `without`: what the other observations give. Deadlines are again what they were
+    /// before it, if it is the last; else they stay, since something else may have called for them.
     pub(super) fn withdraw(&mut self, signs: &Signs, then: UnixMillis, mut without: Self) {
-        for part in Part::ALL.into_iter().filter(|part| signs.get(*part).is_some()) {
-            let before = match self.replaced.remove(&part) {
-                Some((at, before)) if at == then => before,
-                Some((at, before)) if at > then => {
-                    // It may hold what is withdrawn.
-                    self.replaced.insert(
-                        part,
-                        (at, before.filter(|known| known.by.is_none() || known.at.wall != then)),
-                    );
+        let (_, lasts) =
+            self.unhurried.take_if(|(at, _)| *at == then).unwrap_or_else(|| (then, BTreeMap::new()));
+        for part in Part::ALL {
+            let other = without.known.remove(&part);
+            let before = if signs.get(part).is_none() {
+                // It may have made that due, and a device has taken its place.
+                let is_lost = self.known.get(&part).is_some_and(|known| known.by.is_none());
+                let Some(lost) = other.filter(|other| is_lost && lasts.contains_key(&other.at.wall)) else {
                     continue;
-                }
-                _ => None,
+                };
+                Some(lost)
+            } else if let Some((_, before)) = self.replaced.get_mut(&part).filter(|(at, _)| *at > then) {
+                // Observed again since.
+                before.take_if(|known| known.by.is_some() && known.at.wall == then);
+                continue;
+            } else {
+                self.replaced
+                    .remove(&part)
+                    .filter(|(at, _)| *at == then)
+                    .and_then(|(_, before)| before)
+                    .or(other)
             };
-            let before = before.or_else(|| without.known.remove(&part));
             // What a device has measured since outdoes its earlier value; against a person's, `see` decides.
             let since = self.known.remove(&part).filter(|known| known.by.is_none());
             let is_worse = |known: &Known| {
@@ -114,14 +128,25 @@ impl Chart {
         for (sign, known) in without.found {
             self.found.entry(sign).or_insert(known);
         }
+        self.hours.retain(|(hour, _)| *hour < then.0 / HOUR);
+        for known in self.observed() {
+            known.lasts = lasts.get(&known.at.wall).copied().unwrap_or(known.lasts);
+        }
+    }
+
+    /// All that people observed.
+    fn observed(&mut self) -> impl Iterator<Item = &mut Known> {
+        let replaced = self.replaced.values_mut().filter_map(|(_, known)| known.as_mut());
+        self.known
+            .values_mut()
+            .chain(self.found.values_mut())
+            .chain(replaced)
+            .filter(|known| known.by.is_some())
     }
 
     /// A score that was so high calls for observations as often.
     pub(super) fn hurry(&mut self, total: Total) {
-        let replaced = self.replaced.values_mut().filter_map(|(_, known)| known.as_mut());
-        for known in self.known.values_mut().chain(self.found.values_mut()).chain(replaced) {
-            known.lasts = known.lasts.min(total.due());
-        }
+        self.observed().for_each(|known| known.lasts = known.lasts.min(total.due()));
     }
 
     /// What counts of what devices measure now: not what is better than somebody has found, as long as that is not due again.

@@ -13,7 +13,7 @@ use super::{
     chart::{Chart, Known},
     event::rfc3339,
     news2::{Part, Risk, Total},
-    observing::BadObservation,
+    observing::{BadObservation, priority},
     pairing::PeopleError,
     view::{News2View, ObservedView},
 };
@@ -61,15 +61,17 @@ impl State {
     fn forget_observed(&mut self, wrong: &Observed, all: &[(u64, Observed)], now: Now) {
         let Observed { patient, at, observation, .. } = wrong;
         let without = self.chart_of(patient, all, now);
-        let Some(mut chart) = self.charts.remove(patient) else { return };
+        let Some(chart) = self.charts.get_mut(patient) else { return };
         // Somebody may have observed since `all` was read.
         let is_new = |known: &Known| known.by.is_some() && known.at.wall > *at;
-        if without.is_none() && !chart.known.values().any(is_new) {
-            return;
-        }
+        let was_only = without.is_none() && !chart.known.values().any(is_new);
         chart.withdraw(&observation.signs().unwrap_or_default(), *at, without.unwrap_or_default());
-        self.charts.insert(patient.clone(), chart);
-        self.watching.alarms.expect(patient, Condition::Score, now);
+        let rightly = priority(self.assess(patient, now.mono).shown);
+        self.watching.alarms.correct(patient, Condition::Score, *at, rightly, now);
+        // As if nobody had observed anything, unless devices alone call for somebody.
+        if was_only && rightly.is_none() {
+            self.charts.remove(patient);
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! The ward: what a connection, a verb or a timer may do, and in which order. Everything that must survive is committed
-//! to the store first; only then is memory changed, somebody told, or an acknowledgement sent. It names no socket, no
-//! SQL and no screen.
+//! to the store first; only then is memory changed, somebody told, or an acknowledgement sent. Only samples on a screen, alarms and
+//! emergencies do not wait for it. It names no socket, no SQL and no screen.
 //!
 //! - a client comes and goes: `Ward::enrolled`, `Ward::spend_guess`, `Ward::enrol`, `Ward::admit`, `Ward::leave`, in `admission`
 //! - vitals come: `Ward::take_vitals`, in `vitals`

@@ -176,7 +176,7 @@ impl State {
         signs
     }
 
-    fn assess(&self, patient: &PatientId, now: Monotonic) -> Assessed {
+    pub(super) fn assess(&self, patient: &PatientId, now: Monotonic) -> Assessed {
         let empty = Chart::default();
         let chart = self.charts.get(patient).unwrap_or(&empty);
         chart.assess(&self.measured(patient, now), self.scale(patient), now)
@@ -206,12 +206,7 @@ impl State {
                 chart.see(&measured, scale, now);
             }
             let assessed = self.assess(patient, now.mono);
-            let priority = match assessed.shown.risk() {
-                Risk::Low | Risk::Incomplete => None,
-                Risk::LowMedium => Some(Priority::Low),
-                Risk::Medium => Some(Priority::Medium),
-                Risk::High => Some(Priority::High),
-            };
+            let priority = priority(assessed.shown);
             let value = Level::of(assessed.shown.points.into());
             score = priority.map(|priority| Finding { value: Some(value), ..Finding::of(priority) });
             if score.is_none() {
@@ -278,6 +273,16 @@ impl State {
             parts: Part::ALL.map(part).into_iter().filter(|part| is_whole || part.points > Some(0)).collect(),
             observed: Vec::new(),
         }
+    }
+}
+
+/// How urgent a score is; absent: it is no alarm.
+pub(super) fn priority(score: Total) -> Option<Priority> {
+    match score.risk() {
+        Risk::Low | Risk::Incomplete => None,
+        Risk::LowMedium => Some(Priority::Low),
+        Risk::Medium => Some(Priority::Medium),
+        Risk::High => Some(Priority::High),
     }
 }
 

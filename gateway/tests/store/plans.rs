@@ -9,7 +9,7 @@ use rusqlite::Connection;
 use crate::support::*;
 
 /// What grows with every sample, login, pairing or alert.
-const GROWING: [&str; 24] = [
+const GROWING: [&str; 28] = [
     "alarms",
     "alerts",
     "attachments",
@@ -34,6 +34,11 @@ const GROWING: [&str; 24] = [
     "recipients",
     "samples",
     "tree",
+    "withdrawals",
+    // What the view `observed` calls observations.
+    "one",
+    "since",
+    "wrong",
 ];
 
 /// Columns that say whose a row is or of what kind: there is no end to the rows that agree in them alone.

@@ -96,7 +96,7 @@ impl Offer {
             Refusal::NOT_NEWER | Refusal::ROLLED_BACK if self.signed => None,
             // What a device says that takes no images at all; earlier ones say that it is for other hardware, which it is not.
             Refusal::NO_MAKER | Refusal::OTHER_HARDWARE => {
-                return Ok("it takes no updates at all".into());
+                return Ok("it takes no updates at all, so signatures and versions were not tried".into());
             }
             Refusal::BATTERY => Some("charge it"),
             Refusal::BUSY => Some("wait until what it runs is confirmed"),
@@ -158,7 +158,10 @@ mod tests {
             assert!(!passes(&unsigned, why) && !passes(&old, why), "{why}");
         }
         assert!(passes(&unsigned, Refusal::UNSIGNED) && !passes(&unsigned, Refusal::NOT_NEWER));
-        assert_eq!(unsigned.refused(Refusal::NO_MAKER).unwrap(), "it takes no updates at all");
+        assert_eq!(
+            unsigned.refused(Refusal::NO_MAKER).unwrap(),
+            "it takes no updates at all, so signatures and versions were not tried"
+        );
         assert!(passes(&old, Refusal::NOT_NEWER) && !passes(&old, Refusal::OTHER_MAKER));
     }
 

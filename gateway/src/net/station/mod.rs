@@ -208,7 +208,7 @@ impl Station {
                 format!(" and makes it {patient}'s.{}{}", left.unwrap_or_default(), has.unwrap_or_default())
             };
             return Err(ProvisionError::Unconfirmed(format!(
-                "This gives {} new keys{moves} What was recorded stays with whom it is, and it works as before until the new ones do.{pause}",
+                "This gives {} new keys{moves} What was recorded stays in its record. Until the new keys work, nothing changes.{pause}",
                 described(&device)
             )));
         }

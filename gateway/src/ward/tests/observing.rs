@@ -410,3 +410,31 @@ async fn what_a_withdrawn_observation_caused_does_not_read_as_true_afterwards() 
     bed.ward.withdraw_observation(&patient, 1, &By::program("Nurse B")).await.unwrap();
     assert_eq!(told().await, (vec![Some(1), None, Some(6)], Some("after a mistaken observation".into())));
 }
+
+#[tokio::test]
+async fn a_mistake_leaves_neither_its_urgency_nor_its_deadline_and_takes_no_true_alarm_with_it() {
+    let collapsed =
+        Observation { systolic: Some(70.0), consciousness: "U".parse().ok(), ..Observation::default() };
+    let urgencies = |needs: Vec<AlarmView>| {
+        needs.into_iter().map(|need| (need.condition, need.priority)).collect::<Vec<_>>()
+    };
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &WELL).await;
+    observe(&bed.ward, Observation { systolic: Some(120.0), respiration: Some(26.0), ..at_the_bed() }).await;
+    bed.wait(2_400);
+    let before = urgencies(bed.hear(BODY, &WELL).await.needs);
+    assert_eq!((before.len(), before[0]), (2, (Condition::Score, Urgency::Low)));
+    mistake(&mut bed, collapsed).await;
+    assert_eq!(urgencies(bed.hear(BODY, &WELL).await.needs), before);
+
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &ILL).await;
+    mistake(&mut bed, Observation { temperature: Some(37.0), ..Observation::default() }).await;
+    assert_eq!(
+        urgencies(bed.hear(BODY, &ILL).await.needs),
+        [(Condition::Score, Urgency::Medium)],
+        "of devices alone"
+    );
+    bed.ward.write_journal().await.unwrap();
+    assert_eq!(bed.ward.alarm(1).await.unwrap().alarm.origin, None);
+}

@@ -13,7 +13,7 @@ use protocol::{
 use super::{BATTERY_LOW, Watching, Worn};
 use crate::ward::{
     State,
-    alarms::{Condition, Finding, Level, Priority, Sign},
+    alarms::{Condition, Finding, Level, Priority},
     beds,
     device::Device,
     picture,
@@ -25,11 +25,8 @@ const MISSED: Duration = Duration::from_secs(3);
 /// For so long it is said that samples were lost.
 const GAP: Duration = Duration::from_secs(600);
 /// A wearable's sensors, by what they measure.
-const SENSORS: [(Sign, KnownQuantity); 3] = [
-    (Sign::HeartRate, KnownQuantity::HEART_RATE),
-    (Sign::SpO2, KnownQuantity::SPO2),
-    (Sign::Temperature, KnownQuantity::SKIN_TEMPERATURE),
-];
+const SENSORS: [KnownQuantity; 3] =
+    [KnownQuantity::HEART_RATE, KnownQuantity::SPO2, KnownQuantity::SKIN_TEMPERATURE];
 
 impl State {
     /// Why there are no current vitals of a patient; absent: there are.
@@ -107,35 +104,34 @@ impl State {
     /// Whether an ECG, oximeter or thermometer gives no signal; absent: no device tells. One that never gave any is not built in, unless
     /// the first two both give none.
     fn dead_sensor(&mut self, patient: &PatientId, now: Monotonic) -> Option<(Condition, Option<Finding>)> {
-        let sensors = SENSORS.map(|(sign, known)| {
+        let sensors = SENSORS.map(|known| {
             let reading = self.beds.current(patient, known, now)?;
-            Some((sign, reading.from.device, reading.quantity.reading == Err(Reason::NO_SIGNAL)))
+            Some((reading.from.device, reading.quantity.reading == Err(Reason::NO_SIGNAL)))
         });
-        let is_sure = sensors.iter().take(2).all(|sensor| sensor.is_some_and(|(.., is_dead)| is_dead));
-        // After a start only the alarm knows that it has worked.
-        let alarm = self
-            .watching
-            .alarms
-            .get(Some(patient), Condition::NoSignal)
-            .map(|alarm| (alarm.device, alarm.sensor));
-        let mut dead = None;
-        for (at, sensor) in sensors.into_iter().enumerate() {
-            let Some((sign, device, is_dead)) = sensor else { continue };
+        let is_sure = sensors.iter().take(2).all(|sensor| sensor.is_some_and(|(_, is_dead)| is_dead));
+        // After a start only the alarm knows what has worked, and it waits for its device.
+        let alarm = self.watching.alarms.get(Some(patient), Condition::NoSignal);
+        let (whose, failed) = alarm.map(|alarm| (alarm.device, alarm.failing)).unwrap_or_default();
+        let is_awaited = |worn: &Worn| {
+            Some(worn.device) == whose
+                && self.devices.get(&worn.device).is_none_or(|device| device.heard.is_none())
+        };
+        if sensors == [None; 3] || self.worn_by(patient).iter().any(is_awaited) {
+            return None;
+        }
+        let mut dead = Finding::of(Priority::Low);
+        for (at, (sensor, fails)) in sensors.into_iter().zip(&mut dead.failing).enumerate() {
+            let Some((device, is_dead)) = sensor else { continue };
             let Some(has_worked) =
                 self.devices.get_mut(&device).and_then(|known| known.has_sensed.get_mut(at))
             else {
                 continue;
             };
-            *has_worked |= !is_dead;
-            if is_dead && (*has_worked || is_sure || alarm == Some((Some(device), Some(sign)))) {
-                dead.get_or_insert(Finding {
-                    device: Some(device),
-                    sensor: Some(sign),
-                    ..Finding::of(Priority::Low)
-                });
-            }
+            *has_worked |= !is_dead || whose == Some(device) && failed.get(at) == Some(&true);
+            *fails = is_dead && (*has_worked || is_sure && at < 2);
+            dead.device = dead.device.or(Some(device).filter(|_| *fails));
         }
-        sensors.iter().any(Option::is_some).then_some((Condition::NoSignal, dead))
+        Some((Condition::NoSignal, dead.device.map(|_| dead)))
     }
 
     /// Looks at all that is not in a patient's values: what is missing, loose, empty or wrong. What nobody can tell stays as it was;

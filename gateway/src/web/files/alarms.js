@@ -122,9 +122,8 @@ export async function answer(alarm, verb) {
     }
   }
   const { call: standing } = alarm;
-  const isThere = (/** @type {string} */ name) => live.calls.on_duty.length === 0 || live.calls.on_duty.includes(name);
   const isAsked = (/** @type {string} */ name) =>
-    (standing?.with === "asked" ? standing.who === name : standing?.with === "taken" ? standing.by === name : !standing || isThere(name));
+    (standing?.with === "asked" ? standing.who === name : standing?.with === "taken" ? standing.by === name : true);
   const first = (/** @type {string} */ name) => Number(name !== me.name) * 4 + Number(!isAsked(name)) * 2 + Number(!live.calls.on_duty.includes(name));
   staff.sort((a, b) => first(a) - first(b) || a.localeCompare(b));
   await show(t(`${verb}.who`), (close) => [
@@ -134,7 +133,7 @@ export async function answer(alarm, verb) {
       onclick: async () => {
         close();
         await attempt(() => (isAsked(name) ? send(alarm, verb, { name }).catch((error) => {
-          // Of a low alarm only the gateway knows who would be asked.
+          // Only the gateway knows who is on duty for this patient, or would be asked.
           if (!(error instanceof Refused) || error.code !== "pin_needed") throw error;
           return answerWithPin(alarm, verb, name);
         }) : answerWithPin(alarm, verb, name)));

@@ -122,7 +122,7 @@ export function devices(main) {
   const withdraw = ({ image, version, hardware }) => request(t("firmware.withdraw.sure", { version, hardware }), [], t("firmware.withdraw"), async () => {
     await ask("withdraw_firmware", { image });
     await askImages();
-  }, t(published.some(({ behind }) => behind === image) ? "firmware.withdraw.next" : "firmware.withdraw.hint"));
+  }, [t("firmware.withdraw.hint"), published.some(({ behind }) => behind === image) && ` ${t("firmware.withdraw.next")}`]);
 
   function publish() {
     return request(t("firmware.publish"), [{ name: "file", label: t("file"), type: "file", required: true }, { name: "key", label: t("firmware.key"), type: "file" },
