@@ -41,7 +41,7 @@ const HISTORY: usize = 200;
 /// What was over for so long and is so again calls people anew.
 const ANEW: Duration = Duration::from_secs(60);
 /// So soon after something was entered, the disk has it and its alarm is there.
-pub const AT_ONCE: Duration = Duration::from_secs(5);
+pub const ENTERED_WITHIN: Duration = Duration::from_secs(5);
 
 /// Something that was found to be so.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub struct Finding {
     pub limit: Option<Level>,
     /// The device that told.
     pub device: Option<DeviceId>,
-    /// Which of a device's ECG, oximeter and thermometer fail.
+    /// Which of a device's ECG, oximeter and thermometer have worked, and fail.
     pub failing: [bool; 3],
     /// For how long it has been so, if longer than since now.
     pub since: Option<Duration>,
@@ -77,7 +77,7 @@ pub struct Alarm {
     pub patient: Option<PatientId>,
     /// What it tells of.
     pub condition: Condition,
-    /// How urgent it is, at its worst since somebody took it.
+    /// How urgent it is, at its worst.
     pub priority: Priority,
     /// When it began.
     pub began: Moment,
@@ -120,10 +120,17 @@ pub enum State {
 }
 
 impl Alarm {
-    /// When it began, and when it became more urgent.
-    pub fn raised(&self) -> impl Iterator<Item = UnixMillis> {
-        let worse = self.history.iter().filter(|(_, step)| matches!(step, Step::Worse {}));
-        [self.began.wall].into_iter().chain(worse.map(|(at, _)| *at))
+    /// When it got the urgency that it has.
+    #[must_use]
+    pub fn raised(&self) -> UnixMillis {
+        let worse = self.history.iter().rfind(|(_, step)| matches!(step, Step::Worse {}));
+        worse.map_or(self.began.wall, |(at, _)| *at)
+    }
+
+    /// Whether it got that from something that was entered then.
+    #[must_use]
+    pub fn was_raised_at(&self, then: UnixMillis) -> bool {
+        (then..=then + ENTERED_WITHIN).contains(&self.raised())
     }
 
     fn lingers(&self, now: Monotonic) -> bool {
@@ -361,9 +368,7 @@ impl Alarms {
         rightly: Option<Priority>,
         now: Now,
     ) {
-        let is_wrong = |alarm: &Alarm| {
-            Some(alarm.priority) > rightly && alarm.raised().any(|at| at >= then && at.since(then) <= AT_ONCE)
-        };
+        let is_wrong = |alarm: &Alarm| Some(alarm.priority) > rightly && alarm.was_raised_at(then);
         if self.get(Some(patient), condition).is_some_and(is_wrong) {
             self.end(Some(patient), condition, now);
         }

@@ -10,7 +10,7 @@ use super::{
     record::observed,
 };
 use crate::ward::{
-    alarms::{AT_ONCE, Alarm, Condition},
+    alarms::{Alarm, Condition, ENTERED_WITHIN},
     news2::Total,
     observing::Observation,
 };
@@ -52,7 +52,7 @@ impl View<'_> {
         Ok(rows.into_iter().rev().flatten().collect())
     }
 
-    /// Whether an alarm came with an observation that was withdrawn, and did not outlast that.
+    /// Whether an alarm got its urgency from an observation that was withdrawn, and did not outlast that.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -64,16 +64,11 @@ impl View<'_> {
         };
         let sql = "SELECT (SELECT time FROM withdrawals WHERE observation = observations.n) AS withdrawn FROM observations
                    WHERE patient = ?1 AND time BETWEEN ?2 - ?3 AND ?2 ORDER BY time DESC, n DESC LIMIT 1";
-        let slack = i64::try_from(AT_ONCE.as_millis()).unwrap_or_default();
-        for at in alarm.raised() {
-            let last = self.first(sql, params![Text(patient), Millis(at), slack], |row| {
-                optional_time(row, "withdrawn")
-            })?;
-            if last.flatten().is_some_and(|withdrawn| gone.wall <= withdrawn + AT_ONCE) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        let slack = i64::try_from(ENTERED_WITHIN.as_millis()).unwrap_or_default();
+        let last = self.first(sql, params![Text(patient), Millis(alarm.raised()), slack], |row| {
+            optional_time(row, "withdrawn")
+        })?;
+        Ok(last.flatten().is_some_and(|withdrawn| gone.wall <= withdrawn + ENTERED_WITHIN))
     }
 }
 

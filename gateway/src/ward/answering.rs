@@ -83,7 +83,7 @@ impl Whole {
 }
 
 impl State {
-    /// One that may be over, for who looks back. `is_mistake`: it began with an observation that was withdrawn.
+    /// One that may be over, for who looks back. `is_mistake`: it got its urgency from an observation that was withdrawn.
     pub(super) fn episode_view(
         &self,
         Episode { alarm, ended }: &Episode,

@@ -78,6 +78,7 @@ impl Chart {
     pub(super) fn observe(&mut self, observation: &Observation, at: Moment, by: &str) {
         let signs = observation.signs().unwrap_or_default();
         self.unhurried = Some((at.wall, self.observed().map(|known| (known.at.wall, known.lasts)).collect()));
+        // A new blood pressure replaces the whole of the last one.
         if observation.systolic.is_some() {
             self.found.retain(|sign, _| !matches!(sign, Sign::Diastolic | Sign::MeanPressure));
         }
@@ -90,10 +91,11 @@ impl Chart {
     }
 
     /// Takes back the signs that were observed then. `without`: what the other observations give. Deadlines are again what they were
-    /// before it, if it is the last; else they stay, since something else may have called for them.
+    /// before it, if it is the last and had points; else they stay, since something else may have called for them.
     pub(super) fn withdraw(&mut self, signs: &Signs, then: UnixMillis, mut without: Self) {
-        let (_, lasts) =
-            self.unhurried.take_if(|(at, _)| *at == then).unwrap_or_else(|| (then, BTreeMap::new()));
+        let has_points = signs.score(Scale::One).at_least().points > 0;
+        let unhurried = self.unhurried.take_if(|(at, _)| *at == then).filter(|_| has_points);
+        let lasts = unhurried.map(|(_, lasts)| lasts).unwrap_or_default();
         for part in Part::ALL {
             let other = without.known.remove(&part);
             let before = if signs.get(part).is_none() {
@@ -128,7 +130,8 @@ impl Chart {
         for (sign, known) in without.found {
             self.found.entry(sign).or_insert(known);
         }
-        self.hours.retain(|(hour, _)| *hour < then.0 / HOUR);
+        // Nobody knows which of them it went into, and no trend is better than a wrong one.
+        self.hours.clear();
         for known in self.observed() {
             known.lasts = lasts.get(&known.at.wall).copied().unwrap_or(known.lasts);
         }

@@ -66,6 +66,15 @@ impl State {
         let is_new = |known: &Known| known.by.is_some() && known.at.wall > *at;
         let was_only = without.is_none() && !chart.known.values().any(is_new);
         chart.withdraw(&observation.signs().unwrap_or_default(), *at, without.unwrap_or_default());
+        // After a start it may be all that still tells of the mistake.
+        if self
+            .watching
+            .alarms
+            .get(Some(patient), Condition::Score)
+            .is_some_and(|alarm| alarm.was_raised_at(*at))
+        {
+            chart.floor = Total::default();
+        }
         let rightly = priority(self.assess(patient, now.mono).shown);
         self.watching.alarms.correct(patient, Condition::Score, *at, rightly, now);
         // As if nobody had observed anything, unless devices alone call for somebody.

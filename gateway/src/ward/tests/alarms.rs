@@ -527,6 +527,7 @@ async fn a_dead_sensor_is_an_alarm_within_seconds_and_one_that_is_not_built_in_i
         ([ecg, skin], [ecg, dead(skin)], 1),
         ([ecg, dead(skin)], [ecg, dead(skin)], 0),
         ([dead(ecg), oxygen], [dead(ecg), oxygen], 0),
+        ([ecg, dead(oxygen)], [dead(ecg), dead(oxygen)], 1),
         ([dead(ecg), dead(oxygen)], [dead(ecg), dead(oxygen)], 1),
     ] {
         let mut bed = Bed::new().await;
@@ -541,9 +542,8 @@ async fn a_dead_sensor_is_an_alarm_within_seconds_and_one_that_is_not_built_in_i
         bed.ward.look_after(&[id("P001")]);
         assert_eq!(bed.hear(BODY, &after).await.needs.len(), alarms, "after a restart");
         // One that is not built in keeps no alarm going.
-        let seen =
-            bed.hear(BODY, &[ecg, oxygen, if before.contains(&skin) { skin } else { dead(skin) }]).await;
-        assert_eq!(found(&seen), []);
+        let is_well = before.contains(&ecg) || alarms == 0;
+        assert_eq!(bed.hear(BODY, &before).await.needs.is_empty(), is_well);
     }
 }
 

@@ -438,3 +438,18 @@ async fn a_mistake_leaves_neither_its_urgency_nor_its_deadline_and_takes_no_true
     bed.ward.write_journal().await.unwrap();
     assert_eq!(bed.ward.alarm(1).await.unwrap().alarm.origin, None);
 }
+
+#[tokio::test]
+async fn a_mistake_from_before_a_restart_takes_its_alarm_with_it() {
+    let mut bed = Bed::new().await;
+    observe(
+        &bed.ward,
+        Observation { systolic: Some(70.0), consciousness: "U".parse().ok(), ..Observation::default() },
+    )
+    .await;
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    assert!(has_alarm_after(&mut bed, &WELL, 0).await);
+    bed.ward.withdraw_observation(&id("P001"), 1, &By::program("Nurse B")).await.unwrap();
+    assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
+}

@@ -57,7 +57,7 @@ pub struct AlarmView {
     /// What it tells of, where `text` also says what is to be done about it, or that it may be ending: `HR 35 < 50`, `NEWS2 7`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub what: Option<String>,
-    /// `insecure link`: it rests on a value of an old device. `after a mistaken observation`: it began with one that was withdrawn.
+    /// `insecure link`: it rests on a value of an old device. `after a mistaken observation`: it got its urgency from one that was withdrawn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
     /// The sign that it tells of, as screens call it: `HR`.

@@ -128,8 +128,10 @@ impl State {
                 continue;
             };
             *has_worked |= !is_dead || whose == Some(device) && failed.get(at) == Some(&true);
-            *fails = is_dead && (*has_worked || is_sure && at < 2);
-            dead.device = dead.device.or(Some(device).filter(|_| *fails));
+            *fails = is_dead && *has_worked;
+            if *fails || is_dead && is_sure {
+                dead.device.get_or_insert(device);
+            }
         }
         Some((Condition::NoSignal, dead.device.map(|_| dead)))
     }
