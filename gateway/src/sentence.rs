@@ -26,6 +26,8 @@ use crate::{
 
 /// What to do with a wearable after a discharge, when no order reaches it any more.
 pub(crate) const NEXT_WEARER: &str = "A wearable can be paired with the next patient here as it is (its old samples never become theirs); before it goes elsewhere, erase it: slide its switch to Configuration, hold its button for 10 s, then press it again.";
+/// Said to whoever gives a patient a second one.
+pub(crate) const SAME_BODY: &str = "Two devices of one patient must be on the same body: a heart that beats on one hides that it stopped on the other";
 
 /// How loudly something is said.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -76,9 +76,10 @@ pub(super) fn warn_of_other_wearables(people: &[PersonView], patient: &str, own:
         person.wearables.iter().map(String::as_str).filter(|name| Some(*name) != own).collect();
     if !others.is_empty() {
         let said = format!(
-            "{} wears {} already. Two devices of one patient must be on the same body: a heart that beats on one hides that it stopped on the other",
+            "{} wears {} already. {}",
             Called::of_people(people).of(&person.id),
             others.join(" and "),
+            crate::sentence::SAME_BODY,
         );
         writeln!(io::stderr(), "{said}").ok();
     }

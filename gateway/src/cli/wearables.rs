@@ -81,16 +81,20 @@ pub(super) async fn list(common: &Common, is_wide: bool) -> Result<(), Stop> {
     // Whose they are and when they last sent something, the beds know.
     let beds: Vec<PatientView> = common.ask(&Request::Patients {}).await?;
     let images: Vec<ImageView> = common.ask(&Request::Firmware {}).await?;
-    for told in all.iter_mut().filter_map(|wearable| wearable.status.as_mut()) {
-        // A wearable tells of its last refusal for good, also when that image was withdrawn.
-        let is_offered = |version: u32| {
-            images.iter().any(|image| image.version == version && image.hardware == told.hardware)
-        };
-        if let Some(update) = told.update.as_mut().filter(|update| !is_offered(update.version)) {
-            update.refusal = None;
-        }
-    }
+    all.iter_mut().for_each(|wearable| forget_withdrawn(wearable, &images));
     line(super::print::wearables(&all, &beds, Clock::start().now().wall, is_wide).trim_end())
+}
+
+/// A wearable tells for good how far it came with an image, or why it refused it, also when that is offered to it no more.
+fn forget_withdrawn(wearable: &mut WearableView, images: &[ImageView]) {
+    let Some(told) = &mut wearable.status else { return };
+    let is_offered = |version: u32| {
+        let mut fitting =
+            images.iter().filter(|image| image.version == version && image.hardware == told.hardware);
+        fitting.any(|image| image.only.is_empty() || image.only.contains(&wearable.id))
+    };
+    told.update
+        .take_if(|update| !is_offered(update.version) && ["receiving", "refused"].contains(&&*update.state));
 }
 
 /// The intervals that somebody typed.
@@ -407,6 +411,26 @@ mod tests {
         assert!(wanted(None, Some(60)).question(&all).unwrap().starts_with("This slows 1 of 3 wearables"));
         assert_eq!(wanted(None, Some(60)).question(&all[1..]), None);
         assert_eq!(wanted(Some(1), None).question(&all), None);
+    }
+
+    #[test]
+    fn an_image_that_is_offered_no_more_is_not_shown_as_arriving() {
+        let is_shown = |state: &str, only: &str| {
+            let update = json!({ "state": state, "version": 2, "received": 0, "length": 9, "failed": false });
+            let status = json!({
+                "sample_ms": 1, "upload_ms": 1, "reconnects": 0, "waiting": 0, "lost": 0, "firmware": "",
+                "firmware_version": 1, "hardware": "x", "age_ms": 0, "update": update,
+            });
+            let view = json!({ "id": "a", "patient": "P001", "connected": true, "overdue": false, "status": status });
+            let image = json!({
+                "image": 1, "hardware": "x", "version": 2, "length": 9, "verified": true, "published": "", "only": [only],
+            });
+            let mut wearable: WearableView = serde_json::from_value(view).unwrap();
+            forget_withdrawn(&mut wearable, &[serde_json::from_value(image).unwrap()]);
+            wearable.status.unwrap().update.is_some()
+        };
+        assert!(is_shown("receiving", "a") && is_shown("confirmed", "b"));
+        assert!(!is_shown("receiving", "b") && !is_shown("refused", "b"));
     }
 
     #[test]

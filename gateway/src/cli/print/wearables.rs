@@ -1,6 +1,6 @@
 //! The wearables: whose they are, whether their samples come, and what of each takes a sentence.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use protocol::{
     image::Refusal,
@@ -33,10 +33,18 @@ pub(in crate::cli) fn wearables(
     let mut sorted: Vec<&WearableView> = wearables.iter().collect();
     sorted.sort_by_cached_key(|&worn| (pieces(&worn.patient), &worn.name, &worn.id));
     let table = if is_wide { wide(&sorted, now) } else { short(&sorted, patients) };
+    // An old device tells of no heart.
+    let mut worn = BTreeMap::<&str, usize>::new();
+    for wearable in wearables.iter().filter(|wearable| wearable.origin.is_none()) {
+        *worn.entry(&wearable.patient).or_default() += 1;
+    }
     // What holds for fifty is said once.
     let mut shared: Vec<(String, Vec<String>)> = Vec::new();
     for wearable in &sorted {
-        for note in dead_sensors(wearable, patients).into_iter().chain(notes(wearable, is_wide)) {
+        let is_beside = wearable.origin.is_none() && worn.get(&*wearable.patient) > Some(&1);
+        let beside = is_beside.then(|| "worn with another device; both must be on the same body".to_owned());
+        for note in dead_sensors(wearable, patients).into_iter().chain(beside).chain(notes(wearable, is_wide))
+        {
             match shared.iter_mut().find(|(known, _)| *known == note) {
                 Some((_, names)) => names.push(name(wearable)),
                 None => shared.push((note, vec![name(wearable)])),
@@ -370,6 +378,7 @@ mod tests {
         many[1].status.as_mut().unwrap().battery = Some(8);
         let said = wearables(&many, &[], now, false);
         assert!(said.ends_with("\n1 of 11 silent: W002\n1 of 11 low on battery: W001"), "{said}");
+        assert!(said.contains("W002: worn with another device"), "{said}");
         assert_eq!(said.matches("HAS NO TIME").count(), 1, "{said}");
     }
 

@@ -204,7 +204,9 @@ impl Station {
                 let (from, wears) = (&device.patient, |patient| self.ward.devices_worn(patient));
                 let left = (wears(from) < 2)
                     .then(|| format!(" {from} is left WITHOUT A DEVICE, and is not watched."));
-                let has = (wears(patient) > 0).then(|| format!(" {patient} wears another one already."));
+                let has = (wears(patient) > 0).then(|| {
+                    format!(" {patient} wears another one already. {}.", crate::sentence::SAME_BODY)
+                });
                 format!(" and makes it {patient}'s.{}{}", left.unwrap_or_default(), has.unwrap_or_default())
             };
             return Err(ProvisionError::Unconfirmed(format!(
