@@ -175,6 +175,7 @@ pub struct Ward {
     state: Mutex<State>,
 }
 
+/// All that the ward has in memory, under one lock.
 #[derive(Debug)]
 struct State {
     roster: Roster,
@@ -197,8 +198,9 @@ struct State {
     lives: Lives,
     /// Those whose upload is overdue, and was told to be.
     overdue: BTreeSet<DeviceId>,
-    /// What could not be written down at its time.
+    /// Alerts and receipts that could not be written down at their time.
     unwritten: Unwritten,
+    /// Alarms and journal rows that wait for the disk.
     unnoted: Unnoted,
     audit: audit::Audit,
     /// Clients whose tokens on the disk are worth nothing: it did not take what ended them.
