@@ -376,6 +376,9 @@ impl Offered {
         if *absent > 0 {
             said += &format!(", {absent} of them not connected now: offered when they are");
         }
+        if *fits > 0 && *up_to_date > 0 {
+            said += &format!("; {up_to_date} run this version or a higher one, and keep it");
+        }
         if *unknown > 0 {
             said += &format!("; {unknown} not heard since the gateway's start, and offered then if it fits");
         }
@@ -457,7 +460,7 @@ mod tests {
         let told = said(&[here, away, newer.clone(), wearable(None, 0, false)]);
         assert!(
             told.starts_with("offered to 2 wearables, 1 of them not connected now")
-                && told.contains("; 1 not heard")
+                && told.contains("; 1 run this version or a higher one, and keep it; 1 not heard")
         );
         assert!(said(&[newer]).contains("run this version"));
     }

@@ -142,6 +142,17 @@ test("intervals that a device was not told yet stand beside those that it has", 
   await isForEverybody(page, "intervals");
 });
 
+test("images that others publish come and go on an open page, and a higher version does not count as having one", async () => {
+  const page = await phone("technician", {}, "/devices");
+  await page.getByRole("row", { name: /W1/ }).waitFor();
+  const image = { image: 1, hardware: "vitalward-sim", version: -1, verified: true, published: new Date().toISOString() };
+  await page.route("**/api/firmware", (route) => route.fulfill({ json: [image] }));
+  const counts = page.getByText(/^0 of (\d) have it, \1 run a HIGHER version/);
+  await counts.waitFor();
+  await page.unrouteAll();
+  await counts.waitFor({ state: "detached" });
+});
+
 test("a device that does not answer is tried again or given up; in development all is simulated", async () => {
   const [page, { program, shown }] = [await phone("technician"), await wearable("W3")];
   await program.stop();

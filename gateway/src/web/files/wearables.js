@@ -4,10 +4,11 @@ import { may } from "./alarms.js";
 import { ask } from "./api.js";
 import { current, whence } from "./bed.js";
 import { table } from "./chart.js";
-import { attempt, notice, request } from "./dialog.js";
+import { notice, request } from "./dialog.js";
 import { fill, h, refill } from "./dom.js";
 import { showRefused, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
+import { LISTED, poll } from "./network.js";
 import { moment, t } from "./words.js";
 
 /** @import { Wearable } from "./types.js" */
@@ -36,9 +37,10 @@ function reach({ hardware, version, only, behind }) {
   if (behind !== undefined) return t("firmware.behind");
   const meant = live.wearables.filter(({ id, status }) => status?.hardware === hardware && (only?.includes(id) ?? true));
   if (meant.length === 0) return t("firmware.nobody");
-  const count = meant.filter(({ status }) => (status?.firmware_version ?? 0) >= version).length;
-  const failed = meant.filter(({ status }) => status?.update?.failed && status.update.version === version).length;
-  return t("firmware.have", { count, all: meant.length }) + (failed > 0 ? `, ${t("firmware.failed", { count: failed })}` : "") + (only ? `, ${t("firmware.only")} ${meant.map(called).join(", ")}` : "");
+  const runs = (/** @type {number} */ order) => meant.filter(({ status }) => Math.sign((status?.firmware_version ?? 0) - version) === order);
+  const failed = runs(-1).filter(({ status }) => status?.update?.failed && status.update.version === version);
+  return [t("firmware.have", { count: runs(0).length, all: meant.length }), runs(1).length > 0 && t("firmware.higher", { count: runs(1).length }),
+    failed.length > 0 && t("firmware.failed", { count: failed.length }), only && `${t("firmware.only")} ${meant.map(called).join(", ")}`].filter(Boolean).join(", ");
 }
 
 /** @param {Wearable} device */
@@ -118,16 +120,18 @@ export function devices(main) {
     table([t("hardware"), t("version"), t("firmware.reach"), t("since"), ""], published.map((image) => [image.hardware, image.version,
       [reach(image), !image.verified && h("small", {}, t("firmware.unchecked"))], moment(image.published),
       may("equip") && h("button", { onclick: () => withdraw(image) }, t("firmware.withdraw"))])), h("h2", {}, t("part.devices"))]));
-  async function askImages() {
-    published = await ask("firmware", {});
-    published.sort((a, b) => a.hardware.localeCompare(b.hardware) || b.version - a.version);
+  // Somebody else may publish or withdraw one.
+  const offered = poll("firmware", LISTED, (/** @type {Image[]} */ all) => {
+    published = [...all].sort((a, b) => a.hardware.localeCompare(b.hardware) || b.version - a.version);
     drawImages();
-  }
+    draw();
+  });
+  images.before(offered.warning);
 
   /** @param {Image} image */
   const withdraw = ({ image, version, hardware }) => request(t("firmware.withdraw.sure", { version, hardware }), [], t("firmware.withdraw"), async () => {
     await ask("withdraw_firmware", { image });
-    await askImages();
+    await offered.again();
   }, [t("firmware.withdraw.hint"), published.some(({ behind }) => behind === image) && ` ${t("firmware.withdraw.next")}`]);
 
   function publish() {
@@ -143,9 +147,12 @@ export function devices(main) {
       /** @type {Image} */
       const done = await ask("publish_firmware", { image, key: text, only });
       notice(`${t("version")} ${done.version}: ${reach(done)}`);
-      await askImages();
+      await offered.again();
     }, t("firmware.hint"));
   }
-  attempt(askImages);
-  return live.watch(() => [drawImages(), draw()]);
+  const end = live.watch(() => [drawImages(), draw()]);
+  return () => {
+    end();
+    offered.end();
+  };
 }
