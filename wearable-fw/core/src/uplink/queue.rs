@@ -300,7 +300,7 @@ impl Queue {
             let len = chunk_size.min((range.end - at) as usize);
             let chunk = self.buffer.get_mut(..len).ok_or(StoreError::Layout)?;
             flash.read(at, chunk).map_err(|error| StoreError::Flash(error.kind()))?;
-            let written = chunk.iter().rposition(|byte| *byte != 0xff);
+            let written = last_written(chunk);
             until = written.and_then(|last| u32::try_from(last + 1).ok()).map(|last| at + last).or(until);
             at = at.saturating_add(u32::try_from(len).unwrap_or(u32::MAX));
         }
@@ -343,6 +343,11 @@ impl fmt::Debug for Queue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Queue").field("range", &self.range).finish_non_exhaustive()
     }
+}
+
+/// Where the last byte stands that is not erased. A start reads all free pages through this; not generic, it is optimised in every build.
+fn last_written(bytes: &[u8]) -> Option<usize> {
+    bytes.iter().rposition(|byte| *byte != 0xff)
 }
 
 /// 1 if the pages in use end with the first of two neighbours (in use, full), or ought to.
