@@ -3,6 +3,7 @@
 import { ask } from "./api.js";
 import { whence } from "./bed.js";
 import { fill, h, say } from "./dom.js";
+import * as live from "./live.js";
 import { language, moment, t } from "./words.js";
 
 /** @typedef {{since_ms: number, step_ms: number, damaged?: boolean, signs: {name: string, unit: string, origin?: string, points: ([number, number] | null)[]}[]}} Trend */
@@ -27,6 +28,7 @@ export function chart(patient) {
   let [since, until] = [Date.now() - HOUR, Date.now()];
   /** Whether it ends now, and goes on. */
   let isLive = true;
+  let hasFailed = false;
   let asked = 0;
   let drawnFor = 0;
   /** @type {Trend | null} */
@@ -37,6 +39,7 @@ export function chart(patient) {
   /** @param {number} begins @param {number} ends */
   async function show(begins, ends) {
     const number = ++asked;
+    hasFailed = false;
     until = Math.min(Math.round(ends), Date.now());
     isLive = until > Date.now() - 5_000;
     since = Math.round(until - Math.max(60_000, ends - begins));
@@ -60,6 +63,7 @@ export function chart(patient) {
       picture.alt = t("chart.alt") + whence(trend?.signs.find(({ origin }) => origin)?.origin);
       picture.hidden = !trend?.signs.length;
     } catch (error) {
+      hasFailed = true;
       say(said, error instanceof Error ? error.message : String(error));
     }
   }
@@ -98,10 +102,17 @@ export function chart(patient) {
     part.style.width = "0";
     if (b - a > 0.02) show(since + a * (until - since), since + b * (until - since));
   });
-  const again = setInterval(() => isLive && from === null && show(Date.now() - (until - since), Date.now()), 60_000);
+  const redraw = () => from === null && (isLive ? show(Date.now() - (until - since), Date.now()) : show(since, until));
+  const again = setInterval(() => isLive && redraw(), 60_000);
   // It is drawn for a width: on a phone that was turned it would be stretched, and pointing would miss.
-  const turned = setInterval(() => drawnFor > 0 && drawnFor !== area.clientWidth && from === null && (isLive ? show(Date.now() - (until - since), Date.now()) : show(since, until)), 500);
-  return { element, begin: () => show(Date.now() - HOUR, Date.now()), end: () => [again, turned].forEach(clearInterval) };
+  const turned = setInterval(() => drawnFor > 0 && drawnFor !== area.clientWidth && redraw(), 500);
+  // The gateway is back.
+  const unhear = live.hear(({ event }) => event === "missed" && hasFailed && redraw());
+  function end() {
+    [again, turned].forEach(clearInterval);
+    unhear();
+  }
+  return { element, begin: () => show(Date.now() - HOUR, Date.now()), end };
 }
 
 /** A table with a heading; a cell may be anything. @param {string[]} heads @param {(import("./dom.js").Child | import("./dom.js").Child[])[][]} rows */
