@@ -45,8 +45,8 @@ pub struct CheckArgs {
     /// The code that the device shows [default: a new one, shown here].
     #[arg(long)]
     code: Option<PairingCode>,
-    /// Only these, by name; may be given several times. The good one is always played.
-    #[arg(long, value_name = "NAME", value_parser = Case::named)]
+    /// Only these, by name; several with commas between them. The good one is always played.
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = Case::named)]
     only: Vec<Case>,
     /// An image that the maker signed, of the version that the device runs or an older one, to be refused [default: one that
     /// is newer and not signed].

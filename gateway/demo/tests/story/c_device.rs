@@ -75,8 +75,8 @@ fn a_device_in_c_pairs_sends_its_samples_and_goes_on_after_a_restart() {
 #[test]
 fn the_example_passes_the_check_while_it_runs_and_the_check_ends_when_it_is_gone() {
     let (device, spot) = (DEVICE.to_str().unwrap(), Spot::new());
-    let only = ["lost-ack", "two-acks", "future-ack", "altered", "old-image"].map(|name| ["--only", name]);
-    let (checking, gateway, code) = check_device(&[only.as_flattened(), &["--wait", "10s"]].concat());
+    let only = ["--only", "lost-ack,two-acks,future-ack,altered", "--only", "old-image", "--wait", "10s"];
+    let (checking, gateway, code) = check_device(&only);
     let ((host, port), Pairing::Enter(code)) = (address(&gateway), code) else { unreachable!() };
     let storage = spot.path().join("c-device");
     let device = spot.start(device, &["--forever", host, port, storage.to_str().unwrap(), &code.to_string()]);
