@@ -306,6 +306,8 @@ pub enum Verb {
         valid: Duration,
     },
     /// Set how often a wearable measures and sends: 1s (live), or 30s to 5m.
+    ///
+    /// How each is set now: gateway wearables --wide
     Settings {
         /// Which gateway.
         #[command(flatten)]

@@ -68,7 +68,7 @@ pub enum FirmwareVerb {
         /// Which gateway.
         #[command(flatten)]
         common: Common,
-        /// Its number in the list.
+        /// Its number under IMAGE in the list; not its version.
         image: u32,
     },
 }
@@ -80,21 +80,10 @@ pub(super) async fn list(common: &Common, is_wide: bool) -> Result<(), Stop> {
     }
     // Whose they are and when they last sent something, the beds know.
     let beds: Vec<PatientView> = common.ask(&Request::Patients {}).await?;
-    let images: Vec<ImageView> = common.ask(&Request::Firmware {}).await?;
-    all.iter_mut().for_each(|wearable| forget_withdrawn(wearable, &images));
+    for told in all.iter_mut().filter(|one| one.update_withdrawn).filter_map(|one| one.status.as_mut()) {
+        told.update = None;
+    }
     line(super::print::wearables(&all, &beds, Clock::start().now().wall, is_wide).trim_end())
-}
-
-/// A wearable tells for good how far it came with an image, or why it refused it, also when that is offered to it no more.
-fn forget_withdrawn(wearable: &mut WearableView, images: &[ImageView]) {
-    let Some(told) = &mut wearable.status else { return };
-    let is_offered = |version: u32| {
-        let mut fitting =
-            images.iter().filter(|image| image.version == version && image.hardware == told.hardware);
-        fitting.any(|image| image.only.is_empty() || image.only.contains(&wearable.id))
-    };
-    told.update
-        .take_if(|update| !is_offered(update.version) && ["receiving", "refused"].contains(&&*update.state));
 }
 
 /// The intervals that somebody typed.
@@ -286,6 +275,13 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
         FirmwareVerb::Withdraw { common, image } => {
             let all: Vec<ImageView> = common.ask(&Request::Firmware {}).await?;
             let known = all.iter().find(|known| known.image == image);
+            if let Some(meant) = all.iter().find(|other| known.is_none() && other.version == image) {
+                let said = format!(
+                    "there is no image {image}, and nothing was withdrawn; version {image} for {} is image {}",
+                    meant.hardware, meant.image
+                );
+                return Err(Stop::new(Exit::Failed, said));
+            }
             let what = known.map(|known| format!(" (version {} for {})", known.version, known.hardware));
             let next =
                 all.iter().filter(|other| other.behind == Some(image)).max_by_key(|other| other.version);
@@ -414,26 +410,6 @@ mod tests {
         assert!(wanted(None, Some(60)).question(&all).unwrap().starts_with("This slows 1 of 3 wearables"));
         assert_eq!(wanted(None, Some(60)).question(&all[1..]), None);
         assert_eq!(wanted(Some(1), None).question(&all), None);
-    }
-
-    #[test]
-    fn an_image_that_is_offered_no_more_is_not_shown_as_arriving() {
-        let is_shown = |state: &str, only: &str| {
-            let update = json!({ "state": state, "version": 2, "received": 0, "length": 9, "failed": false });
-            let status = json!({
-                "sample_ms": 1, "upload_ms": 1, "reconnects": 0, "waiting": 0, "lost": 0, "firmware": "",
-                "firmware_version": 1, "hardware": "x", "age_ms": 0, "update": update,
-            });
-            let view = json!({ "id": "a", "patient": "P001", "connected": true, "overdue": false, "status": status });
-            let image = json!({
-                "image": 1, "hardware": "x", "version": 2, "length": 9, "verified": true, "published": "", "only": [only],
-            });
-            let mut wearable: WearableView = serde_json::from_value(view).unwrap();
-            forget_withdrawn(&mut wearable, &[serde_json::from_value(image).unwrap()]);
-            wearable.status.unwrap().update.is_some()
-        };
-        assert!(is_shown("receiving", "a") && is_shown("confirmed", "b"));
-        assert!(!is_shown("receiving", "b") && !is_shown("refused", "b"));
     }
 
     #[test]

@@ -82,7 +82,7 @@ pub(super) async fn client(common: &Common, typed: String) -> Result<(ClientKind
         }
         (false, false) => {
             let said = format!(
-                "there is no patient or device {typed}; `gateway patients` and `gateway wearables` list them"
+                "there is no patient or device {typed}; one that is revoked is gone already. `gateway patients` and `gateway wearables` list the others"
             );
             Err(Stop::new(Exit::Failed, said))
         }

@@ -220,6 +220,8 @@ pub(super) fn wearable(patient: &str) -> WearableView {
         overdue: false,
         set: None,
         status: Some(told(1_000)),
+        update_withdrawn: false,
+        worn_with_another: false,
         suite: Some(4),
         post_quantum: Some(true),
         copied: false,

@@ -28,6 +28,7 @@ use crate::{
         Integrity, StoreError,
         clients::{EnrolledClient, Standing},
         drills::LastDrill,
+        wearables::PublishedImage,
     },
 };
 
@@ -43,6 +44,7 @@ pub(crate) struct Paired {
     pub(super) clients: Vec<EnrolledClient>,
     settings: BTreeMap<DeviceId, Settings>,
     last_drill: Option<LastDrill>,
+    images: Vec<PublishedImage>,
 }
 
 impl Ward {
@@ -60,7 +62,9 @@ impl Ward {
                     settings.extend(view.settings(device)?.map(|set| (device, set)));
                 }
             }
-            Ok(Paired { clients, settings, last_drill: view.last_drill()? })
+            // A damaged image must not blank the screens; the list of images tells of it.
+            let images = view.firmware().unwrap_or_default();
+            Ok(Paired { clients, settings, last_drill: view.last_drill()?, images })
         });
         let paired = read.await?;
         self.learn_worn(&paired);
@@ -206,10 +210,20 @@ impl Ward {
     pub(crate) fn wearables_of(&self, paired: &Paired) -> Vec<WearableView> {
         let now = self.now().mono;
         let state = self.state();
+        // An old device tells of no heart.
+        let is_on_body =
+            |client: &EnrolledClient| matches!(client.id, ClientId::Wearable(id) if !state.legacy.has(id));
+        let mut worn = BTreeMap::<&PatientId, usize>::new();
+        for client in state.valid(paired).filter(|client| is_on_body(client)) {
+            *worn.entry(&client.patient).or_default() += 1;
+        }
         let view = |client: &EnrolledClient| {
             let ClientId::Wearable(id) = client.id else { return None };
             let (session, device) = (state.roster.session(&client.id), state.devices.get(&id));
             let heard = device.and_then(|device| device.heard);
+            let status = device.and_then(|device| device.view(now));
+            let tried = state.trials.iter().filter(|trial| trial.only.contains(&id));
+            let offered = paired.images.iter().chain(tried.map(|trial| &trial.image));
             Some(WearableView {
                 id: id.to_string(),
                 name: client.name.as_ref().map(ToString::to_string),
@@ -217,7 +231,9 @@ impl Ward {
                 connected: session.is_some(),
                 since: session.map(|s| s.since).or(client.last_seen).map(rfc3339),
                 overdue: session.is_some() && device.is_some_and(|device| device.is_overdue(now)),
-                status: device.and_then(|device| device.view(now)),
+                update_withdrawn: status.as_ref().is_some_and(|status| status.waits_in_vain(offered)),
+                status,
+                worn_with_another: is_on_body(client) && worn.get(&client.patient) > Some(&1),
                 set: paired.settings.get(&id).map(|set| (set.cadence().sample_ms, set.cadence().upload_ms)),
                 suite: client.suite.map(Suite::number),
                 post_quantum: client.suite.map(Suite::is_post_quantum),

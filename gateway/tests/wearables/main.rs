@@ -196,6 +196,7 @@ async fn firmware_is_offered_to_whom_it_fits_and_handed_over_on_request() {
     let update = &clinic.json(&["wearables"]).await[0]["status"]["update"];
     assert_eq!((&update["state"], &update["version"]), (&json!("refused"), &json!(2)));
     assert_eq!(update["refusal"], json!(Unfit::OTHER_MAKER.to_string()));
+    assert!(clinic.verb(&["wearables", "--wide"], "").await.1.contains("v2 refused"));
 
     // Told again and again, it is offered once in a session; one that runs it, or is other hardware, is offered nothing.
     device.say(&FromClient::Status(&status(1)));
@@ -210,11 +211,17 @@ async fn firmware_is_offered_to_whom_it_fits_and_handed_over_on_request() {
 
     let image = offer.image.to_string();
     assert_eq!(clinic.json(&["firmware", "list"]).await.as_array().unwrap().len(), 1);
+    assert!(clinic.verb(&["firmware", "withdraw", "2"], "").await.2.contains(&format!("is image {image}")));
     assert_eq!(clinic.verb(&["firmware", "withdraw", &image], "").await.0, 0);
     device.say(&FromClient::FirmwareRequest(FirmwareRequest { image: offer.image, offset: 0, length: 1 }));
     let Instruction::Chunk(chunk) = device.instruction().await else { panic!("no answer") };
     assert_eq!(chunk.bytes, [0; 0], "there is no such image any more");
     assert!(clinic.verb(&["firmware", "withdraw", &image], "").await.2.contains("no image"));
+    device.say(&FromClient::Status(&status(1)));
+    device.say(&FromClient::FirmwareStatus(refused));
+    device.settle().await;
+    assert_eq!(clinic.json(&["wearables"]).await[0]["update_withdrawn"], true);
+    assert!(!clinic.verb(&["wearables", "--wide"], "").await.1.contains("v2 refused"));
 }
 
 #[tokio::test]

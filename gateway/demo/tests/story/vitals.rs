@@ -113,6 +113,9 @@ fn vitals_of_two_wearables_and_two_patients_stay_apart() {
     names.sort();
     names.dedup();
     assert_eq!((names.len(), devices.len()), (2, 3));
+    for worn in ward.ask(&["wearables"]).as_array().unwrap() {
+        assert_eq!(worn["worn_with_another"] == true, worn["patient"] == "P001", "{worn}");
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The wearables: whose they are, whether their samples come, and what of each takes a sentence.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use protocol::{
     image::Refusal,
@@ -33,16 +33,12 @@ pub(in crate::cli) fn wearables(
     let mut sorted: Vec<&WearableView> = wearables.iter().collect();
     sorted.sort_by_cached_key(|&worn| (pieces(&worn.patient), &worn.name, &worn.id));
     let table = if is_wide { wide(&sorted, now) } else { short(&sorted, patients) };
-    // An old device tells of no heart.
-    let mut worn = BTreeMap::<&str, usize>::new();
-    for wearable in wearables.iter().filter(|wearable| wearable.origin.is_none()) {
-        *worn.entry(&wearable.patient).or_default() += 1;
-    }
     // What holds for fifty is said once.
     let mut shared: Vec<(String, Vec<String>)> = Vec::new();
     for wearable in &sorted {
-        let is_beside = wearable.origin.is_none() && worn.get(&*wearable.patient) > Some(&1);
-        let beside = is_beside.then(|| "worn with another device; both must be on the same body".to_owned());
+        let beside = wearable
+            .worn_with_another
+            .then(|| "worn with another device; both must be on the same body".to_owned());
         for note in dead_sensors(wearable, patients).into_iter().chain(beside).chain(notes(wearable, is_wide))
         {
             match shared.iter_mut().find(|(known, _)| *known == note) {
@@ -188,7 +184,7 @@ fn dead_sensors(wearable: &WearableView, patients: &[PatientView]) -> Option<Str
     };
     let is_so = bed.needs.iter().any(|need| need.condition == Condition::NoSignal)
         && bed.readings.iter().any(is_dead);
-    is_so.then(|| "a sensor gives NO SIGNAL; restart the device, or change it".into())
+    is_so.then(|| Condition::NoSignal.said())
 }
 
 /// What of a wearable takes a sentence.
@@ -317,6 +313,8 @@ mod tests {
             overdue: true,
             set: Some((1_000, 1_000)),
             status: Some(status),
+            update_withdrawn: false,
+            worn_with_another: false,
             suite: Some(2),
             post_quantum: Some(false),
             copied: true,
@@ -374,7 +372,8 @@ mod tests {
 
         let well = WearableView { overdue: false, ..wearable.clone() };
         let mut many = vec![well; 11];
-        many[0] = WearableView { name: Some("W002".into()), connected: false, ..wearable };
+        many[0] =
+            WearableView { name: Some("W002".into()), connected: false, worn_with_another: true, ..wearable };
         many[1].status.as_mut().unwrap().battery = Some(8);
         let said = wearables(&many, &[], now, false);
         assert!(said.ends_with("\n1 of 11 silent: W002\n1 of 11 low on battery: W001"), "{said}");

@@ -3,6 +3,8 @@
 use protocol::firmware::{FirmwareStatus, UpdateState};
 use serde::{Deserialize, Serialize};
 
+use crate::store::wearables::PublishedImage;
+
 /// A paired wearable.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct WearableView {
@@ -22,6 +24,12 @@ pub struct WearableView {
     pub set: Option<(u32, u32)>,
     /// What it told of itself since the gateway started.
     pub status: Option<StatusView>,
+    /// Whether the update in that is of an image that is offered to it no more: it tells for good how far it came, or why it refused.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub update_withdrawn: bool,
+    /// Whether its patient wears a further device; their values are taken as those of one body.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub worn_with_another: bool,
     /// The suite of its session, or of its last one.
     pub suite: Option<u8>,
     /// Whether what is recorded of it stays closed to a later quantum computer; absent before its first session.
@@ -85,6 +93,22 @@ pub struct StatusView {
     pub update: Option<UpdateView>,
     /// How long ago it told this, in milliseconds.
     pub age_ms: u64,
+}
+
+impl StatusView {
+    /// Whether it tells of fetching or refusing an image that is none of these.
+    pub(in crate::ward) fn waits_in_vain<'a>(
+        &self,
+        mut offered: impl Iterator<Item = &'a PublishedImage>,
+    ) -> bool {
+        let Some(update) = &self.update else { return false };
+        let is_open = [UpdateState::RECEIVING, UpdateState::REFUSED]
+            .iter()
+            .any(|state| state.to_string() == update.state);
+        is_open
+            && !offered
+                .any(|image| image.version == update.version && image.hardware.as_str() == self.hardware)
+    }
 }
 
 /// How far a wearable is with an image.

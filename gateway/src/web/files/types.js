@@ -98,6 +98,8 @@
  * @property {[number, number] | null} set between samples and between uploads, in milliseconds
  * @property {string} [origin] only of an old device
  * @property {boolean} [brokered] a hospital's device
+ * @property {boolean} [update_withdrawn]
+ * @property {boolean} [worn_with_another]
  * @property {{sample_ms: number, upload_ms: number, battery: number | null, charging: boolean | null, waiting: number, lost: number, firmware: string, firmware_version: number, hardware: string, update: Update | null, age_ms: number} | null} status
  */
 

@@ -15,12 +15,10 @@ import { moment, t } from "./words.js";
 
 /** @typedef {{image: number, hardware: string, version: number, verified: boolean, published: string, only?: string[], behind?: number}} Image */
 
-/** How far a device is with a new image, or why it does not take it, as long as that is offered to it. @param {Wearable} device @param {Image[]} images */
-function updating({ id, status }, images) {
-  if (!status?.update) return null;
+/** How far a device is with a new image, or why it does not take it, as long as that is offered to it. @param {Wearable} device */
+function updating({ status, update_withdrawn }) {
+  if (!status?.update || update_withdrawn) return null;
   const { version, state, received, length, refusal, failed } = status.update;
-  const isOffered = images.some((image) => image.version === version && image.hardware === status.hardware && (image.only?.includes(id) ?? true));
-  if (!isOffered && ["receiving", "refused"].includes(state)) return null;
   const how = state === "receiving" && length > 0 ? `${state}, ${Math.floor((100 * received) / length)} %` : refusal ? `${state}: ${t("firmware.image")} ${refusal}` : state;
   return h("small", {}, h("span", { class: failed ? "caution" : "" }, t("firmware.update", { version, how })));
 }
@@ -55,11 +53,7 @@ function hasDeadSensor({ id, patient }) {
 /** Those of fifty that need somebody. @param {HTMLElement} place */
 function showTroubles(place) {
   const isLow = (/** @type {Wearable} */ { patient, status }) => live.patients.get(patient)?.needs.some(({ condition, value }) => condition === "battery" && value === status?.battery);
-  /** An old device tells of no heart. @type {Map<string, number>} */
-  const worn = new Map();
-  for (const { patient, origin } of live.wearables) if (!origin) worn.set(patient, (worn.get(patient) ?? 0) + 1);
-  const isBeside = (/** @type {Wearable} */ { patient, origin }) => !origin && (worn.get(patient) ?? 0) > 1;
-  const lines = Object.entries({ silent: (/** @type {Wearable} */ { connected, overdue }) => !connected || overdue, dead: hasDeadSensor, low: isLow, two: isBeside }).flatMap(([key, is]) => {
+  const lines = Object.entries({ silent: (/** @type {Wearable} */ { connected, overdue }) => !connected || overdue, dead: hasDeadSensor, low: isLow, two: (/** @type {Wearable} */ { worn_with_another }) => worn_with_another }).flatMap(([key, is]) => {
     const names = live.wearables.filter(is).map(called).sort().join(", ");
     return names ? [t(`devices.${key}`, { names })] : [];
   });
@@ -80,7 +74,7 @@ export function devices(main) {
     showWaiting(waiting);
     showRefused(refused);
     showTroubles(troubles);
-    const now = JSON.stringify(live.wearables.map((device) => [device.id, device.connected, device.status?.battery, device.patient, device.set, device.status?.sample_ms, device.status?.upload_ms, device.status?.waiting, device.status?.firmware_version, device.status?.update, live.whoIs(device.patient), published]));
+    const now = JSON.stringify(live.wearables.map((device) => [device.id, device.connected, device.status?.battery, device.patient, device.set, device.status?.sample_ms, device.status?.upload_ms, device.status?.waiting, device.status?.firmware_version, device.status?.update, device.update_withdrawn, live.whoIs(device.patient)]));
     if (now === drawn) return;
     drawn = now;
     const sorted = [...live.wearables].sort((a, b) => live.compare(a.patient, b.patient));
@@ -91,7 +85,7 @@ export function devices(main) {
       if (origin || device.brokered) return [...first, null, null, null, null, may("pair") && h("button", { onclick: () => revoke(device, "old.take") }, t("old.take"))];
       return [...first, typeof status?.battery === "number" ? `${status.battery} %` : "--", intervals(device),
         // A device tells this only now and then.
-        status ? t("waits.at", { count: status.waiting, time: moment(Date.now() - status.age_ms) }) : "--", status ? [`${status.firmware}, v${status.firmware_version}`, updating(device, published)] : "--",
+        status ? t("waits.at", { count: status.waiting, time: moment(Date.now() - status.age_ms) }) : "--", status ? [`${status.firmware}, v${status.firmware_version}`, updating(device)] : "--",
         h("div", { class: "buttons" }, may("equip") && h("button", { onclick: () => set(device) }, t("intervals")), may("pair") && h("button", { onclick: () => revoke(device, "revoke") }, t("revoke")))];
     })));
   };
@@ -124,7 +118,6 @@ export function devices(main) {
   const offered = poll("firmware", LISTED, (/** @type {Image[]} */ all) => {
     published = [...all].sort((a, b) => a.hardware.localeCompare(b.hardware) || b.version - a.version);
     drawImages();
-    draw();
   });
   images.before(offered.warning);
 
