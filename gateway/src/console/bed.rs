@@ -392,6 +392,12 @@ pub(crate) fn still_open(
     open.extend(
         since.map(|since| format!("Their message of {} is NOT ANSWERED.", when::shortly(since, now))),
     );
+    let unread = bed.and_then(|bed| bed.patient.unread_since.as_deref());
+    open.extend(
+        unread.map(|since| {
+            format!("They have not read the clinic's message of {}.", when::shortly(since, now))
+        }),
+    );
     for alert in alerts
         .iter()
         .filter(|alert| alert.cancels.is_none() && alert.awaited(now).any(|(whose, _)| whose == id))

@@ -212,11 +212,18 @@ fn the_question_before_a_discharge_names_all_that_is_open() {
     let bed = &mut state.patients[2];
     bed.needs.extend([need(Condition::NoPulse, "no pulse found"), need(Condition::Battery, "battery 9 %")]);
     bed.question_since = Some(rfc3339(START.wall));
+    bed.unread_since = Some(rfc3339(START.wall));
     state.messages = vec![AlertReport { no_computer: vec!["P001".into()], ..report(1, &[]) }];
     keys(&mut state, "/anna\nd");
     let text = question(&state).1;
-    for open in ["NO HEARTBEAT", "no pulse found", "is NOT ANSWERED", "EMERGENCY \"Leave the", "battery 9 %"]
-    {
+    for open in [
+        "NO HEARTBEAT",
+        "no pulse found",
+        "is NOT ANSWERED",
+        "clinic's message",
+        "EMERGENCY \"Leave the",
+        "battery 9 %",
+    ] {
         assert!(text.contains(open), "{open} in {text}");
     }
     keys(&mut state, "n/ben\nd");

@@ -89,6 +89,8 @@ impl From<StoreError> for ConsultError {
 pub(super) struct Consultations {
     /// Since when patients wait for an answer.
     questions: BTreeMap<PatientId, Moment>,
+    /// Since when they have not read what the clinic wrote.
+    unread: BTreeMap<PatientId, UnixMillis>,
     /// What the journal was told of late that somebody was shown.
     shown: Vec<(Monotonic, Happening)>,
     /// Up to which message somebody was shown a conversation since the start: nobody answers what they have not seen.
@@ -102,11 +104,16 @@ impl Consultations {
 
     pub(super) fn forget(&mut self, patient: &PatientId) {
         self.questions.remove(patient);
+        self.unread.remove(patient);
         self.seen.retain(|(whose, _), _| whose != patient);
     }
 
     pub(super) fn waits_since(&self, patient: &PatientId) -> Option<UnixMillis> {
         self.questions.get(patient).map(|since| since.wall)
+    }
+
+    pub(super) fn unread_since(&self, patient: &PatientId) -> Option<UnixMillis> {
+        self.unread.get(patient).copied()
     }
 }
 
@@ -145,9 +152,17 @@ impl Ward {
     /// Of two at once the later one stays.
     async fn learn_questions_of(&self, patient: Option<&PatientId>) -> Result<(), StoreError> {
         let (_alone, of) = (self.refreshing.lock().await, patient.cloned());
-        let open = self.store.read(move |view| view.open_questions(of.as_ref())).await?;
+        let read = self
+            .store
+            .read(move |view| Ok((view.open_questions(of.as_ref())?, view.unread_by_patients(of.as_ref())?)));
+        let (open, not_read) = read.await?;
         let (now, mut state) = (self.now(), self.state());
-        let questions = &mut state.consultations.questions;
+        let Consultations { questions, unread, .. } = &mut state.consultations;
+        if let Some(patient) = patient {
+            unread.remove(patient);
+        }
+        // The oldest stays.
+        unread.extend(not_read.into_iter().rev());
         let before = patient.and_then(|patient| questions.remove(patient));
         for (patient, since) in open {
             let known = before.filter(|before| before.wall == since);

@@ -89,7 +89,7 @@ impl Ward {
     }
 
     /// From the number `first` on, a computer has all up to `delivered`, and the patient has seen all up to `read`.
-    pub(super) async fn mark(
+    pub(in crate::ward) async fn mark(
         &self,
         patient: &PatientId,
         computer: Vec<u8>,

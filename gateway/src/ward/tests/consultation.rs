@@ -83,6 +83,23 @@ async fn a_question_waits_over_a_restart_and_a_standby_and_is_an_alarm_until_som
 }
 
 #[tokio::test]
+async fn a_bed_tells_of_the_oldest_message_that_its_patient_has_not_read() {
+    let (mut bed, patient) = (Bed::new().await, id("P001"));
+    let since = async |ward: &Ward| ward.patients().await.unwrap().remove(0).unread_since;
+    let first = answers(&bed.ward).await;
+    let oldest = since(&bed.ward).await;
+    bed.wait(60);
+    let second = answers(&bed.ward).await;
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    assert!(oldest.is_some() && since(&bed.ward).await == oldest);
+    bed.ward.mark(&patient, vec![1], first, first, first).await.unwrap();
+    assert!(since(&bed.ward).await > oldest);
+    bed.ward.withdraw(&patient, second, &nurse("Ann")).await.unwrap();
+    assert_eq!(since(&bed.ward).await, None, "a withdrawal is nothing to read");
+}
+
+#[tokio::test]
 async fn a_message_that_crosses_a_question_does_not_answer_it() {
     let bed = Bed::new().await;
     let question = asks(&bed.ward).await;

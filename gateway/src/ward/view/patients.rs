@@ -78,6 +78,9 @@ pub struct PatientView {
     /// Since when a message of the patient waits for an answer, RFC 3339; absent: none does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub question_since: Option<String>,
+    /// When the clinic wrote the oldest message that the patient has not read, RFC 3339; absent: they have read all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unread_since: Option<String>,
 }
 
 /// The newest of a quantity.

@@ -101,6 +101,7 @@ export async function discharge(id) {
   const unread = sent.filter((one) => !one.cancels && !one.cancelled_by && Date.parse(one.expires) > Date.now()
     && (one.no_computer.includes(id) || one.unread.some(({ patient }) => patient === id)));
   const open = [...(bed?.question_since ? [t("discharge.question", { time: moment(bed.question_since) })] : []),
+    ...(bed?.unread_since ? [t("unread.since", { time: moment(bed.unread_since) })] : []),
     ...unread.map(({ kind, text }) => `${t("not_read")}: ${kind === "emergency" ? `${t("emergency")} ` : ""}"${text}"`),
     ...(bed?.needs ?? []).filter(({ priority, condition }) => priority === "low" && condition !== "question").map((alarm) => said(alarm))];
   const hasWearable = live.wearables.some(({ patient, origin, brokered }) => patient === id && !origin && !brokered);
