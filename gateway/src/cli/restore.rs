@@ -182,6 +182,7 @@ fn on_screen(restored: &Restored, start: &str) -> String {
     let steps = [
         "Lead the clinic's address or name to this machine. Nobody who is in the backup has to be paired anew. What wearables still hold comes by itself; the journal says what is missing.",
         "Tell the staff: beds may show \"ALARM: some vitals are missing\", for what came after the backup was made. That ends by itself, 10 minutes after the gap was found. The journal may say that a batch \"does not follow the one before: one was lost or altered\". The restore is the cause of both.",
+        "Emergencies and announcements that were sent after the backup was made are not known here, and cannot be called off; patients still see them. Send again what still holds, and tell them what is over: gateway alert, gateway message",
         "Give it a backup of its own: gateway backup DIR. The same twelve words open it.",
         "If it had a settings file, bring that, too, and start with --config FILE: none is in the backup.",
         "Whoever was admitted or discharged after the backup was made must be entered again, before anybody new: ids that were given since are given anew, to other people. Give each the id that they had: gateway patient add \"NAME\" --patient ID",

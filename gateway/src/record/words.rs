@@ -164,5 +164,6 @@ fn became_of(message: &MessageView) -> String {
         let lacks = if file.received == Some(file.size) { "" } else { ", did not arrive whole" };
         format!("; file {} ({}{lacks})", file.name, bytes(file.size.into()))
     });
-    state + &file.unwrap_or_default()
+    let written = message.written.as_ref().map(|time| format!("written {}; ", exactly(time)));
+    written.unwrap_or_default() + &state + &file.unwrap_or_default()
 }
