@@ -420,11 +420,16 @@ impl QuantityView {
     /// Why it has no value, for people.
     #[must_use]
     pub fn why_not(&self) -> Option<&str> {
-        match &self.reading {
-            ReadingView::Measured(_) => None,
-            ReadingView::NoReading { reason } if *reason == Reason::NO_BEAT.to_string() => Some(NO_BEAT),
-            ReadingView::NoReading { reason } => Some(reason),
-        }
+        /// Where the protocol's word is not a nurse's; the pages say the same.
+        const PLAINLY: [(Reason, &str); 5] = [
+            (Reason::NO_BEAT, NO_BEAT),
+            (Reason::LEAD_OFF, "electrode off"),
+            (Reason::LOW_PERFUSION, "weak pulse"),
+            (Reason::MOTION, "moving"),
+            (Reason::SATURATED, "sensor at its end"),
+        ];
+        let ReadingView::NoReading { reason } = &self.reading else { return None };
+        Some(PLAINLY.iter().find(|(known, _)| known.to_string() == *reason).map_or(reason, |(_, said)| said))
     }
 
     /// `SpO2 97.6 %` or `SpO2 -- finger off`.

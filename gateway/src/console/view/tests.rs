@@ -473,7 +473,7 @@ fn a_missing_number_says_why_on_the_ward_where_nothing_is_more_urgent() {
     let mut newer = sample(2, START);
     newer.quantities[1] = no_reading("SpO2", Reason::LOW_PERFUSION);
     hear(&mut missing, "P001", newer, START);
-    assert_shows(&drawn(&mut missing, (80, 24), START), &["SpO2: low perfusion"]);
+    assert_shows(&drawn(&mut missing, (80, 24), START), &["SpO2: weak pulse"]);
     assert!(!has_red(&mut missing, START));
 }
 
