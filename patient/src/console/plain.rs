@@ -158,7 +158,10 @@ impl Plain {
         if self.asked != screen.question {
             self.asked = screen.question;
             if let Some(question) = screen.question {
-                print(&format!("{} Type y for yes; Enter alone means no.", question.said()))?;
+                print(&format!(
+                    "{} Type y for yes; Enter alone means no.",
+                    question.said(screen.call.as_ref())
+                ))?;
             }
         }
         Ok(())

@@ -75,15 +75,17 @@ pub(super) enum Question {
 
 impl Question {
     /// With what follows from a yes.
-    pub(super) const fn said(self) -> &'static str {
-        match self {
+    pub(super) fn said(self, call: Option<&Call>) -> String {
+        let said = match self {
             Self::Close => {
                 "Close this program? Then no messages come to this computer, emergencies neither, until you start it again."
             }
             Self::Leave => {
                 "Get no more messages? Then none come to this computer, emergencies neither, until you press r."
             }
-        }
+        };
+        let is_unheard = matches!(call, Some(Call::Sent | Call::NotReached { .. }));
+        if is_unheard { format!("YOUR CALL FOR HELP HAS NOT ARRIVED. {said}") } else { said.into() }
     }
 }
 

@@ -511,6 +511,16 @@ fn who_types_help_in_sentences_calls_for_it() {
 }
 
 #[test]
+fn whoever_closes_the_program_hears_of_a_call_that_has_not_arrived() {
+    for (call, is_told) in [(Call::Sent, true), (Call::Heard, false)] {
+        let mut screen = connected();
+        screen.call = Some(call);
+        key(&mut screen, KeyCode::Char('q'), NOW);
+        assert_eq!(look(&mut screen, SIZE, NOW).contains("HAS NOT ARRIVED"), is_told);
+    }
+}
+
+#[test]
 fn a_call_that_nobody_can_pass_on_says_at_once_whom_to_call() {
     let mut screen = connected();
     screen.see(&AgentEvent::Stopped { message: "No.".into() }, NOW);

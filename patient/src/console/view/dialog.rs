@@ -8,14 +8,20 @@ use ratatui::{
 };
 
 use super::{Palette, put, rows};
-use crate::console::state::Question;
+use crate::{agent::Call, console::state::Question};
 
-pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, question: Question, palette: Palette) {
+pub(super) fn draw(
+    frame: &mut Frame<'_>,
+    area: Rect,
+    question: Question,
+    call: Option<&Call>,
+    palette: Palette,
+) {
     let keys = match question {
         Question::Close => "y\u{a0}close    N\u{a0}stay",
         Question::Leave => "y\u{a0}get\u{a0}none    N\u{a0}go\u{a0}on",
     };
-    let text = format!("{}\n\n{keys}", question.said());
+    let text = format!("{}\n\n{keys}", question.said(call));
     let style = palette.warning();
     let rows: Vec<Line<'_>> = [Line::default()].into_iter().chain(rows(&text, area, style)).collect();
     let height = u16::try_from(rows.len() + 1).unwrap_or(u16::MAX).min(area.height);

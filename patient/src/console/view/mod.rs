@@ -95,7 +95,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, screen: &Screen, palette: Palette, now
         sheet::draw(frame, area, &sheet, beside(screen, area, palette, now), screen.reading.top)
     });
     if let Some(question) = screen.question {
-        dialog::draw(frame, area, question, palette);
+        dialog::draw(frame, area, question, screen.call.as_ref(), palette);
     }
     Shown { talk, ..shown }
 }
