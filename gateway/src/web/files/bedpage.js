@@ -158,20 +158,20 @@ export function bedPage(main, id) {
       lacks("score.due", news2.due), lacks("score.missing", news2.missing.filter((part) => !news2.due.includes(part))),
       news2.next && h("p", {}, t("observe.again", { time: moment(news2.next) })),
       table([t("sign"), t("value"), t("points"), t("from")], rows),
-      (news2.observed ?? []).length > 0 && table([t("observed"), "NEWS2", t("what"), t("who")], (news2.observed ?? []).slice(0, SHOWN).map(pastRow)),
+      (news2.observed ?? []).length > 0 && table([t("observed"), "NEWS2", t("what")], (news2.observed ?? []).slice(0, SHOWN).map(pastRow)),
       h("div", { class: "buttons" }, may("order") && h("button", { onclick: () => order(news2.scale === 2 ? 1 : 2) }, t(news2.scale === 2 ? "scale.end" : "scale.order"))));
   }
 
   /** @param {Observed} past */
   function pastRow({ number: which, time, risk, total, observation, by, withdrawn_by: name }) {
     const [when, what] = [moment(time), observed(observation)];
-    if (name) return [when, "--", [h("s", {}, what), " ", h("b", {}, t("observed.withdrawn", { name }))], by];
+    if (name) return [when, "--", [h("s", {}, what), ` · ${by} `, h("strong", {}, t("observed.withdrawn", { name }))]];
     const withdraw = () => request(t("observed.withdraw.sure", { who: live.whoIs(id) }), [], t("observed.withdraw"), async () => {
       await ask("withdraw_observation", { patient: id, number: which });
       await showScore();
     }, [h("b", {}, `${when}: ${what}.`), " ", t("observed.withdraw.hint")]);
-    return [when, h("span", { class: "score", "data-risk": risk }, total ?? "?"), what,
-      [by, may("observe") && h("div", { class: "buttons" }, h("button", { "aria-label": `${t("observed.withdraw")}: ${when}`, onclick: withdraw }, t("observed.withdraw")))]];
+    return [when, h("span", { class: "score", "data-risk": risk }, total ?? "?"),
+      [`${what} · ${by}`, may("observe") && h("div", { class: "buttons" }, h("button", { "aria-label": `${t("observed.withdraw")}: ${when}`, onclick: withdraw }, t("observed.withdraw")))]];
   }
 
   const observe = () => request(`${t("observe")}: ${live.whoIs(id)}`, OBSERVED.map((field) => ({
