@@ -200,6 +200,10 @@ impl Verb {
                     let whose = |id: &String| {
                         worn.iter().find(|one| one.id == *id).map_or("its patient", |one| &one.patient)
                     };
+                    let instead = whom::worn_by(&worn, &name).map(|wears| {
+                        let what = if kind == ClientKind::Patient { "computer of" } else { "device called" };
+                        format!("nothing was revoked: no {what} {name} is paired; {wears}")
+                    });
                     let request = Request::Revoke { kind: kind.to_string(), name };
                     let said = |id: &String| match kind {
                         ClientKind::Patient => {
@@ -211,7 +215,12 @@ impl Verb {
                             whose(id)
                         ),
                     };
-                    common.print(&request, said).await.map(done)
+                    common.print(&request, said).await.map(done).map_err(|stop| match instead {
+                        Some(said) if stop.code() == Some("unknown") => {
+                            Stop::new(Exit::Failed, said).coded("unknown")
+                        }
+                        _ => stop,
+                    })
                 }
                 Self::Second { verb, common } => Box::pin(second::second(verb, common)).await,
                 Self::TakeOver { common, yes } => Box::pin(second::take_over(&common, yes)).await.map(done),

@@ -60,10 +60,15 @@ pub(super) async fn meant(
     else {
         return Ok(Some(typed));
     };
-    Err(Stop::new(
-        Exit::Failed,
-        format!("no wearable called {unknown} is paired; `gateway wearables` lists them"),
-    ))
+    let next = worn_by(&wearables, unknown).unwrap_or_else(|| "`gateway wearables` lists them".into());
+    Err(Stop::new(Exit::Failed, format!("no wearable called {unknown} is paired; {next}")))
+}
+
+/// For whoever typed a patient where a device is meant.
+pub(super) fn worn_by(wearables: &[WearableView], typed: &str) -> Option<String> {
+    let worn = wearables.iter().filter(|wearable| wearable.patient.eq_ignore_ascii_case(typed));
+    let names: Vec<&str> = worn.map(|wearable| wearable.name.as_deref().unwrap_or(&wearable.id)).collect();
+    (!names.is_empty()).then(|| format!("the patient {typed} wears {}: type that", names.join(", ")))
 }
 
 /// What is to be revoked: a patient's computer or a device.

@@ -153,6 +153,25 @@ test("images that others publish come and go on an open page, and a higher versi
   await counts.waitFor({ state: "detached" });
 });
 
+test("a device that was not heard since the gateway's start is named where an image is counted", async () => {
+  const page = await phone("technician", {}, "/devices");
+  await page.getByRole("row", { name: /W1/ }).waitFor();
+  const image = { image: 1, hardware: "vitalward-sim", version: 9, verified: true, published: new Date().toISOString() };
+  await page.route("**/api/firmware", (route) => route.fulfill({ json: [image] }));
+  // As after a restart: one that is paired, and has told nothing.
+  await page.addInitScript(() => {
+    const parse = JSON.parse;
+    JSON.parse = (text) => {
+      const told = parse(text);
+      if (told?.event === "picture") told.wearables.push({ id: "1", name: "AWAY", patient: "P001", connected: false, since: null, status: null, set: null });
+      return told;
+    };
+  });
+  await page.reload();
+  await page.getByText(/have it, NOT KNOWN of these, .*: AWAY/).waitFor();
+  await page.context().close();
+});
+
 test("a device that does not answer is tried again or given up; in development all is simulated", async () => {
   const [page, { program, shown }] = [await phone("technician"), await wearable("W3")];
   await program.stop();

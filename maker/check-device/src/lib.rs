@@ -150,7 +150,7 @@ impl CheckArgs {
 
     fn introduce(&self, address: SocketAddr, bench: &Bench) -> Result<(), Stop> {
         let code = bench.code().to_string();
-        self.tell(&format!("Waiting for a wearable on {address}. Pair it with the code {code}.\n\n"))?;
+        self.tell(&format!("Waiting for a wearable on {address}. Pair it with the code {code}.\nAfter some of the gateways a device waits a minute: all of them take several minutes.\n\n"))?;
         self.tell_json(&Listening { listening: address, code })
     }
 

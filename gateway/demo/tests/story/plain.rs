@@ -109,8 +109,10 @@ fn an_id_needs_no_flag_and_is_found_in_any_case() {
     ward.verb(&["revoke", &uuid[..8]]).ended(1, &["there is no patient or device"]);
     ward.verb(&["settings", &uuid[..8], "--sample", "1s", "--upload", "1s"])
         .ended(1, &["no wearable called"]);
-    assert_eq!(ward.ask(&["revoke", "w1"]), json!(uuid));
+    ward.verb(&["settings", "P001", "--sample", "1s"]).ended(1, &["P001 wears W1"]);
     assert_eq!(ward.ask(&["revoke", "p001"]), "P001");
+    ward.verb(&["revoke", "P001"]).ended(1, &["no computer of P001", "P001 wears W1"]);
+    assert_eq!(ward.ask(&["revoke", "w1"]), json!(uuid));
 
     // But the beginning of an alert's is enough to call it off, if it is the only one.
     let (_, first) = ward.alert(&["Fire"]);

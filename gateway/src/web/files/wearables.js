@@ -34,11 +34,14 @@ function intervals({ status, set }) {
 function reach({ hardware, version, only, behind }) {
   if (behind !== undefined) return t("firmware.behind");
   const meant = live.wearables.filter(({ id, status }) => status?.hardware === hardware && (only?.includes(id) ?? true));
-  if (meant.length === 0) return t("firmware.nobody");
+  // Nobody knows what one runs that was not heard since the gateway's start. Old devices and a hospital's take no firmware.
+  const unheard = live.wearables.filter(({ id, status, origin, brokered }) => !status && !origin && !brokered && (only?.includes(id) ?? true));
+  const unknown = unheard.length > 0 && t("firmware.unheard", { names: unheard.map(called).sort().join(", ") });
+  if (meant.length === 0) return unknown || t("firmware.nobody");
   const runs = (/** @type {number} */ order) => meant.filter(({ status }) => Math.sign((status?.firmware_version ?? 0) - version) === order);
   const failed = runs(-1).filter(({ status }) => status?.update?.failed && status.update.version === version);
   return [t("firmware.have", { count: runs(0).length, all: meant.length }), runs(1).length > 0 && t("firmware.higher", { count: runs(1).length }),
-    failed.length > 0 && t("firmware.failed", { count: failed.length }), only && `${t("firmware.only")} ${meant.map(called).join(", ")}`].filter(Boolean).join(", ");
+    failed.length > 0 && t("firmware.failed", { count: failed.length }), only && `${t("firmware.only")} ${meant.map(called).join(", ")}`, unknown].filter(Boolean).join(", ");
 }
 
 /** @param {Wearable} device */
@@ -112,7 +115,7 @@ export function devices(main) {
   let published = [];
   const drawImages = () => refill(images, published.map((image) => [image, reach(image)]), () => (published.length === 0 ? [] : [h("h2", {}, t("firmware.published")),
     table([t("hardware"), t("version"), t("firmware.reach"), t("since"), ""], published.map((image) => [image.hardware, image.version,
-      [reach(image), !image.verified && h("small", {}, t("firmware.unchecked"))], moment(image.published),
+      [reach(image), image.only && h("small", {}, t("firmware.trial")), !image.verified && h("small", {}, t("firmware.unchecked"))], moment(image.published),
       may("equip") && h("button", { onclick: () => withdraw(image) }, t("firmware.withdraw"))])), h("h2", {}, t("part.devices"))]));
   // Somebody else may publish or withdraw one.
   const offered = poll("firmware", LISTED, (/** @type {Image[]} */ all) => {
