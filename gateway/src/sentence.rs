@@ -447,6 +447,7 @@ fn alarm(condition: Condition, step: &AlarmStep) -> String {
             format!("{what}: {}", alarm_step(step))
         }
         AlarmStep::Call { .. }
+        | AlarmStep::Resumed {}
         | AlarmStep::Passed { .. }
         | AlarmStep::Told { .. }
         | AlarmStep::NotTold { .. } => format!("{} ({what})", alarm_step(step)),
@@ -462,6 +463,7 @@ pub(crate) fn alarm_step(step: &AlarmStep) -> String {
         AlarmStep::Gone {} => "over now, and nobody has seen it yet".into(),
         AlarmStep::Ended {} => "over".into(),
         AlarmStep::Dismissed {} => "ended by a standby or the discharge".into(),
+        AlarmStep::Resumed {} => "the gateway runs again; it may have been over meanwhile".into(),
         AlarmStep::Call { standing: Standing::Taken { by } } => format!("{by} takes it"),
         AlarmStep::Call { standing: Standing::Asked { who } } => format!("{who} is asked to take it"),
         AlarmStep::Call { standing: Standing::Everybody {} } => "everybody is asked to take it".into(),

@@ -162,6 +162,8 @@ pub enum Step {
     Ended {},
     /// Nobody needs to watch over the patient any more.
     Dismissed {},
+    /// The gateway runs again: it may have been over meanwhile. Only in the history.
+    Resumed {},
     /// It is with somebody else than before.
     Call {
         /// With whom.

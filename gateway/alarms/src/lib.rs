@@ -87,6 +87,10 @@ impl Alarms {
             alarm.began.resume(now);
             alarm.gone.iter_mut().for_each(|gone| gone.resume(now));
             alarm.call.resume(now);
+            let is_told = matches!(alarm.history.last(), Some((_, Step::Resumed {})));
+            if alarm.gone.is_none() && !is_told {
+                alarm.change(Some(Step::Resumed {}), now);
+            }
             ((alarm.patient.clone(), alarm.condition), alarm)
         };
         Self { active: alarms.into_iter().map(resume).collect(), last, ..Self::default() }

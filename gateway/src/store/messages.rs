@@ -42,11 +42,6 @@ pub(crate) struct Marks<'a> {
     pub(crate) read: u64,
 }
 
-/// The first and the last id of one patient, or of all.
-fn between(of: Option<&PatientId>) -> [&str; 2] {
-    of.map_or(["", "~"], |patient| [patient.as_str(); 2])
-}
-
 impl View<'_> {
     /// Where a conversation ends.
     pub(crate) fn last_message(&self, patient: &PatientId) -> Result<Cursor, StoreError> {
@@ -130,20 +125,8 @@ impl View<'_> {
     ) -> Result<Vec<(PatientId, UnixMillis)>, StoreError> {
         let sql = "SELECT patient, min(time) AS time FROM messages INDEXED BY open_questions
                    WHERE answer IS NULL AND withdrawn IS NULL AND patient BETWEEN ?1 AND ?2 GROUP BY patient";
-        self.all(sql, between(of), |row| Ok((text(row, "patient")?, time(row, "time")?)))
-    }
-
-    /// When the clinic wrote what patients have not read, the oldest first: of one, or all.
-    pub(crate) fn unread_by_patients(
-        &self,
-        of: Option<&PatientId>,
-    ) -> Result<Vec<(PatientId, UnixMillis)>, StoreError> {
-        let sql = "SELECT * FROM messages INDEXED BY unread_messages
-                   WHERE patient BETWEEN ?1 AND ?2 AND from_patient = 0 AND read IS NULL AND withdrawn IS NULL ORDER BY patient, number";
-        let unread = self.all(sql, between(of), |row| Ok((text(row, "patient")?, message(row)?)))?;
-        let texts =
-            unread.into_iter().filter(|(_, one)| matches!(one.entry.content().body, Body::Text { .. }));
-        Ok(texts.map(|(patient, one)| (patient, one.time)).collect())
+        let between = of.map_or(["", "~"], |patient| [patient.as_str(); 2]);
+        self.all(sql, between, |row| Ok((text(row, "patient")?, time(row, "time")?)))
     }
 
     /// How many entries a patient has sent since then, counted up to `most`, and how many bytes of files with these.

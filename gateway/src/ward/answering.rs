@@ -10,7 +10,7 @@ use super::{
     State, Ward,
     alarms::{
         Alarm, Condition, Limits, NotTaken, Profile, Range, Senseless, Sign, Standing, State as AlarmState,
-        Times,
+        Step, Times,
     },
     ecg,
     event::rfc3339,
@@ -111,6 +111,10 @@ impl State {
         // A heart stood still until it beat again, not until somebody had seen the alarm.
         if let Some(gone) = alarm.gone {
             view.for_ms = gone.wall.0.saturating_sub(alarm.began.wall.0);
+        }
+        let was_off = alarm.history.iter().any(|(_, step)| matches!(step, Step::Resumed {}));
+        if was_off && alarm.condition.is_of_body() && alarm.gone.is_some() {
+            view.origin.get_or_insert_with(|| "perhaps shorter: the gateway was off meanwhile".into());
         }
         if is_mistake {
             view.origin = Some("after a mistaken observation".into());

@@ -59,7 +59,7 @@ fn an_alarm_is_offered_passed_on_and_taken_by_a_named_person_also_when_the_gatew
     let told = ward.ask(&["alarm", "show", &number]);
     let steps: Vec<&str> =
         told["history"].as_array().unwrap().iter().map(|step| step["step"].as_str().unwrap()).collect();
-    assert_eq!(steps, ["began", "call", "passed", "call", "call"], "{told}");
+    assert_eq!(steps, ["began", "call", "passed", "call", "resumed", "call"], "{told}");
 }
 
 #[test]

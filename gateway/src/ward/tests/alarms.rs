@@ -446,6 +446,25 @@ async fn a_battery_that_is_nearly_empty_is_an_alarm_until_it_is_charged() {
 }
 
 #[tokio::test]
+async fn a_heart_that_stood_still_across_a_restart_may_have_done_so_for_less_long() {
+    for is_restarted in [false, true] {
+        let mut bed = Bed::new().await;
+        bed.hear(BODY, &[NO_BEAT]).await;
+        bed.ward.write_journal().await.unwrap();
+        if is_restarted {
+            bed.ward = restarted(&bed.ward).await;
+        }
+        for _ in 0..30 {
+            bed.wait(1);
+            bed.hear(BODY, &[(HEART, Ok(70))]).await;
+        }
+        bed.ward.write_journal().await.unwrap();
+        let origin = bed.ward.alarm(1).await.unwrap().alarm.origin;
+        assert_eq!(origin.is_some_and(|origin| origin.starts_with("perhaps shorter")), is_restarted);
+    }
+}
+
+#[tokio::test]
 async fn a_restart_charges_no_battery() {
     let mut bed = Bed::new().await;
     let is_low =

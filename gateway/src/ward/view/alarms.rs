@@ -58,6 +58,7 @@ pub struct AlarmView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub what: Option<String>,
     /// `insecure link`: it rests on a value of an old device. `after a mistaken observation`: it got its urgency from one that was withdrawn.
+    /// `perhaps shorter: the gateway was off meanwhile`: nobody knows whether it ended during a restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
     /// The sign that it tells of, as screens call it: `HR`.
