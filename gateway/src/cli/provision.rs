@@ -223,7 +223,7 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<Exit, Stop> {
         ProvisionVerb::FactoryReset(named) => {
             let said = |ResetView { name, erased_samples }: &ResetView| {
                 format!(
-                    "{name} is erased and revoked; it had {}",
+                    "{name} is erased and revoked; it had {}. That is its own memory: the patient's record stays",
                     several(erased_samples.unwrap_or_default(), "unsent sample")
                 )
             };

@@ -47,6 +47,11 @@ impl Names {
         }
     }
 
+    /// Of somebody who was erased.
+    pub(super) fn forget(&mut self, id: &str) {
+        self.former.remove(id);
+    }
+
     /// Whether somebody is a patient now.
     pub(super) fn is_here(&self, id: &str) -> bool {
         self.here.contains_key(id)

@@ -173,6 +173,7 @@ impl State {
                     (status.storage, status.storage_damaged) = (*health, damaged.clone());
                 }
             }
+            Happening::PatientErased { patient, .. } => self.names.forget(patient.as_str()),
             Happening::Stopping { .. } => self.lose(now),
             _ => {}
         }

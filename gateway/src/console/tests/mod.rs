@@ -458,6 +458,18 @@ fn nobody_is_written_to_in_the_bed_of_who_has_left() {
     assert_eq!(state.chosen().unwrap().id, "P003", "the neighbour");
 }
 
+#[test]
+fn the_name_of_who_was_erased_leaves_a_screen_that_is_open() {
+    let mut state = three();
+    let patients: Vec<PatientView> = state.patients.iter().filter(|bed| bed.id != "P002").cloned().collect();
+    state.see(picture(patients, Vec::new()), START);
+    assert_eq!(state.names.get("P002"), "Ben Carr (P002)");
+    let erased =
+        Happening::PatientErased { patient: "P002".parse().unwrap(), by: crate::api::By::program("a test") };
+    state.see(erased.into(), START);
+    assert_eq!(state.names.get("P002"), "P002");
+}
+
 /// As `three`, with a heart that has stopped in room 12.
 fn alarmed() -> State {
     let mut state = three();

@@ -167,6 +167,7 @@ function take(event) {
       pass({ event: "missed" });
       break;
     default:
+      if (event.event === "patient_erased") names.delete(event.patient);
       pass(event);
       if (isForWard(event)) note({ at: Date.now(), said: event.said, care: event.care, tone: event.tone, patient: event.patient ?? null });
   }
