@@ -14,10 +14,16 @@ use crate::{
     control::Request,
     record::samples::csv,
     ward::{event::SampleView, pairing::PAGE},
+    when,
 };
 
 /// Parts between two words about how far it is.
 const PARTS_PER_REPORT: u32 = 20;
+
+/// A sample that came so long after it was taken may have come after newer ones.
+const LATE_MS: u64 = 30_000;
+const LATE_ONES: &str =
+    "These came last, some of them late: others may be newer. All of a time: gateway vitals";
 
 /// How samples are printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +56,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
     // On a terminal the samples themselves show how far it is.
     let is_unseen = !io::stdout().is_terminal();
     let (mut printed, mut before, mut number_width, mut says_skin) = (0, None, None, None);
+    let mut has_late = false;
     for part in 1.. {
         let wanted = PAGE.min(last - printed);
         let patient = asked.patient.to_string();
@@ -75,8 +82,14 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
             let said = "the running gateway is older than this program and gives no more at once; restart it, then ask again";
             return Err(Stop::new(Exit::Failed, said));
         }
-        let ended =
-            if is_last && asked.form == Form::Json { put.and_then(|()| writeln!(out, "]")) } else { put };
+        has_late |= !has_time && samples.iter().any(came_late);
+        let ended = put.and_then(|()| match asked.form {
+            Form::Json if is_last => writeln!(out, "]"),
+            Form::Short | Form::All if is_last && has_late => {
+                writeln!(out, "{LATE_ONES} {} --since 1h", asked.patient)
+            }
+            _ => Ok(()),
+        });
         match ended.and_then(|()| if is_last { out.flush() } else { Ok(()) }) {
             // A reader that had enough is no error.
             Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
@@ -91,6 +104,11 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
     Ok(())
 }
 
+fn came_late(sample: &SampleView) -> bool {
+    let times = when::parsed(&sample.received).zip(sample.taken_ms());
+    times.is_some_and(|(received, taken)| received.0.saturating_sub(taken) > LATE_MS)
+}
+
 /// Samples of one JSON array, whose end the caller writes.
 fn write_json(out: &mut impl Write, samples: &[SampleView], is_first: bool) -> io::Result<()> {
     if is_first {
@@ -103,4 +121,19 @@ fn write_json(out: &mut impl Write, samples: &[SampleView], is_first: bool) -> i
         serde_json::to_writer(&mut *out, sample)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::time::UnixMillis;
+
+    use super::*;
+    use crate::{console::fixtures::old_sample, ward::event::rfc3339};
+
+    #[test]
+    fn a_sample_is_late_if_it_came_long_after_it_was_taken() {
+        let sample = old_sample(false);
+        let received = rfc3339(UnixMillis(sample.taken_ms().unwrap() + 60_000));
+        assert!(!came_late(&sample) && came_late(&SampleView { received, ..sample }));
+    }
 }
