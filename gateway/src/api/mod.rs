@@ -252,6 +252,7 @@ impl Api {
                 let step = Duration::from_millis(step_ms);
                 value(&ward.trend(&patient, since, until, step).await.map_err(people)?)
             }
+            // Not through `seen`: it has ids, and no name or value.
             Request::Wearables {} => value(&ward.wearables().await.map_err(store)?),
             Request::DeviceNames {} => {
                 value(&ward.store().list(|view| view.device_names()).await.map_err(store)?)

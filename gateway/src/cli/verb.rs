@@ -322,7 +322,7 @@ pub enum Verb {
         #[arg(long, conflicts_with_all = ["which", "wearable"])]
         all: bool,
         /// Between two samples [default: as it is, at most --upload].
-        #[arg(long, value_parser = parse_duration, required_unless_present = "upload")]
+        #[arg(long, value_parser = parse_duration)]
         sample: Option<Duration>,
         /// Between two uploads; not shorter [default: as it is, at least --sample].
         #[arg(long, value_parser = parse_duration)]
@@ -408,7 +408,7 @@ pub enum Verb {
         #[command(flatten)]
         common: Common,
     },
-    /// Show a patient's vitals, newest first: the last ones, or those of a time.
+    /// Show a patient's vitals, newest first: the last that came, or those taken in a time.
     Vitals {
         /// Which gateway.
         #[command(flatten)]

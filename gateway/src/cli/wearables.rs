@@ -142,6 +142,11 @@ pub(super) async fn settings(
     upload: Option<Duration>,
     yes: bool,
 ) -> Result<(), Stop> {
+    if sample.or(upload).is_none() {
+        let said =
+            "say what to change: --sample, --upload or both. How each is set now: gateway wearables --wide";
+        return Err(Stop::new(Exit::Usage, said));
+    }
     let wanted = Wanted::new(sample, upload).map_err(|error| Stop::new(Exit::Usage, error.to_string()))?;
     let request = |name, before| {
         let Cadence { sample_ms, upload_ms } = wanted.over(before);
@@ -275,11 +280,13 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
         FirmwareVerb::Withdraw { common, image } => {
             let all: Vec<ImageView> = common.ask(&Request::Firmware {}).await?;
             let known = all.iter().find(|known| known.image == image);
-            if let Some(meant) = all.iter().find(|other| known.is_none() && other.version == image) {
-                let said = format!(
-                    "there is no image {image}, and nothing was withdrawn; version {image} for {} is image {}",
-                    meant.hardware, meant.image
-                );
+            let meant = all.iter().filter(|other| known.is_none() && other.version == image);
+            let meant: Vec<String> = meant
+                .map(|one| format!("version {image} for {} is image {}", one.hardware, one.image))
+                .collect();
+            if !meant.is_empty() {
+                let said =
+                    format!("there is no image {image}, and nothing was withdrawn; {}", meant.join(", "));
                 return Err(Stop::new(Exit::Failed, said));
             }
             let what = known.map(|known| format!(" (version {} for {})", known.version, known.hardware));

@@ -68,7 +68,8 @@ pub(super) async fn meant(
 pub(super) fn worn_by(wearables: &[WearableView], typed: &str) -> Option<String> {
     let worn = wearables.iter().filter(|wearable| wearable.patient.eq_ignore_ascii_case(typed));
     let names: Vec<&str> = worn.map(|wearable| wearable.name.as_deref().unwrap_or(&wearable.id)).collect();
-    (!names.is_empty()).then(|| format!("the patient {typed} wears {}: type that", names.join(", ")))
+    (!names.is_empty())
+        .then(|| format!("if a device is meant, it goes by its name: {typed} wears {}", names.join(", ")))
 }
 
 /// What is to be revoked: a patient's computer or a device.

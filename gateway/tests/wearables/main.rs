@@ -222,6 +222,8 @@ async fn firmware_is_offered_to_whom_it_fits_and_handed_over_on_request() {
     device.settle().await;
     assert_eq!(clinic.json(&["wearables"]).await[0]["update_withdrawn"], true);
     assert!(!clinic.verb(&["wearables", "--wide"], "").await.1.contains("v2 refused"));
+    clinic.json(&["firmware", "publish", &file, "--only", "W001"]).await;
+    assert_eq!(clinic.json(&["wearables"]).await[0].get("update_withdrawn"), None, "a trial is an offer");
 }
 
 #[tokio::test]
