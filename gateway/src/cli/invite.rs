@@ -86,10 +86,12 @@ pub(super) async fn invite(
         return json(&invited);
     }
     let where_ = sheet.map_or_else(String::new, |sheet| format!("\n\nTo print it: {}", sheet.display()));
+    let no_phone = "\n\nTELL THEM THE CLINIC'S TELEPHONE NUMBER, and write it on the sheet: their program has none. To give it one: gateway clinic --phone NUMBER";
+    let no_phone = if status.clinic.phone.is_none() { no_phone } else { "" };
     line(&format!(
         "Invitation for {name}, until {until} and for 3 tries:\n\n    {}\n\n\
          At the clinic they start the program patient and type this code. At home they type:\n  \
-         patient --invite \"{invitation}\"{where_}",
+         patient --invite \"{invitation}\"{where_}{no_phone}",
         offer.code
     ))
 }

@@ -24,6 +24,9 @@ use crate::{
     when,
 };
 
+/// In the place of a telephone number that the gateway does not know.
+const TO_FILL_IN: &str = "____________________";
+
 /// Where a computer elsewhere finds the gateway.
 pub(crate) fn address<'a>(status: &'a Status, patient: &str) -> Result<&'a str, Stop> {
     status.patients_address.as_deref().ok_or_else(|| {
@@ -71,7 +74,7 @@ pub(crate) fn sheet(name: &str, status: &Status, offer: &OfferView, line: &str, 
                     p { "While you are at the clinic, it is enough to start " b { "patient" } " and type this code:" }
                     p class="code" { (offer.code) }
                     p { "Both work until " (when::exactly(&offer.expires)) ", for one computer and " (offer.tries_left) " tries." }
-                    @if let Some(phone) = &clinic.phone { p { "If anything does not work, call us: " b class="large" { (phone) } } }
+                    p { "If anything does not work, call us: " b class="large" { (clinic.phone.as_deref().unwrap_or(TO_FILL_IN)) } }
                 }
             }
         }
