@@ -392,7 +392,7 @@ pub(crate) fn still_open(
     open.extend(
         since.map(|since| format!("Their message of {} is NOT ANSWERED.", when::shortly(since, now))),
     );
-    let unread = bed.and_then(|bed| bed.patient.unread_since.as_deref());
+    let unread = bed.and_then(|bed| bed.patient.last_unread.as_deref());
     open.extend(
         unread.map(|since| {
             format!("They have not read the clinic's message of {}.", when::shortly(since, now))

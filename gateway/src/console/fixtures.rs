@@ -143,7 +143,7 @@ pub(crate) fn patient(id: &str) -> PatientView {
         clock_ahead_ms: None,
         news2: None,
         question_since: None,
-        unread_since: None,
+        last_unread: None,
     }
 }
 

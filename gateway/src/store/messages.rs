@@ -129,6 +129,21 @@ impl View<'_> {
         self.all(sql, between, |row| Ok((text(row, "patient")?, time(row, "time")?)))
     }
 
+    /// When the clinic wrote its last message, if the patient has not read that. Whoever reads one has seen those before it.
+    pub(crate) fn last_unread(&self, patient: &PatientId) -> Result<Option<UnixMillis>, StoreError> {
+        /// A patient who has written so many since has seen it.
+        const LOOKED_AT: u32 = 20;
+        if self.unread_messages(patient, false)?.is_empty() {
+            return Ok(None);
+        }
+        let is_clinics = |one: &Message| {
+            let content = one.entry.content();
+            !content.is_patients() && matches!(content.body, Body::Text { .. }) && one.withdrawn.is_none()
+        };
+        let last = self.messages_before(patient, u64::MAX, LOOKED_AT)?.into_iter().find(is_clinics);
+        Ok(last.filter(|last| last.read.is_none()).map(|last| last.entry.content().time))
+    }
+
     /// How many entries a patient has sent since then, counted up to `most`, and how many bytes of files with these.
     pub(crate) fn sent_by_patient(
         &self,

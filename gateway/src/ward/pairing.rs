@@ -333,7 +333,7 @@ impl Ward {
         self.learn_keys().await?;
         self.learn_people().await?;
         self.learn_staff().await?;
-        self.learn_questions().await?;
+        self.learn_what_waits().await?;
         self.learn_legacy().await?;
         self.learn_hospital().await?;
         self.learn_paired().await;

@@ -204,7 +204,7 @@ impl Ward {
             waits_for_disk,
             news2: state.score_view(patient, time).map(Box::new),
             question_since: state.consultations.waits_since(patient).map(rfc3339),
-            unread_since: state.consultations.unread_since(patient).map(rfc3339),
+            last_unread: state.consultations.last_unread(patient).map(rfc3339),
         }
     }
 

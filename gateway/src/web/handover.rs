@@ -179,7 +179,7 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
             }
             (drawn)
             (table(alarms, "handover.standby", says))
-            @if let Some(since) = &patient.unread_since { p { (says.t("unread.since").replace("{time}", &says.moment(since, until))) } }
+            @if let Some(since) = &patient.last_unread { p { (says.t("unread.last").replace("{time}", &says.moment(since, until))) } }
             @for text in unread { p { (says.t("not_read")) ": " (text) } }
         }
     }

@@ -212,7 +212,7 @@ fn the_question_before_a_discharge_names_all_that_is_open() {
     let bed = &mut state.patients[2];
     bed.needs.extend([need(Condition::NoPulse, "no pulse found"), need(Condition::Battery, "battery 9 %")]);
     bed.question_since = Some(rfc3339(START.wall));
-    bed.unread_since = Some(rfc3339(START.wall));
+    bed.last_unread = Some(rfc3339(START.wall));
     state.messages = vec![AlertReport { no_computer: vec!["P001".into()], ..report(1, &[]) }];
     keys(&mut state, "/anna\nd");
     let text = question(&state).1;

@@ -129,6 +129,7 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
             ("d", "discharge"),
             ("?", "help"),
             talk,
+            ("z", "withdraw"),
         ],
         Some(
             Screen::Computers { .. } | Screen::Refusals { .. } | Screen::Shifts { .. } | Screen::Help { .. },

@@ -89,7 +89,7 @@ impl From<StoreError> for ConsultError {
 pub(super) struct Consultations {
     /// Since when patients wait for an answer.
     questions: BTreeMap<PatientId, Moment>,
-    /// Since when they have not read what the clinic wrote.
+    /// When the clinic wrote its last message to those who have not read it.
     unread: BTreeMap<PatientId, UnixMillis>,
     /// What the journal was told of late that somebody was shown.
     shown: Vec<(Monotonic, Happening)>,
@@ -112,7 +112,7 @@ impl Consultations {
         self.questions.get(patient).map(|since| since.wall)
     }
 
-    pub(super) fn unread_since(&self, patient: &PatientId) -> Option<UnixMillis> {
+    pub(super) fn last_unread(&self, patient: &PatientId) -> Option<UnixMillis> {
         self.unread.get(patient).copied()
     }
 }
@@ -145,24 +145,29 @@ fn told(patient: &PatientId, step: ConsultationStep, by: Option<&By>) -> Happeni
 
 impl Ward {
     /// At the start.
-    pub(super) async fn learn_questions(&self) -> Result<(), StoreError> {
-        self.learn_questions_of(None).await
+    pub(super) async fn learn_what_waits(&self) -> Result<(), StoreError> {
+        self.learn_what_waits_of(None).await
     }
 
     /// Of two at once the later one stays.
-    async fn learn_questions_of(&self, patient: Option<&PatientId>) -> Result<(), StoreError> {
+    async fn learn_what_waits_of(&self, patient: Option<&PatientId>) -> Result<(), StoreError> {
         let (_alone, of) = (self.refreshing.lock().await, patient.cloned());
-        let read = self
-            .store
-            .read(move |view| Ok((view.open_questions(of.as_ref())?, view.unread_by_patients(of.as_ref())?)));
-        let (open, not_read) = read.await?;
+        let beds: Vec<PatientId> =
+            patient.map_or_else(|| self.state().people.keys().cloned().collect(), |one| vec![one.clone()]);
+        let read = self.store.read(move |view| {
+            // A damaged entry holds up neither the start nor a question; its conversation tells of it.
+            let last = |whose| (view.last_unread(&whose).ok().flatten(), whose);
+            Ok((view.open_questions(of.as_ref())?, beds.into_iter().map(last).collect::<Vec<_>>()))
+        });
+        let (open, last) = read.await?;
         let (now, mut state) = (self.now(), self.state());
         let Consultations { questions, unread, .. } = &mut state.consultations;
-        if let Some(patient) = patient {
-            unread.remove(patient);
+        for (written, whose) in last {
+            match written {
+                Some(written) => unread.insert(whose, written),
+                None => unread.remove(&whose),
+            };
         }
-        // The oldest stays.
-        unread.extend(not_read.into_iter().rev());
         let before = patient.and_then(|patient| questions.remove(patient));
         for (patient, since) in open {
             let known = before.filter(|before| before.wall == since);
@@ -189,8 +194,8 @@ impl Ward {
         if happened.is_empty() {
             return Ok(done);
         }
-        if let Err(error) = self.learn_questions_of(Some(patient)).await {
-            tracing::error!(%error, %patient, "whether a question waits could not be read");
+        if let Err(error) = self.learn_what_waits_of(Some(patient)).await {
+            tracing::error!(%error, %patient, "what waits in a conversation could not be read");
         }
         // What the patient's program did itself is no news to it.
         let is_news =

@@ -83,20 +83,20 @@ async fn a_question_waits_over_a_restart_and_a_standby_and_is_an_alarm_until_som
 }
 
 #[tokio::test]
-async fn a_bed_tells_of_the_oldest_message_that_its_patient_has_not_read() {
+async fn a_bed_tells_of_the_clinics_last_message_until_its_patient_has_read_it() {
     let (mut bed, patient) = (Bed::new().await, id("P001"));
-    let since = async |ward: &Ward| ward.patients().await.unwrap().remove(0).unread_since;
+    let unread = async |ward: &Ward| ward.patients().await.unwrap().remove(0).last_unread;
     let first = answers(&bed.ward).await;
-    let oldest = since(&bed.ward).await;
+    let earlier = unread(&bed.ward).await;
     bed.wait(60);
     let second = answers(&bed.ward).await;
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
-    assert!(oldest.is_some() && since(&bed.ward).await == oldest);
-    bed.ward.mark(&patient, vec![1], first, first, first).await.unwrap();
-    assert!(since(&bed.ward).await > oldest);
+    assert!(earlier.is_some() && unread(&bed.ward).await > earlier, "an old one hides no new one");
     bed.ward.withdraw(&patient, second, &nurse("Ann")).await.unwrap();
-    assert_eq!(since(&bed.ward).await, None, "a withdrawal is nothing to read");
+    assert_eq!(unread(&bed.ward).await, earlier);
+    bed.ward.mark(&patient, vec![1], first, first, first).await.unwrap();
+    assert_eq!(unread(&bed.ward).await, None, "a withdrawal is nothing to read");
 }
 
 #[tokio::test]

@@ -78,9 +78,9 @@ pub struct PatientView {
     /// Since when a message of the patient waits for an answer, RFC 3339; absent: none does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub question_since: Option<String>,
-    /// When the clinic wrote the oldest message that the patient has not read, RFC 3339; absent: they have read all.
+    /// When the clinic wrote its last message, RFC 3339; absent: the patient has read that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub unread_since: Option<String>,
+    pub last_unread: Option<String>,
 }
 
 /// The newest of a quantity.

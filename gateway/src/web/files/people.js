@@ -75,6 +75,7 @@ export async function pairing(patient, kind) {
     const how = code ? "pair.wearable.waits" : valid_ms ? "pair.home.how" : `pair.${kind}.how`;
     const [state, cancel] = [h("p", { role: "status" }), h("button", {}, t("pair.cancel"))];
     const open = h("div", { class: "steps" }, h("p", { class: "code" }, offer.code), h("p", {}, t(how)),
+      valid_ms && !live.status?.clinic?.phone && h("p", { class: "warning" }, t("pair.no_phone")),
       valid_ms && h("p", {}, invitation(patient, "button main")),
       kind === "patient" && !valid_ms && h("p", {}, address ? h("code", {}, `patient --invite "${live.status.doctor}@${address} ${offer.code}"`) : t("pair.only_here", { doctor: live.status?.doctor })),
       h("p", {}, t("pair.until", { time: moment(offer.expires), tries: offer.tries_left })));
@@ -101,7 +102,7 @@ export async function discharge(id) {
   const unread = sent.filter((one) => !one.cancels && !one.cancelled_by && Date.parse(one.expires) > Date.now()
     && (one.no_computer.includes(id) || one.unread.some(({ patient }) => patient === id)));
   const open = [...(bed?.question_since ? [t("discharge.question", { time: moment(bed.question_since) })] : []),
-    ...(bed?.unread_since ? [t("unread.since", { time: moment(bed.unread_since) })] : []),
+    ...(bed?.last_unread ? [t("unread.last", { time: moment(bed.last_unread) })] : []),
     ...unread.map(({ kind, text }) => `${t("not_read")}: ${kind === "emergency" ? `${t("emergency")} ` : ""}"${text}"`),
     ...(bed?.needs ?? []).filter(({ priority, condition }) => priority === "low" && condition !== "question").map((alarm) => said(alarm))];
   const hasWearable = live.wearables.some(({ patient, origin, brokered }) => patient === id && !origin && !brokered);

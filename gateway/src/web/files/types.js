@@ -84,7 +84,7 @@
  * @property {number | null} vitals_age_ms
  * @property {News2} [news2]
  * @property {string | null} [question_since] since when a message of theirs waits for an answer
- * @property {string | null} [unread_since] when the clinic wrote what they have not read
+ * @property {string | null} [last_unread] when the clinic wrote its last message, if they have not read it
  * @property {number} told when the gateway said this, by `now()`
  */
 

@@ -37,7 +37,7 @@ function reach({ hardware, version, only, behind }) {
   // Nobody knows what one runs that was not heard since the gateway's start. Old devices and a hospital's take no firmware.
   const unheard = live.wearables.filter(({ id, status, origin, brokered }) => !status && !origin && !brokered && (only?.includes(id) ?? true));
   const unknown = unheard.length > 0 && t("firmware.unheard", { names: unheard.map(called).sort().join(", ") });
-  if (meant.length === 0) return unknown || t("firmware.nobody");
+  if (meant.length === 0) return [t("firmware.nobody"), unknown].filter(Boolean).join(", ");
   const runs = (/** @type {number} */ order) => meant.filter(({ status }) => Math.sign((status?.firmware_version ?? 0) - version) === order);
   const failed = runs(-1).filter(({ status }) => status?.update?.failed && status.update.version === version);
   return [t("firmware.have", { count: runs(0).length, all: meant.length }), runs(1).length > 0 && t("firmware.higher", { count: runs(1).length }),

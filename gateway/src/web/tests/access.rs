@@ -348,12 +348,14 @@ async fn the_handover_says_a_score_once_and_who_has_left_to_those_who_may_see_th
     let folder = tempfile::tempdir().unwrap();
     let (api, _) = divided_ward(folder.path()).await;
     do_it(&api, json!({ "verb": "observe", "patient": "P001", "observation": { "systolic": 85 } })).await;
+    do_it(&api, json!({ "verb": "message", "patient": "P001", "text": "Stop the tablets", "id": "07070707-0707-4707-8707-070707070707" })).await;
     for patient in ["P002", "P005"] {
         do_it(&api, json!({ "verb": "discharge", "patient": patient })).await;
     }
     let mut browser = Browser::new(&api);
     browser.post("/enter", &json!({ "name": "nurse", "pin": "4071" })).await;
     let page = browser.text("/handover?hours=1").await.unwrap();
+    assert!(page.contains("They have not read the clinic") && !page.contains("tablets"), "{page}");
     let (here, left) = page.split_once("Discharged during this time").unwrap();
     assert_eq!(here.matches("NEWS2 3").count() + here.matches("NEWS2: 3").count(), 1, "{here}");
     assert!(left.contains("NAME2") && !left.contains("NAME1") && !page.contains("NAME5"), "{left}");
