@@ -24,6 +24,7 @@ use crate::{
         Store, StoreError, View,
         record::{Had, Sent, Span, Walk},
     },
+    when,
 };
 
 /// Samples of a part, some 2 MB at most; and files that are opened for one.
@@ -88,9 +89,9 @@ impl Ward {
             let first = view.journal_after(0, 1)?.pop().map(|first| first.time);
             let is_archived = view.archived()?.n > 0;
             let journal_since = first.filter(|first| is_archived && *first > of.start);
-            Ok((view.walk(&id, of)?, view.had(&id)?, journal_since))
+            Ok((view.walk(&id, of)?, view.had(&id)?, journal_since, view.lives()?.own))
         });
-        let (walk, had, journal_since) = read.await?;
+        let (walk, had, journal_since, restored) = read.await?;
         let (person, limits) = (self.refresh(&patient).await?, self.limits_of(&patient).await?);
         let since = (span.start.0 > 0).then(|| rfc3339(span.start));
         let until = (span.end.0 < u64::MAX).then(|| rfc3339(span.end));
@@ -107,6 +108,8 @@ impl Ward {
         let (noted, now) = (happening.clone(), self.now().wall);
         self.store.write(move |ledger| ledger.note(&noted, now)).await?;
         self.publish(happening);
+        let came = had.iter().map(|had| had.since).chain(when::parsed(&person.admitted)).min();
+        let was_here = restored > span.start && came.is_some_and(|came| came < restored);
         let mut entries =
             vec![Entry::Record(head), Entry::Patient(person), Entry::Limits(LimitsView::new(&limits))];
         let left_out = |what: &str, why| Entry::LeftOut { what: what.into(), why, damaged: false };
@@ -117,6 +120,13 @@ impl Ward {
             let why = format!("until {} they are in the files of gateway audit export", rfc3339(since));
             left_out("any stays, earlier limits and gaps", why)
         }));
+        if was_here {
+            let why = format!(
+                "at {} the gateway was restored from a copy, which was older",
+                when::exactly(&rfc3339(restored))
+            );
+            entries.push(left_out("perhaps the last entries before a failure", why));
+        }
         entries.extend(had.into_iter().map(|Had { client, name, since, until }| Entry::Device {
             device: matches!(client, ClientId::Wearable(_)).then(|| client.to_string()),
             name,

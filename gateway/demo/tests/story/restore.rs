@@ -94,6 +94,9 @@ fn a_machine_is_thrown_away_at_noon_and_the_clinic_works_on_another_one_soon_aft
     assert!(copied.iter().all(|number| now.contains(number)) && now[0] > copied[0] + 2, "{now:?}");
     let journal = ward.verb(&["journal"]).text();
     assert!(journal.contains("was restored as it was at") && journal.contains("are missing"), "{journal}");
+    let record = ward.spot.path().join("P001.html");
+    ward.verb(&["export", "P001", "--out", record.to_str().unwrap()]).ended(0, &[]);
+    assert!(fs::read_to_string(record).unwrap().contains("the gateway was restored from a copy"));
     assert_eq!(ward.ask(&["status"])["backup"]["folder"], Value::Null, "it might be a drill");
     assert_eq!(ward.ask(&["backup", &stick])["trouble"], Value::Null);
     restoring(&ward, &words, &[]).end().ended(78, &["there is something in"]);
