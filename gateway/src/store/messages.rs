@@ -129,11 +129,14 @@ impl View<'_> {
         self.all(sql, between, |row| Ok((text(row, "patient")?, time(row, "time")?)))
     }
 
-    /// When the clinic wrote its last message, if the patient has not read that. Whoever reads one has seen those before it.
+    /// When the clinic wrote its last message, if the patient has not read that. Earlier ones are not looked for: what a replaced computer
+    /// never showed would stand for good.
     pub(crate) fn last_unread(&self, patient: &PatientId) -> Result<Option<UnixMillis>, StoreError> {
-        /// A patient who has written so many since has seen it.
+        /// Entries at the end of the conversation.
         const LOOKED_AT: u32 = 20;
-        if self.unread_messages(patient, false)?.is_empty() {
+        let sql = "SELECT number FROM messages INDEXED BY unread_messages
+                   WHERE patient = ?1 AND from_patient = 0 AND read IS NULL AND withdrawn IS NULL LIMIT 1";
+        if self.first(sql, [Text(patient)], |row| unsigned(row, "number"))?.is_none() {
             return Ok(None);
         }
         let is_clinics = |one: &Message| {

@@ -168,12 +168,16 @@ impl Ward {
     pub(crate) async fn refresh(&self, patient: &PatientId) -> Result<PersonView, PeopleError> {
         let _alone = self.refreshing.lock().await;
         let id = patient.clone();
-        let read = self.store.read(move |view| Ok((view.person(&id)?, view.equipment(&id)?)));
-        let (person, equipment) = read.await?;
+        let read = self.store.read(move |view| {
+            Ok((view.person(&id)?, view.equipment(&id)?, view.last_unread(&id).ok().flatten()))
+        });
+        let (person, equipment, unread) = read.await?;
         let person = person.ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
         let view = person_view(&person, equipment, self.now().wall);
         let mut state = self.state();
         if person.discharged.is_none() {
+            // They may have been here before the gateway's start.
+            state.consultations.learn_unread(patient, unread);
             state.people.insert(patient.clone(), person);
             state.tell_names(patient);
         } else {

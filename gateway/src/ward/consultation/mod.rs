@@ -112,6 +112,13 @@ impl Consultations {
         self.questions.get(patient).map(|since| since.wall)
     }
 
+    pub(super) fn learn_unread(&mut self, patient: &PatientId, written: Option<UnixMillis>) {
+        match written {
+            Some(written) => self.unread.insert(patient.clone(), written),
+            None => self.unread.remove(patient),
+        };
+    }
+
     pub(super) fn last_unread(&self, patient: &PatientId) -> Option<UnixMillis> {
         self.unread.get(patient).copied()
     }
@@ -161,13 +168,10 @@ impl Ward {
         });
         let (open, last) = read.await?;
         let (now, mut state) = (self.now(), self.state());
-        let Consultations { questions, unread, .. } = &mut state.consultations;
         for (written, whose) in last {
-            match written {
-                Some(written) => unread.insert(whose, written),
-                None => unread.remove(&whose),
-            };
+            state.consultations.learn_unread(&whose, written);
         }
+        let questions = &mut state.consultations.questions;
         let before = patient.and_then(|patient| questions.remove(patient));
         for (patient, since) in open {
             let known = before.filter(|before| before.wall == since);

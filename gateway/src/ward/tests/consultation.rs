@@ -100,6 +100,24 @@ async fn a_bed_tells_of_the_clinics_last_message_until_its_patient_has_read_it()
 }
 
 #[tokio::test]
+async fn who_is_admitted_again_after_a_restart_still_has_their_unread_message() {
+    let (mut bed, patient) = (Bed::new().await, id("P001"));
+    answers(&bed.ward).await;
+    bed.ward.discharge(&patient, &by()).await.unwrap();
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    bed.ward
+        .admit_person(
+            Some(patient.clone()),
+            crate::person::Details { name: Some("Patient A".into()), ..Default::default() },
+            &by(),
+        )
+        .await
+        .unwrap();
+    assert!(bed.ward.state().consultations.last_unread(&patient).is_some());
+}
+
+#[tokio::test]
 async fn a_message_that_crosses_a_question_does_not_answer_it() {
     let bed = Bed::new().await;
     let question = asks(&bed.ward).await;
