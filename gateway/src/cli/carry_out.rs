@@ -210,7 +210,8 @@ impl Verb {
                             format!("the computer of {id} is revoked; {id} stays a patient here")
                         }
                         ClientKind::Wearable => format!(
-                            "device {} is revoked: {} is not watched through it any more, and no alarm says so",
+                            "device {} is revoked: {} is not watched through it any more, and no alarm says so\n\
+                             if it was lost and turns up, erase it before it is paired again: what it measured meanwhile would go into their record",
                             called(id),
                             whose(id)
                         ),

@@ -118,7 +118,7 @@ impl Wanted {
 }
 
 /// What a wearable is set to. Of one that an earlier version paired, only its own word is known.
-fn cadence_of(wearable: &WearableView) -> Cadence {
+pub(super) fn cadence_of(wearable: &WearableView) -> Cadence {
     let told = wearable.status.as_ref().map(|told| (told.sample_ms, told.upload_ms));
     let can_be_set = |both: &(u32, u32)| [both.0, both.1].iter().all(|ms| Interval::try_from(*ms).is_ok());
     let known = wearable.set.or_else(|| told.filter(can_be_set));
@@ -295,11 +295,26 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let next = next.map(|ImageView { image, version, .. }| {
                 format!("\nimage {image} (version {version}) waited behind it: only devices below version {version} take that now, and restart")
             });
-            let [what, next] = [what, next].map(Option::unwrap_or_default);
-            let said = |image: &u32| format!("image {image}{what} is offered no more{next}\n{NO_WAY_BACK}");
+            let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
+            let kept = known.and_then(|known| kept_by(known, &wearables));
+            let [what, next, kept] = [what, next, kept].map(Option::unwrap_or_default);
+            let said =
+                |image: &u32| format!("image {image}{what} is offered no more{next}{kept}\n{NO_WAY_BACK}");
             common.print(&Request::WithdrawFirmware { image }, said).await.map(drop)
         }
     }
+}
+
+/// A line about those that have told that they run an image.
+fn kept_by(image: &ImageView, wearables: &[WearableView]) -> Option<String> {
+    let runs = |one: &&WearableView| {
+        one.status
+            .as_ref()
+            .is_some_and(|is| is.hardware == image.hardware && is.firmware_version == image.version)
+    };
+    let names: Vec<&str> =
+        wearables.iter().filter(runs).map(|one| one.name.as_deref().unwrap_or(&one.id)).collect();
+    (!names.is_empty()).then(|| format!("\nSTILL RUNNING IT: {}", names.join(", ")))
 }
 
 fn read(path: &Path, limit: usize) -> Result<Vec<u8>, Stop> {

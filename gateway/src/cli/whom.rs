@@ -8,7 +8,7 @@ use protocol::{credential::ClientKind, id::PatientId};
 use super::Common;
 use crate::{
     control::Request,
-    ward::view::{PatientView, WearableView},
+    ward::view::{PersonView, WearableView},
 };
 
 /// A patient.
@@ -75,7 +75,7 @@ pub(super) fn worn_by(wearables: &[WearableView], typed: &str) -> Option<String>
 /// What is to be revoked: a patient's computer or a device.
 pub(super) async fn client(common: &Common, typed: String) -> Result<(ClientKind, String), Stop> {
     let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
-    let patients: Vec<PatientView> = common.ask(&Request::Patients {}).await?;
+    let patients: Vec<PersonView> = common.ask(&Request::People { all: false }).await?;
     let is_wearable = wearables.iter().any(|wearable| is_called(wearable, &typed));
     let mut ids = patients.into_iter().map(|patient| patient.id).chain(common.others_patients().await?);
     let is_patient = ids.any(|id| id.eq_ignore_ascii_case(&typed));
@@ -88,7 +88,7 @@ pub(super) async fn client(common: &Common, typed: String) -> Result<(ClientKind
         }
         (false, false) => {
             let said = format!(
-                "there is no patient or device {typed}; one that is revoked is gone already. `gateway patients` and `gateway wearables` list the others"
+                "there is no patient or device {typed}; one that is revoked is gone already. `gateway patient list` and `gateway wearables` list the others"
             );
             Err(Stop::new(Exit::Failed, said))
         }

@@ -104,7 +104,10 @@ impl Ward {
     ) -> Result<ResetView, ProvisionError> {
         let device = self.find_device(name).await?;
         if !confirmed {
-            let said = format!("This revokes {} until it is provisioned again.", described(&device));
+            let said = format!(
+                "This revokes {} until it is provisioned again. No alarm says that it is missing.",
+                described(&device)
+            );
             return Err(ProvisionError::Unconfirmed(said));
         }
         self.revoke_client(device.clone(), by).await?;

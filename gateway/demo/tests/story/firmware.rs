@@ -100,4 +100,7 @@ fn a_wearable_refuses_what_another_maker_signed_and_what_is_for_other_hardware()
         .ended(0, &[]);
     assert!(ward.verb(&["firmware", "list"]).text().contains("is only for SN-1"));
     wearable.wait(&json!({"event": "update", "state": "confirmed", "version": 4}));
+    is_told(&ward, &json!({"firmware_version": 4}));
+    let tried = ward.ask(&["firmware", "list"]).as_array().unwrap().last().unwrap()["image"].to_string();
+    assert!(ward.verb(&["firmware", "withdraw", &tried]).text().contains("STILL RUNNING IT: SN-1"));
 }
