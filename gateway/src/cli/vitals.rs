@@ -9,18 +9,18 @@ use host::{
 };
 use protocol::id::PatientId;
 
-use super::{Common, moment::Moment, print, progress};
+use super::{Common, moment::Moment, print, progress, wearables::cadence_of};
 use crate::{
     control::Request,
     record::samples::csv,
-    ward::{event::SampleView, pairing::PAGE},
+    ward::{event::SampleView, pairing::PAGE, view::WearableView},
     when,
 };
 
 /// Parts between two words about how far it is.
 const PARTS_PER_REPORT: u32 = 20;
 
-/// A sample that came so long after it was taken may have come after newer ones.
+/// A sample that came so long after its upload was due may have come after newer ones.
 const LATE_MS: u64 = 30_000;
 const LATE_ONES: &str =
     "These came last, some of them late: others may be newer. All of a time: gateway vitals";
@@ -56,6 +56,11 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
     // On a terminal the samples themselves show how far it is.
     let is_unseen = !io::stdout().is_terminal();
     let (mut printed, mut before, mut number_width, mut says_skin) = (0, None, None, None);
+    let is_judged = !has_time && matches!(asked.form, Form::Short | Form::All);
+    let worn: Vec<WearableView> =
+        if is_judged { gateway.ask(&Request::Wearables {}).await? } else { Vec::new() };
+    let upload_ms =
+        |device: &str| worn.iter().find(|one| one.id == device).map_or(0, |one| cadence_of(one).upload_ms);
     let mut has_late = false;
     for part in 1.. {
         let wanted = PAGE.min(last - printed);
@@ -82,10 +87,10 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
             let said = "the running gateway is older than this program and gives no more at once; restart it, then ask again";
             return Err(Stop::new(Exit::Failed, said));
         }
-        has_late |= !has_time && samples.iter().any(came_late);
+        has_late |= is_judged && samples.iter().any(|sample| came_late(sample, upload_ms(&sample.device)));
         let ended = put.and_then(|()| match asked.form {
             Form::Json if is_last => writeln!(out, "]"),
-            Form::Short | Form::All if is_last && has_late => {
+            _ if is_last && has_late => {
                 writeln!(out, "{LATE_ONES} {} --since 1h", asked.patient)
             }
             _ => Ok(()),
@@ -104,9 +109,9 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
     Ok(())
 }
 
-fn came_late(sample: &SampleView) -> bool {
+fn came_late(sample: &SampleView, upload_ms: u32) -> bool {
     let times = when::parsed(&sample.received).zip(sample.taken_ms());
-    times.is_some_and(|(received, taken)| received.0.saturating_sub(taken) > LATE_MS)
+    times.is_some_and(|(received, taken)| received.0.saturating_sub(taken) > u64::from(upload_ms) + LATE_MS)
 }
 
 /// Samples of one JSON array, whose end the caller writes.
@@ -131,9 +136,11 @@ mod tests {
     use crate::{console::fixtures::old_sample, ward::event::rfc3339};
 
     #[test]
-    fn a_sample_is_late_if_it_came_long_after_it_was_taken() {
+    fn a_sample_is_late_if_it_came_long_after_its_upload_was_due() {
         let sample = old_sample(false);
         let received = rfc3339(UnixMillis(sample.taken_ms().unwrap() + 60_000));
-        assert!(!came_late(&sample) && came_late(&SampleView { received, ..sample }));
+        assert!(!came_late(&sample, 0));
+        let sample = SampleView { received, ..sample };
+        assert!(came_late(&sample, 1_000) && !came_late(&sample, 60_000));
     }
 }
