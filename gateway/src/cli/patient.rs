@@ -312,8 +312,8 @@ pub(super) async fn clinic(common: &Common, name: Option<String>, phone: Option<
                 .into()
         }
         ClinicView { name, phone } => {
-            let [name, phone] = [name, phone].map(|text| text.as_deref().unwrap_or("-"));
-            format!("{name}   {phone}")
+            let [name, phone] = [name, phone].map(|text| text.as_deref().unwrap_or("not entered yet"));
+            format!("name: {name}\ntelephone: {phone}")
         }
     };
     common.print(&Request::Clinic { name, phone }, said).await.map(drop)

@@ -191,7 +191,7 @@ async fn wish(
         }
         (_, Some("wrong_pin" | "locked" | "no_such_staff")) => Answer::Unproven(stop.to_string()),
         (_, Some("not_allowed")) => {
-            Answer::Refused(format!("{stop}. Press u twice to sign in as somebody else."))
+            Answer::Refused(format!("{stop}. To be somebody else, press u until it asks who you are."))
         }
         (_, Some("over")) => Answer::Refused("This alarm is over; nothing more to do.".into()),
         _ => Answer::Refused(stop.to_string()),
