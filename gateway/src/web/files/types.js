@@ -46,7 +46,7 @@
  * @property {string} [risk] what a score calls for
  * @property {number} [worst]
  * @property {boolean} [better] a score is low again, not yet for long
- * @property {string} [origin] of the value that it rests on
+ * @property {string} [origin] of the value that it rests on, or what else qualifies it
  * @property {string} [ended]
  */
 
