@@ -109,7 +109,7 @@ async fn who_is_admitted_again_after_a_restart_still_has_their_unread_message() 
     bed.ward
         .admit_person(
             Some(patient.clone()),
-            crate::person::Details { name: Some("Patient A".into()), ..Default::default() },
+            crate::person::Details { name: Some("A".into()), ..Default::default() },
             &by(),
         )
         .await
