@@ -281,6 +281,17 @@ impl Program {
     pub(crate) fn signal(&self, signal: &str) {
         let sent = Command::new("sh").args(["-c", &format!("kill -{signal} {}", self.child.id())]).status();
         assert!(sent.unwrap().success());
+        // On a busy machine its threads go on for a while, and would answer what is meant to find it frozen.
+        if signal == "STOP" {
+            until("all its threads stand", || self.running_threads(), |running| *running == 0);
+        }
+    }
+
+    fn running_threads(&self) -> usize {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id())).unwrap();
+        let states =
+            threads.flatten().filter_map(|thread| std::fs::read_to_string(thread.path().join("status")).ok());
+        states.filter(|status| !["State:\tT", "State:\tZ"].iter().any(|state| status.contains(state))).count()
     }
 
     /// Ends it without a farewell (kill -9) and waits until it is gone.
