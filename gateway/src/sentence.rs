@@ -1,5 +1,7 @@
 //! What happened, in a sentence: the same words on the console, in `gateway journal` and in the demo.
 
+mod alarm;
+
 use std::time::Duration;
 
 use protocol::{
@@ -11,6 +13,7 @@ use protocol::{
 };
 use ratatui::text::Span;
 
+pub(crate) use self::alarm::alarm_step;
 use crate::{
     happening::{
         BackupStep, Client, Happening, Heart, KeyStep, LegacyStep, Provisioning, ProvisioningStep, StaffStep,
@@ -18,7 +21,6 @@ use crate::{
     },
     store::StoreHealth,
     ward::{
-        alarms::{Condition, Priority, Standing, Step as AlarmStep},
         lives::replaced,
         view::{UpdateView, storage},
     },
@@ -189,7 +191,7 @@ impl Happening {
             }
             Self::Alarm { patient, condition, priority, step, .. } => {
                 let whose = patient.as_ref().map_or_else(|| "the gateway".into(), ToString::to_string);
-                (alarm_tone(*priority, step), format!("{whose}: {}", alarm(*condition, step)))
+                (alarm::tone(*priority, step), format!("{whose}: {}", alarm::said(*condition, step)))
             }
             Self::Silenced { seconds: 0, by } => (Tone::Plain, format!("alarms sound again, by {by}")),
             Self::Silenced { seconds, by } => {
@@ -422,56 +424,6 @@ impl Happening {
                 (Tone::Plain, parts.fold(what.clone(), |said, part| format!("{said}  {part}")))
             }
         }
-    }
-}
-
-fn alarm_tone(priority: Priority, step: &AlarmStep) -> Tone {
-    match step {
-        AlarmStep::Ended {} | AlarmStep::Call { standing: Standing::Taken { .. } } => Tone::Good,
-        AlarmStep::Gone {} | AlarmStep::Dismissed {} | AlarmStep::Told { .. } => Tone::Plain,
-        AlarmStep::NotTold { .. } => Tone::Warning,
-        _ if priority == Priority::High => Tone::Severe,
-        _ if priority == Priority::Medium => Tone::Warning,
-        _ => Tone::Plain,
-    }
-}
-
-fn alarm(condition: Condition, step: &AlarmStep) -> String {
-    let what = condition.said();
-    match step {
-        AlarmStep::Began {} => format!("ALARM: {what}"),
-        AlarmStep::Worse {} => format!("ALARM, worse than before: {what}"),
-        AlarmStep::Again {} => format!("ALARM again: {what}"),
-        AlarmStep::Ended {} => format!("the alarm \"{what}\" is over"),
-        AlarmStep::Gone {} | AlarmStep::Dismissed {} => {
-            format!("{what}: {}", alarm_step(step))
-        }
-        AlarmStep::Call { .. }
-        | AlarmStep::Resumed {}
-        | AlarmStep::Passed { .. }
-        | AlarmStep::Told { .. }
-        | AlarmStep::NotTold { .. } => format!("{} ({what})", alarm_step(step)),
-    }
-}
-
-/// What became of an alarm.
-pub(crate) fn alarm_step(step: &AlarmStep) -> String {
-    match step {
-        AlarmStep::Began {} => "it began".into(),
-        AlarmStep::Worse {} => "worse than before".into(),
-        AlarmStep::Again {} => "it is so again".into(),
-        AlarmStep::Gone {} => "over now, and nobody has seen it yet".into(),
-        AlarmStep::Ended {} => "over".into(),
-        AlarmStep::Dismissed {} => "ended by a standby or the discharge".into(),
-        AlarmStep::Resumed {} => "the gateway runs again; it may have been over meanwhile".into(),
-        AlarmStep::Call { standing: Standing::Taken { by } } => format!("{by} takes it"),
-        AlarmStep::Call { standing: Standing::Asked { who } } => format!("{who} is asked to take it"),
-        AlarmStep::Call { standing: Standing::Everybody {} } => "everybody is asked to take it".into(),
-        AlarmStep::Call { standing: Standing::Unanswered {} } => "NOBODY ANSWERS the alarm".into(),
-        AlarmStep::Passed { by, left: true } => format!("{by} is off duty, and has it no more"),
-        AlarmStep::Passed { by, .. } => format!("{by} passes it on"),
-        AlarmStep::Told { who, channel } => format!("{who} was told by {channel}"),
-        AlarmStep::NotTold { who, channel, why } => format!("{who} was NOT told by {channel}: {why}"),
     }
 }
 
