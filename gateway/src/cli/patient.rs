@@ -194,7 +194,7 @@ async fn consequences(common: &Common, patient: &str) -> Result<String, Stop> {
     }
     let worn = || wearables.iter().filter(|wearable| wearable.patient == person.id);
     for wearable in worn() {
-        let name = wearable.name.as_deref().unwrap_or(&wearable.id);
+        let name = wearable.name_or_id();
         let waiting = wearable.status.as_ref().map_or(0, |told| told.waiting);
         question += &format!(" {name} may be given to somebody else.");
         if waiting > 0 {

@@ -312,8 +312,7 @@ fn kept_by(image: &ImageView, wearables: &[WearableView]) -> Option<String> {
             .as_ref()
             .is_some_and(|is| is.hardware == image.hardware && is.firmware_version == image.version)
     };
-    let names: Vec<&str> =
-        wearables.iter().filter(runs).map(|one| one.name.as_deref().unwrap_or(&one.id)).collect();
+    let names: Vec<&str> = wearables.iter().filter(runs).map(WearableView::name_or_id).collect();
     (!names.is_empty()).then(|| format!("\nSTILL RUNNING IT: {}", names.join(", ")))
 }
 

@@ -67,7 +67,7 @@ pub(super) async fn meant(
 /// For whoever typed a patient where a device is meant.
 pub(super) fn worn_by(wearables: &[WearableView], typed: &str) -> Option<String> {
     let worn = wearables.iter().filter(|wearable| wearable.patient.eq_ignore_ascii_case(typed));
-    let names: Vec<&str> = worn.map(|wearable| wearable.name.as_deref().unwrap_or(&wearable.id)).collect();
+    let names: Vec<&str> = worn.map(WearableView::name_or_id).collect();
     (!names.is_empty())
         .then(|| format!("if a device is meant, it goes by its name: {typed} wears {}", names.join(", ")))
 }

@@ -58,6 +58,11 @@ pub struct WearableView {
 }
 
 impl WearableView {
+    /// What a verb finds it by.
+    pub(crate) fn name_or_id(&self) -> &str {
+        self.name.as_deref().unwrap_or(&self.id)
+    }
+
     /// Whether it tells nothing of itself, and can be told nothing.
     pub(crate) const fn only_sends(&self) -> bool {
         self.brokered || self.origin.is_some()
@@ -194,4 +199,35 @@ pub struct ImageView {
     /// The number of a newer image that all are offered in its place.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub behind: Option<u32>,
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::time::UnixMillis;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_image_that_is_offered_no_more_is_not_shown_as_arriving() {
+        let is_shown = |state: &str, hardware: &str, version: u32| {
+            let update = json!({ "state": state, "version": 2, "received": 0, "length": 9, "failed": false });
+            let status = json!({
+                "sample_ms": 1, "upload_ms": 1, "reconnects": 0, "waiting": 0, "lost": 0, "firmware": "",
+                "firmware_version": 1, "hardware": "x", "age_ms": 0, "update": update,
+            });
+            let hardware = hardware.parse().unwrap();
+            let image = PublishedImage {
+                image: 1,
+                hardware,
+                version,
+                length: 9,
+                verified: true,
+                published: UnixMillis(0),
+            };
+            !serde_json::from_value::<StatusView>(status).unwrap().waits_in_vain([&image].into_iter())
+        };
+        assert!(is_shown("receiving", "x", 2) && is_shown("confirmed", "x", 3));
+        assert!(!is_shown("receiving", "x", 3) && !is_shown("refused", "y", 2));
+    }
 }
