@@ -33,6 +33,7 @@ mod proof;
 mod provision;
 mod rehearsal;
 mod restore;
+mod revoke;
 mod rotate;
 mod run;
 mod second;

@@ -351,6 +351,9 @@ pub enum Happening {
         first: u64,
         /// Last missing number.
         last: u64,
+        /// When the samples before and after them were taken, RFC 3339, if that is known.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        between: Option<[String; 2]>,
     },
     /// Samples without a time, from a device that more than one patient has worn, were not stored: nobody can say whose they
     /// are.

@@ -28,6 +28,12 @@ use crate::{
 
 /// What to do with a wearable after a discharge, when no order reaches it any more.
 pub(crate) const NEXT_WEARER: &str = "A wearable can be paired with the next patient here as it is (its old samples never become theirs); before it goes elsewhere, erase it: slide its switch to Configuration, hold its button for 10 s, then press it again.";
+
+/// Why somebody was refused, for people; rows and JSON keep the words that scripts know.
+pub(crate) fn refusal(reason: &str) -> &str {
+    let is_unknown = reason == protocol::error::Fault::DeniedUnknown.to_string();
+    if is_unknown { "it was revoked, or never paired here" } else { reason }
+}
 /// Said to whoever gives a patient a second one.
 pub(crate) const SAME_BODY: &str = "Two devices of one patient must be on the same body: a heart that beats on one hides that it stopped on the other";
 
@@ -86,7 +92,7 @@ impl Happening {
                     Some(ClientId::Patient(patient)) => format!(" as {patient}"),
                     None => String::new(),
                 };
-                (Tone::Warning, format!("refused {source}{who}: {reason}"))
+                (Tone::Warning, format!("refused {source}{who}: {}", refusal(reason)))
             }
             Self::MoreRefused { count } => {
                 (Tone::Warning, format!("{} more, too many to tell one by one", several(*count, "refusal")))
@@ -104,8 +110,13 @@ impl Happening {
                         (Tone::Plain, format!("the code for {patient}'s {what} was taken back, by {by}"))
                     }
                     Step::Enrolled { .. } => (Tone::Good, format!("{patient}'s {what} is paired")),
-                    Step::Revoked { by: who, .. } => {
-                        (Tone::Plain, format!("{patient}'s {what} is revoked{}", by(who)))
+                    Step::Revoked { client, by: who, lost } => {
+                        let which = match client {
+                            Some(ClientId::Wearable(device)) => format!(" {}", name(device)),
+                            _ => String::new(),
+                        };
+                        let lost = if *lost { " as lost" } else { "" };
+                        (Tone::Plain, format!("{patient}'s {what}{which} is revoked{lost}{}", by(who)))
                     }
                 }
             }
@@ -261,8 +272,12 @@ impl Happening {
                 (Tone::Plain, format!("only browsers of this machine are let in, by {by}"))
             }
             Self::SessionsEnded { by } => (Tone::Plain, format!("all patients were disconnected, by {by}")),
-            Self::Gap { patient, device, first, last } => {
-                let said = format!("{patient}: samples {first} to {last} of {} are missing", name(device));
+            Self::Gap { patient, device, first, last, between } => {
+                let when = between
+                    .as_ref()
+                    .map_or_else(String::new, |[from, to]| format!(", between {from} and {to}"));
+                let said =
+                    format!("{patient}: samples {first} to {last} of {} are missing{when}", name(device));
                 (Tone::Warning, said)
             }
             Self::NobodysSamples { patient, device, count } => {
@@ -277,7 +292,7 @@ impl Happening {
                 let samples = several(*count, "sample");
                 (
                     Tone::Plain,
-                    format!("{samples} of {} not stored: taken while it was nobody's", name(device)),
+                    format!("{samples} of {} not stored: taken while it was lost or nobody's", name(device)),
                 )
             }
             Self::LateSamples { patient, device, count } => {
@@ -297,7 +312,7 @@ impl Happening {
             }
             Self::BrokenChain { patient, device } => {
                 let said = format!(
-                    "{patient}: a batch of {} does not follow the one before: one was lost or altered (a restore from a backup loses some), or the device's chain is wrong",
+                    "{patient}: a batch of {} does not follow the one before: one was lost or altered (a restore from a backup loses some), or the device has a fault",
                     name(device)
                 );
                 (Tone::Warning, said)

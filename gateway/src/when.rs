@@ -79,13 +79,19 @@ pub(crate) fn exactly(text: &str) -> String {
 
 /// A sentence with its times made local.
 pub(crate) fn localised(sentence: &str, now: UnixMillis) -> String {
+    with_times(sentence, |time| parsed(time).map(|time| moment(time, now)))
+}
+
+/// The same for what is read on another day: each with its date.
+pub(crate) fn dated(sentence: &str) -> String {
+    with_times(sentence, |time| parsed(time).map(|_| exactly(time)))
+}
+
+fn with_times(sentence: &str, say: impl Fn(&str) -> Option<String>) -> String {
     let word = |word: &str| {
         let bare = word.trim_end_matches([',', ')', '.', ';']);
         let tail = word.strip_prefix(bare).unwrap_or_default();
-        match parsed(bare) {
-            Some(time) => format!("{}{tail}", moment(time, now)),
-            None => word.to_owned(),
-        }
+        say(bare).map_or_else(|| word.to_owned(), |time| time + tail)
     };
     sentence.split(' ').map(word).collect::<Vec<_>>().join(" ")
 }

@@ -58,7 +58,7 @@ pub struct Args {
     pub gateway: Option<String>,
 
     /// Pair with an invitation of the clinic: its text, a file with it, or the code alone
-    #[arg(long, value_name = "TEXT|FILE", conflicts_with_all = ["pair", "gateway", "doctor"], value_parser = parse_invitation)]
+    #[arg(long, value_name = "TEXT|FILE", conflicts_with_all = ["pair", "doctor"], value_parser = parse_invitation)]
     pub invite: Option<Invitation>,
 
     /// Pair with this code; "-" reads it from standard input

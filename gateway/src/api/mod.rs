@@ -550,9 +550,15 @@ impl Api {
             Request::Hold { patient, held } => {
                 value(&ward.hold(&self.named(&patient).await?, held, by).await.map_err(people)?)
             }
-            Request::Revoke { kind, name } => value(
-                &ward.revoke(kind.parse().map_err(usage)?, &name, by).await.map_err(people)?.to_string(),
-            ),
+            Request::Revoke { kind, name, lost } => {
+                let kind = kind.parse().map_err(usage)?;
+                let id = if lost {
+                    ward.revoke_lost(kind, &name, by).await
+                } else {
+                    ward.revoke(kind, &name, by).await
+                };
+                value(&id.map_err(people)?.to_string())
+            }
             Request::TakeOver {} if replaced_since.is_none() => {
                 Err(Stop::new(Exit::Failed, "this is the gateway; no other copy has taken its place")
                     .coded("not_replaced"))

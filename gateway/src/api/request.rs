@@ -638,6 +638,9 @@ pub enum Request {
         kind: String,
         /// Its id, name or start of UUID.
         name: String,
+        /// It is lost: if a wearable turns up, what it has not sent goes into no record.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        lost: bool,
     },
     /// When this copy of the gateway, which another had replaced, became the gateway again: now, RFC 3339.
     TakeOver {},

@@ -150,7 +150,7 @@ impl Api {
             return Err(Stop::new(Exit::Failed, said).coded("not_allowed"));
         }
         let patient = match (request, request.patient()) {
-            (Request::Revoke { kind, name }, _) => match kind.parse() {
+            (Request::Revoke { kind, name, .. }, _) => match kind.parse() {
                 Ok(kind) => self.ward.owner_of(kind, name).await,
                 Err(_) => None,
             },

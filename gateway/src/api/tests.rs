@@ -32,8 +32,8 @@ async fn a_refusal_has_a_code_beside_its_sentence() {
     let folder = tempfile::tempdir().unwrap();
     let api = api(folder.path()).await;
     for (request, code) in [
-        (Request::Revoke { kind: "patient".into(), name: "P009".into() }, "unknown"),
-        (Request::Revoke { kind: "nurse".into(), name: "P009".into() }, "usage"),
+        (Request::Revoke { kind: "patient".into(), name: "P009".into(), lost: false }, "unknown"),
+        (Request::Revoke { kind: "nurse".into(), name: "P009".into(), lost: false }, "usage"),
         (Request::WithdrawFirmware { image: 7 }, "unknown"),
     ] {
         let stop = api.carry_out(request, &By::program("a test")).await.unwrap_err();

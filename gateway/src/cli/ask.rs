@@ -64,6 +64,16 @@ pub(super) async fn people(common: &Common) -> Option<Vec<PersonView>> {
     at_once(common, &Request::People { all: false }).await
 }
 
+/// A further line that names some patients, if there are any. No alarm says that somebody has no device, and no list of beds has those
+/// with nothing paired.
+pub(super) async fn those(common: &Common, label: &str, is: fn(&PersonView) -> bool) -> String {
+    // A gateway of the first release knows no such patients, nor the request.
+    let people: Vec<PersonView> = common.ask(&Request::People { all: false }).await.unwrap_or_default();
+    let mut ids: Vec<&str> = people.iter().filter(|one| is(one)).map(|one| one.id.as_str()).collect();
+    ids.sort_by_cached_key(|id| crate::console::bed::pieces(id));
+    if ids.is_empty() { String::new() } else { format!("\n{}", super::print::behind(label, &ids.join(", "))) }
+}
+
 /// The last alerts and messages, if the gateway says them at once.
 pub(super) async fn last_alerts(common: &Common) -> Vec<AlertReport> {
     const LAST: u32 = 200;

@@ -4,13 +4,12 @@ use host::{
     BoxedHere, Clock,
     exit::{Exit, Stop},
 };
-use protocol::credential::ClientKind;
 
 use super::{
     AccessVerb, StaffVerb, Verb, alarms,
     alert::{Asked, alert},
     appliance,
-    ask::{Called, device_names, not_declined},
+    ask::{Called, device_names, not_declined, those},
     backup, channels, done, invite, journal, news2,
     pairing::{network, pair},
     patient,
@@ -25,7 +24,7 @@ use super::{
 use crate::{
     control::Request,
     selftest, sentence,
-    ward::view::{AlertReport, HoursKind, PatientView, RefusalView, Status, WearableView},
+    ward::view::{AlertReport, HoursKind, PatientView, PersonView, RefusalView, Status},
     when,
 };
 
@@ -68,7 +67,12 @@ impl Verb {
                     super::line(said.trim_end()).map(done)
                 }
                 Self::Patients { common, wide } => {
-                    let said = |beds: &Vec<PatientView>| patients(beds, wide);
+                    let has_nothing = |one: &PersonView| !one.has_computer && one.wearables.is_empty();
+                    let others = match common.json {
+                        true => String::new(),
+                        false => those(&common, "NOT WATCHED, nothing is paired: ", has_nothing).await,
+                    };
+                    let said = |beds: &Vec<PatientView>| patients(beds, wide).trim_end().to_owned() + &others;
                     common.print_seen(&Request::Patients {}, said).await.map(done)
                 }
                 Self::Wearables { common, wide } => wearables::list(&common, wide).await.map(done),
@@ -177,52 +181,7 @@ impl Verb {
                 Self::Hold { common, patient, release } => {
                     store::hold(&common, patient, release).await.map(done)
                 }
-                Self::Revoke { common, whom, patient, wearable, yes } => {
-                    let (kind, name) = match (whom, patient, wearable) {
-                        (Some(whom), ..) => whom::client(&common, whom).await?,
-                        (None, Some(patient), _) => (ClientKind::Patient, patient.to_string()),
-                        (None, None, wearable) => (ClientKind::Wearable, wearable.unwrap_or_default()),
-                    };
-                    not_declined(yes, || match kind {
-                        ClientKind::Patient => format!(
-                            "Revoke the computer of {name}? No emergency reaches them any more. Their bed stays."
-                        ),
-                        ClientKind::Wearable => {
-                            format!(
-                                "Revoke {name}? Its patient is not watched through it any more, and no alarm says so."
-                            )
-                        }
-                    })?;
-                    let called = device_names(&common).await;
-                    // Afterwards it is nobody's.
-                    let worn: Vec<WearableView> =
-                        common.ask(&Request::Wearables {}).await.unwrap_or_default();
-                    let whose = |id: &String| {
-                        worn.iter().find(|one| one.id == *id).map_or("its patient", |one| &one.patient)
-                    };
-                    let instead = whom::worn_by(&worn, &name).map(|wears| {
-                        let what = if kind == ClientKind::Patient { "computer of" } else { "device called" };
-                        format!("nothing was revoked: no {what} {name} is paired; {wears}")
-                    });
-                    let request = Request::Revoke { kind: kind.to_string(), name };
-                    let said = |id: &String| match kind {
-                        ClientKind::Patient => {
-                            format!("the computer of {id} is revoked; {id} stays a patient here")
-                        }
-                        ClientKind::Wearable => format!(
-                            "device {} is revoked: {} is not watched through it any more, and no alarm says so\n\
-                             if it was lost and turns up, erase it before it is paired again: what it measured meanwhile would go into their record",
-                            called(id),
-                            whose(id)
-                        ),
-                    };
-                    common.print(&request, said).await.map(done).map_err(|stop| match instead {
-                        Some(said) if stop.code() == Some("unknown") => {
-                            Stop::new(Exit::Failed, said).coded("unknown")
-                        }
-                        _ => stop,
-                    })
-                }
+                Self::Revoke(typed) => typed.carry_out().await.map(done),
                 Self::Second { verb, common } => Box::pin(second::second(verb, common)).await,
                 Self::TakeOver { common, yes } => Box::pin(second::take_over(&common, yes)).await.map(done),
                 Self::Restore { folder, data_dir, recovery_key, only_look, json } => {

@@ -60,7 +60,7 @@ const LISTS: [&str; 6] = ["patients", "wearables", "devices", "alarms", "alerts"
 const NO_VERBS: [(&str, &str); 2] = [
     (
         "replace",
-        "for a wearable: gateway revoke W001, then: gateway pair --wearable P001 (docs/wearables.md); for a computer: gateway pair P001 --replace",
+        "for a wearable: gateway revoke W001 (--lost if it is), then: gateway pair --wearable P001 (docs/wearables.md); for a computer: gateway pair P001 --replace",
     ),
     (
         "labels",

@@ -36,6 +36,9 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 /// How often it is looked whether it has.
 const LOOK: Duration = Duration::from_millis(100);
 
+/// Whoever has lost a disk starts the gateway first, and would take the empty ward for all that is left.
+const NEW: &str = "Write its recovery key down: gateway recovery-key. Or, if one was lost: gateway stop, then gateway restore STICK";
+
 /// Opens the console, of a gateway that is started if it does not run.
 ///
 /// # Errors
@@ -60,9 +63,7 @@ pub async fn open(form: Form, args: &RunArgs) -> Result<Exit, Stop> {
     let status: Status = target.connect().await?.ask(&Request::Status {}).await?;
     let waits = status.backup.as_ref().is_some_and(|backup| backup.recovery_key_waits);
     let welcome = match (waits, is_new) {
-        (true, true) => {
-            Some(format!("A new gateway of {}. Write its recovery key down: gateway recovery-key", start.id))
-        }
+        (true, true) => Some(format!("A new, empty gateway of {}. {NEW}", start.id)),
         (true, false) => Some("No recovery key was written down yet: gateway recovery-key".into()),
         (false, _) => None,
     };
@@ -153,7 +154,8 @@ async fn which(args: &RunArgs) -> Result<Which, Stop> {
         }
         Err(_) if args.id.is_some() => Ok(Which::Kept(args.clone())),
         Err(_) => {
-            let mut question = "No gateway is kept here yet. Which short name shall it have, such as D001?";
+            let mut question = "No gateway is kept here. If one was lost, press Ctrl-C and type: gateway restore STICK\n\
+                                Which short name shall a new one have, such as D001?";
             let id = loop {
                 match asked_for(question, "D001")?.parse() {
                     Ok(id) => break id,

@@ -17,7 +17,6 @@ use crate::{
     console::bed::{Bed, still_open},
     control::Request,
     person::Details,
-    sentence::several,
     ward::view::{ClinicView, PatientView, PersonView, WearableView},
     when,
 };
@@ -195,13 +194,13 @@ async fn consequences(common: &Common, patient: &str) -> Result<String, Stop> {
     let worn = || wearables.iter().filter(|wearable| wearable.patient == person.id);
     for wearable in worn() {
         let name = wearable.name_or_id();
-        let waiting = wearable.status.as_ref().map_or(0, |told| told.waiting);
         question += &format!(" {name} may be given to somebody else.");
-        if waiting > 0 {
-            question += &format!(
-                " {} on it not sent yet will be stored only if it is paired here again.",
-                several(waiting, "sample")
-            );
+        // How many wait, it tells only now and then.
+        let is_live = wearable.connected
+            && !wearable.overdue
+            && super::wearables::cadence_of(wearable).upload_ms <= 1_000;
+        if !is_live && !wearable.only_sends() {
+            question += " What it has not sent yet will be stored only if it is paired here again.";
         }
     }
     if !worn().all(WearableView::only_sends) {

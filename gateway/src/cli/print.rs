@@ -172,7 +172,7 @@ pub(super) fn firmware(images: &[ImageView], called: impl Fn(&str) -> String) ->
             judged.into(),
             when::exactly(&image.published),
             match image.behind {
-                Some(newer) => format!("behind {newer}"),
+                Some(newer) => format!("behind image {newer}"),
                 None if image.only.is_empty() => "all".into(),
                 None => several(image.only.len(), "wearable"),
             },
@@ -190,9 +190,14 @@ pub(super) fn refusals(refusals: &[RefusalView], called: &dyn Fn(&str) -> String
     if refusals.is_empty() {
         return "nothing was refused since the gateway started".into();
     }
-    let rows = refusals
-        .iter()
-        .map(|r| [when::exactly(&r.time), r.source.clone(), called(&r.client), r.reason.clone()]);
+    let rows = refusals.iter().map(|r| {
+        [
+            when::exactly(&r.time),
+            r.source.clone(),
+            called(&r.client),
+            crate::sentence::refusal(&r.reason).into(),
+        ]
+    });
     table(["TIME", "SOURCE", "CLIENT", "REASON"], rows)
 }
 

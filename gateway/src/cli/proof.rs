@@ -129,8 +129,7 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
         said += &format!("  and {} more: --json\n", more + 1);
     }
     if !verdict.received.is_empty() {
-        said +=
-            "  (times at which the receipts came: a computer that was not connected sent its own later)\n";
+        said += "  (times at which the receipts came: later than the reading if a computer was not connected, or sent its own again after a restore)\n";
     }
     let label = if verdict.drill { "not reached" } else { "not read" };
     for Missing { patient, reason } in &verdict.missing {

@@ -187,7 +187,7 @@ fn on_screen(restored: &Restored, start: &str) -> String {
         "If it had a settings file, bring that, too, and start with --config FILE: none is in the backup.",
         "Whoever was admitted or discharged after the backup was made must be entered again, before anybody new: ids that were given since are given anew, to other people. Give each the id that they had: gateway patient add \"NAME\" --patient ID",
         "What was paired after the backup was made is refused, and must be paired anew; gateway status names it.",
-        "Staff who were removed, and PINs, tokens and access that were ended after the backup was made, work again; observations, limits and the journal since then are lost. Check: gateway staff, gateway token list; what was lost, an earlier audit export may tell: gateway audit list FILE",
+        "Staff who were removed, and PINs, tokens and access that were ended after the backup was made, work again; alarms, observations, limits and the journal since then are lost. Check: gateway staff, gateway token list; what was lost, an earlier audit export may tell: gateway audit list FILE",
         "Patients who were erased after the backup was made are back: erase them again.",
         "With old devices or a hospital's, check whose each is and which keys are revoked: gateway keys list",
     ];

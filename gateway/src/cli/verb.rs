@@ -487,23 +487,7 @@ pub enum Verb {
         once: bool,
     },
     /// End a computer's or a device's right to connect, however it was connected.
-    Revoke {
-        /// Which gateway.
-        #[command(flatten)]
-        common: Common,
-        /// The patient whose computer it is, or the device: P001, W001.
-        #[arg(value_name = "PATIENT|DEVICE", required_unless_present_any = ["patient", "wearable"])]
-        whom: Option<String>,
-        /// The patient.
-        #[arg(long, conflicts_with_all = ["whom", "wearable"])]
-        patient: Option<PatientId>,
-        /// The device, by name or the start of its UUID.
-        #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "whom")]
-        wearable: Option<String>,
-        /// Do not ask. A script is never asked: it revokes without this, too.
-        #[arg(long)]
-        yes: bool,
-    },
+    Revoke(super::revoke::Typed),
     /// Say how the second machine stands, or set one up. Exit code 3: it is not in step.
     #[command(args_conflicts_with_subcommands = true)]
     Second {

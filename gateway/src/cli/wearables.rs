@@ -20,7 +20,7 @@ use serde::Serialize;
 
 use super::{
     Common,
-    ask::{agreed, device_names},
+    ask::{agreed, device_names, those},
     line,
     print::{firmware, interval},
 };
@@ -83,7 +83,9 @@ pub(super) async fn list(common: &Common, is_wide: bool) -> Result<(), Stop> {
     for told in all.iter_mut().filter(|one| one.update_withdrawn).filter_map(|one| one.status.as_mut()) {
         told.update = None;
     }
-    line(super::print::wearables(&all, &beds, Clock::start().now().wall, is_wide).trim_end())
+    let said = super::print::wearables(&all, &beds, Clock::start().now().wall, is_wide);
+    let without = those(common, "without a device: ", |person| person.wearables.is_empty()).await;
+    line(&(said.trim_end().to_owned() + &without))
 }
 
 /// The intervals that somebody typed.
@@ -226,6 +228,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let key = key.as_deref().map(read_public_key).transpose()?;
             // Asked first: an error would not tell whether the image is published.
             let mut wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
+            let tried: Vec<ImageView> = common.ask(&Request::Firmware {}).await?;
             let is_for_all = only.is_empty();
             if !is_for_all {
                 let ids: Vec<String> =
@@ -257,6 +260,18 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
                 ));
             }
             line(&offered.sentence(hardware, if is_for_all { "here" } else { "that you named" }))?;
+            if offered.higher > 0 {
+                line(&format!(
+                    "NOT TAKEN by {} with a higher version. {NO_WAY_BACK}",
+                    several(offered.higher, "wearable")
+                ))?;
+            }
+            if let Some(tried) = tried
+                .iter()
+                .find(|one| (&one.hardware, one.version) == (hardware, *version) && one.image != *image)
+            {
+                line(&format!("it takes the place of image {}, which was for a few", tried.image))?;
+            }
             if offered.fits + offered.unknown > 0 {
                 line(RESTARTS)?;
             }
@@ -297,9 +312,9 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             });
             let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
             let kept = known.and_then(|known| kept_by(known, &wearables));
+            let kept = kept.map(|kept| format!("{kept}\n{NO_WAY_BACK}"));
             let [what, next, kept] = [what, next, kept].map(Option::unwrap_or_default);
-            let said =
-                |image: &u32| format!("image {image}{what} is offered no more{next}{kept}\n{NO_WAY_BACK}");
+            let said = |image: &u32| format!("image {image}{what} is offered no more{next}{kept}");
             common.print(&Request::WithdrawFirmware { image }, said).await.map(drop)
         }
     }
@@ -353,6 +368,8 @@ struct Offered {
     absent: usize,
     /// They run it, or a newer one.
     up_to_date: usize,
+    /// Of those, a newer one.
+    higher: usize,
     /// Not heard since the gateway's start.
     unknown: usize,
     /// Other hardware.
@@ -369,7 +386,10 @@ impl Offered {
                 Some(is) if is.hardware != hardware => {
                     offered.others.insert(is.hardware.clone());
                 }
-                Some(is) if is.firmware_version >= version => offered.up_to_date += 1,
+                Some(is) if is.firmware_version >= version => {
+                    offered.up_to_date += 1;
+                    offered.higher += usize::from(is.firmware_version > version);
+                }
                 Some(_) => {
                     offered.fits += 1;
                     offered.absent += usize::from(!wearable.connected);
@@ -380,7 +400,7 @@ impl Offered {
     }
 
     fn sentence(&self, hardware: &str, which: &str) -> String {
-        let Self { fits, absent, up_to_date, unknown, others } = self;
+        let Self { fits, absent, up_to_date, unknown, others, .. } = self;
         let mut said = match (fits, up_to_date) {
             (0, 0) if others.is_empty() => format!("no wearable {which} has told what it is"),
             (0, 0) => {
@@ -459,6 +479,7 @@ mod tests {
             told.starts_with("offered to 2 wearables, 1 of them not connected now")
                 && told.contains("; 1 run this version or a higher one, and keep it; 1 not heard")
         );
+        assert_eq!(Offered::of("x", 7, &[newer.clone(), wearable(Some("x"), 8, true)]).higher, 1);
         assert!(said(&[newer]).contains("run this version"));
     }
 }

@@ -88,7 +88,7 @@ pub(super) async fn client(common: &Common, typed: String) -> Result<(ClientKind
         }
         (false, false) => {
             let said = format!(
-                "there is no patient or device {typed}; one that is revoked is gone already. `gateway patient list` and `gateway wearables` list the others"
+                "there is no patient or device {typed}; one that is revoked is gone already (if a lost one turns up, erase it before it is paired again). `gateway patient list` and `gateway wearables` list the others"
             );
             Err(Stop::new(Exit::Failed, said))
         }

@@ -312,7 +312,9 @@ pub(super) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
             Answer::Given { device: client.request::<LegacyDeviceView>(&request).await?.name, patient }
         }
         Ask::TakeOff { device } => {
-            client.request::<String>(&Request::Revoke { kind: "wearable".into(), name: device }).await?;
+            client
+                .request::<String>(&Request::Revoke { kind: "wearable".into(), name: device, lost: false })
+                .await?;
             Answer::TakenOff
         }
         Ask::Admit(person) => {

@@ -70,6 +70,13 @@ impl Names {
     pub(super) fn in_sentence(&self, sentence: &str, name: impl Fn(&str) -> String) -> String {
         sentence::named(sentence, |id| self.find(id).map(|_| name(id)))
     }
+
+    /// The same, but a command at its end keeps its ids: it is to be typed.
+    pub(super) fn in_prose(&self, said: &str) -> String {
+        let command = [": gateway ", "; gateway "].iter().filter_map(|begins| said.find(begins)).min();
+        let (prose, command) = said.split_at(command.unwrap_or(said.len()));
+        self.in_sentence(prose, |id| self.get(id).into()) + command
+    }
 }
 
 /// The name alone, or the id where there is none.
@@ -116,6 +123,10 @@ mod tests {
         assert_eq!(
             names.in_sentence("P001's device, of P001. Not P0011: \"P001, come\"", |id| names.get(id).into()),
             "Anna Berg's device, of Anna Berg. Not P0011: \"P001, come\""
+        );
+        assert_eq!(
+            names.in_prose("P001 has called; to see it: gateway alarms P001"),
+            "Anna Berg has called; to see it: gateway alarms P001"
         );
     }
 }

@@ -170,11 +170,11 @@ async fn flags(gateways: Vec<Running>) -> String {
 }
 
 fn not_running(where_: &str, id: Option<&str>) -> Stop {
-    let id = id.unwrap_or("D001");
+    let id = id.map_or_else(String::new, |id| format!(" --id {id}"));
     Stop::new(
         Exit::Unavailable,
         format!(
-            "no gateway runs {where_}; start one with: gateway --id {id}, or if its machine or folder was lost, with the backup: gateway restore DIR"
+            "no gateway runs {where_}; start one with: gateway{id}, or if its machine or folder was lost, with the backup: gateway restore DIR"
         ),
     )
 }

@@ -103,6 +103,9 @@ pub enum Step {
         /// Who took that back.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<By>,
+        /// Whether they said that it is lost.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        lost: bool,
     },
 }
 

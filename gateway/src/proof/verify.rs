@@ -242,7 +242,14 @@ fn verdict(head: Head, alert: &Alert, found: Vec<Option<Found>>, gateway_key: St
                     time: time.clone(),
                 }));
                 if stage < Some(if drill { Stage::Decrypted } else { Stage::Acknowledged }) {
-                    let reason = line.missing.unwrap_or_else(|| "there is no receipt".into());
+                    let reason = line.missing.unwrap_or_else(|| {
+                        if stage.is_some() {
+                            "it arrived, and nobody answered"
+                        } else {
+                            "there is no receipt"
+                        }
+                        .into()
+                    });
                     missing.push(Missing { patient: line.patient, reason });
                 }
             }

@@ -12,7 +12,7 @@ use crate::{
         alarms::Range,
         view::{EpisodeView, LimitsView, MessageKind, MessageState, MessageView},
     },
-    when::{exactly, parsed},
+    when::{dated, exactly, parsed},
 };
 
 /// An entry as a row.
@@ -73,7 +73,7 @@ impl Words {
             }
             Entry::Event { time, happening } => {
                 let (_, said) = happening.sentence(|device| self.device(&device.to_string()));
-                row("event", time, "", said, String::new())
+                row("event", time, "", dated(&said), String::new())
             }
             Entry::Observation { time, by, observation, news2, withdrawn_by, .. } => {
                 let withdrawn = withdrawn_by.as_ref().map(|name| format!("A MISTAKE, withdrawn by {name}"));

@@ -23,7 +23,7 @@ use super::{
     error::StoreError,
     ledger::{Ledger, View},
     piece::{Head, Piece, taken},
-    wearers::{was_unworn, worn_by},
+    wearers::{was_lost, was_unworn, worn_by},
 };
 
 /// How many batches a device may have sent without an acknowledgement, and so send again, and be understood. Ours sends four.
@@ -78,6 +78,11 @@ impl Neighbour {
     fn new(sample: &Sample, patient: &PatientId) -> Self {
         let since_boot_ms = sample.taken.since_boot_ms;
         Self { seq: sample.seq, boot: sample.boot, since_boot_ms, patient: patient.clone() }
+    }
+
+    /// Milliseconds from this one to a later sample of the same run.
+    fn time_to(&self, sample: &Sample) -> Option<u64> {
+        sample.taken.since_boot_ms.checked_sub(self.since_boot_ms).filter(|_| self.boot == sample.boot)
     }
 
     /// Whether this is the sample, or the device went on from this one to it.
@@ -157,7 +162,7 @@ pub struct Appended {
     /// Samples without a time from a device that more than one patient has worn: nobody can say whose they are. They were
     /// **not** stored.
     pub nobodys: usize,
-    /// Samples from between one patient and the next. They were **not** stored.
+    /// Samples from between one patient and the next, or from when the device was lost. They were **not** stored.
     pub unworn: usize,
     /// How many were there before.
     pub duplicates: usize,
@@ -165,6 +170,8 @@ pub struct Appended {
     pub counted_anew: usize,
     /// Numbers that were skipped, each first and last.
     pub gaps: Vec<(Seq, Seq)>,
+    /// When the samples on both sides of a gap were taken, by its first number; not known of one across a restart of the device.
+    pub gap_times: BTreeMap<Seq, [UnixMillis; 2]>,
     /// Whether these very samples had not come before in one batch.
     pub is_new: bool,
     /// Whether the batch follows one that is stored. If not, a batch was lost or altered on its way.
@@ -307,6 +314,7 @@ impl Ledger<'_> {
             duplicates: 0,
             counted_anew: 0,
             gaps: Vec::new(),
+            gap_times: BTreeMap::new(),
             is_new,
             chain_ok,
         };
@@ -321,9 +329,13 @@ impl Ledger<'_> {
             let is_stored = before.as_ref().is_some_and(|before| before.seq == sample.seq);
             let dated = switched_on.and_then(|switched_on| switched_on.date(sample));
             let taken = sample.taken.wall.or(dated);
-            let is_unworn = taken.is_some_and(|taken| was_unworn(&wearers, taken, received));
+            let last_that_came = before.as_ref().filter(|before| Some(before.seq) == sender.newest());
+            let since_before = last_that_came.and_then(|before| before.time_to(sample));
+            let is_lost = was_lost(&wearers, taken, received);
+            let is_unworn = is_lost || taken.is_some_and(|taken| was_unworn(&wearers, taken, received));
             let wearer = match worn_by(&wearers, taken, received).filter(|_| !is_unworn) {
                 _ if is_stored => before.map(|before| before.patient),
+                _ if is_lost => None,
                 // Numbers only grow: what comes after a sample of the present wearer is the present wearer's.
                 None => before.map(|before| before.patient).filter(|owner| *owner == appended.patient),
                 known => known.cloned(),
@@ -344,6 +356,10 @@ impl Ledger<'_> {
                 let gap = (Seq(last + 1), Seq(sample.seq.0 - 1));
                 self.append_gap(device, sender.series, gap, received)?;
                 appended.gaps.push(gap);
+                let times = taken
+                    .zip(since_before)
+                    .map(|(taken, ms)| [UnixMillis(taken.0.saturating_sub(ms)), taken]);
+                appended.gap_times.extend(times.map(|times| (gap.0, times)));
             }
             sender.came(sample, wearer.as_ref());
             if let Some(patient) = wearer {

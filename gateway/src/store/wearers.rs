@@ -1,5 +1,7 @@
 //! Whose a sample is when a wearable has changed hands.
 
+use std::time::Duration;
+
 use protocol::{
     id::{ClientId, DeviceId, KeyId, PatientId, WearableName},
     time::UnixMillis,
@@ -19,6 +21,7 @@ pub(super) struct Worn {
     pub(super) patient: PatientId,
     pub(super) is_now: bool,
     pub(super) is_erased: bool,
+    is_lost: bool,
 }
 
 /// Who of them wore the device at a time, as far as clocks tell. A device keeps its samples when it is paired anew, so they may
@@ -47,7 +50,27 @@ pub(super) fn was_unworn(wearers: &[Worn], taken: UnixMillis, received: UnixMill
     })
 }
 
+/// Whether a sample may be from when the device was lost. One without a time is, as long as what the device kept may still come.
+pub(super) fn was_lost(wearers: &[Worn], taken: Option<UnixMillis>, received: UnixMillis) -> bool {
+    const BACKLOG: Duration = Duration::from_secs(86_400);
+    wearers.iter().zip(wearers.iter().skip(1)).filter(|(one, _)| one.is_lost).any(
+        |(one, found)| match taken {
+            Some(taken) => (one.since..found.since).contains(&taken) && found.since <= received,
+            None => received.since(found.since) < BACKLOG,
+        },
+    )
+}
+
 impl Ledger<'_> {
+    /// Notes that a device which is about to be revoked is lost.
+    ///
+    /// # Errors
+    /// [`StoreError`] of the disk.
+    pub fn lose(&self, id: &ClientId) -> Result<(), StoreError> {
+        let sql = "UPDATE bindings SET is_lost = 1 WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active'";
+        self.execute(sql, params![Text(self.doctor), Text(id.kind()), Text(id)]).map(drop)
+    }
+
     /// Makes a device without a login a patient's wearable, and nobody else's; `binding` tells this time from others, as a login key would.
     pub(crate) fn bind_sender(
         &self,
@@ -84,7 +107,7 @@ impl View<'_> {
     /// All who have worn a device, in the order of their pairings.
     pub(super) fn wearers(&self, device: DeviceId) -> Result<Vec<Worn>, StoreError> {
         self.all(
-            "SELECT paired_at, ended_at, patient, state = 'active' AS is_now,
+            "SELECT paired_at, ended_at, patient, state = 'active' AS is_now, is_lost,
                     EXISTS (SELECT 1 FROM erased WHERE erased.patient = bindings.patient) AS is_erased FROM bindings
              WHERE doctor = ?1 AND kind = 'wearable' AND client = ?2 AND state != 'pending'
              ORDER BY binding",
@@ -96,6 +119,7 @@ impl View<'_> {
                     patient: text(row, "patient")?,
                     is_now: row.get("is_now")?,
                     is_erased: row.get("is_erased")?,
+                    is_lost: row.get("is_lost")?,
                 })
             },
         )

@@ -105,12 +105,12 @@ impl Ward {
         let device = self.find_device(name).await?;
         if !confirmed {
             let said = format!(
-                "This revokes {} until it is provisioned again. No alarm says that it is missing.",
+                "This revokes {} until it is provisioned again. No alarm says that it is missing. If it is lost, revoke it as lost instead: under Devices, or with gateway revoke --lost.",
                 described(&device)
             );
             return Err(ProvisionError::Unconfirmed(said));
         }
-        self.revoke_client(device.clone(), by).await?;
+        self.revoke_client(device.clone(), false, by).await?;
         Ok(ResetView { name: name_of(&device), erased_samples: None })
     }
 
@@ -142,7 +142,7 @@ impl Ward {
         self.state().link(&device.id).erasing = Some(tell);
         self.order(&device.id, &Order::Erase)?;
         let heard = answered(told).await;
-        self.revoke_client(device.clone(), by).await?;
+        self.revoke_client(device.clone(), false, by).await?;
         heard.map_err(|_| ProvisionError::PerhapsNotErased)?;
         Ok(ResetView { name: name_of(&device), erased_samples: Some(unsent) })
     }

@@ -285,17 +285,29 @@ impl Ward {
     /// # Errors
     /// [`PeopleError::NoSuchClient`], [`PeopleError::Ambiguous`], [`PeopleError::Store`]; [`PeopleError::NotRecorded`]: it holds.
     pub async fn revoke(&self, kind: ClientKind, name: &str, by: &By) -> Result<ClientId, PeopleError> {
-        self.revoke_client(self.find(kind, name).await?, by).await
+        self.revoke_client(self.find(kind, name).await?, false, by).await
+    }
+
+    /// As [`Self::revoke`], of one that is lost: if it turns up, what it has not sent goes into no record.
+    pub(crate) async fn revoke_lost(
+        &self,
+        kind: ClientKind,
+        name: &str,
+        by: &By,
+    ) -> Result<ClientId, PeopleError> {
+        self.revoke_client(self.find(kind, name).await?, true, by).await
     }
 
     pub(super) async fn revoke_client(
         &self,
         client: EnrolledClient,
+        is_lost: bool,
         by: &By,
     ) -> Result<ClientId, PeopleError> {
         let EnrolledClient { id, patient, key_id: key, .. } = client;
-        let revoked = Revoked { client: id.clone(), patient, key, by: Some(by.clone()), at: self.now().wall };
         let now = self.now();
+        let revoked =
+            Revoked { client: id.clone(), patient, key, by: Some(by.clone()), at: now.wall, is_lost };
         {
             let mut state = self.state();
             state.unwritten.revoke(revoked.clone());
@@ -351,7 +363,7 @@ impl Ward {
         state.lost_alerts = left.unrecorded.alerts > 0;
         for client in clients.into_iter().filter(|client| left.revoked.contains(&client.key_id)) {
             let EnrolledClient { id: client, patient, key_id: key, .. } = client;
-            state.unwritten.revoke(Revoked { client, patient, key, by: None, at });
+            state.unwritten.revoke(Revoked { client, patient, key, by: None, at, is_lost: false });
         }
         Ok(())
     }
@@ -363,6 +375,9 @@ impl Ward {
             if ledger.client(client)?.is_none_or(|now| now.key_id != *key || now.standing != Standing::Active)
             {
                 return Ok(());
+            }
+            if revoked.is_lost {
+                ledger.lose(client)?;
             }
             ledger.revoke(client, *at)?;
             ledger.note(&revoked.happening(), *at)

@@ -169,6 +169,7 @@ impl Ward {
         let _alone = self.refreshing.lock().await;
         let id = patient.clone();
         let read = self.store.read(move |view| {
+            view.refuse_if_erased(&id)?;
             Ok((view.person(&id)?, view.equipment(&id)?, view.last_unread(&id).ok().flatten()))
         });
         let (person, equipment, unread) = read.await?;
@@ -494,7 +495,7 @@ fn shut_out(
     let (mut gone, mut happened) = (Vec::new(), Vec::new());
     for client in ledger.clients()?.into_iter().filter(|client| client.patient == *patient) {
         if client.standing == Standing::Active {
-            let step = Step::Revoked { client: Some(client.id.clone()), by: Some(by.clone()) };
+            let step = Step::Revoked { client: Some(client.id.clone()), by: Some(by.clone()), lost: false };
             happened.push(Happening::Pairing { step, kind: client.id.kind(), patient: patient.clone() });
         }
         if !matches!(client.standing, Standing::Revoked(_)) {

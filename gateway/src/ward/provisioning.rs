@@ -93,7 +93,9 @@ pub(crate) enum ProvisionError {
     NoneToErase(String),
     #[error("it was paired without a certificate; re-provision it to give it one")]
     NoCertificate,
-    #[error("the device is not connected; switch it on first. One that is lost is revoked by a reset")]
+    #[error(
+        "the device is not connected; switch it on first. One that is lost is revoked: gateway revoke DEVICE --lost"
+    )]
     NotConnected,
     #[error("the device's program cannot be told this; update it, or do it at the device")]
     TakesNoOrders,

@@ -50,12 +50,17 @@ pub(super) struct Revoked {
     pub(super) key: KeyId,
     pub(super) by: Option<By>,
     pub(super) at: UnixMillis,
+    pub(super) is_lost: bool,
 }
 
 impl Revoked {
     pub(super) fn happening(&self) -> Happening {
         Happening::Pairing {
-            step: Step::Revoked { client: Some(self.client.clone()), by: self.by.clone() },
+            step: Step::Revoked {
+                client: Some(self.client.clone()),
+                by: self.by.clone(),
+                lost: self.is_lost,
+            },
             kind: self.client.kind(),
             patient: self.patient.clone(),
         }

@@ -214,6 +214,7 @@ fn remarks(device: DeviceId, appended: &Appended) -> Vec<Happening> {
         device,
         first: *first,
         last: *last,
+        between: appended.gap_times.get(&Seq(*first)).map(|times| times.map(rfc3339)),
     }));
     remarks
 }

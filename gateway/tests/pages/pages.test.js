@@ -221,7 +221,7 @@ test("a patient at home gets an invitation to print, and a code that was used is
   await page.getByRole("button", { name: "Go on" }).click();
   const code = await page.locator("dialog .code").textContent();
   await page.screenshot({ path: join(pictures, "invite.png") });
-  const [sheet] = await Promise.all([page.context().waitForEvent("page"), page.getByRole("link", { name: "Invitation to print" }).click()]);
+  const [sheet] = await Promise.all([page.context().waitForEvent("page"), page.getByRole("dialog").getByRole("link", { name: "Invitation to print" }).click()]);
   await sheet.getByText("For Dora <b>Eng").waitFor();
   await sheet.screenshot({ path: join(pictures, "invitation.png"), fullPage: true });
   const port = clinic.at.patients.split(":")[1];
@@ -416,6 +416,22 @@ test("the requests are what they are described as", { skip: process.env.SCHEMATH
   } finally {
     await other.close();
   }
+});
+
+test("the list of patients follows who comes and whose computer is on, also after a reload", async () => {
+  const page = await owner();
+  await go(page, "/patients");
+  await page.getByRole("row", { name: /Anna Berg/ }).waitFor();
+  const { id } = JSON.parse(ward.ask("patient", "add", "Newcomer", "--json"));
+  const says = (name) => page.getByRole("row", { name: /Newcomer/ }).getByRole("cell", { name, exact: true }).waitFor();
+  await says("no computer");
+  const computer = await ward.computer(id);
+  await says("on");
+  await page.reload();
+  await says("on");
+  await computer.stop();
+  await says("off");
+  await page.context().close();
 });
 
 // The last: it ends the gateway.

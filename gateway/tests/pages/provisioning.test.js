@@ -287,3 +287,16 @@ test("a certificate is renewed at once; a reset and a factory reset only after t
     await at.locator("tr", { hasText: name }).getByText("Not Provisioned").waitFor();
   }
 });
+
+test("a device is revoked as lost, and Devices says who is left without one", async () => {
+  const page = await phone("technician", {}, "/devices");
+  const row = page.getByRole("row", { name: /W2/ });
+  await press(row, "Revoke");
+  await page.getByLabel("It is lost or stolen").check();
+  await isForEverybody(page, "lost");
+  await press(page.getByRole("dialog"), "Revoke");
+  await row.waitFor({ state: "detached" });
+  assert.match(ward.ask("journal"), /device W2 is revoked as lost, by technician/);
+  for (const { id } of JSON.parse(ward.ask("wearables", "--json"))) ward.ask("revoke", "--wearable", id);
+  await page.getByText(/^Without a device: .*Patient A/).waitFor();
+});

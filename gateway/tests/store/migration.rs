@@ -51,30 +51,24 @@ const WITHOUT_PAGES: &str = "
     ALTER TABLE identity DROP COLUMN on_network;
     ALTER TABLE identity DROP COLUMN certificates;";
 
-/// Undoes the newest migration but those.
 pub(crate) const WITHOUT_DRILLS: &str = "DROP TABLE drills;";
 
-/// Undoes the one before it.
 pub(crate) const WITHOUT_ALARMS: &str = "
     DROP TABLE alarms;
     ALTER TABLE patients DROP COLUMN limits;
     ALTER TABLE identity DROP COLUMN alarm_times;
     CREATE INDEX journal_of_hearts ON journal (doctor, n);";
 
-/// Undoes the one before it.
 pub(crate) const WITHOUT_STAFF: &str = "DROP TABLE staff; DROP TABLE duty; DROP TABLE access;";
 
-/// Undoes the one before it.
 pub(crate) const WITHOUT_PATIENTS: &str = "
     DROP INDEX journal_of_hearts;
     DROP TABLE patients;
     ALTER TABLE identity DROP COLUMN clinic;
     ALTER TABLE identity DROP COLUMN phone;";
 
-/// Undoes the one before it.
 pub(crate) const WITHOUT_BACKUP: &str = "DROP TABLE copied_files; DROP TABLE backup;";
 
-/// Undoes those before it.
 pub(crate) const WITHOUT_BLOCKS: &str = "
     DROP VIEW places;
     ALTER TABLE identity DROP COLUMN latest_life;
@@ -89,7 +83,6 @@ pub(crate) const WITHOUT_BLOCKS: &str = "
     DROP INDEX wearables_of_patient;
     ALTER TABLE identity DROP COLUMN life;";
 
-/// Undoes the one before them.
 pub(crate) const WITHOUT_JOURNAL: &str = "
     DROP TABLE readers;
     DROP TABLE journal;
@@ -98,7 +91,7 @@ pub(crate) const WITHOUT_JOURNAL: &str = "
     WHEN NEW.n IS NOT (SELECT coalesce(max(n), 0) + 1 FROM audit)
     BEGIN SELECT RAISE(ABORT, 'audit rows follow one another'); END;";
 
-/// Undoes those before it but the first.
+/// Undoes the oldest migrations but the first.
 const BACK: &str = "
     PRAGMA foreign_keys = OFF;
     DROP INDEX audit_of_updates;
@@ -130,11 +123,13 @@ const BACK: &str = "
     PRAGMA user_version = 1;";
 
 #[expect(clippy::cast_possible_wrap, reason = "numbers of tests are small")]
-/// Takes a closed database back to the first release, and gives device 1 of `P001` these batches in its form.
+/// Takes a closed database back to the first release, and gives device 1 of `P001` these batches in its form. A new migration is undone
+/// at the top of the list.
 pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
     let db = folder.by_hand();
     db.execute_batch(
         &[
+            "ALTER TABLE bindings DROP COLUMN is_lost;",
             WITHOUT_PARTNERS,
             WITHOUT_CHANNELS,
             WITHOUT_KEYS,
@@ -221,7 +216,7 @@ async fn a_ward_from_before_the_newest_migrations_is_all_there_after_them() {
     assert_eq!((more.acknowledged, more.duplicates, more.chain_ok), (Seq(4), 1, true));
     store.close().await;
     let version: u32 = folder.by_hand().query_row("PRAGMA user_version", [], |row| row.get(0)).unwrap();
-    assert_eq!(version, 29);
+    assert_eq!(version, 30);
     let db = folder.by_hand();
     let indexes = "SELECT count(*) FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'batches'";
     for (question, answer) in [("PRAGMA integrity_check", "ok"), (indexes, "0")] {

@@ -65,6 +65,7 @@ async fn a_gap_is_reported_and_what_comes_late_is_stored() {
     assert_eq!(append(&store, &batch([0; 32], [10])).await.gaps, []);
     let gapped = append(&store, &batch([0; 32], [13, 14, 20])).await;
     assert_eq!(gapped.gaps, [(Seq(11), Seq(12)), (Seq(15), Seq(19))]);
+    assert_eq!(gapped.gap_times[&Seq(15)], [UnixMillis(NOW.0 - 6_000), NOW]);
     assert_eq!(gapped.acknowledged, Seq(20));
     let late = append(&store, &batch([0; 32], [12])).await;
     assert_eq!((late.acknowledged, late.stored.len(), late.gaps), (Seq(12), 1, vec![]));
@@ -222,26 +223,42 @@ async fn samples_that_come_late_are_those_of_who_wore_the_device_then() {
 
 #[tokio::test]
 async fn what_a_lost_device_measured_is_not_its_last_patients_when_another_gets_it() {
-    for (next, unworn, of_the_first) in [("P002", 1, &[1][..]), ("P001", 0, &[3, 2, 1])] {
-        let folder = Folder::new();
-        let store = with_wearable(&folder).await;
-        let again = client(ClientId::Wearable(device(1)), 2);
-        let mut handed = offer("BCD-EFG-HJ3", ClientKind::Wearable, &patient(next));
-        handed.expires = after(70);
-        let mut sent = batch([0; 32], 1..=3);
-        for (sample, minutes) in sent.samples.iter_mut().zip([5, 30, 61]) {
-            sample.taken.wall = Some(after(minutes));
-        }
-        let appended = store.write(move |ledger| {
-            ledger.revoke(&again.id, after(10))?;
-            ledger.create_offer(&handed)?;
-            ledger.enrol_pending(&again, None, handed.code.selector, after(60))?;
-            ledger.confirm_enrolment(&again.id, again.login.key_id(), after(60))?;
-            ledger.append_vitals(device(1), &sent, None, after(62))
-        });
-        let appended = appended.await.unwrap();
-        assert_eq!((appended.unworn, appended.nobodys, appended.acknowledged), (unworn, 0, Seq(3)));
-        let found = store.read(|view| view.last_vitals(&patient("P001"), 10)).await.unwrap();
-        assert_eq!(found.iter().map(|found| found.sample.seq.0).collect::<Vec<_>>(), of_the_first);
+    assert_eq!(found_again("P002", false).await, (1, vec![2, 1]));
+    assert_eq!(found_again("P001", false).await, (0, vec![4, 3, 2, 1]));
+}
+
+#[tokio::test]
+async fn what_a_device_that_was_revoked_as_lost_had_not_sent_is_in_no_record() {
+    assert_eq!(found_again("P002", true).await, (2, vec![1]));
+    assert_eq!(found_again("P001", true).await, (2, vec![4, 1]));
+}
+
+/// P001's device has sent a sample, is revoked at minute 10 and paired for `next` at minute 60. Then it sends those of the minutes 5, 30
+/// and 61. How many were nobody's, and which are P001's.
+async fn found_again(next: &str, is_lost: bool) -> (usize, Vec<u64>) {
+    let folder = Folder::new();
+    let store = with_wearable(&folder).await;
+    let again = client(ClientId::Wearable(device(1)), 2);
+    let mut handed = offer("BCD-EFG-HJ3", ClientKind::Wearable, &patient(next));
+    handed.expires = after(70);
+    let first = batch([0; 32], 1..=1);
+    let mut sent = batch(first.hash(), 2..=4);
+    for (sample, minutes) in sent.samples.iter_mut().zip([5, 30, 61]) {
+        sample.taken.wall = Some(after(minutes));
     }
+    let appended = store.write(move |ledger| {
+        ledger.append_vitals(device(1), &first, None, NOW)?;
+        if is_lost {
+            ledger.lose(&again.id)?;
+        }
+        ledger.revoke(&again.id, after(10))?;
+        ledger.create_offer(&handed)?;
+        ledger.enrol_pending(&again, None, handed.code.selector, after(60))?;
+        ledger.confirm_enrolment(&again.id, again.login.key_id(), after(60))?;
+        ledger.append_vitals(device(1), &sent, None, after(62))
+    });
+    let appended = appended.await.unwrap();
+    assert_eq!((appended.nobodys, appended.acknowledged), (0, Seq(4)));
+    let found = store.read(|view| view.last_vitals(&patient("P001"), 10)).await.unwrap();
+    (appended.unworn, found.iter().map(|found| found.sample.seq.0).collect())
 }

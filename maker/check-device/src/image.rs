@@ -13,6 +13,9 @@ use rand_core::Rng as _;
 
 use super::bench::Outcome;
 
+/// What is seen of a device that passes only because it takes no image.
+pub(crate) const NO_UPDATES: &str = "it takes no updates at all, so signatures and versions were not tried";
+
 /// The gateway's number of the image.
 const IMAGE: u32 = 1;
 /// What nobody signed.
@@ -96,7 +99,7 @@ impl Offer {
             Refusal::NOT_NEWER | Refusal::ROLLED_BACK if self.signed => None,
             // What a device says that takes no images at all; earlier ones say that it is for other hardware, which it is not.
             Refusal::NO_MAKER | Refusal::OTHER_HARDWARE => {
-                return Ok("it takes no updates at all, so signatures and versions were not tried".into());
+                return Ok(NO_UPDATES.into());
             }
             Refusal::BATTERY => Some("charge it"),
             Refusal::BUSY => Some("wait until what it runs is confirmed"),

@@ -126,7 +126,7 @@ impl CheckArgs {
         let chosen = |case: &&Case| **case == Case::Good || self.only.is_empty() || self.only.contains(case);
         let (mut rows, all) = (Vec::new(), Case::ALL.iter().filter(chosen).count());
         for case in Case::ALL.iter().filter(chosen) {
-            self.tell(&format!("  {:<18} ", case.name()))?;
+            self.tell(&format!("{:>2}/{all}  {:<18} ", rows.len() + 1, case.name()))?;
             let outcome = case.play(&mut bench).await;
             if *case == Case::Good && bench.no_show() {
                 self.tell("no device\n")?;
@@ -174,7 +174,9 @@ impl CheckArgs {
         let failed: Vec<&Row> = rows.iter().filter(|row| !row.passed).collect();
         let passed = rows.len() - failed.len();
         let who = device.as_deref().unwrap_or("the device");
-        self.tell(&format!("\n{who}: {passed} of {} passed\n", rows.len()))?;
+        let untried = rows.iter().find(|row| row.seen == image::NO_UPDATES);
+        let untried = untried.map_or_else(String::new, |row| format!(", but {}", row.seen));
+        self.tell(&format!("\n{who}: {passed} of {} passed{untried}\n", rows.len()))?;
         for Row { name, gateway, device_must, seen, .. } in &failed {
             self.tell(&format!(
                 "\n{name}: the gateway {gateway}.\n  The device must {device_must}.\n  Seen: {seen}.\n"

@@ -120,6 +120,13 @@ pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &R
             format!("Your clinic signed a record of {size} entries on {signed}, and has shown ANOTHER one since.")
         }
     }));
+    // Also if nothing is missing of what this computer had seen: it cannot miss what it never saw.
+    if let Some(head) = memory.head.as_ref().filter(|head| head.life.0 > 0) {
+        said.push(format!(
+            "On {} your clinic went on from a copy of its data. Entries of shortly before that MAY BE MISSING in this list.",
+            day_and_time(head.life)
+        ));
+    }
     if let Some(why) = unchecked {
         said.push(format!("NOT CHECKED just now: {why}. This is what this computer has kept."));
     }

@@ -187,6 +187,8 @@ fn a_restore_is_told_as_what_it_is() {
         (&told.json()["rows"][0]["n"], &told.json()["findings"][0]["what"]),
         (&json!(n), &json!("lost"))
     );
+    let printed = ward.spot.run("patient", &["audit", "--id", "P001"]).text();
+    assert!(printed.contains("before that MAY BE MISSING"), "{printed}");
     ward.gateway().wait(&json!({"event": "audit", "step": "disputed", "restored": true}));
     assert_eq!(ward.ask(&["status"])["audit_disputed"], Value::Null);
     assert_eq!(verified(&ward, &[], 0), json!([]));

@@ -60,6 +60,7 @@ fn a_patient_whom_the_gateway_forgot_is_told_how_to_pair_and_the_refusal_is_note
     let reasons: Vec<&str> =
         refusals.as_array().unwrap().iter().map(|r| r["reason"].as_str().unwrap()).collect();
     assert!(reasons.contains(&"no client of this id is enrolled"), "{refusals:#}");
+    assert!(ward.verb(&["refusals"]).text().contains("it was revoked"));
     for field in ["time", "source", "client", "reason"] {
         assert!(refusals[0][field].is_string(), "{refusals:#}");
     }
@@ -135,11 +136,20 @@ fn a_revoked_wearable_stops_and_keeps_its_samples() {
     assert!(Command::new("cp").arg("-a").arg(from).arg(copy.path()).status().unwrap().success());
     let wearable = ward.wearable("Watch", &["--speed", "10"]);
     wearable.wait(&json!({"event": "acknowledged"}));
-    ward.verb(&["revoke", "--wearable", "Watch"]).ended(0, &[]);
+    ward.verb(&["revoke", "--wearable", "Watch", "--lost"]).ended(0, &[]);
+    let journal = ward.ask(&["journal"]);
+    assert!(journal.as_array().unwrap().iter().any(|row| row["lost"] == true), "{journal}");
     wearable
         .end()
         .ended(78, &["does not take this wearable (any more)", "The samples taken so far are kept."]);
     assert_eq!(ward.ask(&["wearables"]), json!([]));
+    ward.ask(&["patient", "add", "New", "--patient", "P777"]);
+    for (list, said) in
+        [("wearables", "without a device: P001, P777"), ("patients", "nothing is paired: P777")]
+    {
+        let listed = ward.verb(&[list]).text();
+        assert!(listed.contains(said), "{listed}");
+    }
     ward.wearable("Watch", &[]).end().ended(78, &["not paired yet"]);
     // Outside a session nobody vouches for a refusal, so it ends nothing.
     let line = ["--name", "Watch", "--gateway", &ward.wearables, "--headless"];

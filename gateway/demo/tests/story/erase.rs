@@ -99,7 +99,12 @@ fn an_erased_patient_is_found_neither_in_the_database_nor_in_the_backup_and_the_
     assert_eq!((&again["wiped"], &again["in_backup"]), (&json!(true), &json!(false)));
 
     // Nobody becomes P001 again, and their computer gets no further with what it keeps.
-    for verb in [&["patient", "add", "New", "--patient", "p001"][..], &["pair", "P001"], &["hold", "P001"]] {
+    for verb in [
+        &["patient", "add", "New", "--patient", "p001"][..],
+        &["pair", "P001"],
+        &["hold", "P001"],
+        &["patient", "show", "P001"],
+    ] {
         ward.verb(verb).ended(1, &["P001 was erased"]);
     }
     assert_eq!(ward.ask(&["patient", "add", "New"])["id"], "P003");

@@ -120,3 +120,18 @@ fn what_a_release_wrote_is_all_there_and_its_programs_go_on_without_a_new_pairin
         }
     }
 }
+
+#[test]
+fn todays_verbs_list_and_revoke_at_a_released_gateway_that_still_runs() {
+    for release in all() {
+        let instead = format!("shift; exec {} \"$@\"", release.join("gateway").display());
+        let ward = Ward::launched(Spot::new(), &["sh", "-c", &instead, "sh"], &[]);
+        let _patient = ward.pair("P001", &[]);
+        let _wearable = ward.pair_wearable("W1", "P001", &[]);
+        for list in ["patients", "wearables"] {
+            ward.verb(&[list]).ended(0, &[]);
+        }
+        let said = ward.verb(&["revoke", "--wearable", "W1", "--lost"]).text();
+        assert!(said.contains("is revoked") && said.contains("erase it first"), "{said}");
+    }
+}

@@ -230,7 +230,7 @@ fn verbs_without_a_gateway_say_how_to_start_one() {
         &["vitals", "--patient", "P001"],
     ];
     for verb in verbs {
-        spot.run("gateway", verb).ended(69, &["no gateway runs here; start one with: gateway --id D001"]);
+        spot.run("gateway", verb).ended(69, &["no gateway runs here; start one with: gateway, or"]);
     }
     spot.run("gateway", &["status", "--id", "D007"])
         .ended(69, &["no gateway runs for D007; start one with: gateway --id D007"]);

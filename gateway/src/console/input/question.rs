@@ -177,7 +177,10 @@ pub(in crate::console) fn wording(question: &Question, state: &State, now: Now) 
                 state,
                 patient,
                 now,
-                &["Nobody is called to them until then, not even if the heart stops."],
+                &[
+                    "Nobody is called to them until then, not even if the heart stops.",
+                    "Their own screen does not say so: tell them.",
+                ],
             ),
         ),
         Question::WithdrawObservation { patient, said, .. } => (

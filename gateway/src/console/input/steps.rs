@@ -328,7 +328,11 @@ fn form(about: About, Details { name, room, phone, born, notes }: Details) -> Fo
 fn fill(state: &mut State, mut form: Form, key: KeyEvent, now: Now) -> Act {
     let last = form.lines.len().saturating_sub(1);
     match key.code {
-        KeyCode::Enter if form.at == last && matches!(form.about, About::Observed(_)) => {
+        // A mistake is said in its line, not after the last.
+        KeyCode::Enter
+            if matches!(form.about, About::Observed(_))
+                && (form.at == last || form.lines.get(form.at).is_some_and(is_wrong)) =>
+        {
             return observed(state, form, now);
         }
         KeyCode::Enter if form.at == last => {
@@ -371,6 +375,13 @@ fn fill(state: &mut State, mut form: Form, key: KeyEvent, now: Now) -> Act {
     Act::Nothing
 }
 
+/// Whether a line of an observation cannot be understood, or be true.
+fn is_wrong(line: &Line) -> bool {
+    let text = line.field.text().trim();
+    let alone = OBSERVED.map(|label| if label == line.label { text.to_owned() } else { String::new() });
+    !text.is_empty() && observed::typed(&alone).is_err()
+}
+
 /// What was typed goes to the gateway if it can be understood.
 fn observed(state: &mut State, mut form: Form, now: Now) -> Act {
     let About::Observed(patient) = form.about.clone() else { return Act::Nothing };
@@ -380,9 +391,6 @@ fn observed(state: &mut State, mut form: Form, now: Now) -> Act {
     };
     let typed = OBSERVED.map(text);
     // The cursor goes where the fault is.
-    let alone =
-        |label: &'static str| OBSERVED.map(|other| if other == label { text(label) } else { String::new() });
-    let is_wrong = |line: &Line| !text(line.label).is_empty() && observed::typed(&alone(line.label)).is_err();
     let wrong = form.lines.iter().position(is_wrong);
     form.at = wrong.unwrap_or(form.at);
     state.screens.push(Screen::Form(form));

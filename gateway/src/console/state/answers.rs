@@ -59,13 +59,19 @@ impl State {
         }
     }
 
+    /// Says why the gateway did not do something; it knows patients by id, and people here by name.
+    fn refuse(&mut self, why: &str, now: Now) {
+        let said = self.names.in_prose(&when::localised(why, now.wall));
+        self.say(Tone::Warning, said, now);
+    }
+
     /// Nobody types it all again: what the gateway refused comes back, as soon as nothing else is typed.
     pub(super) fn give_back(&mut self, now: Now) {
         if !self.is_busy()
             && let Some((typed, why)) = self.refused.pop()
         {
             self.screens.push(typed);
-            self.say(Tone::Warning, when::localised(&why, now.wall), now);
+            self.refuse(&why, now);
         }
     }
 
@@ -201,7 +207,7 @@ impl State {
             Answer::Stopping | Answer::Talked(_) => {}
             Answer::Refused(why) | Answer::Unproven(why) => {
                 self.ends_gateway = false;
-                self.say(Tone::Warning, when::localised(&why, now.wall), now);
+                self.refuse(&why, now);
                 self.give_back(now);
             }
             Answer::Gone => self.lose(now),

@@ -53,7 +53,7 @@ fn what_was_typed_comes_back_if_the_gateway_refuses_it() {
 #[test]
 fn what_is_observed_at_a_bed_is_typed_line_by_line_and_understood_before_it_is_sent() {
     let mut state = three();
-    assert_eq!(keys(&mut state, "\no120/80\nx\n\n\n\n\n\n"), Act::Nothing);
+    assert_eq!(keys(&mut state, "\no120/80\nx\n"), Act::Nothing);
     assert!(notice(&state).starts_with("Type A (alert)"), "{}", notice(&state));
     // The cursor is where the fault is.
     key(&mut state, KeyCode::Backspace);

@@ -129,7 +129,11 @@ pub(super) fn refusals(frame: &mut Frame<'_>, room: Room, state: &State, first: 
             Span::raw(format!("{}  ", when::moment_of(&refusal.time, now.wall))),
             Span::styled(format!("{}  ", cut(client, NAME)), strong()),
         ];
-        let said = format!("from {}: {}", refusal.source, when::localised(&refusal.reason, now.wall));
+        let said = format!(
+            "from {}: {}",
+            refusal.source,
+            when::localised(sentence::refusal(&refusal.reason), now.wall)
+        );
         Row::after(before, said, Style::new())
     };
     let mut rows: Vec<Row> = state.refusals.iter().map(row).collect();

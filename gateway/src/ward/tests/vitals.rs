@@ -24,6 +24,26 @@ async fn a_bed_stays_while_a_wearable_sends_for_it_though_the_patient_s_computer
 }
 
 #[tokio::test]
+async fn a_sample_without_a_time_of_a_device_that_was_lost_is_in_no_record_until_a_day_after_it_was_found() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(device) = DEVICE else { unreachable!() };
+    let _before = admitted(&ward, "ABC-DEF-GH2").await;
+    ward.revoke_lost(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test")).await.unwrap();
+    let _found = [admitted(&ward, "BCD-EFG-HJ3").await, admitted(&ward, "CDE-FGH-JK4").await];
+    for (seq, hours, unworn) in [(1, 1, 1), (2, 25, 0)] {
+        let taken = SampleTime { since_boot_ms: seq, wall: None };
+        let sample =
+            Sample { seq: Seq(seq), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
+        let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
+        let received = ward.now().wall + Duration::from_secs(hours * 3_600);
+        let appended = ward.store.write(move |ledger| ledger.append_vitals(device, &batch, None, received));
+        let appended = appended.await.unwrap();
+        assert_eq!((appended.unworn, appended.stored.len()), (unworn, 1 - unworn));
+    }
+}
+
+#[tokio::test]
 async fn a_gateway_that_has_just_started_deletes_nothing_by_a_clock_that_nobody_has_seen() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());

@@ -119,13 +119,22 @@ export function people(main) {
   const [list, offers] = [h("div"), h("div")];
   fill(main, h("h1", {}, t("part.patients")), h("div", { class: "buttons" }, may("admit") && h("button", { class: "main", onclick: () => admit().then(draw) }, t("admit")), handovers()), list, offers);
 
+  /** Where each patient's computer is told. @type {Map<string, HTMLElement>} */
+  let computers = new Map();
+  const showComputers = () => computers.forEach((cell, id) => {
+    const bed = live.silence() === null ? live.patients.get(id) : undefined;
+    say(cell, bed ? t(!bed.has_computer ? "computer.none" : bed.connected ? "computer.on" : "computer.off") : "--");
+  });
+
   async function draw() {
     /** @type {Person[]} */
     const all = await ask("people", {});
     all.sort((a, b) => live.compare(a.id, b.id));
+    computers = new Map(all.map(({ id }) => [id, h("span")]));
+    showComputers();
     fill(list, table([t("name"), t("person.room"), t("person.phone"), t("computer"), t("part.devices"), ""], all.map((person) => [
       [h("a", { href: `/bed/${encodeURIComponent(person.id)}` }, person.name ?? person.id), h("small", {}, person.id)], person.room ?? "", person.phone ?? "",
-      person.has_computer ? t(live.patients.get(person.id)?.connected ? "computer.on" : "computer.off") : t("computer.none"), person.wearables.join(", "),
+      computers.get(person.id), person.wearables.join(", "),
       h("div", { class: "buttons" }, may("admit") && h("button", { onclick: () => editPerson(person.id).then(draw) }, t("edit")),
         may("pair") && h("button", { onclick: () => pairing(person.id, "patient").then(draw) }, t("pair.computer")),
         may("pair") && h("button", { onclick: () => pairing(person.id, "wearable").then(draw) }, t("pair.wearable")),
@@ -143,4 +152,7 @@ export function people(main) {
         h("button", { onclick: () => attempt(() => ask("cancel_offer", { code }).then(drawOffers)) }, t("pair.cancel")))])));
   };
   attempt(draw);
+  // Others admit, discharge and pair, too.
+  const ends = [live.watch(showComputers), live.hear(({ event }) => ["patient", "pairing", "provisioning", "missed"].includes(event) && draw().catch(() => undefined))];
+  return () => ends.forEach((end) => end());
 }

@@ -60,6 +60,9 @@ function showTroubles(place) {
     const names = live.wearables.filter(is).map(called).sort().join(", ");
     return names ? [t(`devices.${key}`, { names })] : [];
   });
+  const wear = new Set(live.wearables.map(({ patient }) => patient));
+  const without = [...live.patients.keys()].filter((id) => !wear.has(id)).sort(live.compare).map(live.whoIs).join("; ");
+  if (without) lines.push(t("devices.without", { names: without }));
   place.hidden = lines.length === 0;
   refill(place, lines, () => lines.map((line) => h("li", {}, line)));
 }
@@ -107,8 +110,9 @@ export function devices(main) {
   }
 
   /** @param {Wearable} device @param {string} key of its words */
-  const revoke = ({ name, id, patient }, key) => request(t(`${key}.sure`, { name: name ?? id, who: live.nameOf(patient) }), [], t(key), async () => {
-    await ask("revoke", { kind: "wearable", name: id });
+  const revoke = ({ name, id, patient }, key) => request(t(`${key}.sure`, { name: name ?? id, who: live.nameOf(patient) }),
+    key === "revoke" ? [{ name: "lost", label: t("revoke.lost"), type: "checkbox", hint: t("revoke.lost.hint") }] : [], t(key), async (values) => {
+    await ask("revoke", { kind: "wearable", name: id, lost: values["lost"] === "yes" });
   }, t(`${key}.hint`));
 
   /** What was published when it was asked last. @type {Image[]} */
