@@ -236,6 +236,14 @@ mod tests {
     }
 
     #[test]
+    fn a_name_typed_for_an_id_is_answered_with_where_the_id_stands() {
+        for verb in ["export", "vitals", "erase"] {
+            let error = command().try_get_matches_from(["gateway", verb, "Anna Berg"]).unwrap_err();
+            assert!(error.to_string().contains("gateway patient list"), "{error}");
+        }
+    }
+
+    #[test]
     fn out_names_the_file_of_every_verb_that_writes_one_and_earlier_flags_still_do() {
         for (verb, earlier) in [
             ("handover", "--html "),

@@ -120,6 +120,9 @@ pub enum Happening {
         /// Which.
         #[serde(with = "text")]
         client: ClientId,
+        /// Whose it was; older rows do not say.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        patient: Option<PatientId>,
         /// Samples that it had not sent.
         unsent: u64,
         /// By whom.

@@ -145,7 +145,7 @@ impl Happening {
             Self::CertificateRenewed { client, expires, by: who } => {
                 (Tone::Plain, format!("{} has a new certificate until {expires}{}", device(client), by(who)))
             }
-            Self::FactoryReset { client, unsent, by } => (
+            Self::FactoryReset { client, unsent, by, .. } => (
                 Tone::Warning,
                 format!(
                     "{} is told to erase itself, with {}, by {by}",

@@ -39,8 +39,9 @@ use crate::key;
 #[command(
     override_usage = "maker factory [OPTIONS] --serial <SN-...> --key <FILE> --label <FILE.svg>\n       \
                       maker factory [OPTIONS] --check <FILE.json> --key <FILE>",
-    after_help = "The device's folder is --data-dir, else $VITALWARD_HOME or ~/.local/share/vitalward, wearable-SN-...; start the\n\
-                  device with --name SN-... (or its --data-dir). Without --hardware it is a SIMULATED device, and marked so."
+    after_help = "The device's folder is --data-dir, else $VITALWARD_HOME or ~/.local/share/vitalward, wearable-SN-...; start the \
+                  device with --name SN-... (or its --data-dir). Without --hardware it is a SIMULATED device, and marked so. \
+                  It takes firmware that is signed with this key; a simulated device that was not made here takes none."
 )]
 pub struct FactoryArgs {
     /// The serial number: SN- and up to 24 of A-Z 0-9 -

@@ -169,7 +169,7 @@ impl Api {
         let flag = patient.map_or_else(String::new, |patient| format!(" --patient {patient}"));
         let next = if by.is_member() {
             format!(
-                "A doctor, an administrator or a nurse on duty can change that: gateway duty {:?} on{flag}",
+                "A doctor, an administrator, a nurse on duty, or whoever runs the gateway, at its computer, can change that: gateway duty {:?} on{flag}",
                 by.to_string()
             )
         } else {

@@ -358,7 +358,7 @@ fn verify_file(
 }
 
 /// What is left after a restore is sound, and nothing in it shows how much is gone.
-fn restored(restores: &[(u64, UnixMillis)]) -> impl Iterator<Item = String> {
+pub(super) fn restored(restores: &[(u64, UnixMillis)]) -> impl Iterator<Item = String> {
     restores.iter().map(|(n, time)| {
         let time = when::exactly(&rfc3339(*time));
         format!("RESTORED from a copy; that was done {time}, and row {n} says how old the copy was. Rows newer than the copy are lost, also of who read what; earlier exports have some, and `patient audit` those that a computer had fetched by then: at a login, or by that command")

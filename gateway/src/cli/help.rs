@@ -4,7 +4,7 @@ use std::{any::TypeId, ffi::OsString, time::Duration};
 
 use clap::{Arg, Command, CommandFactory};
 use host::{plain, text::wrap};
-use protocol::time::UnixMillis;
+use protocol::{id::PatientId, time::UnixMillis};
 
 use super::{Cli, moment::Moment};
 
@@ -84,11 +84,12 @@ pub fn command() -> Command {
     command.help_template(template).override_usage(usage)
 }
 
-/// A kind of value has one name in the help of all verbs.
+/// A kind of value has one name in the help of all verbs, and is refused in one way.
 fn alike(command: Command) -> Command {
     let named = |flag: Arg| {
         let kind = flag.get_value_parser().type_id();
         let name = match flag.get_id().as_str() {
+            _ if kind == TypeId::of::<PatientId>() => return flag.value_parser(patient),
             _ if kind == TypeId::of::<Duration>() => "TIME",
             _ if kind == TypeId::of::<Moment>() || kind == TypeId::of::<UnixMillis>() => "WHEN",
             "data_dir" => "DIR",
@@ -99,6 +100,11 @@ fn alike(command: Command) -> Command {
         flag.value_name(name)
     };
     command.mut_args(named).mut_subcommands(alike)
+}
+
+/// Patients are admitted by name, so people type that.
+fn patient(typed: &str) -> Result<PatientId, String> {
+    typed.parse().map_err(|error| format!("{error}; `gateway patient list` has the id of each name"))
 }
 
 fn grouped(command: &Command, width: usize) -> String {

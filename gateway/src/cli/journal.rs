@@ -15,6 +15,7 @@ use rustix::fs::FileType;
 
 use super::{Common, ask::Called, print::behind};
 use crate::{
+    audit::HeadView,
     control::Request,
     sentence,
     store::journal::Stream,
@@ -59,9 +60,13 @@ pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
 
 /// Follows the chain of hashes.
 pub(super) async fn verify(common: &Common) -> Result<Exit, Stop> {
+    // A released gateway knows no head.
+    let head = common.ask::<HeadView>(&Request::AuditHead { size: None }).await.ok();
+    let restored = head.iter().flat_map(|head| super::audit::restored(&head.restores));
+    let restored: String = restored.map(|line| line + "\n").collect();
     let said = |proof: &JournalProof| match proof.broken_at {
         None => format!(
-            "all {} rows are as they were written\nkeep this elsewhere, to see later that none was taken off the end: {} {}\n\
+            "all {} rows are as they were written\n{restored}keep this elsewhere, to see later that none was taken off the end: {} {}\n\
              for a signed proof: gateway audit export --out FILE",
             proof.rows, proof.rows, proof.hash
         ),

@@ -19,7 +19,6 @@ use super::{
 };
 use crate::{
     control::{Request, client::Target},
-    sentence,
     ward::view::Status,
 };
 
@@ -111,9 +110,8 @@ pub(super) async fn stop(common: &Common, yes: bool) -> Result<(), Stop> {
     }
     let status: Status = client.ask(&Request::Status {}).await?;
     agreed(yes, || {
-        let watched = sentence::patients(status.patients_connected.max(status.wearables_connected));
         format!(
-            "Stop the gateway of {}? Nobody watches over {watched} then, and no emergency is sent.",
+            "Stop the gateway of {}? Nobody watches over its patients then, and no emergency is sent.",
             status.doctor
         )
     })?;

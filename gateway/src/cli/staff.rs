@@ -126,9 +126,15 @@ pub(super) async fn staff(verb: StaffVerb) -> Result<(), Stop> {
             common.login()?;
             let pin = new_pin(&name, pin.is_some())?;
             let request = Request::AddStaff { name, role: role.to_string(), pin, again };
+            let before: Vec<MemberView> = common.ask(&Request::Staff {}).await?;
+            let reopened = if before.iter().any(|member| member.role.is_clinical()) {
+                ""
+            } else {
+                "\nfrom now on the staff take the alarms; one that somebody else had taken is open again"
+            };
             let said = |member: &MemberView| {
                 let hint = if role.is_clinical() {
-                    format!("\non duty for the ward: gateway duty {:?} on", member.name)
+                    format!("{reopened}\non duty for the ward: gateway duty {:?} on", member.name)
                 } else {
                     String::new()
                 };

@@ -223,6 +223,7 @@ pub(super) fn wearable(patient: &str) -> WearableView {
         status: Some(told(1_000)),
         update_withdrawn: false,
         worn_with_another: false,
+        has_dead_sensor: false,
         suite: Some(4),
         post_quantum: Some(true),
         copied: false,

@@ -172,7 +172,12 @@ fn all() -> Vec<Happening> {
             Some(By::program("a test")),
         )),
         Happening::CertificateRenewed { client: "P001".parse().unwrap(), expires: "then".into(), by: None },
-        Happening::FactoryReset { client: "P001".parse().unwrap(), unsent: 3, by: By::program("a test") },
+        Happening::FactoryReset {
+            client: "P001".parse().unwrap(),
+            patient: None,
+            unsent: 3,
+            by: By::program("a test"),
+        },
         Happening::ManifestImported {
             serial: "SN-1".into(),
             client: "P001".parse().unwrap(),

@@ -137,7 +137,8 @@ impl Ward {
             return Err(ProvisionError::Unconfirmed(format!("This erases {}: {lost}.", described(&device))));
         }
         // First: a device may erase itself and not be heard.
-        self.note_now(Happening::FactoryReset { client: device.id.clone(), unsent, by: by.clone() }).await?;
+        let (client, patient) = (device.id.clone(), Some(device.patient.clone()));
+        self.note_now(Happening::FactoryReset { client, patient, unsent, by: by.clone() }).await?;
         let (tell, told) = oneshot::channel();
         self.state().link(&device.id).erasing = Some(tell);
         self.order(&device.id, &Order::Erase)?;

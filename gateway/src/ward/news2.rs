@@ -395,15 +395,15 @@ pub enum Risk {
 }
 
 impl Risk {
-    /// What it calls for.
+    /// What it calls for, as something to do: the gateway calls no doctor.
     #[must_use]
     pub const fn response(self) -> &'static str {
         match self {
             Self::Low => "a nurse decides whether to look more often",
             Self::Incomplete => "observe what is missing",
-            Self::LowMedium => "a doctor looks soon, and decides",
-            Self::Medium => "urgent: a doctor comes now",
-            Self::High => "the team for critical care comes NOW, and somebody stays",
+            Self::LowMedium => "ask a doctor to look soon",
+            Self::Medium => "urgent: call a doctor now",
+            Self::High => "call the team for critical care NOW, and stay",
         }
     }
 

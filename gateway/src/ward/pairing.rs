@@ -92,7 +92,7 @@ pub enum PeopleError {
     )]
     NoPatient(PatientId),
     /// This is no patient's id.
-    #[error("{0:?} is no patient's id, such as P001")]
+    #[error("{0:?} is no patient's id, such as P001; `gateway patient list` has the id of each name")]
     Id(String),
     /// Ids of an earlier version differ by capitals alone.
     #[error("{typed} may be {}; type it with its capitals", .found.join(" or "))]

@@ -235,6 +235,7 @@ impl Ward {
                 update_withdrawn: status.as_ref().is_some_and(|status| status.waits_in_vain(offered)),
                 status,
                 worn_with_another: is_on_body(client) && worn.get(&client.patient) > Some(&1),
+                has_dead_sensor: state.has_dead_sensor(&client.patient, id, now),
                 set: paired.settings.get(&id).map(|set| (set.cadence().sample_ms, set.cadence().upload_ms)),
                 suite: client.suite.map(Suite::number),
                 post_quantum: client.suite.map(Suite::is_post_quantum),

@@ -243,6 +243,12 @@ test("a patient is discharged from their bed's page, which leads to the ward", a
   const page = await owner();
   await page.getByRole("link", { name: "Dora Eng" }).waitFor();
   await go(page, `/bed/${id}`);
+  // An Enter too many discharges nobody.
+  await page.getByRole("button", { name: "Discharge" }).press("Enter");
+  await page.getByRole("dialog").waitFor();
+  await page.keyboard.press("Enter");
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  assert.ok(JSON.parse(ward.ask("patients", "--json")).some((patient) => patient.id === id));
   await page.getByRole("button", { name: "Discharge" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Discharge" }).click();
   await page.locator("li.bed").first().waitFor();

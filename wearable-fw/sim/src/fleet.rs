@@ -58,6 +58,7 @@ const FLASH: FlashSize = FlashSize { samples: 48, thinned: 8, durable: Durable::
 /// What a person typed behind `fleet`.
 #[derive(Debug, Clone, Arguments)]
 #[command(after_help = "Codes come from: gateway pair --wearable P001 --count N\n\
+                  They take no firmware and no `wearable ctl`; for that, make each with: maker factory\n\
                   Ends with 0 if all samples are acknowledged, else with 3.")]
 pub struct FleetArgs {
     /// How many wearables

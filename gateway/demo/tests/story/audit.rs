@@ -192,8 +192,8 @@ fn a_restore_is_told_as_what_it_is() {
     ward.gateway().wait(&json!({"event": "audit", "step": "disputed", "restored": true}));
     assert_eq!(ward.ask(&["status"])["audit_disputed"], Value::Null);
     assert_eq!(verified(&ward, &[], 0), json!([]));
-    for verb in ["verify", "list"] {
-        assert!(ward.verb(&["audit", verb]).text().contains("RESTORED from a copy"));
+    for verb in [["audit", "verify"], ["audit", "list"], ["journal", "--verify"]] {
+        assert!(ward.verb(&verb).text().contains("RESTORED from a copy"));
     }
     assert_eq!(verified(&ward, &["--against", &kept], 3)[0]["what"], "lost");
     // The files alone tell the same, once the journal is as long as it was.

@@ -370,6 +370,7 @@ fn a_factory_reset_leaves_no_key_and_no_message() {
     ward.ask(&["provision", "factory-reset", "P001", "--yes"]);
     patient.end().ended(78, &["erased"]);
     assert!(files(&ward.spot).is_empty());
+    assert!(ward.verb(&["audit", "list", "--patient", "P001"]).text().contains("is told to erase itself"));
     provisioned(&ward);
 }
 

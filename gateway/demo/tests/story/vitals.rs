@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{Program, Proxy, Ward};
+use crate::support::{Program, Proxy, Ward, until};
 
 /// The numbers of samples, as `vitals --json` gives them.
 pub(crate) fn numbers(vitals: &Value) -> Vec<u64> {
@@ -116,6 +116,33 @@ fn vitals_of_two_wearables_and_two_patients_stay_apart() {
     for worn in ward.ask(&["wearables"]).as_array().unwrap() {
         assert_eq!(worn["worn_with_another"] == true, worn["patient"] == "P001", "{worn}");
     }
+}
+
+#[test]
+fn a_broken_device_is_still_named_once_its_spare_is_on() {
+    let ward = Ward::open();
+    let _patient = ward.pair("P001", &[]);
+    let _broken = ward.pair_wearable("W1", "P001", &[]);
+    let bed = || ward.ask(&["patients"])[0].clone();
+    let oxygen_is_of = |name: &str| {
+        let all = ward.ask(&["wearables"]);
+        let id = &all.as_array().unwrap().iter().find(|worn| worn["name"] == name).unwrap()["id"];
+        let is_it = |read: &Value| {
+            read["device"] == *id
+                && read["quantity"]["name"] == "SpO2"
+                && read["quantity"]["value"].is_number()
+        };
+        until("its oxygen counts", bed, |bed| {
+            bed["readings"].as_array().is_some_and(|all| all.iter().any(is_it))
+        });
+    };
+    oxygen_is_of("W1");
+    ward.spot.run("wearable", &["ctl", "--name", "W1", "nack", "optical", "on"]).ended(0, &[]);
+    let (list, named) = (|| ward.verb(&["wearables"]).text(), "\nW1: a sensor gives no signal");
+    until("it is named", list, |said| said.contains(named));
+    let _spare = ward.pair_wearable("W2", "P001", &[]);
+    oxygen_is_of("W2");
+    assert!(list().contains(named), "{}", list());
 }
 
 #[test]

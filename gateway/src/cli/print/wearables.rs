@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use protocol::{
     image::Refusal,
-    reading::Reason,
     time::{Readable, UnixMillis},
 };
 
@@ -15,7 +14,7 @@ use crate::{
     ward::{
         BATTERY_LOW, OFFER_AGAIN,
         alarms::Condition,
-        view::{PatientView, Reading, StatusView, UpdateView, WearableView},
+        view::{PatientView, StatusView, UpdateView, WearableView},
     },
     when,
 };
@@ -39,8 +38,8 @@ pub(in crate::cli) fn wearables(
         let beside = wearable
             .worn_with_another
             .then(|| "worn with another device; both must be on the same body".to_owned());
-        for note in dead_sensors(wearable, patients).into_iter().chain(beside).chain(notes(wearable, is_wide))
-        {
+        let dead = wearable.has_dead_sensor.then(|| Condition::NoSignal.said());
+        for note in dead.into_iter().chain(beside).chain(notes(wearable, is_wide)) {
             match shared.iter_mut().find(|(known, _)| *known == note) {
                 Some((_, names)) => names.push(name(wearable)),
                 None => shared.push((note, vec![name(wearable)])),
@@ -176,17 +175,6 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
     )
 }
 
-/// It is connected and sends, so nothing else in the list tells of this.
-fn dead_sensors(wearable: &WearableView, patients: &[PatientView]) -> Option<String> {
-    let bed = patients.iter().find(|bed| bed.id == wearable.patient)?;
-    let is_dead = |reading: &Reading| {
-        reading.device == wearable.id && reading.quantity.why_not() == Some(&Reason::NO_SIGNAL.to_string())
-    };
-    let is_so = bed.needs.iter().any(|need| need.condition == Condition::NoSignal)
-        && bed.readings.iter().any(is_dead);
-    is_so.then(|| Condition::NoSignal.said())
-}
-
 /// What of a wearable takes a sentence.
 fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
     let copied = wearable.copied.then(|| {
@@ -266,6 +254,7 @@ fn update(UpdateView { state, version, received, length, .. }: &UpdateView) -> S
 mod tests {
     use super::*;
     use crate::console::fixtures::{patient as bed, quantity};
+    use crate::ward::view::Reading;
 
     fn reading(device: &str, age_ms: u64) -> Reading {
         Reading {
@@ -315,6 +304,7 @@ mod tests {
             status: Some(status),
             update_withdrawn: false,
             worn_with_another: false,
+            has_dead_sensor: false,
             suite: Some(2),
             post_quantum: Some(false),
             copied: true,

@@ -225,7 +225,7 @@ fn details(state: &State, patient: &PatientView, now: Now, width: usize) -> Vec<
     score.chain(first).chain(equipment(state, patient, now, width)).chain(notes).collect()
 }
 
-/// `7↑: urgent: a doctor comes now; observe again by 15:30`.
+/// `7↑: urgent: call a doctor now; observe again by 15:30`.
 fn scored(score: &News2View, now: Now) -> String {
     let again = match &score.next {
         _ if !score.due.is_empty() => "observe again NOW (o)".into(),

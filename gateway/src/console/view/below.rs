@@ -167,8 +167,8 @@ pub(super) fn past(
         let said = |value: f32| sign.said(value.into());
         // The last point still grows: two screens would have it differently.
         let whole = middles.split_last().map_or(&[][..], |(_, whole)| whole);
-        // What some seconds have shown is not yet usual.
-        let word = if usual(whole).is_some() { "usual" } else { "so far" };
+        // Not "usual": that would make a fall look like the patient's normal.
+        let word = if usual(whole).is_some() { "mostly" } else { "so far" };
         let usual = usual(whole).or_else(|| usual(&middles)).map(|(low, high)| (said(low), said(high)));
         let is_insecure =
             trend.signs.iter().any(|drawn| drawn.name == sign.quantity() && drawn.origin.is_some());

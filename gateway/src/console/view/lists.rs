@@ -59,8 +59,8 @@ const KEYS: [&[(&str, &str)]; 2] = [
         ("1", "patients' computers"),
         ("3", "disconnect all"),
         ("4", "stop the gateway"),
-        ("", "Handover: in a browser, or type"),
-        ("", " gateway handover --out shift.html"),
+        ("", "Limits, handover: browser, or type"),
+        ("", " gateway limits, gateway handover"),
     ],
 ];
 

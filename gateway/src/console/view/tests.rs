@@ -104,7 +104,7 @@ fn twelve_beds_fit_with_everything_that_matters() {
         &screen,
         &["!!! Name 3", "!   Name 5", "device battery 4 %", "Name 12", "72", "98", "14", "36.8"],
     );
-    assert_shows(&screen, &["Name 1, last hour", "▄", "usual 95 to 104", "m message", "? help"]);
+    assert_shows(&screen, &["Name 1, last hour", "▄", "mostly 95 to 104", "m message", "? help"]);
     let mut begun = trend();
     begun.signs[0].points = [vec![None; 59], vec![Some((87.0, 87.0))]].concat();
     beds.trends.take("P001".into(), screen::Span::Hour, Some(begun), START);
@@ -142,7 +142,7 @@ fn the_early_warning_score_stands_beside_the_numbers_where_somebody_observes() {
             "{screen}"
         );
         key(&mut beds, crossterm::event::KeyCode::Enter);
-        assert_shows(&drawn(&mut beds, (120, 40), START), &["NEWS2", "the team for critical care comes NOW"]);
+        assert_shows(&drawn(&mut beds, (120, 40), START), &["NEWS2", "call the team for critical care NOW"]);
     }
 }
 
@@ -263,7 +263,7 @@ fn an_opened_bed_shows_numbers_signals_and_what_is_known() {
         let screen = drawn(&mut ward, size, START);
         assert_shows(
             &screen,
-            &["P001", "▀▀█ ▀▀█", "HR /min", "ECG   waiting", "usual 95 to 104", "last hour"],
+            &["P001", "▀▀█ ▀▀█", "HR /min", "ECG   waiting", "mostly 95 to 104", "last hour"],
         );
         assert_shows(&screen, &["W001 on since", "battery 87 %", "computer", "What happened", "Esc back"]);
     }
@@ -363,7 +363,7 @@ fn all_keys_are_on_one_page() {
             "standby",
             "stop the gateway",
             "open the bed",
-            "gateway handover --out shift.html",
+            "gateway limits, gateway handover",
         ],
     );
 }

@@ -210,8 +210,9 @@ impl Station {
                 format!(" and makes it {patient}'s.{}{}", left.unwrap_or_default(), has.unwrap_or_default())
             };
             return Err(ProvisionError::Unconfirmed(format!(
-                "This gives {} new keys{moves} What was recorded stays in its record. Until the new keys work, nothing changes.{pause}",
-                described(&device)
+                "This gives {} new keys{moves} What was recorded stays in {}'s record. Until the new keys work, nothing changes.{pause}",
+                described(&device),
+                device.patient
             )));
         }
         self.conclude(by).await?;

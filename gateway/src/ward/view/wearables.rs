@@ -30,6 +30,9 @@ pub struct WearableView {
     /// Whether its patient wears a further device; their values are taken as those of one body.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub worn_with_another: bool,
+    /// Whether a sensor of it that should give a signal gives none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_dead_sensor: bool,
     /// The suite of its session, or of its last one.
     pub suite: Option<u8>,
     /// Whether what is recorded of it stays closed to a later quantum computer; absent before its first session.

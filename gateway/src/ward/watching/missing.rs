@@ -101,6 +101,21 @@ impl State {
         lost.map(|lost| rested.map_or(lost, |rested| rested.min(lost)))
     }
 
+    /// Whether a device is to be changed. A spare beside it ends the patient's alarm, and then somebody has to know which of the two goes.
+    pub(in crate::ward) fn has_dead_sensor(
+        &self,
+        patient: &PatientId,
+        device: DeviceId,
+        now: Monotonic,
+    ) -> bool {
+        let alarm = self.watching.alarms.get(Some(patient), Condition::NoSignal);
+        let is_named = alarm.is_some_and(|alarm| alarm.device == Some(device));
+        let has_sensed = self.devices.get(&device).map(|known| known.has_sensed).unwrap_or_default();
+        SENSORS.into_iter().zip(has_sensed).any(|(known, has_worked)| {
+            (has_worked || is_named) && self.beds.has_no_signal(patient, device, known, now)
+        })
+    }
+
     /// Whether an ECG, oximeter or thermometer gives no signal; absent: no device tells. One that never gave any is not built in, unless
     /// the first two both give none.
     fn dead_sensor(&mut self, patient: &PatientId, now: Monotonic) -> Option<(Condition, Option<Finding>)> {

@@ -49,7 +49,9 @@ export function show(title, content) {
   });
   dialog.showModal();
   const first = [...dialog.querySelectorAll("input, textarea, select, summary, button")].find((part) => !line?.contains(part));
-  if (first instanceof HTMLElement) first.focus();
+  // A question is not answered by the second half of the Enter that has opened it.
+  const safe = (first?.matches("form button.main") && dialog.querySelector("button.cancel")) || first;
+  if (safe instanceof HTMLElement) safe.focus();
   return new Promise((resolve) => {
     dialog.addEventListener("close", () => {
       dialog.remove();

@@ -2,7 +2,7 @@
 
 import { may } from "./alarms.js";
 import { ask } from "./api.js";
-import { current, whence } from "./bed.js";
+import { whence } from "./bed.js";
 import { table } from "./chart.js";
 import { notice, request } from "./dialog.js";
 import { fill, h, refill } from "./dom.js";
@@ -47,16 +47,10 @@ function reach({ hardware, version, only, behind }) {
 /** @param {Wearable} device */
 const called = ({ name, id }) => name ?? id.slice(0, 8);
 
-/** Whether it sends that a sensor tells it nothing. @param {Wearable} device */
-function hasDeadSensor({ id, patient }) {
-  const bed = live.patients.get(patient);
-  return bed !== undefined && bed.needs.some(({ condition }) => condition === "no_signal") && current(bed).some(({ device, quantity }) => device === id && quantity.reason === "no signal");
-}
-
 /** Those of fifty that need somebody. @param {HTMLElement} place */
 function showTroubles(place) {
   const isLow = (/** @type {Wearable} */ { patient, status }) => live.patients.get(patient)?.needs.some(({ condition, value }) => condition === "battery" && value === status?.battery);
-  const lines = Object.entries({ silent: (/** @type {Wearable} */ { connected, overdue }) => !connected || overdue, dead: hasDeadSensor, low: isLow, two: (/** @type {Wearable} */ { worn_with_another }) => worn_with_another }).flatMap(([key, is]) => {
+  const lines = Object.entries({ silent: (/** @type {Wearable} */ { connected, overdue }) => !connected || overdue, dead: (/** @type {Wearable} */ { has_dead_sensor }) => has_dead_sensor, low: isLow, two: (/** @type {Wearable} */ { worn_with_another }) => worn_with_another }).flatMap(([key, is]) => {
     const names = live.wearables.filter(is).map(called).sort().join(", ");
     return names ? [t(`devices.${key}`, { names })] : [];
   });
