@@ -90,3 +90,17 @@ fn a_ward_without_staff_works_and_says_how_to_begin_and_then_each_may_do_their_p
     gateway.answer("", &["token", "revoke", "1"]);
     assert!(said(gateway.ask(token, "", &["wearables"])).contains("gateway token create"));
 }
+
+#[test]
+fn a_pin_that_is_mistyped_once_costs_one_try_whatever_the_verb_asks() {
+    let gateway = Gateway::start();
+    gateway.answer("4071\n", &["staff", "add", "B", "--role", "administrator", "--pin", "-"]);
+    for (verb, left) in [(&["patients"][..], 4), (&["journal", "--verify"], 3), (&["journal"], 2)] {
+        let refused = gateway.ask(None, "4072\n", &[verb, &["--as", "B"]].concat());
+        assert!(
+            str::from_utf8(&refused.stderr).unwrap().contains(&format!("tries left: {left}")),
+            "{refused:?}"
+        );
+    }
+    gateway.answer("4071\n", &["status", "--as", "B"]);
+}

@@ -3,7 +3,10 @@
 use std::{
     io::{self, Write},
     path::{Path, PathBuf},
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -254,6 +257,11 @@ impl Client {
     /// # Errors
     /// As [`Self::request`], and [`Exit::Unavailable`] if there is no answer in time.
     pub async fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Stop> {
+        // A verb asks several things, and goes on where some fail: a PIN that was typed once costs one try.
+        static WRONG_PIN: OnceLock<Stop> = OnceLock::new();
+        if let Some(refusal) = WRONG_PIN.get().filter(|_| self.login.is_some()) {
+            return Err(refusal.clone());
+        }
         let asked_for = match request {
             Request::Alert { wait_ms, .. }
             | Request::Message { wait_ms, .. }
@@ -279,7 +287,12 @@ impl Client {
             _ => Duration::ZERO,
         };
         let asked = Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request };
-        let answer = self.caller.request_within(ANSWER_LIMIT.saturating_add(asked_for), &asked).await?;
+        let answer = self.caller.request_within(ANSWER_LIMIT.saturating_add(asked_for), &asked).await;
+        let answer = answer.inspect_err(|stop| {
+            if stop.code() == Some("wrong_pin") {
+                WRONG_PIN.get_or_init(|| stop.clone());
+            }
+        })?;
         if request.may_be_stale() {
             self.warn_of_old_copy().await?;
         }

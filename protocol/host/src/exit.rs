@@ -63,7 +63,7 @@ impl From<Exit> for ExitCode {
 }
 
 /// An error that knows its exit code. Put it anywhere in a chain of errors; [`Stop::exit_of`] finds it.
-#[derive(Debug, Error)]
+#[derive(Debug, Clone, Error)]
 pub struct Stop {
     exit: Exit,
     message: String,
