@@ -59,13 +59,17 @@ pub struct Left {
     pub unrecorded: Unrecorded,
     /// Whose revocations are not on the disk.
     pub revoked: Vec<KeyId>,
+    /// Those of them that are lost.
+    pub lost: Vec<KeyId>,
 }
 
 impl Left {
     fn encode(&self) -> Vec<u8> {
-        let Self { unrecorded: Unrecorded { alerts, receipts, events }, revoked } = self;
+        let Self { unrecorded: Unrecorded { alerts, receipts, events }, revoked, lost } = self;
         let mut text = format!("{alerts} {receipts} {events}");
         revoked.iter().for_each(|key| text += &format!(" {key}"));
+        text += " lost";
+        lost.iter().for_each(|key| text += &format!(" {key}"));
         // An id that is cut off is none.
         let mut bytes = text.into_bytes();
         bytes.resize(SIZE - 1, b' ');
@@ -77,7 +81,8 @@ impl Left {
         let mut words = std::str::from_utf8(bytes).ok()?.split_whitespace();
         let mut count = || words.next()?.parse().ok();
         let unrecorded = Unrecorded { alerts: count()?, receipts: count()?, events: count()? };
-        Some(Self { unrecorded, revoked: words.map_while(|key| key.parse().ok()).collect() })
+        let mut keys = || words.by_ref().map_while(|key| key.parse().ok()).collect();
+        Some(Self { unrecorded, revoked: keys(), lost: keys() })
     }
 }
 
@@ -123,7 +128,11 @@ mod tests {
         assert_eq!(before, Left::default());
         for count in [3, 250, 0] {
             let revoked: Vec<KeyId> = (0..count).map(|n| KeyId::from_bytes([n; 16])).collect();
-            let left = Left { unrecorded: Unrecorded { alerts: 1, receipts: 20, events: 3 }, revoked };
+            let left = Left {
+                unrecorded: Unrecorded { alerts: 1, receipts: 20, events: 3 },
+                revoked,
+                lost: Vec::new(),
+            };
             note.write(&left).unwrap();
             let found = Note::open(&data_dir).unwrap().0;
             assert_eq!(
@@ -132,6 +141,15 @@ mod tests {
             );
             assert!(left.revoked.starts_with(&found.revoked));
         }
+    }
+
+    #[test]
+    fn a_file_tells_which_are_lost_and_one_of_a_released_gateway_has_none() {
+        let [broken, lost] = [1, 2].map(|n| KeyId::from_bytes([n; 16]));
+        let left = Left { revoked: vec![broken, lost], lost: vec![lost], ..Left::default() };
+        assert_eq!(Left::decode(&left.encode()).as_ref(), Some(&left));
+        let released = format!("0 0 0 {broken} {lost}  \n");
+        assert_eq!(Left::decode(released.as_bytes()), Some(Left { lost: Vec::new(), ..left }));
     }
 
     #[test]

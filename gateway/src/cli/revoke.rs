@@ -90,6 +90,12 @@ impl Typed {
         };
         revoked.map(drop).map_err(|stop| match instead {
             Some(said) if stop.code() == Some("unknown") => Stop::new(Exit::Failed, said).coded("unknown"),
+            None if lost && stop.code() == Some("unknown") => {
+                let said = format!(
+                    "{stop}. If it was revoked before and turns up, erase it before it is paired again"
+                );
+                Stop::new(Exit::Failed, said).coded("unknown")
+            }
             _ => stop,
         })
     }

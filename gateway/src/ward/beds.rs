@@ -187,17 +187,17 @@ impl Beds {
         newest.rev().max_by_key(|newest| newest.rank(newest.is_worn(), now))
     }
 
-    /// Whether this device, whatever the patient's others say, tells that a sensor gives no signal now.
-    pub(crate) fn has_no_signal(
+    /// Whether this device, whatever the patient's others say, tells that a sensor gives a signal now; absent: it does not tell.
+    pub(crate) fn has_signal(
         &self,
         patient: &PatientId,
         device: DeviceId,
         known: KnownQuantity,
         now: Monotonic,
-    ) -> bool {
+    ) -> Option<bool> {
         let kept = self.0.get(patient).and_then(|devices| devices.get(&device)).into_iter().flatten();
         let mut told = kept.filter(|kept| kept.is_current(now)).flat_map(|kept| &kept.sample.quantities);
-        told.find(|told| told.code == known.code).is_some_and(|told| told.reading == Err(Reason::NO_SIGNAL))
+        told.find(|told| told.code == known.code).map(|told| told.reading != Err(Reason::NO_SIGNAL))
     }
 
     /// The newest of each quantity of a patient, in the order in which devices send them: a current value, else why a device has

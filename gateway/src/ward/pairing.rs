@@ -363,7 +363,14 @@ impl Ward {
         state.lost_alerts = left.unrecorded.alerts > 0;
         for client in clients.into_iter().filter(|client| left.revoked.contains(&client.key_id)) {
             let EnrolledClient { id: client, patient, key_id: key, .. } = client;
-            state.unwritten.revoke(Revoked { client, patient, key, by: None, at, is_lost: false });
+            state.unwritten.revoke(Revoked {
+                client,
+                patient,
+                key,
+                by: None,
+                at,
+                is_lost: left.lost.contains(&key),
+            });
         }
         Ok(())
     }

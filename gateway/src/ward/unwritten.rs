@@ -100,6 +100,7 @@ impl Unwritten {
         Left {
             unrecorded: Unrecorded { alerts: self.alerts.len(), receipts: self.receipts.len(), events: 0 },
             revoked: self.revoked.iter().map(|revoked| revoked.key).collect(),
+            lost: self.revoked.iter().filter(|revoked| revoked.is_lost).map(|revoked| revoked.key).collect(),
         }
     }
 

@@ -248,7 +248,7 @@ test("a patient is discharged from their bed's page, which leads to the ward", a
   await page.getByRole("dialog").waitFor();
   await page.keyboard.press("Enter");
   await page.getByRole("dialog").waitFor({ state: "detached" });
-  assert.ok(JSON.parse(ward.ask("patients", "--json")).some((patient) => patient.id === id));
+  assert.ok(JSON.parse(ward.ask("patient", "list", "--json")).some((patient) => patient.id === id && !patient.discharged));
   await page.getByRole("button", { name: "Discharge" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Discharge" }).click();
   await page.locator("li.bed").first().waitFor();

@@ -98,6 +98,21 @@ async fn a_revocation_holds_before_the_disk_has_it() {
 }
 
 #[tokio::test]
+async fn a_device_is_recorded_as_lost_by_the_next_start_if_the_disk_did_not_take_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let _session = admitted(&ward, "ABC-DEF-GH2").await;
+    let key = ward.find(ClientKind::Wearable, &DEVICE.to_string()).await.unwrap().key_id;
+    let left = Left { revoked: vec![key], lost: vec![key], ..Left::default() };
+    ward.take_over(&left).await.unwrap();
+    assert_eq!(ward.unrecorded().lost, [key]);
+    ward.write_late().await;
+    let is_lost =
+        |h: &Happening| matches!(h, Happening::Pairing { step: Step::Revoked { lost: true, .. }, .. });
+    assert_eq!(noted(&ward, is_lost).await.len(), 1);
+}
+
+#[tokio::test]
 async fn a_disk_that_stalls_keeps_nobody_out_who_is_paired_and_voids_old_tokens_at_once() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());

@@ -112,8 +112,19 @@ impl State {
         let is_named = alarm.is_some_and(|alarm| alarm.device == Some(device));
         let has_sensed = self.devices.get(&device).map(|known| known.has_sensed).unwrap_or_default();
         SENSORS.into_iter().zip(has_sensed).any(|(known, has_worked)| {
-            (has_worked || is_named) && self.beds.has_no_signal(patient, device, known, now)
+            (has_worked || is_named) && self.beds.has_signal(patient, device, known, now) == Some(false)
         })
+    }
+
+    /// Notes which sensors work, also of a device whose values are not the ones shown.
+    fn note_sensors(&mut self, patient: &PatientId, now: Monotonic) {
+        for Worn { device, .. } in self.watching.worn.get(patient).into_iter().flatten() {
+            let Some(known) = self.devices.get_mut(device) else { continue };
+            for (sensor, has_worked) in SENSORS.into_iter().zip(&mut known.has_sensed) {
+                *has_worked =
+                    *has_worked || self.beds.has_signal(patient, *device, sensor, now) == Some(true);
+            }
+        }
     }
 
     /// Whether an ECG, oximeter or thermometer gives no signal; absent: no device tells. One that never gave any is not built in, unless
@@ -142,7 +153,7 @@ impl State {
             else {
                 continue;
             };
-            *has_worked |= !is_dead || whose == Some(device) && failed.get(at) == Some(&true);
+            *has_worked |= whose == Some(device) && failed.get(at) == Some(&true);
             *fails = is_dead && *has_worked;
             if *fails || is_dead && is_sure {
                 dead.device.get_or_insert(device);
@@ -161,6 +172,7 @@ impl State {
             self.watching.rested.insert(patient.clone(), now);
             return;
         }
+        self.note_sensors(patient, now);
         let dead = self.dead_sensor(patient, now);
         let without = self.without(patient, time);
         let alarms = &self.watching.alarms;
