@@ -310,6 +310,24 @@ test("the last one on duty is asked before the ward is left without anybody", as
 });
 
 // After the calls for help: on a busy machine it takes so long that the second bed's hypoxia has the alarm line.
+test("a nurse who is off duty reads whom to ask, and has no button that would be refused", async () => {
+  const { pin } = JSON.parse(ward.ask("staff", "pin", "Ann", "--json"));
+  ward.ask("duty", "Ann", "off", "--json");
+  const page = await look(opened, {}, troubles);
+  await page.goto(ward.at.web);
+  await page.getByLabel("Name").fill("Ann");
+  await page.getByLabel("PIN").fill(pin);
+  await page.getByRole("button", { name: "Sign in" }).first().click();
+  await page.getByRole("link", { name: "Staff" }).click();
+  await page.getByText(/^You are not on duty for the ward\. Ask/).waitFor();
+  assert.equal(await page.getByRole("button", { name: /duty/ }).count(), 0);
+  await page.screenshot({ path: join(pictures, "staff-off-duty.png") });
+  ward.ask("duty", "Ann", "on", "--json");
+  await page.reload();
+  await page.getByRole("row", { name: /^Ben/ }).getByRole("button", { name: "Take off duty" }).waitFor();
+  await page.context().close();
+});
+
 test("every part is for everybody: by keyboard, for screen readers, light and dark, in both languages, on a phone", async () => {
   for (const [colorScheme, locale, width] of [["dark", "en-US", 1280], ["light", "de-DE", 360]]) {
     const page = await owner({ colorScheme, locale, viewport: { width, height: 740 }, reducedMotion: "reduce" });

@@ -1,6 +1,6 @@
 // Who works here, who is on duty, and which screens and programs have a token.
 
-import { may } from "./alarms.js";
+import { may, me } from "./alarms.js";
 import { ask } from "./api.js";
 import { table } from "./chart.js";
 import { attempt, request, show } from "./dialog.js";
@@ -35,10 +35,11 @@ export function staff(main) {
       const set = () => ask("duty", { name, on }).then(draw);
       return on || all.filter(hasWard).length > 1 ? attempt(set) : request(t("duty.last", { name }), [], t("duty.end"), set, t("duty.last.hint"));
     };
-    fill(list, table([t("name"), t("role"), t("duty"), ""], all.map((/** @type {any} */ member) => {
+    const isOffDuty = me.role === "nurse" && !all.some((/** @type {any} */ member) => member.name === me.name && hasWard(member));
+    fill(list, isOffDuty && h("p", { class: "quiet" }, t("duty.ask")), table([t("name"), t("role"), t("duty"), ""], all.map((/** @type {any} */ member) => {
       const [isOn, { name }] = [hasWard(member), member];
       return [name, t(`role.${member.role}`), isOn ? t("on_duty") : "", h("div", { class: "buttons" },
-        ["nurse", "doctor"].includes(member.role) && may("duty") && h("button", { onclick: () => duty(name, !isOn) }, t(isOn ? "duty.end" : "duty.begin")),
+        ["nurse", "doctor"].includes(member.role) && may("duty") && !isOffDuty && h("button", { onclick: () => duty(name, !isOn) }, t(isOn ? "duty.end" : "duty.begin")),
         may("staff") && h("button", { onclick: () => request(t("pin.new", { name }), [], t("ok"), async () => { await tell(t("pin.of", { name }), (await ask("change_pin", { name })).pin); }) }, t("pin.change")),
         may("staff") && h("button", { onclick: () => request(t("staff.remove.sure", { name }), [], t("staff.remove"), async () => { await ask("remove_staff", { name }); await draw(); }) }, t("staff.remove")))];
     })));
