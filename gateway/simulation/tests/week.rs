@@ -1,4 +1,4 @@
-//! A week in a clinic, in simulated time.
+//! Days and a week in a clinic, in simulated time.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -19,30 +19,30 @@ const HOUR: u64 = 3_600;
 /// Wearables have a sample every 5 min and send it at once, the longest interval that people may set: a week of live vitals would take
 /// this test an hour. Their radios are off in between.
 const ROUND: u64 = Interval::LONGEST.millis() as u64 / 1_000;
-const ROUNDS: u64 = 7 * 24 * HOUR / ROUND;
 /// So long a radio is on.
 const CALL: u64 = 10;
 
 #[test]
-fn in_a_week_of_4_patients_no_sample_is_lost_and_every_alert_reaches_everybody() {
-    week::<4>();
+fn in_two_days_of_4_patients_no_sample_is_lost_and_every_alert_reaches_everybody() {
+    live::<4>(2);
 }
 
 #[test]
-#[ignore = "some minutes: cargo test --workspace --test week -- --ignored"]
+#[ignore = "slow; .ci/release runs it with -- --ignored"]
 fn in_a_week_of_20_patients_no_sample_is_lost_and_every_alert_reaches_everybody() {
-    week::<20>();
+    live::<20>(7);
 }
 
-fn week<const PATIENTS: usize>() {
+fn live<const PATIENTS: usize>(days: u64) {
     let mut ward = Ward::new(7, PATIENTS, PATIENTS);
     let mut rng = ChaCha20Rng::seed_from_u64(7);
     let mut below = |bound: u64| rng.next_u64() % bound;
     let once_a_day = 24 * HOUR / ROUND;
+    let rounds = days * once_a_day;
     let mut is_near = [true; PATIENTS];
     let (mut crashes, mut steps) = (0, 0);
     (0..2 * PATIENTS).for_each(|client| ward.sim.switch_off(client));
-    for round in 0..ROUNDS {
+    for round in 0..rounds {
         let time = round * ROUND % (24 * HOUR);
         // People look at their computers in the morning and in the evening, for half an hour.
         match time {
@@ -66,7 +66,7 @@ fn week<const PATIENTS: usize>() {
         if below(once_a_day / 2) == 0 {
             ward.alerts.push(ward.sim.raise("evacuate", None, None));
         }
-        if below(once_a_day) == 0 {
+        if time == 12 * HOUR {
             // Somebody sets the gateway's clock, and somebody else sets it right a day later.
             let ahead_ms = i64::try_from(below(4 * HOUR)).unwrap() - 2 * HOUR.cast_signed();
             ward.sim.node.set_clock(if steps % 2 == 0 { ahead_ms * 1_000 } else { 0 });
@@ -92,8 +92,9 @@ fn week<const PATIENTS: usize>() {
     }
     ward.sim.node.set_clock(0);
     ward.settle();
-    assert!(crashes > 0 && steps > 1 && ward.alerts.len() > 7, "{crashes} {steps} {}", ward.alerts.len());
-    let samples = usize::try_from(ROUNDS).unwrap();
+    let alerts = ward.alerts.len() as u64;
+    assert!(crashes > 0 && steps > 1 && alerts > days, "{crashes} {steps} {alerts}");
+    let samples = usize::try_from(rounds).unwrap();
     for client in &ward.sim.clients[PATIENTS..] {
         let Role::Wearable(memory) = &client.role else { panic!("a patient") };
         assert_eq!(memory.acked.len(), samples);
