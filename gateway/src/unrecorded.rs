@@ -144,12 +144,12 @@ mod tests {
     }
 
     #[test]
-    fn a_file_tells_which_are_lost_and_one_of_a_released_gateway_has_none() {
+    fn a_file_tells_which_are_lost_and_an_older_one_has_none() {
         let [broken, lost] = [1, 2].map(|n| KeyId::from_bytes([n; 16]));
         let left = Left { revoked: vec![broken, lost], lost: vec![lost], ..Left::default() };
         assert_eq!(Left::decode(&left.encode()).as_ref(), Some(&left));
-        let released = format!("0 0 0 {broken} {lost}  \n");
-        assert_eq!(Left::decode(released.as_bytes()), Some(Left { lost: Vec::new(), ..left }));
+        let older = format!("0 0 0 {broken} {lost}  \n");
+        assert_eq!(Left::decode(older.as_bytes()), Some(Left { lost: Vec::new(), ..left }));
     }
 
     #[test]

@@ -95,7 +95,9 @@ fn a_ward_without_staff_works_and_says_how_to_begin_and_then_each_may_do_their_p
 fn a_pin_that_is_mistyped_once_costs_one_try_whatever_the_verb_asks() {
     let gateway = Gateway::start();
     gateway.answer("4071\n", &["staff", "add", "B", "--role", "administrator", "--pin", "-"]);
-    for (verb, left) in [(&["patients"][..], 4), (&["journal", "--verify"], 3), (&["journal"], 2)] {
+    let waveform = &["waveform", "W1", "--signal", "ecg"][..];
+    for (verb, left) in [(waveform, 4), (&["patients"], 3), (&["journal", "--verify"], 2), (&["journal"], 1)]
+    {
         let refused = gateway.ask(None, "4072\n", &[verb, &["--as", "B"]].concat());
         assert!(
             str::from_utf8(&refused.stderr).unwrap().contains(&format!("tries left: {left}")),

@@ -11,7 +11,7 @@ use host::{
     signals::Signals,
 };
 use protocol::waveform::{MAX_SECONDS, Signal};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Common, line, wearables::named};
 use crate::{
@@ -140,7 +140,12 @@ async fn show(
 ) -> Result<(), Stop> {
     let went_away =
         |error: io::Error| Stop::new(Exit::Unavailable, format!("the gateway went away: {error}"));
-    let mut watch = common.connect().await?.watch(false).await.map_err(went_away)?;
+    let mut client = common.connect().await?;
+    if common.who.is_some() {
+        // A stream's refusal is read only later: a wrong PIN would cost a second try.
+        client.ask::<Value>(&Request::Status {}).await?;
+    }
+    let mut watch = client.watch(false).await.map_err(went_away)?;
     let asked: WaveformAsked = common.ask(request).await?;
     let end = tokio::time::Instant::now() + Duration::from_secs(seconds.into()) + LATE;
     while let Ok(event) = tokio::time::timeout_at(end, watch.next()).await {

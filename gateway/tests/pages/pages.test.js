@@ -309,7 +309,6 @@ test("the last one on duty is asked before the ward is left without anybody", as
   await page.context().close();
 });
 
-// After the calls for help: on a busy machine it takes so long that the second bed's hypoxia has the alarm line.
 test("a nurse who is off duty reads whom to ask, and has no button that would be refused", async () => {
   const { pin } = JSON.parse(ward.ask("staff", "pin", "Ann", "--json"));
   ward.ask("duty", "Ann", "off", "--json");
@@ -328,6 +327,7 @@ test("a nurse who is off duty reads whom to ask, and has no button that would be
   await page.context().close();
 });
 
+// After the calls for help: on a busy machine it takes so long that the second bed's hypoxia has the alarm line.
 test("every part is for everybody: by keyboard, for screen readers, light and dark, in both languages, on a phone", async () => {
   for (const [colorScheme, locale, width] of [["dark", "en-US", 1280], ["light", "de-DE", 360]]) {
     const page = await owner({ colorScheme, locale, viewport: { width, height: 740 }, reducedMotion: "reduce" });

@@ -146,24 +146,6 @@ fn a_broken_device_is_still_named_once_its_spare_is_on() {
 }
 
 #[test]
-fn a_device_that_breaks_beside_another_is_named_whichever_is_shown() {
-    let ward = Ward::open();
-    let _patient = ward.pair("P001", &[]);
-    let _worn = ["W1", "W2"].map(|name| ward.pair_wearable(name, "P001", &[]));
-    let all = || ward.ask(&["vitals", "--patient", "P001", "--last", "1000"]);
-    // The ward looks once a second.
-    until("both were looked at", all, |all| {
-        let is_third = |sample: &&Value| sample["seq"] == 3;
-        all.as_array().unwrap().iter().filter(is_third).count() == 2
-    });
-    for name in ["W1", "W2"] {
-        ward.spot.run("wearable", &["ctl", "--name", name, "nack", "optical", "on"]).ended(0, &[]);
-    }
-    let list = || ward.verb(&["wearables"]).text();
-    until("both are named", list, |said| said.contains("\nW1, W2: a sensor gives no signal"));
-}
-
-#[test]
 fn a_finger_that_leaves_the_sensor_replaces_the_value_by_the_reason_and_comes_back() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);

@@ -567,6 +567,22 @@ async fn a_dead_sensor_is_an_alarm_within_seconds_and_one_that_is_not_built_in_i
 }
 
 #[tokio::test]
+async fn a_device_that_breaks_beside_another_is_named_whichever_is_shown() {
+    let (ecg, oxygen) = ((HEART, Ok(70)), KnownQuantity::SPO2);
+    for [first, second] in [[BODY, DRAWER], [DRAWER, BODY]] {
+        let mut bed = Bed::new().await;
+        let spare = pair_as(&bed.ward, "JKM-NPQ-RS3", "P001", ClientId::Wearable(DRAWER)).await;
+        let _spare = bed.ward.admit(proved(&bed.ward, spare).await, here(2)).await.unwrap();
+        for (device, reading) in [(first, Ok(97)), (second, Ok(97)), (second, Err(Reason::NO_SIGNAL))] {
+            bed.hear(device, &[ecg, (oxygen, reading)]).await;
+        }
+        let all = bed.ward.wearables().await.unwrap().into_iter();
+        let broken: Vec<String> = all.filter(|one| one.has_dead_sensor).map(|one| one.id).collect();
+        assert_eq!(broken, [second.to_string()]);
+    }
+}
+
+#[tokio::test]
 async fn a_fast_heart_that_stops_does_not_go_on_reading_as_fast() {
     let mut bed = Bed::new().await;
     for said in [&[(HEART, Ok(130))][..], &[NO_BEAT, NO_PULSE]] {

@@ -35,8 +35,10 @@ export function staff(main) {
       const set = () => ask("duty", { name, on }).then(draw);
       return on || all.filter(hasWard).length > 1 ? attempt(set) : request(t("duty.last", { name }), [], t("duty.end"), set, t("duty.last.hint"));
     };
-    const isOffDuty = me.role === "nurse" && !all.some((/** @type {any} */ member) => member.name === me.name && hasWard(member));
-    fill(list, isOffDuty && h("p", { class: "quiet" }, t("duty.ask")), table([t("name"), t("role"), t("duty"), ""], all.map((/** @type {any} */ member) => {
+    // A token is nobody of the staff, and never on duty.
+    const own = all.find((/** @type {any} */ member) => member.name === me.name);
+    const isOffDuty = me.role === "nurse" && !(own && hasWard(own));
+    fill(list, own && isOffDuty && h("p", { class: "quiet" }, t("duty.ask")), table([t("name"), t("role"), t("duty"), ""], all.map((/** @type {any} */ member) => {
       const [isOn, { name }] = [hasWard(member), member];
       return [name, t(`role.${member.role}`), isOn ? t("on_duty") : "", h("div", { class: "buttons" },
         ["nurse", "doctor"].includes(member.role) && may("duty") && !isOffDuty && h("button", { onclick: () => duty(name, !isOn) }, t(isOn ? "duty.end" : "duty.begin")),
