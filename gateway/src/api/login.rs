@@ -209,7 +209,7 @@ impl Api {
             }
             left => {
                 let said = format!(
-                    "this is not the PIN of {name} (tries left: {left}, then it is locked here for {}). For a new one: gateway staff pin {name:?}",
+                    "this is not the PIN of {name} (tries left: {left}, then it is locked here for {}). Try again, or have an administrator make a new one: gateway staff pin {name:?}",
                     Readable(LOCKED)
                 );
                 Err(refused("wrong_pin", said))
@@ -220,7 +220,7 @@ impl Api {
 
 fn locked(name: &str, left: Duration) -> Stop {
     let said = format!(
-        "too many wrong PINs for {name} from here; wait {}, or get a new one: gateway staff pin {name:?}",
+        "too many wrong PINs for {name} from here; wait {}, or have an administrator make a new one: gateway staff pin {name:?}",
         Readable(left)
     );
     refused("locked", said)

@@ -6,7 +6,8 @@ use protocol::{credential::ClientKind, id::PatientId};
 
 use super::{
     Common,
-    ask::{device_names, not_declined},
+    ask::{Called, can_ask, device_names, not_declined},
+    wearables::named,
     whom,
 };
 use crate::{
@@ -45,20 +46,24 @@ impl Typed {
             (None, Some(patient), _) => (ClientKind::Patient, patient.to_string()),
             (None, None, wearable) => (ClientKind::Wearable, wearable.unwrap_or_default()),
         };
+        // Afterwards it is nobody's.
+        let worn: Vec<WearableView> = common.ask(&Request::Wearables {}).await.unwrap_or_default();
+        let people = if !yes && can_ask() { Called::ask(&common).await } else { Called::default() };
         not_declined(yes, || match kind {
             ClientKind::Patient => {
+                let name = people.of(&name);
                 format!("Revoke the computer of {name}? No emergency reaches them any more. Their bed stays.")
             }
             ClientKind::Wearable => {
                 let lost = if lost { "" } else { " If it is lost, say no and add --lost." };
+                let of = named(&worn, &name).map(|one| format!(" of {}", people.of(&one.patient)));
+                let of = of.unwrap_or_default();
                 format!(
-                    "Revoke {name}? Its patient is not watched through it any more, and no alarm says so.{lost}"
+                    "Revoke {name}{of}? Its patient is not watched through it any more, and no alarm says so.{lost}"
                 )
             }
         })?;
         let called = device_names(&common).await;
-        // Afterwards it is nobody's.
-        let worn: Vec<WearableView> = common.ask(&Request::Wearables {}).await.unwrap_or_default();
         let instead = whom::worn_by(&worn, &name).map(|wears| {
             let what = if kind == ClientKind::Patient { "computer of" } else { "device called" };
             format!("nothing was revoked: no {what} {name} is paired; {wears}")

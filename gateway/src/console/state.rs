@@ -100,6 +100,8 @@ pub(super) struct State {
     pub(super) bell: Bell,
     /// Whether the last key was the one that made it quiet.
     pub(super) was_loud: bool,
+    /// When somebody's name was enough, or the last digit of a PIN came that they typed all the same.
+    pub(super) needless_pin: Option<Monotonic>,
     heard: Monotonic,
 }
 
@@ -138,6 +140,7 @@ impl State {
             ends_gateway: false,
             bell: Bell::default(),
             was_loud: false,
+            needless_pin: None,
             heard: now.mono,
         }
     }

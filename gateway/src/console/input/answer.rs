@@ -124,6 +124,7 @@ pub(super) fn choose(
     if let Some(name) = at.and_then(|at| names.get(at)).cloned() {
         let is_enough = ask.alarm().is_some_and(|alarm| state.calls.is_with(alarm, &name));
         if is_enough {
+            state.needless_pin = Some(now.mono);
             return asked(state, ask.by(Some(name)), now);
         }
         state.screens.extend([Screen::Who { ask: ask.clone(), names, chosen: at }, Screen::pin(ask, name)]);

@@ -35,6 +35,9 @@ const PAGE: usize = 10;
 /// For so long a page that came by itself does not go by a key: that was meant for what was there before.
 const UNREAD: Duration = Duration::from_secs(1);
 
+/// The digits of a PIN follow a name, and one another, sooner than this.
+const PIN_PAUSE: Duration = Duration::from_secs(3);
+
 /// No hand presses two keys so soon after one another.
 const BY_HAND: Duration = Duration::from_millis(20);
 
@@ -77,6 +80,13 @@ pub(super) fn press(state: &mut State, key: KeyEvent, now: Now) -> Act {
     state.notice = None;
     if key.modifiers.contains(KeyModifiers::CONTROL) && matches!(key.code, KeyCode::Char('c' | 'd')) {
         return Act::Close;
+    }
+    // Digits are keys of the ward, too: a PIN that nobody asked for would become the text of an emergency.
+    let follows_name = state.needless_pin.take().is_some_and(|last| now.mono.since(last) < PIN_PAUSE);
+    if follows_name && !state.is_typing() && matches!(key.code, KeyCode::Char('0'..='9')) {
+        state.needless_pin = Some(now.mono);
+        state.say(Tone::Plain, "You were asked for this alarm, so it needs no PIN.", now);
+        return Act::Nothing;
     }
     let Some(screen) = state.screens.pop() else { return anywhere(state, key, now) };
     match screen {

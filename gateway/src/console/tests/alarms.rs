@@ -81,7 +81,7 @@ fn beds_follow_at_once_when_an_alarm_begins_or_ends() {
     assert_eq!(words(&state), ["NO HEARTBEAT 1 s", "battery 9 %"]);
     assert_eq!(state.bell.rings(after(1).mono).map(|priority| priority as u8), Some(2), "high");
     state.see(WardEvent::Alarms(AlarmList::default()), after(1));
-    assert_eq!(words(&state), ["no device"]);
+    assert_eq!(words(&state), ["no device, not watched"]);
 }
 
 #[test]
@@ -186,6 +186,18 @@ fn what_can_harm_is_done_by_somebody_whom_the_gateway_knows() {
         matches!(keys(&mut staffed(), "eFire\ny"), Act::Ask(Ask::Send(_))),
         "an emergency waits for no PIN"
     );
+}
+
+#[test]
+fn a_pin_that_nobody_asked_for_presses_no_keys() {
+    let mut state = staffed();
+    assert_eq!(keys(&mut state, "a1"), take(3, Some("Ben")));
+    for (digit, second) in "482913".chars().zip((2..).step_by(2)) {
+        assert_eq!(input::press(&mut state, KeyCode::Char(digit).into(), after(second)), Act::Nothing);
+        assert!(state.screens.is_empty() && notice(&state).contains("needs no PIN"), "{digit}");
+    }
+    input::press(&mut state, KeyCode::Char('1').into(), after(16));
+    assert!(matches!(state.screens[..], [Screen::Computers { .. }]));
 }
 
 #[test]

@@ -134,7 +134,7 @@ impl Without {
             (Self::ClockChanged, _) => "clock changed: new values in seconds".into(),
             (Self::Standby, _) => "on standby".into(),
             (Self::Waiting, _) => "waiting for vitals".into(),
-            (Self::NoWearable, _) => "no device".into(),
+            (Self::NoWearable, _) => "no device, not watched".into(),
         }
     }
 }
