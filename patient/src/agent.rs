@@ -68,6 +68,8 @@ const CLOCK_NOISE: Duration = Duration::from_secs(2);
 const DISK_LIMIT: Duration = Duration::from_secs(1);
 /// An older gateway whose disk stalls may still let in a login that was given up, in the place of the session after it.
 const OWN_LOGIN: Duration = Duration::from_secs(60);
+/// The gateway reports a worn device every few seconds. After this many heartbeats without a report there is none.
+const UNREPORTED: u32 = 12;
 
 /// Who the agent is and what it may do by itself.
 #[derive(Debug, Clone)]
@@ -237,6 +239,9 @@ impl Agent {
         let kept = member.inbox.iter().map(|kept| member.notice(kept, kept.seen, None)).collect();
         self.tell(AgentEvent::Identified { patient, doctor, kept }).await;
         self.tell(AgentEvent::Names(member.names.clone())).await;
+        if member.is_worn {
+            self.tell(AgentEvent::Worn(true)).await;
+        }
         self.resume_call(&member).await;
         self.open_talk(&member);
         if let Err(error) = member.store.writable() {
@@ -321,6 +326,7 @@ impl Agent {
         let Login { mut link, post_quantum: protected, mut heard } = login;
         let mut renewal = Renewal::None;
         let mut was_in = false;
+        let mut unreported = 0;
         loop {
             let (due, is_caught_up) = (self.call_due(), heard.is_empty());
             let event = tokio::select! {
@@ -427,7 +433,11 @@ impl Agent {
                 }
                 // What waited while this computer slept was measured then.
                 Event::OwnVitals(_) if self.has_just_woken() => {}
-                Event::OwnVitals(vitals) => self.tell(AgentEvent::OwnVitals(vitals)).await,
+                Event::OwnVitals(vitals) => {
+                    unreported = 0;
+                    self.set_worn(member, !vitals.quantities.is_empty()).await;
+                    self.tell(AgentEvent::OwnVitals(vitals)).await;
+                }
                 Event::HelpState(state) => self.hear_of_call(member, state).await,
                 Event::Life(life) => {
                     member.binding.life = life;
@@ -446,6 +456,10 @@ impl Agent {
                 }
                 Event::GatewayTime(time) => {
                     self.hear_heartbeat(time);
+                    unreported += 1;
+                    if unreported == UNREPORTED {
+                        self.set_worn(member, false).await;
+                    }
                     if self.trial.is_outlived() {
                         // One that stays is tested again after the next start.
                         member.with_store(Store::drop_pending).await.ok();
@@ -474,6 +488,16 @@ impl Agent {
                     }
                     return self.closed(member, fault).await;
                 }
+            }
+        }
+    }
+
+    /// Remembers whether a device is worn, so that a run that starts during an outage warns the patient too.
+    async fn set_worn(&self, member: &mut Member, is_worn: bool) {
+        if std::mem::replace(&mut member.is_worn, is_worn) != is_worn {
+            self.tell(AgentEvent::Worn(is_worn)).await;
+            if let Err(error) = member.with_store(move |store| store.keep_worn(is_worn)).await {
+                tracing::warn!(%error, "could not store whether a device is worn");
             }
         }
     }

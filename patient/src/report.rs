@@ -99,6 +99,7 @@ fn line(event: &AgentEvent) -> Option<Value> {
         AgentEvent::CodeWanted { .. }
         | AgentEvent::Identified { .. }
         | AgentEvent::Names(_)
+        | AgentEvent::Worn(_)
         | AgentEvent::OwnVitals(_) => return None,
         AgentEvent::Connecting { gateway } => json!({"event": "connecting", "gateway": gateway}),
         AgentEvent::Paired { patient, doctor, gateway, folder } => json!({

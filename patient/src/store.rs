@@ -53,6 +53,8 @@ const TICKET: &str = "ticket.json";
 const NAMES: &str = "names.json";
 const ADDRESS: &str = "address.json";
 const CALL: &str = "call.json";
+/// An empty file that exists while the patient wears a device.
+const WORN: &str = "worn";
 
 /// What this program announces. A ticket is good only with the list that it was given for.
 pub(crate) fn abilities() -> Abilities {
@@ -316,6 +318,7 @@ impl Store {
         self.drop_ticket()?;
         self.remove(NAMES)?;
         self.remove(CALL)?;
+        self.remove(WORN)?;
         self.update_binding(binding)?;
         self.drop_pending()
     }
@@ -376,7 +379,7 @@ impl Store {
         self.write(NAMES, names)
     }
 
-    /// When the patient called for help, if nobody has heard it.
+    /// When the patient called for help, if staff have not accepted it.
     #[must_use]
     pub fn call(&self) -> Option<UnixMillis> {
         let kept = self.read::<KeptCall>(CALL).ok().flatten();
@@ -389,6 +392,14 @@ impl Store {
     /// [`StoreError`].
     pub fn keep_call(&self, called: Option<UnixMillis>) -> Result<(), StoreError> {
         called.map_or_else(|| self.remove(CALL).map(drop), |called| self.write(CALL, &KeptCall { called }))
+    }
+
+    pub(crate) fn is_worn(&self) -> bool {
+        self.path().join(WORN).exists()
+    }
+
+    pub(crate) fn keep_worn(&self, is_worn: bool) -> Result<(), StoreError> {
+        if is_worn { Ok(self.folder.write(WORN, &[])?) } else { self.remove(WORN).map(drop) }
     }
 
     /// Where the gateway was when it last let this patient in.

@@ -285,6 +285,7 @@ async fn what_is_for_the_screen_is_told_and_whom_to_call_is_known_before_there_i
     let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let mut again = Patient::start(config(None), &folder, closed);
     assert_eq!(again.next("names", told).await, names());
+    again.next("the device", |event| matches!(event, AgentEvent::Worn(true)).then_some(())).await;
     again.stop().await;
 }
 
@@ -528,10 +529,27 @@ async fn who_calls_without_a_connection_reads_the_clinics_number_and_a_patient_w
         patient.next("whom to call", |event| called(event).filter(|call| **call != Call::Sent).cloned());
     assert_eq!(lost.await, Call::NotReached { phone: names().phone });
     patient.stop().await;
-    // The next run of the program goes on calling, and the one after it does not.
+    // The next run of the program goes on calling.
     let heard = |event: &AgentEvent| called(event).filter(|call| **call == Call::Heard).cloned();
     let mut patient = Patient::start(config(None), &folder, ward.address);
     patient.next("heard", heard).await;
+    patient.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_call_for_help_stays_on_disk_until_staff_accept_it() {
+    let ward = Ward::start().await;
+    let (_parent, folder) = folder();
+    let heard = |event: &AgentEvent| called(event).filter(|call| **call == Call::Heard).cloned();
+    let mut patient = Patient::paired(&ward, &folder).await;
+    patient.tell(AgentCommand::Help(true)).await;
+    patient.next("heard", heard).await;
+    patient.stop().await;
+    assert!(folder.join("call.json").exists());
+    let mut patient = Patient::start(config(None), &folder, ward.address);
+    patient.next("heard again", heard).await;
+    ward.take_call().await;
+    patient.next("accepted", |event| matches!(called(event), Some(Call::Coming { .. })).then_some(())).await;
     patient.stop().await;
     assert!(!folder.join("call.json").exists());
 }

@@ -126,6 +126,8 @@ pub enum AgentEvent {
     },
     /// What it means for the patient that the agent ends. [`Self::Stopped`] follows.
     Ends(Ending),
+    /// Whether a device sends the patient's vital signs: at the start if one did in the last run, then at each change.
+    Worn(bool),
 }
 
 /// How a patient's call for help stands.

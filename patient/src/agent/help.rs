@@ -7,7 +7,7 @@ use protocol::{
     error::Fault,
     help::{Help, HelpStage, HelpState},
     message::FromClient,
-    time::{Monotonic, UnixMillis},
+    time::{Monotonic, Now, UnixMillis},
 };
 
 use super::{Agent, AgentEvent, Call, Link, Member};
@@ -20,7 +20,7 @@ const CONNECTION: Duration = Duration::from_secs(2);
 const HEARD: Duration = Duration::from_secs(10);
 /// The same while somebody is on the way.
 const COMING: Duration = Duration::from_secs(60);
-/// For so long a call is remembered that nobody has heard.
+/// For so long a call is remembered that staff have not accepted.
 const REMEMBERED: Duration = Duration::from_secs(86_400);
 /// How often a call is said that has no answer.
 const AGAIN: Duration = Duration::from_secs(2);
@@ -80,12 +80,17 @@ impl Agent {
             told: told.clone(),
         });
         self.tell(AgentEvent::Help(told)).await;
-        if !is_needed {
-            member.keep_call(None).await;
-        }
+        self.store_call(member).await;
     }
 
-    /// A call that nobody had heard when this program ended goes on.
+    /// Keeps the call on disk until staff have accepted it: a gateway that has only received it may still lose it in a power cut.
+    async fn store_call(&self, member: &Member) {
+        let open =
+            self.call.as_ref().filter(|call| call.is_needed && !matches!(call.told, Call::Coming { .. }));
+        member.keep_call(open.map(|call| call.made(self.clock.now()))).await;
+    }
+
+    /// A call that staff had not accepted when this program ended goes on.
     pub(super) async fn resume_call(&mut self, member: &Member) {
         let now = self.clock.now();
         let Some(called) = member.store.call().filter(|called| now.wall.since(*called) < REMEMBERED) else {
@@ -126,11 +131,9 @@ impl Agent {
         }
         if call.given_up().is_some_and(|due| now >= due) {
             call.told = Call::NotReached { phone: member.names.phone.clone() };
-            let (told, ago) = (call.told.clone(), call.ago(now));
+            let told = call.told.clone();
             self.tell(AgentEvent::Help(told)).await;
-            let wall = self.clock.now().wall.0;
-            let ago = u64::try_from(ago.as_millis()).unwrap_or(u64::MAX);
-            member.keep_call(Some(UnixMillis(wall.saturating_sub(ago)))).await;
+            self.store_call(member).await;
         }
         Ok(())
     }
@@ -191,14 +194,18 @@ impl Agent {
         let before = before.map(|call| call.told);
         if before.as_ref() != Some(&told) {
             self.tell(AgentEvent::Help(told)).await;
-        }
-        if before.is_some_and(|before| matches!(before, Call::Sent | Call::NotReached { .. })) {
-            member.keep_call(None).await;
+            self.store_call(member).await;
         }
     }
 }
 
 impl OwnCall {
+    /// When the patient called.
+    fn made(&self, now: Now) -> UnixMillis {
+        let ago = u64::try_from(self.ago(now.mono).as_millis()).unwrap_or(u64::MAX);
+        UnixMillis(now.wall.0.saturating_sub(ago))
+    }
+
     /// How long ago the patient said it.
     fn ago(&self, now: Monotonic) -> Duration {
         now.since(self.said).saturating_add(self.before)

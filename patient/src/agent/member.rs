@@ -13,6 +13,8 @@ pub(super) struct Member {
     pub(super) store: Arc<Store>,
     pub(super) binding: Binding,
     pub(super) names: Names,
+    /// Whether a device was sending the patient's vital signs when the gateway last reported.
+    pub(super) is_worn: bool,
     pub(super) inbox: Inbox,
     /// Whether alerts can be kept, as far as it is known.
     pub(super) stores: bool,
@@ -24,8 +26,16 @@ impl Member {
     /// Opens what a paired identity has kept.
     pub(super) fn open(store: Arc<Store>, binding: Binding, now: UnixMillis) -> Result<Self, StoreError> {
         let kept = store.alerts(&binding.alert_keys().cloned().collect::<Vec<_>>(), now)?;
-        let names = store.names();
-        Ok(Self { store, binding, names, inbox: Inbox::new(kept, now), stores: true, uses: Arc::default() })
+        let (names, is_worn) = (store.names(), store.is_worn());
+        Ok(Self {
+            store,
+            binding,
+            names,
+            is_worn,
+            inbox: Inbox::new(kept, now),
+            stores: true,
+            uses: Arc::default(),
+        })
     }
 
     /// Uses the disk off the threads that serve connections, and waits for it no longer than an emergency may.
@@ -54,7 +64,7 @@ impl Member {
         }
     }
 
-    /// Keeps when the patient called for help and nobody heard it, or forgets it.
+    /// Keeps when the patient called for help and staff have not accepted it, or forgets it.
     pub(super) async fn keep_call(&self, called: Option<UnixMillis>) {
         if let Err(error) = self.with_store(move |store| store.keep_call(called)).await {
             tracing::warn!(%error, "a call for help is known to this run of the program alone");

@@ -12,6 +12,8 @@ use crate::link::{self, Connection, LinkSettings};
 
 /// For what answers on the network, all together.
 const LONGEST: Duration = Duration::from_secs(10);
+/// Longest wait after meeting a superseded gateway: during a failover its address soon leads to the new one.
+const FAILOVER: Duration = Duration::from_secs(5);
 
 /// What the network has answered.
 #[derive(Debug, Default)]
@@ -39,11 +41,15 @@ impl Agent {
     /// How long to wait after a refusal that will not change soon. Beside an old copy the network may know the right one.
     pub(super) fn slowly(&self) -> Duration {
         let said = self.places.said(&self.link);
-        if !self.places.met_old_copy || nearby::is_this_machine(said) || !nearby::is_allowed() {
+        if !self.places.met_old_copy {
             return self.link.patience;
         }
+        let longest = self.link.patience.min(FAILOVER);
+        if nearby::is_this_machine(said) || !nearby::is_allowed() {
+            return longest;
+        }
         let since = |asked| SEARCH_AGAIN.saturating_sub(self.clock.now().mono.since(asked));
-        self.places.asked.map_or(Duration::ZERO, since)
+        self.places.asked.map_or(Duration::ZERO, since).min(longest)
     }
 
     /// A connection with the pinned gateway at another place than where it was last. A gateway of this machine has not moved to

@@ -213,6 +213,7 @@ impl Screen {
                 self.is_watched = !vitals.quantities.is_empty();
                 self.own = Some((vitals.clone(), now.mono));
             }
+            AgentEvent::Worn(is_worn) => self.is_watched = *is_worn,
             AgentEvent::Help(call) => self.hear_of_call(call, now),
             AgentEvent::Connecting { gateway } => {
                 self.gateway.clone_from(gateway);

@@ -14,7 +14,7 @@ use provision::configuration::Configuration;
 
 use super::{
     ADDRESS, Binding, CALL, IDENTITY, KeptBinding, KeptTicket, NAMES, PENDING, PROGRAM, Store, StoreError,
-    TICKET,
+    TICKET, WORN,
 };
 
 /// What a provisioned computer shows in TLS.
@@ -92,8 +92,17 @@ impl Store {
             })?;
         }
         names.retain(|name| name.starts_with("alert-") && name.contains(".json"));
-        let own =
-            [TICKET, NAMES, ADDRESS, CALL, super::audit::AUDIT, super::audit::EARLIER, PENDING, IDENTITY];
+        let own = [
+            TICKET,
+            NAMES,
+            ADDRESS,
+            CALL,
+            WORN,
+            super::audit::AUDIT,
+            super::audit::EARLIER,
+            PENDING,
+            IDENTITY,
+        ];
         names.extend(own.into_iter().flat_map(|name| [format!("{name}.new"), name.to_owned()]));
         names.iter().try_for_each(|name| self.remove(name).map(drop))
     }

@@ -410,7 +410,8 @@ pub(crate) fn names() -> Names {
 
 /// How P001's devices stand.
 pub(crate) fn vitals() -> OwnVitals {
-    OwnVitals { age_ms: Some(2_000), battery: Some(80), simulated: true, quantities: Vec::new() }
+    let quantities = vec![protocol::vitals::KnownQuantity::HEART_RATE.measured(72, 0)];
+    OwnVitals { age_ms: Some(2_000), battery: Some(80), simulated: true, quantities }
 }
 
 /// A gateway that lets one stored patient in, says what is for its screen, and ends every session at once, for these reasons in turn.

@@ -106,11 +106,10 @@ fn a_person_can_say_that_the_old_copy_is_the_right_one() {
     ward.verb(&["take-over"]).ended(1, &["no other copy has taken its place"]);
     let patient = old.patient_at(&ward.spot, "P001", &[]);
     old.gateway().wait(&json!({"event": "replaced"}));
-    patient.kill();
+    assert_eq!(patient.wait(&json!({"event": "waiting"}))["retry_ms"], 5_000);
 
     old.verb(&["take-over"]).ended(64, &["MISSING here", "--yes"]);
     old.verb(&["take-over", "--yes"]).ended(0, &[]);
-    let patient = old.patient_at(&ward.spot, "P001", &[]);
     in_group(&patient);
     assert_eq!(old.alert(&["Here we are"]).0, 0);
     patient.kill();

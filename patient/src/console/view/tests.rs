@@ -224,6 +224,14 @@ fn that_nobody_sees_them_wakes_a_patient_once_and_then_every_hour_until_somebody
 }
 
 #[test]
+fn a_start_during_an_outage_warns_a_patient_who_wears_a_device() {
+    let mut screen = screen();
+    screen.see(&AgentEvent::Worn(true), NOW);
+    screen.see(&waiting(), NOW);
+    assert_eq!([119_000, 120_000].map(|ms| screen.is_unseen(later(ms))), [false, true]);
+}
+
+#[test]
 fn nobody_is_woken_who_wears_no_device_or_whose_clinic_still_answers() {
     let mut without = connected();
     let mut taken_off = cut_off();
