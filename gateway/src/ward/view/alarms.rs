@@ -105,7 +105,7 @@ impl EpisodeView {
                 _ => None,
             })
             .peekable();
-        let after = when::parsed(taken.peek()?.1)?.since(when::parsed(&self.alarm.since)?);
+        let after = when::parsed(taken.peek()?.1)?.since(when::parsed(&self.history.first()?.time)?);
         let mut names: Vec<&str> = taken.map(|(name, _)| name).collect();
         names.dedup();
         Some((names, after))
