@@ -41,7 +41,7 @@ use crate::{
     second,
     store::Store,
     unrecorded::{Left, Note, Unrecorded},
-    ward::{Ward, event::WardEvent},
+    ward::{Ward, event::WardEvent, pending::Pending},
     web::Pages,
 };
 
@@ -64,6 +64,7 @@ pub struct Gateway {
     dead: watch::Sender<Option<&'static str>>,
     closing: watch::Sender<bool>,
     note: Note,
+    pending: Pending,
     /// Who asked it to stop, if somebody did.
     stopping: watch::Receiver<Option<By>>,
     /// Where browsers of this machine find the ward.
@@ -184,6 +185,7 @@ impl Gateway {
             let identity = identity(&store, config, left_unrecorded, now).await?;
             let ward = Ward::new(Arc::new(identity.keys), store.clone(), clock);
             config.profile.into_iter().for_each(|profile| ward.run_for(profile));
+            let pending = ward.recover(&data_dir).await?;
             ward.take_over(&left).await?;
             if keyfile::is_untold(&data_dir) {
                 let found = Happening::KeyProtected { protection: protection.into(), interrupted: true };
@@ -263,6 +265,7 @@ impl Gateway {
                 dead,
                 closing,
                 note,
+                pending: pending.clone(),
                 stopping: api.stopping(),
                 web: api.served().borrow().url(),
                 legacy: legacy.as_ref().map(|port| port.address),
@@ -310,6 +313,7 @@ impl Gateway {
                 "the note of what is not recorded",
                 async move { keep_note(&unrecorded, noting).await },
             );
+            gateway.keep("the copy of pending alarms", pending.run(Arc::clone(&gateway.ward)));
             gateway.keep("the backup", async move { copying.run().await });
             gateway.keep("a thread of the store", async move { threads.ended().await });
             Ok(gateway)
@@ -415,7 +419,7 @@ impl Gateway {
                     "the disk does not take all that was done; the next start tells what is missing"
                 );
             }
-            if let Err(error) = self.note.write(&left) {
+            if let Err(error) = self.note.write(&left).and(self.pending.save(&self.ward)) {
                 tracing::error!(%error, "what is not recorded could not be noted");
             }
             self.store.close().await;

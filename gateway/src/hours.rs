@@ -39,14 +39,56 @@ impl Hours {
             } else {
                 (now.date().yesterday().ok()?, minute + DAY)
             };
-            let until = if span.until > span.from { span.until } else { span.until + DAY };
             let weekday = usize::try_from(day.weekday().to_monday_zero_offset()).ok()?;
-            let (first, last) = span.days;
-            let is_in = minute < until && (weekday + 7 - first) % 7 <= (last + 7 - first) % 7;
+            let is_in = minute < span.end() && span.begins_on(weekday);
             let (hour, minute) = (i8::try_from(span.from / 60).ok()?, i8::try_from(span.from % 60).ok()?);
             is_in.then(|| day.at(hour, minute, 0, 0))
         };
         self.0.iter().filter_map(began).max()
+    }
+
+    /// The hours of the week that none of `all` includes, if there are any. `None` also if `all` is empty.
+    pub(crate) fn uncovered<'a>(all: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
+        let mut covered = Vec::new();
+        for span in all.into_iter().flat_map(|hours| &hours.0) {
+            let midnights =
+                (0..7).zip(0_i16..).filter(|(day, _)| span.begins_on(*day)).map(|(_, day)| day * DAY);
+            covered.extend(midnights.map(|midnight| (midnight + span.from, midnight + span.end())));
+        }
+        covered.sort_unstable();
+        // The week is a circle: start where the previous one's last shift ends.
+        let mut reached = covered.iter().map(|(_, end)| end - 7 * DAY).max()?;
+        let mut gaps = Vec::new();
+        for (start, end) in covered {
+            let is_long = start - reached >= DAY;
+            while reached < start {
+                let day = usize::try_from(reached.div_euclid(DAY).rem_euclid(7)).ok()?;
+                let from = reached.rem_euclid(DAY);
+                reached = if is_long { start.min(reached - from + DAY) } else { start };
+                gaps.push(Span { days: (day, day), from, until: (reached - 1).rem_euclid(DAY) + 1 });
+            }
+            reached = reached.max(end);
+        }
+        gaps.sort_by_key(|gap| (gap.from, gap.until, gap.days));
+        gaps.dedup_by(|next, gap| {
+            let continues = (next.from, next.until, next.days.0) == (gap.from, gap.until, gap.days.1 + 1);
+            gap.days.1 += usize::from(continues);
+            continues
+        });
+        gaps.sort_by_key(|gap| (gap.days.0, gap.from));
+        (!gaps.is_empty()).then_some(Self(gaps))
+    }
+}
+
+impl Span {
+    const fn begins_on(&self, weekday: usize) -> bool {
+        let (first, last) = self.days;
+        (weekday + 7 - first) % 7 <= (last + 7 - first) % 7
+    }
+
+    /// In minutes since the midnight before it begins.
+    const fn end(&self) -> i16 {
+        if self.until > self.from { self.until } else { self.until + DAY }
     }
 }
 
@@ -124,6 +166,23 @@ mod tests {
         ] {
             let time = |time: &str| format!("2026-{time}").parse::<DateTime>().unwrap();
             assert_eq!(hours.began(time(now)), began.map(time), "{now}");
+        }
+    }
+
+    #[test]
+    fn uncovered_hours_are_the_rest_of_the_week() {
+        for (rotas, gaps) in [
+            (&["6-14", "6-14"][..], Some("14:00-06:00")),
+            (&["6-14", "13-22", "22-6"], None),
+            (&["6-18", "Mon-Sat 18-6"], Some("Sun 18:00-06:00")),
+            (&["0-23:59"], Some("23:59-24:00")),
+            (
+                &["Mon-Fri 6-14"],
+                Some("Mon 00:00-06:00, Mon-Thu 14:00-06:00, Fri 14:00-24:00, Sat-Sun 00:00-24:00"),
+            ),
+        ] {
+            let rotas: Vec<Hours> = rotas.iter().map(|rota| rota.parse().unwrap()).collect();
+            assert_eq!(Hours::uncovered(&rotas).map(|gaps| gaps.to_string()).as_deref(), gaps);
         }
     }
 

@@ -1,6 +1,8 @@
 //! What was done and is not on the disk, in a small file that a gateway leaves to its next start: how many alerts and receipts, and
 //! whose keys are revoked. It is overwritten in place, which needs no room.
 
+pub(crate) mod reserved;
+
 use std::{
     fmt,
     fs::File,
@@ -49,7 +51,13 @@ impl fmt::Display for Unrecorded {
         let counted =
             counted.map(|(count, name)| format!("{count} {name}{}", if count == 1 { "" } else { "s" }));
         let all = counted.collect::<Vec<_>>().join(" and ");
-        write!(f, "{all} NOT RECORDED: the gateway ended before its disk took them. Patients got the alerts")
+        write!(f, "{all} NOT RECORDED before the gateway last ended")?;
+        if self.alerts > 0 {
+            f.write_str(
+                ". Check who still lacks an alert, and resend any that is not listed: gateway alerts",
+            )?;
+        }
+        Ok(())
     }
 }
 

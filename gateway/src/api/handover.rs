@@ -2,24 +2,20 @@
 
 use std::time::Duration;
 
-use protocol::{id::PatientId, time::UnixMillis};
+use protocol::time::UnixMillis;
 
 use crate::{
-    store::StoreError,
+    store::{StoreError, observations::LAST},
     ward::{
         Ward,
-        alarms::Priority,
         news2::Part,
         pairing::PeopleError,
         picture::AT_ONCE,
-        view::{AlarmView, AlertKind, AlertReport, EpisodeView, LimitsView, ObservedView},
+        view::{AlertKind, AlertReport, LimitsView, ObservedView},
     },
     web::handover::{Bed, Left, Style, translated, write},
     when,
 };
-
-/// Alarms that are looked through, and alerts.
-const PAST: u32 = 200;
 
 /// Points that are drawn.
 const POINTS: u64 = 400;
@@ -37,7 +33,9 @@ pub(crate) async fn page(
 ) -> Result<String, PeopleError> {
     let until = ward.now().wall;
     let step = Duration::from_millis((until.0.saturating_sub(since.0) / POINTS).max(1_000));
-    let alerts = ward.alerts(PAST).await.unwrap_or_default();
+    let alerts = ward.valid_alerts().await;
+    let unreadable = alerts.as_ref().err().map(ToString::to_string);
+    let alerts = alerts.unwrap_or_default();
     let mut beds = Vec::new();
     let paired = ward.paired().await?;
     let mut all = ward.all_beds(&paired);
@@ -48,10 +46,14 @@ pub(crate) async fn page(
         let trend = ward.trend(&id, since, until, step).await.map(|trend| translated(trend, german));
         let person = ward.known(&id);
         let admitted = person.as_ref().map_or(since, |person| person.admitted);
-        let observed = ward.observed(&id).await.map(|all| still_told(all, since));
+        let observed = ward.observed(&id).await;
+        let oldest = observed.as_ref().ok().and_then(|all| all.get(LAST as usize - 1));
+        let is_observed_cut = oldest.is_some_and(|oldest| when::parsed(&oldest.time) >= Some(since));
+        let observed = observed.map(|all| still_told(all, since));
         let limits = person.as_ref().map(|person| LimitsView::new(&person.limits));
-        let alarms = alarms(ward, id, since).await?;
-        let unread = unread(&alerts, &patient.id, until);
+        let alarms = ward.called_since(&id, since).await?;
+        let mut unread = unread(&alerts, &patient.id, until);
+        unread.extend(unreadable.clone());
         let (notes, phone) =
             person.map(|person| (person.details.notes, person.details.phone)).unwrap_or_default();
         beds.push(Bed {
@@ -60,6 +62,7 @@ pub(crate) async fn page(
             phone,
             limits,
             observed,
+            is_observed_cut,
             since: since.max(admitted),
             trend,
             alarms,
@@ -76,7 +79,7 @@ pub(crate) async fn page(
         let Ok(id) = person.id.parse() else { continue };
         let is_simulated =
             ward.vitals(&id, None, 1).await.is_ok_and(|last| last.iter().any(|sample| sample.simulated));
-        left.push(Left { person, is_simulated, alarms: alarms(ward, id, since).await? });
+        left.push(Left { person, is_simulated, alarms: ward.called_since(&id, since).await? });
     }
     // Whoever has not heard that an emergency is over may still act on it.
     let is_emergency = |alert: &&AlertReport| {
@@ -100,19 +103,6 @@ fn still_told(mut observed: Vec<ObservedView>, since: UnixMillis) -> Vec<Observe
         untold.len() < before || when::parsed(&one.time) >= Some(since)
     });
     observed
-}
-
-/// The alarms of a patient that called somebody since then.
-async fn alarms(ward: &Ward, patient: PatientId, since: UnixMillis) -> Result<Vec<EpisodeView>, StoreError> {
-    let lasted = |alarm: &AlarmView| {
-        alarm.ended.as_deref().is_none_or(|ended| when::parsed(ended).is_some_and(|ended| ended >= since))
-    };
-    let past = ward.past_alarms(Some(patient), PAST).await?;
-    let mut alarms = Vec::new();
-    for alarm in past.into_iter().filter(|alarm| alarm.priority > Priority::Low && lasted(alarm)) {
-        alarms.extend(ward.alarm(alarm.alarm).await.ok());
-    }
-    Ok(alarms)
 }
 
 /// What a patient should still read, or be told.

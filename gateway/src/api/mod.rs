@@ -267,7 +267,11 @@ impl Api {
                     None => None,
                 };
                 let past = past.unwrap_or(MOST_ROWS).min(MOST_ROWS);
-                let past = ward.past_alarms(patient, past).await.map_err(store)?;
+                let past = match patient {
+                    Some(_) => ward.past_alarms(patient, past).await,
+                    None => ward.visible_alarms(past, |patient| self.sees(by, patient.as_str())).await,
+                };
+                let past = past.map_err(store)?;
                 value(&self.seen(by, past, |alarm| alarm.patient.as_deref()))
             }
             Request::Alarm { alarm } => {
@@ -339,6 +343,10 @@ impl Api {
             }
             Request::Alerts { limit } => {
                 let reports = ward.alerts(limit).await.map_err(alerts)?;
+                value(&reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())
+            }
+            Request::ValidAlerts {} => {
+                let reports = ward.valid_alerts().await.map_err(alerts)?;
                 value(&reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())
             }
             Request::Proof { alert } => {

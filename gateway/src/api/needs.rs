@@ -29,6 +29,7 @@ impl Request {
             | Self::Wearables {}
             | Self::DeviceNames {}
             | Self::Alerts { .. }
+            | Self::ValidAlerts {}
             | Self::Proof { .. }
             | Self::Refusals { .. }
             | Self::Vitals { .. }

@@ -266,6 +266,8 @@ pub enum Request {
         /// How many at most.
         limit: u32,
     },
+    /// The same for all alerts that have not expired, and for those that they cancel.
+    ValidAlerts {},
     /// The text of a file that proves who received an alert, or how a drill went.
     Proof {
         /// Its id, or the beginning of it.

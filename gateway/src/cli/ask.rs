@@ -74,10 +74,17 @@ pub(super) async fn those(common: &Common, label: &str, is: fn(&PersonView) -> b
     if ids.is_empty() { String::new() } else { format!("\n{}", super::print::behind(label, &ids.join(", "))) }
 }
 
-/// The last alerts and messages, if the gateway says them at once.
+/// The last alerts and messages and all older ones that are still valid, if the gateway says them at once.
 pub(super) async fn last_alerts(common: &Common) -> Vec<AlertReport> {
     const LAST: u32 = 200;
-    at_once(common, &Request::Alerts { limit: LAST }).await.unwrap_or_default()
+    let mut last: Vec<AlertReport> =
+        at_once(common, &Request::Alerts { limit: LAST }).await.unwrap_or_default();
+    if last.len() >= LAST as usize {
+        let mut older: Vec<AlertReport> = at_once(common, &Request::ValidAlerts {}).await.unwrap_or_default();
+        older.retain(|one| last.iter().all(|known| known.alert != one.alert));
+        last.extend(older);
+    }
+    last
 }
 
 /// What people call a device of which the gateway says the UUID.

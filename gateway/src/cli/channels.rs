@@ -12,7 +12,7 @@ use crate::{
     control::Request,
     sentence::short,
     store::staff::key,
-    ward::view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
+    ward::view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView, Status},
     when,
 };
 
@@ -105,6 +105,21 @@ pub(super) async fn channel(ChannelArgs { verb, common }: ChannelArgs) -> Result
 }
 
 pub(super) async fn hours(HoursArgs { common, name, hours }: HoursArgs, kind: HoursKind) -> Result<(), Stop> {
+    list_or_set(&common, name, hours, kind).await?;
+    if !common.json
+        && let Ok(status) = common.ask::<Status>(&Request::Status {}).await
+    {
+        status.coverage.warnings().try_for_each(|warning| line(&behind("WARNING  ", &warning)))?;
+    }
+    Ok(())
+}
+
+async fn list_or_set(
+    common: &Common,
+    name: Option<String>,
+    hours: Option<String>,
+    kind: HoursKind,
+) -> Result<(), Stop> {
     let Some((name, hours)) = name.clone().zip(hours) else {
         let mut all: Vec<HoursView> = common.connect().await?.ask(&Request::Hours { kind }).await?;
         all.retain(|one| name.as_ref().is_none_or(|name| key(name.trim()) == key(&one.who)));
@@ -123,7 +138,7 @@ pub(super) async fn hours(HoursArgs { common, name, hours }: HoursArgs, kind: Ho
             format!("{who} is on duty {hours}{}", if *now { "; that is now" } else { "" })
         }
         (Some(HoursView { who, hours, .. }), HoursKind::Quiet) => format!(
-            "{who} has quiet hours {hours}\non duty, every alarm comes all the same; off duty, an urgent one that nobody on duty has taken"
+            "{who} has quiet hours {hours}\non duty, every alarm comes all the same; off duty, one that no one on duty accepts"
         ),
     };
     let request = match kind {

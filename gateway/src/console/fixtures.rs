@@ -350,6 +350,7 @@ pub(crate) fn status() -> Status {
         patients_address: None,
         wearables_address: None,
         worries: Vec::new(),
+        coverage: Default::default(),
         web: None,
         web_trouble: None,
         metrics: None,

@@ -2,6 +2,7 @@
 
 use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::{Row, params};
+use serde::{Deserialize, Serialize};
 
 use super::{
     column::{Millis, Text, damaged, integer, optional_time},
@@ -11,7 +12,7 @@ use super::{
 use crate::ward::alarms::{Alarm, Times};
 
 /// An alarm as it is kept.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Episode {
     /// How it is, or was in the end.
     pub alarm: Alarm,
@@ -67,6 +68,17 @@ impl View<'_> {
     /// [`StoreError::Damaged`].
     pub fn alarm(&self, number: u64) -> Result<Option<Episode>, StoreError> {
         Ok(self.first("SELECT * FROM alarms WHERE alarm = ?1", [integer(number)], episode)?.flatten())
+    }
+
+    /// A number that grows with every write of an alarm.
+    pub(crate) fn alarms_version(&self) -> Result<i64, StoreError> {
+        let sql = "SELECT version FROM alarms ORDER BY version DESC LIMIT 1";
+        Ok(self.first(sql, [], |row| row.get("version"))?.unwrap_or_default())
+    }
+
+    /// Whether an alarm was written after that version.
+    pub(crate) fn alarm_is_newer(&self, number: u64, version: i64) -> Result<bool, StoreError> {
+        self.exists("SELECT 1 FROM alarms WHERE alarm = ?1 AND version > ?2", [integer(number), version])
     }
 
     /// The signal that was asked for when it began.

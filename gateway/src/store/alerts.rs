@@ -80,6 +80,17 @@ impl View<'_> {
         self.verified_alerts(sql, params![Text(self.doctor), limit])
     }
 
+    /// All alerts that have not expired, and those that they cancel, the newest first.
+    pub(crate) fn valid_alerts(&self, now: UnixMillis) -> Result<Vec<Alert>, StoreError> {
+        let sql = "SELECT signed FROM alerts INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?2";
+        let mut alerts = self.verified_alerts(sql, params![Text(self.doctor), Millis(now)])?;
+        for cancelled in BTreeSet::from_iter(alerts.iter().filter_map(Alert::cancels)) {
+            alerts.extend(self.alert(cancelled)?.filter(|alert| alert.expires() <= now));
+        }
+        alerts.sort_by_key(|alert| std::cmp::Reverse(alert.sequence()));
+        Ok(alerts)
+    }
+
     /// The alerts that a patient should get now, in order: no receipt has come, and it has neither expired nor been
     /// called off by a later one (which is itself an alert to be delivered).
     ///

@@ -16,7 +16,7 @@ use crate::ward::{
 };
 
 /// Among so many, each sign that people observe has been.
-const LAST: u32 = 100;
+pub(crate) const LAST: u32 = 100;
 
 /// What somebody observed of a patient at a moment.
 #[derive(Debug, Clone, PartialEq)]

@@ -32,7 +32,7 @@ pub(super) struct Channels {
     pub(super) contacts: Vec<Contact>,
     pub(super) timetables: Vec<Timetable>,
     /// Those of the settings: what each is called, its kind and its host.
-    servers: Vec<(String, ChannelKind, String)>,
+    pub(super) servers: Vec<(String, ChannelKind, String)>,
     /// By what they are called.
     health: BTreeMap<String, Health>,
 }
@@ -57,6 +57,8 @@ pub(crate) struct Calling {
     pub(crate) asked_since: UnixMillis,
     pub(crate) passed: BTreeSet<String>,
     pub(crate) on_duty: Vec<String>,
+    /// Whether it is or was of high priority; `alarm` shows a latched one as medium.
+    pub(crate) was_high: bool,
     pub(crate) simulated: bool,
 }
 
@@ -75,9 +77,12 @@ impl Calling {
         }
     }
 
-    /// Quiet hours hold nothing back from who is on duty, and nothing urgent: who is off duty is asked only when all others were.
+    /// Quiet hours only hold back a medium alarm that asks all staff while a colleague on duty may still accept it.
     pub(crate) fn breaks_quiet_of(&self, name: &str) -> bool {
-        self.alarm.priority == Priority::High || self.on_duty.iter().any(|known| known == name)
+        self.was_high
+            || self.alarm.call != Some(Standing::Everybody {})
+            || self.on_duty.iter().any(|known| known == name)
+            || self.on_duty.iter().all(|known| self.passed.contains(known))
     }
 }
 
@@ -183,6 +188,7 @@ impl Ward {
                 asked_since,
                 passed: passed.clone(),
                 on_duty: state.on_duty(patient),
+                was_high: alarm.priority == Priority::High,
                 simulated: newest.is_some_and(|newest| newest.sample.simulated),
             }
         };

@@ -3,6 +3,10 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    sync::{
+        Arc,
+        atomic::{AtomicI64, Ordering},
+    },
     time::Duration,
 };
 
@@ -38,13 +42,15 @@ const PAGE: u32 = 1_000;
 pub(super) struct Unnoted {
     waiting: VecDeque<(UnixMillis, Happening)>,
     /// How alarms are that the disk has otherwise.
-    alarms: BTreeMap<u64, Episode>,
+    pub(super) alarms: BTreeMap<u64, Arc<Episode>>,
+    /// The store's version of alarms after the last write, committed or not. No row up to it is newer than those in `alarms`.
+    pub(super) version: Arc<AtomicI64>,
     /// Signals of alarms.
     ecgs: Vec<(u64, Vec<u8>)>,
     /// How many there was no room for.
     dropped: u64,
     /// Whether the disk did not take them when it was last tried.
-    is_stuck: bool,
+    pub(super) is_stuck: bool,
 }
 
 impl Unnoted {
@@ -56,12 +62,17 @@ impl Unnoted {
         }
     }
 
-    /// The last word of an alarm counts.
+    /// The latest state of an alarm counts. Beyond the limit an ended alarm is dropped, a low one first; never an open one.
     pub(super) fn keep(&mut self, episode: Episode) {
-        if self.alarms.len() < MOST || self.alarms.contains_key(&episode.alarm.number) {
-            self.alarms.insert(episode.alarm.number, episode);
-        } else {
-            self.dropped += 1;
+        let is_new = self.alarms.insert(episode.alarm.number, Arc::new(episode)).is_none();
+        if is_new && self.alarms.len() > MOST {
+            let ended = self.alarms.values().filter(|episode| episode.ended.is_some());
+            if let Some((_, number)) =
+                ended.map(|episode| (episode.alarm.priority, episode.alarm.number)).min()
+            {
+                self.alarms.remove(&number);
+                self.dropped += 1;
+            }
         }
     }
 
@@ -148,7 +159,7 @@ impl Ward {
             let (batch, alarms, ecgs, dropped) = {
                 let unnoted = &self.state().unnoted;
                 let batch: Vec<_> = unnoted.waiting.iter().take(AT_ONCE).cloned().collect();
-                let alarms: Vec<Episode> = unnoted.alarms.values().take(AT_ONCE).cloned().collect();
+                let alarms: Vec<Arc<Episode>> = unnoted.alarms.values().take(AT_ONCE).cloned().collect();
                 (batch, alarms, unnoted.ecgs.clone(), unnoted.dropped)
             };
             if batch.is_empty() && alarms.is_empty() && ecgs.is_empty() {
@@ -157,9 +168,11 @@ impl Ward {
             }
             let (count, now) = (batch.len(), self.now().wall);
             let (kept, signals) = (alarms.clone(), ecgs.len());
+            let version = Arc::clone(&self.state().unnoted.version);
             let written = self.store.write(move |ledger| {
                 alarms.iter().try_for_each(|alarm| ledger.keep_alarm(alarm))?;
                 ecgs.iter().try_for_each(|(alarm, ecg)| ledger.keep_ecg(*alarm, ecg))?;
+                version.store(ledger.alarms_version()?, Ordering::SeqCst);
                 batch.iter().try_for_each(|(at, happening)| ledger.note_late(happening, *at))?;
                 if dropped > 0 { ledger.note(&Happening::NotKept { count: dropped }, now) } else { Ok(()) }
             });

@@ -21,9 +21,9 @@
 //! - how everything stands: `picture`, from `beds`; in numbers: `census`
 //! - what needs somebody, and who takes it: `watching` and [`answering`], with [`alarms`], `heart` and `help`
 //! - what people observe, and the score that comes of all: [`observing`], with [`news2`] and `chart`; what was kept, and withdrawing it: `charting`
-//! - what other limits would have changed: [`rehearsal`]; how often alarms call somebody: `shifts`
+//! - what other limits would have changed: [`rehearsal`]; how often alarms call somebody: `shifts`; searching past alarms: `past`
 //! - who is in session: `roster`; what they still have to get: `delivery`; whose clock is wrong: `clocks`
-//! - what waits for a disk that takes nothing: `unwritten`, `journal`
+//! - what waits for a disk that takes nothing: `unwritten`, `journal`; its copy for a crash: `pending`
 //! - what wearables tell of themselves and are told: [`wearables`]
 
 pub mod access;
@@ -63,6 +63,8 @@ pub mod news2;
 pub mod observing;
 mod own;
 pub mod pairing;
+mod past;
+pub(crate) mod pending;
 pub mod people;
 pub(crate) mod picture;
 mod proving;
@@ -413,6 +415,7 @@ impl Ward {
             tokio::select! {
                 _ = tick.tick() => self.tick(),
                 _ = second.tick() => {
+                    self.state().change_shifts(self.now());
                     self.watch_over();
                     self.hand_over_keys();
                 }

@@ -275,6 +275,7 @@ impl Ward {
             worries: Vec::new(),
             certificates_ending: state.certificates.ending,
             unattended: state.unattended(),
+            coverage: state.coverage(),
             legacy: state.legacy_status(paired, now.mono),
             hospital,
             profile: self.profile(),

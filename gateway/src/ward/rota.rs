@@ -2,24 +2,77 @@
 
 use host::plain::local;
 use jiff::civil::DateTime;
-use protocol::time::UnixMillis;
+use protocol::time::{Now, UnixMillis};
 
 use super::{
-    Ward,
+    State, Ward,
     event::rfc3339,
     staff::{StaffError, known},
-    view::{HoursKind, HoursView},
+    view::{ChannelKind, Coverage, HoursKind, HoursView},
 };
 use crate::{
     api::By,
     happening::Happening,
     hours::Hours,
-    store::{channels::Timetable, staff::key},
+    store::{
+        channels::Timetable,
+        staff::{Duty, key},
+    },
 };
 
 /// When the hours began that it is in now.
 fn began(timetable: &Timetable, now: UnixMillis) -> Option<DateTime> {
     timetable.hours.began(local(now)?.datetime())
+}
+
+impl State {
+    fn rotas(&self) -> impl Iterator<Item = &Timetable> {
+        self.channels.timetables.iter().filter(|timetable| timetable.kind == HoursKind::Rota)
+    }
+
+    /// Each rota with the shift that it is in now. A superseded gateway follows none.
+    fn shifts(&self, now: UnixMillis) -> impl Iterator<Item = (&Timetable, Option<String>)> {
+        let rotas = self.rotas().filter(|_| !self.is_off());
+        rotas.map(move |rota| (rota, began(rota, now).map(|began| began.to_string())))
+    }
+
+    /// Applies shift changes in memory, so that alarms go to the new shift even while the disk is full or stalled.
+    pub(super) fn change_shifts(&mut self, now: Now) {
+        let changed = self
+            .shifts(now.wall)
+            .filter(|(rota, shift)| shift != self.staff.shifts.get(&rota.member).unwrap_or(&rota.shift));
+        let changed: Vec<_> = changed.map(|(rota, shift)| (rota.member.clone(), shift)).collect();
+        for (member, shift) in changed {
+            let duties = &mut self.staff.duties;
+            if shift.is_none() {
+                duties.retain(|duty| duty.member != member);
+                if let Some(name) = self.name_of(&member).map(str::to_owned) {
+                    self.release(&name, now);
+                }
+            } else if !duties.iter().any(|duty| duty.member == member && duty.patient.is_none()) {
+                duties.push(Duty { member: member.clone(), patient: None, since: now.wall });
+            }
+            self.staff.shifts.insert(member, shift);
+        }
+    }
+
+    pub(super) fn coverage(&self) -> Coverage {
+        let mut for_ward = self.staff.duties.iter().filter(|duty| duty.patient.is_none()).peekable();
+        let is_vacant = for_ward.peek().is_none();
+        // A member without a rota stays on duty at all hours.
+        let is_covered = for_ward.any(|duty| self.rotas().all(|rota| rota.member != duty.member));
+        let uncovered = Hours::uncovered(self.rotas().map(|rota| &rota.hours)).filter(|_| !is_covered);
+        let has_phones = self.channels.servers.iter().any(|(_, kind, _)| *kind != ChannelKind::Webhook);
+        let clinicians = self.clinicians();
+        let has_channel =
+            |name: &String| self.channels.contacts.iter().any(|contact| contact.member == key(name));
+        Coverage {
+            uncovered: uncovered.map(|hours| hours.to_string()),
+            // A ward without rotas and quiet hours may not use duty at all.
+            none_on_duty: is_vacant && !self.channels.timetables.is_empty(),
+            no_phone: has_phones && !clinicians.iter().any(has_channel),
+        }
+    }
 }
 
 impl Ward {
@@ -83,13 +136,8 @@ impl Ward {
     pub(super) async fn follow_rotas(&self) {
         let mut due: Vec<(String, Option<String>)> = {
             let (now, state) = (self.now().wall, self.state());
-            let rotas =
-                state.channels.timetables.iter().filter(|timetable| timetable.kind == HoursKind::Rota);
-            let due = rotas.filter(|_| !state.is_off()).filter_map(|rota| {
-                let shift = began(rota, now).map(|began| began.to_string());
-                (shift != rota.shift).then(|| (rota.member.clone(), shift))
-            });
-            due.collect()
+            let due = state.shifts(now).filter(|(rota, shift)| *shift != rota.shift);
+            due.map(|(rota, shift)| (rota.member.clone(), shift)).collect()
         };
         // Who comes is there before who goes gives their alarms back.
         due.sort_by_key(|(_, shift)| shift.is_none());

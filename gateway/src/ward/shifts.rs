@@ -9,6 +9,7 @@ use super::{
     Ward,
     alarms::{Alarm, Condition, Priority, Standing, Step},
     event::rfc3339,
+    past::PAGE,
     view::{BedCallsView, CallsView, ConditionCallsView, ShiftView, ShiftsView},
 };
 use crate::store::StoreError;
@@ -16,8 +17,6 @@ use crate::store::StoreError;
 /// When shifts begin, by the clock on the wall.
 const BEGIN: [i8; 3] = [22, 14, 6];
 const BACK_MS: u64 = 7 * 86_400_000;
-/// Alarms that are read at once: other lists come between.
-const PAGE: u32 = 500;
 
 /// An alarm that called somebody.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +43,8 @@ impl Called {
             patient: alarm.patient.clone(),
             condition: alarm.condition,
             is_urgent: alarm.priority == Priority::High,
-            is_unanswered: calls.clone().any(|(_, standing)| *standing == Standing::Unanswered {}),
+            is_unanswered: alarm.is_unanswered()
+                || calls.clone().any(|(_, standing)| *standing == Standing::Unanswered {}),
             taken_after: taken.map(|(taken, _)| taken.since(at)),
         })
     }
@@ -92,8 +92,8 @@ impl Ward {
         loop {
             let page = self.store.list(move |view| view.alarms_before(before, PAGE)).await?;
             calls.extend(page.iter().filter_map(|episode| Called::of(&episode.alarm)));
-            // Some began long before they were found.
-            let is_last = !page.iter().any(|episode| episode.alarm.began.wall >= first);
+            // Late alarms began long before they were raised, so only their history says how far back the page is.
+            let is_last = !page.iter().flat_map(|episode| &episode.alarm.history).any(|(at, _)| *at >= first);
             let Some(last) = page.last().filter(|_| !is_last) else { break };
             before = last.alarm.number;
         }
@@ -185,7 +185,7 @@ mod tests {
             "call": { "since": 0, "turn": 0, "last": null, "owner": null, "passed": [] },
             "history": [
                 [2_000, Step::Began {}], [2_000, asked("A")], [32_000, asked("B")], [40_000, taken],
-                [50_000, unanswered],
+                [340_000, asked("B")], [640_000, unanswered], [650_000, taken],
             ],
         });
         let called = Called::of(&serde_json::from_value(text).unwrap()).unwrap();

@@ -34,7 +34,9 @@ const LONGEST_TOKEN: Duration = Duration::from_secs(366 * 86_400);
 pub(super) struct Staff {
     members: BTreeMap<String, Member>,
     /// In the order in which they came.
-    duties: Vec<Duty>,
+    pub(super) duties: Vec<Duty>,
+    /// Shift changes that are applied to `duties` but not stored yet, by member.
+    pub(super) shifts: BTreeMap<String, Option<String>>,
     access: Vec<Access>,
 }
 
@@ -157,7 +159,9 @@ impl Ward {
         let members = members.into_iter().map(|member| (key(&member.name), member)).collect();
         let mut state = self.state();
         (state.channels.contacts, state.channels.timetables) = channels;
-        (state.staff, state.grants) = (Staff { members, duties, access }, grants.into_iter().collect());
+        (state.staff, state.grants) =
+            (Staff { members, duties, shifts: BTreeMap::new(), access }, grants.into_iter().collect());
+        state.change_shifts(self.now());
         Ok(())
     }
 

@@ -68,7 +68,7 @@ impl Revoked {
 }
 
 /// An alert, whom it is for, and who asked for it.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Raised {
     pub(super) alert: Arc<Alert>,
     pub(super) recipients: BTreeSet<PatientId>,

@@ -31,7 +31,7 @@ pub use self::{
     alerts::{AlertKind, AlertReport, Missing},
     backup::{BackupView, CopyProgress, RecoveryKeyView},
     central::CentralStatus,
-    channels::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
+    channels::{AddedChannel, ChannelKind, ChannelTest, ChannelView, Coverage, HoursKind, HoursView},
     consultation::{
         AccessView, AttachmentView, Computer, ConversationView, GrantView, MessageKind, MessageState,
         MessageView, PieceView,
@@ -228,6 +228,9 @@ pub struct Status {
     /// Patients with a question or an alarm who were given to nobody on duty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unattended: Vec<String>,
+    /// When alarms find no one on duty, or no phone.
+    #[serde(default)]
+    pub coverage: Coverage,
     /// The port for old devices; absent: there is none, and no patient has such a device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub legacy: Option<LegacyStatus>,
@@ -382,6 +385,7 @@ impl Status {
             }))
             .chain(consultation::unattended(&self.unattended))
             .chain(ChannelView::worries(&self.channels))
+.chain(self.coverage.warnings())
             .chain(self.second.iter().flat_map(SecondView::worries))
             .chain(self.load.worries())
             .chain(self.legacy.iter().flat_map(LegacyStatus::worries))

@@ -43,6 +43,8 @@ pub(crate) struct Bed {
     pub(crate) limits: Option<LimitsView>,
     /// The newest first.
     pub(crate) observed: Result<Vec<ObservedView>, PeopleError>,
+    /// Whether the period may have more observations than these.
+    pub(crate) is_observed_cut: bool,
     /// Since when they are looked at here.
     pub(crate) since: UnixMillis,
     /// How their vital signs went, or why nobody can say.
@@ -114,7 +116,7 @@ pub(crate) fn write(
                             h2 { (says.t("handover.left")) }
                             @for Left { person: PersonView { id, name, room, discharged, .. }, alarms, .. } in left {
                                 p { (says.who(id, name.as_deref(), room.as_deref())) ": " (says.moment(discharged.as_deref().unwrap_or_default(), until)) }
-                                (table(alarms, "handover.dismissed", says))
+                                (table(alarms, "handover.dismissed", says, until))
                             }
                         }
                     }
@@ -134,7 +136,7 @@ fn place(patient: &PatientView) -> (bool, u32, String, String) {
 }
 
 fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
-    let Bed { patient, notes, phone, limits, observed, since, trend, alarms, unread } = bed;
+    let Bed { patient, notes, phone, limits, observed, is_observed_cut, since, trend, alarms, unread } = bed;
     let now = console::bed::Bed::new(patient, Duration::ZERO);
     let views: Vec<AlarmView> = alarms.iter().map(|episode| episode.alarm.clone()).collect();
     let limits = limits.iter().flat_map(|limits| says.limits(limits)).collect::<Vec<_>>().join("; ");
@@ -174,11 +176,14 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
             @if !limits.is_empty() { p { (says.t("limits.changed")) ": " (limits) } }
             @if let Some(notes) = notes { p { (says.t("notes")) ": " (notes) } }
             @match observed {
-                Ok(observed) => (observations(observed, says, until)),
+                Ok(observed) => {
+                    (observations(observed, says, until))
+                    @if *is_observed_cut { p { (says.t("list.cut").replace("{count}", &observed.len().to_string())) } }
+                },
                 Err(error) => p class="urgent" { (says.t("observed")) ": " (error) },
             }
             (drawn)
-            (table(alarms, "handover.standby", says))
+            (table(alarms, "handover.standby", says, until))
             @if let Some(since) = &patient.last_unread { p { (says.t("unread.last").replace("{time}", &says.moment(since, until))) } }
             @for text in unread { p { (says.t("not_read")) ": " (text) } }
         }
@@ -229,14 +234,14 @@ fn observations(observed: &[ObservedView], says: Says, until: UnixMillis) -> Mar
 }
 
 /// Alarms, and who came; nothing if there were none. `dismissed`: the key of what is said of one that did not end by itself.
-fn table(alarms: &[EpisodeView], dismissed: &str, says: Says) -> Markup {
+fn table(alarms: &[EpisodeView], dismissed: &str, says: Says, until: UnixMillis) -> Markup {
     let is_dismissal = |step: &StepView| matches!(step.step, Step::Dismissed {});
     html! {
         @if !alarms.is_empty() {
             table {
                 thead { tr { th { (says.t("since")) } th { (says.t("alarms")) } th { (says.t("lasted")) } th { (says.t("who")) } } }
                 tbody { @for episode in alarms { tr {
-                    td { (when::parsed(&episode.alarm.since).map_or_else(String::new, when::clock)) }
+                    td { (says.moment(&episode.alarm.since, until)) }
                     td { (says.alarm(&episode.alarm)) (says.worst(&episode.alarm)) }
                     td { (says.lasted(&episode.alarm)) @if episode.history.iter().any(is_dismissal) { ", " (says.t(dismissed)) } }
                     td { (taken(episode, says).unwrap_or_else(|| says.t("nobody").to_owned())) }

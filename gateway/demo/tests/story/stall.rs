@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::{
     releases,
-    support::{Disk, Program, Spot, Ward, program::path_of, ward::in_group},
+    support::{Disk, Program, Spot, Ward, program::path_of, until, ward::in_group},
     vitals::more_acknowledgements,
 };
 
@@ -109,6 +109,37 @@ fn after_a_gateway_died_on_a_full_disk_the_next_start_says_what_is_not_recorded(
     disk.ward.start();
     assert_eq!(disk.ward.ask(&["status"])["left_unrecorded"], serde_json::Value::Null, "told once");
     assert_eq!(disk.ward.ask(&["patients"]).as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn alarms_and_emergencies_survive_a_full_disk_and_a_crash() {
+    let Stalling { mut ward, switch } = Stalling::open();
+    ward.pair("P001", &[]).kill();
+    ward.ask(&["staff", "add", "Ann", "--role", "nurse"]);
+    let wearable = ward.pair_wearable("W1", "P001", &["--button"]);
+    let full = ["full", "crammed"].map(|name| switch.with_extension(name));
+    full.iter().for_each(|switch| drop(File::create(switch).unwrap()));
+    assert_eq!(ward.alert(&["Leave the building", "--wait", "0ms"]).1["recorded"], false);
+    ward.spot.run("wearable", &["ctl", "--name", "W1", "button", "twice"]).ended(0, &[]);
+    let number = ward.gateway().wait(&json!({"event": "alarm", "condition": "help"}))["alarm"].to_string();
+    wearable.kill();
+    let accepted = ward.ask(&["alarm", "accept", &number, "--as", "Ann"]);
+    // The first update may have begun before the alarm was accepted; the second has not.
+    for text in ["Use the stairs", "Meet in the garden"] {
+        let head = || std::fs::read(ward.folder().join("pending")).ok().map(|bytes| bytes[..16].to_vec());
+        let before = head();
+        ward.alert(&[text, "--wait", "0ms"]);
+        until("the reserved file is updated", head, |now| now.is_none() || *now != before);
+    }
+    ward.take_gateway().kill();
+    full.iter().for_each(|switch| std::fs::remove_file(switch).unwrap());
+    ward.start();
+    let alarms = ward.ask(&["alarms"]);
+    let is_same =
+        |alarm: &serde_json::Value| ["alarm", "owner", "since"].iter().all(|key| alarm[key] == accepted[key]);
+    assert!(alarms.as_array().unwrap().iter().any(is_same), "{alarms}");
+    assert_eq!(ward.ask(&["alerts"])[0]["missing"][0]["patient"], "P001");
+    ward.patient("P001", &[]).wait(&json!({"event": "alert", "text": "Leave the building"}));
 }
 
 /// Whether it has lost no session.

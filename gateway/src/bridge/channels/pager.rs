@@ -120,7 +120,7 @@ impl Pager {
             );
             match sent {
                 Ok(sent) => {
-                    if let What::Ring { alarm, .. } = due.what {
+                    if let What::Ring { alarm, is_repeat: false, .. } = due.what {
                         ward.note_told(alarm, &self.name, *kind, None);
                     }
                     self.told().confirm(due, sent.message);

@@ -10,7 +10,7 @@ use super::{
     words::{self, Reader},
 };
 use crate::ward::{
-    alarms::{Priority, Standing},
+    alarms::{Priority, Standing, State},
     channels::Calling,
     view::ChannelKind,
 };
@@ -19,6 +19,12 @@ pub(super) const TAKE: &str = "take";
 pub(super) const PASS: &str = "pass";
 /// What comes and goes rings for that once in so many milliseconds.
 const COMES_BACK_MS: u64 = 60_000;
+/// How often an unaccepted alarm rings again if it is or was of high priority.
+const REPEAT_HIGH_MS: u64 = 120_000;
+/// The same for medium priority.
+const REPEAT_MEDIUM_MS: u64 = 600_000;
+/// Least time between two repeats on a channel, however many alarms wait: providers limit their senders.
+const REPEAT_SPACING_MS: u64 = 60_000;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Told {
@@ -26,10 +32,13 @@ pub(super) struct Told {
     entries: Vec<Entry>,
     /// Alarms that asked for them in vain, and do not any more.
     missed: u64,
+    /// When the last repeat was queued, in Unix milliseconds.
+    #[serde(default)]
+    repeated: u64,
 }
 
 /// One message that rings.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Entry {
     id: String,
     alarm: (u64, u64),
@@ -38,6 +47,15 @@ struct Entry {
     /// The lowest since it rang: what was over and comes back rings again. And when it last did for that.
     priority: Priority,
     came_back: Option<u64>,
+    /// Whether the alarm has been latched since it rang.
+    #[serde(default)]
+    was_latched: bool,
+    /// When it rang, in Unix milliseconds.
+    #[serde(default)]
+    rung: u64,
+    /// A repeat says nothing new, so it stays out of the alarm's history and the journal.
+    #[serde(default)]
+    is_repeat: bool,
     /// After a restart the ward knows it only when the device is back.
     simulated: bool,
     /// The message, and how it says that the alarm stands; `None`: it is owed.
@@ -75,6 +93,8 @@ pub(super) enum What {
         alarm: u64,
         shows: String,
         is_new: bool,
+        is_repeat: bool,
+        at: u64,
     },
     Change {
         shows: String,
@@ -134,11 +154,19 @@ impl Told {
             let (priority, now) = (call.alarm.priority, reader.now.0);
             let last = self.entries.iter_mut().rfind(|entry| entry.alarm == alarm);
             let came_back = last.as_ref().and_then(|last| last.came_back);
-            let is_back = last.as_ref().is_some_and(|last| priority > last.priority)
-                && came_back.is_none_or(|then| now.abs_diff(then) >= COMES_BACK_MS);
+            let is_latched = call.alarm.state == State::Latched;
+            let is_back =
+                last.as_ref().is_some_and(|last| priority > last.priority || last.was_latched && !is_latched)
+                    && came_back.is_none_or(|then| now.abs_diff(then) >= COMES_BACK_MS);
             match last {
-                Some(owed) if owed.sent.is_none() => (owed.round, owed.priority) = (round, priority),
-                Some(last) if last.round == round && !is_back => last.priority = last.priority.min(priority),
+                Some(owed) if owed.sent.is_none() => {
+                    owed.is_repeat &= owed.round == round;
+                    (owed.round, owed.priority, owed.was_latched) = (round, priority, is_latched);
+                }
+                Some(last) if last.round == round && !is_back => {
+                    last.priority = last.priority.min(priority);
+                    last.was_latched |= is_latched;
+                }
                 last => {
                     let simulated = last.is_some_and(|last| last.simulated);
                     let (id, ticket) = (drawn(), drawn());
@@ -148,6 +176,9 @@ impl Told {
                         round,
                         priority,
                         came_back: is_back.then_some(now).or(came_back),
+                        was_latched: is_latched,
+                        rung: 0,
+                        is_repeat: false,
                         simulated,
                         sent: None,
                         excuse: None,
@@ -162,11 +193,11 @@ impl Told {
             self.entries.iter().filter(|entry| entry.sent.is_some()).map(|entry| entry.alarm).collect();
         self.entries.retain_mut(|entry| {
             let call = entry.call(calls);
+            if !call.is_some_and(|call| call.asks(&reader.name)) {
+                // It rings again when the turn or the alarm comes back.
+                entry.round.1 = None;
+            }
             if let Some(call) = call {
-                if !call.asks(&reader.name) {
-                    // So that it rings when the turn comes back.
-                    entry.round.1.clone_from(&call.alarm.call);
-                }
                 entry.simulated |= call.simulated;
                 entry.about = Some(words::about(&call.alarm, entry.simulated, reader));
                 entry.owner.clone_from(&call.alarm.owner);
@@ -180,15 +211,44 @@ impl Told {
         });
     }
 
+    /// Queues a repeat of one unaccepted alarm: high priority first, then the one that has been silent longest.
+    fn repeat(&mut self, calls: &[Calling], reader: &Reader, is_quiet: bool) {
+        let now = reader.now.0;
+        // A clock that was set back must not silence the phone.
+        let has_passed = |then: u64, time| now.checked_sub(then).is_none_or(|passed| passed >= time);
+        if !has_passed(self.repeated, REPEAT_SPACING_MS) {
+            return;
+        }
+        let mut overdue = Vec::new();
+        for call in calls.iter().filter(|call| is_due(call, reader, is_quiet)) {
+            let last = self.entries.iter().rfind(|entry| entry.alarm == key(call));
+            // The phone is about to ring anyway, and repeats must not pile up during an outage.
+            let Some(last) = last.filter(|last| last.sent.is_some()) else { return };
+            let interval = if call.was_high { REPEAT_HIGH_MS } else { REPEAT_MEDIUM_MS };
+            overdue.extend(has_passed(last.rung, interval).then_some((interval, last)));
+        }
+        if let Some((_, last)) = overdue.into_iter().min_by_key(|(interval, last)| (*interval, last.rung)) {
+            let repeat = Entry { id: drawn(), sent: None, excuse: None, is_repeat: true, ..last.clone() };
+            self.entries.push(repeat);
+            self.repeated = now;
+        }
+    }
+
     /// What asks for them comes first, the most urgent before all; then what has changed; then what they missed.
     pub(super) fn next(&mut self, calls: &[Calling], reader: &Reader, is_quiet: bool) -> Option<Due> {
+        self.repeat(calls, reader, is_quiet);
         for call in calls.iter().filter(|call| is_due(call, reader, is_quiet)) {
             if let Some(owed) =
                 self.entries.iter().find(|entry| entry.alarm == key(call) && entry.sent.is_none())
             {
                 let (note, shows) = owed.note(call, reader);
-                let what =
-                    What::Ring { alarm: owed.alarm.0, shows, is_new: owed.excuse != Some(Excuse::Down) };
+                let what = What::Ring {
+                    alarm: owed.alarm.0,
+                    shows,
+                    is_new: owed.excuse != Some(Excuse::Down),
+                    is_repeat: owed.is_repeat,
+                    at: reader.now.0,
+                };
                 return Some(Due { note: Note { rings: Some(call.alarm.priority), ..note }, what });
             }
         }
@@ -226,10 +286,12 @@ impl Told {
     /// The other side has confirmed it, as this message.
     pub(super) fn confirm(&mut self, Due { note, what }: Due, message: i32) {
         let is_it = |entry: &Entry| note.thread.as_ref() == Some(&entry.id);
+        let rung = if let What::Ring { at, .. } = what { Some(at) } else { None };
         match what {
             What::Ring { shows, .. } | What::Change { shows } => {
                 if let Some(entry) = self.entries.iter_mut().find(|entry| is_it(entry)) {
                     entry.sent = Some((message, shows));
+                    entry.rung = rung.unwrap_or(entry.rung);
                 }
             }
             What::Close => self.entries.retain(|entry| !is_it(entry)),
@@ -252,7 +314,10 @@ impl Told {
             .entries
             .iter_mut()
             .filter(|entry| entry.sent.is_none() && entry.call(calls).is_some_and(is_so));
-        owed.filter_map(|entry| (entry.excuse.replace(why) != Some(why)).then_some(entry.alarm.0)).collect()
+        owed.filter_map(|entry| {
+            (entry.excuse.replace(why) != Some(why) && !entry.is_repeat).then_some(entry.alarm.0)
+        })
+        .collect()
     }
 
     /// Whether a button is one of now. It works once; then the message gets new ones.

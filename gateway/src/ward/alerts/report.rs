@@ -66,20 +66,35 @@ impl Ward {
     /// # Errors
     /// [`AlertError::Store`].
     pub async fn alerts(&self, limit: u32) -> Result<Vec<AlertReport>, AlertError> {
+        let mut reports = self.reports(move |view| view.alerts(limit)).await?;
+        reports.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
+        Ok(reports)
+    }
+
+    /// All alerts that have not expired, and those that they cancel, the newest first.
+    pub(crate) async fn valid_alerts(&self) -> Result<Vec<AlertReport>, AlertError> {
+        let now = self.now().wall;
+        self.reports(move |view| view.valid_alerts(now)).await
+    }
+
+    /// The alerts that are not stored yet, then the selected ones.
+    async fn reports(
+        &self,
+        select: impl FnOnce(&View<'_>) -> Result<Vec<Alert>, StoreError> + Send + 'static,
+    ) -> Result<Vec<AlertReport>, AlertError> {
         let unwritten: Vec<AlertId> =
             self.state().unwritten.alerts().map(|raised| raised.alert.id()).collect();
         let unwritten = unwritten.into_iter().filter_map(|id| self.unwritten(id));
         let mut reports: Vec<AlertReport> = unwritten.map(|history| self.tell(history)).collect();
         let known: BTreeSet<String> = reports.iter().map(|report| report.alert.clone()).collect();
         // One by one: other lists come between, and no two alerts' recipients are held at once.
-        let stored = self.store.list(move |view| view.alerts(limit)).await?.into_iter();
+        let stored = self.store.list(select).await?.into_iter();
         for alert in stored.filter(|alert| !known.contains(&alert.id().to_string())) {
             let (id, late) = (alert.id(), self.state().unwritten.receipts_of(alert.id()));
             let mut history = self.store.list(move |view| history(view, alert)).await?;
             late.complete(id, &mut history.progress);
             reports.push(self.tell(history));
         }
-        reports.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
         Ok(reports)
     }
 

@@ -111,6 +111,32 @@ impl ChannelView {
     }
 }
 
+/// Gaps that staff, rota and channel settings leave between them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Coverage {
+    /// Hours that the rotas leave with no one on duty, such as `14:00-06:00`.
+    pub uncovered: Option<String>,
+    /// Rotas or quiet hours are set, and no one is on duty for the ward now.
+    pub none_on_duty: bool,
+    /// A server for phones is configured, but no nurse or doctor has a channel.
+    pub no_phone: bool,
+}
+
+impl Coverage {
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        let phone = self.no_phone.then(|| {
+            "alarms reach no phone, because no nurse or doctor has a channel: gateway channel add".into()
+        });
+        let now = self
+            .none_on_duty
+            .then(|| "no one is on duty now, so alarms call all staff: gateway duty NAME on".into());
+        let hours = self.uncovered.as_ref().map(|hours| {
+            format!("no rota covers {hours}; alarms then call all staff, even in quiet hours: gateway rota")
+        });
+        [phone, now, hours].into_iter().flatten()
+    }
+}
+
 /// Somebody's rota or quiet hours.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoursView {

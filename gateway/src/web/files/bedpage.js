@@ -224,14 +224,16 @@ export function bedPage(main, id) {
 
   async function showAlarms() {
     /** @type {Alarm[]} */
-    const past = await ask("alarms", { patient: id, past: 30 });
+    const past = await ask("alarms", { patient: id, past: 31 });
+    const isCut = past.splice(30).length > 0;
     if (!alarms) return;
     fill(alarms, h("h2", {}, t("alarms")), table([t("since"), t("what"), t("lasted"), t("who")], past.map((alarm) =>
-      [moment(alarm.since), toldOf(alarm), duration(alarm.for_ms), alarm.owner ?? withWhom(alarm)])));
+      [moment(alarm.since), toldOf(alarm), duration(alarm.for_ms), alarm.owner ?? withWhom(alarm)])),
+    isCut && h("p", { class: "quiet" }, t("list.cut", { count: past.length })));
   }
 
   async function showPerson() {
-    const [known, sent] = await Promise.all([ask("person", { patient: id }), ask("alerts", { limit: 50 })]);
+    const [known, sent] = await Promise.all([ask("person", { patient: id }), ask("valid_alerts", {})]);
     const unread = sent.filter((/** @type {import("./messages.js").Report} */ one) => !one.cancelled_by && one.unread.some(({ patient }) => patient === id));
     const bed = live.patients.get(id);
     if (!person) return;

@@ -98,7 +98,7 @@ export async function pairing(patient, kind) {
 export async function discharge(id) {
   const bed = live.patients.get(id);
   /** @type {import("./messages.js").Report[]} */
-  const sent = await ask("alerts", { limit: 50 }).catch(() => []);
+  const sent = await ask("valid_alerts", {}).catch(() => []);
   const unread = sent.filter((one) => !one.cancels && !one.cancelled_by && Date.parse(one.expires) > Date.now()
     && (one.no_computer.includes(id) || one.unread.some(({ patient }) => patient === id)));
   const open = [...(bed?.question_since ? [t("discharge.question", { time: moment(bed.question_since) })] : []),

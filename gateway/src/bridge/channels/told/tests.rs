@@ -1,9 +1,14 @@
 //! What is due, by how alarms stand.
 
 use protocol::time::UnixMillis;
+use rand_chacha::{ChaCha8Rng, rand_core::SeedableRng};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::{
+    hours::Hours,
+    ward::{tests::rota::Clinic, view::HoursKind},
+};
 
 fn ann(has_buttons: bool) -> Reader {
     let kind = if has_buttons { ChannelKind::Telegram } else { ChannelKind::Mail };
@@ -21,6 +26,7 @@ fn call(number: u64, priority: &str, with: &Value) -> Calling {
         asked_since: UnixMillis(1),
         passed: [].into(),
         on_duty: vec!["Bob".into()],
+        was_high: priority == "high",
         simulated: false,
     }
 }
@@ -77,7 +83,7 @@ fn a_phone_rings_when_it_is_asked_when_all_are_when_nobody_answers_and_when_all_
 }
 
 #[test]
-fn quiet_hours_hold_back_nothing_on_duty_and_nothing_urgent() {
+fn quiet_hours_hold_back_only_medium_alarms_that_a_colleague_may_accept() {
     for (priority, how, on_duty, rings) in [
         ("medium", "asked", &["Ann"][..], true),
         ("medium", "everybody", &["Bob", "Ann"], true),
@@ -85,7 +91,10 @@ fn quiet_hours_hold_back_nothing_on_duty_and_nothing_urgent() {
         ("medium", "everybody", &["Bob"], false),
         ("high", "everybody", &[], true),
         ("high", "unanswered", &["Bob"], true),
-        ("medium", "unanswered", &[], false),
+        ("medium", "everybody", &[], true),
+        ("medium", "unanswered", &[], true),
+        ("medium", "unanswered", &["Bob"], true),
+        ("medium", "asked", &["Bob"], true),
     ] {
         let (mut told, ann) = (Told::default(), ann(false));
         let calls = [Calling {
@@ -112,7 +121,7 @@ fn a_heart_that_stops_again_rings_again_and_one_that_comes_and_goes_once_a_minut
         (25, "medium", 0),
         (30, "high", 0),
         (80, "high", 1),
-        (200, "high", 0),
+        (199, "high", 0),
     ] {
         let ann = Reader { now: UnixMillis(second * 1_000), ..ann(false) };
         assert_eq!(
@@ -183,5 +192,137 @@ fn a_telephone_number_goes_only_where_names_do() {
     for names in [false, true] {
         let notes = sent(&mut Told::default(), &calls, &Reader { names, ..ann(false) }, false);
         assert_eq!(format!("{notes:?}").contains("030 1234"), names);
+    }
+}
+
+fn rings(told: &mut Told, calls: &[Calling], reader: &Reader, is_quiet: bool) -> usize {
+    sent(told, calls, reader, is_quiet).iter().filter(|note| note.rings.is_some()).count()
+}
+
+fn ann_at(second: u64) -> Reader {
+    Reader { now: UnixMillis(second * 1_000), ..ann(true) }
+}
+
+#[test]
+fn a_reminder_rings_its_former_owner_in_quiet_hours() {
+    let mut told = Told::default();
+    let reminder = Calling { asked_since: UnixMillis(2), ..call(1, "medium", &with("asked")) };
+    let course = [call(1, "medium", &with("asked")), call(1, "medium", &with("taken")), reminder];
+    assert_eq!(course.map(|call| rings(&mut told, &[call], &ann(true), true)), [1, 0, 1]);
+}
+
+#[test]
+fn a_medium_alarm_rings_when_it_returns() {
+    let calls = [call(1, "medium", &with("asked"))];
+    let mut latched = calls.clone();
+    latched[0].alarm.state = State::Latched;
+    for (between, is_delivered) in [(&[][..], true), (&[], false), (&latched, true)] {
+        let (mut told, ann) = (Told::default(), ann(true));
+        sent(&mut told, &calls, &ann, false);
+        told.look(between, &ann);
+        if is_delivered {
+            assert_eq!(rings(&mut told, between, &ann, false), 0);
+        }
+        assert_eq!(rings(&mut told, &calls, &ann, false), 1, "{between:?} {is_delivered}");
+    }
+}
+
+#[test]
+fn many_unanswered_alarms_take_turns_at_one_repeat_a_minute() {
+    let calls = Vec::from_iter((1..=20).map(|number| call(number, "high", &with("unanswered"))));
+    let mut told = Told::default();
+    assert_eq!(rings(&mut told, &calls, &ann_at(0), false), 20);
+    let repeats = (10..22 * 60).step_by(10).map(|second| rings(&mut told, &calls, &ann_at(second), false));
+    assert_eq!(repeats.sum::<usize>(), 20);
+    assert!(told.entries.len() == 20 && told.entries.iter().all(|entry| entry.is_repeat));
+}
+
+#[test]
+fn repeats_neither_pile_up_nor_reach_the_history_during_an_outage() {
+    let (mut told, calls) = (Told::default(), [1, 2].map(|number| call(number, "high", &with("unanswered"))));
+    sent(&mut told, &calls, &ann_at(0), false);
+    for ann in (2..60).map(|minute| ann_at(minute * 60)) {
+        told.look(&calls, &ann);
+        assert!(matches!(told.next(&calls, &ann, false).unwrap().what, What::Ring { is_repeat: true, .. }));
+        assert!(told.excuse(Excuse::Down, &calls, &ann, false).is_empty());
+    }
+    assert_eq!(told.entries.len(), 3);
+}
+
+#[test]
+fn an_alarm_repeats_after_the_clock_is_set_back() {
+    let (mut told, calls) = (Told::default(), [call(1, "high", &with("unanswered"))]);
+    assert_eq!(
+        [9_000, 9_120, 100, 101].map(|second| rings(&mut told, &calls, &ann_at(second), false)),
+        [1, 1, 1, 0]
+    );
+}
+
+/// A nurse of the property test. Hours are daily: the first hour and how many.
+struct Nurse {
+    name: &'static str,
+    rota: (u64, u64),
+    quiet: (u64, u64),
+    phone: Told,
+    /// The alarm's age in seconds when the phone last rang.
+    rang: Option<u64>,
+}
+
+#[tokio::test]
+async fn an_unaccepted_alarm_keeps_ringing_under_any_rota_and_quiet_hours() {
+    for seed in 0..24 {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut below = |end: u64| rng.next_u64() % end;
+        let (mut clinic, mut nurses) = (Clinic::new().await, Vec::new());
+        for name in ["Ann", "Bob", "Cat"] {
+            let (rota, quiet) = ((below(24), 1 + below(12)), (below(24), 12 + below(12)));
+            clinic.hire(name).await;
+            for (kind, (first, count)) in [(HoursKind::Rota, rota), (HoursKind::Quiet, quiet)] {
+                clinic.set_hours(name, kind, &format!("{first}-{}", (first + count) % 24)).await;
+            }
+            nurses.push(Nurse { name, rota, quiet, phone: Told::default(), rang: None });
+        }
+        // Shortly before Ann's shift begins or ends.
+        let start = (24 + nurses[0].rota.0 + below(2) * nurses[0].rota.1) * 3_600 - below(600);
+        let (is_high, over, accepted) = (seed % 2 == 1, 30 * (1 + below(90)), 30 * (40 + below(20)));
+        let interval = if is_high { 120 } else { 600 };
+        clinic.wait(start).await;
+        clinic.find(Some(if is_high { Priority::High } else { Priority::Medium }));
+        for age in (0..accepted + 240).step_by(30) {
+            if is_high && age == over {
+                clinic.find(None);
+            }
+            if age == accepted {
+                clinic.accept("Bob");
+            }
+            if below(12) == 0 {
+                clinic.restart().await;
+                for nurse in &mut nurses {
+                    nurse.phone = serde_json::from_str(&json_of(&nurse.phone)).unwrap();
+                }
+            }
+            let case = format!("seed {seed}, after {age} s");
+            let is_in = |(first, count): (u64, u64)| ((start + age) / 3_600 + 24 - first) % 24 < count;
+            let is_covered = nurses.iter().any(|nurse| is_in(nurse.rota));
+            let (calls, now) = (clinic.ward.calls().unwrap(), clinic.ward.now().wall);
+            for Nurse { name, rota, quiet, phone, rang } in &mut nurses {
+                let reader = Reader { name: (*name).into(), now, ..ann(true) };
+                let count =
+                    rings(phone, &calls, &reader, clinic.ward.has_quiet_hours_now(&name.to_lowercase()));
+                let sleeps = !is_high && is_covered && age < 300 && is_in(*quiet) && !is_in(*rota);
+                let is_overdue = rang.is_none_or(|rang| age - rang >= interval);
+                if age >= accepted || sleeps || age > 300 && !is_overdue {
+                    assert_eq!(count, 0, "{name} is disturbed: {case}");
+                } else if is_overdue && (age >= 120 || !is_covered) {
+                    assert_eq!(count, 1, "{name} is not called: {case}");
+                }
+                *rang = (count > 0).then_some(age).or(*rang);
+            }
+            assert!(nurses.iter().any(|nurse| nurse.rang.is_some()), "no phone rang: {case}");
+            let gaps = clinic.coverage().uncovered.map(|hours| hours.parse::<Hours>().unwrap());
+            let gap = gaps.and_then(|gaps| gaps.began(host::plain::local(now).unwrap().datetime()));
+            assert_eq!(gap.is_none(), is_covered, "{case}");
+            clinic.wait(30).await;
+        }
     }
 }
