@@ -10,6 +10,7 @@ use crate::support::{
     Program, SetClock, Spot, Ward,
     site::free_port,
     stand_in::{Asked, StandIn},
+    until,
 };
 
 /// Token, password and key.
@@ -74,6 +75,73 @@ fn ntfy(spot: &Spot) -> Option<(Program, String)> {
     Some((server, format!("http://{address}")))
 }
 
+/// A phone that follows a topic.
+fn subscribe(spot: &Spot, url: &str, topic: &Value) -> Program {
+    let (bearer, stream) =
+        (format!("Authorization: Bearer {NTFY_TOKEN}"), format!("{url}/{}/json", topic.as_str().unwrap()));
+    let phone = spot.start("curl", &["-sN", "--retry", "9", "--retry-connrefused", "-H", &bearer, &stream]);
+    phone.wait(&json!({"event": "open"}));
+    phone
+}
+
+#[test]
+fn an_arrest_during_a_network_gap_reaches_ntfy_after_the_reconnect() {
+    let spot = Spot::new();
+    let Some((_server, url)) = ntfy(&spot) else { return };
+    let ward = ward(spot.clone(), &format!("[ntfy]\nserver = '{url}'\ntoken_file = 'ntfy.token'"));
+    ward.ask(&["duty", "Ann", "on"]);
+    let phone = subscribe(&spot, &url, &ward.ask(&["channel", "add", "Ann", "ntfy"])["address"]);
+    ward.ask(&["patient", "add", "Patient A"]);
+    let ecg = concat!(env!("CARGO_MANIFEST_DIR"), "/../../wearable-fw/sim/recordings/mitdb-208.rec");
+    let wearable = ward.pair_wearable("W1", "P001", &["--recording", ecg, "--tell-samples"]);
+    // The wearable takes one sample a second.
+    for (seconds, part, action) in
+        [(8, "network", "off"), (1, "heart", "stop"), (20, "heart", "beat"), (30, "network", "on")]
+    {
+        (0..seconds).for_each(|_| drop(wearable.wait(&json!({"event": "taken"}))));
+        spot.run("wearable", &["ctl", "--name", "W1", part, action]).ended(0, &[]);
+    }
+    let stored = || ward.verb(&["vitals", "--patient", "P001", "--last", "200"]).text();
+    until("the arrest is stored", stored, |rows| rows.contains("NO BEAT"));
+
+    let is_report = |text: &str| text.contains("NO HEARTBEAT") && text.contains("reported late");
+    let rung = phone.wait_for("the arrest", |line| line["title"].as_str().is_some_and(is_report));
+    assert!(rung["priority"].as_u64() >= Some(4), "{rung}");
+    let alarms = ward.ask(&["alarms"]);
+    let arrests = Vec::from_iter(
+        alarms.as_array().unwrap().iter().filter(|alarm| alarm["condition"] == "no_heartbeat"),
+    );
+    let [arrest] = arrests[..] else { panic!("{alarms}") };
+    assert!(arrest["state"] == "latched" && is_report(arrest["text"].as_str().unwrap()), "{arrest}");
+    let file = spot.path().join("handover.html");
+    ward.verb(&["handover", "--out", file.to_str().unwrap()]).ended(0, &[]);
+    let page = fs::read_to_string(file).unwrap();
+    assert!(page.split("<td>").skip(1).any(is_report), "{page}");
+}
+
+#[test]
+fn in_a_rota_gap_an_alarm_rings_through_quiet_hours_and_repeats() {
+    let (spot, clock) = (Spot::new(), SetClock::new());
+    let Some((_server, url)) = ntfy(&spot) else { return };
+    let ward = ward(spot.with(&clock), &format!("[ntfy]\nserver = '{url}'\ntoken_file = 'ntfy.token'"));
+    let phone = subscribe(&spot, &url, &ward.ask(&["channel", "add", "Ann", "ntfy"])["address"]);
+    let [from, to] = [4, 12].map(|ahead| (crate::support::telegram::now() / 3_600_000 + ahead) % 24);
+    ward.ask(&["quiet", "Ann", "0-24"]);
+    for command in [&["rota", "Ann", &format!("{from}:30-{to}:30")][..], &["rota"], &["status"]] {
+        let text = ward.verb(command).text();
+        assert!(text.contains(&format!("no rota covers {to:02}:30-{from:02}:30")), "{text}");
+    }
+    let _wearable = wears(&ward);
+    ward.ask(&["limits", "P001", "--hr", "45..80"]);
+    phone.wait(&json!({"priority": 4}));
+    let alarm: u64 = call(&ward).parse().unwrap();
+    let first = phone.wait(&json!({"priority": 5}));
+    clock.set(121, 0);
+    assert_eq!(phone.wait(&json!({"priority": 5}))["title"], first["title"]);
+    phone.wait(&json!({"priority": 2, "sequence_id": first["sequence_id"]}));
+    assert_eq!(ward.gateway().all(&json!({"alarm": alarm, "step": "told"})).len(), 1);
+}
+
 #[test]
 fn quiet_hours_keep_ntfy_quiet_until_the_rota_puts_somebody_on_duty() {
     let (spot, clock) = (Spot::new(), SetClock::new());
@@ -84,10 +152,7 @@ fn quiet_hours_keep_ntfy_quiet_until_the_rota_puts_somebody_on_duty() {
     ward.ask(&["alarm", "times", "--next", "1s"]);
     ward.verb(&["channel", "add", "Ann", "mail", "ann@ward.invalid"]).ended(1, &["no [mail]"]);
     let topic = ward.ask(&["channel", "add", "Ann", "ntfy", "--names"])["address"].clone();
-    let (bearer, stream) =
-        (format!("Authorization: Bearer {NTFY_TOKEN}"), format!("{url}/{}/json", topic.as_str().unwrap()));
-    let phone = spot.start("curl", &["-sN", "--retry", "9", "--retry-connrefused", "-H", &bearer, &stream]);
-    phone.wait(&json!({"event": "open"}));
+    let phone = subscribe(&spot, &url, &topic);
     let message = json!({"event": "message"});
     let token = ward.ask(&["token", "create", "--role", "nurse", "--expires", "1h"]);
     for (verb, code) in [
