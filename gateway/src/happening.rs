@@ -245,6 +245,22 @@ pub enum Happening {
         /// Who.
         by: By,
     },
+    /// The reminder times of accepted alarms were changed.
+    AlarmReminders {
+        /// The new times.
+        reminders: alarms::Reminders,
+        /// Who changed them.
+        by: By,
+    },
+    /// A vital sign was marked as no longer monitored.
+    Unmonitored {
+        /// Whose.
+        patient: PatientId,
+        /// The sign.
+        sign: alarms::Sign,
+        /// Who marked it.
+        by: By,
+    },
     /// What an earlier version wrote: a patient's heart had stopped, or did no more.
     Heartbeat {
         /// Whose.

@@ -228,6 +228,12 @@ impl Happening {
                 Tone::Plain,
                 format!("{patient}'s oxygen is judged by scale {scale} of NEWS2, by order of {by}"),
             ),
+            Self::AlarmReminders { by, .. } => {
+                (Tone::Plain, format!("{by} changed the alarm reminder times"))
+            }
+            Self::Unmonitored { patient, sign, by } => {
+                (Tone::Warning, format!("{patient}: {by} marked {} as no longer monitored", sign.label()))
+            }
             Self::AlarmTimes { by, .. } => (Tone::Plain, format!("alarms go on after other times, by {by}")),
             Self::Heartbeat { patient, heart } => match heart {
                 Heart::Stopped => (Tone::Severe, format!("{patient}: HEARTBEAT GONE")),

@@ -8,7 +8,7 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Call, Condition, Level, Moment, Priority, Standing};
+use super::{Call, Condition, Level, Moment, Priority, Standing, deterioration::Baseline};
 
 /// Steps that are kept with an alarm; the journal has all.
 pub(crate) const HISTORY: usize = 200;
@@ -75,6 +75,67 @@ pub struct Alarm {
     pub(crate) told: Option<Standing>,
     /// What became of it, and when.
     pub history: Vec<(UnixMillis, Step)>,
+    /// How often the condition has returned.
+    #[serde(default)]
+    pub recurrences: u32,
+    /// When it last returned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) returned: Option<Moment>,
+    /// Since when a recurring condition has been absent while its alarm is kept open.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) absent: Option<Moment>,
+    /// Why it no longer follows live readings, if that is not a recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub latch: Option<Latch>,
+    /// Whether it was raised from readings that arrived late.
+    #[serde(default)]
+    pub is_late: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) baseline: Option<Baseline>,
+    /// The priority of the latest finding.
+    #[serde(skip)]
+    pub(crate) current: Option<Priority>,
+}
+
+/// Why an alarm is latched although no recovery was seen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Latch {
+    /// Its readings arrived late.
+    Late,
+    /// They arrived late, and the device did not know the time.
+    Undated,
+    /// The patient was put on standby.
+    Standby,
+    /// The patient was discharged.
+    Discharge,
+    /// The limits were changed.
+    Limits,
+    /// The device was revoked or reassigned.
+    DeviceRemoved,
+    /// The date of birth or the oxygen scale was changed.
+    Edit,
+    /// An observation was withdrawn.
+    Correction,
+    /// The sign was marked as no longer monitored.
+    Unmonitored,
+}
+
+impl std::fmt::Display for Latch {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Late => "reported late",
+            Self::Undated => "reported late, time unknown",
+            Self::Standby => "put on standby",
+            Self::Discharge => "discharged",
+            Self::Limits => "limits changed",
+            Self::DeviceRemoved => "device removed",
+            Self::Edit => "record changed",
+            Self::Correction => "observation withdrawn",
+            Self::Unmonitored => "monitoring stopped",
+        })
+    }
 }
 
 /// The four words for how an alarm is.
@@ -92,6 +153,47 @@ pub enum State {
 }
 
 impl Alarm {
+    /// Whether its condition is present, as far as is known.
+    #[must_use]
+    pub const fn is_ongoing(&self) -> bool {
+        self.gone.is_none() && self.absent.is_none()
+    }
+
+    /// When the latest occurrence of its condition began.
+    #[must_use]
+    pub fn onset(&self) -> Moment {
+        self.returned.unwrap_or(self.began)
+    }
+
+    /// Who made the administrative change that interrupted it.
+    #[must_use]
+    pub fn interrupted_by(&self) -> Option<&str> {
+        self.history.iter().rev().find_map(|(_, step)| match step {
+            Step::Interrupted { by, .. } => by.as_deref(),
+            _ => None,
+        })
+    }
+
+    /// Whether a person has accepted it at its present severity.
+    #[must_use]
+    pub fn is_seen(&self) -> bool {
+        self.call.owner().or_else(|| self.call.reminded()).is_some()
+    }
+
+    /// Whether a person must see it even after a recovery.
+    pub(crate) fn latches(&self) -> bool {
+        self.condition.is_physiological()
+            && (self.priority == Priority::High || self.is_late && self.is_called())
+    }
+
+    /// Restores its timers from their wall-clock times.
+    pub(crate) fn resume(&mut self, now: Now) {
+        let optional = [&mut self.gone, &mut self.returned, &mut self.absent].into_iter().flatten();
+        optional.chain([&mut self.began]).for_each(|moment| moment.resume(now));
+        self.call.resume(now);
+        self.baseline = self.baseline.or_else(|| Baseline::of(self));
+    }
+
     /// When it got the urgency that it has.
     #[must_use]
     pub fn raised(&self) -> UnixMillis {
@@ -125,10 +227,15 @@ impl Alarm {
         self.told == Some(Standing::Unanswered {})
     }
 
-    /// How soon somebody must come now: what is over waits for whoever is in danger.
+    /// How soon somebody must come now: a patient who was seen to recover waits for those still in danger.
     #[must_use]
     pub fn urgency(&self) -> Priority {
-        if self.state() == State::Latched { self.priority.min(Priority::Medium) } else { self.priority }
+        let is_over = matches!(self.latch, None | Some(Latch::Correction));
+        if self.state() == State::Latched && is_over {
+            self.priority.min(Priority::Medium)
+        } else {
+            self.priority
+        }
     }
 
     /// Takes down what became of it.
@@ -193,6 +300,16 @@ pub enum Step {
         channel: String,
         /// Why.
         why: String,
+    },
+    /// The cause lasts, so the owner is asked to accept it again.
+    Reminder {},
+    /// An administrative change stopped its evaluation. The cause may last.
+    Interrupted {
+        /// The change.
+        reason: Latch,
+        /// Who made it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        by: Option<String>,
     },
 }
 

@@ -6,6 +6,8 @@ use std::{collections::BTreeSet, time::Duration};
 use protocol::time::{Monotonic, Now, UnixMillis};
 use serde::{Deserialize, Serialize};
 
+use super::Priority;
+
 /// A moment that counts by the clock that nobody can set, and is kept by the one that survives a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "UnixMillis", into = "UnixMillis")]
@@ -101,6 +103,39 @@ impl Default for Times {
     }
 }
 
+/// How long after accepting an alarm its owner is reminded, if the cause lasts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "described", derive(utoipa::ToSchema))]
+pub struct Reminders {
+    /// For high priority, in milliseconds.
+    pub remind_high_ms: u64,
+    /// For medium priority, in milliseconds.
+    pub remind_medium_ms: u64,
+}
+
+impl Reminders {
+    /// Whether high is between a second and an hour, and medium between that and 4 hours.
+    #[must_use]
+    pub fn are_valid(&self) -> bool {
+        (1_000..=3_600_000).contains(&self.remind_high_ms)
+            && (self.remind_high_ms..=four_hours()).contains(&self.remind_medium_ms)
+    }
+
+    pub(crate) const fn after(&self, priority: Priority) -> Duration {
+        match priority {
+            Priority::High => Duration::from_millis(self.remind_high_ms),
+            Priority::Medium => Duration::from_millis(self.remind_medium_ms),
+            Priority::Low => Duration::MAX,
+        }
+    }
+}
+
+impl Default for Reminders {
+    fn default() -> Self {
+        Self { remind_high_ms: 300_000, remind_medium_ms: 1_800_000 }
+    }
+}
+
 /// With whom an alarm is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "with", rename_all = "snake_case")]
@@ -137,6 +172,12 @@ pub struct Call {
     owner: Option<String>,
     /// Who has passed it on.
     passed: BTreeSet<String>,
+    /// When the owner accepted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) accepted: Option<Moment>,
+    /// The former owner, who is asked first after a reminder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    reminded: Option<String>,
 }
 
 impl Call {
@@ -148,6 +189,8 @@ impl Call {
             is_for_all: false,
             owner: None,
             passed: BTreeSet::new(),
+            accepted: None,
+            reminded: None,
         }
     }
 
@@ -155,6 +198,18 @@ impl Call {
     #[must_use]
     pub fn owner(&self) -> Option<&str> {
         self.owner.as_deref()
+    }
+
+    /// When its owner accepted it.
+    #[must_use]
+    pub fn accepted(&self) -> Option<UnixMillis> {
+        self.accepted.map(|accepted| accepted.wall)
+    }
+
+    /// The former owner, while a reminder is unanswered.
+    #[must_use]
+    pub fn reminded(&self) -> Option<&str> {
+        self.reminded.as_deref()
     }
 
     /// Since when people are asked, and who has passed it on since.
@@ -178,7 +233,9 @@ impl Call {
             u64::try_from(self.turn.elapsed(now).as_millis()).unwrap_or(u64::MAX) / times.next_ms.max(1);
         let last = self.last.as_ref().and_then(|last| on_duty.iter().position(|name| name == last));
         let (before, after) = on_duty.split_at(last.map_or(0, |last| last + 1));
-        let mut willing = after.iter().chain(before).filter(|name| !has_passed(name));
+        let first = self.reminded.as_ref().filter(|name| all.contains(name));
+        let others = after.iter().chain(before).filter(|name| Some(*name) != first);
+        let mut willing = first.into_iter().chain(others).filter(|name| !has_passed(name));
         let asked = willing.nth(usize::try_from(turn).unwrap_or(usize::MAX));
         match asked.filter(|_| waited < times.all_ms && !self.is_for_all) {
             Some(who) => Standing::Asked { who: who.clone() },
@@ -191,12 +248,25 @@ impl Call {
         self.is_for_all |= matches!(standing, Standing::Everybody {} | Standing::Unanswered {});
     }
 
-    pub(crate) fn take(&mut self, name: &str) {
-        self.owner = Some(name.to_owned());
+    pub(crate) fn take(&mut self, name: &str, now: Now) {
+        (self.owner, self.accepted, self.reminded) = (Some(name.to_owned()), Some(Moment::of(now)), None);
+    }
+
+    /// Asks the owner to accept again, and then the others.
+    pub(crate) fn remind(&mut self, now: Now) {
+        *self = Self { reminded: self.owner.take(), ..Self::new(now) };
+    }
+
+    /// Takes the time for which the alarm was closed out of the escalation.
+    pub(crate) fn postpone(&mut self, pause: Duration, now: Now) {
+        for moment in [&mut self.since, &mut self.turn] {
+            *moment = Moment::ago(now, moment.elapsed(now.mono).saturating_sub(pause));
+        }
     }
 
     /// Who had it gives it back, and others are asked from the beginning; who was asked does not take it.
     pub(crate) fn pass(&mut self, name: &str, now: Now) {
+        (self.accepted, self.reminded) = (None, None);
         if self.owner.take().is_some() {
             (self.since, self.is_for_all) = (Moment::of(now), false);
         }
@@ -204,9 +274,9 @@ impl Call {
         self.passed.insert(name.to_owned());
     }
 
-    /// It has become more urgent than what somebody took, or whoever has it is not there any more: all are asked anew.
+    /// Calls again. An unanswered call that has reached all staff stays with all staff.
     pub(crate) fn renew(&mut self, now: Now) {
-        *self = Self::new(now);
+        *self = Self { is_for_all: self.is_for_all && self.owner.is_none(), ..Self::new(now) };
     }
 
     /// Whoever has it has not come: all are asked anew, the others first.
@@ -217,6 +287,10 @@ impl Call {
     pub(crate) fn resume(&mut self, now: Now) {
         self.since.resume(now);
         self.turn.resume(now);
+        if self.owner.is_some() {
+            // Earlier releases did not store the time of acceptance.
+            self.accepted.get_or_insert(self.turn).resume(now);
+        }
     }
 }
 
@@ -263,7 +337,7 @@ mod tests {
         assert_eq!([29, 58, 59].map(|second| with(&call, &on_duty, &all, second)), ["B", "B", "C"]);
         call.pass("C", at(60));
         assert_eq!([60, 89, 90].map(|second| with(&call, &on_duty, &all, second)), ["B", "B", "all"]);
-        call.take("B");
+        call.take("B", at(90));
         assert_eq!(with(&call, &on_duty, &all, 900), "taken by B");
         call.pass("B", at(900));
         assert_eq!(with(&call, &on_duty, &all, 900), "all", "D is not on duty");

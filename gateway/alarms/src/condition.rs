@@ -73,6 +73,17 @@ pub enum Condition {
     ObservationDue,
     /// The patient has written, and nobody has answered for long.
     Question,
+    /// A vital sign that was measured continuously has no usable value.
+    SignLost(Sign),
+}
+
+/// How the returns of a condition are joined into one alarm.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Recurrence {
+    /// A return within this time continues the alarm.
+    pub(crate) within: Duration,
+    /// After a return, the alarm stays open until the condition has been absent for this long.
+    pub(crate) settles: Duration,
 }
 
 impl Condition {
@@ -86,6 +97,7 @@ impl Condition {
             Self::TooHigh(_) => Sign::ALL.map(Self::TooHigh).to_vec(),
             Self::Implausible(_) => Sign::ALL.map(Self::Implausible).to_vec(),
             Self::Observed(_) => Sign::ALL.map(Self::Observed).to_vec(),
+            Self::SignLost(_) => Sign::ALL.map(Self::SignLost).to_vec(),
             other => vec![other],
         })
     }
@@ -100,6 +112,7 @@ impl Condition {
             | Self::LooseElectrode
             | Self::FingerOff
             | Self::NoSignal => 5,
+            Self::ComputerLost => 30,
             Self::Clock => 60,
             Self::Score => 300,
             _ => 0,
@@ -111,6 +124,32 @@ impl Condition {
     #[must_use]
     pub const fn lingers(self) -> Duration {
         Duration::from_secs(if matches!(self, Self::Score) { 60 } else { 0 })
+    }
+
+    /// `None`: every occurrence is an alarm of its own.
+    pub(crate) const fn recurrence(self) -> Option<Recurrence> {
+        let (within, settles) = match self {
+            Self::NoData | Self::ComputerLost | Self::DeviceOff => (3_600, 120),
+            Self::TooLow(_)
+            | Self::TooHigh(_)
+            | Self::Score
+            | Self::NoPulse
+            | Self::DevicesDisagree
+            | Self::SignLost(_)
+            | Self::ElectrodeOff
+            | Self::LooseElectrode
+            | Self::FingerOff
+            | Self::NoSignal
+            | Self::Implausible(_) => (300, 60),
+            _ => return None,
+        };
+        Some(Recurrence { within: Duration::from_secs(within), settles: Duration::from_secs(settles) })
+    }
+
+    /// Whether it describes the patient's state, measured or observed. All others are technical.
+    #[must_use]
+    pub const fn is_physiological(self) -> bool {
+        self.is_of_body() || matches!(self, Self::Score | Self::Observed(_))
     }
 
     /// What people call it, without a value.
@@ -141,6 +180,7 @@ impl Condition {
             Self::Score => "NEWS2".into(),
             Self::Observed(sign) => format!("observed {} beyond its limit", sign.label()),
             Self::ObservationDue => "observation due".into(),
+            Self::SignLost(sign) => format!("{} not measured: check the sensor", sign.label()),
             Self::Question => "question not answered".into(),
         }
     }
@@ -149,9 +189,11 @@ impl Condition {
     #[must_use]
     pub const fn sign(self) -> Option<Sign> {
         match self {
-            Self::TooLow(sign) | Self::TooHigh(sign) | Self::Implausible(sign) | Self::Observed(sign) => {
-                Some(sign)
-            }
+            Self::TooLow(sign)
+            | Self::TooHigh(sign)
+            | Self::Implausible(sign)
+            | Self::Observed(sign)
+            | Self::SignLost(sign) => Some(sign),
             _ => None,
         }
     }
@@ -196,6 +238,7 @@ impl fmt::Display for Condition {
             Self::TooHigh(sign) => return write!(f, "{}_high", sign.name()),
             Self::Implausible(sign) => return write!(f, "{}_implausible", sign.name()),
             Self::Observed(sign) => return write!(f, "{}_observed", sign.name()),
+            Self::SignLost(sign) => return write!(f, "{}_lost", sign.name()),
             Self::NoHeartbeat => "no_heartbeat",
             Self::Help => "help",
             Self::DevicesDisagree => "devices_disagree",

@@ -1,45 +1,57 @@
 //! Alarms as values: what was found goes in with the time, and alarms come out. It knows no store, no socket and no screen.
 //!
-//! - `limits`: which values are an alarm; `watch`: samples against them; `signs`: what follows from that
-//! - `call`: who is asked to take an alarm, and what follows when nobody does
-//! - `alarm`: one alarm, as a value
-//! - here: all alarms from their beginning to their end, and the sound
+//! - From readings to findings: `limits` and `prescribed`; `watch` (a patient), `course` (one measurement), `track` (one ordered
+//!   series) and `dwell` (delays); `coverage` (missing readings)
+//! - From findings to alarms: `signs`, `episode`, `deterioration`, `late` and `administration`
+//! - From alarms to people: `call` (escalation), and here accepting, reminders and sound
 //!
-//! An alarm ends in two ways alone: what it tells of is over, or a person says that nobody needs to watch over the patient. One of high
-//! priority that nobody has taken stays even then, until somebody has seen it.
+//! `docs/alarms.md` states the guarantees that these rules implement.
 
+mod administration;
 mod alarm;
 mod call;
 mod condition;
+mod course;
+mod coverage;
+mod deterioration;
+mod dwell;
+mod episode;
+mod late;
 mod limits;
+mod prescribed;
 mod signs;
 #[cfg(test)]
 mod traces;
+mod track;
 mod watch;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+    time::Duration,
+};
 
 use protocol::{
     id::PatientId,
-    time::{Monotonic, Now, UnixMillis},
+    time::{Monotonic, Now},
 };
 use thiserror::Error;
 
-use self::alarm::HISTORY;
+use self::{alarm::HISTORY, deterioration::Baseline, dwell::Timer};
 pub use self::{
-    alarm::{Alarm, Change, ENTERED_WITHIN, Finding, State, Step},
-    call::{Call, Moment, Standing, Times},
+    alarm::{Alarm, Change, ENTERED_WITHIN, Finding, Latch, State, Step},
+    call::{Call, Moment, Reminders, Standing, Times},
     condition::{Condition, Priority},
-    limits::{Level, Limits, NoRange, Profile, Range, Rule, Senseless, Side, Sign},
+    coverage::Coverage,
+    limits::{Level, Limits, NoRange, Profile, Range, Rule, Side, Sign},
+    prescribed::{LimitRisk, Senseless},
     signs::{Heard, OUT_OF_SIGHT, is_judged},
-    watch::{BACK, IMPLAUSIBLE, Watch, feels_body, is_replayed},
+    track::BACK,
+    watch::{IMPLAUSIBLE, Watch, feels_body, is_replayed},
 };
 
 /// Longest time without sound.
 pub const LONGEST_SILENCE: Duration = Duration::from_secs(120);
-
-/// What was over for so long and is so again calls people anew.
-const ANEW: Duration = Duration::from_secs(60);
 
 /// Why an answer to an alarm counts for nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -63,16 +75,43 @@ struct Silence {
     covers: Priority,
 }
 
-/// Something that is no alarm, or none so urgent, before it has been so for a while: when it began, and how urgent it was at least.
-type Pending = BTreeMap<Key, (Moment, Priority)>;
+/// A patient has one live alarm per condition, and any number that are [latched](Latch) beside it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    patient: Option<PatientId>,
+    condition: Condition,
+    /// The alarm's number, unless it is the live one.
+    latched: Option<u64>,
+}
 
-type Key = (Option<PatientId>, Condition);
+impl Key {
+    fn live(patient: Option<&PatientId>, condition: Condition) -> Self {
+        Self { patient: patient.cloned(), condition, latched: None }
+    }
+
+    fn of(alarm: &Alarm) -> Self {
+        Self {
+            latched: alarm.latch.map(|_| alarm.number),
+            ..Self::live(alarm.patient.as_ref(), alarm.condition)
+        }
+    }
+
+    fn with_latched(&self) -> RangeInclusive<Self> {
+        self.clone()..=Self { latched: Some(u64::MAX), ..self.clone() }
+    }
+}
 
 /// All alarms that there are.
 #[derive(Debug, Default)]
 pub struct Alarms {
     active: BTreeMap<Key, Alarm>,
-    pending: Pending,
+    /// Recently closed alarms.
+    ended: BTreeMap<Key, Alarm>,
+    /// The time for which a condition has been present, at each priority.
+    pending: BTreeMap<Key, [Timer; 3]>,
+    /// Conditions whose next finding needs no delay.
+    confirmed: BTreeSet<Key>,
+    administration: Option<(Latch, Option<String>)>,
     /// The highest number that was ever given.
     last: u64,
     silence: Option<Silence>,
@@ -84,14 +123,12 @@ impl Alarms {
     #[must_use]
     pub fn resumed(alarms: Vec<Alarm>, last: u64, now: Now) -> Self {
         let resume = |mut alarm: Alarm| {
-            alarm.began.resume(now);
-            alarm.gone.iter_mut().for_each(|gone| gone.resume(now));
-            alarm.call.resume(now);
+            alarm.resume(now);
             let is_told = matches!(alarm.history.last(), Some((_, Step::Resumed {})));
             if alarm.gone.is_none() && !is_told {
                 alarm.change(Some(Step::Resumed {}), now);
             }
-            ((alarm.patient.clone(), alarm.condition), alarm)
+            (Key::of(&alarm), alarm)
         };
         Self { active: alarms.into_iter().map(resume).collect(), last, ..Self::default() }
     }
@@ -103,7 +140,7 @@ impl Alarms {
 
     /// A patient's alarms.
     pub fn of<'a>(&'a self, patient: &PatientId) -> impl Iterator<Item = &'a Alarm> + use<'a> {
-        let from = (Some(patient.clone()), Condition::FIRST);
+        let from = Key::live(Some(patient), Condition::FIRST);
         let patient = patient.clone();
         self.active
             .range(from..)
@@ -114,16 +151,19 @@ impl Alarms {
     /// Whether there is anything of a patient: an alarm, or what may become one.
     #[must_use]
     pub fn concern(&self, patient: &PatientId) -> bool {
-        let from = (Some(patient.clone()), Condition::FIRST);
-        let pending = self.pending.range(&from..).next().map(|((whose, _), _)| whose);
-        let active = self.active.range(&from..).next().map(|((whose, _), _)| whose);
-        [pending, active].contains(&Some(&from.0))
+        let from = Key::live(Some(patient), Condition::FIRST);
+        let pending = self.pending.range(&from..).next().map(|(key, _)| key);
+        let active = self.active.range(&from..).next().map(|(key, _)| key);
+        [pending, active, self.confirmed.range(&from..).next()]
+            .into_iter()
+            .flatten()
+            .any(|key| key.patient == from.patient)
     }
 
     /// The alarm that tells of this.
     #[must_use]
     pub fn get(&self, patient: Option<&PatientId>, condition: Condition) -> Option<&Alarm> {
-        self.active.get(&(patient.cloned(), condition))
+        self.active.get(&Key::live(patient, condition))
     }
 
     /// Whether anything has changed since somebody asked last.
@@ -137,61 +177,9 @@ impl Alarms {
         std::mem::take(&mut self.changes)
     }
 
-    /// It is so, or is not.
-    pub fn find(
-        &mut self,
-        patient: Option<&PatientId>,
-        condition: Condition,
-        found: Option<Finding>,
-        now: Now,
-    ) {
-        match found {
-            Some(found) => self.begin(patient, condition, found, now),
-            None if !condition.lingers().is_zero()
-                && self.get(patient, condition).is_some_and(|alarm| alarm.lingers(now.mono)) => {}
-            None => self.end(patient, condition, now),
-        }
-    }
-
-    /// It is not so, and the value is this. An alarm that stands [lingers](Condition::lingers) when that is found.
-    pub fn improve(&mut self, patient: &PatientId, condition: Condition, value: Level, now: Now) {
-        let key = (Some(patient.clone()), condition);
-        if let Some(alarm) = self.active.get_mut(&key).filter(|alarm| alarm.gone.is_none()) {
-            // Unless somebody has just seen it.
-            let is_seen = self
-                .pending
-                .remove(&key)
-                .is_some_and(|(since, _)| since.elapsed(now.mono) >= condition.held());
-            let since = alarm.better.map_or_else(|| Moment::of(now), |(since, _)| since);
-            alarm.better = (!is_seen).then_some((since, value));
-        }
-    }
-
-    /// Somebody has seen it with their own eyes: if it is so, it is an alarm at once; if not, the alarm is over at once.
-    pub fn expect(&mut self, patient: &PatientId, condition: Condition, now: Now) {
-        let long_ago = Moment::ago(now, condition.held());
-        self.pending.insert((Some(patient.clone()), condition), (long_ago, Priority::High));
-    }
-
-    /// What was found then was a mistake. An alarm that became more urgent by it than `rightly` ends; what is so begins another.
-    pub fn correct(
-        &mut self,
-        patient: &PatientId,
-        condition: Condition,
-        then: UnixMillis,
-        rightly: Option<Priority>,
-        now: Now,
-    ) {
-        let is_wrong = |alarm: &Alarm| Some(alarm.priority) > rightly && alarm.was_raised_at(then);
-        if self.get(Some(patient), condition).is_some_and(is_wrong) {
-            self.end(Some(patient), condition, now);
-        }
-        self.expect(patient, condition, now);
-    }
-
     /// Whoever has taken it has not come: others are asked.
     pub fn ask_others(&mut self, patient: &PatientId, condition: Condition, now: Now) {
-        let alarm = self.active.get_mut(&(Some(patient.clone()), condition));
+        let alarm = self.active.get_mut(&Key::live(Some(patient), condition));
         if let Some(alarm) = alarm.filter(|alarm| alarm.call.owner().is_some()) {
             alarm.call.ask_others(now);
             let priority = alarm.priority;
@@ -200,125 +188,28 @@ impl Alarms {
         }
     }
 
-    /// Nobody can say any more whether it is so. Who has taken it has nothing left to do; until then it stays.
-    pub fn lose_sight(&mut self, patient: Option<&PatientId>, condition: Condition, now: Now) {
-        let is_taken = self.get(patient, condition).is_some_and(|alarm| alarm.call.owner().is_some());
-        if is_taken {
-            self.end(patient, condition, now);
-        }
-    }
-
-    fn begin(&mut self, patient: Option<&PatientId>, condition: Condition, found: Finding, now: Now) {
-        let Finding { mut priority, value, limit, device, failing, since } = found;
-        let key = (patient.cloned(), condition);
-        let known = self.active.get(&key).map(|alarm| alarm.priority);
-        if known.is_some_and(|known| priority <= known) {
-            self.pending.remove(&key);
-        } else if !condition.held().is_zero() {
-            // So urgent it must have been all the time.
-            let (began, least) =
-                self.pending.entry(key.clone()).or_insert_with(|| (Moment::of(now), priority));
-            *least = priority.min(*least);
-            priority = *least;
-            if began.elapsed(now.mono) >= condition.held() {
-                self.pending.remove(&key);
-            } else if let Some(known) = known {
-                priority = known;
-            } else {
-                return;
-            }
-        }
-        let Some(alarm) = self.active.get_mut(&key) else {
-            self.last += 1;
-            let mut alarm = Alarm {
-                number: self.last,
-                patient: patient.cloned(),
-                condition,
-                priority,
-                began: Moment::ago(now, since.unwrap_or_default()),
-                gone: None,
-                better: None,
-                value,
-                worst: value,
-                limit,
-                device,
-                failing,
-                call: Call::new(now),
-                told: None,
-                history: Vec::new(),
+    /// Reminds the owners of alarms whose cause has outlasted the reminder time. Without an answer the alarm escalates.
+    pub fn remind(&mut self, reminders: &Reminders, now: Now) {
+        let is_due = |alarm: &&mut Alarm| {
+            let after = reminders.after(alarm.current.unwrap_or(alarm.priority));
+            // No measurement ends a call for help, so its reminders would never stop.
+            let is_done = || {
+                alarm.condition == Condition::Help
+                    && alarm.history.iter().any(|(_, step)| *step == Step::Reminder {})
             };
-            self.changes.push(alarm.change(Some(Step::Began {}), now));
-            self.active.insert(key, alarm);
+            alarm.call.accepted.is_some_and(|accepted| accepted.elapsed(now.mono) >= after)
+                && alarm.is_ongoing()
+                && alarm.better.is_none()
+                && !is_done()
+        };
+        let mut loudest = None;
+        for alarm in self.active.values_mut().filter(is_due) {
+            alarm.call.remind(now);
+            self.changes.push(alarm.change(Some(Step::Reminder {}), now));
+            loudest = loudest.max(Some(alarm.priority));
+        }
+        if let Some(priority) = loudest {
             self.break_silence(priority);
-            return;
-        };
-        let step = if priority > alarm.priority {
-            // What somebody took was less than this.
-            alarm.call.renew(now);
-            Some(Step::Worse {})
-        } else {
-            // What nobody had seen and comes back is another reason to run.
-            let is_old = alarm.gone.is_some_and(|gone| gone.elapsed(now.mono) >= ANEW);
-            if is_old && alarm.call.owner().is_none() {
-                alarm.call.renew(now);
-            }
-            alarm.gone.map(|_| Step::Again {})
-        };
-        // It does not fall: whoever was called for the worst must still come.
-        alarm.priority = alarm.priority.max(priority);
-        (alarm.gone, alarm.better) = (None, None);
-        (alarm.value, alarm.limit, alarm.device) = (value, limit, device.or(alarm.device));
-        let worst = condition.worse(alarm.worst, value);
-        let is_new = (alarm.worst, alarm.failing) != (worst, failing);
-        (alarm.worst, alarm.failing) = (worst, failing);
-        if step.is_some() || is_new {
-            let is_heard = step.is_some();
-            self.changes.push(alarm.change(step, now));
-            if is_heard {
-                self.break_silence(priority);
-            }
-        }
-    }
-
-    fn end(&mut self, patient: Option<&PatientId>, condition: Condition, now: Now) {
-        let key = (patient.cloned(), condition);
-        self.pending.remove(&key);
-        let Some(alarm) = self.active.get_mut(&key) else { return };
-        // A network that is back needs nobody.
-        let is_urgent = alarm.priority == Priority::High && condition.is_of_body();
-        let stays = alarm.call.owner().is_none() && is_urgent;
-        let was_gone = alarm.gone.is_some();
-        alarm.better = None;
-        alarm.gone.get_or_insert_with(|| Moment::of(now));
-        if !stays {
-            self.finish(&key, Step::Ended {}, now);
-        } else if !was_gone {
-            self.changes.push(alarm.change(Some(Step::Gone {}), now));
-        }
-    }
-
-    fn finish(&mut self, key: &Key, step: Step, now: Now) {
-        if let Some(mut alarm) = self.active.remove(key) {
-            self.changes.push(alarm.change(Some(step), now));
-        }
-    }
-
-    /// A patient has no device any more: nothing is so, and what nobody has seen stays.
-    pub fn leave(&mut self, patient: &PatientId, now: Now) {
-        let of_devices = self.of(patient).filter(|alarm| alarm.condition.is_said_by_devices());
-        let conditions: Vec<Condition> = of_devices.map(|alarm| alarm.condition).collect();
-        conditions.into_iter().for_each(|condition| self.end(Some(patient), condition, now));
-    }
-
-    /// Nobody needs to watch over a patient any more: a person said so. What the patient says counts all the same.
-    pub fn dismiss(&mut self, patient: &PatientId, now: Now) {
-        let watched = self.of(patient).filter(|alarm| !alarm.condition.is_said_by_patient());
-        let keys: Vec<Key> = watched.map(|alarm| (alarm.patient.clone(), alarm.condition)).collect();
-        for key in keys {
-            if let Some(alarm) = self.active.get_mut(&key) {
-                alarm.gone.get_or_insert_with(|| Moment::of(now));
-            }
-            self.finish(&key, Step::Dismissed {}, now);
         }
     }
 
@@ -336,7 +227,10 @@ impl Alarms {
             return Err(NotTaken::Taken { by: owner.to_owned() });
         }
         let is_new = alarm.call.owner().is_none();
-        alarm.call.take(by);
+        if is_new {
+            alarm.call.take(by, now);
+            alarm.baseline = Baseline::of(alarm);
+        }
         let standing = Standing::Taken { by: by.to_owned() };
         alarm.told = Some(standing.clone());
         let change = alarm.change(is_new.then_some(Step::Call { standing }), now);
@@ -345,7 +239,7 @@ impl Alarms {
             self.changes.push(change);
         }
         if taken.gone.is_some() {
-            self.finish(&(taken.patient.clone(), taken.condition), Step::Ended {}, now);
+            self.finish(&Key::of(&taken), Step::Ended {}, now);
         }
         Ok(taken)
     }

@@ -2,9 +2,11 @@
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
-use protocol::vitals::{Code, KnownQuantity};
+use protocol::vitals::{Code, KnownQuantity, Quantity};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
+
+use super::Priority;
 
 /// A value in tenths: a temperature is judged to a tenth of a degree, and nothing to less.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -18,7 +20,7 @@ impl Level {
         Self((number * 10.0).round().clamp(-1e9, 1e9) as i32)
     }
 
-    const fn whole(number: i32) -> Self {
+    pub(crate) const fn whole(number: i32) -> Self {
         Self(number * 10)
     }
 
@@ -26,7 +28,7 @@ impl Level {
         Self(self.0 + by.0)
     }
 
-    const fn below(self, by: Self) -> Self {
+    pub(crate) const fn below(self, by: Self) -> Self {
         Self(self.0 - by.0)
     }
 
@@ -118,6 +120,25 @@ impl Sign {
         }
     }
 
+    /// Whether it is one of the three values of a cuff measurement.
+    #[must_use]
+    pub const fn is_pressure(self) -> bool {
+        matches!(self, Self::Systolic | Self::Diastolic | Self::MeanPressure)
+    }
+
+    /// The sign and value of a quantity, if a body can have that value. Extreme values count, also where the sensor is in doubt.
+    #[must_use]
+    pub fn measured(quantity: &Quantity) -> Option<(Self, Level)> {
+        let ((sign, _), value) = (Self::of(&quantity.code)?, quantity.reading.ok()?.value.to_f64());
+        let possible = match sign {
+            Self::SpO2 => 0.0..=100.0,
+            Self::Respiration | Self::EndTidalCo2 => 0.0..=200.0,
+            Self::Temperature => 10.0..=47.0,
+            Self::HeartRate | Self::Systolic | Self::Diastolic | Self::MeanPressure => 0.0..=400.0,
+        };
+        (possible.contains(&value) || quantity.is_plausible()).then(|| (sign, Level::of(value)))
+    }
+
     /// The sign that a quantity tells, and how well.
     pub(crate) fn of(code: &Code) -> Option<(Self, Witness)> {
         const fn mdc(known: KnownQuantity) -> u32 {
@@ -175,7 +196,7 @@ pub struct Range {
 }
 
 impl Range {
-    const fn new(low: Option<i32>, high: Option<i32>) -> Self {
+    pub(crate) const fn new(low: Option<i32>, high: Option<i32>) -> Self {
         const fn level(whole: Option<i32>) -> Option<Level> {
             match whole {
                 Some(whole) => Some(Level::whole(whole)),
@@ -240,42 +261,6 @@ impl FromStr for Range {
     }
 }
 
-/// Limits that call for nothing, or always.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error(
-    "{sign} limits lie between {least} and {most}, and a healthy {usual} must be no alarm, for example {usual_range}; \"off\" is none"
-)]
-pub struct Senseless {
-    sign: &'static str,
-    least: i32,
-    most: i32,
-    usual: i32,
-    usual_range: &'static str,
-}
-
-impl Range {
-    /// Whether it makes sense for a sign.
-    ///
-    /// # Errors
-    /// [`Senseless`].
-    pub fn check(self, sign: Sign) -> Result<(), Senseless> {
-        let (least, most, usual, usual_range) = match sign {
-            Sign::HeartRate => (30, 250, 75, "50..120"),
-            Sign::SpO2 => (50, 100, 97, "90.."),
-            Sign::Respiration => (4, 60, 15, "10..25"),
-            Sign::Systolic => (50, 250, 115, "90..140"),
-            Sign::Diastolic => (20, 150, 75, "55..95"),
-            Sign::MeanPressure => (30, 200, 85, "60..110"),
-            Sign::Temperature => (30, 43, 37, "36..38.5"),
-            Sign::EndTidalCo2 => (10, 100, 38, "30..45"),
-        };
-        let is_possible = |level: Level| (Level::whole(least)..=Level::whole(most)).contains(&level);
-        let is_fine = self.low.is_none_or(|low| is_possible(low) && low <= Level::whole(usual))
-            && self.high.is_none_or(|high| is_possible(high) && high >= Level::whole(usual));
-        if is_fine { Ok(()) } else { Err(Senseless { sign: sign.label(), least, most, usual, usual_range }) }
-    }
-}
-
 /// A set of rules to begin with.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "described", derive(clap::ValueEnum, utoipa::ToSchema))]
@@ -317,8 +302,8 @@ pub struct Rule {
     pub held_far: Duration,
 }
 
-/// Where a value is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Where a value is, from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Place {
     Within,
     /// Not beyond this end, and not back by enough to end an alarm of it.
@@ -329,6 +314,14 @@ pub(crate) enum Place {
 }
 
 impl Place {
+    pub(crate) const fn priority(self) -> Option<Priority> {
+        match self {
+            Self::Within | Self::Near(_) => None,
+            Self::Barely(_) | Self::Beyond(_) => Some(Priority::Medium),
+            Self::Far(_) => Some(Priority::High),
+        }
+    }
+
     /// The end that was passed.
     pub(crate) const fn beyond(self) -> Option<Side> {
         match self {
@@ -376,6 +369,12 @@ impl Rule {
         let Self { range: Range { low, high }, far, .. } = *self;
         let low = low.zip(far.0).map(|(low, far)| low.below(far));
         Range { low, high: high.zip(far.1).map(|(high, far)| high.above(far)) }
+    }
+
+    /// The priority of the alarm for a value, if it is beyond a limit.
+    #[must_use]
+    pub fn priority(&self, value: Level) -> Option<Priority> {
+        self.place(value).priority()
     }
 
     /// The limit that a value is beyond.
@@ -434,6 +433,11 @@ impl Limits {
             (_, Sign::Respiration) => (Range::new(Some(10), Some(25)), (Some(2), Some(10)), 2),
             (Profile::Standard, Sign::MeanPressure) => {
                 (Range::new(Some(60), Some(110)), (Some(10), Some(20)), 5)
+            }
+            // The mean of 68/58 is within its limits. A prescribed mean pressure replaces this default.
+            (Profile::Standard, Sign::Systolic) => {
+                let is_default = !self.own.contains_key(&Sign::MeanPressure);
+                (Range::new(is_default.then_some(80), is_default.then_some(200)), (Some(10), Some(20)), 2)
             }
             (Profile::Standard, Sign::Temperature) => {
                 (Range { low: Some(Level(360)), high: Some(Level(385)) }, (None, None), 0)
@@ -522,31 +526,6 @@ mod tests {
         ] {
             assert_eq!(place(sign, value), expected, "{sign:?} {value}");
         }
-    }
-
-    #[test]
-    fn limits_that_call_for_nothing_or_always_are_refused_with_what_makes_sense() {
-        let check = |sign, typed: &str| typed.parse::<Range>().unwrap().check(sign);
-        for (sign, typed) in [
-            (Sign::SpO2, "9.."),
-            (Sign::SpO2, "98.."),
-            (Sign::HeartRate, "..30"),
-            (Sign::HeartRate, "0..400"),
-        ] {
-            assert!(check(sign, typed).is_err(), "{typed}");
-        }
-        for sign in Sign::ALL {
-            assert_eq!(Range::default().check(sign), Ok(()));
-            for profile in [Profile::Standard, Profile::Minute] {
-                let rule = Limits { profile, ..Limits::default() }.rule(sign);
-                assert_eq!(rule.map_or(Ok(()), |rule| rule.range.check(sign)), Ok(()), "{sign:?}");
-            }
-        }
-        let refused = check(Sign::SpO2, "9..").unwrap_err().to_string();
-        assert_eq!(
-            refused,
-            "SpO2 limits lie between 50 and 100, and a healthy 97 must be no alarm, for example 90..; \"off\" is none"
-        );
     }
 
     #[test]

@@ -8,10 +8,18 @@ use protocol::{
     vitals::{Code, Sample},
 };
 
-use super::{Alarms, Condition, Side, Sign, Watch, feels_body};
+use super::{
+    Alarms, Condition, Finding, Latch, Moment, Side, Sign, Watch, course::Timing, feels_body, track::At,
+    watch::Evaluated,
+};
 
 /// A sign that no device has measured for so long is out of sight: any measures at least every 5 minutes.
 pub const OUT_OF_SIGHT: Duration = Duration::from_secs(660);
+
+/// An alarm from a sample that waited this long for its upload is dated back, and latches.
+const DELAYED: Duration = Duration::from_secs(15);
+/// Samples without a date are ordered by the device's uptime, counted from this time in the far past.
+const UNDATED: At = At(i64::MIN / 2);
 
 /// What came from a patient's device.
 #[derive(Debug, Clone, Copy)]
@@ -28,15 +36,6 @@ pub struct Heard<'a> {
     pub limit: Duration,
 }
 
-impl Heard<'_> {
-    /// When it was taken, by a clock that nobody sets. What waited for long on a device says nothing of now.
-    fn at(&self, now: Now) -> Option<Monotonic> {
-        let age = now.wall.since(self.taken?.min(now.wall));
-        let millis = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
-        (age <= self.limit).then(|| Monotonic(now.mono.0.saturating_sub(millis)))
-    }
-}
-
 /// Whether a quantity is looked at.
 #[must_use]
 pub fn is_judged(code: &Code) -> bool {
@@ -44,23 +43,58 @@ pub fn is_judged(code: &Code) -> bool {
 }
 
 impl Alarms {
-    /// Judges what a device measured. When it felt a body, if it did.
+    /// Evaluates a sample of any age. Returns when it was taken, if it is current and the device was on a body.
     pub fn hear(&mut self, watch: &mut Watch, heard: &Heard<'_>, now: Now) -> Option<Monotonic> {
-        let at = heard.at(now)?;
-        for sign in watch.hear(heard.device, heard.sample, at, heard.limit) {
-            self.tell_sign(heard.patient, watch, sign, now);
-        }
-        (feels_body(heard.sample) == Some(true)).then_some(at)
+        let Heard { patient, device, sample, taken, limit } = *heard;
+        let (age, arrival) = (taken.map(|taken| now.wall.since(taken)), At::from(now.mono));
+        let uptime = At::from(Monotonic(sample.taken.since_boot_ms)).0.min(i64::MAX / 8);
+        let at = age.map_or(At(UNDATED.0 + uptime), |age| arrival.minus(age));
+        let evaluated = watch.evaluate(device, sample, Timing { at, now: arrival, limit });
+        self.apply(patient, watch, evaluated, age.filter(|age| *age > DELAYED), now);
+        (age? <= limit && feels_body(sample) == Some(true))
+            .then(|| Monotonic(at.0.try_into().unwrap_or_default()))
     }
 
-    /// Takes in what is to be said of a sign.
+    /// Evaluates the readings that no other has followed. Call it about once a second.
+    pub fn advance(&mut self, patient: &PatientId, watch: &mut Watch, now: Now) {
+        let evaluated = watch.advance(now.mono.into());
+        self.apply(patient, watch, evaluated, None, now);
+    }
+
+    fn apply(
+        &mut self,
+        patient: &PatientId,
+        watch: &Watch,
+        evaluated: Evaluated,
+        delay: Option<Duration>,
+        now: Now,
+    ) {
+        evaluated.signs.into_iter().for_each(|sign| self.report(patient, watch, sign, delay, now));
+        for (condition, found, span @ [_, end]) in evaluated.late {
+            let (latch, reference) =
+                if end.0 < UNDATED.0 / 2 { (Latch::Undated, end) } else { (Latch::Late, now.mono.into()) };
+            let span = span.map(|at| Moment::ago(now, reference.since(at)));
+            self.report_late(patient, condition, found, span, latch, now);
+        }
+    }
+
+    /// Updates the alarms of one sign.
     pub fn tell_sign(&mut self, patient: &PatientId, watch: &Watch, sign: Sign, now: Now) {
+        self.report(patient, watch, sign, None, now);
+    }
+
+    fn report(&mut self, patient: &PatientId, watch: &Watch, sign: Sign, delay: Option<Duration>, now: Now) {
         for (condition, found) in [
             (Condition::TooLow(sign), watch.beyond(sign, Side::Low, now.mono)),
             (Condition::TooHigh(sign), watch.beyond(sign, Side::High, now.mono)),
             (Condition::Implausible(sign), watch.implausible(sign)),
         ] {
-            self.find(Some(patient), condition, found, now);
+            // A device that returns with normal readings must not raise its old alarm again.
+            let is_open = || self.get(Some(patient), condition).is_some_and(|alarm| alarm.gone.is_none());
+            if found.is_some_and(|found| watch.is_stale(sign, found)) && !is_open() {
+                continue;
+            }
+            self.find(Some(patient), condition, found.map(|found| Finding { since: delay, ..found }), now);
         }
     }
 
@@ -73,15 +107,21 @@ impl Alarms {
         felt: Option<Monotonic>,
         now: Now,
     ) {
-        let standing: Vec<Condition> =
-            self.of(patient).filter(|alarm| alarm.gone.is_none()).map(|alarm| alarm.condition).collect();
+        let standing: Vec<(Condition, bool)> = self
+            .of(patient)
+            .filter(|alarm| alarm.gone.is_none())
+            .map(|alarm| (alarm.condition, alarm.is_ongoing()))
+            .collect();
         let is_out_of_sight = felt.is_none_or(|felt| now.mono.since(felt) > OUT_OF_SIGHT);
-        for condition in standing {
+        for (condition, is_ongoing) in standing {
             match (condition, watch) {
+                _ if !is_ongoing => self.close_if_settled(patient, condition, now),
                 (
                     Condition::TooLow(sign) | Condition::TooHigh(sign) | Condition::Implausible(sign),
                     Some(watch),
-                ) if watch.is_measured(sign, now.mono) => self.tell_sign(patient, watch, sign, now),
+                ) if sign.is_pressure() || watch.is_measured(sign, now.mono) => {
+                    self.tell_sign(patient, watch, sign, now)
+                }
                 _ if is_out_of_sight && condition.is_of_body() && !condition.is_said_by_patient() => {
                     self.lose_sight(Some(patient), condition, now);
                 }

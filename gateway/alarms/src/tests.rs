@@ -41,7 +41,7 @@ fn an_alarm_of_high_priority_stays_until_somebody_has_seen_it() {
 }
 
 #[test]
-fn what_was_over_for_a_minute_and_nobody_saw_calls_people_anew_when_it_is_so_again() {
+fn latched_alarm_that_returns_keeps_its_escalation() {
     let (mut alarms, patient) = (Alarms::default(), patient());
     let mut is_so = |finding, seconds| {
         alarms.find(Some(&patient), HEART, finding, at(seconds));
@@ -51,7 +51,7 @@ fn what_was_over_for_a_minute_and_nobody_saw_calls_people_anew_when_it_is_so_aga
     is_so(None, 10);
     assert_eq!(is_so(found(Priority::High), 69), first);
     is_so(None, 80);
-    assert_eq!(is_so(found(Priority::High), 140), Call::new(at(140)));
+    assert_eq!(is_so(found(Priority::High), 140), first);
 }
 
 #[test]

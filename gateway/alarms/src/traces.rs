@@ -132,11 +132,7 @@ impl World {
                 assert!(self.alarms.silence(Duration::from_secs(3_600), now.mono) <= LONGEST_SILENCE);
             }
             Event::Dismissed { patient: n } => {
-                let patient = patient(n);
-                self.alarms.of(&patient).for_each(|alarm| {
-                    self.unseen.remove(&alarm.number);
-                });
-                self.alarms.dismiss(&patient, now);
+                self.alarms.dismiss(&patient(n), now);
             }
             Event::Restart { seconds } => self.restart(*seconds),
         }

@@ -1,5 +1,4 @@
-//! Samples against limits. One bad value is no alarm: a sign has to stay beyond its limit for a while, in at least two samples, and just
-//! so to be back. Each device is followed by itself; the worst of them counts.
+//! One patient's samples against their limits. Each device is evaluated separately, and the worst result counts.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -14,83 +13,61 @@ use protocol::{
 };
 
 use super::{
-    Finding, Priority,
+    Condition, Finding, Priority,
+    course::{Course, LateEpisode, Timing},
+    dwell::Dwell,
     limits::{Level, Limits, Place, Rule, Side, Sign, Witness},
+    track::{At, Delays, ISOLATED, Reading, Track},
 };
 
-/// For so long a value is well back before its alarm is over.
-pub const BACK: Duration = Duration::from_secs(5);
 /// For so long values cannot be true before that is said.
 pub const IMPLAUSIBLE: Duration = Duration::from_secs(60);
-/// Values that are farther apart say nothing of the time between: a device measures at least every 5 minutes.
-const APART: Duration = Duration::from_secs(660);
 /// Old devices send raw readings, 19 a second. The median of so many is judged, or noise would never let a fever last.
 const RAW: usize = 19;
+/// This many readings in a series make a measurement continuous. A cuff is often repeated a few times.
+const SERIES: u8 = 3;
+const CUFF_SERIES: u8 = 10;
+/// The values of a cuff measurement make one call. Among equally urgent ones the first of these makes it.
+const PRESSURES: [Sign; 3] = [Sign::MeanPressure, Sign::Systolic, Sign::Diastolic];
+/// Cardiac arrest in late data: the condition, how long the device takes to report it, and the further delay. For live data the
+/// ward decides, because it can compare several devices.
+const ARRESTS: [(Condition, Duration, Delays); 2] = [
+    (Condition::NoHeartbeat, Duration::from_secs(4), Delays([Duration::from_secs(3); 3])),
+    (Condition::NoPulse, Duration::ZERO, Delays([Condition::NoPulse.held(); 3])),
+];
 
-/// Something that has to be so for a while.
-#[derive(Debug, Clone, Copy, Default)]
-struct Held(Option<(Monotonic, Monotonic)>);
+/// The result of an evaluation.
+#[derive(Debug, Default)]
+pub(crate) struct Evaluated {
+    /// Signs that are in alarm, or were until now.
+    pub(crate) signs: Vec<Sign>,
+    /// Episodes in late data, with their onset and end.
+    pub(crate) late: Vec<(Condition, Finding, [At; 2])>,
+}
 
-impl Held {
-    /// Takes in whether it is so; for how long it has been.
-    fn hear(&mut self, is_so: bool, at: Monotonic) -> Duration {
-        let since = self.0.filter(|(_, last)| at.since(*last) <= APART).map_or(at, |(since, _)| since);
-        self.0 = is_so.then_some((since, at));
-        if is_so { at.since(since) } else { Duration::ZERO }
+impl Evaluated {
+    fn add_limit(&mut self, device: DeviceId, sign: Sign, rule: &Rule, episode: Option<LateEpisode>) {
+        let Some(LateEpisode { side, priority, onset, until, value }) = episode else { return };
+        let condition = if side == Side::Low { Condition::TooLow(sign) } else { Condition::TooHigh(sign) };
+        let found = Finding { value, limit: rule.limit(side), device: Some(device), ..Finding::of(priority) };
+        self.late.push((condition, found, [onset, until]));
+        let rank = |(condition, found, _): &(Condition, Finding, _)| {
+            pressure_rank(condition.sign()?, found.priority)
+        };
+        let first = self.late.iter().filter_map(rank).max();
+        self.late.retain(|late| rank(late).is_none() || rank(late) == first);
     }
-}
 
-/// How a sign goes on one device, by the time at which samples were taken.
-#[derive(Debug, Clone, Copy, Default)]
-struct Course {
-    low: Held,
-    high: Held,
-    clear: Held,
-    far: Held,
-    back: Held,
-    untrue: Held,
-    is_implausible: bool,
-    alarm: Option<(Side, Priority)>,
-    /// The last beyond its limit.
-    value: Option<Level>,
-    /// When a value came last, true or not.
-    last: Option<Monotonic>,
-}
-
-impl Course {
-    fn hear(&mut self, value: Level, rule: &Rule, witness: Witness, at: Monotonic) {
-        let place = match rule.place(value) {
-            Place::Barely(Side::Low) | Place::Beyond(Side::Low) | Place::Far(Side::Low)
-                if witness == Witness::OnlyHigh =>
-            {
-                Place::Within
-            }
-            place => place,
-        };
-        let is_on = |side| place.beyond() == Some(side);
-        let held = [(Side::Low, &mut self.low), (Side::High, &mut self.high)];
-        let held = held.map(|(side, held)| (side, held.hear(is_on(side), at)));
-        let is_clear = matches!(place, Place::Beyond(_) | Place::Far(_));
-        let clear = self.clear.hear(is_clear, at) >= rule.held && is_clear;
-        let far = self.far.hear(matches!(place, Place::Far(_)), at) >= rule.held_far;
-        for (side, held) in held.into_iter().filter(|(side, _)| is_on(*side)) {
-            let before = self.alarm.filter(|(known, _)| *known == side).map(|(_, priority)| priority);
-            let is_long = clear || held >= rule.held_barely;
-            let now = if far { Some(Priority::High) } else { is_long.then_some(Priority::Medium) };
-            if let Some(priority) = before.max(now) {
-                self.alarm = Some((side, priority));
-            }
-            self.value = Some(value);
-        }
-        let is_back = match place {
-            Place::Within => true,
-            // 99 % is far from 88, also where 100 is a limit.
-            Place::Near(side) => self.alarm.is_some_and(|(of, _)| of != side),
-            Place::Barely(_) | Place::Beyond(_) | Place::Far(_) => false,
-        };
-        if self.back.hear(is_back, at) >= BACK {
-            self.alarm = None;
-        }
+    fn add_arrest(
+        &mut self,
+        device: DeviceId,
+        condition: Condition,
+        lead: Duration,
+        episode: Option<LateEpisode>,
+    ) {
+        let found = Finding { device: Some(device), ..Finding::of(Priority::High) };
+        self.late
+            .extend(episode.map(|episode| (condition, found, [episode.onset.minus(lead), episode.until])));
     }
 }
 
@@ -105,21 +82,31 @@ pub struct Watch {
 /// A device, and how its signs go.
 #[derive(Debug, Default)]
 struct Worn {
-    courses: [Course; Sign::ALL.len()],
+    channels: [Channel; Sign::ALL.len()],
+    arrests: [Course; ARRESTS.len()],
     /// How old its values may grow and still be what is so now.
     limit: Duration,
     /// Its last temperatures, if it is an old device.
-    raw: VecDeque<f64>,
+    raw: VecDeque<Level>,
 }
 
-impl Worn {
-    fn course(&self, sign: Sign) -> Option<&Course> {
-        self.courses.get(sign as usize)
+/// One sign of one device.
+#[derive(Debug, Default)]
+struct Channel {
+    course: Course,
+    impossible: Dwell,
+    is_implausible: bool,
+    /// The device has reported a sensor that works but gives no value.
+    has_sensor: bool,
+}
+
+impl Channel {
+    const fn is_notable(&self) -> bool {
+        self.course.live.alarm.is_some() || self.is_implausible
     }
 
-    fn measures(&self, sign: Sign, now: Monotonic) -> bool {
-        let last = self.course(sign).and_then(|course| course.last);
-        last.is_some_and(|last| now.since(last) <= self.limit)
+    const fn is_continuous(&self, sign: Sign) -> bool {
+        self.course.has_series(if sign.is_pressure() { CUFF_SERIES } else { SERIES })
     }
 }
 
@@ -147,9 +134,18 @@ impl Watch {
     pub fn limit(&mut self, limits: Limits) {
         let Self { limits, rules, .. } = Self::new(limits);
         for worn in self.devices.values_mut() {
-            for (course, rule) in worn.courses.iter_mut().zip(&rules) {
-                let place = course.value.zip(rule.as_ref()).map(|(value, rule)| rule.place(value));
-                course.alarm = course.alarm.filter(|_| place.and_then(Place::beyond).is_some());
+            for ((channel, rule), before) in worn.channels.iter_mut().zip(&rules).zip(&self.rules) {
+                if rule == before {
+                    continue;
+                }
+                let Course { live, late, .. } = &mut channel.course;
+                let value = live.abnormal.and_then(|(_, value)| value);
+                let side = value.zip(rule.as_ref()).and_then(|(value, rule)| rule.place(value).beyond());
+                if side.is_none() || live.alarm.is_some_and(|(of, _)| Some(of) != side) {
+                    live.dismiss();
+                }
+                channel.is_implausible &= rule.is_some();
+                *late = None;
             }
         }
         (self.limits, self.rules) = (limits, rules);
@@ -158,90 +154,181 @@ impl Watch {
     /// An alarm stood when the gateway ended: only values that are well back end it.
     pub fn resume(&mut self, sign: Sign, side: Side, found: Finding, now: Monotonic) {
         let Some(device) = found.device else { return };
-        if let Some(course) = self.devices.entry(device).or_default().courses.get_mut(sign as usize) {
-            let alarm = Some((side, found.priority));
-            *course = Course { alarm, value: found.value, last: Some(now), ..Course::default() };
+        if let Some(channel) = self.devices.entry(device).or_default().channels.get_mut(sign as usize) {
+            let live = &mut channel.course.live;
+            (live.alarm, live.abnormal) = (Some((side, found.priority)), Some((now.into(), found.value)));
         }
     }
 
-    /// Takes in what a device measured then; `limit`: for how long that is so. The signs of which there is, or was, something to be said.
+    /// Evaluates a sample that is current for `limit` from `at`. Returns the signs that are in alarm, or were until now.
     pub fn hear(&mut self, device: DeviceId, sample: &Sample, at: Monotonic, limit: Duration) -> Vec<Sign> {
-        let mut courses = self.devices.values().filter_map(|worn| worn.course(Sign::Temperature));
-        if is_replayed(sample) && courses.any(|course| course.alarm.is_some() || course.is_implausible) {
-            return Vec::new();
-        }
-        let is_on_body = feels_body(sample) != Some(false);
-        let mut notable = Vec::new();
-        let has = |known: KnownQuantity| has(sample, known);
-        let has_better = |sign| match sign {
-            Sign::HeartRate => has(KnownQuantity::HEART_RATE),
-            _ => has(KnownQuantity::BODY_TEMPERATURE),
-        };
-        let rules = self.rules;
-        let worn = self.devices.entry(device).or_default();
-        worn.limit = limit;
-        let courses = &mut worn.courses;
-        for quantity in &sample.quantities {
-            let Some((sign, witness)) = Sign::of(&quantity.code) else { continue };
-            let (Some(course), Some(Some(rule))) = (courses.get_mut(sign as usize), rules.get(sign as usize))
-            else {
-                continue;
-            };
-            let Ok(measured) = quantity.reading else { continue };
-            // A device on a table measures its temperature.
-            let is_of_body = is_on_body || sign != Sign::Temperature;
-            // What waited on a device comes after its newest sample.
-            let is_old = course.last.is_some_and(|last| at < last);
-            if is_old || !is_of_body || witness != Witness::Own && has_better(sign) {
-                continue;
-            }
-            let before = (course.alarm, course.is_implausible);
-            if course.last.replace(at).is_none_or(|last| at.since(last) > limit) {
-                worn.raw.clear();
-            }
-            let is_true = quantity.is_plausible();
-            course.is_implausible = course.untrue.hear(!is_true, at) >= IMPLAUSIBLE;
-            if is_true {
-                let mut value = measured.value.to_f64();
-                if measured.method.is_insecure() && sign == Sign::Temperature {
-                    value = median(&mut worn.raw, value);
-                }
-                course.hear(Level::of(value), rule, witness, at);
-            }
-            if before != (None, false) || (course.alarm, course.is_implausible) != (None, false) {
-                notable.push(sign);
-            }
-        }
-        notable
+        self.evaluate(device, sample, Timing { at: at.into(), now: at.into(), limit }).signs
     }
 
-    /// What is to be said of a sign being too low or too high; absent: it is not. A device that is silent counts only where no other
-    /// measures the sign.
+    pub(crate) fn evaluate(&mut self, device: DeviceId, sample: &Sample, timing: Timing) -> Evaluated {
+        let mut evaluated = Evaluated::default();
+        if self.channels(Sign::Temperature).any(|(_, _, channel)| channel.is_notable()) && is_replayed(sample)
+        {
+            return evaluated;
+        }
+        let worn = self.devices.entry(device).or_default();
+        worn.limit = timing.limit;
+        let sources = sources(sample);
+        let signs = Sign::ALL.into_iter().zip(&self.rules).zip(&mut worn.channels).zip(sources);
+        for (((sign, rule), channel), source) in signs {
+            let Some((quantity, witness, mut value)) = source else { continue };
+            let (was_notable, before) = (channel.is_notable(), channel.course.live.reported);
+            let elapsed = before.map_or(Duration::MAX, |before| timing.at.since(before));
+            let is_impossible = quantity.reading.is_ok() && value.is_none();
+            if sign == Sign::Temperature {
+                // A device on a table measures the table.
+                value = value.filter(|_| feels_body(sample) != Some(false));
+                if elapsed > timing.limit {
+                    worn.raw.clear();
+                }
+                if quantity.reading.is_ok_and(|measured| measured.method.is_insecure()) {
+                    value = value.map(|value| median(&mut worn.raw, value));
+                }
+            }
+            let is_streamed = channel.is_continuous(sign) && elapsed < ISOLATED;
+            let reading = value.map(|value| {
+                let place = rule.as_ref().map_or(Place::Within, |rule| rule.place(value));
+                let is_cool_skin = witness == Witness::OnlyHigh && place.beyond() == Some(Side::Low);
+                let is_spot = sign.is_pressure() && (!is_streamed || matches!(place, Place::Far(_)));
+                Reading {
+                    place: if is_cool_skin { Place::Within } else { place },
+                    value: Some(value),
+                    is_spot,
+                }
+            });
+            let late =
+                channel.course.add(reading, timing, rule.as_ref().map(Delays::from).unwrap_or_default());
+            let Some(rule) = rule else { continue };
+            evaluated.add_limit(device, sign, rule, late);
+            if channel.course.live.reported == Some(timing.at) {
+                let counts = is_impossible && feels_body(sample) != Some(false);
+                channel.is_implausible = channel.impossible.add(counts, elapsed, IMPLAUSIBLE);
+                channel.has_sensor |= quantity
+                    .reading
+                    .is_err_and(|reason| !matches!(reason, Reason::NO_SIGNAL | Reason::SETTLING));
+                evaluated.signs.extend((was_notable || channel.is_notable()).then_some(sign));
+            }
+        }
+        for ((course, (condition, lead, delays)), is_present) in
+            worn.arrests.iter_mut().zip(ARRESTS).zip(arrests(sample))
+        {
+            let place =
+                is_present.map(|is_present| if is_present { Place::Far(Side::Low) } else { Place::Within });
+            let reading = place.map(|place| Reading { place, value: None, is_spot: false });
+            evaluated.add_arrest(device, condition, lead, course.add(reading, timing, delays));
+        }
+        evaluated
+    }
+
+    /// Confirms isolated readings whose delay has passed.
+    pub(crate) fn advance(&mut self, now: At) -> Evaluated {
+        let mut evaluated = Evaluated::default();
+        for (device, worn) in &mut self.devices {
+            for ((sign, rule), Channel { course, .. }) in
+                Sign::ALL.into_iter().zip(&self.rules).zip(&mut worn.channels)
+            {
+                let Some(rule) = rule else { continue };
+                evaluated.signs.extend(course.live.advance(now, rule.into()).then_some(sign));
+                evaluated.add_limit(*device, sign, rule, course.finish_backlog(now, rule.into()));
+            }
+            for (course, (condition, lead, delays)) in worn.arrests.iter_mut().zip(ARRESTS) {
+                evaluated.add_arrest(*device, condition, lead, course.finish_backlog(now, delays));
+            }
+        }
+        evaluated
+    }
+
+    /// Each device with its age limit and its channel for a sign.
+    fn channels(&self, sign: Sign) -> impl Iterator<Item = (DeviceId, Duration, &Channel)> {
+        self.devices
+            .iter()
+            .filter_map(move |(id, worn)| Some((*id, worn.limit, worn.channels.get(sign as usize)?)))
+    }
+
+    /// The finding for a sign that is too low or too high. A silent device counts only until another one measures the sign.
     #[must_use]
     pub fn beyond(&self, sign: Sign, side: Side, now: Monotonic) -> Option<Finding> {
-        let limit = self.rules.get(sign as usize)?.as_ref()?.limit(side);
-        let is_measured = self.is_measured(sign, now);
-        let counts = |worn: &Worn| !is_measured || worn.measures(sign, now);
-        let found = self.devices.iter().filter(|(_, worn)| counts(worn)).filter_map(|(device, worn)| {
-            let course = worn.course(sign)?;
-            let (_, priority) = course.alarm.filter(|(known, _)| *known == side)?;
-            Some(Finding { value: course.value, limit, device: Some(*device), ..Finding::of(priority) })
-        });
-        found.max_by_key(|finding| finding.priority)
+        let found = self.worst(sign, side, now)?;
+        let rank = |sign| pressure_rank(sign, self.worst(sign, side, now)?.priority);
+        let is_outranked = sign.is_pressure() && PRESSURES.into_iter().any(|other| rank(other) > rank(sign));
+        Some(if is_outranked { Finding { priority: Priority::Low, ..found } } else { found })
     }
 
-    /// Whether a device has been sending values of a sign that cannot be true for too long.
+    fn worst(&self, sign: Sign, side: Side, now: Monotonic) -> Option<Finding> {
+        let limit = self.rules.get(sign as usize)?.as_ref()?.limit(side);
+        let newest = || self.channels(sign).filter_map(|(_, _, channel)| channel.course.live.last).max();
+        let found =
+            self.channels(sign).filter_map(|(device, age_limit, Channel { course, .. })| {
+                let (_, priority) = course.live.alarm.filter(|(known, _)| *known == side)?;
+                let (_, value) = course.live.abnormal?;
+                (course.is_measured(now.into(), age_limit) || course.live.last == newest())
+                    .then_some(Finding { value, limit, device: Some(device), ..Finding::of(priority) })
+            });
+        found.max_by_key(|found| {
+            (
+                found.priority,
+                found.value.map(|value| if side == Side::Low { Level::whole(0).below(value) } else { value }),
+            )
+        })
+    }
+
+    /// Whether a finding rests on a reading from before a long outage of its device.
+    pub(crate) fn is_stale(&self, sign: Sign, found: Finding) -> bool {
+        self.channels(sign).filter(|(device, ..)| Some(*device) == found.device).any(|(_, _, channel)| {
+            let Track { reported, abnormal, .. } = channel.course.live;
+            found.value.is_some()
+                && reported
+                    .zip(abnormal)
+                    .is_some_and(|(now, (then, _))| now.since(then) > super::OUT_OF_SIGHT)
+        })
+    }
+
+    /// Whether a device has been sending impossible values of a sign for too long.
     #[must_use]
     pub fn implausible(&self, sign: Sign) -> Option<Finding> {
-        let is_it = |worn: &Worn| worn.course(sign).is_some_and(|course| course.is_implausible);
-        let device = self.devices.iter().find(|(_, worn)| is_it(worn))?.0;
-        Some(Finding { device: Some(*device), ..Finding::of(Priority::Low) })
+        let (device, ..) = self.channels(sign).find(|(_, _, channel)| channel.is_implausible)?;
+        Some(Finding { device: Some(device), ..Finding::of(Priority::Low) })
     }
 
-    /// Whether some device measures a sign now.
+    /// Whether a device has a current, usable value of a sign.
     #[must_use]
     pub fn is_measured(&self, sign: Sign, now: Monotonic) -> bool {
-        self.devices.values().any(|worn| worn.measures(sign, now))
+        self.channels(sign).any(|(_, limit, channel)| channel.course.is_measured(now.into(), limit))
+    }
+
+    /// Whether a device sends a sign as a series, not as spot readings.
+    #[must_use]
+    pub fn streams(&self, device: DeviceId, sign: Sign) -> bool {
+        self.channels(sign).any(|(id, _, channel)| id == device && channel.is_continuous(sign))
+    }
+
+    pub(crate) fn is_continuous(&self, sign: Sign) -> bool {
+        self.channels(sign).any(|(_, _, channel)| channel.is_continuous(sign))
+    }
+
+    /// Whether an oximeter or ECG is trying to measure a sign. Other signs are derived, and some patients never give them.
+    pub(crate) fn has_sensor(&self, sign: Sign) -> bool {
+        matches!(sign, Sign::HeartRate | Sign::SpO2)
+            && self.channels(sign).any(|(_, _, channel)| channel.has_sensor)
+    }
+
+    pub(crate) fn has_rule(&self, sign: Sign) -> bool {
+        self.rules.get(sign as usize).is_some_and(Option::is_some)
+    }
+
+    /// Drops the last readings of a sign from the devices that no longer measure it.
+    pub fn supersede(&mut self, sign: Sign, now: Monotonic) {
+        for Worn { channels, limit, .. } in self.devices.values_mut() {
+            let channel = channels.get_mut(sign as usize);
+            if let Some(channel) = channel.filter(|channel| !channel.course.is_measured(now.into(), *limit)) {
+                channel.course.live.dismiss();
+            }
+        }
     }
 
     /// A device is not the patient's any more, or silent for too long to say anything of now.
@@ -251,10 +338,10 @@ impl Watch {
 }
 
 /// Of the last values with this next one.
-fn median(last: &mut VecDeque<f64>, next: f64) -> f64 {
+fn median(last: &mut VecDeque<Level>, next: Level) -> Level {
     last.push_front(next);
     last.truncate(RAW);
-    *Vec::from(last.clone()).select_nth_unstable_by(last.len() / 2, f64::total_cmp).1
+    *Vec::from(last.clone()).select_nth_unstable(last.len() / 2).1
 }
 
 /// Whether a real device has sent it before. It may raise an alarm, since that finding can be wrong, but it reassures nobody.
@@ -262,8 +349,46 @@ pub fn is_replayed(sample: &Sample) -> bool {
     !sample.simulated && sample.insecure_origin() == Some(Method::REPLAYED)
 }
 
-fn has(sample: &Sample, known: KnownQuantity) -> bool {
-    sample.quantities.iter().any(|quantity| quantity.code == known.code && quantity.reading.is_ok())
+fn pressure_rank(sign: Sign, priority: Priority) -> Option<(Priority, usize)> {
+    Some((priority, PRESSURES.iter().rev().position(|known| *known == sign)?))
+}
+
+/// A quantity, how well it represents its sign, and its usable value.
+type Source<'a> = (&'a Quantity, Witness, Option<Level>);
+
+/// The best quantity of a sample for each sign.
+fn sources(sample: &Sample) -> [Option<Source<'_>>; Sign::ALL.len()] {
+    let rank = |(quantity, witness, value): Source<'_>| {
+        (value.is_some(), quantity.reading.is_ok(), witness == Witness::Own)
+    };
+    let mut sources = [None; Sign::ALL.len()];
+    for quantity in &sample.quantities {
+        let Some((sign, witness)) = Sign::of(&quantity.code) else { continue };
+        let source = Some((quantity, witness, Sign::measured(quantity).map(|(_, value)| value)));
+        if let Some(best) = sources.get_mut(sign as usize).filter(|best| source.map(rank) > best.map(rank)) {
+            *best = source;
+        }
+    }
+    sources
+}
+
+/// Whether a sample shows each of [`ARRESTS`]; `None` if it cannot tell.
+fn arrests(sample: &Sample) -> [Option<bool>; ARRESTS.len()] {
+    let reading = |known: &KnownQuantity| {
+        Some(sample.quantities.iter().find(|quantity| quantity.code == known.code)?.reading)
+    };
+    let readings =
+        [&KnownQuantity::HEART_RATE, &KnownQuantity::PULSE_RATE, &KnownQuantity::SPO2].map(reading);
+    match readings {
+        _ if readings.iter().flatten().flatten().any(|measured| measured.value.mantissa > 0) => {
+            [Some(false); 2]
+        }
+        [Some(Err(Reason::NO_BEAT)), ..] => [Some(true), None],
+        // The ECG has seen a beat, and is counting again.
+        [Some(Err(Reason::SETTLING)), ..] => [Some(false), None],
+        [.., Some(Err(Reason::LOW_PERFUSION))] => [None, Some(true)],
+        _ => [None; 2],
+    }
 }
 
 /// Whether a device feels a body; absent: it has nothing to tell that by.
@@ -282,168 +407,4 @@ pub fn feels_body(sample: &Sample) -> Option<bool> {
 }
 
 #[cfg(test)]
-mod tests {
-    use protocol::{
-        id::{BootId, Seq},
-        vitals::SampleTime,
-    };
-
-    use super::*;
-
-    const DEVICE: DeviceId = DeviceId::from_bytes([1; 16]);
-    const LIMIT: Duration = Duration::from_secs(12);
-
-    fn sample(quantities: &[(KnownQuantity, Result<i32, Reason>)]) -> Sample {
-        let quantity = |(known, said): &(KnownQuantity, Result<i32, Reason>)| {
-            let measured = known.measured(said.unwrap_or_default(), 0);
-            Quantity { reading: said.and(measured.reading), ..measured }
-        };
-        let taken = SampleTime { since_boot_ms: 0, wall: None };
-        let quantities = quantities.iter().map(quantity).collect();
-        Sample { seq: Seq(1), boot: BootId(1), taken, simulated: true, quantities }
-    }
-
-    /// The highest heart rate alarm after each of these, a second apart from `from`.
-    fn hear(watch: &mut Watch, from: u64, rates: impl IntoIterator<Item = i32>) -> Vec<Option<Priority>> {
-        let rates = rates.into_iter().enumerate();
-        let heard = rates.map(|(second, rate)| {
-            let at = Monotonic((from + u64::try_from(second).unwrap()) * 1_000);
-            watch.hear(DEVICE, &sample(&[(KnownQuantity::HEART_RATE, Ok(rate))]), at, LIMIT);
-            [Side::Low, Side::High]
-                .map(|side| watch.beyond(Sign::HeartRate, side, Monotonic(0)).map(|found| found.priority))
-                .into_iter()
-                .max()
-                .unwrap()
-        });
-        heard.collect()
-    }
-
-    #[test]
-    fn one_bad_value_is_no_alarm_and_one_good_value_ends_none() {
-        let mut watch = Watch::default();
-        assert_eq!(hear(&mut watch, 0, [70, 130, 70, 45, 70, 200, 70]), [None; 7]);
-        let held = hear(&mut watch, 10, [130; 12]);
-        assert_eq!(held.iter().position(Option::is_some), Some(10), "after 10 s");
-        assert_eq!(held[10], Some(Priority::Medium));
-        assert_eq!(
-            hear(&mut watch, 22, [100, 130, 118, 118, 118, 118, 118, 118, 118]),
-            [Some(Priority::Medium); 9]
-        );
-        let back = hear(&mut watch, 40, [100; 7]);
-        assert_eq!(back.iter().position(Option::is_none), Some(5), "after 5 s");
-    }
-
-    #[test]
-    fn far_beyond_is_of_high_priority_sooner_and_stays_so() {
-        let mut watch = Watch::default();
-        let far = hear(&mut watch, 0, [170; 7]);
-        assert_eq!(far[4..], [None, Some(Priority::High), Some(Priority::High)]);
-        assert_eq!(hear(&mut watch, 7, [130; 20]), [Some(Priority::High); 20]);
-    }
-
-    #[test]
-    fn a_value_barely_beyond_its_limit_has_to_last_a_minute_and_one_far_beyond_is_as_urgent_as_soon() {
-        let mut watch = Watch::default();
-        let barely = hear(&mut watch, 0, [125; 62]);
-        assert_eq!(barely.iter().position(Option::is_some), Some(60), "after 60 s");
-        let mut watch = Watch::default();
-        let rates = [[124; 12], [126; 12]].concat();
-        assert_eq!(hear(&mut watch, 0, rates).iter().position(Option::is_some), Some(22), "10 s of 126");
-        let mut watch = Watch::default();
-        let far = hear(&mut watch, 0, [[124; 30], [151; 30]].concat());
-        assert_eq!(far.iter().position(|alarm| *alarm == Some(Priority::High)), Some(35), "5 s of 151");
-    }
-
-    #[test]
-    fn a_value_near_its_other_limit_is_back() {
-        let own = [(Sign::SpO2, "88..100".parse().unwrap())].into();
-        let mut watch = Watch::new(Limits { own, ..Limits::default() });
-        let mut hear = |from: u64, percent: i32| {
-            for second in from..from + 12 {
-                let sample = sample(&[(KnownQuantity::SPO2, Ok(percent))]);
-                watch.hear(DEVICE, &sample, Monotonic(second * 1_000), LIMIT);
-            }
-            watch.beyond(Sign::SpO2, Side::Low, Monotonic(0)).is_some()
-        };
-        assert!(hear(0, 85));
-        assert!(!hear(12, 99));
-    }
-
-    #[test]
-    fn a_device_that_measures_every_five_minutes_alarms_with_its_second_value() {
-        let mut watch = Watch::default();
-        assert_eq!(hear(&mut watch, 0, [130]), [None]);
-        assert_eq!(hear(&mut watch, 300, [130]), [Some(Priority::Medium)]);
-        let mut watch = Watch::default();
-        hear(&mut watch, 0, [130]);
-        assert_eq!(hear(&mut watch, 3_600, [130]), [None], "nobody knows of the hour between");
-    }
-
-    #[test]
-    fn values_that_cannot_be_true_are_no_alarm_of_the_body_and_in_the_end_one_of_the_device() {
-        let mut watch = Watch::default();
-        assert_eq!(hear(&mut watch, 0, [290; 62]), [None; 62]);
-        assert_eq!(watch.implausible(Sign::HeartRate).unwrap().priority, Priority::Low);
-        hear(&mut watch, 62, [70]);
-        assert_eq!(watch.implausible(Sign::HeartRate), None);
-    }
-
-    #[test]
-    fn the_temperature_of_a_device_on_a_table_is_nobodys() {
-        let hear = |heart, expected: bool| {
-            let mut watch = Watch::default();
-            for second in 0..20 {
-                let said = [(KnownQuantity::HEART_RATE, heart), (KnownQuantity::BODY_TEMPERATURE, Ok(25))];
-                watch.hear(DEVICE, &sample(&said), Monotonic(second * 1_000), LIMIT);
-            }
-            assert_eq!(watch.beyond(Sign::Temperature, Side::Low, Monotonic(0)).is_some(), expected);
-        };
-        hear(Err(Reason::LEAD_OFF), false);
-        hear(Ok(70), true);
-    }
-
-    #[test]
-    fn hot_skin_is_a_fever_and_cool_skin_is_nothing() {
-        for (tenths, expected) in [(394, true), (310, false), (370, false)] {
-            let mut watch = Watch::default();
-            for second in 0..20 {
-                let skin = KnownQuantity::SKIN_TEMPERATURE.measured(tenths, -1);
-                let heart = sample(&[(KnownQuantity::HEART_RATE, Ok(70))]);
-                let quantities = heart.quantities.iter().cloned().chain([skin]).collect();
-                watch.hear(DEVICE, &Sample { quantities, ..heart }, Monotonic(second * 1_000), LIMIT);
-            }
-            let sides = [Side::High, Side::Low]
-                .map(|side| watch.beyond(Sign::Temperature, side, Monotonic(0)).is_some());
-            assert_eq!(sides, [expected, false], "{tenths}");
-        }
-    }
-
-    #[test]
-    fn the_pulse_stands_in_for_a_heart_rate_that_is_not_known() {
-        let mut watch = Watch::default();
-        for second in 0..20 {
-            let said =
-                [(KnownQuantity::HEART_RATE, Err(Reason::LEAD_OFF)), (KnownQuantity::PULSE_RATE, Ok(130))];
-            watch.hear(DEVICE, &sample(&said), Monotonic(second * 1_000), LIMIT);
-        }
-        assert_eq!(
-            watch.beyond(Sign::HeartRate, Side::High, Monotonic(0)).unwrap().value,
-            Some(Level::of(130.0))
-        );
-    }
-
-    #[test]
-    fn a_device_that_was_taken_off_says_nothing_beside_one_that_measures() {
-        let mut watch = Watch::default();
-        let other = DeviceId::from_bytes([2; 16]);
-        hear(&mut watch, 0, [130; 12]);
-        let high =
-            |watch: &Watch, second: u64| watch.beyond(Sign::HeartRate, Side::High, Monotonic(second * 1_000));
-        assert!(high(&watch, 600).is_some(), "nobody knows better");
-        let well = sample(&[(KnownQuantity::HEART_RATE, Ok(70))]);
-        watch.hear(other, &well, Monotonic(20_000), LIMIT);
-        assert!(high(&watch, 21).is_some(), "both measure");
-        watch.hear(other, &well, Monotonic(30_000), LIMIT);
-        assert_eq!(high(&watch, 31), None);
-    }
-}
+mod tests;

@@ -341,6 +341,13 @@ impl Api {
             Request::AlarmTimes { times: Some(times) } => {
                 value(&ward.set_alarm_times(times, by).await.map_err(alarms)?)
             }
+            Request::AlarmReminders { reminders: None } => value(&ward.alarm_reminders()),
+            Request::AlarmReminders { reminders: Some(reminders) } => {
+                value(&ward.set_alarm_reminders(reminders, by).await.map_err(alarms)?)
+            }
+            Request::Unmonitor { patient, sign } => {
+                value(&ward.unmonitor(&self.named(&patient).await?, sign, by).await.map_err(people)?)
+            }
             Request::Alerts { limit } => {
                 let reports = ward.alerts(limit).await.map_err(alerts)?;
                 value(&reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())

@@ -25,6 +25,7 @@ impl Request {
             | Self::Shifts {}
             | Self::Handover { .. }
             | Self::AlarmTimes { times: None }
+            | Self::AlarmReminders { reminders: None }
             | Self::News2 { .. }
             | Self::Wearables {}
             | Self::DeviceNames {}
@@ -49,7 +50,10 @@ impl Request {
             | Self::Watch { .. } => Right::See,
             Self::Web { .. } => Right::Open,
             Self::Limits { profile: None, own: None, .. } => Right::See,
-            Self::Limits { .. } | Self::AlarmTimes { .. } => Right::Limits,
+            Self::Limits { .. }
+            | Self::AlarmTimes { .. }
+            | Self::AlarmReminders { .. }
+            | Self::Unmonitor { .. } => Right::Limits,
             Self::OxygenScale { .. } => Right::Order,
             Self::Observe { .. } | Self::WithdrawObservation { .. } => Right::Observe,
             Self::TakeAlarm { .. } | Self::PassAlarm { .. } | Self::Silence { .. } => Right::Alarms,
@@ -193,6 +197,7 @@ impl Request {
             | Self::Offers { patient: Some(patient) }
             | Self::EditPatient { patient, .. }
             | Self::Standby { patient, .. }
+            | Self::Unmonitor { patient, .. }
             | Self::Discharge { patient }
             | Self::Trend { patient, .. }
             | Self::Pair { patient, .. }

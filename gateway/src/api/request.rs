@@ -9,7 +9,7 @@ use crate::{
     person::Details,
     store::{audit::Filter, journal::Stream},
     ward::{
-        alarms::{Profile, Range, Sign, Times},
+        alarms::{Profile, Range, Reminders, Sign, Times},
         observing::Observation,
         view::{ChannelKind, HoursKind},
     },
@@ -260,6 +260,20 @@ pub enum Request {
         /// After which times alarms go on from now on.
         #[serde(default)]
         times: Option<Times>,
+    },
+    /// [`Reminders`], after the change if there is one.
+    AlarmReminders {
+        /// The new reminder times for accepted alarms.
+        #[serde(default)]
+        reminders: Option<Reminders>,
+    },
+    /// List of the signs that are not monitored. Marks a sign as no longer monitored, until a device measures it again.
+    Unmonitor {
+        /// Whose.
+        patient: String,
+        /// The sign, named as in `Limits`.
+        #[schema(value_type = String)]
+        sign: Sign,
     },
     /// List of [`AlertReport`](crate::ward::view::AlertReport), newest first.
     Alerts {

@@ -72,6 +72,7 @@ pub(super) const fn matters_at_once(happening: &Happening) -> bool {
             | Happening::Access { .. }
             | Happening::Patient { .. }
             | Happening::Limits { .. }
+            | Happening::AlarmReminders { .. }
             | Happening::Observed { .. }
             | Happening::ObservationWithdrawn { .. }
             | Happening::OxygenScale { .. }

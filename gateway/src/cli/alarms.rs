@@ -350,7 +350,7 @@ pub(super) async fn limits(common: &Common, patient: String, typed: &TypedLimits
 fn said_limits(view: &LimitsView) -> String {
     let seconds = |ms: u64| Readable(Duration::from_millis(ms)).to_string();
     let rows = view.limits.iter().map(|(sign, rule)| {
-        let RuleView { range, own, held_ms, held_barely_ms, far, held_far_ms } = rule;
+        let RuleView { range, own, held_ms, held_barely_ms, far, held_far_ms, .. } = rule;
         let far = far.map_or_else(|| "-".into(), |far| format!("{far} for {}", seconds(*held_far_ms)));
         let own = if *own { "own" } else { "" };
         let held = match (*held_ms, *held_barely_ms) {

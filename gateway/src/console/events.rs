@@ -192,6 +192,7 @@ impl Entry {
             | H::LateSamples { patient, .. }
             | H::Receipt { patient, .. }
             | H::Limits { patient, .. }
+            | H::Unmonitored { patient, .. }
             | H::Consultation { patient, .. }
             | H::Access { patient, .. }
             | H::Key { step: KeyStep::Assigned { patient }, .. }

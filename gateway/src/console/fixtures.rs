@@ -144,6 +144,7 @@ pub(crate) fn patient(id: &str) -> PatientView {
         news2: None,
         question_since: None,
         last_unread: None,
+        monitoring: Default::default(),
     }
 }
 
@@ -162,6 +163,7 @@ pub(super) fn need(condition: Condition, text: &str) -> AlarmView {
         value: None,
         risk: None,
         better: false,
+        course: Default::default(),
         alarm: 1,
         patient: None,
         name: None,

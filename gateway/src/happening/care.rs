@@ -21,6 +21,7 @@ impl Happening {
             | Self::Heartbeat { .. }
             | Self::Silenced { .. }
             | Self::Limits { .. }
+            | Self::Unmonitored { .. }
             | Self::Observed { .. }
             | Self::ObservationWithdrawn { .. }
             | Self::OxygenScale { .. }

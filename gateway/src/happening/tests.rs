@@ -75,6 +75,8 @@ fn all() -> Vec<Happening> {
             by: by.clone(),
         },
         Happening::OxygenScale { patient: patient.clone(), scale: 2, by: by.clone() },
+        Happening::AlarmReminders { reminders: alarms::Reminders::default(), by: by.clone() },
+        Happening::Unmonitored { patient: patient.clone(), sign: alarms::Sign::SpO2, by: by.clone() },
         Happening::AlarmTimes { times: Times::default(), by: by.clone() },
         staff(StaffStep::Added { role: Role::Nurse }),
         staff(StaffStep::PinChanged {}),

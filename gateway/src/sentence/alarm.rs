@@ -21,7 +21,7 @@ pub(super) fn said(condition: Condition, step: &Step) -> String {
         Step::Worse {} => format!("ALARM, worse than before: {what}"),
         Step::Again {} => format!("ALARM again: {what}"),
         Step::Ended {} => format!("the alarm \"{what}\" is over"),
-        Step::Gone {} | Step::Dismissed {} => {
+        Step::Gone {} | Step::Dismissed {} | Step::Reminder {} | Step::Interrupted { .. } => {
             format!("{what}: {}", alarm_step(step))
         }
         Step::Call { .. }
@@ -39,6 +39,9 @@ pub(crate) fn alarm_step(step: &Step) -> String {
         Step::Worse {} => "worse than before".into(),
         Step::Again {} => "it is so again".into(),
         Step::Gone {} => "over now, and nobody has seen it yet".into(),
+        Step::Reminder {} => "reminder: the cause lasts".into(),
+        Step::Interrupted { reason, by: Some(by) } => format!("{reason} by {by}; the cause may last"),
+        Step::Interrupted { reason, by: None } => format!("{reason}; the cause may last"),
         Step::Ended {} => "over".into(),
         Step::Dismissed {} => "ended by a standby or the discharge".into(),
         Step::Resumed {} => "the gateway runs again; it may have been over meanwhile".into(),

@@ -9,7 +9,7 @@ use super::{
     error::StoreError,
     ledger::{Ledger, View},
 };
-use crate::ward::alarms::{Alarm, Times};
+use crate::ward::alarms::{Alarm, Reminders, Times};
 
 /// An alarm as it is kept.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +90,12 @@ impl View<'_> {
         Ok(self.first(sql, [integer(number)], |row| row.get("ecg"))?.flatten())
     }
 
+    pub(crate) fn alarm_reminders(&self) -> Result<Reminders, StoreError> {
+        let sql = "SELECT alarm_reminders FROM identity WHERE doctor = ?1";
+        let json = self.first(sql, [Text(self.doctor)], |row| row.get::<_, Option<String>>(0))?.flatten();
+        json.map_or_else(|| Ok(Reminders::default()), |json| serde_json::from_str(&json).map_err(damaged))
+    }
+
     /// After which times alarms go on.
     ///
     /// # Errors
@@ -110,7 +116,7 @@ impl Ledger<'_> {
     pub fn keep_alarm(&self, Episode { alarm, ended }: &Episode) -> Result<(), StoreError> {
         self.execute(
             "INSERT INTO alarms VALUES (?1, ?2, ?3, ?4, ?5, NULL, (SELECT coalesce(max(version), 0) + 1 FROM alarms))
-             ON CONFLICT (alarm) DO UPDATE SET ended = excluded.ended, episode = excluded.episode, version = excluded.version",
+             ON CONFLICT (alarm) DO UPDATE SET began = excluded.began, ended = excluded.ended, episode = excluded.episode, version = excluded.version",
             params![
                 integer(alarm.number),
                 alarm.patient.as_ref().map(Text),
@@ -130,6 +136,15 @@ impl Ledger<'_> {
         let sql =
             "UPDATE alarms SET ecg = ?2, version = (SELECT max(version) + 1 FROM alarms) WHERE alarm = ?1";
         self.execute(sql, params![integer(alarm), ecg])?;
+        Ok(())
+    }
+
+    pub(crate) fn save_alarm_reminders(&self, reminders: &Reminders) -> Result<(), StoreError> {
+        let json = serde_json::to_string(reminders).map_err(damaged)?;
+        self.execute(
+            "UPDATE identity SET alarm_reminders = ?2 WHERE doctor = ?1",
+            params![Text(self.doctor), json],
+        )?;
         Ok(())
     }
 

@@ -45,6 +45,7 @@ pub(super) const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0028-partners.sql")),
     M::up(include_str!("migrations/0029-withdrawals.sql")),
     M::up(include_str!("migrations/0030-lost.sql")),
+    M::up(include_str!("migrations/0031-monitoring.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

@@ -1,11 +1,14 @@
 //! Who is a patient here, and who was. A patient is there before anything of theirs is paired, and stays known after the discharge.
 
+use std::collections::BTreeMap;
+
 use protocol::{
     alert::Audience,
     id::{AlertId, ClientId, PatientId},
     time::UnixMillis,
 };
 use rusqlite::{Row, params};
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     column::{Millis, Text, damaged, optional_time, text, time},
@@ -26,6 +29,18 @@ impl View<'_> {
         let sql =
             "SELECT * FROM patients INDEXED BY present_patients WHERE discharged IS NULL ORDER BY patient";
         self.all(sql, [], person)
+    }
+
+    /// The monitoring state of the present patients. One that cannot be parsed is left out, and rebuilt from new readings.
+    pub(crate) fn monitoring<T: DeserializeOwned>(&self) -> Result<BTreeMap<PatientId, T>, StoreError> {
+        let sql =
+            "SELECT patient, monitoring FROM patients INDEXED BY present_patients WHERE discharged IS NULL";
+        let rows = self
+            .all(sql, [], |row| Ok((text(row, "patient")?, row.get::<_, Option<String>>("monitoring")?)))?;
+        Ok(rows
+            .into_iter()
+            .filter_map(|(patient, json)| Some((patient, serde_json::from_str(&json?).ok()?)))
+            .collect())
     }
 
     /// Their ids alone: an emergency waits for it.
@@ -128,7 +143,7 @@ impl Ledger<'_> {
     pub fn keep_person(&self, person: &Person) -> Result<(), StoreError> {
         let Person { patient, details, admitted, standby, discharged, limits, low_oxygen } = person;
         self.execute(
-            "INSERT INTO patients VALUES (?1, ?2, ?3, ?4, ?5, (SELECT coalesce(max(version), 0) + 1 FROM patients), ?6, ?7)
+            "INSERT INTO patients VALUES (?1, ?2, ?3, ?4, ?5, (SELECT coalesce(max(version), 0) + 1 FROM patients), ?6, ?7, NULL)
              ON CONFLICT (patient) DO UPDATE SET details = excluded.details, admitted = excluded.admitted,
                  standby = excluded.standby, discharged = excluded.discharged, version = excluded.version,
                  limits = excluded.limits, low_oxygen = excluded.low_oxygen",
@@ -142,6 +157,17 @@ impl Ledger<'_> {
                 low_oxygen.as_ref().map(serde_json::to_string).transpose().map_err(damaged)?,
             ],
         )?;
+        Ok(())
+    }
+
+    pub(crate) fn save_monitoring(
+        &self,
+        patient: &PatientId,
+        monitoring: Option<&impl Serialize>,
+    ) -> Result<(), StoreError> {
+        let json = monitoring.map(serde_json::to_string).transpose().map_err(damaged)?;
+        let sql = "UPDATE patients SET monitoring = ?2, version = (SELECT max(version) + 1 FROM patients) WHERE patient = ?1";
+        self.execute(sql, params![Text(patient), json])?;
         Ok(())
     }
 

@@ -2,22 +2,22 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use protocol::{id::PatientId, reading::Method, time::Now};
+use protocol::{id::PatientId, reading::Method, time::Now, vitals::KnownQuantity};
 use thiserror::Error;
 use tokio::time::timeout;
 
 use super::{
     State, Ward,
     alarms::{
-        Alarm, Condition, Limits, NotTaken, Profile, Range, Senseless, Sign, Standing, State as AlarmState,
-        Step, Times,
+        Alarm, Condition, Limits, NotTaken, Profile, Range, Reminders, Senseless, Sign, Standing,
+        State as AlarmState, Step, Times,
     },
     ecg,
     event::rfc3339,
     pairing::PeopleError,
     unwritten::DISK_LIMIT,
     view::{AlarmList, AlarmView, EpisodeView, StepView},
-    watching::{Watching, Worn},
+    watching::Worn,
 };
 use crate::{
     api::By,
@@ -48,6 +48,11 @@ pub enum AlarmError {
     /// There is no such patient, or the store failed.
     #[error(transparent)]
     People(#[from] PeopleError),
+    /// Reminder times out of range.
+    #[error(
+        "set the reminder for high priority between 1s and 1h, and for medium priority between that and 4h"
+    )]
+    Reminders,
 }
 
 impl AlarmError {
@@ -59,7 +64,7 @@ impl AlarmError {
             Self::NotTaken(NotTaken::Taken { .. }) => "taken",
             Self::Nameless => "nameless",
             Self::NotAsked(_) => "pin_needed",
-            Self::Times | Self::Senseless(_) => "usage",
+            Self::Times | Self::Reminders | Self::Senseless(_) => "usage",
             Self::People(error) => error.code(),
         }
     }
@@ -122,30 +127,45 @@ impl State {
         view
     }
 
-    /// The insecure link over which the value came that an alarm rests on.
+    /// The insecure link over which the value came that an alarm rests on, or a doubt about that value.
     fn origin_of(&self, alarm: &Alarm) -> Option<String> {
         let is_of_value = alarm.condition.sign().is_some();
         let is_old = alarm.device.is_some_and(|device| self.legacy.has(device));
-        (is_of_value && is_old).then(|| Method::INSECURE_LINK.to_string())
+        if is_of_value && is_old {
+            return Some(Method::INSECURE_LINK.to_string());
+        }
+        let known = match alarm.condition.sign()? {
+            Sign::HeartRate => KnownQuantity::HEART_RATE,
+            Sign::SpO2 => KnownQuantity::SPO2,
+            Sign::Respiration => KnownQuantity::RESPIRATION,
+            Sign::Temperature => KnownQuantity::BODY_TEMPERATURE,
+            _ => return None,
+        };
+        let (least, most) = known.plausible?;
+        let is_doubtful =
+            !self.brokered.contains(&alarm.device?) && !(least..=most).contains(&alarm.value?.to_f64());
+        is_doubtful.then(|| "extreme value: check the patient, then the sensor".into())
     }
 
     /// An alarm for people.
     pub(super) fn alarm_view(&self, alarm: &Alarm, now: Now) -> AlarmView {
         let patient = alarm.patient.as_ref();
-        let person = patient.and_then(|patient| self.people.get(patient));
+        let person = patient
+            .and_then(|patient| self.people.get(patient).or_else(|| self.watching.departed.get(patient)));
         let worn = patient.map_or(&[][..], |patient| self.worn_by(patient));
         let device = worn.iter().find(|known| worn.len() > 1 && Some(known.device) == alarm.device);
         let name = device.map(Worn::called);
         let without = patient.and_then(|patient| self.without(patient, now));
-        let stopped = patient.and_then(|patient| self.watching.stopped.get(patient));
+        let stopped =
+            patient.and_then(|patient| self.watching.stopped.get(patient)).filter(|_| alarm.gone.is_none());
         let lasts =
             match (alarm.condition, stopped, patient.and_then(|patient| self.beds.newest(patient, now.mono)))
             {
                 // Samples that come late say since when.
                 (Condition::NoHeartbeat, Some(stopped), _) => stopped.lasts(now.mono),
                 // A device that feels no body still sends.
-                (Condition::NoData, _, Some(newest)) if alarm.gone.is_none() => {
-                    newest.age(now.mono).max(alarm.began.elapsed(now.mono))
+                (Condition::NoData, _, Some(newest)) if alarm.is_ongoing() => {
+                    newest.age(now.mono).max(alarm.onset().elapsed(now.mono))
                 }
                 _ => alarm.began.elapsed(now.mono),
             };
@@ -168,7 +188,8 @@ impl State {
         }
         // Else a heart that has stopped since reads as one that is a little fast.
         if let Condition::TooLow(sign) | Condition::TooHigh(sign) = alarm.condition
-            && alarm.gone.is_none()
+            && alarm.is_ongoing()
+            && !sign.is_pressure()
             && !patient
                 .and_then(|patient| self.watching.watches.get(patient))
                 .is_some_and(|watch| watch.is_measured(sign, now.mono))
@@ -189,7 +210,13 @@ impl Ward {
         let mut alarms: Vec<&Alarm> = state.watching.alarms.iter().collect();
         alarms.sort_by_key(|alarm| {
             let can_wait = alarm.condition != Condition::NoHeartbeat;
-            (std::cmp::Reverse(alarm.urgency()), alarm.gone.is_some(), can_wait, alarm.number)
+            (
+                std::cmp::Reverse(alarm.urgency()),
+                !alarm.is_ongoing(),
+                can_wait,
+                !alarm.condition.is_physiological(),
+                alarm.number,
+            )
         });
         alarms.into_iter().map(|alarm| state.alarm_view(alarm, now)).collect()
     }
@@ -345,15 +372,33 @@ impl Ward {
         if profile.is_none() && own.is_empty() {
             return Ok(self.limits_of(patient).await?);
         }
-        let limits = self.change_limits(patient, profile, own, by).await?;
-        self.with_alarms(|state, now| {
-            let Watching { watches, alarms, .. } = &mut state.watching;
-            if let Some(watch) = watches.get_mut(patient) {
-                watch.limit(limits.clone());
-                Sign::ALL.into_iter().for_each(|sign| alarms.tell_sign(patient, watch, sign, now));
-            }
+        Ok(self.change_limits(patient, profile, own, by).await?)
+    }
+
+    /// When the owner of an accepted alarm is reminded.
+    #[must_use]
+    pub fn alarm_reminders(&self) -> Reminders {
+        self.state().watching.reminders
+    }
+
+    /// Changes the reminder times.
+    ///
+    /// # Errors
+    /// [`AlarmError::Reminders`], [`AlarmError::People`].
+    pub async fn set_alarm_reminders(&self, reminders: Reminders, by: &By) -> Result<Reminders, AlarmError> {
+        if !reminders.are_valid() {
+            return Err(AlarmError::Reminders);
+        }
+        let (now, event) = (self.now().wall, Happening::AlarmReminders { reminders, by: by.clone() });
+        let recorded = event.clone();
+        let saved = self.store.write(move |ledger| {
+            ledger.save_alarm_reminders(&reminders)?;
+            ledger.note(&recorded, now)
         });
-        Ok(limits)
+        saved.await.map_err(PeopleError::from)?;
+        self.state().watching.reminders = reminders;
+        self.publish(event);
+        Ok(reminders)
     }
 
     /// After which times alarms go on.

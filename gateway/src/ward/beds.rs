@@ -16,7 +16,7 @@ use protocol::{
 };
 
 use super::{
-    alarms::{Level, Limits, Sign, feels_body},
+    alarms::{Limits, Sign, feels_body},
     event::SampleView,
 };
 
@@ -260,11 +260,11 @@ pub(super) fn beyond(readings: &[Reading<'_>], limits: &Limits, now: Monotonic) 
         let Reading { from, quantity } = readings
             .iter()
             .find(|reading| reading.quantity.code == known.code && reading.from.is_current(now))?;
-        let (value, range) = (Level::of(quantity.reading.ok()?.value.to_f64()), limits.rule(sign)?.range);
+        let (value, range) = (Sign::measured(quantity)?.1, limits.rule(sign)?.range);
         // As for alarms: cool skin says nothing of the body, and neither does a device on a table.
         let is_low =
             range.low.is_some_and(|low| value < low) && quantity.code != KnownQuantity::SKIN_TEMPERATURE.code;
-        let counts = quantity.is_plausible() && feels_body(&from.sample) != Some(false);
+        let counts = feels_body(&from.sample) != Some(false);
         Some(counts && (is_low || range.high.is_some_and(|high| value > high)))
     };
     let found = SHOWN

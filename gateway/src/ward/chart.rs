@@ -8,7 +8,7 @@ use std::{
 use protocol::time::{Monotonic, Now, UnixMillis};
 
 use super::{
-    alarms::{Moment, Sign},
+    alarms::{Level, Moment, Sign},
     news2::{LONGEST, Part, Scale, Score, Signs, Total},
     observing::Observation,
     view::Trend,
@@ -30,6 +30,11 @@ pub(super) struct Known {
 }
 
 impl Known {
+    /// The value of an entry in [`Chart::found`].
+    pub(super) fn level(&self) -> Level {
+        Level::of(f64::from(self.value) / 10.0)
+    }
+
     /// Whether people must observe it again.
     pub(super) fn is_due(&self, now: Monotonic) -> bool {
         self.by.is_some() && self.at.elapsed(now) >= self.lasts

@@ -9,7 +9,7 @@ use protocol::{
 
 use super::{
     State, Ward,
-    alarms::{Condition, Moment},
+    alarms::{Condition, Latch, Moment},
     chart::{Chart, Known},
     event::rfc3339,
     news2::{Part, Risk, Total},
@@ -75,7 +75,7 @@ impl State {
         {
             chart.floor = Total::default();
         }
-        let rightly = priority(self.assess(patient, now.mono).shown);
+        let rightly = priority(self.assess(patient, now).shown);
         self.watching.alarms.correct(patient, Condition::Score, *at, rightly, now);
         // As if nobody had observed anything, unless devices alone call for somebody.
         if was_only && rightly.is_none() {
@@ -138,25 +138,28 @@ impl Ward {
         by: &By,
     ) -> Result<News2View, PeopleError> {
         self.news2(Some(patient))?;
-        let (id, by, since, now) = (patient.clone(), by.clone(), self.admitted(patient), self.now().wall);
+        let (id, author, since, now) = (patient.clone(), by.clone(), self.admitted(patient), self.now().wall);
         let withdrawn = self.store.write(move |ledger| {
             let is_it = |(n, one): &(u64, Observed)| *n == number && one.withdrawn_by.is_none();
             let Some((_, wrong)) = ledger.observed_since(&id, since)?.into_iter().find(is_it) else {
                 return Ok(Err(BadObservation::NoneToWithdraw(id)));
             };
-            ledger.withdraw_observed(&id, number, &by.to_string(), now)?;
+            ledger.withdraw_observed(&id, number, &author.to_string(), now)?;
             let left = ledger.observed_since(&id, since)?;
             let happening = Happening::ObservationWithdrawn {
                 patient: id,
                 number,
                 observation: wrong.observation.clone(),
-                by,
+                by: author,
             };
             ledger.note(&happening, now)?;
             Ok(Ok((happening, wrong, left)))
         });
         let (happening, wrong, left) = withdrawn.await??;
-        self.state().forget_observed(&wrong, &left, self.now());
+        let now = self.now();
+        self.state().administer(patient, Latch::Correction, Some(by), now, |state| {
+            state.forget_observed(&wrong, &left, now)
+        });
         self.publish(happening);
         self.look_after(std::slice::from_ref(patient));
         Ok(self.state().news2_view(patient, self.now(), true))

@@ -152,13 +152,16 @@ impl State {
     /// Tells a patient's screen what became of their call.
     pub(super) fn tell_caller(&self, patient: &PatientId) {
         let call = self.watching.alarms.get(Some(patient), Condition::Help);
-        let (stage, by) = match call.filter(|call| call.gone.is_none()).map(|call| call.call.owner()) {
-            None => (HelpStage::OVER, None),
-            Some(None) if call.is_some_and(Alarm::is_unanswered) => (HelpStage::UNANSWERED, None),
-            Some(None) => (HelpStage::HEARD, None),
-            // Where nobody is entered as staff, it is a computer's user, which tells a patient nothing.
-            Some(Some(by)) => (HelpStage::COMING, self.clinicians().into_iter().find(|name| name == by)),
-        };
+        // A reminder is not the patient's concern until it goes unanswered.
+        let reminded = call.filter(|call| !call.is_unanswered()).and_then(|call| call.call.reminded());
+        let (stage, by) =
+            match call.filter(|call| call.gone.is_none()).map(|call| call.call.owner().or(reminded)) {
+                None => (HelpStage::OVER, None),
+                Some(None) if call.is_some_and(Alarm::is_unanswered) => (HelpStage::UNANSWERED, None),
+                Some(None) => (HelpStage::HEARD, None),
+                // Where nobody is entered as staff, it is a computer's user, which tells a patient nothing.
+                Some(Some(by)) => (HelpStage::COMING, self.clinicians().into_iter().find(|name| name == by)),
+            };
         let state = HelpState { stage, by: by.unwrap_or_default() };
         self.roster.send(&ClientId::Patient(patient.clone()), Outbound::HelpState(state));
     }

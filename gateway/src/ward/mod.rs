@@ -432,24 +432,25 @@ impl Ward {
         let (mut health, mut integrity) = (self.store.health(), self.store.integrity());
         loop {
             tokio::select! {
-                _ = tick.tick() => self.tell_updates(self.now().mono).await,
-                _ = second.tick() => {
-                    self.write_late().await;
-                    self.write_emergencies().await;
-                    self.follow_rotas().await;
-                }
-                _ = minute.tick() => self.each_minute().await,
-                Ok(()) = health.changed() => {
-                    let health = *health.borrow_and_update();
-                    tracing::warn!(?health, "storage");
-                    self.tell_storage();
-                }
-                Ok(()) = integrity.changed() => {
-                    if integrity.borrow_and_update().is_damaged() {
-                        self.tell_storage();
-                    }
-                }
-            }
+                            _ = tick.tick() => self.tell_updates(self.now().mono).await,
+                            _ = second.tick() => {
+                                self.write_late().await;
+                                self.write_emergencies().await;
+            self.save_monitoring().await.ok();
+                                self.follow_rotas().await;
+                            }
+                            _ = minute.tick() => self.each_minute().await,
+                            Ok(()) = health.changed() => {
+                                let health = *health.borrow_and_update();
+                                tracing::warn!(?health, "storage");
+                                self.tell_storage();
+                            }
+                            Ok(()) = integrity.changed() => {
+                                if integrity.borrow_and_update().is_damaged() {
+                                    self.tell_storage();
+                                }
+                            }
+                        }
         }
     }
 

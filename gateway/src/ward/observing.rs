@@ -6,7 +6,7 @@ use std::fmt;
 use jiff::{Timestamp, civil::Date, tz::TimeZone};
 use protocol::{
     id::PatientId,
-    time::{Monotonic, Now, UnixMillis},
+    time::{Now, UnixMillis},
     vitals::KnownQuantity,
 };
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ use thiserror::Error;
 
 use super::{
     State, Ward,
-    alarms::{Condition, Finding, Level, Moment, Priority, Sign},
+    alarms::{Condition, Level, Moment, Priority, Sign},
     chart::{Assessed, Chart},
     event::rfc3339,
     news2::{ADULT, Consciousness, Impossible, Part, Risk, Scale, Signs, Total},
@@ -152,10 +152,11 @@ impl Observation {
 
 impl State {
     /// What devices measure now. Their thermometers feel the skin, whatever they call it.
-    fn measured(&self, patient: &PatientId, now: Monotonic) -> Signs {
+    pub(super) fn measured(&self, patient: &PatientId, now: Now) -> Signs {
         let value = |known| {
-            let quantity = self.beds.current(patient, known, now)?.quantity;
-            Some(quantity.reading.ok().filter(|_| quantity.is_plausible())?.value.to_f64())
+            let quantity = self.beds.current(patient, known, now.mono)?.quantity;
+            let is_possible = quantity.is_plausible() || Sign::measured(quantity).is_some();
+            Some(quantity.reading.ok().filter(|_| is_possible)?.value.to_f64())
         };
         // Only a person can say "air": a device does not know of a tube in the nose.
         let has_oxygen = value(KnownQuantity::FIO2).is_some_and(|percent| percent >= ENRICHED);
@@ -167,7 +168,8 @@ impl State {
             (Part::Pulse, KnownQuantity::PULSE_RATE),
             (Part::Pulse, KnownQuantity::HEART_RATE),
         ] {
-            if let Some(value) = value(known) {
+            let cuff = (part == Part::Systolic).then(|| self.cuff_pressure(patient, now.wall)).flatten();
+            if let Some(value) = cuff.map(Level::to_f64).or_else(|| value(known)) {
                 // What would be a slip of the finger is, from a monitor, as bad as it can be.
                 let (least, most) = part.range();
                 signs.set(part, value.clamp(least.into(), most.into())).ok();
@@ -176,10 +178,10 @@ impl State {
         signs
     }
 
-    pub(super) fn assess(&self, patient: &PatientId, now: Monotonic) -> Assessed {
+    pub(super) fn assess(&self, patient: &PatientId, now: Now) -> Assessed {
         let empty = Chart::default();
         let chart = self.charts.get(patient).unwrap_or(&empty);
-        chart.assess(&self.measured(patient, now), self.scale(patient), now)
+        chart.assess(&self.measured(patient, now), self.scale(patient), now.mono)
     }
 
     pub(super) fn scale(&self, patient: &PatientId) -> Scale {
@@ -187,43 +189,12 @@ impl State {
     }
 
     /// Whether there is a score: somebody has observed something, and the patient is no child.
-    fn is_scored(&self, patient: &PatientId, now: Now) -> bool {
-        let is_child = self.people.get(patient).is_some_and(|person| is_child(person, now.wall));
-        self.charts.contains_key(patient) && !is_child
+    pub(super) fn is_scored(&self, patient: &PatientId, now: Now) -> bool {
+        self.charts.contains_key(patient) && !self.is_child(patient, now)
     }
 
-    /// Looks at the score of somebody of whom something was observed.
-    pub(super) fn look_at_score(
-        &mut self,
-        patient: &PatientId,
-        now: Now,
-        found: &mut Vec<(Condition, Option<Finding>)>,
-    ) {
-        let (mut score, mut due) = (None, None);
-        if self.is_scored(patient, now) {
-            let (measured, scale) = (self.measured(patient, now.mono), self.scale(patient));
-            if let Some(chart) = self.charts.get_mut(patient) {
-                chart.see(&measured, scale, now);
-            }
-            let assessed = self.assess(patient, now.mono);
-            let priority = priority(assessed.shown);
-            let value = Level::of(assessed.shown.points.into());
-            score = priority.map(|priority| Finding { value: Some(value), ..Finding::of(priority) });
-            if score.is_none() {
-                self.watching.alarms.improve(patient, Condition::Score, value, now);
-            }
-            due = (!assessed.due.is_empty()).then(|| Finding::of(Priority::Low));
-        }
-        found.extend([(Condition::Score, score), (Condition::ObservationDue, due)]);
-        found.extend(LIMITED.map(|sign| (Condition::Observed(sign), self.beyond(patient, sign, now.mono))));
-    }
-
-    /// What somebody found beyond the patient's limits. They know, so it calls nobody; it stands at the bed for everybody else.
-    fn beyond(&self, patient: &PatientId, sign: Sign, now: Monotonic) -> Option<Finding> {
-        let known = self.charts.get(patient)?.found.get(&sign).filter(|known| !known.is_due(now))?;
-        let value = Level::of(f64::from(known.value) / 10.0);
-        let limit = self.people.get(patient)?.limits.rule(sign)?.passed_by(value)?;
-        Some(Finding { value: Some(value), limit: Some(limit), ..Finding::of(Priority::Low) })
+    pub(super) fn is_child(&self, patient: &PatientId, now: Now) -> bool {
+        self.people.get(patient).is_some_and(|person| is_child(person, now.wall))
     }
 
     /// An alarm stood when the gateway ended: the score was so high.
@@ -238,8 +209,8 @@ impl State {
 
     pub(super) fn news2_view(&self, patient: &PatientId, now: Now, is_whole: bool) -> News2View {
         let person = self.people.get(patient);
-        let Assessed { signs, score, shown, due, next } = self.assess(patient, now.mono);
-        let (chart, measured) = (self.charts.get(patient), self.measured(patient, now.mono));
+        let Assessed { signs, score, shown, due, next } = self.assess(patient, now);
+        let (chart, measured) = (self.charts.get(patient), self.measured(patient, now));
         let measured =
             chart.map_or(measured, |chart| chart.counted(&measured, self.scale(patient), now.mono));
         let total = score.total();
@@ -256,7 +227,7 @@ impl State {
                 time: observed.map(|known| rfc3339(known.at.wall)),
             }
         };
-        News2View {
+        let view = News2View {
             patient: patient.to_string(),
             name: person.and_then(|person| person.details.name.clone()),
             total: total.map(|total| total.points),
@@ -272,7 +243,9 @@ impl State {
             ordered_by: person.and_then(|person| Some(person.low_oxygen.as_ref()?.by.clone())),
             parts: Part::ALL.map(part).into_iter().filter(|part| is_whole || part.points > Some(0)).collect(),
             observed: Vec::new(),
-        }
+            child: false,
+        };
+        if self.is_child(patient, now) { view.without_score() } else { view }
     }
 }
 
@@ -328,8 +301,11 @@ impl Ward {
         let Some(patient) = patient else {
             return Ok(state.charts.keys().filter_map(|patient| state.score_view(patient, now)).collect());
         };
-        let person = state.people.get(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
-        if is_child(person, now.wall) {
+        if !state.people.contains_key(patient) {
+            return Err(PeopleError::NoPatient(patient.clone()));
+        }
+        // A child's observations are listed once there are some.
+        if state.is_child(patient, now) && !state.charts.contains_key(patient) {
             return Err(BadObservation::Child(patient.clone()).into());
         }
         Ok(vec![state.news2_view(patient, now, true)])
@@ -346,19 +322,22 @@ impl Ward {
         by: &By,
     ) -> Result<News2View, PeopleError> {
         observation.signs()?;
-        // Whoever is not here, or a child, has no score.
-        self.news2(Some(patient))?;
+        self.known(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
         let (now, who) = (self.now(), by.to_string());
         let chart = |state: &State| {
             let mut chart = state.charts.get(patient).cloned().unwrap_or_default();
             chart.observe(&observation, Moment::of(now), &who);
-            chart.see(&state.measured(patient, now.mono), state.scale(patient), now);
+            chart.see(&state.measured(patient, now), state.scale(patient), now);
             chart
         };
         let score = {
             let state = self.state();
-            let measured = state.measured(patient, now.mono);
-            chart(&state).assess(&measured, state.scale(patient), now.mono).score.total()
+            let measured = state.measured(patient, now);
+            chart(&state)
+                .assess(&measured, state.scale(patient), now.mono)
+                .score
+                .total()
+                .filter(|_| !state.is_child(patient, now))
         };
         let observed = Observed {
             patient: patient.clone(),
@@ -387,6 +366,9 @@ impl Ward {
                 let chart = chart(&state);
                 state.charts.insert(patient.clone(), chart);
                 state.watching.alarms.expect(patient, Condition::Score, now);
+                for (sign, _) in observation.limited() {
+                    state.replace_reading(patient, sign, now);
+                }
             }
         }
         self.publish(happening);
@@ -420,7 +402,7 @@ impl Ward {
             Ok(Ok(()))
         });
         changed.await.map_err(|error| PeopleError::of_patient(error, patient))??;
-        self.refresh(patient).await?;
+        self.refresh_by(patient, Some(by)).await?;
         self.publish(happening);
         Ok(self.state().news2_view(patient, self.now(), true))
     }

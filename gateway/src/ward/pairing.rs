@@ -316,7 +316,7 @@ impl Ward {
             match &id {
                 ClientId::Patient(patient) => drop(state.paired.remove(patient)),
                 // In the same breath: a device that is shut out and still worn is missed, by an alarm.
-                ClientId::Wearable(device) => state.take_off(&revoked.patient, *device, now),
+                ClientId::Wearable(device) => state.take_off(&revoked.patient, *device, Some(by), now),
             }
         }
         self.publish(revoked.happening());

@@ -166,6 +166,15 @@ impl Ward {
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`].
     pub(crate) async fn refresh(&self, patient: &PatientId) -> Result<PersonView, PeopleError> {
+        self.refresh_by(patient, None).await
+    }
+
+    /// [`Self::refresh`] after a change by a person, who is named in the alarms that it interrupts.
+    pub(super) async fn refresh_by(
+        &self,
+        patient: &PatientId,
+        by: Option<&By>,
+    ) -> Result<PersonView, PeopleError> {
         let _alone = self.refreshing.lock().await;
         let id = patient.clone();
         let read = self.store.read(move |view| {
@@ -179,12 +188,13 @@ impl Ward {
         if person.discharged.is_none() {
             // They may have been here before the gateway's start.
             state.consultations.learn_unread(patient, unread);
-            state.people.insert(patient.clone(), person);
+            state.update_person(&person, by, self.now());
             state.tell_names(patient);
         } else {
             state.people.remove(patient);
             state.paired.remove(patient);
         }
+        self.tell_alarms(state);
         Ok(view)
     }
 
@@ -285,16 +295,7 @@ impl Ward {
             return Err(StayError::Standby.into());
         }
         let step = until.map_or(Stay::Watched {}, |until| Stay::Standby { until: rfc3339(until) });
-        let view = self.change(patient, step, by, false, move |person| person.standby = until).await?;
-        self.with_alarms(|state, now| {
-            // A device on a table has no heart, and what was before is dealt with.
-            state.unwatch(patient, now);
-            // A standby must not buy a high score minutes of silence.
-            if state.charts.contains_key(patient) {
-                state.watching.alarms.expect(patient, alarms::Condition::Score, now);
-            }
-        });
-        Ok(view)
+        self.change(patient, step, by, false, move |person| person.standby = until).await
     }
 
     async fn change(
@@ -319,7 +320,7 @@ impl Ward {
             Ok(Ok(()))
         });
         changed.await.map_err(|error| PeopleError::of_patient(error, patient))??;
-        let view = self.refresh(patient).await?;
+        let view = self.refresh_by(patient, Some(by)).await?;
         self.publish(happening);
         Ok(view)
     }
@@ -329,7 +330,7 @@ impl Ward {
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
     pub async fn discharge(&self, patient: &PatientId, by: &By) -> Result<PersonView, PeopleError> {
-        let (id, now, by) = (patient.clone(), self.now().wall, by.clone());
+        let (id, now, author) = (patient.clone(), self.now().wall, by.clone());
         let discharged = self.store.write(move |ledger| {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
             if person.discharged.is_some() {
@@ -338,8 +339,8 @@ impl Ward {
             (person.discharged, person.standby) = (Some(now), None);
             ledger.keep_person(&person)?;
             ledger.end_duties_for(&id)?;
-            let (gone, mut happened) = shut_out(ledger, &id, &by, now)?;
-            happened.push(Happening::Patient { step: Stay::Discharged {}, patient: id, by });
+            let (gone, mut happened) = shut_out(ledger, &id, &author, now)?;
+            happened.push(Happening::Patient { step: Stay::Discharged {}, patient: id, by: author });
             happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
             Ok(Ok((gone, happened)))
         });
@@ -348,17 +349,16 @@ impl Ward {
         {
             let mut state = self.state();
             // In the same breath: whoever is still a patient when their devices are shut out is missed, by an alarm.
-            state.people.remove(patient);
+            let person = state.people.remove_entry(patient);
+            state.watching.departed.extend(person);
+            state.charts.remove(patient);
+            state.unwatch(patient, Some(by), self.now());
             gone.iter().for_each(|client| state.roster.expel(client, Farewell::Revoked));
             gone.iter().for_each(|client| state.beds.forget(client));
         }
         let view = self.refresh(patient).await?;
         self.learn_staff().await?;
         happened.into_iter().for_each(|happening| self.publish(happening));
-        self.with_alarms(|state, now| {
-            state.charts.remove(patient);
-            state.unwatch(patient, now);
-        });
         Ok(view)
     }
 
@@ -380,17 +380,17 @@ impl Ward {
         own: BTreeMap<Sign, Option<Range>>,
         by: &By,
     ) -> Result<Limits, PeopleError> {
-        let (id, now, by) = (patient.clone(), self.now().wall, by.clone());
+        let (id, now, author) = (patient.clone(), self.now().wall, by.clone());
         let changed = self.store.write(move |ledger| {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
             person.limits = person.limits.changed(profile, &own);
             ledger.keep_person(&person)?;
-            let happening = Happening::Limits { patient: id, limits: person.limits.clone(), by };
+            let happening = Happening::Limits { patient: id, limits: person.limits.clone(), by: author };
             ledger.note(&happening, now)?;
             Ok((person.limits, happening))
         });
         let (limits, happening) = changed.await.map_err(|error| PeopleError::of_patient(error, patient))?;
-        self.refresh(patient).await?;
+        self.refresh_by(patient, Some(by)).await?;
         self.publish(happening);
         Ok(limits)
     }

@@ -174,7 +174,8 @@ impl Ward {
         // On standby a device may lie on a table.
         let watched = person.filter(|_| standby.is_none());
         let beyond = watched.map(|person| beds::beyond(&readings, &person.limits, now)).unwrap_or_default();
-        let readings: Vec<Reading> = readings.iter().map(|reading| reading_view(reading, now)).collect();
+        let mut readings: Vec<Reading> = readings.iter().map(|reading| reading_view(reading, now)).collect();
+        state.add_spot_readings(patient, &mut readings, time);
         let mut needs: Vec<_> =
             state.watching.alarms.of(patient).map(|alarm| state.alarm_view(alarm, time)).collect();
         needs.sort_by_key(super::view::AlarmView::place_at_bed);
@@ -205,6 +206,7 @@ impl Ward {
             news2: state.score_view(patient, time).map(Box::new),
             question_since: state.consultations.waits_since(patient).map(rfc3339),
             last_unread: state.consultations.last_unread(patient).map(rfc3339),
+            monitoring: person.map(|person| state.monitoring_view(person, time)).unwrap_or_default(),
         }
     }
 

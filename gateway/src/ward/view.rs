@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::legacy::SAMPLE_KEY_ADVICE;
 pub use self::{
-    alarms::{AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView},
+    alarms::{AlarmCourse, AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView},
     alerts::{AlertKind, AlertReport, Missing},
     backup::{BackupView, CopyProgress, RecoveryKeyView},
     central::CentralStatus,
@@ -42,7 +42,10 @@ pub use self::{
     mqtt::MqttStatus,
     news2::{News2View, ObservedView, PartView, Trend},
     pages::PagesView,
-    patients::{ClinicView, PatientView, PersonView, Reading, SignTrend, TrendView, Without},
+    patients::{
+        ClinicView, MonitoringView, OwnLimit, PatientView, PersonView, Reading, SignTrend, SpotView,
+        TrendView, Without,
+    },
     provisioning::{CertificateView, DeviceView, JobView, ManifestView, Offered, ResetView},
     reach::{DrillView, LastDrillView, ReachView},
     rehearsal::{CountView, RehearsalView, SpellView},

@@ -152,6 +152,17 @@ impl Ward {
             }
             self.publish(remark);
         }
+        // Only the store can tell whose a sample without a time is. Evaluating one twice does no harm.
+        for sample in batch
+            .samples
+            .iter()
+            .filter(|sample| sample.taken.wall.is_none() && appended.stored.contains(&sample.seq))
+        {
+            let mut state = self.state();
+            let dated = state.device(device, now.mono).date(sample, now);
+            state.judge(device, &appended.patient, sample, dated, now);
+            self.tell_alarms(state);
+        }
         if let Some(newest) = batch.samples.iter().rfind(|sample| appended.stored.last() == Some(&sample.seq))
         {
             let dated = {

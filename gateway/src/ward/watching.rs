@@ -1,7 +1,11 @@
 //! Watching over patients. What devices tell and what is missing becomes [`alarms`]; they are told at once, kept as soon as
 //! the disk takes them, and answered by people (`answering`). What is judged here is judged whatever the disk does.
 
+mod administration;
 mod missing;
+mod monitoring;
+mod observed;
+mod spot;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,11 +21,12 @@ use protocol::{
     waveform::{Signal, WaveformRequest},
 };
 
+use self::monitoring::Monitoring;
 use super::{
     State, Ward,
     alarms::{
-        Alarm, Alarms, Change, Condition, Finding, Heard, Moment, Priority, Side, Step, Times, Watch,
-        is_replayed,
+        Alarm, Alarms, Change, Condition, Finding, Heard, Moment, Priority, Reminders, Side, Step, Times,
+        Watch, is_replayed,
     },
     ecg::{self, Recordings},
     heart::{self, Stopped},
@@ -32,6 +37,7 @@ use super::{
 use crate::{
     api::By,
     happening::Happening,
+    person::Person,
     store::{StoreError, StoreHealth, alarms::Episode},
 };
 
@@ -39,6 +45,8 @@ use crate::{
 pub(crate) const BATTERY_LOW: (u8, u8) = (20, 23);
 /// So long after it was given to a patient, a device without a login that never sent is missed.
 const EXPECTED: Duration = Duration::from_secs(300);
+/// Closed alarms that are loaded at a start, so that a returning condition continues its episode.
+const RECENT: u32 = 1_000;
 
 /// A paired wearable, as the disk said last.
 #[derive(Debug, Clone)]
@@ -62,6 +70,12 @@ pub(super) struct Watching {
     is_shown: bool,
     pub(super) alarms: Alarms,
     pub(super) times: Times,
+    pub(super) reminders: Reminders,
+    pub(super) monitoring: BTreeMap<PatientId, Monitoring>,
+    /// Patients whose monitoring state has changed since it was stored.
+    unsaved: BTreeSet<PatientId>,
+    /// Discharged patients who still have an alarm, which needs their name and room.
+    pub(super) departed: BTreeMap<PatientId, Person>,
     /// Vital signs against limits, of those whose devices have sent something since the start.
     pub(super) watches: BTreeMap<PatientId, Watch>,
     /// Whose heart does not beat.
@@ -109,12 +123,14 @@ impl State {
         dated: Option<UnixMillis>,
         now: Now,
     ) {
-        let person = self.people.get(patient);
-        // On standby a device may lie on a table.
-        if person.is_some_and(|person| person.on_standby(now.wall).is_some()) {
+        let taken = sample.taken.wall.or(dated).map(|taken| taken.min(now.wall));
+        if self.was_on_standby(patient, taken.unwrap_or(now.wall), now.wall) {
             return;
         }
         let limit = self.device(device, now.mono).cadence().age_limit();
+        if !self.watching.monitoring.contains_key(patient) {
+            self.watching.change_monitoring(patient);
+        }
         if !self.watching.watches.contains_key(patient) {
             let limits = self.people.get(patient).map(|person| person.limits.clone()).unwrap_or_default();
             self.watching.watches.insert(patient.clone(), Watch::new(limits));
@@ -124,16 +140,24 @@ impl State {
         // Else it only starts the time within which another device has to: it must not hide that one is missing.
         let is_felt = sample.insecure_origin().is_some()
             && (cannot_feel && !is_replayed(sample) || !self.watching.felt.contains_key(patient));
-        let Watching { watches, alarms, felt, .. } = &mut self.watching;
-        let heard = Heard { patient, device, sample, taken: sample.taken.wall.or(dated), limit };
-        let at = watches.get_mut(patient).and_then(|watch| alarms.hear(watch, &heard, now));
+        let Watching { watches, alarms, felt, monitoring, unsaved, .. } = &mut self.watching;
+        let Some((watch, monitoring)) = watches.get_mut(patient).zip(monitoring.get_mut(patient)) else {
+            return;
+        };
+        let at = alarms.hear(watch, &Heard { patient, device, sample, taken, limit }, now);
+        let Some(taken) = taken else { return };
+        if monitoring.spots.add(device, self.brokered.contains(&device), sample, taken, watch) {
+            unsaved.insert(patient.clone());
+        }
         if let Some(at) = at.or_else(|| is_felt.then_some(now.mono)) {
             match felt.get_mut(patient) {
                 Some(felt) => *felt = at.max(*felt),
                 None => drop(felt.insert(patient.clone(), at)),
             }
         }
-        if heart::are_about_heart(self, patient, std::slice::from_ref(sample)) {
+        if heart::are_about_heart(self, patient, std::slice::from_ref(sample))
+            && !self.was_on_standby(patient, now.wall, now.wall)
+        {
             if heart::hear_heart(self, patient, sample, now) {
                 self.watching.alarms.find(Some(patient), Condition::NoHeartbeat, None, now);
             }
@@ -157,22 +181,6 @@ impl State {
         self.watching.alarms = alarms;
     }
 
-    /// A device is not a patient's any more.
-    pub(super) fn take_off(&mut self, patient: &PatientId, device: DeviceId, now: Now) {
-        if let Some(worn) = self.watching.worn.get_mut(patient) {
-            worn.retain(|worn| worn.device != device);
-        }
-        if let Some(watch) = self.watching.watches.get_mut(patient) {
-            watch.forget(device);
-        }
-        self.watching.changed.insert(patient.clone(), now.mono);
-        if self.worn_by(patient).is_empty() {
-            self.watching.changed.remove(patient);
-            self.forget(patient);
-            self.watching.alarms.leave(patient, now);
-        }
-    }
-
     /// Whether devices cannot reach this gateway: what it does not hear from them means nothing.
     pub(super) fn is_off(&self) -> bool {
         self.watching.is_shown || self.lives.replaced_since().is_some()
@@ -193,30 +201,11 @@ impl State {
         };
         let others: Vec<PatientId> =
             self.watching.worn.iter().filter(wears_it).map(|(other, _)| other.clone()).collect();
-        others.iter().for_each(|other| self.take_off(other, device, now));
+        others.iter().for_each(|other| self.take_off(other, device, None, now));
         self.watching.changed.insert(patient.clone(), now.mono);
         let worn = self.watching.worn.entry(patient.clone()).or_default();
         if !worn.iter().any(|worn| worn.device == device) {
             worn.push(Worn { device, name, was_here: false });
-        }
-    }
-
-    /// What devices said of a patient counts no more.
-    fn forget(&mut self, patient: &PatientId) {
-        let Watching { stopped, watches, felt, gaps, .. } = &mut self.watching;
-        stopped.remove(patient);
-        watches.remove(patient);
-        felt.remove(patient);
-        gaps.remove(patient);
-    }
-
-    /// Nobody needs to watch over a patient any more, for a while or because they have left: a person said so.
-    pub(super) fn unwatch(&mut self, patient: &PatientId, now: Now) {
-        self.forget(patient);
-        self.watching.alarms.dismiss(patient, now);
-        if !self.people.contains_key(patient) {
-            self.watching.alarms.find(Some(patient), Condition::Help, None, now);
-            self.watching.alarms.find(Some(patient), Condition::Question, None, now);
         }
     }
 
@@ -235,7 +224,11 @@ impl State {
         self.watching.alarms = alarms;
         let mut happened = Vec::new();
         for Change { alarm, step } in changes {
-            if step == Some(Step::Began {}) && alarm.condition.is_of_body() && alarm.is_called() {
+            // The present ECG does not show an episode that is over.
+            let is_live = alarm.is_ongoing()
+                && (step == Some(Step::Began {})
+                    || step == Some(Step::Again {}) && alarm.recurrences == 0 && alarm.is_late);
+            if is_live && alarm.condition.is_of_body() && alarm.is_called() {
                 self.ask_ecg(&alarm, now);
             }
             if alarm.condition == Condition::Help {
@@ -308,10 +301,19 @@ impl Ward {
             let is_watched = |patient: &PatientId| {
                 state.people.get(patient).is_some_and(|person| person.on_standby(now.wall).is_none())
             };
-            let of_patients = state.watching.alarms.iter().filter_map(|alarm| alarm.patient.clone());
+            let of_patients = state
+                .watching
+                .alarms
+                .iter()
+                .filter(|alarm| alarm.gone.is_none())
+                .filter_map(|alarm| alarm.patient.clone());
             let left: BTreeSet<PatientId> = of_patients.filter(|patient| !is_watched(patient)).collect();
-            left.iter().for_each(|patient| state.unwatch(patient, now));
+            left.iter().for_each(|patient| state.unwatch(patient, None, now));
             state.end_calls(now);
+            let Watching { alarms, reminders, departed, .. } = &mut state.watching;
+            alarms.remind(reminders, now);
+            alarms.expire(now);
+            departed.retain(|patient, _| alarms.concern(patient));
             for (alarm, ecg) in state.watching.recordings.take_done(now.mono) {
                 state.unnoted.keep_ecg(alarm, ecg);
             }
@@ -378,7 +380,7 @@ impl Ward {
                 before.iter().flat_map(|(patient, worn)| worn.iter().map(move |worn| (patient, worn)))
             {
                 if !state.worn_by(patient).iter().any(|worn| worn.device == *device) {
-                    state.take_off(patient, *device, now);
+                    state.take_off(patient, *device, None, now);
                 }
             }
         });
@@ -388,11 +390,30 @@ impl Ward {
     pub(super) async fn learn_alarms(&self) -> Result<(), StoreError> {
         let read = self.store.read(|view| Ok((view.active_alarms()?, view.alarm_times()?)));
         let ((alarms, last), times) = read.await?;
+        let patients: BTreeSet<PatientId> = alarms.iter().filter_map(|alarm| alarm.patient.clone()).collect();
+        let read = self.store.read(move |view| {
+            let people: Vec<_> =
+                patients.iter().map(|patient| view.person(patient)).collect::<Result<_, _>>()?;
+            // Damage in the history must not keep the gateway from starting.
+            Ok((
+                people,
+                view.alarm_reminders()?,
+                view.monitoring()?,
+                view.past_alarms(None, RECENT).unwrap_or_default(),
+            ))
+        });
+        let (people, reminders, monitoring, recent) = read.await?;
         let now = self.now();
         let mut state = self.state();
-        state.watching.times = times;
-        let resumed = Alarms::resumed(alarms, last, now);
-        for alarm in resumed.iter().filter(|alarm| alarm.gone.is_none()) {
+        (state.watching.times, state.watching.reminders, state.watching.monitoring) =
+            (times, reminders, monitoring);
+        let departed = people.into_iter().flatten().filter(|person| person.discharged.is_some());
+        state.watching.departed = departed.map(|person| (person.patient.clone(), person)).collect();
+        let mut resumed = Alarms::resumed(alarms, last, now);
+        for episode in recent.into_iter().rev().filter(|episode| episode.ended.is_some()) {
+            resumed.remember(episode.alarm, now);
+        }
+        for alarm in resumed.iter().filter(|alarm| alarm.is_ongoing()) {
             let Some(patient) = &alarm.patient else { continue };
             // Until devices are back, what stood still does.
             if alarm.condition.is_of_body() {

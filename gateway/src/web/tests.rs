@@ -126,6 +126,8 @@ fn fields(verb: &str) -> Value {
         "withdraw_observation" => json!({ "patient": "P001", "number": 1 }),
         "oxygen_scale" => json!({ "patient": "P001", "scale": 1 }),
         "rehearse" => json!({ "since_ms": 0 }),
+        "alarm_reminders" => json!({ "reminders": { "remind_high_ms": 1000, "remind_medium_ms": 2000 } }),
+        "unmonitor" => json!({ "patient": "P001", "sign": "sp_o2" }),
         "alarm_times" => json!({ "times": { "next_ms": 1, "all_ms": 2, "nobody_ms": 3, "unwatched_ms": 4 } }),
         "handover" => json!({ "since_ms": 0 }),
         "alerts" | "refusals" => json!({ "limit": 1 }),

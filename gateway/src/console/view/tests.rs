@@ -116,6 +116,7 @@ fn the_early_warning_score_stands_beside_the_numbers_where_somebody_observes() {
     let without = drawn(&mut beds(3), (80, 24), START);
     assert!(!without.contains("NEWS"), "{without}");
     let score = |total: Option<u8>| News2View {
+        child: false,
         observed: Vec::new(),
         patient: "P001".into(),
         name: None,

@@ -53,7 +53,7 @@ async fn no_standby_hides_a_call_for_help_and_no_device_ends_it() {
     assert_eq!(bed.ward.alarms()[0].text, "CALLS FOR HELP");
     let until = bed.ward.now().wall + Duration::from_secs(7_200);
     bed.ward.standby(&id("P001"), Some(until), &by()).await.unwrap();
-    bed.ward.with_alarms(|state, now| state.take_off(&id("P001"), BODY, now));
+    bed.ward.with_alarms(|state, now| state.take_off(&id("P001"), BODY, None, now));
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
     assert_eq!(found(&bed), Some((1, Priority::High, State::On)));
     bed.ward.write_journal().await.unwrap();

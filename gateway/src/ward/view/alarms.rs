@@ -14,7 +14,10 @@ use crate::{
     api::Role,
     person::{Details, Person},
     ward::{
-        alarms::{Alarm, Condition, Level, Limits, Priority, Profile, Range, Sign, Standing, State, Step},
+        alarms::{
+            Alarm, Condition, Latch, Level, LimitRisk, Limits, Priority, Profile, Range, Sign, Standing,
+            State, Step,
+        },
         event::rfc3339,
         news2::{Risk, Total},
     },
@@ -79,6 +82,61 @@ pub struct AlarmView {
     /// When it ended, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<String>,
+    /// What else is known about its course.
+    #[serde(flatten)]
+    pub course: AlarmCourse,
+}
+
+/// How an alarm has developed. Each field is absent in JSON unless it applies.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct AlarmCourse {
+    /// How often its condition has occurred, if more than once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub count: Option<u32>,
+    /// Its condition is absent at the moment, and the alarm is kept open in case it returns.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub settling: bool,
+    /// It was accepted, and calls again because its cause lasts.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub reminder: bool,
+    /// Why it is latched or ended although no recovery was seen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latch: Option<Latch>,
+    /// Who made that administrative change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latched_by: Option<String>,
+    /// How long a single late episode lasted, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lasted_ms: Option<u64>,
+}
+
+impl AlarmCourse {
+    fn new(alarm: &Alarm) -> Self {
+        let is_late_episode =
+            matches!(alarm.latch, Some(Latch::Late | Latch::Undated)) && alarm.recurrences == 0;
+        let lasted = alarm.gone.map(|gone| gone.wall.0.saturating_sub(alarm.began.wall.0));
+        Self {
+            count: (alarm.recurrences > 0).then(|| alarm.recurrences.saturating_add(1)),
+            settling: alarm.gone.is_none() && !alarm.is_ongoing(),
+            reminder: alarm.gone.is_none() && alarm.call.reminded().is_some(),
+            latch: alarm.latch,
+            latched_by: alarm.interrupted_by().map(str::to_owned),
+            lasted_ms: lasted.filter(|lasted| is_late_episode && *lasted >= 1_000),
+        }
+    }
+
+    /// ` for 25 s, reported late`, ` (3 times)`, or nothing.
+    fn suffix(&self) -> String {
+        let parts = [
+            self.lasted_ms.map(|lasted| format!(" for {}", Readable(Duration::from_millis(lasted)))),
+            self.count.map(|count| format!(" ({count} times)")),
+            self.latch.map(|latch| format!(", {latch}")),
+            self.latched_by.as_ref().map(|by| format!(" by {by}")),
+        ];
+        parts.into_iter().flatten().collect()
+    }
 }
 
 /// Everything that there is to tell of one alarm.
@@ -164,6 +222,9 @@ pub struct RuleView {
     pub far: Option<Range>,
     /// For how long that has to be so, in milliseconds.
     pub held_far_ms: u64,
+    /// Why these limits need a confirmation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub risk: Option<LimitRisk>,
 }
 
 impl LimitsView {
@@ -181,6 +242,7 @@ impl LimitsView {
                         held_barely_ms: 0,
                         far: None,
                         held_far_ms: 0,
+                        risk: limits.risk(sign),
                     },
                 ));
             }
@@ -193,6 +255,7 @@ impl LimitsView {
                 held_barely_ms: ms(rule.held_barely),
                 far: (far != Range::default()).then_some(far),
                 held_far_ms: ms(rule.held_far),
+                risk: limits.risk(sign),
             };
             Some((sign, view))
         };
@@ -227,8 +290,12 @@ impl AlarmView {
         without: Option<Without>,
     ) -> Self {
         let details = person.map(|person| &person.details);
-        let what = what(alarm, device, without);
+        let course = AlarmCourse::new(alarm);
+        let what = what(alarm, device, without) + &course.suffix();
         let (text, what) = match advice(alarm, &what) {
+            advice if course.reminder => {
+                (format!("reminder: {}", advice.as_ref().unwrap_or(&what)), Some(what))
+            }
             Some(advice) => (advice, Some(what)),
             None => (what, None),
         };
@@ -257,6 +324,7 @@ impl AlarmView {
             worst: alarm.worst.map(Level::to_f64),
             better: alarm.better.is_some(),
             ended: None,
+            course,
         }
     }
 
@@ -297,6 +365,8 @@ impl AlarmView {
     #[must_use]
     pub fn lasts(&self, later: Duration) -> Option<Duration> {
         let matters = self.state != State::Latched
+            && !self.course.settling
+            && self.course.latch.is_none()
             && matches!(
                 self.condition,
                 Condition::NoHeartbeat | Condition::Help | Condition::NoData | Condition::DevicesDisagree
@@ -333,6 +403,7 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String
         Condition::Observed(sign) => format!("observed {} {value}: beyond its limit", sign.label()),
         Condition::NoData => match without {
             Some(reason @ (Without::Disk | Without::ClockChanged)) => reason.sentence(None),
+            _ if alarm.recurrences > 0 => "unstable connection, no data".into(),
             _ => "no data".into(),
         },
         Condition::Battery => format!("{whose}battery {value} %"),
@@ -346,11 +417,19 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String
 fn advice(alarm: &Alarm, what: &str) -> Option<String> {
     let value = said(alarm.value, alarm);
     let over = match alarm.condition {
-        Condition::Score => return Some(score(alarm, &value)),
+        _ if alarm.latch.is_some() => {
+            return (alarm.state() == State::Latched).then(|| format!("{what}: check the patient"));
+        }
+        Condition::Score if alarm.state() != State::Latched => return Some(score(alarm, &value)),
+        _ if alarm.gone.is_none() && !alarm.is_ongoing() => {
+            return Some(format!("{what}, recovered for now"));
+        }
         _ if alarm.state() != State::Latched => return None,
         Condition::NoHeartbeat => "the heart beats again".into(),
         Condition::Help => "took back a call for help".into(),
-        Condition::TooLow(sign) | Condition::TooHigh(sign) => format!("{} was {value}", sign.label()),
+        Condition::TooLow(sign) | Condition::TooHigh(sign) => {
+            format!("{} was {}", sign.label(), said(alarm.worst, alarm))
+        }
         _ => format!("{what}, over now"),
     };
     Some(over + ": go soon")

@@ -46,6 +46,29 @@ pub struct News2View {
     /// What was observed of them, the newest first; only where one patient was asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub observed: Vec<ObservedView>,
+    /// The patient is too young for NEWS2: observations are checked against limits, and there is no score.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub child: bool,
+}
+
+impl News2View {
+    pub(in crate::ward) fn without_score(self) -> Self {
+        Self {
+            total: None,
+            shown: 0,
+            risk: Risk::Incomplete,
+            shown_risk: Risk::Incomplete,
+            response: "NEWS2 does not apply to children; observations are checked against the alarm limits"
+                .into(),
+            missing: Vec::new(),
+            due: Vec::new(),
+            trend: None,
+            next: None,
+            parts: Vec::new(),
+            child: true,
+            ..self
+        }
+    }
 }
 
 /// What somebody observed.

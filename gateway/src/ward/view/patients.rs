@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{AlarmView, News2View};
 use crate::ward::{
-    alarms::Sign,
+    alarms::{LimitRisk, Range, Sign},
     event::{QuantityView, SampleView},
 };
 
@@ -81,6 +81,60 @@ pub struct PatientView {
     /// When the clinic wrote its last message, RFC 3339; absent: the patient has read that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_unread: Option<String>,
+    /// Spot readings, and where monitoring differs from the defaults.
+    #[serde(flatten)]
+    pub monitoring: MonitoringView,
+}
+
+/// How a patient is monitored. Each field is absent in JSON unless it applies.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct MonitoringView {
+    /// The newest spot reading of each sign, measured or typed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub spot: Vec<SpotView>,
+    /// The limits that were prescribed or are risky.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub own_limits: Vec<OwnLimit>,
+    /// Signs that staff marked as no longer monitored.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub not_monitored: Vec<Sign>,
+    /// The patient is a child, and still has an adult's default limits.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub adult_limits: bool,
+}
+
+/// A single measurement, always shown with its age.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SpotView {
+    /// What was measured.
+    pub sign: Sign,
+    /// The value, in the sign's unit.
+    pub value: f64,
+    /// When, RFC 3339.
+    pub time: String,
+    /// Its age in milliseconds.
+    pub age_ms: u64,
+    /// Who typed it; null: a device sent it.
+    pub by: Option<String>,
+    /// Whether it is beyond the patient's limits.
+    pub beyond: bool,
+    /// Whether it was simulated.
+    pub simulated: bool,
+}
+
+/// Limits of one sign that differ from the defaults.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct OwnLimit {
+    /// The sign.
+    pub sign: Sign,
+    /// The values that raise no alarm.
+    pub range: Range,
+    /// Why they need a confirmation; null: they do not.
+    pub risk: Option<LimitRisk>,
 }
 
 /// The newest of a quantity.
@@ -121,6 +175,8 @@ pub enum Without {
     Waiting,
     /// No wearable is paired.
     NoWearable,
+    /// The patient's devices take only spot readings.
+    SpotOnly,
 }
 
 impl Without {
@@ -135,6 +191,7 @@ impl Without {
             (Self::Standby, _) => "on standby".into(),
             (Self::Waiting, _) => "waiting for vitals".into(),
             (Self::NoWearable, _) => "no device, not watched".into(),
+            (Self::SpotOnly, _) => "spot readings only".into(),
         }
     }
 }

@@ -13,7 +13,7 @@ use protocol::{
 use super::{BATTERY_LOW, Watching, Worn};
 use crate::ward::{
     State,
-    alarms::{Condition, Finding, Level, Priority},
+    alarms::{Condition, Finding, Level, Priority, Sign},
     beds,
     device::Device,
     picture,
@@ -46,6 +46,8 @@ impl State {
             Without::NoWearable
         } else if standby.is_some() {
             Without::Standby
+        } else if self.has_only_spot_devices(patient) {
+            Without::SpotOnly
         } else if newest.is_none()
             && !worn.iter().any(is_overdue)
             && (now < picture::COMING_BACK
@@ -60,6 +62,11 @@ impl State {
         } else {
             Without::Lost
         })
+    }
+
+    fn has_only_spot_devices(&self, patient: &PatientId) -> bool {
+        let worn = self.worn_by(patient);
+        !worn.is_empty() && worn.iter().all(|worn| self.is_spot_device(patient, worn.device))
     }
 
     /// By how much the first sample is late of the devices that a patient has now.
@@ -98,7 +105,24 @@ impl State {
         };
         // Whoever comes back from an examination was not forgotten there.
         let rested = self.watching.rested.get(patient).map(|until| now.since(*until));
-        lost.map(|lost| rested.map_or(lost, |rested| rested.min(lost)))
+        lost.filter(|_| !self.has_only_spot_devices(patient))
+            .map(|lost| rested.map_or(lost, |rested| rested.min(lost)))
+    }
+
+    fn no_data(&mut self, patient: &PatientId, now: Now) -> Option<Finding> {
+        let lost = self.unwatched(patient, now).map(|lost| {
+            // The alarm carries the time across a restart.
+            let open =
+                self.watching.alarms.get(Some(patient), Condition::NoData).filter(|alarm| alarm.is_ongoing());
+            open.map_or(lost, |alarm| lost.max(alarm.onset().elapsed(now.mono)))
+        });
+        let Watching { monitoring, times, .. } = &mut self.watching;
+        let known = if lost.is_some() {
+            monitoring.entry(patient.clone()).or_default()
+        } else {
+            monitoring.get_mut(patient)?
+        };
+        known.coverage.link(lost, times, now.mono)
     }
 
     /// Whether a device is to be changed. A spare beside it ends the patient's alarm, and then somebody has to know which of the two goes.
@@ -175,22 +199,18 @@ impl State {
         self.note_sensors(patient, now);
         let dead = self.dead_sensor(patient, now);
         let without = self.without(patient, time);
+        let is_known = !matches!(without, Some(Without::Waiting | Without::ClockChanged));
+        let no_data = is_known.then(|| self.no_data(patient, time));
+        if let Some(watch) = self.watching.watches.get_mut(patient) {
+            self.watching.alarms.advance(patient, watch, time);
+        }
         let alarms = &self.watching.alarms;
         let stands = |condition| alarms.get(Some(patient), condition);
         let low = |is_so: bool| is_so.then(|| Finding::of(Priority::Low));
         let of_device = |device: DeviceId| Finding { device: Some(device), ..Finding::of(Priority::Low) };
         let mut found: Vec<(Condition, Option<Finding>)> = Vec::with_capacity(12);
 
-        if !matches!(without, Some(Without::Waiting | Without::ClockChanged)) {
-            let unwatched = self.unwatched(patient, time).map(|time| {
-                let before = stands(Condition::NoData).filter(|alarm| alarm.gone.is_none());
-                let time = before.map_or(time, |alarm| time.max(alarm.began.elapsed(now)));
-                let is_long = time >= Duration::from_millis(self.watching.times.unwatched_ms);
-                let priority = if is_long { Priority::High } else { Priority::Low };
-                Finding { since: Some(time), ..Finding::of(priority) }
-            });
-            found.push((Condition::NoData, unwatched));
-        }
+        found.extend(no_data.map(|found| (Condition::NoData, found)));
 
         let current = |known: KnownQuantity| {
             let reading = self.beds.current(patient, known, now)?;
@@ -209,15 +229,19 @@ impl State {
         let medium = |found: Finding| Finding { priority: Priority::Medium, ..found };
         // What was so when a device was last heard is neither over nor sure.
         if oxygen.is_some() || no_pulse.is_some() {
-            found.push((Condition::NoPulse, no_pulse.map(medium)));
+            let priority = if heart.has_pulse || has_stopped { Priority::Medium } else { Priority::High };
+            found.push((Condition::NoPulse, no_pulse.map(|found| Finding { priority, ..found })));
         }
         if without.is_none() {
             found.push((Condition::DevicesDisagree, silent.map(of_device).map(medium)));
         }
+        let monitoring = self.watching.monitoring.get(patient);
+        let is_expected =
+            |sign| monitoring.is_none_or(|known| known.coverage.stopped().all(|stopped| stopped != sign));
         found.extend([
             (Condition::LooseElectrode, loose),
-            (Condition::ElectrodeOff, sensor(ecg, Reason::LEAD_OFF)),
-            (Condition::FingerOff, sensor(oxygen, Reason::FINGER_OFF)),
+            (Condition::ElectrodeOff, sensor(ecg, Reason::LEAD_OFF).filter(|_| is_expected(Sign::HeartRate))),
+            (Condition::FingerOff, sensor(oxygen, Reason::FINGER_OFF).filter(|_| is_expected(Sign::SpO2))),
         ]);
         found.extend(dead);
 
@@ -246,8 +270,11 @@ impl State {
             worn.iter().find(|worn| is_so(worn)).map(|worn| of_device(worn.device))
         };
         // Of the only one, the missing data tell.
-        let off =
-            first(&|worn| worn.was_here && self.roster.session(&ClientId::Wearable(worn.device)).is_none());
+        let off = first(&|worn| {
+            worn.was_here
+                && !self.is_spot_device(patient, worn.device)
+                && self.roster.session(&ClientId::Wearable(worn.device)).is_none()
+        });
         let no_time = first(&|worn| device(worn).is_some_and(|device| device.uptime.has_no_time()));
         let is_wrong = self.clocks.of(&computer, time).is_some();
         // After a start nobody knows that it was charged until the device has told.
@@ -267,7 +294,9 @@ impl State {
             (Condition::Replayed, first(&|worn| self.legacy.was_just_replayed(worn.device, now))),
             (Condition::Clock, no_time.or_else(|| low(is_wrong))),
         ]);
-        self.look_at_score(patient, time, &mut found);
+        let is_explained = without.is_some() || no_data.flatten().is_some() || has_stopped;
+        self.look_at_signs(patient, is_explained, time, &mut found);
+        self.look_at_score(patient, time);
         self.judge_heart(patient, time);
         // Of most there is nothing to tell.
         if found.iter().all(|(_, found)| found.is_none()) && !self.watching.alarms.concern(patient) {

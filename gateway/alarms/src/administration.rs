@@ -1,0 +1,63 @@
+//! Administrative changes stop the evaluation of a condition, but never close an alarm that is waiting for a person.
+
+use protocol::{id::PatientId, time::Now};
+
+use super::{Alarms, Condition, Key, Latch, Moment, Step};
+
+impl Alarms {
+    /// Sets the administrative change in progress and who makes it; `None` ends it. Meanwhile a condition that is found absent
+    /// counts as interrupted, not as recovered.
+    pub fn administer(&mut self, change: Option<(Latch, Option<String>)>) {
+        self.administration = change;
+    }
+
+    /// Interrupts the alarms that came from a patient's devices, when the last device is removed.
+    pub fn leave(&mut self, patient: &PatientId, now: Now) {
+        self.interrupt_all(patient, Condition::is_said_by_devices, Latch::DeviceRemoved, now);
+    }
+
+    /// Interrupts a patient's alarms for a standby or discharge. Calls for help and questions continue.
+    pub fn dismiss(&mut self, patient: &PatientId, now: Now) {
+        self.interrupt_all(patient, |condition| !condition.is_said_by_patient(), Latch::Standby, now);
+    }
+
+    fn interrupt_all(
+        &mut self,
+        patient: &PatientId,
+        applies: fn(Condition) -> bool,
+        reason: Latch,
+        now: Now,
+    ) {
+        let is_affected = |key: &Key| {
+            key.patient.as_ref() == Some(patient) && key.latched.is_none() && applies(key.condition)
+        };
+        for key in self.of(patient).map(Key::of).filter(is_affected).collect::<Vec<_>>() {
+            self.interrupt(&key, reason, now);
+        }
+        self.pending.retain(|key, _| !is_affected(key));
+        self.ended.retain(|key, _| !is_affected(key));
+    }
+
+    /// `reason` applies unless [`Self::administer`] has set one.
+    pub(crate) fn interrupt(&mut self, key: &Key, reason: Latch, now: Now) {
+        // An alarm whose cause is gone is latched already.
+        if self.active.get(key).is_none_or(|alarm| alarm.gone.is_some()) {
+            return;
+        }
+        let Some(mut alarm) = self.active.remove(key) else { return };
+        self.pending.remove(key);
+        let (reason, by) = self.administration.clone().unwrap_or((reason, None));
+        (alarm.gone, alarm.better, alarm.latch) = (Some(Moment::of(now)), None, Some(reason));
+        // Missing data is expected of a patient who has left.
+        let matters = alarm.is_called() && (reason != Latch::Discharge || alarm.condition.is_physiological());
+        if matters {
+            self.changes.push(alarm.change(Some(Step::Interrupted { reason, by }), now));
+        }
+        let (key, stays) = (Key::of(&alarm), matters && alarm.call.owner().is_none());
+        self.active.insert(key.clone(), alarm);
+        if !stays {
+            let is_dismissed = matches!(reason, Latch::Standby | Latch::Discharge);
+            self.finish(&key, if is_dismissed { Step::Dismissed {} } else { Step::Ended {} }, now);
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! One measurement of one device. After an outage a device sends its newest sample first and its backlog afterwards, so readings
+//! are sorted into two tracks: live and late.
+
+use std::time::Duration;
+
+use super::{
+    Level, Priority, Side,
+    track::{At, Delays, ISOLATED, JITTER, Reading, Track},
+};
+
+/// Reports that are farther apart may have a backlog between them.
+const GAP: Duration = Duration::from_millis(2_500);
+/// The late track reads this far into live data, to find an episode that spans the end of an outage.
+const OVERLAP: Duration = Duration::from_secs(60);
+/// A backlog is complete when nothing has been added for this long.
+const IDLE: Duration = Duration::from_secs(5);
+/// Readings that are at most this far apart, or within the device's age limit, form a series.
+const SERIES_GAP: Duration = Duration::from_secs(45);
+
+/// When a sample was taken and received.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Timing {
+    pub(crate) at: At,
+    pub(crate) now: At,
+    /// The age up to which a sample is current.
+    pub(crate) limit: Duration,
+}
+
+/// An alarm condition found in late data, as far as it has been read.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LateEpisode {
+    pub(crate) side: Side,
+    pub(crate) priority: Priority,
+    pub(crate) onset: At,
+    pub(crate) until: At,
+    pub(crate) value: Option<Level>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Course {
+    pub(crate) live: Track,
+    pub(crate) late: Option<Box<Track>>,
+    /// When the last late report arrived.
+    late_arrival: Option<At>,
+    /// The live track has seen every report since then.
+    unbroken_since: At,
+    /// The number of usable readings in the current series, and the time of the last.
+    series: (u8, At),
+    /// The interval between the last two live reports.
+    interval: Duration,
+}
+
+impl Course {
+    pub(crate) fn add(
+        &mut self,
+        reading: Option<Reading>,
+        timing: Timing,
+        delays: Delays,
+    ) -> Option<LateEpisode> {
+        let Timing { at, now, limit } = timing;
+        let (count, previous) = self.series;
+        if reading.is_some() && (count == 0 || at.distance(previous) > JITTER) {
+            let continues = at.distance(previous) <= limit.max(SERIES_GAP);
+            self.series = (if continues { count.saturating_add(1) } else { 1 }, at);
+        }
+        let newest = self.live.reported;
+        let follows_gap = newest.is_none_or(|newest| at.since(newest) > GAP);
+        if follows_gap && self.is_idle(now) && self.late.as_ref().and_then(|late| late.reported) < newest {
+            // The backlog will continue where the live data stopped.
+            self.late.insert(Box::new(self.live)).is_isolated = false;
+        }
+        let adjoins = |late: &&Track| late.reported.is_some_and(|last| at.distance(last) <= GAP);
+        let adjoining = self.late.as_deref().filter(adjoins);
+        if now.since(at) <= limit && newest.is_none_or(|newest| newest.since(at) <= JITTER) {
+            if follows_gap {
+                self.unbroken_since = at;
+                self.live = adjoining.copied().unwrap_or(self.live);
+            }
+            self.interval = newest.map_or(Duration::ZERO, |newest| at.since(newest));
+            self.live.add(reading, at, delays);
+            return None;
+        }
+        let was_seen = self.unbroken_since.since(at) <= JITTER && Some(at) <= newest;
+        if was_seen && (adjoining.is_none() || at.since(self.unbroken_since) > OVERLAP) {
+            return None;
+        }
+        self.late_arrival = Some(now);
+        let late = self.late.get_or_insert_default();
+        if late.reported.is_some_and(|last| last.since(at) > JITTER) {
+            **late = Track::default();
+        }
+        let isolated = late.advance(at, delays).then(|| episode(late)).flatten();
+        late.add(reading, at, delays);
+        late.is_isolated &= newest.is_none_or(|newest| at.distance(newest) >= ISOLATED);
+        isolated.or_else(|| episode(late))
+    }
+
+    /// Confirms an isolated reading at the end of a backlog.
+    pub(crate) fn finish_backlog(&mut self, now: At, delays: Delays) -> Option<LateEpisode> {
+        let is_idle = self.is_idle(now);
+        let late = self.late.as_mut().filter(|_| is_idle)?;
+        late.advance(now, delays).then(|| episode(late))?
+    }
+
+    fn is_idle(&self, now: At) -> bool {
+        self.late_arrival.is_none_or(|arrival| now.since(arrival) >= IDLE)
+    }
+
+    /// Whether the last `count` readings form one series.
+    pub(crate) const fn has_series(&self, count: u8) -> bool {
+        self.series.0 >= count
+    }
+
+    /// Whether there is a current usable value. A device may report one sign less often than the others.
+    pub(crate) fn is_measured(&self, now: At, limit: Duration) -> bool {
+        let own = if self.interval <= SERIES_GAP { self.interval + GAP } else { Duration::ZERO };
+        self.live.last.is_some_and(|(last, _)| now.since(last) <= limit.max(own))
+    }
+}
+
+/// The track's episode, if its last reading belongs to one.
+fn episode(track: &Track) -> Option<LateEpisode> {
+    let ((side, priority), (until, value), (_, place)) = (track.alarm?, track.abnormal?, track.last?);
+    let onset = track.onset?;
+    (place.beyond() == Some(side)).then_some(LateEpisode { side, priority, onset, until, value })
+}

@@ -1,0 +1,92 @@
+//! Alarms from late data. They are latched from the start, carry the time of the measurement, and summarise all late episodes of
+//! one condition until a person accepts them.
+
+use std::time::Duration;
+
+use protocol::{id::PatientId, time::Now};
+
+use super::{Alarm, Alarms, Condition, Finding, Key, Latch, Moment, Step};
+
+/// A late episode that ends this soon before a live alarm begins is the same episode. It covers the longest urgent delay.
+const ADJOINING: Duration = Duration::from_secs(20);
+
+impl Alarms {
+    /// Reports an episode that lasted from `onset` until `end`. Repeating or extending a report raises nothing new.
+    pub(crate) fn report_late(
+        &mut self,
+        patient: &PatientId,
+        condition: Condition,
+        found: Finding,
+        [onset, end]: [Moment; 2],
+        latch: Latch,
+        now: Now,
+    ) {
+        let live = Key::live(Some(patient), condition);
+        let covers = |alarm: &&Alarm| {
+            alarm.priority >= found.priority
+                && alarm.began.wall <= end.wall + ADJOINING
+                && alarm.gone.is_none_or(|gone| onset.wall <= gone.wall)
+                && !found
+                    .value
+                    .zip(alarm.worst)
+                    .is_some_and(|(value, worst)| alarm.is_markedly_worse(value, worst))
+        };
+        let summary = self.summary(&live).map(Key::of);
+        let known = self.active.range(live.with_latched()).chain(self.ended.range(live.with_latched()));
+        let mut others = known.filter(|(key, _)| Some(*key) != summary.as_ref()).map(|(_, alarm)| alarm);
+        if let Some(other) = others.find(covers) {
+            let is_ongoing = other.is_ongoing();
+            if let Some(summary) = summary.filter(|_| is_ongoing) {
+                self.merge(&summary, &live, onset, now);
+            }
+            return;
+        }
+        let Some(alarm) = summary.and_then(|key| self.active.get_mut(&key)) else {
+            let new = self.new_alarm(&live, found, now);
+            return self.open(
+                Alarm { began: onset, gone: Some(end), latch: Some(latch), is_late: true, ..new },
+                now,
+            );
+        };
+        let last = alarm.gone.unwrap_or(end);
+        alarm.recurrences += u32::from(onset.wall > last.wall || end.wall < alarm.began.wall);
+        alarm.began = std::cmp::min_by_key(alarm.began, onset, |moment| moment.wall);
+        alarm.gone = Some(std::cmp::max_by_key(last, end, |moment| moment.wall));
+        alarm.worst = condition.worse(alarm.worst, found.value);
+        alarm.value = alarm.worst;
+        let is_worse = found.priority > alarm.priority;
+        if is_worse {
+            alarm.priority = found.priority;
+            alarm.call.renew(now);
+        }
+        self.changes.push(alarm.change(is_worse.then_some(Step::Worse {}), now));
+        if is_worse {
+            self.break_silence(found.priority);
+        }
+    }
+
+    /// The open late alarm of a condition.
+    fn summary(&self, live: &Key) -> Option<&Alarm> {
+        let mut all = self.active.range(live.with_latched()).map(|(_, alarm)| alarm);
+        all.find(|alarm| matches!(alarm.latch, Some(Latch::Late | Latch::Undated)))
+    }
+
+    /// Turns a late alarm into the live alarm if its episode is still going on.
+    pub(crate) fn continue_late(&mut self, live: &Key, now: Now) -> Option<Alarm> {
+        let is_recent = |alarm: &&Alarm| alarm.gone.is_some_and(|gone| gone.elapsed(now.mono) <= ADJOINING);
+        let key = self.summary(live).filter(is_recent).filter(|alarm| alarm.recurrences == 0).map(Key::of)?;
+        Some(Alarm { latch: None, gone: None, ..self.active.remove(&key)? })
+    }
+
+    /// Closes a late alarm that turns out to be only the beginning of the live alarm.
+    fn merge(&mut self, summary: &Key, live: &Key, onset: Moment, now: Now) {
+        let is_same =
+            |late: &&Alarm| late.recurrences == 0 && late.gone.is_some_and(|gone| onset.wall <= gone.wall);
+        let late = self.active.get(summary).filter(is_same).map(|late| (late.began, late.worst));
+        let unseen = self.active.get_mut(live).filter(|alarm| !alarm.is_seen());
+        let Some(((began, worst), alarm)) = late.zip(unseen) else { return };
+        (alarm.began, alarm.worst, alarm.is_late) = (began, alarm.condition.worse(alarm.worst, worst), true);
+        self.changes.push(alarm.change(None, now));
+        self.finish(summary, Step::Ended {}, now);
+    }
+}

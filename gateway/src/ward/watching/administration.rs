@@ -1,0 +1,175 @@
+//! The effect of administrative changes on a patient's alarms. Each goes through [`State::administer`], which keeps unseen alarms
+//! latched.
+
+use protocol::{
+    id::{DeviceId, PatientId},
+    time::Now,
+};
+
+use super::Watching;
+use crate::{
+    api::By,
+    happening::Happening,
+    person::Person,
+    ward::{
+        State, Ward,
+        alarms::{Condition, Coverage, Latch, Sign},
+        pairing::PeopleError,
+    },
+};
+
+impl State {
+    /// Makes a change and evaluates the patient's values again. The alarms that this would end are interrupted instead.
+    pub(in crate::ward) fn administer(
+        &mut self,
+        patient: &PatientId,
+        reason: Latch,
+        by: Option<&By>,
+        now: Now,
+        change: impl FnOnce(&mut Self),
+    ) {
+        self.watching.alarms.administer(Some((reason, by.map(ToString::to_string))));
+        change(self);
+        if let Some(person) = self.people.get(patient).filter(|person| person.on_standby(now.wall).is_none())
+        {
+            let Watching { watches, alarms, .. } = &mut self.watching;
+            for sign in Sign::ALL {
+                if person.limits.rule(sign).is_none() {
+                    alarms.find(Some(patient), Condition::SignLost(sign), None, now);
+                }
+                if let Some(watch) = watches
+                    .get(patient)
+                    .filter(|_| alarms.of(patient).any(|alarm| alarm.condition.sign() == Some(sign)))
+                {
+                    alarms.tell_sign(patient, watch, sign, now);
+                }
+            }
+            self.look_at_score(patient, now);
+        }
+        self.watching.alarms.administer(None);
+    }
+
+    /// Replaces a patient's record, and applies what has changed in it to their alarms.
+    pub(in crate::ward) fn update_person(&mut self, person: &Person, by: Option<&By>, now: Now) {
+        let patient = &person.patient;
+        let Some(before) = self.people.insert(patient.clone(), person.clone()) else { return };
+        if before.standby != person.standby {
+            self.watching.change_monitoring(patient).set_standby(person.standby, now.wall);
+            if person.standby.is_some() {
+                self.unwatch(patient, by, now);
+                // A high score calls again as soon as the standby is over.
+                self.watching.alarms.expect(patient, Condition::Score, now);
+            }
+        }
+        if before.limits != person.limits {
+            self.administer(patient, Latch::Limits, by, now, |state| {
+                state
+                    .watching
+                    .watches
+                    .get_mut(patient)
+                    .into_iter()
+                    .for_each(|watch| watch.limit(person.limits.clone()));
+            });
+        }
+        if (&before.low_oxygen, &before.details.born) != (&person.low_oxygen, &person.details.born) {
+            self.administer(patient, Latch::Edit, by, now, |_| ());
+        }
+    }
+
+    /// Stops monitoring a patient who is on standby or has been discharged.
+    pub(in crate::ward) fn unwatch(&mut self, patient: &PatientId, by: Option<&By>, now: Now) {
+        let has_left = !self.people.contains_key(patient);
+        self.administer(
+            patient,
+            if has_left { Latch::Discharge } else { Latch::Standby },
+            by,
+            now,
+            |state| {
+                state.forget(patient);
+                state.watching.alarms.dismiss(patient, now);
+                if has_left {
+                    state.watching.alarms.find(Some(patient), Condition::Help, None, now);
+                    state.watching.alarms.find(Some(patient), Condition::Question, None, now);
+                }
+            },
+        );
+        if has_left && self.watching.monitoring.remove(patient).is_some() {
+            self.watching.unsaved.insert(patient.clone());
+        }
+    }
+
+    /// A device no longer belongs to a patient.
+    pub(in crate::ward) fn take_off(
+        &mut self,
+        patient: &PatientId,
+        device: DeviceId,
+        by: Option<&By>,
+        now: Now,
+    ) {
+        self.administer(patient, Latch::DeviceRemoved, by, now, |state| {
+            let is_last = state.worn_by(patient).iter().all(|worn| worn.device == device);
+            let Watching { worn, watches, changed, alarms, monitoring, unsaved, .. } = &mut state.watching;
+            worn.get_mut(patient).into_iter().for_each(|worn| worn.retain(|worn| worn.device != device));
+            watches.get_mut(patient).into_iter().for_each(|watch| watch.forget(device));
+            changed.insert(patient.clone(), now.mono);
+            // Which of several devices was right is unknown.
+            for condition in [Condition::DevicesDisagree, Condition::NoPulse] {
+                alarms.find(Some(patient), condition, None, now);
+            }
+            if let Some(monitoring) = monitoring.get_mut(patient) {
+                unsaved.insert(patient.clone());
+                monitoring.spots.remove(device);
+                if is_last {
+                    monitoring.coverage = Coverage::default();
+                }
+            }
+            if is_last {
+                changed.remove(patient);
+                alarms.leave(patient, now);
+                state.forget(patient);
+            }
+        });
+    }
+
+    /// Drops what devices have reported about a patient.
+    fn forget(&mut self, patient: &PatientId) {
+        let Watching { stopped, watches, felt, gaps, .. } = &mut self.watching;
+        stopped.remove(patient);
+        watches.remove(patient);
+        felt.remove(patient);
+        gaps.remove(patient);
+    }
+}
+
+impl Ward {
+    /// Marks a sign as no longer monitored: its absence raises no alarm until a device measures it again. Returns all signs that
+    /// are so marked.
+    ///
+    /// # Errors
+    /// [`PeopleError::NoPatient`].
+    pub async fn unmonitor(
+        &self,
+        patient: &PatientId,
+        sign: Sign,
+        by: &By,
+    ) -> Result<Vec<Sign>, PeopleError> {
+        self.known(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
+        self.happened(Happening::Unmonitored { patient: patient.clone(), sign, by: by.clone() });
+        let stopped = self.with_alarms(|state, now| {
+            state.administer(patient, Latch::Unmonitored, Some(by), now, |State { watching, .. }| {
+                watching
+                    .watches
+                    .get_mut(patient)
+                    .into_iter()
+                    .for_each(|watch| watch.supersede(sign, now.mono));
+                watching.alarms.find(Some(patient), Condition::SignLost(sign), None, now);
+            });
+            let coverage = &mut state.watching.change_monitoring(patient).coverage;
+            coverage.stop(sign);
+            coverage.stopped().collect()
+        });
+        // It is in effect already, and a failed write is retried.
+        self.save_monitoring().await.ok();
+        Ok(stopped)
+    }
+}

@@ -1,0 +1,162 @@
+//! Spot readings: cuff pressures, values that a device sends only now and then, and typed observations. They stay on the bed with
+//! their age.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use protocol::{
+    id::{DeviceId, PatientId},
+    reading::Method,
+    time::{Now, UnixMillis},
+    vitals::{Quantity, Sample},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::ward::{
+    State,
+    alarms::{Level, Sign, Watch},
+    event::{QuantityView, rfc3339},
+    view::{Reading, SpotView},
+};
+
+/// A cuff pressure counts for NEWS2 for this long. After that it counts as the last known value.
+const SCORED_FOR: Duration = Duration::from_secs(4 * 3_600);
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Spot {
+    device: DeviceId,
+    seq: u64,
+    taken: UnixMillis,
+    simulated: bool,
+    quantity: Quantity,
+}
+
+/// The spot readings of one patient's devices.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(in crate::ward) struct Spots {
+    newest: BTreeMap<Sign, Spot>,
+    /// Each device that has sent a vital sign, and whether it has sent only spot readings.
+    devices: Vec<(DeviceId, bool)>,
+}
+
+impl Spots {
+    /// Records a sample that `watch` has evaluated. `is_brokered`: the device is an MQTT monitor, which does not announce what it
+    /// is. Returns whether anything changed.
+    pub(super) fn add(
+        &mut self,
+        device: DeviceId,
+        is_brokered: bool,
+        sample: &Sample,
+        taken: UnixMillis,
+        watch: &Watch,
+    ) -> bool {
+        let (mut has_changed, mut only_spots) = (false, None);
+        for quantity in &sample.quantities {
+            let Some((sign, _)) = Sign::measured(quantity) else {
+                // A sensor that reports why it has no value measures continuously.
+                only_spots = if alarms::is_judged(&quantity.code) { Some(false) } else { only_spots };
+                continue;
+            };
+            let is_occasional = is_brokered && !matches!(sign, Sign::Respiration | Sign::EndTidalCo2);
+            let is_spot = (sign.is_pressure() || is_occasional) && !watch.streams(device, sign);
+            only_spots = Some(is_spot && only_spots != Some(false));
+            if self.newest.get(&sign).is_some_and(|known| known.taken >= taken) {
+                continue;
+            }
+            has_changed |= self.newest.remove(&sign).is_some() || is_spot;
+            if is_spot {
+                let Sample { seq, simulated, .. } = *sample;
+                self.newest
+                    .insert(sign, Spot { device, seq: seq.0, taken, simulated, quantity: quantity.clone() });
+            }
+        }
+        match (self.devices.iter_mut().find(|(known, _)| *known == device), only_spots) {
+            (None, Some(only_spots)) => self.devices.push((device, only_spots)),
+            (Some((_, was_spot @ true)), Some(false)) => *was_spot = false,
+            _ => return has_changed,
+        }
+        true
+    }
+
+    pub(super) fn is_spot_device(&self, device: DeviceId) -> bool {
+        self.devices.contains(&(device, true))
+    }
+
+    pub(super) fn remove(&mut self, device: DeviceId) {
+        self.newest.retain(|_, spot| spot.device != device);
+        self.devices.retain(|(known, _)| *known != device);
+    }
+}
+
+impl State {
+    fn spots(&self, patient: &PatientId) -> impl Iterator<Item = (&Sign, &Spot)> {
+        self.watching.monitoring.get(patient).into_iter().flat_map(|known| &known.spots.newest)
+    }
+
+    /// The systolic pressure of a recent cuff reading, unless staff have typed a newer one.
+    pub(in crate::ward) fn cuff_pressure(&self, patient: &PatientId, now: UnixMillis) -> Option<Level> {
+        let (_, spot) = self.spots(patient).find(|(sign, _)| **sign == Sign::Systolic)?;
+        let typed = self.charts.get(patient).and_then(|chart| chart.found.get(&Sign::Systolic));
+        let counts =
+            now.since(spot.taken) <= SCORED_FOR && typed.is_none_or(|typed| typed.at.wall <= spot.taken);
+        Sign::measured(&spot.quantity).filter(|_| counts).map(|(_, value)| value)
+    }
+
+    /// Adds the spot readings that arrived out of order or before a restart.
+    pub(in crate::ward) fn add_spot_readings(
+        &self,
+        patient: &PatientId,
+        readings: &mut Vec<Reading>,
+        now: Now,
+    ) {
+        for (_, spot) in self.spots(patient) {
+            let (quantity, age_ms) =
+                (QuantityView::new(&spot.quantity), now.wall.0.saturating_sub(spot.taken.0));
+            let is_same = |reading: &Reading| reading.quantity.name == quantity.name;
+            if readings.iter().any(|reading| is_same(reading) && (reading.current || reading.seq == spot.seq))
+            {
+                continue;
+            }
+            readings.retain(|reading| !is_same(reading));
+            let method = spot.quantity.reading.map_or(Method::DIRECT, |measured| measured.method);
+            readings.push(Reading {
+                device: spot.device.to_string(),
+                seq: spot.seq,
+                quantity,
+                age_ms,
+                current: false,
+                limit_ms: Some(0),
+                simulated: spot.simulated,
+                origin: method.is_insecure().then(|| method.to_string()),
+            });
+        }
+    }
+
+    /// The newest spot reading of each sign, measured or typed.
+    pub(in crate::ward) fn spot_views(&self, patient: &PatientId, now: Now) -> Vec<SpotView> {
+        let view = |sign, value: Level, taken: UnixMillis, by, simulated| {
+            let rule = self.people.get(patient).and_then(|person| person.limits.rule(sign));
+            SpotView {
+                sign,
+                value: value.to_f64(),
+                time: rfc3339(taken),
+                age_ms: now.wall.0.saturating_sub(taken.0),
+                by,
+                beyond: rule.is_some_and(|rule| rule.passed_by(value).is_some()),
+                simulated,
+            }
+        };
+        let measured = self.spots(patient).filter_map(|(sign, spot)| {
+            Some(view(*sign, Sign::measured(&spot.quantity)?.1, spot.taken, None, spot.simulated))
+        });
+        let typed = self.charts.get(patient).into_iter().flat_map(|chart| &chart.found);
+        let typed =
+            typed.map(|(sign, known)| view(*sign, known.level(), known.at.wall, known.by.clone(), false));
+        let mut all: Vec<SpotView> = measured.chain(typed).collect();
+        // A blood pressure is replaced as a whole.
+        let pressure = all.iter().filter(|spot| spot.sign.is_pressure()).map(|spot| spot.age_ms).min();
+        all.retain(|spot| !spot.sign.is_pressure() || Some(spot.age_ms) == pressure);
+        all.sort_by_key(|spot| (spot.sign, spot.age_ms));
+        all.dedup_by_key(|spot| spot.sign);
+        all
+    }
+}
