@@ -246,7 +246,8 @@ pub(crate) fn value(
 ) -> Option<Measurement> {
     let of = |known: &KnownQuantity| {
         let mut found = sample.quantities.iter().filter(|quantity| quantity.code == known.code);
-        let found = found.find(|quantity| quantity.is_plausible());
+        let found =
+            found.find(|quantity| quantity.is_plausible() || alarms::Sign::measured(quantity).is_some());
         found?.reading.ok()
     };
     of(sign).or_else(|| stand_in.as_ref().and_then(of))

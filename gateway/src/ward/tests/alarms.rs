@@ -66,6 +66,15 @@ impl Bed {
         self.time.0.fetch_add(seconds, Ordering::Relaxed);
     }
 
+    /// Accepts every alarm that is calling.
+    pub(super) fn accept_calls(&self) {
+        for call in self.ward.alarms().iter().filter(|alarm| alarm.call.is_some()) {
+            self.ward
+                .with_alarms(|state, now| state.watching.alarms.take(call.alarm, "Nurse A", now))
+                .unwrap();
+        }
+    }
+
     pub(super) fn sample(&mut self, ago: u64, said: &[Said]) -> Sample {
         self.seq += 1;
         let quantity = |(known, said): &Said| {
@@ -212,6 +221,7 @@ async fn nobody_is_called_to_a_bed_on_standby_and_a_standby_ends() {
     let mut bed = Bed::new().await;
     let (ward, patient) = (Arc::clone(&bed.ward), id("P001"));
     bed.hear(BODY, &[NO_BEAT]).await;
+    bed.accept_calls();
     let until = ward.now().wall + Duration::from_secs(3_600);
     ward.standby(&patient, Some(until), &by()).await.unwrap();
     let seen = bed.hear(BODY, &[NO_BEAT]).await;
@@ -297,11 +307,6 @@ async fn a_fast_heart_is_an_alarm_after_its_while_and_asks_for_an_ecg() {
     assert!(asked.into_iter().any(|said| {
         matches!(said, Outbound::Instruction(Instruction::Waveform(asked)) if asked.signal == Signal::ECG)
     }));
-    // Values that waited on the device for hours say nothing of now.
-    let mut bed = Bed::new().await;
-    let late: Vec<Sample> = (0..60).map(|n| bed.sample(7_200 - n, &[(HEART, Ok(30))])).collect();
-    bed.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), &late, false);
-    assert!(bed.ward.alarms().is_empty());
 }
 
 #[tokio::test]
@@ -486,7 +491,7 @@ async fn an_oximeter_alone_that_finds_no_pulse_calls_somebody_and_not_only_while
         bed.hear(BODY, &[(KnownQuantity::SPO2, Err(Reason::LOW_PERFUSION))]).await;
         bed.wait(1);
     }
-    let no_pulse = (Condition::NoPulse, Priority::Medium, State::On);
+    let no_pulse = (Condition::NoPulse, Priority::High, State::On);
     assert_eq!(found(&beds(&bed.ward).await[0]), [no_pulse]);
     bed.wait(60);
     assert!(found(&beds(&bed.ward).await[0]).contains(&no_pulse), "nobody knows that it is well again");

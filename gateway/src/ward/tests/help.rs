@@ -90,6 +90,9 @@ async fn a_call_is_one_however_often_it_is_said_and_who_waits_in_vain_calls_othe
     bed.wait(1_800);
     assert_eq!(found(&bed).unwrap().2, State::On, "nobody has taken it");
     take(&bed, "Bob").await;
+    bed.wait(300);
+    assert_eq!(found(&bed).unwrap().2, State::On, "Bob is reminded once");
+    take(&bed, "Bob").await;
     bed.wait(890);
     assert_eq!(found(&bed).unwrap().2, State::Ack);
     bed.wait(20);

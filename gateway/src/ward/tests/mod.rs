@@ -4,6 +4,7 @@ mod alarms;
 mod alerts;
 mod answering;
 mod consultation;
+mod guarantees;
 mod help;
 mod hospital;
 mod legacy;

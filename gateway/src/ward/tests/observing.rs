@@ -79,6 +79,8 @@ async fn a_score_that_rises_while_every_value_is_within_its_limits_calls_somebod
     assert!(seen.needs.iter().any(|need| need.condition == Condition::Score));
     let seen = bed.hear(BODY, &WELL).await;
     assert_eq!(seen.news2.unwrap().total, Some(1));
+    assert!(has_alarm_after(&mut bed, &WELL, 60).await, "it is latched");
+    bed.accept_calls();
     assert!(!has_alarm_after(&mut bed, &WELL, 60).await);
 }
 
@@ -169,7 +171,8 @@ async fn a_measured_pressure_counts_while_it_is_current_unless_a_person_found_a_
     assert_eq!(scored(&mut bed, KnownQuantity::SYSTOLIC, 120).await, (Some(1), 1));
     assert_eq!(scored(&mut bed, KnownQuantity::SYSTOLIC, 88).await, (Some(3), 3));
     assert_eq!(scored(&mut bed, KnownQuantity::SYSTOLIC, 25).await, (Some(3), 3));
-    bed.wait(20);
+    bed.wait(4 * 3_600 + 1);
+    observe(&bed.ward, Observation { systolic: None, diastolic: None, ..at_the_bed() }).await;
     let score = bed.hear(BODY, &WELL).await.news2.unwrap();
     assert_eq!((score.total, score.shown, score.missing), (None, 3, vec![Part::Systolic]));
 }
@@ -261,6 +264,7 @@ async fn a_high_score_is_an_alarm_again_as_soon_as_a_standby_is_over() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &ILL).await;
     observe(&bed.ward, at_the_bed()).await;
+    bed.accept_calls();
     let (until, by) = (bed.ward.now().wall + Duration::from_secs(20), By::program("Nurse A"));
     bed.ward.standby(&id("P001"), Some(until), &by).await.unwrap();
     assert_eq!(bed.hear(BODY, &ILL).await.needs, []);
@@ -290,6 +294,7 @@ async fn an_observation_of_the_wrong_patient_is_withdrawn_and_counts_no_more_als
 
     let after = bed.ward.withdraw_observation(&patient, numbers[0], &by).await.unwrap();
     assert_eq!(after.total, Some(1));
+    bed.accept_calls();
     assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
     let kept = bed.ward.observed(&patient).await.unwrap();
     assert_eq!(
@@ -318,11 +323,12 @@ async fn a_fever_that_somebody_measured_stands_at_the_bed_until_it_is_measured_a
     observe(&bed.ward, fever.clone()).await;
     assert_eq!(
         said(bed.hear(BODY, &WELL).await.needs),
-        [(Urgency::Low, "observed TEMP 39.6: beyond its limit".into())]
+        [(Urgency::Medium, "observed TEMP 39.6: beyond its limit".into())]
     );
     observe(&bed.ward, at_the_bed()).await;
     assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
     observe(&bed.ward, fever).await;
+    bed.accept_calls();
     bed.wait(6 * 3_600);
     assert_eq!(said(bed.hear(BODY, &WELL).await.needs), [(Urgency::Low, "observation due".into())]);
 }
@@ -381,7 +387,14 @@ async fn an_observed_value_is_held_against_its_limit_whatever_a_device_says() {
     )
     .await;
     let texts: Vec<String> = bed.hear(BODY, &device).await.needs.into_iter().map(|need| need.text).collect();
-    assert_eq!(texts[1..], ["observed SpO2 85: beyond its limit", "observed MAP 50: beyond its limit"]);
+    assert_eq!(
+        texts[1..],
+        [
+            "observed SpO2 85: beyond its limit",
+            "observed SYS 70: beyond its limit",
+            "observed MAP 50: beyond its limit"
+        ]
+    );
 }
 
 #[tokio::test]
@@ -422,9 +435,11 @@ async fn a_mistake_leaves_neither_its_urgency_nor_its_deadline_and_takes_no_true
     bed.hear(BODY, &WELL).await;
     observe(&bed.ward, Observation { systolic: Some(120.0), respiration: Some(26.0), ..at_the_bed() }).await;
     bed.wait(2_400);
+    bed.accept_calls();
     let before = urgencies(bed.hear(BODY, &WELL).await.needs);
-    assert_eq!((before.len(), before[0]), (2, (Condition::Score, Urgency::Low)));
+    assert_eq!((before.len(), before[1]), (2, (Condition::Score, Urgency::Low)));
     mistake(&mut bed, collapsed).await;
+    bed.accept_calls();
     assert_eq!(urgencies(bed.hear(BODY, &WELL).await.needs), before);
 
     let mut bed = Bed::new().await;
@@ -451,5 +466,6 @@ async fn a_mistake_from_before_a_restart_takes_its_alarm_with_it() {
     bed.ward = restarted(&bed.ward).await;
     assert!(has_alarm_after(&mut bed, &WELL, 0).await);
     bed.ward.withdraw_observation(&id("P001"), 1, &By::program("Nurse B")).await.unwrap();
+    bed.accept_calls();
     assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
 }

@@ -59,7 +59,7 @@ impl Spots {
             let is_occasional = is_brokered && !matches!(sign, Sign::Respiration | Sign::EndTidalCo2);
             let is_spot = (sign.is_pressure() || is_occasional) && !watch.streams(device, sign);
             only_spots = Some(is_spot && only_spots != Some(false));
-            if self.newest.get(&sign).is_some_and(|known| known.taken >= taken) {
+            if self.newest.get(&sign).is_some_and(|known| (known.taken, known.seq) >= (taken, sample.seq.0)) {
                 continue;
             }
             has_changed |= self.newest.remove(&sign).is_some() || is_spot;

@@ -1,0 +1,93 @@
+//! Alarm burden: how often ordinary recordings call a person, and how many alarms unstable links raise. `--nocapture` prints the
+//! figures.
+#![allow(clippy::unwrap_used, clippy::print_stderr, reason = "test helpers")]
+
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+
+use evaluate::{
+    play::play,
+    record::{self, Collection},
+};
+use gateway::api::By;
+use protocol::vitals::KnownQuantity;
+use simulation::Sim;
+use wearable_core::{
+    dsp::Reason,
+    sensing::{self, Second},
+};
+
+const COMPUTER: usize = 0;
+const WEARABLE: usize = 1;
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Every call counts, also one about a real arrhythmia, so this is an upper bound of the false calls. Staff accept each at once.
+#[test]
+fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
+    const RELEASED: usize = 0;
+    let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/recordings").into();
+    let root = std::env::var_os("VITALWARD_RECORDINGS").map_or(beside, PathBuf::from);
+    let Ok((found, _)) = record::find(&root) else {
+        return eprintln!("!!! SKIP: no recordings in {}; set VITALWARD_RECORDINGS", root.display());
+    };
+    let (mut calls, mut seconds) = (BTreeMap::<String, usize>::new(), 0);
+    let mut empty = Sim::ward(1, 1, 1);
+    empty.crash_gateway();
+    // These have induced hypoxia or exercise.
+    for found in found.iter().filter(|found| {
+        !matches!(found.collection, Collection::Camera | Collection::Clips | Collection::Running)
+    }) {
+        let mut sim = empty.copy(1);
+        for moment in play(&found.read().unwrap()).unwrap().moments {
+            let none = Reason::NoSignal;
+            let second = Second {
+                readings: moment.readings,
+                body: Err(none),
+                mcu: Err(none),
+                imu: Err(none),
+                acceleration: Err(none),
+                raw_pulse: Err(none),
+            };
+            sim.feel(WEARABLE, sensing::quantities(&second));
+            sim.run_for(SECOND);
+            seconds += 1;
+            sim.node.ask(async |ward| {
+                for alarm in
+                    ward.alarms().iter().filter(|alarm| alarm.call.is_some() && alarm.owner.is_none())
+                {
+                    *calls.entry(format!("{} {}", found.name, alarm.condition)).or_default() += 1;
+                    ward.take_alarm(alarm.alarm, &By::program("a test"), None).await.unwrap();
+                }
+            });
+        }
+    }
+    let total: usize = calls.values().sum();
+    println!("{total} calls in {seconds} s, {} per patient-day: {calls:#?}", total * 86_400 / seconds);
+    assert!((1..=RELEASED).contains(&total));
+}
+
+/// The links of a patient's computer and wearable fail once a minute for 15 minutes.
+#[test]
+fn unstable_links_raise_a_tenth_of_the_last_releases_alarms() {
+    const RELEASED: [usize; 5] = [0; 5];
+    // `None` is a half-open connection.
+    let raised = [Some(5), Some(8), Some(15), Some(30), None].map(|outage| {
+        let mut sim = Sim::ward(1, 1, 1);
+        for second in 30..16 * 60 {
+            for client in [COMPUTER, WEARABLE] {
+                match (second % 60, outage) {
+                    (0, None) => sim.swallow(client),
+                    (0, Some(_)) => sim.switch_off(client),
+                    (now, Some(end)) if now == end && second > 60 => sim.come_back(client),
+                    _ => {}
+                }
+            }
+            sim.feel(WEARABLE, vec![KnownQuantity::HEART_RATE.measured(70, 0)]);
+            sim.run_for(SECOND);
+        }
+        let alarms = sim.node.ask(async |ward| ward.past_alarms(None, 1_000).await.unwrap());
+        assert!(alarms.iter().all(|alarm| alarm.call.is_none()), "{alarms:?}");
+        alarms.len()
+    });
+    println!("alarms raised: {raised:?}");
+    assert!(raised.iter().zip(RELEASED).all(|(now, before)| now * 10 <= before));
+}

@@ -1,0 +1,183 @@
+//! Reported cases, each with the right result.
+
+use serde_json::json;
+
+use super::*;
+
+#[tokio::test]
+async fn extreme_bradycardia_is_urgent_and_scored() {
+    for rate in [28, 18] {
+        let mut scene = Scene::new().await;
+        scene.run(6, &with(HR, rate));
+        let call = scene.call();
+        assert_eq!([&call["text"], &call["priority"]], [&format!("HR {rate} < 50"), "high"]);
+        assert_eq!(call["origin"], "extreme value: check the patient, then the sensor");
+        assert_eq!(scene.ward.news2(Some(&id("P001"))).unwrap()[0].shown, 3);
+    }
+}
+
+#[tokio::test]
+async fn accepted_desaturation_calls_again_when_it_deepens_or_relapses() {
+    let mut scene = Scene::new().await;
+    for (pause, value) in [(0, 82), (0, 58), (90, 58)] {
+        scene.run(pause, &with(SPO2, 91));
+        scene.assert_quiet();
+        scene.run(7, &with(SPO2, value));
+        assert_eq!(scene.call()["text"], format!("SpO2 {value} < 90"));
+        scene.accept("A");
+    }
+}
+
+#[tokio::test]
+async fn accepted_medium_alarm_reminds_after_30_minutes() {
+    let mut scene = Scene::new().await;
+    scene.run(11, &with(SPO2, 86));
+    scene.accept("B");
+    scene.run(1_799, &with(SPO2, 86));
+    scene.assert_quiet();
+    scene.run(1, &with(SPO2, 86));
+    assert_eq!(scene.call()["text"], "reminder: SpO2 86 < 90");
+}
+
+#[tokio::test]
+async fn accepted_score_calls_again_when_it_rises() {
+    let mut scene = Scene::new().await;
+    scene.observe(news2_of_7()).await;
+    scene.accept("A");
+    scene.run(10, &normal());
+    scene.observe(json!({"consciousness": "V"})).await;
+    assert_eq!(scene.call()["value"], 10.0);
+}
+
+#[tokio::test]
+async fn arrest_during_a_network_gap_is_reported_late() {
+    let mut scene = Scene::new().await;
+    scene.disconnect();
+    scene.run(22, &arrest());
+    scene.run(30, &normal());
+    scene.reconnect(true);
+    assert_eq!(scene.call()["text"], "NO HEARTBEAT for 25 s, reported late: check the patient");
+}
+
+#[tokio::test]
+async fn backlog_of_a_day_gives_one_summary() {
+    let mut scene = Scene::new().await;
+    let day = (0..86_400)
+        .rev()
+        .step_by(2)
+        .map(|age| scene.sample(age + 60, &with(SPO2, if age % 600 < 60 { 72 } else { 97 })));
+    let day: Vec<Sample> = day.collect();
+    scene.upload(&day);
+    assert_eq!(scene.call()["what"], "SpO2 72 < 90 (144 times), reported late");
+}
+
+#[tokio::test]
+async fn arrest_in_samples_without_a_time_is_reported() {
+    let mut scene = Scene::new().await;
+    scene.disconnect();
+    scene.run(10, &arrest());
+    let undated = |sample: Sample| Sample {
+        boot: BootId(2),
+        taken: SampleTime { wall: None, ..sample.taken },
+        ..sample
+    };
+    let samples = scene.backlog.take().unwrap().into_iter().map(undated).collect();
+    scene.ward.take_vitals(BODY, Arc::new(vec![VitalsBatch { previous: [0; 32], samples }])).await.unwrap();
+    assert_eq!(scene.call()["latch"], "undated");
+}
+
+#[tokio::test]
+async fn backlog_is_evaluated_except_for_the_time_on_standby() {
+    let mut scene = Scene::new().await;
+    scene.disconnect();
+    scene.run(10, &with(SPO2, 70));
+    scene.standby(Some(60)).await;
+    scene.run(50, &arrest());
+    scene.run(30, &normal());
+    scene.restart().await;
+    scene.reconnect(true);
+    assert_eq!(scene.call()["condition"], "spo2_low");
+}
+
+#[tokio::test]
+async fn cuff_pressure_of_60_over_30_calls_and_is_scored() {
+    let mut scene = Scene::new().await;
+    scene.send(3, &cuff(60, 30));
+    assert_eq!(scene.call()["text"], "MAP 40 < 60");
+    scene.run(720, &normal());
+    assert_eq!(scene.ward.news2(Some(&id("P001"))).unwrap()[0].shown, 3);
+    scene.send(0, &cuff(120, 80));
+    assert_eq!(scene.call()["state"], "latched");
+}
+
+#[tokio::test]
+async fn single_low_spo2_followed_by_silence_calls() {
+    for age in [0, 900] {
+        let mut scene = Scene::silent().await;
+        scene.ward.state().brokered.insert(BODY);
+        scene.send(age, &[SPO2.measured(78, 0)]);
+        for seconds in [5, 200] {
+            scene.run(seconds, &[]);
+            let call = scene.call();
+            assert_eq!([&call["condition"], &call["priority"]], ["spo2_low", "high"]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn set_of_abnormal_observations_is_one_call() {
+    let scene = Scene::new().await;
+    scene
+        .observe(json!({"systolic": 60, "diastolic": 30, "pulse": 160, "spo2": 80, "respiration": 40}))
+        .await;
+    assert_eq!(scene.call()["priority"], "high");
+}
+
+#[tokio::test]
+async fn childs_observations_are_checked_against_limits_without_a_score() {
+    let scene = Scene::new().await;
+    scene.make_child().await;
+    scene.observe(json!({"temperature": 40.5, "pulse": 130})).await;
+    assert_eq!((scene.alarms().len(), scene.calls().len()), (2, 1));
+    let bed = scene.bed().await;
+    assert!(bed["news2"].is_null() && bed["adult_limits"] == true, "{bed}");
+}
+
+#[tokio::test]
+async fn spo2_of_75_in_four_of_five_readings_is_urgent() {
+    let mut scene = Scene::new().await;
+    [75, 75, 75, 75, 90].repeat(2).into_iter().for_each(|value| scene.run(1, &with(SPO2, value)));
+    assert_eq!(scene.call()["priority"], "high");
+}
+
+#[tokio::test]
+async fn oximeter_that_never_gives_a_value_calls() {
+    for reason in [Reason::MOTION, Reason::FINGER_OFF] {
+        let mut scene = Scene::silent().await;
+        scene.run(245, &failing(SPO2, reason));
+        assert_eq!(scene.call()["text"], "SpO2 not measured: check the sensor");
+    }
+}
+
+#[tokio::test]
+async fn asystole_with_the_electrodes_off_is_urgent() {
+    let mut scene = Scene::new().await;
+    scene.run(11, &[HR.reading(Err(Reason::LEAD_OFF)), SPO2.reading(Err(Reason::LOW_PERFUSION))]);
+    assert_eq!(scene.call()["priority"], "high");
+}
+
+#[tokio::test]
+async fn interrupted_alarm_names_the_change_and_stays_urgent() {
+    let mut scene = Scene::new().await;
+    scene.run(6, &with(SPO2, 70));
+    scene.limit(json!({"sp_o2": "58.."})).await;
+    assert_eq!(scene.call()["text"], "SpO2 70 < 90, limits changed by a test: check the patient");
+    scene.accept("A");
+    scene.run(5, &arrest());
+    scene.standby(Some(7_200)).await;
+    let call = scene.call();
+    assert_eq!(
+        [&call["text"], &call["priority"]],
+        ["NO HEARTBEAT, put on standby by a test: check the patient", "high"]
+    );
+}

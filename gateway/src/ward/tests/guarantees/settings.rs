@@ -1,0 +1,32 @@
+//! Reminder times, and signs that staff no longer monitor.
+
+use super::*;
+use crate::ward::alarms::{Reminders, Sign};
+
+#[tokio::test]
+async fn reminder_times_are_validated_and_survive_a_restart() {
+    let mut scene = Scene::new().await;
+    let after = |remind_high_ms| Reminders { remind_high_ms, ..Reminders::default() };
+    assert_eq!(scene.ward.set_alarm_reminders(after(0), &by()).await.unwrap_err().code(), "usage");
+    scene.ward.set_alarm_reminders(after(60_000), &by()).await.unwrap();
+    scene.run(6, &with(SPO2, 78));
+    scene.accept("A");
+    scene.restart().await;
+    scene.run(60, &with(SPO2, 78));
+    assert_eq!(scene.call()["reminder"], true);
+}
+
+#[tokio::test]
+async fn unmonitored_sign_is_quiet_until_it_is_measured_again() {
+    let (mut scene, off) = (Scene::new().await, failing(SPO2, Reason::FINGER_OFF));
+    scene.run(260, &off);
+    scene.accept("A");
+    scene.ward.unmonitor(&id("P001"), Sign::SpO2, &by()).await.unwrap();
+    scene.restart().await;
+    scene.run(600, &off);
+    assert!(scene.alarms().is_empty(), "{:?}", scene.alarms());
+    assert_eq!(scene.bed().await["not_monitored"][0], "sp_o2");
+    scene.run(5, &normal());
+    scene.run(260, &off);
+    assert_eq!(scene.call()["condition"], "spo2_lost");
+}
