@@ -119,7 +119,7 @@ impl Course {
 }
 
 /// The track's episode, if its last reading belongs to one.
-fn episode(track: &Track) -> Option<LateEpisode> {
+pub(crate) fn episode(track: &Track) -> Option<LateEpisode> {
     let ((side, priority), (until, value), (_, place)) = (track.alarm?, track.abnormal?, track.last?);
     let onset = track.onset?;
     (place.beyond() == Some(side)).then_some(LateEpisode { side, priority, onset, until, value })

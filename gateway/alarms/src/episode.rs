@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use protocol::{
     id::PatientId,
-    time::{Now, UnixMillis},
+    time::{Monotonic, Now, UnixMillis},
 };
 
 use super::{
@@ -97,13 +97,14 @@ impl Alarms {
 
     fn begin(&mut self, key: &Key, found: Finding, is_confirmed: bool, now: Now) {
         let Finding { priority, value, limit, device, failing, since } = found;
-        let mut step = None;
+        let (mut step, mut was_closed) = (None, false);
         if !self.active.contains_key(key) {
             let Some(earlier) = self.continue_late(key, now).or_else(|| self.reopen(key, priority, now))
             else {
                 let alarm = self.new_alarm(key, found, now);
                 return self.open(alarm, now);
             };
+            was_closed = earlier.gone.is_some();
             self.active.insert(key.clone(), earlier);
             step = Some(Step::Again {});
         }
@@ -120,14 +121,21 @@ impl Alarms {
         (alarm.gone, alarm.absent, alarm.better, alarm.current) = (None, None, None, Some(priority));
         (alarm.value, alarm.limit, alarm.device) = (value, limit, device.or(alarm.device));
         (alarm.worst, alarm.failing) = (key.condition.worse(alarm.worst, value), failing);
-        let has_deteriorated = alarm.is_seen() && alarm.has_deteriorated(is_confirmed, now.mono);
+        let taken =
+            Monotonic(now.mono.0.saturating_sub(self.sample_age.as_millis().try_into().unwrap_or(u64::MAX)));
+        let has_deteriorated = alarm.is_seen() && alarm.has_deteriorated(is_confirmed, taken);
         // A finding of low priority calls no one, whatever its alarm was before.
         if priority > alarm.priority || has_deteriorated && (priority > Priority::Low || !alarm.is_called()) {
             alarm.priority = alarm.priority.max(priority);
             alarm.call.renew(now);
             step = Some(Step::Worse {});
         }
-        let sounds = step.is_some();
+        // Programs that follow the journal wait for `began` after `ended`.
+        if was_closed && alarm.is_called() {
+            self.changes.push(alarm.change(Some(Step::Began {}), now));
+            step.take_if(|step| *step == Step::Again {});
+        }
+        let sounds = step.is_some() || was_closed;
         if sounds || before != stored(alarm) {
             self.changes.push(alarm.change(step, now));
         }

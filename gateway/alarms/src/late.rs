@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use protocol::{id::PatientId, time::Now};
 
-use super::{Alarm, Alarms, Condition, Finding, Key, Latch, Moment, Step};
+use super::{Alarm, Alarms, Condition, Finding, Key, Latch, Moment, Step, deterioration::Baseline};
 
 /// A late episode that ends this soon before a live alarm begins is the same episode. It covers the longest urgent delay.
 const ADJOINING: Duration = Duration::from_secs(20);
+/// An episode that goes on for this long after its alarm was accepted calls again: all readings of its device are late.
+const STILL_GOING: Duration = Duration::from_secs(240);
 
 impl Alarms {
     /// Reports an episode that lasted from `onset` until `end`. Repeating or extending a report raises nothing new.
@@ -23,13 +25,17 @@ impl Alarms {
     ) {
         let live = Key::live(Some(patient), condition);
         let covers = |alarm: &&Alarm| {
+            let known = alarm
+                .baseline
+                .filter(|_| alarm.is_ongoing() && alarm.is_seen())
+                .map(Baseline::value)
+                .or(alarm.worst);
+            let closed = alarm.call.accepted().filter(|_| alarm.latch.is_some());
             alarm.priority >= found.priority
+                && closed.is_none_or(|closed| end.wall <= closed + STILL_GOING)
                 && alarm.began.wall <= end.wall + ADJOINING
                 && alarm.gone.is_none_or(|gone| onset.wall <= gone.wall)
-                && !found
-                    .value
-                    .zip(alarm.worst)
-                    .is_some_and(|(value, worst)| alarm.is_markedly_worse(value, worst))
+                && !found.value.zip(known).is_some_and(|(value, known)| alarm.is_markedly_worse(value, known))
         };
         let summary = self.summary(&live).map(Key::of);
         let known = self.active.range(live.with_latched()).chain(self.ended.range(live.with_latched()));
@@ -48,6 +54,10 @@ impl Alarms {
                 now,
             );
         };
+        // A long backlog is stored in steps of 10 s, not after each sample.
+        let stored =
+            |alarm: &Alarm| (alarm.worst, alarm.recurrences, alarm.gone.map(|gone| gone.wall.0 / 10_000));
+        let before = stored(alarm);
         let last = alarm.gone.unwrap_or(end);
         alarm.recurrences += u32::from(onset.wall > last.wall || end.wall < alarm.began.wall);
         alarm.began = std::cmp::min_by_key(alarm.began, onset, |moment| moment.wall);
@@ -59,7 +69,9 @@ impl Alarms {
             alarm.priority = found.priority;
             alarm.call.renew(now);
         }
-        self.changes.push(alarm.change(is_worse.then_some(Step::Worse {}), now));
+        if is_worse || before != stored(alarm) {
+            self.changes.push(alarm.change(is_worse.then_some(Step::Worse {}), now));
+        }
         if is_worse {
             self.break_silence(found.priority);
         }
@@ -82,9 +94,14 @@ impl Alarms {
     fn merge(&mut self, summary: &Key, live: &Key, onset: Moment, now: Now) {
         let is_same =
             |late: &&Alarm| late.recurrences == 0 && late.gone.is_some_and(|gone| onset.wall <= gone.wall);
-        let late = self.active.get(summary).filter(is_same).map(|late| (late.began, late.worst));
+        let late =
+            self.active.get(summary).filter(is_same).map(|late| (late.began, late.worst, late.priority));
         let unseen = self.active.get_mut(live).filter(|alarm| !alarm.is_seen());
-        let Some(((began, worst), alarm)) = late.zip(unseen) else { return };
+        let Some(((began, worst, _), alarm)) =
+            late.zip(unseen).filter(|((.., priority), alarm)| alarm.priority >= *priority)
+        else {
+            return;
+        };
         (alarm.began, alarm.worst, alarm.is_late) = (began, alarm.condition.worse(alarm.worst, worst), true);
         self.changes.push(alarm.change(None, now));
         self.finish(summary, Step::Ended {}, now);

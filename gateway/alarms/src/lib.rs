@@ -111,6 +111,8 @@ pub struct Alarms {
     pending: BTreeMap<Key, [Timer; 3]>,
     /// Conditions whose next finding needs no delay.
     confirmed: BTreeSet<Key>,
+    /// The age of the sample that is being evaluated. The samples of one upload arrive together.
+    sample_age: Duration,
     administration: Option<(Latch, Option<String>)>,
     /// The highest number that was ever given.
     last: u64,

@@ -50,7 +50,9 @@ impl Alarms {
         let uptime = At::from(Monotonic(sample.taken.since_boot_ms)).0.min(i64::MAX / 8);
         let at = age.map_or(At(UNDATED.0 + uptime), |age| arrival.minus(age));
         let evaluated = watch.evaluate(device, sample, Timing { at, now: arrival, limit });
-        self.apply(patient, watch, evaluated, age.filter(|age| *age > DELAYED), now);
+        self.sample_age = age.unwrap_or_default();
+        self.apply(patient, watch, evaluated, now);
+        self.sample_age = Duration::ZERO;
         (age? <= limit && feels_body(sample) == Some(true))
             .then(|| Monotonic(at.0.try_into().unwrap_or_default()))
     }
@@ -58,18 +60,11 @@ impl Alarms {
     /// Evaluates the readings that no other has followed. Call it about once a second.
     pub fn advance(&mut self, patient: &PatientId, watch: &mut Watch, now: Now) {
         let evaluated = watch.advance(now.mono.into());
-        self.apply(patient, watch, evaluated, None, now);
+        self.apply(patient, watch, evaluated, now);
     }
 
-    fn apply(
-        &mut self,
-        patient: &PatientId,
-        watch: &Watch,
-        evaluated: Evaluated,
-        delay: Option<Duration>,
-        now: Now,
-    ) {
-        evaluated.signs.into_iter().for_each(|sign| self.report(patient, watch, sign, delay, now));
+    fn apply(&mut self, patient: &PatientId, watch: &Watch, evaluated: Evaluated, now: Now) {
+        evaluated.signs.into_iter().for_each(|sign| self.tell_sign(patient, watch, sign, now));
         for (condition, found, span @ [_, end]) in evaluated.late {
             let (latch, reference) =
                 if end.0 < UNDATED.0 / 2 { (Latch::Undated, end) } else { (Latch::Late, now.mono.into()) };
@@ -80,10 +75,7 @@ impl Alarms {
 
     /// Updates the alarms of one sign.
     pub fn tell_sign(&mut self, patient: &PatientId, watch: &Watch, sign: Sign, now: Now) {
-        self.report(patient, watch, sign, None, now);
-    }
-
-    fn report(&mut self, patient: &PatientId, watch: &Watch, sign: Sign, delay: Option<Duration>, now: Now) {
+        let delay = Some(self.sample_age).filter(|age| *age > DELAYED);
         for (condition, found) in [
             (Condition::TooLow(sign), watch.beyond(sign, Side::Low, now.mono)),
             (Condition::TooHigh(sign), watch.beyond(sign, Side::High, now.mono)),
@@ -119,9 +111,13 @@ impl Alarms {
                 (
                     Condition::TooLow(sign) | Condition::TooHigh(sign) | Condition::Implausible(sign),
                     Some(watch),
-                ) if sign.is_pressure() || watch.is_measured(sign, now.mono) => {
+                ) if sign.is_pressure()
+                    || !watch.is_continuous(sign)
+                    || watch.is_measured(sign, now.mono) =>
+                {
                     self.tell_sign(patient, watch, sign, now)
                 }
+                (Condition::NoHeartbeat, _) => {}
                 _ if is_out_of_sight && condition.is_of_body() && !condition.is_said_by_patient() => {
                     self.lose_sight(Some(patient), condition, now);
                 }

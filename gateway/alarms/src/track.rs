@@ -14,6 +14,8 @@ pub const BACK: Duration = Duration::from_secs(5);
 const INSIDE: Duration = Duration::from_secs(30);
 /// Readings that are farther apart are unrelated: a continuous device measures at least every 5 minutes.
 const UNRELATED: Duration = Duration::from_secs(660);
+/// Time without a usable value counts as abnormal for at most this long, so two distant artefacts make no alarm.
+const BRIDGED: Duration = Duration::from_secs(3);
 /// A reading with no other within this time before it is isolated.
 pub(crate) const ISOLATED: Duration = Duration::from_secs(15);
 /// Two computations of the same sample's time differ by at most this.
@@ -60,6 +62,8 @@ pub(crate) struct Reading {
     pub(crate) value: Option<Level>,
     /// It needs no confirmation by further readings.
     pub(crate) is_spot: bool,
+    /// It is part of a series, so more readings are expected.
+    pub(crate) is_continuous: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -86,8 +90,11 @@ impl Track {
     pub(crate) fn add(&mut self, reading: Option<Reading>, at: At, delays: Delays) {
         self.advance(at, delays);
         let gap = self.reported.replace(at).map_or(Duration::MAX, |reported| at.since(reported));
-        self.is_isolated = reading.is_some() && (gap >= ISOLATED || self.is_isolated && gap <= JITTER);
-        let Some(Reading { place, value, is_spot }) = reading else { return };
+        self.is_isolated = reading.is_some_and(|reading| {
+            !reading.is_continuous || gap >= ISOLATED || self.is_isolated && gap <= JITTER
+        });
+        let Some(Reading { place, value, is_spot, .. }) = reading else { return };
+        let was_abnormal = self.last.is_some_and(|(_, place)| place.beyond().is_some());
         let elapsed = self.last.replace((at, place)).map_or(Duration::MAX, |(last, _)| at.since(last));
         if elapsed > UNRELATED {
             (self.dwells, self.onset) = Default::default();
@@ -99,6 +106,8 @@ impl Track {
             self.onset = None;
             return;
         }
+        let is_bridged = was_abnormal && place.beyond().is_some();
+        let elapsed = if is_bridged { elapsed.min(gap.max(BRIDGED)) } else { elapsed };
         let mut sustained = None;
         for (side, dwells) in [Side::Low, Side::High].into_iter().zip(&mut self.dwells) {
             let grades = [Place::Barely(side), Place::Beyond(side), Place::Far(side)];

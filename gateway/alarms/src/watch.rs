@@ -14,7 +14,7 @@ use protocol::{
 
 use super::{
     Condition, Finding, Priority,
-    course::{Course, LateEpisode, Timing},
+    course::{Course, LateEpisode, Timing, episode},
     dwell::Dwell,
     limits::{Level, Limits, Place, Rule, Side, Sign, Witness},
     track::{At, Delays, ISOLATED, Reading, Track},
@@ -27,6 +27,8 @@ const RAW: usize = 19;
 /// This many readings in a series make a measurement continuous. A cuff is often repeated a few times.
 const SERIES: u8 = 3;
 const CUFF_SERIES: u8 = 10;
+/// A sample that is older than this on arrival has waited for its upload.
+const WAITED: Duration = Duration::from_secs(3);
 /// The values of a cuff measurement make one call. Among equally urgent ones the first of these makes it.
 const PRESSURES: [Sign; 3] = [Sign::MeanPressure, Sign::Systolic, Sign::Diastolic];
 /// Cardiac arrest in late data: the condition, how long the device takes to report it, and the further delay. For live data the
@@ -190,7 +192,8 @@ impl Watch {
                     value = value.map(|value| median(&mut worn.raw, value));
                 }
             }
-            let is_streamed = channel.is_continuous(sign) && elapsed < ISOLATED;
+            let is_continuous = channel.is_continuous(sign);
+            let is_streamed = is_continuous && elapsed < ISOLATED;
             let reading = value.map(|value| {
                 let place = rule.as_ref().map_or(Place::Within, |rule| rule.place(value));
                 let is_cool_skin = witness == Witness::OnlyHigh && place.beyond() == Some(Side::Low);
@@ -199,6 +202,7 @@ impl Watch {
                     place: if is_cool_skin { Place::Within } else { place },
                     value: Some(value),
                     is_spot,
+                    is_continuous,
                 }
             });
             let late =
@@ -219,8 +223,16 @@ impl Watch {
         {
             let place =
                 is_present.map(|is_present| if is_present { Place::Far(Side::Low) } else { Place::Within });
-            let reading = place.map(|place| Reading { place, value: None, is_spot: false });
+            let reading =
+                place.map(|place| Reading { place, value: None, is_spot: false, is_continuous: true });
             evaluated.add_arrest(device, condition, lead, course.add(reading, timing, delays));
+            // The ward sees only the newest sample of an upload, and would miss an episode inside it.
+            if condition == Condition::NoPulse
+                && course.live.reported == Some(timing.at)
+                && timing.now.since(timing.at) > WAITED
+            {
+                evaluated.add_arrest(device, condition, lead, episode(&course.live));
+            }
         }
         evaluated
     }

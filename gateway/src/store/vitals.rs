@@ -159,6 +159,8 @@ pub struct Appended {
     pub stored: Vec<Seq>,
     /// How many new samples were stored for each patient who wore the device earlier.
     pub earlier: BTreeMap<PatientId, usize>,
+    /// Whose each of those samples is.
+    pub earlier_wearers: BTreeMap<Seq, PatientId>,
     /// Samples without a time from a device that more than one patient has worn: nobody can say whose they are. They were
     /// **not** stored.
     pub nobodys: usize,
@@ -309,6 +311,7 @@ impl Ledger<'_> {
             patient,
             stored: Vec::new(),
             earlier: BTreeMap::new(),
+            earlier_wearers: BTreeMap::new(),
             nobodys: 0,
             unworn: 0,
             duplicates: 0,
@@ -350,7 +353,10 @@ impl Ledger<'_> {
                 None if is_unworn => appended.unworn += 1,
                 None => appended.nobodys += 1,
                 Some(patient) if *patient == appended.patient => appended.stored.push(sample.seq),
-                Some(patient) => *appended.earlier.entry(patient.clone()).or_default() += 1,
+                Some(patient) => {
+                    *appended.earlier.entry(patient.clone()).or_default() += 1;
+                    appended.earlier_wearers.insert(sample.seq, patient.clone());
+                }
             }
             if let Some(Seq(last)) = sender.newest().filter(|Seq(last)| sample.seq.0 > last + 1) {
                 let gap = (Seq(last + 1), Seq(sample.seq.0 - 1));

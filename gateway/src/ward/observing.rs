@@ -153,8 +153,10 @@ impl Observation {
 impl State {
     /// What devices measure now. Their thermometers feel the skin, whatever they call it.
     pub(super) fn measured(&self, patient: &PatientId, now: Now) -> Signs {
+        let is_monitored =
+            self.people.get(patient).is_none_or(|person| person.on_standby(now.wall).is_none());
         let value = |known| {
-            let quantity = self.beds.current(patient, known, now.mono)?.quantity;
+            let quantity = self.beds.current(patient, known, now.mono).filter(|_| is_monitored)?.quantity;
             let is_possible = quantity.is_plausible() || Sign::measured(quantity).is_some();
             Some(quantity.reading.ok().filter(|_| is_possible)?.value.to_f64())
         };

@@ -141,11 +141,17 @@ impl Course {
         if !self.alarms.has_news() {
             return;
         }
+        self.alarms.expire(now);
         let open = self.alarms.iter().filter(|alarm| alarm.call.owner().is_none());
         for number in open.map(|alarm| alarm.number).collect::<Vec<_>>() {
             self.alarms.take(number, "", now).ok();
         }
         for Change { alarm, step } in self.alarms.take_changes() {
+            // A reopened alarm continues its spell.
+            if step == Some(Step::Began {}) && alarm.recurrences > 0 {
+                self.spells
+                    .retain(|spell| (spell.condition, spell.began) != (alarm.condition, alarm.began.wall));
+            }
             if step == Some(Step::Ended {}) && is_by_limits(alarm.condition) {
                 self.spells.push(Spell::of(&alarm, Some(now.wall)));
             }

@@ -152,6 +152,15 @@ impl Ward {
             }
             self.publish(remark);
         }
+        for (sample, patient) in batch
+            .samples
+            .iter()
+            .filter_map(|sample| Some((sample, appended.earlier_wearers.get(&sample.seq)?)))
+        {
+            let mut state = self.state();
+            state.judge_former(device, patient, sample, now);
+            self.tell_alarms(state);
+        }
         // Only the store can tell whose a sample without a time is. Evaluating one twice does no harm.
         for sample in batch
             .samples

@@ -78,6 +78,8 @@ pub(super) struct Watching {
     pub(super) departed: BTreeMap<PatientId, Person>,
     /// Vital signs against limits, of those whose devices have sent something since the start.
     pub(super) watches: BTreeMap<PatientId, Watch>,
+    /// The same for the backlog that a reassigned device still holds of an earlier wearer.
+    former: BTreeMap<DeviceId, (PatientId, Watch)>,
     /// Whose heart does not beat.
     pub(super) stopped: BTreeMap<PatientId, Stopped>,
     worn: BTreeMap<PatientId, Vec<Worn>>,
@@ -163,6 +165,19 @@ impl State {
             }
             self.judge_heart(patient, now);
         }
+    }
+
+    /// Evaluates, as late data, a sample of a patient who no longer wears the device.
+    pub(super) fn judge_former(&mut self, device: DeviceId, patient: &PatientId, sample: &Sample, now: Now) {
+        let taken = sample.taken.wall;
+        let counts = !self.was_on_standby(patient, taken.unwrap_or(now.wall), now.wall);
+        let Some(person) = self.people.get(patient).filter(|_| counts) else { return };
+        let Watching { former, alarms, .. } = &mut self.watching;
+        let known = former.remove(&device).filter(|(wearer, _)| wearer == patient);
+        let (wearer, mut watch) =
+            known.unwrap_or_else(|| (patient.clone(), Watch::new(person.limits.clone())));
+        alarms.hear(&mut watch, &Heard { patient, device, sample, taken, limit: Duration::ZERO }, now);
+        former.insert(device, (wearer, watch));
     }
 
     /// Whether a heart has stood still for long enough.
@@ -298,16 +313,27 @@ impl Ward {
                 return;
             }
             // Whose discharge or standby a crash cut off from its alarms.
-            let is_watched = |patient: &PatientId| {
-                state.people.get(patient).is_some_and(|person| person.on_standby(now.wall).is_none())
+            let is_stranded = |alarm: &&Alarm| {
+                let Some(patient) = alarm.patient.as_ref().filter(|_| alarm.gone.is_none()) else {
+                    return false;
+                };
+                match (state.people.get(patient), alarm.condition) {
+                    (None, _) => true,
+                    (_, Condition::Score | Condition::Observed(_) | Condition::ObservationDue) => {
+                        !state.observations_count(patient, now.wall)
+                    }
+                    (Some(person), condition) => {
+                        person.on_standby(now.wall).is_some() && !condition.is_said_by_patient()
+                    }
+                }
             };
-            let of_patients = state
+            let left: BTreeSet<PatientId> = state
                 .watching
                 .alarms
                 .iter()
-                .filter(|alarm| alarm.gone.is_none())
-                .filter_map(|alarm| alarm.patient.clone());
-            let left: BTreeSet<PatientId> = of_patients.filter(|patient| !is_watched(patient)).collect();
+                .filter(is_stranded)
+                .filter_map(|alarm| alarm.patient.clone())
+                .collect();
             left.iter().for_each(|patient| state.unwatch(patient, None, now));
             state.end_calls(now);
             let Watching { alarms, reminders, departed, .. } = &mut state.watching;

@@ -73,9 +73,10 @@ fn the_gateway_notices(loss: Loss) {
     for (client, wire) in &home.clients {
         loss.of(client, wire);
     }
-    for condition in ["computer_lost", "no_data"] {
+    // A computer has a grace period.
+    for (condition, within) in [("no_data", NOTICED), ("computer_lost", NOTICED + Duration::from_secs(30))] {
         let alarm = json!({"event": "alarm", "patient": "P001", "condition": condition, "priority": "low", "step": "began"});
-        home.ward.gateway().wait_within(NOTICED, &alarm);
+        home.ward.gateway().wait_within(within, &alarm);
     }
     let alarms = home.ward.ask(&["alarms"]);
     let said: Vec<&str> =

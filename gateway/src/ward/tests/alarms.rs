@@ -268,7 +268,7 @@ async fn a_bed_without_data_needs_somebody_also_where_the_computer_signed_out_or
     assert_eq!(beds(&silent.ward).await[0].needs[0].condition, Condition::NoData);
 }
 
-fn status(cadence: Cadence, battery: Option<u8>) -> DeviceStatus {
+pub(super) fn status(cadence: Cadence, battery: Option<u8>) -> DeviceStatus {
     DeviceStatus {
         cadence,
         battery: battery.map(|percent| Battery { percent, charging: None }),

@@ -128,7 +128,7 @@ impl AlarmCourse {
     }
 
     /// ` for 25 s, reported late`, ` (3 times)`, or nothing.
-    fn suffix(&self) -> String {
+    pub(crate) fn suffix(&self) -> String {
         let parts = [
             self.lasted_ms.map(|lasted| format!(" for {}", Readable(Duration::from_millis(lasted)))),
             self.count.map(|count| format!(" ({count} times)")),

@@ -44,8 +44,8 @@ impl State {
                     alarms.tell_sign(patient, watch, sign, now);
                 }
             }
-            self.look_at_score(patient, now);
         }
+        self.look_at_score(patient, now);
         self.watching.alarms.administer(None);
     }
 
@@ -107,6 +107,11 @@ impl State {
         now: Now,
     ) {
         self.administer(patient, Latch::DeviceRemoved, by, now, |state| {
+            if !state.beds.heart(patient, now.mono).has_no_beat
+                && state.watching.stopped.remove(patient).is_some()
+            {
+                state.watching.alarms.find(Some(patient), Condition::NoHeartbeat, None, now);
+            }
             let is_last = state.worn_by(patient).iter().all(|worn| worn.device == device);
             let Watching { worn, watches, changed, alarms, monitoring, unsaved, .. } = &mut state.watching;
             worn.get_mut(patient).into_iter().for_each(|worn| worn.retain(|worn| worn.device != device));

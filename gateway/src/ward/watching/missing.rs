@@ -194,7 +194,7 @@ impl State {
         let known = self.people.get(patient);
         if known.is_some_and(|person| person.on_standby(time.wall).is_some()) {
             self.watching.rested.insert(patient.clone(), now);
-            return;
+            return self.look_at_score(patient, time);
         }
         self.note_sensors(patient, now);
         let dead = self.dead_sensor(patient, now);

@@ -35,6 +35,10 @@ pub(in crate::ward) struct Monitoring {
 }
 
 impl Monitoring {
+    pub(super) fn standby_start(&self) -> Option<UnixMillis> {
+        self.standbys.last_key_value().map(|(start, _)| UnixMillis(*start))
+    }
+
     /// Records that a standby starts, changes or ends now.
     pub(super) fn set_standby(&mut self, until: Option<UnixMillis>, now: UnixMillis) {
         self.standbys.values_mut().for_each(|end| *end = now.min(*end));
@@ -111,18 +115,24 @@ impl State {
             found.is_some()
                 && matches!(condition, Condition::FingerOff | Condition::ElectrodeOff | Condition::NoSignal)
         });
-        let (has_alarms, mut is_calling) = (alarms.concern(patient), false);
+        let (has_alarms, mut covered_until) = (alarms.concern(patient), None::<UnixMillis>);
         for sign in Sign::ALL {
             let condition = Condition::SignLost(sign);
             let open = has_alarms.then(|| alarms.get(Some(patient), condition)).flatten();
             let open_for =
                 open.filter(|alarm| alarm.is_ongoing()).map(|alarm| alarm.onset().elapsed(now.mono));
             let mut lost = coverage.sign(sign, watch, open_for, times, now.mono);
-            // One sensor often gives several signs: the first makes the call.
-            if let Some(lost) = lost.as_mut().filter(|lost| lost.priority > Priority::Low)
-                && std::mem::replace(&mut is_calling, true)
-            {
-                lost.priority = Priority::Low;
+            // One sensor often gives several signs. The first makes the call, unless it was accepted before this one was lost.
+            if let Some(lost) = lost.as_mut().filter(|lost| lost.priority > Priority::Low) {
+                if covered_until.is_some_and(|until| Some(now.wall.since(until)) <= lost.since) {
+                    lost.priority = Priority::Low;
+                } else {
+                    covered_until = Some(
+                        open.filter(|alarm| alarm.is_called())
+                            .and_then(|alarm| alarm.call.accepted())
+                            .unwrap_or(now.wall),
+                    );
+                }
             }
             if open.is_some() || lost.is_some_and(|lost| lost.priority > Priority::Low || !names_sensor) {
                 found.push((condition, lost));

@@ -7,13 +7,15 @@ use protocol::{
 
 use crate::ward::{
     State,
-    alarms::{Condition, Finding, Level, Priority, Sign},
+    alarms::{Alarm, Condition, Finding, Level, Priority, Sign},
     observing::priority,
 };
 
 impl State {
     pub(super) fn look_at_score(&mut self, patient: &PatientId, now: Now) {
-        if !self.charts.contains_key(patient) && !self.watching.alarms.concern(patient) {
+        if !self.charts.contains_key(patient) && !self.watching.alarms.concern(patient)
+            || !self.observations_count(patient, now.wall)
+        {
             return;
         }
         let (mut score, mut due) = (None, None);
@@ -38,19 +40,31 @@ impl State {
             Sign::ALL.into_iter().filter_map(|sign| self.abnormal(patient, sign, now)).collect();
         for sign in Sign::ALL {
             let found = abnormal.iter().find(|(of, ..)| *of == sign).map(|&(_, taken, found)| {
-                let set = abnormal.iter().rev().filter(|(_, other, _)| *other == taken);
-                let is_worst =
-                    set.max_by_key(|(.., found)| found.priority).is_some_and(|(of, ..)| *of == sign);
-                let score_calls = score
-                    .zip(self.watching.alarms.get(Some(patient), Condition::Score))
-                    .is_some_and(|(score, alarm)| {
-                        score.priority.min(alarm.priority) >= found.priority
-                            && alarm.call.accepted().is_none_or(|accepted| accepted >= taken)
-                    });
-                if is_worst && !score_calls { found } else { Finding { priority: Priority::Low, ..found } }
+                // An alarm that was accepted before this set cannot make its call.
+                let alarm = |condition| self.watching.alarms.get(Some(patient), condition);
+                let calls = |alarm: &Alarm| alarm.call.accepted().is_none_or(|accepted| accepted >= taken);
+                let is_outranked = abnormal.iter().any(|&(other, at, worse)| {
+                    at == taken
+                        && (worse.priority, sign) > (found.priority, other)
+                        && alarm(Condition::Observed(other)).is_none_or(calls)
+                });
+                let score_calls = score.zip(alarm(Condition::Score)).is_some_and(|(score, alarm)| {
+                    score.priority.min(alarm.priority) >= found.priority && calls(alarm)
+                });
+                if is_outranked || score_calls { Finding { priority: Priority::Low, ..found } } else { found }
             });
             self.watching.alarms.find(Some(patient), Condition::Observed(sign), found, now);
         }
+    }
+
+    /// A standby suspends the alarms from observations, until staff enter a new one.
+    pub(super) fn observations_count(&self, patient: &PatientId, now: UnixMillis) -> bool {
+        let mut typed = self.charts.get(patient).into_iter().flat_map(|chart| chart.known.values());
+        let start = || self.watching.monitoring.get(patient)?.standby_start();
+        self.people.get(patient).is_some_and(|person| {
+            person.on_standby(now).is_none()
+                || typed.any(|known| known.by.is_some() && start().is_some_and(|start| known.at.wall > start))
+        })
     }
 
     /// A typed value takes effect at once. It replaces the last value of a silent device once that value's alarm has been seen.

@@ -53,11 +53,24 @@ impl Spots {
         for quantity in &sample.quantities {
             let Some((sign, _)) = Sign::measured(quantity) else {
                 // A sensor that reports why it has no value measures continuously.
-                only_spots = if alarms::is_judged(&quantity.code) { Some(false) } else { only_spots };
+                only_spots = if quantity.reading.is_err() && alarms::is_judged(&quantity.code) {
+                    Some(false)
+                } else {
+                    only_spots
+                };
                 continue;
             };
             let is_occasional = is_brokered && !matches!(sign, Sign::Respiration | Sign::EndTidalCo2);
-            let is_spot = (sign.is_pressure() || is_occasional) && !watch.streams(device, sign);
+            // A cuff also reports the pulse.
+            let is_cuff = || {
+                sample.quantities.iter().filter_map(Sign::measured).any(|(sign, _)| sign.is_pressure())
+                    && self.is_spot_device(device)
+            };
+            let is_spot = (sign.is_pressure() || is_occasional)
+                && !watch.streams(
+                    device,
+                    if sign == Sign::HeartRate && is_cuff() { Sign::Systolic } else { sign },
+                );
             only_spots = Some(is_spot && only_spots != Some(false));
             if self.newest.get(&sign).is_some_and(|known| (known.taken, known.seq) >= (taken, sample.seq.0)) {
                 continue;

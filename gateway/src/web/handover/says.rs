@@ -157,13 +157,15 @@ impl Says {
             return alarm.plain_text().to_owned();
         }
         let said = self.t(&key).replace("{sign}", alarm.condition.sign().map_or("", alarms::Sign::label));
-        said.replace("{number}", &alarm.value.unwrap_or_default().to_string())
+        said.replace("{number}", &alarm.value.unwrap_or_default().to_string()) + &alarm.course.suffix()
     }
 
     /// What needs somebody now, and how sure that is.
     pub(super) fn need(self, need: &AlarmView) -> String {
         let text = self.alarm(need);
         match need.condition {
+            // No recovery was seen, and the text says why.
+            _ if need.course.latch.is_some() => text,
             _ if need.state == State::Latched => format!("{text} ({})", self.t("over")),
             _ if need.what.is_none() => text,
             Condition::NoHeartbeat => self.t("alarm.beats").replace("{text}", &text),

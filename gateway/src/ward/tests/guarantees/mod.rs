@@ -8,11 +8,11 @@ mod settings;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use host::clock::TimeSource;
-use protocol::{reading::Reason, vitals::Quantity};
+use protocol::{cadence::Cadence, reading::Reason, vitals::Quantity};
 use serde_json::Value;
 
 use super::{
-    alarms::{BODY, works},
+    alarms::{BODY, status, works},
     people::{beds, by, enter, id},
     *,
 };

@@ -181,3 +181,92 @@ async fn interrupted_alarm_names_the_change_and_stays_urgent() {
         ["NO HEARTBEAT, put on standby by a test: check the patient", "high"]
     );
 }
+
+#[tokio::test]
+async fn repeated_spot_reading_calls_and_a_normal_recheck_ends_it() {
+    let mut scene = Scene::silent().await;
+    scene.ward.state().brokered.insert(BODY);
+    for (value, wait) in [(37, 10), (40, 10)] {
+        scene.send(0, &[TEMP.measured(value, 0)]);
+        scene.run(wait, &[]);
+    }
+    assert_eq!(scene.call()["text"], "TEMP 40 > 38.5");
+    scene.accept("A");
+    scene.run(300, &[]);
+    assert_eq!(scene.alarms()[0]["state"], "ack");
+    scene.send(0, &[TEMP.measured(37, 0)]);
+    scene.run(30, &[]);
+    assert!(scene.alarms().is_empty(), "{:?}", scene.alarms());
+}
+
+#[tokio::test]
+async fn danger_in_the_middle_of_an_upload_calls() {
+    let pulseless = vec![HR.reading(Err(Reason::LEAD_OFF)), SPO2.reading(Err(Reason::LOW_PERFUSION))];
+    for (usual, danger) in
+        [(with(SPO2, 82), with(SPO2, 55)), (normal(), pulseless), (normal(), with(HR, 135))]
+    {
+        let mut scene = Scene::new().await;
+        scene.ward.take_status(
+            BODY,
+            &id("P001"),
+            &status(Cadence { sample_ms: 1_000, upload_ms: 60_000 }, None),
+        );
+        scene.run(10, &usual);
+        scene.accept("A");
+        scene.disconnect();
+        scene.run(30, &danger);
+        scene.run(30, &usual);
+        scene.reconnect(false);
+        assert_eq!(scene.calls().len(), 1, "{danger:?}");
+    }
+}
+
+#[tokio::test]
+async fn cuff_with_a_slow_clock_calls_again_while_the_danger_lasts() {
+    let mut scene = Scene::silent().await;
+    for _ in 0..2 {
+        scene.send(20, &cuff(60, 30));
+        assert_eq!(scene.call()["priority"], "high");
+        scene.accept("A");
+        scene.run(300, &[]);
+    }
+}
+
+#[tokio::test]
+async fn accepted_observation_does_not_hide_a_new_one_even_on_standby() {
+    let mut scene = Scene::new().await;
+    scene.make_child().await;
+    scene.standby(Some(3_600)).await;
+    for (typed, condition) in
+        [(json!({"pulse": 35}), "heart_rate_observed"), (json!({"pulse": 35, "spo2": 70}), "spo2_observed")]
+    {
+        scene.run(5, &[]);
+        scene.observe(typed).await;
+        scene.run(5, &[]);
+        assert_eq!([&scene.call()["condition"], &scene.call()["state"]], [condition, "on"]);
+        scene.accept("A");
+    }
+}
+
+#[tokio::test]
+async fn two_distant_artefacts_make_no_alarm() {
+    let mut scene = Scene::new().await;
+    for _ in 0..2 {
+        scene.run(1, &with(SPO2, 80));
+        scene.run(40, &failing(SPO2, Reason::MOTION));
+    }
+    scene.assert_quiet();
+}
+
+#[tokio::test]
+async fn backlog_of_a_reassigned_device_alarms_for_its_earlier_wearer() {
+    let mut scene = Scene::new().await;
+    scene.disconnect();
+    scene.run(10, &arrest());
+    scene.run(20, &normal());
+    let next = proved(&scene.ward, pair_for(&scene.ward, "JKM-NPQ-RS3", "P002").await).await;
+    let _session = scene.ward.admit(next, here(2)).await.unwrap();
+    let batch = VitalsBatch { previous: [0; 32], samples: scene.backlog.take().unwrap() };
+    scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap();
+    assert_eq!([&scene.call()["patient"], &scene.call()["condition"]], ["P001", "no_heartbeat"]);
+}
