@@ -9,7 +9,7 @@ use super::{
 };
 
 /// Reports that are farther apart may have a backlog between them.
-const GAP: Duration = Duration::from_millis(2_500);
+const GAP: Duration = Duration::from_millis(1_750);
 /// The late track reads this far into live data, to find an episode that spans the end of an outage.
 const OVERLAP: Duration = Duration::from_secs(60);
 /// A backlog is complete when nothing has been added for this long.

@@ -74,7 +74,7 @@ impl Coverage {
         let delay = Duration::from_millis(times.unwatched_ms);
         let is_missing = watch.has_rule(sign) && !watch.is_measured(sign, now);
         expected.missing.add(is_missing, now, delay * 2);
-        let lost = expected.missing.level().max(open_for.unwrap_or_default());
+        let lost = expected.missing.at_least(open_for.unwrap_or_default());
         let priority = if lost >= delay * 2 { Priority::Medium } else { Priority::Low };
         (is_missing && lost >= delay / 2).then_some(Finding { since: Some(lost), ..Finding::of(priority) })
     }

@@ -62,7 +62,9 @@ impl<const SLOWER: u32> Timer<SLOWER> {
         self.last = None;
     }
 
-    pub(crate) fn level(&self) -> Duration {
+    /// The accumulated time, after raising it to `least`.
+    pub(crate) fn at_least(&mut self, least: Duration) -> Duration {
+        self.dwell.level_ms = self.dwell.level_ms.max(least.as_millis().try_into().unwrap_or(u32::MAX));
         Duration::from_millis(self.dwell.level_ms.into())
     }
 }

@@ -434,10 +434,13 @@ impl Limits {
             (Profile::Standard, Sign::MeanPressure) => {
                 (Range::new(Some(60), Some(110)), (Some(10), Some(20)), 5)
             }
-            // The mean of 68/58 is within its limits. A prescribed mean pressure replaces this default.
+            // The mean of 68/58 is within its limits. A wider limit for the mean removes this default on its side.
             (Profile::Standard, Sign::Systolic) => {
-                let is_default = !self.own.contains_key(&Sign::MeanPressure);
-                (Range::new(is_default.then_some(80), is_default.then_some(200)), (Some(10), Some(20)), 2)
+                let mean = self.own.get(&Sign::MeanPressure);
+                let has_low = mean.is_none_or(|mean| mean.low >= Some(Level::whole(60)));
+                let has_high =
+                    mean.is_none_or(|mean| mean.high.is_some_and(|high| high <= Level::whole(110)));
+                (Range::new(has_low.then_some(80), has_high.then_some(200)), (Some(10), Some(20)), 2)
             }
             (Profile::Standard, Sign::Temperature) => {
                 (Range { low: Some(Level(360)), high: Some(Level(385)) }, (None, None), 0)

@@ -30,13 +30,11 @@ fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
         return eprintln!("!!! SKIP: no recordings in {}; set VITALWARD_RECORDINGS", root.display());
     };
     let (mut calls, mut seconds) = (BTreeMap::<String, usize>::new(), 0);
-    let mut empty = Sim::ward(1, 1, 1);
-    empty.crash_gateway();
     // These have induced hypoxia or exercise.
     for found in found.iter().filter(|found| {
         !matches!(found.collection, Collection::Camera | Collection::Clips | Collection::Running)
     }) {
-        let mut sim = empty.copy(1);
+        let mut sim = Sim::ward(1, 1, 1);
         for moment in play(&found.read().unwrap()).unwrap().moments {
             let none = Reason::NoSignal;
             let second = Second {

@@ -93,7 +93,7 @@ fn a_device_that_measures_every_five_minutes_alarms_with_its_second_value() {
     assert_eq!(hear(&mut watch, 0, [130]), [None]);
     assert_eq!(hear(&mut watch, 300, [130]), [Some(Priority::Medium)]);
     let mut watch = Watch::default();
-    hear(&mut watch, 0, [70, 130]);
+    hear(&mut watch, 0, [70, 70, 70, 130]);
     assert_eq!(hear(&mut watch, 3_600, [130]), [None], "nobody knows of the hour between");
 }
 

@@ -663,7 +663,7 @@ async fn the_handover_has_who_has_not_confirmed_an_emergency_and_the_alarms_of_w
     let (here, left) = written.split_once("Discharged during this time").unwrap();
     assert!(here.contains(": Fire</h2>") && here.contains("<li>B: has no computer</li>"), "{here}");
     assert!(here.contains("Own limits: SpO₂ % below 82 (urgent below 77)"), "{here}");
-    assert!(left.contains("<td>NO HEARTBEAT</td>"), "{left}");
+    assert!(left.contains("<td>NO HEARTBEAT, discharged by a test</td>"), "{left}");
     assert!(!page(false).await.contains("<section>"), "nothing of other people's patients");
     bed.wait(61);
     assert!(!page(true).await.contains("Fire"), "it is too old");

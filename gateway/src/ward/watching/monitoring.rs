@@ -111,10 +111,6 @@ impl State {
         if is_paused {
             return coverage.pause();
         }
-        let names_sensor = found.iter().any(|(condition, found)| {
-            found.is_some()
-                && matches!(condition, Condition::FingerOff | Condition::ElectrodeOff | Condition::NoSignal)
-        });
         let (has_alarms, mut covered_until) = (alarms.concern(patient), None::<UnixMillis>);
         for sign in Sign::ALL {
             let condition = Condition::SignLost(sign);
@@ -134,7 +130,7 @@ impl State {
                     );
                 }
             }
-            if open.is_some() || lost.is_some_and(|lost| lost.priority > Priority::Low || !names_sensor) {
+            if open.is_some() || lost.is_some() {
                 found.push((condition, lost));
             }
         }
