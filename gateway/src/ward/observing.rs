@@ -196,7 +196,7 @@ impl State {
     }
 
     pub(super) fn is_child(&self, patient: &PatientId, now: Now) -> bool {
-        self.people.get(patient).is_some_and(|person| is_child(person, now.wall))
+        self.people.get(patient).is_some_and(|person| is_child(person.details.born.as_deref(), now.wall))
     }
 
     /// An alarm stood when the gateway ended: the score was so high.
@@ -281,8 +281,8 @@ fn said(part: Part, value: i16) -> String {
 }
 
 /// Whether somebody is too young for the score; whose birthday is not known is taken for an adult.
-fn is_child(person: &Person, now: UnixMillis) -> bool {
-    let born = person.details.born.as_ref().and_then(|born| born.parse::<Date>().ok());
+pub(crate) fn is_child(born: Option<&str>, now: UnixMillis) -> bool {
+    let born = born.and_then(|born| born.parse::<Date>().ok());
     let today = i64::try_from(now.0).ok().and_then(|now| Timestamp::from_millisecond(now).ok());
     let today = today.map(|now| now.to_zoned(TimeZone::system()).date());
     born.zip(today).is_some_and(|(born, today)| {
@@ -435,7 +435,7 @@ mod tests {
         let mut person = Person::new("P001".parse().unwrap(), NOW);
         for (born, is_one) in [(None, false), (Some("1950-02-01"), false), (Some("2012-01-01"), true)] {
             person.details.born = born.map(str::to_owned);
-            assert_eq!(is_child(&person, NOW), is_one, "{born:?}");
+            assert_eq!(is_child(person.details.born.as_deref(), NOW), is_one, "{born:?}");
         }
     }
 }
