@@ -25,7 +25,7 @@ impl Request {
             Self::Vitals { .. } | Self::Trend { .. } => Shown::Vitals,
             Self::Alarms { patient: Some(_), .. } => Shown::Alarms,
             Self::News2 { patient: Some(_) } => Shown::Score,
-            Self::Limits { profile: None, own: None, .. } => Shown::Limits,
+            Self::Limits { profile: None, own: None, .. } | Self::PreviewLimits { .. } => Shown::Limits,
             Self::Fhir { kind: Kind::AuditEvent, .. } => return None,
             Self::Fhir { patient: None, .. } => Shown::Ward,
             Self::Fhir { kind: Kind::Patient | Kind::Device, .. } => Shown::Details,

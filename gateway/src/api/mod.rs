@@ -295,6 +295,13 @@ impl Api {
                 let own = own.unwrap_or_default();
                 value(&LimitsView::new(&ward.limit(&patient, profile, own, by).await.map_err(alarms)?))
             }
+            Request::PreviewLimits { patient, profile, own } => {
+                for (sign, range) in &own {
+                    range.map_or(Ok(()), |range| range.check(*sign)).map_err(|error| alarms(error.into()))?;
+                }
+                let current = ward.limit(&self.named(&patient).await?, None, [].into(), by).await;
+                value(&LimitsView::new(&current.map_err(alarms)?.changed(profile, &own)))
+            }
             Request::News2 { patient } => {
                 let patient = match patient {
                     Some(patient) => Some(self.named(&patient).await?),

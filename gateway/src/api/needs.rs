@@ -49,7 +49,7 @@ impl Request {
             | Self::Access {}
             | Self::Watch { .. } => Right::See,
             Self::Web { .. } => Right::Open,
-            Self::Limits { profile: None, own: None, .. } => Right::See,
+            Self::Limits { profile: None, own: None, .. } | Self::PreviewLimits { .. } => Right::See,
             Self::Limits { .. }
             | Self::AlarmTimes { .. }
             | Self::AlarmReminders { .. }
@@ -205,6 +205,7 @@ impl Request {
             | Self::KeysAssign { patient, .. }
             | Self::Vitals { patient, .. }
             | Self::Limits { patient, .. }
+            | Self::PreviewLimits { patient, .. }
             | Self::Observe { patient, .. }
             | Self::WithdrawObservation { patient, .. }
             | Self::OxygenScale { patient, .. }

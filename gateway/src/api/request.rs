@@ -211,6 +211,18 @@ pub enum Request {
         #[schema(value_type = Option<BTreeMap<String, String>>)]
         own: Option<BTreeMap<Sign, Option<Range>>>,
     },
+    /// [`LimitsView`](crate::ward::view::LimitsView) as it would be after the same `Limits` request, with its risks. Changes nothing.
+    PreviewLimits {
+        /// Whose.
+        patient: String,
+        /// As in `Limits`.
+        #[serde(default)]
+        profile: Option<Profile>,
+        /// As in `Limits`.
+        #[serde(default)]
+        #[schema(value_type = BTreeMap<String, String>)]
+        own: BTreeMap<Sign, Option<Range>>,
+    },
     /// List of [`News2View`](crate::ward::view::News2View): of one patient with its parts, else of all of whom something was observed.
     News2 {
         /// Whose.

@@ -106,7 +106,7 @@ fn verbs() -> Vec<String> {
 /// The fields that a request must have.
 fn fields(verb: &str) -> Value {
     match verb {
-        "person" | "discharge" | "standby" | "limits" => json!({ "patient": "P001" }),
+        "person" | "discharge" | "standby" | "limits" | "preview_limits" => json!({ "patient": "P001" }),
         "admit" => json!({ "person": { "name": "B" } }),
         "edit_patient" => json!({ "patient": "P001", "person": {} }),
         "clinic" => json!({ "name": "Clinic" }),
