@@ -39,6 +39,7 @@ mod run;
 mod second;
 mod service;
 mod staff;
+mod standby;
 mod store;
 mod unlock;
 mod verb;
@@ -84,6 +85,7 @@ pub use self::{
     run::{RunArgs, Settings, Start},
     second::SecondVerb,
     staff::{StaffVerb, Switch, TokenVerb},
+    standby::UntilForm,
     unlock::secret_of_start,
     verb::Verb,
     wearables::FirmwareVerb,

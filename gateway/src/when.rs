@@ -2,7 +2,11 @@
 //! RFC 3339 in UTC.
 
 use host::plain::local;
-use jiff::Timestamp;
+use jiff::{
+    Timestamp, Zoned,
+    civil::{DateTime, Time},
+    tz::{AmbiguousOffset, TimeZone},
+};
 use protocol::time::UnixMillis;
 
 /// The time of an RFC 3339 text.
@@ -64,10 +68,15 @@ pub(crate) fn ahead(time: UnixMillis, now: UnixMillis) -> String {
         }
         _ => clock(time),
     };
+    format!("{said} ({})", remaining(time, now))
+}
+
+/// How long it is until then: `45 min`, `24 h`.
+pub(crate) fn remaining(time: UnixMillis, now: UnixMillis) -> String {
     // To the nearest: a minute less than a day is a day.
     match (time.since(now).as_secs() + 30) / 60 {
-        minutes @ 0..120 => format!("{said} ({minutes} min)"),
-        minutes => format!("{said} ({} h)", (minutes + 30) / 60),
+        minutes @ 0..120 => format!("{minutes} min"),
+        minutes => format!("{} h", (minutes + 30) / 60),
     }
 }
 
@@ -96,15 +105,32 @@ fn with_times(sentence: &str, say: impl Fn(&str) -> Option<String>) -> String {
     sentence.split(' ').map(word).collect::<Vec<_>>().join(" ")
 }
 
+/// The first and last moment at which the clock shows a time. They differ in the hour that daylight saving repeats; a skipped time
+/// means the moment of the change.
+pub(crate) fn occurrences(time: DateTime, zone: &TimeZone) -> Option<[UnixMillis; 2]> {
+    let found = zone.to_ambiguous_timestamp(time);
+    let both = match found.offset() {
+        AmbiguousOffset::Gap { .. } => [zone.following(found.earlier().ok()?).next()?.timestamp(); 2],
+        _ => [found.earlier().ok()?, found.later().ok()?],
+    };
+    let [first, last] = both.map(|at| u64::try_from(at.as_millisecond()).ok().map(UnixMillis));
+    Some([first?, last?])
+}
+
+/// The next moment at which the clock shows a time of day.
+pub(crate) fn next(time: Time, now: &Zoned) -> Option<UnixMillis> {
+    let after = UnixMillis(now.timestamp().as_millisecond().try_into().ok()?);
+    let days = [now.date(), now.date().tomorrow().ok()?].into_iter();
+    days.filter_map(|day| occurrences(day.to_datetime(time), now.time_zone()))
+        .flatten()
+        .find(|at| *at > after)
+}
+
 /// The time that a person means by `14:30` (the next time that a clock shows it), `2 h` or `30 min`. A number alone may mean either.
 pub(crate) fn until(text: &str, now: UnixMillis) -> Option<UnixMillis> {
     let text = text.trim().to_lowercase();
     if let Some((hour, minute)) = text.split_once(':') {
-        let today = local(now)?;
-        let time = jiff::civil::Time::new(hour.parse().ok()?, minute.parse().ok()?, 0, 0).ok()?;
-        let then = today.date().to_datetime(time).to_zoned(today.time_zone().clone()).ok()?;
-        let then = if then > today { then } else { then.tomorrow().ok()? };
-        return u64::try_from(then.timestamp().as_millisecond()).ok().map(UnixMillis);
+        return next(Time::new(hour.parse().ok()?, minute.parse().ok()?, 0, 0).ok()?, &local(now)?);
     }
     let (count, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
     let minutes = match unit.trim() {

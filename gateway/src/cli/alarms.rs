@@ -5,10 +5,12 @@ use std::{collections::BTreeMap, time::Duration};
 use clap::{Args, Subcommand};
 use host::exit::{Exit, Stop};
 use protocol::time::Readable;
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    Common, json, line,
+    Common,
+    ask::{agreed, can_ask, confirm, warn},
+    json, line,
     print::{behind, table},
 };
 use crate::{
@@ -17,7 +19,10 @@ use crate::{
     control::Request,
     sentence::several,
     ward::{
-        alarms::{BACK, LONGEST_SILENCE, Priority, Profile, Range, Sign, State, Times},
+        alarms::{
+            BACK, Condition, LONGEST_SILENCE, Level, LimitRisk, Priority, Profile, Range, Reminders, Sign,
+            State, Times,
+        },
         view::{AlarmView, EcgView, EpisodeView, LimitsView, RuleView, ShiftsView},
     },
     when,
@@ -73,6 +78,12 @@ pub enum AlarmVerb {
         /// After so long a patient's message without an answer is an alarm of low priority; at most 7d.
         #[arg(long, value_parser = parse_duration)]
         question: Option<Duration>,
+        /// Remind the owner of an accepted high-priority alarm after this time; at most 1h.
+        #[arg(long, value_parser = parse_duration)]
+        remind_high: Option<Duration>,
+        /// The same for medium priority; at most 4h.
+        #[arg(long, value_parser = parse_duration)]
+        remind_medium: Option<Duration>,
     },
     /// Somebody meant an alert.
     #[command(external_subcommand)]
@@ -213,7 +224,7 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
             }
             line(if csv { ecg_table(episode.ecg.as_ref())? } else { shown(&episode) }.trim_end())
         }
-        AlarmVerb::Times { common, next, all, nobody, no_data, question } => {
+        AlarmVerb::Times { common, next, all, nobody, no_data, question, remind_high, remind_medium } => {
             let mut times: Times = common.ask(&Request::AlarmTimes { times: None }).await?;
             let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
             let mut is_new = false;
@@ -228,9 +239,20 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
                     (*kept, is_new) = (ms(typed), true);
                 }
             }
+            let mut reminders: Result<Reminders, _> =
+                common.ask(&Request::AlarmReminders { reminders: None }).await;
+            if remind_high.or(remind_medium).is_some() {
+                let old = reminders?;
+                let new = Reminders {
+                    remind_high_ms: remind_high.map_or(old.remind_high_ms, ms),
+                    remind_medium_ms: remind_medium.map_or(old.remind_medium_ms, ms),
+                };
+                reminders = Ok(common.ask(&Request::AlarmReminders { reminders: Some(new) }).await?);
+            }
             if is_new {
                 times = common.ask(&Request::AlarmTimes { times: Some(times) }).await?;
             }
+            let times = AllTimes { times, reminders: reminders.ok() };
             if common.json { json(&times) } else { line(&said_times(&times)) }
         }
         AlarmVerb::Other(words) => {
@@ -311,7 +333,16 @@ fn ecg_table(ecg: Option<&EcgView>) -> Result<String, Stop> {
     Ok(table)
 }
 
-fn said_times(times: &Times) -> String {
+#[derive(Serialize)]
+struct AllTimes {
+    #[serde(flatten)]
+    times: Times,
+    /// An older gateway has none.
+    #[serde(flatten)]
+    reminders: Option<Reminders>,
+}
+
+fn said_times(AllTimes { times, reminders }: &AllTimes) -> String {
     let time = |ms: u64| Readable(Duration::from_millis(ms)).to_string();
     let Times { next_ms, all_ms, nobody_ms, unwatched_ms, question_ms } = *times;
     let rows = [
@@ -319,13 +350,27 @@ fn said_times(times: &Times) -> String {
         (time(all_ms), "everybody is asked".into()),
         (time(nobody_ms), "all screens say that NOBODY ANSWERS".into()),
         (time(unwatched_ms), "a patient is without monitoring: an alarm of high priority".into()),
+        (time(unwatched_ms / 2), "one vital sign is not measured: an alarm of low priority".into()),
+        (
+            time(unwatched_ms.saturating_mul(2)),
+            "it is still not measured: an alarm of medium priority".into(),
+        ),
         (time(question_ms), "a patient's message has no answer: an alarm of low priority".into()),
-        ("10 s".into(), "at most, until a device, computer or gateway that is gone is missed".into()),
-        (Readable(BACK).to_string(), "a value is well back within its limits: its alarm is over".into()),
+        ("10 s".into(), "at most, until a device or gateway that is gone is missed".into()),
+        (
+            Readable(Condition::ComputerLost.held()).to_string(),
+            "a patient's computer stays off: an alarm of low priority".into(),
+        ),
+        (Readable(BACK).to_string(), "a value is well back within its limits: it has recovered".into()),
         (Readable(LONGEST_SILENCE).to_string(), "the longest silence".into()),
     ];
     let rows = rows.map(|(time, what): (String, String)| [time, what]);
-    table(["AFTER", "WHAT"], rows.into_iter())
+    let reminders =
+        reminders.iter().flat_map(|all| [(all.remind_high_ms, "high"), (all.remind_medium_ms, "medium")]);
+    let reminders = reminders.map(|(ms, priority)| {
+        [time(ms), format!("an accepted {priority} alarm lasts: its owner is reminded")]
+    });
+    table(["AFTER", "WHAT"], rows.into_iter().chain(reminders))
         + "how long a value is beyond its limit first: gateway limits PATIENT"
 }
 
@@ -341,10 +386,52 @@ pub(super) async fn silence(common: &Common, time: Duration) -> Result<(), Stop>
     common.print(&Request::Silence { time_ms }, said).await.map(drop)
 }
 
-pub(super) async fn limits(common: &Common, patient: String, typed: &TypedLimits) -> Result<(), Stop> {
-    let own = Some(typed.own()).filter(|own| !own.is_empty());
-    let request = Request::Limits { patient, profile: typed.profile, own };
-    common.print(&request, said_limits).await.map(drop)
+pub(super) async fn limits(
+    common: &Common,
+    patient: String,
+    typed: &TypedLimits,
+    yes: bool,
+) -> Result<(), Stop> {
+    let (profile, own) = (typed.profile, typed.own());
+    if profile.is_some() || !own.is_empty() {
+        let preview = Request::PreviewLimits { patient: patient.clone(), profile, own: own.clone() };
+        // An older gateway has no preview. The change itself reports any other error.
+        if let Ok(LimitsView { mut limits, .. }) = common.ask(&preview).await {
+            limits.retain(|sign, _| profile.is_some() || own.contains_key(sign));
+            let risks: Vec<String> = limits.iter().filter_map(risk).collect();
+            confirm(yes, &risks, &format!("Set these limits for {patient}?"))?;
+        }
+    }
+    let own = Some(own).filter(|own| !own.is_empty());
+    common.print(&Request::Limits { patient, profile, own }, said_limits).await.map(drop)
+}
+
+fn risk((sign, rule): (&Sign, &RuleView)) -> Option<String> {
+    let why = match rule.risk? {
+        LimitRisk::Off => "no value raises an alarm",
+        LimitRisk::AlarmsWhenHealthy => "a healthy adult's value raises an alarm",
+        _ => "a value that is dangerous for most adults raises no alarm, or no urgent one",
+    };
+    Some(format!("{} {}: {why}", sign.label(), rule.range))
+}
+
+/// Offers the SpO2 limits that match scale 2 of NEWS2, unless the patient has their own.
+pub(super) async fn offer_scale_2_limits(common: &Common, patient: String) -> Result<(), Stop> {
+    let request = |own| Request::Limits { patient: patient.clone(), profile: None, own };
+    let current = common.ask::<LimitsView>(&request(None)).await;
+    if current.is_ok_and(|view| view.limits.get(&Sign::SpO2).is_some_and(|rule| rule.own)) {
+        return Ok(());
+    }
+    let range = Range { low: Some(Level::of(88.0)), high: Some(Level::of(92.0)) };
+    let question =
+        || format!("Set the SpO2 alarm limits to {range} too? Higher values then alarm, also on air.");
+    if can_ask() && !common.json && agreed(false, question).is_ok() {
+        return common.print(&request(Some([(Sign::SpO2, Some(range))].into())), said_limits).await.map(drop);
+    }
+    warn(&format!(
+        "the SpO2 alarm limits are unchanged. To match scale 2: gateway limits {patient} --spo2 {range}"
+    ));
+    Ok(())
 }
 
 fn said_limits(view: &LimitsView) -> String {
@@ -352,13 +439,17 @@ fn said_limits(view: &LimitsView) -> String {
     let rows = view.limits.iter().map(|(sign, rule)| {
         let RuleView { range, own, held_ms, held_barely_ms, far, held_far_ms, .. } = rule;
         let far = far.map_or_else(|| "-".into(), |far| format!("{far} for {}", seconds(*held_far_ms)));
-        let own = if *own { "own" } else { "" };
+        let own = [own.then_some("own"), rule.risk.map(|_| "RISKY")]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>()
+            .join(" ");
         let held = match (*held_ms, *held_barely_ms) {
             (0, _) => "-".into(),
             (held, barely) if barely > held => format!("{} (barely: {})", seconds(held), seconds(barely)),
             (held, _) => seconds(held),
         };
-        [sign.label().into(), range.to_string(), held, far, own.into()]
+        [sign.label().into(), range.to_string(), held, far, own]
     });
     let count = view.limits.values().filter(|rule| rule.own).count();
     let own =
@@ -379,7 +470,7 @@ mod tests {
         let heart = said.lines().find(|line| line.starts_with("HR")).unwrap();
         assert_eq!(
             heart.split_whitespace().collect::<Vec<_>>().join(" "),
-            "HR 45.. 10 s (barely: 60 s) 35.. for 5.0 s own"
+            "HR 45.. 10 s (barely: 60 s) 35.. for 5.0 s own RISKY"
         );
         assert!(said.ends_with("rules: standard, 1 limit of the patient's own"), "{said}");
     }

@@ -12,8 +12,9 @@ use tokio::time::timeout;
 
 use super::Common;
 use crate::{
+    console::bed::alarm_warnings,
     control::Request,
-    ward::view::{AlertReport, PatientView, PersonView},
+    ward::view::{AlarmView, AlertReport, PatientView, PersonView},
 };
 
 /// Asks whether to go on. Without a terminal, as over `ssh`, nobody can answer, and it takes `--yes`.
@@ -39,6 +40,25 @@ pub(super) fn agreed(yes: bool, question: impl FnOnce() -> String) -> Result<(),
 /// As [`agreed`], for what a missing flag must not hold up, such as revoking a stolen device: a script has said yes by calling.
 pub(super) fn not_declined(yes: bool, question: impl FnOnce() -> String) -> Result<(), Stop> {
     agreed(yes || !can_ask(), question)
+}
+
+/// Prints a warning on standard error.
+pub(super) fn warn(text: &str) {
+    writeln!(io::stderr(), "warning: {}", host::plain::shown(text)).ok();
+}
+
+/// Prints the warnings. If there are any, a terminal asks the question; a script continues.
+pub(super) fn confirm(yes: bool, warnings: &[String], question: &str) -> Result<(), Stop> {
+    warnings.iter().for_each(|warning| warn(warning));
+    not_declined(yes || warnings.is_empty(), || host::plain::shown(question))
+}
+
+/// Warnings about a patient's open alarms. A caller who may not see alarms gets none.
+pub(super) async fn open_alarms(common: &Common, patient: &str) -> Vec<String> {
+    let mut alarms: Vec<AlarmView> =
+        common.ask(&Request::Alarms { past: None, patient: None }).await.unwrap_or_default();
+    alarms.retain(|alarm| alarm.patient.as_deref() == Some(patient));
+    alarm_warnings(&alarms, Duration::ZERO)
 }
 
 /// Asks on a terminal for a text; Enter alone means `usual`.

@@ -2,21 +2,23 @@
 
 use host::{Clock, command_line::parse_duration};
 use jiff::{
-    Timestamp, ToSpan, Zoned,
+    Timestamp, Zoned,
     civil::{Date, DateTime, Time},
     fmt::strtime,
     tz::TimeZone,
 };
 use protocol::time::UnixMillis;
 
+use crate::when;
+
 /// A time that was typed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
     /// When, or the last time that it was that time of the day.
     pub at: UnixMillis,
-    /// The next time that it is, if only a time of the day was typed.
+    /// The next time that it is, if only a time of the day was typed, or if daylight saving repeats it.
     pub next: Option<UnixMillis>,
-    /// When it is over: the next midnight if only a day was typed, else `at`.
+    /// When it is over: the next midnight if only a day was typed, the repetition of a repeated time, else `at`.
     pub end: UnixMillis,
 }
 
@@ -48,33 +50,31 @@ pub(super) fn parse_end(text: &str) -> Result<UnixMillis, String> {
 }
 
 fn moment(text: &str, now: &Zoned) -> Option<Moment> {
-    let zone = now.time_zone().clone();
-    let here = |time: DateTime| Some(time.to_zoned(zone.clone()).ok()?.timestamp());
+    let here = |time: DateTime| when::occurrences(time, now.time_zone());
     let millis = |time: Timestamp| u64::try_from(time.as_millisecond()).ok().map(UnixMillis);
+    let present = millis(now.timestamp())?;
     if let Some(time) = time_of_day(text) {
-        let on =
-            |days: i8| millis(here(now.date().checked_add(i32::from(days).days()).ok()?.to_datetime(time))?);
-        let is_past = on(0)? <= millis(now.timestamp())?;
-        let last = if is_past { 0 } else { -1 };
-        return Some(Moment { at: on(last)?, next: on(last + 1), end: on(last)? });
+        let days = [now.date(), now.date().yesterday().ok()?].into_iter();
+        let [at, end] = days.filter_map(|day| here(day.to_datetime(time))).find(|[at, _]| *at <= present)?;
+        return Some(Moment { at, next: when::next(time, now), end });
     }
     if let Some(day) = if text == "yesterday" { now.date().yesterday().ok() } else { date(text) } {
-        let begin = |day: Date| millis(here(day.into())?);
+        let begin = |day: Date| here(day.into()).map(|[first, _]| first);
         return Some(Moment { at: begin(day)?, next: None, end: begin(day.tomorrow().ok()?)? });
     }
     let found = if let Ok(ago) = parse_duration(&text.replace(' ', "")) {
         now.timestamp().checked_sub(ago).ok()?
     } else if let Ok(exact) = text.parse::<Timestamp>() {
         exact
-    } else if let Some((day, time)) = text.split_once([' ', 'T']) {
-        here(date(day)?.to_datetime(time_of_day(time.trim())?))?
     } else {
-        return None;
+        let (day, time) = text.split_once([' ', 'T'])?;
+        let [at, end] = here(date(day)?.to_datetime(time_of_day(time.trim())?))?;
+        return Some(Moment { at, next: (at..end).contains(&present).then_some(end), end });
     };
     millis(found).map(|at| Moment { at, next: None, end: at })
 }
 
-fn time_of_day(text: &str) -> Option<Time> {
+pub(super) fn time_of_day(text: &str) -> Option<Time> {
     let padded = if text.as_bytes().get(1) == Some(&b':') { format!("0{text}") } else { text.to_owned() };
     padded
         .contains(':')
@@ -150,5 +150,22 @@ mod tests {
         assert_eq!(between("22:00", "6:00"), at("2026-12-21T05:00:00Z"));
         assert_eq!(between("2026-12-20", "6:00"), at("2026-12-21T05:00:00Z"));
         assert_eq!(typed("6:00").after(None), at("2026-12-21T05:00:00Z"));
+    }
+
+    #[test]
+    fn daylight_saving_never_lengthens_a_standby() {
+        for (now, typed, end) in [
+            ("2026-10-25T00:10:00Z", "2:30", "2026-10-25T00:30:00Z"),
+            ("2026-10-25T00:50:00Z", "2:30", "2026-10-25T01:30:00Z"),
+            ("2026-10-25T01:10:00Z", "2:30", "2026-10-25T01:30:00Z"),
+            ("2026-10-25T00:10:00Z", "2026-10-25 2:30", "2026-10-25T00:30:00Z"),
+            ("2026-10-25T01:10:00Z", "2026-10-25 2:30", "2026-10-25T01:30:00Z"),
+            ("2026-03-29T00:45:00Z", "2:30", "2026-03-29T01:00:00Z"),
+            ("2026-03-29T21:00:00Z", "2:30", "2026-03-30T00:30:00Z"),
+        ] {
+            let now = now.parse::<Timestamp>().unwrap().in_tz("Europe/Berlin").unwrap();
+            let found = moment(typed, &now).unwrap();
+            assert_eq!(found.next.unwrap_or(found.at), at(end), "{typed} at {now}");
+        }
     }
 }

@@ -58,7 +58,8 @@ pub(super) async fn news2(common: &Common, what: Option<String>, scale: Option<u
     match (what, scale) {
         (Some(path), None) if is_table(&path) => of_table(&path, common.json),
         (Some(patient), Some(scale)) => {
-            common.print(&Request::OxygenScale { patient, scale }, whole).await.map(drop)
+            let score = common.print(&Request::OxygenScale { patient, scale }, whole).await?;
+            if scale == 2 { super::alarms::offer_scale_2_limits(common, score.patient).await } else { Ok(()) }
         }
         (None, Some(_)) => {
             Err(Stop::new(Exit::Usage, "say for whom, for example: gateway news2 P001 --scale 2"))
@@ -107,6 +108,9 @@ const OBSERVED: usize = 5;
 fn whole(score: &News2View) -> String {
     let id = &score.patient;
     let who = score.name.as_ref().map_or_else(|| id.clone(), |name| format!("{name} ({id})"));
+    if score.child {
+        return format!("{who}: {}{}", score.response, observations(score));
+    }
     let trend = score.trend.map_or_else(String::new, |trend| format!(" {}", trend.arrow()));
     let stands = match (score.total, score.shown) {
         (Some(total), _) => format!("{total}{trend}"),
@@ -138,6 +142,11 @@ fn whole(score: &News2View) -> String {
         let flags: Vec<&str> = score.missing.iter().map(|part| flag(*part)).collect();
         said += &format!("\nto complete it: gateway observe {id} {}", flags.join(" "));
     }
+    said + &observations(score)
+}
+
+/// The last observations as a table; a child's have no score.
+fn observations(score: &News2View) -> String {
     let before = score.observed.iter().take(OBSERVED).map(|observed| {
         let (total, what) = match (&observed.withdrawn_by, &observed.observation) {
             (Some(name), what) => ("--".into(), format!("WITHDRAWN by {name}: {what}")),
@@ -147,11 +156,17 @@ fn whole(score: &News2View) -> String {
         };
         [observed.number.to_string(), when::exactly(&observed.time), total, what, observed.by.clone()]
     });
-    if before.len() > 0 {
-        said += &format!("\n\n{}", table(["NO.", "OBSERVED", "SCORE", "", "BY"], before));
-        said += &format!("\none that was a mistake: gateway observe {id} --withdraw NUMBER");
-    }
-    said
+    let head = ["NO.", "OBSERVED", "SCORE", "", "BY"];
+    let table = match before.len() {
+        0 => return String::new(),
+        _ if score.child => table(without_score(head), before.map(without_score)),
+        _ => table(head, before),
+    };
+    format!("\n\n{table}\none that was a mistake: gateway observe {} --withdraw NUMBER", score.patient)
+}
+
+fn without_score<T>([number, time, _, what, by]: [T; 5]) -> [T; 4] {
+    [number, time, what, by]
 }
 
 fn all(scores: &[News2View]) -> String {

@@ -8,16 +8,21 @@ use protocol::time::UnixMillis;
 
 use super::{
     Common,
-    ask::{agreed, last_alerts, people},
+    ask::{agreed, last_alerts, open_alarms, people, warn},
     line,
     moment::parse_end,
     print::table,
+    standby::{self, UntilForm},
 };
 use crate::{
     console::bed::{Bed, still_open},
     control::Request,
     person::Details,
-    ward::view::{ClinicView, PatientView, PersonView, WearableView},
+    ward::{
+        alarms::Sign,
+        observing::is_child,
+        view::{ClinicView, PatientView, PersonView, WearableView},
+    },
     when,
 };
 
@@ -74,12 +79,18 @@ pub enum PatientVerb {
         common: Common,
         /// Who.
         patient: String,
+        /// How the end was written.
+        #[command(flatten)]
+        form: UntilForm,
         /// The end: 2h (from now), 16:00, "2026-12-22 08:00"; at most 7 days.
         #[arg(long, value_name = "T", value_parser = parse_end, required_unless_present = "end")]
         until: Option<UnixMillis>,
         /// End it now.
         #[arg(long, conflicts_with = "until")]
         end: bool,
+        /// Do not ask about open alarms or a distant time of day.
+        #[arg(long)]
+        yes: bool,
     },
     /// A patient leaves: the bed is free, and their computer and wearables may not connect any more. What was measured stays.
     Discharge {
@@ -106,6 +117,23 @@ pub enum PatientVerb {
         #[command(flatten)]
         common: Common,
     },
+    /// Mark a vital sign as no longer monitored: its absence raises no alarm until a device measures it again.
+    Unmonitor {
+        /// Which gateway.
+        #[command(flatten)]
+        common: Common,
+        /// Who.
+        patient: String,
+        /// hr, spo2, resp, temp, sys, dia, map or etco2.
+        #[arg(value_parser = parse_sign)]
+        sign: Sign,
+    },
+}
+
+fn parse_sign(text: &str) -> Result<Sign, &'static str> {
+    let is_named =
+        |sign: &Sign| [sign.label(), sign.name()].iter().any(|name| name.eq_ignore_ascii_case(text));
+    Sign::ALL.into_iter().find(is_named).ok_or("use hr, spo2, resp, temp, sys, dia, map or etco2")
 }
 
 /// What the clinic knows of a patient beside the name.
@@ -148,12 +176,25 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
             common,
             Request::EditPatient { patient, person: Details { room: room.or(to), ..Details::default() } },
         ),
-        PatientVerb::Standby { common, patient, until, .. } => {
-            (common, Request::Standby { patient, until_ms: until.map(|until| until.0) })
+        PatientVerb::Standby { common, patient, form, until, yes, .. } => {
+            let request = standby::request(&common, patient, until, form, yes).await?;
+            (common, request)
+        }
+        PatientVerb::Unmonitor { common, patient, sign } => {
+            let text = |signs: &Vec<Sign>| {
+                let labels: Vec<&str> = signs.iter().map(|sign| sign.label()).collect();
+                format!("not monitored until a device measures it again: {}", labels.join(", "))
+            };
+            return common.print(&Request::Unmonitor { patient, sign }, text).await.map(drop);
         }
         PatientVerb::Discharge { common, patient, yes } => {
+            let person: Result<PersonView, _> =
+                common.ask(&Request::Person { patient: patient.clone() }).await;
+            if let Ok(person) = &person {
+                open_alarms(&common, &person.id).await.iter().for_each(|warning| warn(warning));
+            }
             if !yes {
-                let question = consequences(&common, &patient).await?;
+                let question = consequences(&common, &person?).await?;
                 agreed(false, || question)?;
             }
             (common, Request::Discharge { patient })
@@ -167,6 +208,13 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
     };
     let is_new = matches!(request, Request::Admit { .. });
     let person = common.print(&request, |person: &PersonView| about(person)).await?;
+    let sets_age = is_new || matches!(&request, Request::EditPatient { person, .. } if person.born.is_some());
+    if sets_age && is_child(person.born.as_deref(), host::Clock::start().now().wall) {
+        warn(&format!(
+            "this patient is a child, and the default alarm limits are for adults. Set their own: gateway limits {} --hr LOW..HIGH --resp LOW..HIGH",
+            person.id
+        ));
+    }
     if is_new && !common.json {
         // Entered twice, they would be two beds.
         for other in people(&common).await.unwrap_or_default() {
@@ -179,14 +227,13 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
 }
 
 /// What a discharge means, as a question.
-async fn consequences(common: &Common, patient: &str) -> Result<String, Stop> {
-    let person: PersonView = common.ask(&Request::Person { patient: patient.into() }).await?;
+async fn consequences(common: &Common, person: &PersonView) -> Result<String, Stop> {
     let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
     let beds: Vec<PatientView> = common.ask(&Request::Patients {}).await?;
     let bed = beds.iter().find(|bed| bed.id == person.id).map(|bed| Bed::new(bed, Duration::ZERO));
     let mut lines =
         still_open(&person.id, bed.as_ref(), &last_alerts(common).await, host::Clock::start().now().wall);
-    lines.push(format!("Discharge {}?", who(&person)));
+    lines.push(format!("Discharge {}?", who(person)));
     let mut question = lines.join("\n");
     if person.has_computer {
         question += " Their computer gets no messages any more.";
@@ -240,7 +287,7 @@ async fn show(common: &Common, patient: &str) -> Result<(), Stop> {
 }
 
 /// `Patient C (P003)`.
-fn who(person: &PersonView) -> String {
+pub(super) fn who(person: &PersonView) -> String {
     person.name.as_ref().map_or_else(|| person.id.clone(), |name| format!("{name} ({})", person.id))
 }
 
@@ -255,7 +302,10 @@ fn about(person: &PersonView) -> String {
         (Some(when), _) => {
             format!(", discharged {}; any computer or wearable of theirs is revoked", when::exactly(when))
         }
-        (None, Some(until)) => format!(", on standby until {}", when::exactly(until)),
+        (None, Some(until)) => {
+            let left = when::parsed(until).map(|end| when::remaining(end, host::Clock::start().now().wall));
+            format!(", on standby until {} (for {})", when::exactly(until), left.unwrap_or_default())
+        }
         (None, None) => String::new(),
     };
     let hint = if person.discharged.is_none() && !person.has_computer && person.wearables.is_empty() {

@@ -178,6 +178,9 @@ pub enum Verb {
         /// From now on.
         #[command(flatten)]
         limits: TypedLimits,
+        /// Set risky limits without asking.
+        #[arg(long)]
+        yes: bool,
     },
     /// Write down what you observed of a patient and no device measures; the early warning score needs it.
     Observe {

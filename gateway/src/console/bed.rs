@@ -14,7 +14,7 @@ use super::names;
 use crate::{
     sentence,
     ward::{
-        alarms::{self, Condition, Priority, State},
+        alarms::{self, Condition, Latch, Priority, State},
         event::{NO_BEAT, QuantityView},
         view::{self, AlarmView, AlertKind, AlertReport, PatientView, Without},
     },
@@ -135,7 +135,7 @@ impl Number {
         }
     }
 
-    /// `72`, `96*` for a pulse, `36.6~` over an insecure link, `86!` beyond its limit, `290?` for what cannot be, `--` for nothing.
+    /// `72`, `96*` for a pulse, `36.6~` over an insecure link, `86!` beyond its limit, `290?` for a doubtful value, `--` for nothing.
     pub(crate) fn short(&self) -> String {
         let mark = match (self.is_plausible, self.is_pulse) {
             (false, _) => "?",
@@ -174,8 +174,16 @@ impl Word {
     /// `later`: how long ago the gateway told of it.
     pub(crate) fn of(alarm: &AlarmView, later: Duration) -> Self {
         let owner = alarm.owner.as_deref().map(names::owner);
+        let text = match alarm.course.latch.zip(when::parsed(&alarm.since)) {
+            None | Some((Latch::Undated, _)) => alarm.text.clone(),
+            Some((_, began)) => format!(
+                "at {} {}",
+                when::moment(began, began + Duration::from_millis(alarm.for_ms)),
+                alarm.text
+            ),
+        };
         let terse = match alarm.condition {
-            _ if alarm.state == State::Latched => harmless(&alarm.text),
+            _ if alarm.state == State::Latched => harmless(&text),
             Condition::TooLow(sign) => format!("{} low", sign.label()),
             Condition::TooHigh(sign) => format!("{} high", sign.label()),
             condition => condition.said(),
@@ -187,13 +195,14 @@ impl Word {
             calls: Some(alarm.priority).filter(|priority| *priority > Priority::Low),
             terse,
             ends: if is_answered { ", ends by itself within 15 min" } else { "" },
-            ..Self::new(&alarm.text, alarm.lasts(later))
+            ..Self::new(&text, alarm.lasts(later))
         }
     }
 
     /// The same, also for how long where only whoever should come needs to know it.
     pub(crate) fn of_call(alarm: &AlarmView, later: Duration) -> Self {
-        let matters = alarm.priority >= Priority::Medium && alarm.state != State::Latched;
+        let matters =
+            alarm.priority >= Priority::Medium && alarm.state != State::Latched && !alarm.course.settling;
         let lasts = matters.then(|| Duration::from_millis(alarm.for_ms) + later);
         let word = Self::of(alarm, later);
         Self { lasts: word.lasts.or(lasts), ..word }
@@ -240,7 +249,7 @@ impl Word {
 pub(crate) struct Bed<'a> {
     pub(crate) patient: &'a PatientView,
     /// How long ago the gateway said all this.
-    later: Duration,
+    pub(super) later: Duration,
 }
 
 impl<'a> Bed<'a> {
@@ -289,9 +298,14 @@ impl<'a> Bed<'a> {
 
     /// How urgent the alarm is that a number is in now, taken or not.
     pub(super) fn alarm_of(&self, sign: Sign) -> Option<Priority> {
-        let beyond = [Condition::TooLow(sign.judged()), Condition::TooHigh(sign.judged())];
-        let needs = self.patient.needs.iter().filter(|need| need.state != State::Latched);
-        needs.filter(|need| beyond.contains(&need.condition)).map(|need| need.priority).max()
+        self.limit_alarm(|found| found == sign.judged())
+    }
+
+    /// The highest priority among the ongoing limit alarms of some signs.
+    pub(super) fn limit_alarm(&self, is_meant: impl Fn(alarms::Sign) -> bool) -> Option<Priority> {
+        let needs =
+            self.patient.needs.iter().filter(|need| need.state != State::Latched && !need.course.settling);
+        needs.filter(|need| matches!(need.condition, Condition::TooLow(sign) | Condition::TooHigh(sign) if is_meant(sign))).map(|need| need.priority).max()
     }
 
     /// What needs somebody, the most urgent first, or why there are no numbers.
@@ -310,12 +324,6 @@ impl<'a> Bed<'a> {
         let at = if self.priority().is_some() { words.len() } else { 0 };
         words.splice(at..at, self.question(now));
         words
-    }
-
-    /// Each alarm that calls somebody, as a warning to whoever is about to end the watching.
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
-        let urgent = self.patient.needs.iter().filter(|need| need.priority > Priority::Low);
-        urgent.map(|need| format!("ALARM at this moment: {}", Word::of(need, self.later).whole()))
     }
 
     /// That the patient waits for an answer, as long as no alarm says so.
@@ -370,7 +378,8 @@ impl<'a> Bed<'a> {
         let number = Number::of(sign, |name| self.quantity(name));
         if number.value.is_some() || number.why_not.is_some() {
             let is_beyond = number.value.is_some() && self.patient.beyond.contains(&sign.judged());
-            return Number { is_beyond, ..number };
+            // The gateway compares only possible values with limits, however extreme they are.
+            return Number { is_beyond, is_plausible: number.is_plausible || is_beyond, ..number };
         }
         // The others may be new; this one is too old to be shown.
         let is_it = |name: &str| sign.quantities().any(|known| known == name);
@@ -380,14 +389,26 @@ impl<'a> Bed<'a> {
     }
 }
 
-/// All that is open for a patient, for whoever is about to discharge them; the most urgent first.
+/// Names the high and medium alarms before a change that stops monitoring. `later`: the age of this list.
+pub(crate) fn alarm_warnings(alarms: &[AlarmView], later: Duration) -> Vec<String> {
+    let urgent = || alarms.iter().filter(|alarm| alarm.priority > Priority::Low);
+    let latch = urgent()
+        .any(|alarm| alarm.owner.is_none())
+        .then(|| "Unanswered alarms stay latched until they are accepted.".into());
+    urgent()
+        .map(|alarm| format!("ALARM at this moment: {}", Word::of(alarm, later).whole()))
+        .chain(latch)
+        .collect()
+}
+
+/// What is open at a discharge besides [`alarm_warnings`], the most urgent first.
 pub(crate) fn still_open(
     id: &str,
     bed: Option<&Bed<'_>>,
     alerts: &[AlertReport],
     now: UnixMillis,
 ) -> Vec<String> {
-    let mut open: Vec<String> = bed.iter().flat_map(|bed| bed.warnings()).collect();
+    let mut open: Vec<String> = Vec::new();
     let since = bed.and_then(|bed| bed.patient.question_since.as_deref());
     open.extend(
         since.map(|since| format!("Their message of {} is NOT ANSWERED.", when::shortly(since, now))),

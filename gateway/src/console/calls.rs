@@ -37,6 +37,20 @@ impl Calls {
         self.list.alarms.iter().filter(|alarm| alarm.owner.is_none() && alarm.priority >= Priority::Medium)
     }
 
+    /// Accepted high-priority alarms: the danger lasts, so they stay in the banner and the count.
+    pub(super) fn accepted_high(&self) -> impl Iterator<Item = &AlarmView> {
+        self.list.alarms.iter().filter(|alarm| alarm.owner.is_some() && alarm.priority == Priority::High)
+    }
+
+    /// `2 ALARMS`, if there are any.
+    pub(super) fn count(&self) -> Option<String> {
+        match self.untaken().chain(self.accepted_high()).count() {
+            0 => None,
+            1 => Some("1 ALARM".into()),
+            count => Some(format!("{count} ALARMS")),
+        }
+    }
+
     /// Whether alarms are taken by people with names.
     pub(super) fn have_names(&self) -> bool {
         self.list.staff.values().any(|role| role.is_clinical())
@@ -125,11 +139,13 @@ impl State {
         self.call(list, now);
     }
 
-    /// The alarm in the line, which keys are about: the most urgent that nobody has taken, in an opened bed its own.
+    /// The alarm in the line, which keys are about: the most urgent that nobody has taken, in an opened bed its own. A low one
+    /// never replaces an accepted high one.
     pub(super) fn in_line(&self) -> Option<&AlarmView> {
         let open = self.open_bed().map(|(patient, _)| patient);
         let alarms = &self.calls.list.alarms;
-        let mut untaken = alarms.iter().filter(|alarm| alarm.owner.is_none());
+        let least = self.calls.accepted_high().next().map_or(Priority::Low, |_| Priority::Medium);
+        let mut untaken = alarms.iter().filter(|alarm| alarm.owner.is_none() && alarm.priority >= least);
         let own = untaken.clone().find(|alarm| open.is_some() && alarm.patient.as_deref() == open);
         own.or_else(|| untaken.next()).or_else(|| alarms.first())
     }
@@ -160,7 +176,13 @@ impl State {
     /// Where somebody has to go: `room 12, Anna Berg`.
     pub(super) fn whereto(&self, alarm: &AlarmView) -> (Option<String>, String) {
         let Some(id) = alarm.patient.as_deref() else { return (None, "the gateway".into()) };
-        (self.patient(id).and_then(names::room), harmless(self.names.get(id)))
+        match self.patient(id) {
+            Some(patient) => (names::room(patient), harmless(self.names.get(id))),
+            None => (
+                alarm.room.as_deref().and_then(names::room_label),
+                harmless(alarm.name.as_deref().unwrap_or_else(|| self.names.get(id))),
+            ),
+        }
     }
 
     /// What is asked before somebody does this.

@@ -3,7 +3,7 @@
 use protocol::vitals::KnownQuantity;
 
 use super::bed::{Bed, Number};
-use crate::ward::event::QuantityView;
+use crate::ward::{alarms::Sign, event::QuantityView};
 
 /// What the anomaly score is, and is not.
 pub(crate) const ABOUT_ANOMALY: &str =
@@ -61,7 +61,10 @@ impl Bed<'_> {
     }
 
     pub(crate) fn pressure(&self) -> Number {
-        pressure(|name| self.quantity(name))
+        let mut measured = self.patient.monitoring.spot.iter().filter(|spot| spot.by.is_none());
+        let is_beyond = measured.any(|spot| spot.sign.is_pressure() && spot.beyond)
+            || self.limit_alarm(Sign::is_pressure).is_some();
+        Number { is_beyond, ..pressure(|name| self.quantity(name)) }
     }
 
     pub(crate) fn anomaly(&self) -> Option<String> {

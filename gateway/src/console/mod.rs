@@ -16,6 +16,7 @@ mod input;
 mod link;
 mod lists;
 mod messages;
+mod monitoring;
 mod names;
 pub mod observed;
 pub(crate) mod pairing;

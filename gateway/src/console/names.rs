@@ -87,7 +87,11 @@ pub(super) fn bare(patient: &PatientView) -> String {
 
 /// Where somebody lies: `room 12`, or as it was entered where that is a name.
 pub(super) fn room(patient: &PatientView) -> Option<String> {
-    let room = harmless(patient.room.as_deref()?).trim().to_owned();
+    room_label(patient.room.as_deref()?)
+}
+
+pub(super) fn room_label(room: &str) -> Option<String> {
+    let room = harmless(room).trim().to_owned();
     let is_number = room.starts_with(|c: char| c.is_ascii_digit()) || !room.contains(' ');
     let said = if is_number { format!("room {room}") } else { room.clone() };
     Some(said).filter(|_| !room.is_empty())

@@ -1,9 +1,10 @@
 //! The ward in sentences: what happens, what begins and ends to need somebody, and how every bed is when somebody presses Enter. In the
 //! words of the screen.
 
+mod alarms;
 mod talk;
 
-use std::{collections::BTreeMap, io, time::Duration};
+use std::{io, time::Duration};
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use host::plain::{Lines, Teller, print};
@@ -22,10 +23,7 @@ use super::{
 use crate::{
     happening::Happening,
     sentence,
-    ward::{
-        alarms::{Priority, Step},
-        view::PatientView,
-    },
+    ward::{alarms::Step, view::PatientView},
 };
 
 const KEYS: &str = "Press Enter to hear how every bed is. Typed with Enter, a takes the most urgent alarm, r passes it on, s silences \
@@ -35,9 +33,6 @@ const KEYS: &str = "Press Enter to hear how every bed is. Typed with Enter, a ta
 /// How long a sentence waits for the names in it.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Something that needs somebody: whose it is, and what, without what changes while it lasts.
-type Trouble = (String, String);
-
 /// What was said, and who types.
 pub(super) struct Plain {
     lines: Lines,
@@ -45,8 +40,9 @@ pub(super) struct Plain {
     /// Happenings that were told, and since when others wait for names.
     told: usize,
     waits: Option<Monotonic>,
-    /// What needs somebody, in words, and since when it was said.
-    troubles: BTreeMap<Trouble, (String, Monotonic)>,
+    alarms: alarms::Announcer,
+    /// The announced outage of the gateway, and since when.
+    outage: Option<(&'static str, Monotonic)>,
     /// What the last line led to is said.
     answers: bool,
     /// Whether something was asked that waits for a line.
@@ -63,7 +59,8 @@ impl Plain {
             teller: Teller::default(),
             told: 0,
             waits: None,
-            troubles: BTreeMap::new(),
+            alarms: alarms::Announcer::default(),
+            outage: None,
             answers: true,
             asks: false,
             has_begun: false,
@@ -166,49 +163,29 @@ impl Plain {
     }
 
     fn tell_troubles(&mut self, state: &State, now: Now) -> io::Result<()> {
-        let mut troubles: BTreeMap<Trouble, (&str, String)> = BTreeMap::new();
         let deaf = match (state.gone, state.silence(now.mono)) {
             (Some(_), _) => Some("the gateway is not there any more. NOBODY is watched over from here"),
             (None, Some(_)) => Some("the gateway does not answer. What it said before may be old"),
             (None, None) => None,
         };
-        troubles.extend(deaf.map(|said| ((String::new(), said.to_owned()), ("ALARM", said.to_owned()))));
-        for alarm in &state.calls.list.alarms {
-            let loudly = match alarm.priority {
-                Priority::High => "HIGH ALARM",
-                Priority::Medium => "MEDIUM ALARM",
-                Priority::Low => "LOOK",
-            };
-            let patient = alarm.patient.as_deref().and_then(|id| state.patient(id));
-            let whose = patient.map_or_else(|| state.whereto(alarm).1, |patient| placed(state, patient));
-            let said = format!("{whose}: {}{}", Word::of(alarm, Duration::ZERO).brief(), alarm.whence());
-            let trouble = (alarm.patient.clone().unwrap_or_default(), alarm.condition.to_string());
-            troubles.insert(trouble, (loudly, said));
-        }
-        for (_, (said, since)) in self.troubles.extract_if(.., |trouble, _| !troubles.contains_key(trouble)) {
+        if let Some((said, since)) = self.outage.take_if(|(said, _)| Some(*said) != deaf) {
             self.teller.say(now.wall, &format!("OVER after {}: {said}", Readable(now.mono.since(since))))?;
         }
-        for (trouble, (loudly, said)) in troubles {
-            if !self.troubles.contains_key(&trouble) {
-                self.teller.say(now.wall, &format!("{loudly}: {said}"))?;
-                if state.gone.is_some() && deaf == Some(&said) {
-                    print(&way_back(state))?;
-                }
-                self.troubles.insert(trouble, (said, now.mono));
+        if let Some(said) = deaf.filter(|_| self.outage.is_none()) {
+            self.outage = Some((said, now.mono));
+            self.teller.say(now.wall, &format!("ALARM: {said}"))?;
+            if state.gone.is_some() {
+                print(&way_back(state))?;
             }
         }
-        Ok(())
+        self.alarms.news(state, now.mono).iter().try_for_each(|line| self.teller.say(now.wall, line))
     }
 
     /// How every bed is, and who has not read an emergency.
     fn tell_beds(&mut self, state: &State, now: Now) -> io::Result<()> {
         let is_low = |patient: &&PatientView| state.bed(patient, now).rank() == Rank::Low;
         let all = sentence::patients(state.patients.len());
-        let alarms = match state.calls.untaken().count() {
-            0 => String::new(),
-            1 => ", 1 ALARM".into(),
-            count => format!(", {count} ALARMS"),
-        };
+        let alarms = state.calls.count().map_or_else(String::new, |count| format!(", {count}"));
         let look = match state.patients.iter().filter(is_low).count() {
             0 => String::new(),
             count => format!(", {count} to look at"),
@@ -219,6 +196,12 @@ impl Plain {
             let simulated =
                 if state.is_partly_simulated() && bed.is_simulated() { " (SIMULATED)" } else { "" };
             print(&format!("{}{simulated}: {}.", placed(state, patient), said_of(&bed, now)))?;
+        }
+        let has_no_bed = |id: &str| state.patient(id).is_none();
+        for alarm in
+            state.calls.list.alarms.iter().filter(|alarm| alarm.patient.as_deref().is_some_and(has_no_bed))
+        {
+            print(&format!("{}: {}.", state.whereto(alarm).1, Word::of(alarm, state.age(now)).whole()))?;
         }
         let beds = || state.patients.iter().map(|patient| state.bed(patient, now));
         if beds().any(|bed| bed.is_of_hospital()) {
@@ -336,7 +319,7 @@ fn said_of(bed: &Bed<'_>, now: Now) -> String {
             _ => sign.quantity(),
         };
         let doubt = match number {
-            Number { is_plausible: false, .. } => ", which cannot be",
+            Number { is_plausible: false, .. } => " (doubtful)",
             Number { is_beyond: true, .. } => " (beyond its limit)",
             _ => "",
         };
@@ -359,7 +342,9 @@ fn said_of(bed: &Bed<'_>, now: Now) -> String {
     let words = Some(bed.words(now.wall))
         .filter(|words| !words.is_empty() || only.is_some())
         .unwrap_or_else(|| bed.gaps());
-    let words = words.iter().map(Word::whole).collect::<Vec<_>>().join("; ");
+    // Screen readers skip punctuation.
+    let notes = bed.notes().into_iter().map(|note| note.replace('!', " (beyond its limit)"));
+    let words = words.iter().map(Word::whole).chain(notes).collect::<Vec<_>>().join("; ");
     let parts =
         [numbers.join(", "), words, only.unwrap_or_default()].into_iter().filter(|part| !part.is_empty());
     parts.chain(bed.wants_name().then(|| "No name yet".into())).collect::<Vec<_>>().join(". ")

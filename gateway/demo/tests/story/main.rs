@@ -23,6 +23,7 @@ mod central;
 mod central_bad_days;
 mod channels;
 mod clocks;
+mod confirmations;
 mod conformance;
 mod consultation;
 mod copies;

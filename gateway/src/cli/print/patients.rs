@@ -100,7 +100,8 @@ fn below(patients: &[PatientView]) -> String {
         let words = bed(patient).words(now);
         let origin = bed(patient).origin();
         let only = (origin.is_some() && bed(patient).has_only_temperature()).then(|| ONLY_TEMPERATURE.into());
-        let words: Vec<String> = words.iter().map(Word::whole).chain(only).chain(clock).collect();
+        let words: Vec<String> =
+            words.iter().map(Word::whole).chain(bed(patient).notes()).chain(only).chain(clock).collect();
         if !words.is_empty() {
             let alarm =
                 if patient.needs.iter().any(|need| need.priority == Priority::High) { "ALARM " } else { "" };
@@ -162,7 +163,8 @@ fn wide(patients: &[PatientView]) -> String {
         let question = if patient.question_since.is_some() { ", question waits" } else { "" };
         let state = format!("{}{}{question}", computer(patient), clock.unwrap_or_default());
         let name = patient.name.clone().unwrap_or_else(|| "-".into());
-        [patient.id.clone(), name, state, since, newest_vitals(patient)]
+        let vitals = [vec![newest_vitals(patient)], Bed::new(patient, Duration::ZERO).notes()].concat();
+        [patient.id.clone(), name, state, since, vitals.join("; ")]
     });
     wide_table(["PATIENT", "NAME", "COMPUTER", "SINCE", "VITALS"], rows)
 }
@@ -278,5 +280,14 @@ mod tests {
         patient.readings.iter_mut().for_each(|reading| reading.current = false);
         patient.vitals_age_ms = Some(13_000);
         assert_eq!(newest_vitals(&patient), "-- NO DATA for 13 s");
+    }
+
+    #[test]
+    fn a_switched_off_alarm_is_listed() {
+        let no_alarm = vec![alarms::Sign::SpO2];
+        let beds = [PatientView { no_alarm, ..crate::console::fixtures::patient("P001") }];
+        for is_wide in [false, true] {
+            assert!(patients(&beds, is_wide).contains("SpO2 ALARM OFF"));
+        }
     }
 }

@@ -7,7 +7,7 @@ use super::{Act, PAGE, asked, is_letter, moved, talk};
 use crate::{
     console::{
         ask::Ask,
-        bed::{Bed, still_open},
+        bed::{alarm_warnings, still_open},
         messages::life,
         names,
         screen::{Draft, Question, Screen},
@@ -158,7 +158,8 @@ pub(in crate::console) fn wording(question: &Question, state: &State, now: Now) 
         ),
         Question::Discharge { patient } => {
             let bed = state.patient(patient).map(|patient| state.bed(patient, now));
-            let mut lines = still_open(patient, bed.as_ref(), &state.messages, now.wall);
+            let mut lines = with_alarm(state, patient, now, &[]);
+            lines.extend(still_open(patient, bed.as_ref(), &state.messages, now.wall));
             lines.extend([
                 "Nobody watches over them any more, and the bed leaves this screen.".into(),
                 "Their computer and devices can no longer connect. What was measured is kept.".into(),
@@ -235,7 +236,10 @@ pub(in crate::console) fn wording(question: &Question, state: &State, now: Now) 
 /// What one should know before a patient is watched over no more, first of all that there is an alarm.
 fn with_alarm(state: &State, patient: &str, now: Now, lines: &[&str]) -> Vec<String> {
     let bed = state.patient(patient).map(|patient| state.bed(patient, now));
-    bed.iter().flat_map(Bed::warnings).chain(lines.iter().map(|line| (*line).to_owned())).collect()
+    bed.iter()
+        .flat_map(|bed| alarm_warnings(&bed.patient.needs, bed.later))
+        .chain(lines.iter().map(|line| (*line).to_owned()))
+        .collect()
 }
 
 /// So many names make a title.

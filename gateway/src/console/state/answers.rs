@@ -132,7 +132,8 @@ impl State {
                 let said = match (&person.discharged, &person.standby_until) {
                     (Some(_), _) => format!("{name} is discharged."),
                     (None, Some(until)) => {
-                        format!("{name} is on standby until {}.", when::shortly(until, now.wall))
+                        let end = when::parsed(until).map(|end| when::ahead(end, now.wall));
+                        format!("{name} is on standby until {}.", end.unwrap_or_default())
                     }
                     (None, None) => format!("{name}: changed."),
                 };
@@ -147,6 +148,7 @@ impl State {
             Answer::Observed(score) => {
                 let name = self.names.get(&score.patient);
                 let (tone, said) = match score.total {
+                    _ if score.child => (Tone::Plain, format!("{name}: recorded. Children get no score.")),
                     Some(total) if score.risk > Risk::Low => (
                         Tone::Warning,
                         format!("{name}: NEWS2 {total}. {}.", sentence::begin(&score.response)),

@@ -111,10 +111,10 @@ pub(super) fn draw(
     }
 }
 
-/// The values that have no large number, none parted from its name or unit; then the anomaly score.
+/// The notes on monitoring and the values that have no large number, none parted from its name or unit; then the anomaly score.
 fn further(bed: &Bed<'_>, width: usize) -> Vec<Line<'static>> {
     let mut lines: Vec<Line<'_>> = Vec::new();
-    for value in bed.further() {
+    for value in bed.notes().into_iter().chain(bed.further()) {
         let value = Span::raw(format!("  {value} "));
         match lines.last_mut().filter(|line| line.width() + value.width() <= width) {
             Some(line) => line.push_span(value),
@@ -175,7 +175,7 @@ fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palet
     for (sign, area) in Sign::ALL.into_iter().zip(columns.iter()) {
         let number = bed.number(sign);
         let label = match (number.is_pulse, number.is_plausible) {
-            (_, false) => "cannot be right".into(),
+            (_, false) => format!("{} doubtful", sign.label()),
             _ if number.is_insecure => {
                 let mark = if area.width >= 20 { " insecure link" } else { "~" };
                 let unit =

@@ -50,7 +50,11 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Pa
     let silence = silence.unwrap_or_default();
     let alarm = state.in_line();
     let is_taken = alarm.is_none_or(|alarm| alarm.owner.is_some());
-    let ground = alarm.filter(|_| !is_taken).map_or_else(Style::new, |alarm| palette.ground(alarm.priority));
+    let ground = match alarm {
+        Some(alarm) if !is_taken => palette.ground(alarm.priority),
+        Some(alarm) if alarm.priority == Priority::High => palette.priority(Priority::High),
+        _ => Style::new(),
+    };
     let elsewhere = elsewhere(state, alarm);
     let room = width.saturating_sub(columns(&silence) + columns(&elsewhere));
     let said = alarm.map_or_else(String::new, |alarm| said(state, alarm, room, now));
@@ -81,7 +85,14 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     let is_taken = alarm.owner.is_some();
     let word = Word::of_call(alarm, state.age(now));
     let with = state.with(alarm);
-    let others = state.calls.list.alarms.iter().filter(|other| is_taken || other.owner.is_none()).count() - 1;
+    let others = state
+        .calls
+        .list
+        .alarms
+        .iter()
+        .filter(|other| is_taken || other.owner.is_none() || other.priority == Priority::High)
+        .count()
+        - 1;
     let [long, short] = match others {
         0 => [String::new(), String::new()],
         count => [format!(", and {count} more"), format!(" +{count}")],
@@ -107,7 +118,8 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     ];
     let left = |what: &String| width.saturating_sub(columns(&before) + columns(what));
     let what = ways.iter().find(|what| left(what) >= columns(&who).min(WHO)).unwrap_or(&ways[7]);
-    let left = left(what);
+    // A long text must not push out whose alarm it is.
+    let left = left(what).max(WHO.min(width / 4));
     let who = match room {
         _ if columns(&who) <= left => who,
         // Two letters of a name tell nobody anything.

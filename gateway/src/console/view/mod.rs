@@ -150,12 +150,11 @@ fn draw_head(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette,
         (None, None) => ("Vitalward".into(), String::new()),
     };
     let mut parts = Vec::new();
-    if let Some(worst) = state.calls.untaken().next() {
-        let said = match state.calls.untaken().count() {
-            1 => " 1 ALARM ".into(),
-            count => format!(" {count} ALARMS "),
-        };
-        parts.push(Span::styled(said, palette.ground(worst.priority)));
+    if let Some(count) = state.calls.count() {
+        let worst = state.calls.untaken().next();
+        let style =
+            worst.map_or_else(|| palette.priority(Priority::High), |worst| palette.ground(worst.priority));
+        parts.push(Span::styled(format!(" {count} "), style));
     }
     match state.patients.iter().filter(is_low).count() {
         0 => {}

@@ -24,7 +24,10 @@ use crate::{
         state::State,
         trends::{middles, points},
     },
-    ward::{alarms::Priority, view::PatientView},
+    ward::{
+        alarms::Priority,
+        view::{PatientView, Without},
+    },
 };
 
 /// Columns of the heart rate of the last hour.
@@ -253,7 +256,8 @@ fn line(
     let mut spans = vec![
         Span::raw(pointer),
         Span::styled(mark, ground),
-        Span::raw(" ".repeat(4 - mark.len())),
+        Span::raw(" ".repeat(3 - mark.len())),
+        Span::styled(bed.limits_mark(), palette.warning()),
         Span::styled(pad(name, columns.name), chosen),
         Span::raw(" "),
     ];
@@ -299,8 +303,13 @@ fn line(
     spans.push(Span::raw(rest));
     let used: usize = spans.iter().map(Span::width).sum();
     let (mut words, mut style) = (bed.words(now.wall), style);
-    if words.is_empty() {
-        (words, style) = (bed.gaps(), palette.faint());
+    let mut notes: Vec<Word> = bed.notes().iter().map(|note| Word::new(note, None)).collect();
+    if priority.or(asks).is_none() && bed.patient.without == Some(Without::SpotOnly) {
+        // The readings say more than "spot readings only".
+        words.splice(..0, notes.drain(..));
+    } else if words.is_empty() {
+        style = if notes.is_empty() { palette.faint() } else { style };
+        words = notes.drain(..).chain(bed.gaps()).collect();
         let nameless = if is_chosen { "no name yet: press i" } else { "no name yet" };
         words.extend(bed.wants_name().then(|| Word::new(nameless, None)));
     }
@@ -315,7 +324,13 @@ fn line(
             behind += &format!("  {said}");
         }
     }
-    spans.push(Span::styled(fitting(&words, room - behind.len()), style));
+    let words = Span::styled(fitting(&words, room - behind.len()), style);
+    let left = room.saturating_sub(behind.len() + words.width() + 2);
+    spans.push(words);
+    // A spot reading is never cut off from its age.
+    if notes.first().is_some_and(|note| note.text.len() + " +9".len() <= left) {
+        spans.push(Span::raw(format!("; {}", fitting(&notes, left))));
+    }
     spans.push(Span::raw(behind));
     Line::from(spans)
 }

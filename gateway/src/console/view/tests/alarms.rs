@@ -70,7 +70,7 @@ fn an_alarm_that_somebody_has_taken_stays_without_its_ground_and_says_who() {
     let said = ["Ann has it: room 3, Name 3: NO HEARTBEAT for 7 min", "silent 1:54"];
     assert_shows(&drawn(&mut ward, (80, 24), START), &said);
     assert_shows(&drawn(&mut ward, (80, 24), START), &["!!! Name 3", "NO HEARTBEAT 7 min (Ann has it)"]);
-    assert!(!drawn(&mut ward, (80, 24), START).contains("ALARM"));
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["1 ALARM"]);
 }
 
 #[test]
@@ -137,4 +137,61 @@ fn a_call_for_help_that_somebody_has_says_how_it_ends_and_how_it_is_given_back()
     assert_shows(&drawn(&mut ward, (80, 24), START), &["ends by itself within 15 min", "b give back"]);
     keys(&mut ward, "\n");
     assert_shows(&drawn(&mut ward, (80, 24), START), &["(Ann has it), ends by itself within 15 min"]);
+}
+
+#[test]
+fn a_low_alarm_never_takes_the_banner_from_an_accepted_high_one() {
+    let mut ward = called();
+    ward.calls.list.alarms[0].owner = Some("Ann".into());
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["2 ALARMS", "Name 7: HR 132", "2 more"]);
+    ward.calls.list.alarms.remove(1);
+    for typed in ["", "/name 9\n"] {
+        keys(&mut ward, typed);
+        assert_shows(&drawn(&mut ward, (80, 24), START), &["1 ALARM", "Name 3: NO HEARTBEAT"]);
+    }
+}
+
+#[test]
+fn a_discharged_patients_alarm_shows_name_and_time_and_can_be_accepted() {
+    let mut alarm =
+        need(Condition::NoHeartbeat, "NO HEARTBEAT, discharged by the night nurse: check the patient");
+    (alarm.patient, alarm.name) = (Some("P009".into()), Some("Patient Z".into()));
+    (alarm.state, alarm.since) = (crate::ward::alarms::State::Latched, rfc3339(START.wall));
+    alarm.course.latch = Some(crate::ward::alarms::Latch::Discharge);
+    let mut ward = state(picture(Vec::new(), Vec::new()));
+    ward.calls.list.alarms = vec![alarm];
+    ward.read_line(protocol::time::Monotonic(0));
+    let banner = format!("Patient Z: at {} NO HEARTBEAT, discharged", when::clock(START.wall));
+    assert_shows(&drawn(&mut ward, (80, 24), START), &[&banner]);
+    assert_eq!(keys(&mut ward, "a"), Act::Ask(Ask::Take { alarm: 1, name: None }));
+}
+
+#[test]
+fn reduced_monitoring_and_spot_readings_are_shown_on_the_bed() {
+    use serde_json::json;
+    let spot = |sign, value| json!({ "sign": sign, "value": value, "time": "", "age_ms": 300_000, "beyond": true, "simulated": false });
+    let monitoring = json!({
+        "spot": [spot("systolic", 60), spot("diastolic", 30)],
+        "own_limits": [{ "sign": "sp_o2", "range": "58..", "risk": "hides_danger" }, { "sign": "heart_rate", "range": "45..130" }],
+        "not_monitored": ["respiration"],
+    });
+    let mut bed = measured(named("P001", "Patient A", "1"), sample(1, START));
+    bed.monitoring = serde_json::from_value(monitoring).unwrap();
+    let mut ward = state(picture(vec![bed], Vec::new()));
+    assert_shows(&drawn(&mut ward, (40, 12), START), &["#Patient A"]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["SpO2 RISKY limits 58.."]);
+    keys(&mut ward, "\n");
+    let notes =
+        ["SpO2 RISKY limits 58..", "RESP NOT MONITORED", "BP 60/30! (6 min ago)", "HR limits 45..130"];
+    assert_shows(&drawn(&mut ward, (80, 24), after(60)), &notes);
+}
+
+#[test]
+fn an_extreme_value_is_marked_as_beyond_its_limit() {
+    let mut bed = measured(patient("P001"), sample(1, START));
+    if let crate::ward::event::ReadingView::Measured(heart) = &mut bed.readings[0].quantity.reading {
+        (heart.value, heart.plausible) = (28.0, false);
+    }
+    bed.beyond = vec![crate::ward::alarms::Sign::HeartRate];
+    assert_shows(&drawn(&mut state(picture(vec![bed], Vec::new())), (80, 24), START), &["28!"]);
 }

@@ -1,0 +1,69 @@
+//! Where a terminal asks for a confirmation, a script succeeds with a warning and the safe outcome.
+
+use jiff::{Timestamp, ToSpan, Zoned, tz::TimeZone};
+use serde_json::json;
+
+use crate::support::Ward;
+
+/// A ward with one patient, and the local time.
+fn ward() -> (Ward, Zoned) {
+    let ward = Ward::open();
+    let now: Timestamp =
+        ward.ask(&["patient", "add", "Patient A"])["admitted"].as_str().unwrap().parse().unwrap();
+    (ward, now.to_zoned(TimeZone::system()))
+}
+
+#[test]
+fn risky_limits_are_set_with_a_warning() {
+    let (ward, _) = ward();
+    ward.verb(&["news2", "P001", "--scale", "2"]).ended(0, &["--spo2 88..92"]);
+    ward.verb(&["limits", "P001", "--spo2", "58.."]).ended(0, &["SpO2 58..", "dangerous"]);
+    assert_eq!(ward.ask(&["limits", "P001"])["limits"]["sp_o2"]["range"], "58..");
+    assert_eq!(ward.verb(&["limits", "P001", "--hr", "45..130"]).err, "");
+}
+
+#[test]
+fn a_time_of_day_that_has_just_passed_starts_no_standby() {
+    let (ward, now) = ward();
+    let [passed, distant] = [-2, 8].map(|hours| (&now + hours.hours()).strftime("%H:%M").to_string());
+    let standby = |flags: &[&str]| ward.verb(&[&["patient", "standby", "P001", "--until"], flags].concat());
+    let skipped = standby(&[&passed, "--json"]);
+    skipped.ended(0, &["standby NOT set"]);
+    assert!(skipped.json()["standby_until"].is_null());
+    assert!(standby(&[&passed, "--yes"]).text().contains("on standby"));
+    standby(&[&distant]).ended(0, &["many hours away"]);
+    assert!(standby(&["24h"]).text().contains("(for 24 h)"));
+}
+
+#[test]
+fn standby_revocation_and_discharge_name_an_unanswered_alarm() {
+    let (ward, _) = ward();
+    let _wearable = ward.pair_wearable("W1", "P001", &[]);
+    ward.ask(&["observe", "P001", "--bp", "60/30"]);
+    ward.gateway().wait(&json!({"event": "alarm", "priority": "high"}));
+    for command in ["patient standby p001 --until 2h", "revoke W1", "patient discharge P001 --yes"] {
+        ward.verb(&command.split(' ').collect::<Vec<_>>())
+            .ended(0, &["ALARM at this moment", "stay latched"]);
+    }
+}
+
+#[test]
+fn a_child_is_admitted_with_a_warning_and_observed_without_a_score() {
+    let (ward, now) = ward();
+    let born = format!("{}-01-01", now.year() - 3);
+    ward.verb(&["patient", "add", "Patient B", "--born", &born]).ended(0, &["limits are for adults"]);
+    ward.ask(&["observe", "P002", "--temp", "40.5"]);
+    let text = ward.verb(&["news2", "P002"]).text();
+    assert!(text.contains("40.5") && !text.contains("SCORE") && !text.contains("INCOMPLETE"), "{text}");
+}
+
+#[test]
+fn reminder_times_and_unmonitored_signs_are_set_without_a_question() {
+    let (ward, _) = ward();
+    let times = ward.ask(&["alarm", "times", "--remind-high", "2m", "--no-data", "1m"]);
+    assert_eq!(
+        ["remind_high_ms", "remind_medium_ms", "unwatched_ms"].map(|key| times[key].clone()),
+        [120_000, 1_800_000, 60_000]
+    );
+    assert_eq!(ward.ask(&["patient", "unmonitor", "P001", "spo2"]), json!(["sp_o2"]));
+}

@@ -1,0 +1,72 @@
+//! `gateway patient standby`, and what it confirms first.
+
+use std::time::Duration;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+use host::{Clock, exit::Stop};
+use protocol::time::UnixMillis;
+
+use super::{
+    Common,
+    ask::{can_ask, confirm, open_alarms, warn},
+    moment::time_of_day,
+    patient::who,
+};
+use crate::{control::Request, ward::view::PersonView, when};
+
+/// A time of day that is farther away needs a confirmation.
+const LONG: Duration = Duration::from_secs(6 * 3_600);
+/// A time of day that is farther away was probably meant as the one that has passed.
+const PASSED: Duration = Duration::from_secs(12 * 3_600);
+
+/// How `--until` was written. It adds no flag, and must precede that field, whose parsing removes the text.
+#[derive(Debug, Clone, Copy)]
+pub struct UntilForm {
+    is_time_of_day: bool,
+}
+
+impl FromArgMatches for UntilForm {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let text = matches.get_raw("until").and_then(|mut values| values.next()?.to_str());
+        Ok(Self { is_time_of_day: text.map(str::trim).and_then(time_of_day).is_some() })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Args for UntilForm {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}
+
+/// The request to send. For a script that names a time of day that has passed, it only reads the patient.
+pub(super) async fn request(
+    common: &Common,
+    patient: String,
+    until: Option<UnixMillis>,
+    UntilForm { is_time_of_day }: UntilForm,
+    yes: bool,
+) -> Result<Request, Stop> {
+    let Some(until) = until else { return Ok(Request::Standby { patient, until_ms: None }) };
+    let now = Clock::start().now().wall;
+    let (end, exceeds) = (when::ahead(until, now), |limit| is_time_of_day && until.since(now) > limit);
+    if exceeds(PASSED) && !yes && !can_ask() {
+        warn(&format!(
+            "standby NOT set: that time of day has passed, and the next is {end}. If you mean that, add --yes or give a date or duration."
+        ));
+        return Ok(Request::Person { patient });
+    }
+    let person: PersonView = common.ask(&Request::Person { patient: patient.clone() }).await?;
+    let mut warnings = open_alarms(common, &person.id).await;
+    warnings.extend(exceeds(LONG).then(|| format!("That time of day is many hours away: {end}.")));
+    confirm(yes, &warnings, &format!("No alarms for {} until {end}?", who(&person)))?;
+    Ok(Request::Standby { patient, until_ms: Some(until.0) })
+}

@@ -1,0 +1,63 @@
+//! A bed's spot readings, and the ways in which its monitoring differs from the defaults.
+
+use std::time::Duration;
+
+use protocol::time::Readable;
+
+use super::bed::Bed;
+use crate::ward::{
+    alarms::{LimitRisk, Sign},
+    view::{OwnLimit, SpotView},
+};
+
+impl Bed<'_> {
+    /// Reduced monitoring, then spot readings, then the other prescribed limits.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        let ordinary = self.patient.monitoring.own_limits.iter().filter(|own| own.risk.is_none());
+        let ordinary = ordinary.map(|own| format!("{} limits {}", own.sign.label(), own.range));
+        self.cautions().chain(self.spots()).chain(ordinary).collect()
+    }
+
+    /// One character, so that it fits at any width: `#` for a caution, `=` for other prescribed limits.
+    pub(super) fn limits_mark(&self) -> &'static str {
+        match self.cautions().next() {
+            Some(_) => "#",
+            None if self.patient.monitoring.own_limits.is_empty() => " ",
+            None => "=",
+        }
+    }
+
+    fn cautions(&self) -> impl Iterator<Item = String> {
+        let monitoring = &self.patient.monitoring;
+        let off = self.patient.no_alarm.iter().map(|sign| format!("{} ALARM OFF", sign.label()));
+        let is_risky = |own: &&OwnLimit| own.risk.is_some_and(|risk| risk != LimitRisk::Off);
+        let risky = monitoring.own_limits.iter().filter(is_risky);
+        off.chain(risky.map(|own| format!("{} RISKY limits {}", own.sign.label(), own.range)))
+            .chain(monitoring.not_monitored.iter().map(|sign| format!("{} NOT MONITORED", sign.label())))
+            .chain(monitoring.adult_limits.then(|| "child with ADULT limits".into()))
+    }
+
+    /// `BP 60/30! (5 min ago)`; those beyond their limits first.
+    fn spots(&self) -> impl Iterator<Item = String> {
+        let all = &self.patient.monitoring.spot;
+        let find = |sign| all.iter().find(|spot| spot.sign == sign);
+        let describe = |spot: &SpotView| {
+            let (value, is_beyond) = match spot.sign {
+                Sign::Systolic => {
+                    let lower = find(Sign::Diastolic).map(|lower| format!("/{}", lower.value.round()));
+                    (
+                        format!("BP {}{}", spot.value.round(), lower.unwrap_or_default()),
+                        all.iter().any(|one| one.sign.is_pressure() && one.beyond),
+                    )
+                }
+                sign if sign.is_pressure() && find(Sign::Systolic).is_some() => return None,
+                sign => (format!("{} {}", sign.label(), spot.value), spot.beyond),
+            };
+            let age = Readable(Duration::from_millis(spot.age_ms) + self.later);
+            Some((is_beyond, format!("{value}{} ({age} ago)", if is_beyond { "!" } else { "" })))
+        };
+        let mut spots: Vec<_> = all.iter().filter_map(describe).collect();
+        spots.sort_by_key(|(is_beyond, _)| !is_beyond);
+        spots.into_iter().map(|(_, text)| text)
+    }
+}
