@@ -164,8 +164,9 @@ impl Says {
     pub(super) fn need(self, need: &AlarmView) -> String {
         let text = self.alarm(need);
         match need.condition {
-            // No recovery was seen, and the text says why.
-            _ if need.course.latch.is_some() => text,
+            _ if need.course.latch.is_some() || need.course.reminder || need.course.settling => {
+                console::bed::Word::of(need, Duration::ZERO).text + &need.whence()
+            }
             _ if need.state == State::Latched => format!("{text} ({})", self.t("over")),
             _ if need.what.is_none() => text,
             Condition::NoHeartbeat => self.t("alarm.beats").replace("{text}", &text),
