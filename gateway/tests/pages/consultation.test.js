@@ -264,7 +264,7 @@ test("the time until a question is an alarm is set in minutes, and kept", async 
   await owner("alarm_times", { times: { ...await owner("alarm_times"), question_ms: 90 * 60_000 } });
   const page = await signedIn("Day", "/gateway");
   await press(page, "When alarms go on");
-  assert.equal(await page.getByLabel(/^Minutes until/).inputValue(), "90");
+  assert.equal(await page.getByLabel(/^Minutes until a patient/).inputValue(), "90");
   await press(page, "OK");
   await page.getByRole("dialog").waitFor({ state: "detached" });
   assert.equal((await owner("alarm_times")).question_ms, 90 * 60_000);

@@ -127,19 +127,19 @@ test("a call for help is taken by name, and the patient reads who has it", async
   await page.context().close();
 });
 
-test("an alarm that somebody has gives the line to a low one, which can be taken there and at its bed; the first can still be passed on", async () => {
+test("an accepted high alarm keeps banner and count; a low one is taken at its bed", async () => {
   const page = await owner();
   const shown = await page.evaluate(async () => {
-    const [live, { alarmLine, needsList }] = await Promise.all([import("/files/live.js"), import("/files/alarms.js")]);
+    const [live, { alarmLine, counts, needsList }] = await Promise.all([import("/files/live.js"), import("/files/alarms.js")]);
     const high = { alarm: 901, patient: "P001", condition: "help", priority: "high", state: "ack", for_ms: 0, text: "", owner: "Ann", call: { with: "taken", by: "Ann" } };
     const low = { ...high, alarm: 902, patient: "P002", condition: "finger_off", priority: "low", state: "on", owner: null, call: null };
     live.calls.alarms = [high, low];
     const [line, list] = [alarmLine(), document.createElement("ul")];
     needsList(list)([{ text: "", priority: "low", alarm: low }, { text: "", priority: "high", alarm: high }]);
-    return [line.querySelector("p").textContent.split(": ")[1], line.querySelector("button").hidden,
+    return [line.querySelector("p").textContent.split(": ")[1], line.querySelector("button").hidden, counts().alarms,
       ...[...list.querySelectorAll("button:not([hidden])")].map((button) => button.textContent)];
   });
-  assert.deepEqual(shown, ["finger sensor off", false, "I take it", "Pass on"]);
+  assert.deepEqual(shown, ["CALLS FOR HELP", true, 1, "I take it", "Pass on"]);
   await page.context().close();
 });
 
@@ -354,12 +354,13 @@ test("who switches an alarm off is asked, and the wall says so from then on", as
   await go(page, "/bed/P002");
   await page.getByRole("button", { name: "Change limits" }).click();
   const form = page.getByRole("dialog", { name: /^Change limits: Ben/ });
-  await form.getByLabel("SpO₂ %").fill("9..");
+  const oxygen = form.getByRole("group", { name: "SpO₂ %" });
+  await oxygen.getByLabel("Low").fill("9");
   await form.getByRole("button", { name: "OK" }).click();
-  await form.locator(".trouble").getByText(/90\.\./).waitFor();
-  await form.getByLabel("SpO₂ %").fill("off");
+  await form.locator(".trouble").getByText(/between 50 and 100$/).waitFor();
+  await oxygen.getByLabel("Off").check();
   await form.getByRole("button", { name: "OK" }).click();
-  await page.getByRole("button", { name: "Yes, switch it off" }).click();
+  await page.getByRole("button", { name: "Yes, set these limits" }).click();
   await form.waitFor({ state: "detached" });
   await go(page, "/");
   await page.locator("li.bed").nth(1).locator(".spo2").getByText("NO ALARM").waitFor();

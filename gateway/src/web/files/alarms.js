@@ -1,7 +1,7 @@
 // The line that says who has to come: what is most urgent, with whom it is, and what can be done about it.
 
 import { ask, Refused } from "./api.js";
-import { said, withWhom } from "./bed.js";
+import { isOngoing, said, withWhom } from "./bed.js";
 import { attempt, cancel, notice, request, show } from "./dialog.js";
 import { h, say } from "./dom.js";
 import * as live from "./live.js";
@@ -18,12 +18,26 @@ export const me = { name: "", role: "", may: [] };
 export const may = (right) => me.may.includes(right);
 
 /** Where somebody lies, and who. @param {Alarm} alarm */
-function place({ room, name, patient }) {
-  return [room && t("room", { room }), patient ? live.nameOf(patient) : name ?? t("the_gateway")].filter(Boolean).join(", ");
+export function place({ room, name, patient }) {
+  return [room && t("room", { room }), patient && live.patients.has(patient) ? live.nameOf(patient) : name ?? patient ?? t("the_gateway")].filter(Boolean).join(", ");
 }
 
 /** @param {Alarm} alarm */
 const telephone = ({ phone }) => (phone ? `${t("person.phone")} ${phone}` : "");
+
+/** Whether an alarm belongs in the banner and the count: a high one does even when accepted. @param {Alarm} alarm */
+const isUrgent = ({ owner, priority }) => priority === "high" || (priority === "medium" && !owner);
+
+/** Whether a vital sign is missing now. @param {Alarm | undefined} alarm */
+const isLoss = (alarm) => alarm?.sign && alarm.condition.endsWith("_lost") && alarm.state !== "latched";
+
+/** Marks the sign of a `SIGN_lost` alarm as no longer monitored. @param {Alarm} alarm */
+function unmonitor(alarm) {
+  const name = alarm.condition.replace(/_lost$/, "");
+  const sign = { spo2: "sp_o2", etco2: "end_tidal_co2" }[name] ?? name;
+  return request(t("unmonitor.sure", { sign: alarm.sign ?? name, who: place(alarm) }), [], t("unmonitor"),
+    () => ask("unmonitor", { patient: alarm.patient, sign }), t("unmonitor.hint"));
+}
 
 /** A button for an alarm that may change under the finger: it waits until the new one was read. @param {string} label @param {(alarm: Alarm) => unknown} act */
 function answerButton(label, act) {
@@ -55,12 +69,14 @@ export function needsList(list) {
         const text = h("span");
         const take = answerButton(t("alarm.take"), (taken) => answer(taken, "take_alarm"));
         const pass = answerButton(t("alarm.pass"), (passed) => answer(passed, "pass_alarm"));
+        const stop = answerButton(t("unmonitor"), unmonitor);
         /** @param {Alarm | undefined} held */
         const hold = (held) => {
           take.hold(held?.owner ? undefined : held);
           pass.hold(held?.owner && held.call ? held : undefined);
+          stop.hold(isLoss(held) && may("limits") ? held : undefined);
         };
-        line = { element: h("li", {}, text, " ", take.button, pass.button), text, hold };
+        line = { element: h("li", {}, text, " ", take.button, pass.button, stop.button), text, hold };
         lines.set(key, line);
       }
       say(line.text, [words, alarm && telephone(alarm), alarm?.owner && alarm.condition === "help" && t("alarm.help.ends")].filter(Boolean).join(" · "));
@@ -83,13 +99,14 @@ export function alarmLine() {
   const line = h("section", { class: "alarm-line", "aria-label": t("alarm.line") }, h("div", {}, text, more), h("div", { class: "buttons" }, take.button, pass.button, silence));
   live.watch(() => {
     const { alarms, silent_ms: silent } = live.calls;
-    const open = alarms.filter((alarm) => alarm.call && !alarm.owner && alarm.priority !== "low");
-    // As in the terminal: what somebody has gives way to all that nobody has.
-    const next = alarms.find((alarm) => !alarm.owner) ?? alarms[0];
+    const open = alarms.filter(isUrgent);
+    // As in the console: unanswered calls, then accepted high alarms, then the rest.
+    const candidates = open.length > 0 ? open : alarms;
+    const next = candidates.find((alarm) => !alarm.owner) ?? candidates[0];
     line.hidden = !next && !silent;
-    line.dataset["priority"] = open[0]?.priority ?? "";
+    line.dataset["priority"] = next && isUrgent(next) ? (next.owner ? "accepted" : next.priority) : "";
     say(text, next ? `${place(next)}: ${said(next)}` : "");
-    const age = next ? t("for", { age: duration(next.for_ms + live.now() - live.called) }) : "";
+    const age = next && isOngoing(next) ? t("for", { age: duration(next.for_ms + live.now() - live.called) }) : "";
     say(more, next ? [age, withWhom(next), telephone(next), open.length > 1 && t("alarm.more", { count: open.length - 1 })].filter(Boolean).join(" · ") : "");
     take.hold(next?.owner ? undefined : next);
     pass.hold(next?.call ? next : undefined);
@@ -151,8 +168,9 @@ async function send(alarm, verb, who = {}, login = undefined) {
 
 /** What is read before a patient is watched over no more, first of all that there is an alarm. @param {string} id @param {string} hint */
 export function withAlarm(id, hint, /** @type {string[]} */ open = []) {
-  const text = live.patients.get(id)?.needs.filter(({ priority }) => priority !== "low").map((alarm) => said(alarm)).join("; ");
-  const alarm = text ? [h("strong", { class: "severe" }, t("alarm.now", { text })), h("br")] : [];
+  const alarms = live.calls.alarms.filter(({ patient, priority }) => patient === id && priority !== "low");
+  const text = alarms.map((alarm) => said(alarm)).join("; ");
+  const alarm = text ? [h("strong", { class: "severe" }, t("alarm.now", { text })), alarms.some(({ owner }) => !owner) && ` ${t("alarm.stays")}`, h("br")] : [];
   return [...alarm, ...open.flatMap((one) => [h("strong", {}, one), h("br")]), hint];
 }
 
@@ -162,9 +180,9 @@ const answerWithPin = (alarm, verb, name) =>
     await send(alarm, verb, {}, { name, pin });
   });
 
-/** How many alarms somebody has to take, and how many beds to look at. */
+/** How many alarms are urgent, and how many beds to look at. */
 export function counts() {
-  const open = live.calls.alarms.filter(({ owner, priority }) => !owner && priority !== "low");
+  const open = live.calls.alarms.filter(isUrgent);
   const beds = [...live.patients.values()].filter(({ needs }) => needs.some(({ owner, priority }) => !owner && priority === "low"));
   return { alarms: open.length, looks: beds.length };
 }

@@ -42,13 +42,18 @@ export function number(bed, { quantities, digits, limit }) {
     return { text: "--", why: hasOnlyTemperature(bed) && found.length > 0 ? t("not_measured") : reason(shown?.reason), mark: "", isSkin: false };
   }
   const isPulse = shown === second && quantities[1] === "pulse rate";
-  return { text: shown.value.toFixed(digits), why: link(found.find(({ quantity }) => quantity === shown)?.origin), mark: shown.plausible === false ? "?" : (isPulse ? "*" : "") + (bed.beyond?.includes(limit) ? "!" : ""), isSkin: shown.name === "skin temperature" };
+  // The gateway compares only possible values with limits, however extreme they are.
+  const isBeyond = bed.beyond?.includes(limit);
+  return { text: shown.value.toFixed(digits), why: link(found.find(({ quantity }) => quantity === shown)?.origin), mark: shown.plausible === false && !isBeyond ? "?" : (isPulse ? "*" : "") + (isBeyond ? "!" : ""), isSkin: shown.name === "skin temperature" };
 }
+
+/** Whether an alarm's condition is present now. @param {Alarm} alarm */
+export const isOngoing = ({ state, settling }) => state !== "latched" && !settling;
 
 /** How urgent the alarm is that a vital sign is in now, taken or not; `beyond` while it is none yet. @param {Patient | undefined} bed @param {(typeof SIGNS)[number]} sign */
 export function alarmOf(bed, { limit }) {
   const name = limit === "sp_o2" ? "spo2" : limit;
-  return bed?.needs.find(({ condition, state }) => state !== "latched" && [`${name}_low`, `${name}_high`].includes(condition))?.priority
+  return bed?.needs.find((alarm) => isOngoing(alarm) && [`${name}_low`, `${name}_high`].includes(alarm.condition))?.priority
     ?? (bed?.beyond?.includes(limit) ? "beyond" : "");
 }
 
@@ -122,9 +127,29 @@ function scored({ value: points = 0, risk = "", priority, worst = 0, better }) {
 }
 
 /** What an alarm tells of, with its values. Numbers and limits are the same in all languages. @param {Alarm} alarm */
-function plainly({ condition, text, what = text, sign: label = "", value }) {
-  const key = `alarm.${condition.replace(/.*_(implausible|observed)$/, "$1")}`;
-  return isKnown(key) ? t(key, { sign: label, number: value ?? "" }) : what;
+function plainly({ condition, text, what = text, sign: label = "", value, worst, count }) {
+  if (condition === "news2") return `NEWS2 ${worst ?? value}`;
+  if (condition === "no_data" && count) return t("alarm.unstable");
+  const key = `alarm.${label ? condition.split("_").at(-1) : condition}`;
+  // The comparison in `what` is followed by the alarm's course in English.
+  return isKnown(key) ? t(key, { sign: label, number: value ?? "" }) : what.match(/\S+ \S+ [<>] [\d.]+/)?.[0] ?? what;
+}
+
+/** ` at 14:03 for 25 s, reported late`, ` (3 times)`, or nothing. @param {Alarm} alarm */
+function course({ since, lasted_ms, count, latch, latched_by }) {
+  return [latch && latch !== "undated" && ` ${t("course.at", { time: moment(since) })}`, lasted_ms && ` ${t("course.lasted", { time: duration(lasted_ms) })}`,
+    count && ` (${t("course.count", { count })})`, latch && `, ${word(`latch.${latch}`, latch)}`, latched_by && ` ${t("course.by", { name: latched_by })}`].filter(Boolean).join("");
+}
+
+/** The key of the advice or doubt that goes with an alarm, if any. @param {Alarm} alarm */
+function advice({ latch, state, condition, settling, text, what }) {
+  if (latch) return "alarm.check";
+  if (state === "latched") return condition === "help" ? "alarm.help.back" : "alarm.latched";
+  if (condition === "news2") return "";
+  if (settling) return "alarm.settling";
+  // The gateway appends a doubt in parentheses.
+  if (!text.startsWith(`${what} (`)) return "";
+  return condition === "no_heartbeat" ? "alarm.beats" : "alarm.unmeasured";
 }
 
 /** @param {Alarm} alarm */
@@ -132,16 +157,15 @@ const isOfLimit = ({ condition }) => /_(low|high)$/.test(condition);
 
 /** The same with what is to be done, or how sure it is. @param {Alarm} alarm */
 export function said(alarm) {
-  const text = alarm.condition === "news2" ? scored(alarm) : plainly(alarm);
-  const doubt = alarm.what !== undefined && (alarm.condition === "no_heartbeat" ? "alarm.beats" : isOfLimit(alarm) && "alarm.unmeasured");
-  const key = alarm.state !== "latched" ? doubt : alarm.condition === "help" ? "alarm.help.back" : "alarm.latched";
-  return (key ? t(key, { text }) : text) + whence(alarm.origin);
+  const text = (alarm.condition === "news2" && alarm.state !== "latched" ? scored(alarm) : plainly(alarm)) + course(alarm);
+  const key = advice(alarm);
+  return (alarm.reminder ? `${t("alarm.reminder")}: ` : "") + (key ? t(key, { text }) : text) + whence(alarm.origin);
 }
 
 /** One that is past, with the worst that it was. @param {Alarm} alarm */
 export function toldOf(alarm) {
   const worst = isOfLimit(alarm) && typeof alarm.worst === "number" ? `, ${t("worst", { value: alarm.worst })}` : "";
-  return plainly(alarm) + whence(alarm.origin) + worst;
+  return plainly(alarm) + course(alarm) + whence(alarm.origin) + worst;
 }
 
 /** Who has an alarm, or is asked. @param {Alarm} alarm */

@@ -5,11 +5,13 @@ import { alarmOf, current, hasNoSignals, hasOnlyTemperature, heartDevice, needs,
 import { chart, table } from "./chart.js";
 import { may, needsList, withAlarm } from "./alarms.js";
 import { conversation } from "./conversation.js";
-import { attempt, request, show } from "./dialog.js";
+import { attempt, notice, request } from "./dialog.js";
 import { fill, h, refill, say } from "./dom.js";
 import { anomaly, naming, pressure, wantsName } from "./hospital.js";
 import { pulseSignal } from "./legacy.js";
+import { changeLimits, offerScale2Limits, rehearseLimits } from "./limits.js";
 import * as live from "./live.js";
+import { inWords, showMonitoring } from "./monitoring.js";
 import { discharge, editPerson, pairing } from "./people.js";
 import { sweep } from "./waves.js";
 import { duration, moment, t } from "./words.js";
@@ -50,19 +52,6 @@ function typed(text, what) {
   return Number(text.trim().replace(",", "."));
 }
 
-/** Limits as the gateway reads them, from `50-120`, `50 – 120`, `50..120`. @param {string} text @param {string} what */
-function range(text, what) {
-  const tidy = text.trim().replaceAll(",", ".").replace(/^(\d[\d.]*?)?\s*(?:-|–|\.\.)\s*(\d[\d.]*)?$/, "$1..$2");
-  if (tidy !== "" && tidy !== "off" && !/^(\d+(\.\d+)?)?\.\.(\d+(\.\d+)?)?$/.test(tidy)) throw new Error(t("limits.wrong", { text: text.slice(0, 20), what }));
-  return tidy;
-}
-
-/** `below 50, above 120` for `50..120`. @param {string} limits */
-function inWords(limits) {
-  const [low = "", high] = limits.split("..");
-  return high === undefined ? limits : [low && t("limits.below", { low }), high && t("limits.above", { high })].filter(Boolean).join(", ");
-}
-
 /** @param {HTMLElement} main @param {string} id */
 export function bedPage(main, id) {
   const [name, place, need] = [h("h1"), h("p", { class: "quiet" }), h("ul", { class: "needs" })];
@@ -77,8 +66,8 @@ export function bedPage(main, id) {
   const [score, limits, alarms, person, values] = ["news2", "limits", "alarms", "person", "values"].map((part) => h("section", { class: "card", "aria-label": t(part) }));
   const [both, unusual, nameless] = [h("span"), h("p", { class: "anomaly" }), naming(id)];
   const blood = h("div", { class: "pressure" }, h("dt", {}, `${t("pressure.short")} mmHg`), h("dd", {}, both));
-  const [trend, talk] = [chart(id), conversation(id)];
-  fill(main, h("div", { class: "title" }, name, nameless, place, may("observe") && h("button", { class: "main", onclick: () => observe() }, t("observe"))), only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), unusual, talk.element, strips, figure, trend.element,
+  const [trend, talk, notes] = [chart(id), conversation(id), h("p", { class: "monitoring" })];
+  fill(main, h("div", { class: "title" }, name, nameless, place, may("observe") && h("button", { class: "main", onclick: () => observe() }, t("observe"))), only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), notes, unusual, talk.element, strips, figure, trend.element,
     h("div", { class: "cards" }, score ?? null, limits ?? null, alarms ?? null, person ?? null, values ?? null));
   /** @type {{device: string, end: () => void} | null} */
   let shown = null;
@@ -109,7 +98,7 @@ export function bedPage(main, id) {
 
   /** Asks for what does not come by itself, if it may be another now. @param {import("./types.js").Patient} bed */
   const renew = (bed) => {
-    const latest = JSON.stringify([bed.news2, bed.needs.map(({ alarm, state, owner }) => [alarm, state, owner])]);
+    const latest = JSON.stringify([bed.news2, bed.adult_limits, bed.spot?.map(({ time }) => time), bed.needs.map(({ alarm, state, owner }) => [alarm, state, owner])]);
     if (latest !== points) {
       points = latest;
       quietly([showScore(), showAlarms()]);
@@ -135,6 +124,7 @@ export function bedPage(main, id) {
     }
     if (bed) showValues(bed);
     showOld(bed);
+    showMonitoring(notes, bed);
     say(both, pressure(bed));
     say(unusual, `${anomaly(bed)} · ${t("anomaly.about")}`);
     [blood.hidden, unusual.hidden, nameless.hidden] = [!pressure(bed), !anomaly(bed), !wantsName(bed)];
@@ -148,8 +138,17 @@ export function bedPage(main, id) {
 
   async function showScore() {
     /** @type {News2[]} */
-    const [news2] = await ask("news2", { patient: id });
+    const [news2] = await ask("news2", { patient: id }).catch((error) => {
+      // The gateway refuses this for a child without observations.
+      if (error instanceof Refused && error.code === "usage") return [{ child: true }];
+      throw error;
+    });
     if (!score || !news2) return;
+    const past = (news2.observed ?? []).slice(0, SHOWN).map(pastRow);
+    if (news2.child) {
+      fill(score, h("h2", {}, t("observed")), h("p", {}, t("score.child")), past.length > 0 && table([t("observed"), t("what")], past.map(([when, , what]) => [when, what])));
+      return;
+    }
     const rows = (news2.parts ?? []).map(({ part, value, points, by, time }) =>
       [t(`part_of_score.${part}`), ofScore(part, value), points ?? "-", by ? `${by}, ${moment(time)}` : t(value ? "device" : news2.due.includes(part) ? "overdue" : "missing")]);
     const lacks = (/** @type {string} */ key, /** @type {string[]} */ parts) => parts.length > 0 && h("p", {}, t(key, { parts: parts.map((part) => t(`part_of_score.${part}`)).join(", ") }));
@@ -158,7 +157,7 @@ export function bedPage(main, id) {
       lacks("score.due", news2.due), lacks("score.missing", news2.missing.filter((part) => !news2.due.includes(part))),
       news2.next && h("p", {}, t("observe.again", { time: moment(news2.next) })),
       table([t("sign"), t("value"), t("points"), t("from")], rows),
-      (news2.observed ?? []).length > 0 && table([t("observed"), "NEWS2", t("what")], (news2.observed ?? []).slice(0, SHOWN).map(pastRow)),
+      past.length > 0 && table([t("observed"), "NEWS2", t("what")], past),
       h("div", { class: "buttons" }, may("order") && h("button", { onclick: () => order(news2.scale === 2 ? 1 : 2) }, t(news2.scale === 2 ? "scale.end" : "scale.order"))));
   }
 
@@ -189,38 +188,20 @@ export function bedPage(main, id) {
   }, t("observe.hint"));
 
   /** @param {number} scale */
-  const order = (scale) => attempt(() => ask("oxygen_scale", { patient: id, scale }).then(showScore));
+  const order = (scale) => attempt(async () => {
+    await ask("oxygen_scale", { patient: id, scale });
+    await showScore();
+    if (scale === 2) await offerScale2Limits(id);
+  });
 
   async function showLimits() {
     const now = await ask("limits", { patient: id });
     if (!limits) return;
     const signs = Object.entries(now.limits);
     fill(limits, h("h2", {}, t("limits")), table([t("sign"), t("limits.range"), t("limits.far")], signs.map(([sign, rule]) =>
-      [t(`limit.${sign}`), `${inWords(rule.range)}${rule.own ? ` (${t("limits.own")})` : ""}`, inWords(rule.far ?? "--")])),
-      h("div", { class: "buttons" }, may("limits") && h("button", { onclick: () => change(signs, false) }, t("limits.change")), h("button", { onclick: () => change(signs, true) }, t("limits.rehearse"))));
+      [t(`limit.${sign}`), `${inWords(rule.range)}${rule.own ? ` (${t("limits.own")})` : ""}`, rule.far ? inWords(rule.far) : "--"])),
+      h("div", { class: "buttons" }, may("limits") && h("button", { onclick: () => changeLimits(id, now.limits).then(showLimits) }, t("limits.change")), h("button", { onclick: () => rehearseLimits(id, now.limits) }, t("limits.rehearse"))));
   }
-
-  /** @param {[string, any][]} signs @param {boolean} isRehearsal */
-  const change = (signs, isRehearsal) => request(`${t(isRehearsal ? "limits.rehearse" : "limits.change")}: ${live.whoIs(id)}`,
-    signs.map(([sign, rule]) => ({ name: sign, label: t(`limit.${sign}`), value: rule.range.replace("..", "-") })), t("ok"), async (values) => {
-      const typed = signs.map(([sign, rule]) => ({ sign, before: rule.range, now: range(values[sign] ?? "", t(`limit.${sign}`)) }));
-      const changed = typed.filter(({ before, now }) => now !== before);
-      const own = Object.fromEntries(changed.map(({ sign, now }) => [sign, now || null]));
-      if (!isRehearsal) {
-        const off = changed.filter(({ now }) => now === "off").map(({ sign }) => t(`limit.${sign}`)).join(", ");
-        const send = async () => { await ask("limits", { patient: id, own }); };
-        if (!off) await send();
-        else if (!(await request(t("limits.off", { signs: off, who: live.whoIs(id) }), [], t("limits.off.yes"), send))) throw new Error(t("limits.kept"));
-        await showLimits();
-        return;
-      }
-      const [found] = await ask("rehearse", { patients: [id], since_ms: Date.now() - 7 * 86_400_000, own });
-      await show(t("limits.rehearsed"), (close) => [
-        h("p", {}, t("limits.measured", { time: duration(found.measured_ms) })),
-        table([t("sign"), t("priority"), t("before"), t("after"), t("missed")], found.alarms.map((/** @type {any} */ row) =>
-          [t(`limit.${row.sign}`), t(`priority.${row.priority}`), row.before, row.after, row.missed])),
-        h("button", { class: "main", onclick: close }, t("ok"))]);
-    }, t("limits.hint"));
 
   async function showAlarms() {
     /** @type {Alarm[]} */
@@ -262,7 +243,8 @@ export function bedPage(main, id) {
     if (isOn) await attempt(() => ask("standby", { patient: id, until_ms: null }));
     else await request(`${t("standby")}: ${live.whoIs(id)}`, [hours], t("ok"), async (values) => {
       const time = (typed(values["hours"], t("standby.hours")) ?? 1) * 3_600_000;
-      await ask("standby", { patient: id, until_ms: Math.round(Date.now() + time) });
+      const { standby_until: until } = await ask("standby", { patient: id, until_ms: Math.round(Date.now() + time) });
+      notice(t("standby.done", { who: live.nameOf(id), length: duration(time), time: moment(until) }));
     }, withAlarm(id, t("standby.hint")));
     await attempt(showPerson);
   }

@@ -10,10 +10,11 @@ import { t } from "./words.js";
  * @typedef {object} Field
  * @property {string} name
  * @property {string} label
- * @property {string} [type] of the input; `select`, `textarea`, `checkbox` or `several` of the options, too
+ * @property {string} [type] of the input; `select`, `textarea`, `checkbox`, `limits` or `several` of the options, too
  * @property {string} [value]
  * @property {[string, string][]} [options] of a `select`: each value and what stands for it
  * @property {string} [hint]
+ * @property {string} [step] of a number
  * @property {boolean} [required]
  * @property {string} [autocomplete]
  */
@@ -64,7 +65,7 @@ export function show(title, content) {
 }
 
 /** @param {Field} field @param {string} id */
-function input({ name, type = "text", value = "", options = [], required, autocomplete, hint }, id) {
+function input({ name, type = "text", value = "", options = [], required, autocomplete, hint, step }, id) {
   const described = hint ? `${id}-hint` : null;
   const common = { id, name, required: Boolean(required), "aria-describedby": described };
   if (type === "select") {
@@ -76,7 +77,18 @@ function input({ name, type = "text", value = "", options = [], required, autoco
   }
   if (type === "textarea") return h("textarea", { ...common, rows: 4 }, value);
   if (type === "checkbox") return h("input", { ...common, type, checked: value === "yes", value: "yes" });
-  return h("input", { ...common, type, value, autocomplete: autocomplete ?? "off" });
+  return h("input", { ...common, type, value, step, autocomplete: autocomplete ?? "off" });
+}
+
+/** A range such as `50..120` or `off`, as the values `NAME.low`, `NAME.high` and `NAME.off`. @param {Field} field */
+function limits({ name, label, value = "" }) {
+  const ends = value === "off" ? [] : value.split("..");
+  const off = h("input", { type: "checkbox", name: `${name}.off`, checked: value === "off" });
+  // Typing a limit switches the alarm on again.
+  const oninput = () => { off.checked = false; };
+  return h("fieldset", { class: "field limits" }, h("legend", {}, label), ["low", "high"].map((end, at) =>
+    h("label", {}, t(`limits.${end}`), h("input", { type: "number", min: 0, max: 999, step: 0.1, name: `${name}.${end}`, value: ends[at], oninput }))),
+  h("label", {}, off, t("limits.off")));
 }
 
 /**
@@ -90,6 +102,7 @@ export function form(fields, submit, act, beside) {
   const trouble = h("p", { class: "trouble", role: "alert" });
   const button = h("button", { class: "main" }, submit);
   const lines = fields.map((field) => {
+    if (field.type === "limits") return limits(field);
     const id = `field-${++number}`;
     const hint = field.hint && h("small", { id: `${id}-hint` }, field.hint);
     return h("div", { class: `field ${field.type ?? "text"}` }, h("label", { for: id }, field.label), input(field, id), hint);

@@ -13,9 +13,10 @@ const PRESSURES = ["systolic pressure", "diastolic pressure"];
 /** @param {Patient} bed @param {string} name */
 const quantity = (bed, name) => current(bed).find((reading) => reading.quantity.name === name)?.quantity;
 
-/** `120/80`, `--` if it is old, nothing if none ever came. @param {Patient | undefined} bed */
+/** `120/80`, `--` if it is old, nothing if none ever came or it is shown as a spot reading. @param {Patient | undefined} bed */
 export function pressure(bed) {
   if (!bed?.readings.some((reading) => PRESSURES.includes(reading.quantity.name))) return "";
+  if (bed.spot?.some(({ sign, by }) => sign === "systolic" && !by)) return "";
   return PRESSURES.map((name) => quantity(bed, name)?.value?.toFixed(0) ?? "--").join("/").replace("--/--", "--");
 }
 

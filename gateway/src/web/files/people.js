@@ -18,10 +18,19 @@ const fields = (person = {}) => /** @type {import("./dialog.js").Field[]} */ ([
   { name: "phone", label: t("person.phone"), value: person.phone ?? "" }, { name: "born", label: t("person.born"), value: person.born ?? "", type: "date" },
   { name: "notes", label: t("person.notes"), value: person.notes ?? "", type: "textarea" }]);
 
+/** Warns about a child's default limits as soon as the new bed appears. @param {Person} person */
+function warnIfChild({ id }) {
+  const end = live.watch(() => {
+    const bed = live.patients.get(id);
+    if (bed?.adult_limits) notice(t("admit.child", { who: live.nameOf(id) }), true);
+    if (bed) setTimeout(() => end());
+  });
+}
+
 export const admit = () => request(t("admit"), fields(), t("ok"), async (values) => {
   const person = Object.fromEntries(Object.entries(values).filter(([, value]) => value !== ""));
   const same = [...live.patients.values()].find(({ name }) => name?.toLowerCase() === person["name"]?.trim().toLowerCase());
-  const send = () => ask("admit", { person });
+  const send = () => ask("admit", { person }).then(warnIfChild);
   if (!same) await send();
   else if (!(await request(t("admit.same", { who: `${live.whoIs(same.id)}, ${same.id}` }), [], t("admit.another"), async () => { await send(); }))) throw new Error(t("admit.not"));
 });

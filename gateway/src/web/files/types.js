@@ -48,6 +48,12 @@
  * @property {boolean} [better] a score is low again, not yet for long
  * @property {string} [origin] of the value that it rests on, or what else qualifies it
  * @property {string} [ended]
+ * @property {number} [count] how often its condition has occurred, if more than once
+ * @property {boolean} [settling] its condition is absent at the moment
+ * @property {boolean} [reminder] it was accepted, and calls again
+ * @property {string} [latch] why it is latched although no recovery was seen
+ * @property {string} [latched_by]
+ * @property {number} [lasted_ms] of a late episode
  */
 
 /**
@@ -60,6 +66,7 @@
  * @property {"rising" | "same" | "falling" | null} trend
  * @property {string | null} next
  * @property {number} scale
+ * @property {boolean} [child] observations without a score
  * @property {{part: string, value: string | null, points: number | null, by: string | null, time: string | null}[]} [parts]
  * @property {Observed[]} [observed] the newest first
  */
@@ -73,6 +80,10 @@
  * @property {string | null} room
  * @property {string[]} [no_alarm] signs of which somebody has switched off the alarm
  * @property {string[]} [beyond] signs that are beyond their limits, also if that is no alarm yet
+ * @property {{sign: string, value: number, time: string, age_ms: number, by: string | null, beyond: boolean}[]} [spot]
+ * @property {{sign: string, range: string, risk: string | null}[]} [own_limits]
+ * @property {string[]} [not_monitored]
+ * @property {boolean} [adult_limits] a child has the default limits
  * @property {boolean} connected
  * @property {string | null} since when it connected, or was there last
  * @property {boolean} has_computer

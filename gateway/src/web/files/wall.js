@@ -1,11 +1,12 @@
 // The wall: a tile for each bed, always in the same place.
 
-import { may, me } from "./alarms.js";
-import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, isOfHospital, needs, number, oldest, originOf, rank, score, scoreInWords, SIGNS } from "./bed.js";
+import { may, me, needsList, place as placeOf } from "./alarms.js";
+import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, isOfHospital, needs, number, oldest, originOf, rank, said, score, scoreInWords, SIGNS } from "./bed.js";
 import { fill, h, refill, say } from "./dom.js";
 import { anomaly, naming, pressure, wantsName } from "./hospital.js";
 import { pulseSignal, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
+import { showMonitoring } from "./monitoring.js";
 import { admit } from "./people.js";
 import { sweep } from "./waves.js";
 import { duration, t } from "./words.js";
@@ -43,13 +44,19 @@ export function wall(main) {
   const list = h("ul", { class: "wall" });
   const empty = h("p", { class: "empty" }, t("wall.empty"), " ", may("admit") && h("button", { class: "main", onclick: admit }, t("admit")));
   const [waiting, worries] = [h("p", { class: "waiting" }), h("ul", { class: "worries" })];
-  fill(main, h("h1", { class: "unseen" }, t("wall")), worries, waiting, empty, list);
+  // Latched alarms of discharged patients, who have no tile.
+  const departed = h("ul", { class: "needs" });
+  const showDeparted = needsList(departed);
+  fill(main, h("h1", { class: "unseen" }, t("wall")), worries, waiting, departed, empty, list);
   /** @type {Map<string, ReturnType<typeof tile>>} */
   const tiles = new Map();
   let places = "";
   const draw = () => {
     showWorries(worries);
     showWaiting(waiting);
+    const alarms = live.calls.alarms.filter(({ patient }) => patient && !live.patients.has(patient));
+    showDeparted(alarms.map((alarm) => ({ text: `${placeOf(alarm)}: ${said(alarm)}`, priority: alarm.priority, alarm })));
+    departed.hidden = alarms.length === 0;
     const ids = [...live.patients.keys()];
     empty.hidden = ids.length > 0 || live.status === null;
     if (ids.join(" ") !== places) {
@@ -77,7 +84,7 @@ export function wall(main) {
   };
   const end = live.watch(draw);
   const above = new ResizeObserver(fit);
-  for (const part of [worries, waiting, ...document.querySelectorAll(".above")]) above.observe(part);
+  for (const part of [worries, waiting, departed, ...document.querySelectorAll(".above")]) above.observe(part);
   addEventListener("resize", fit);
   return () => {
     end();
@@ -103,8 +110,12 @@ function tile(id) {
   const [both, unusual, nameless] = [h("b"), h("span", { class: "anomaly", title: t("anomaly.about") }), naming(id)];
   const blood = h("span", {}, t("pressure.short"), " ", both);
   const further = h("p", { class: "further" }, blood, unusual);
+  const notes = h("p", { class: "monitoring" });
   const element = h("li", { class: "bed" },
-    h("h2", {}, name, room, points, age), h("dl", {}, numbers.map((number) => number.element)), further, canvas, signal, origin, need, nameless, waves);
+    h("h2", {}, name, room, points, age), h("dl", {}, numbers.map((number) => number.element)), further, notes, canvas, signal, origin, need, nameless, waves);
+  // A small tile grows rather than hide a note.
+  const growth = new ResizeObserver(() => element.style.setProperty("--notes", `${notes.offsetHeight}px`));
+  growth.observe(notes);
   /** @type {{device: string, end: () => void} | null} */
   let shown = null;
 
@@ -130,6 +141,7 @@ function tile(id) {
   /** @param {Patient} bed */
   function draw(bed) {
     drawHospital(bed);
+    showMonitoring(notes, bed);
     say(name, live.nameOf(bed.id));
     say(room, bed.room ?? "");
     room.dataset["word"] = t("room", { room: "" });
@@ -165,5 +177,5 @@ function tile(id) {
     shown?.end();
     shown = device === undefined ? null : { device, end: sweep(device, canvas) };
   }
-  return { element, draw, end: () => [shown?.end(), showSignal(undefined)] };
+  return { element, draw, end: () => [shown?.end(), showSignal(undefined), growth.disconnect()] };
 }

@@ -1,6 +1,6 @@
 // Devices that patients wear, and their firmware.
 
-import { may } from "./alarms.js";
+import { may, withAlarm } from "./alarms.js";
 import { ask } from "./api.js";
 import { whence } from "./bed.js";
 import { table } from "./chart.js";
@@ -107,7 +107,7 @@ export function devices(main) {
   const revoke = ({ name, id, patient }, key) => request(t(`${key}.sure`, { name: name ?? id, who: live.nameOf(patient) }),
     key === "revoke" ? [{ name: "lost", label: t("revoke.lost"), type: "checkbox", hint: t("revoke.lost.hint") }] : [], t(key), async (values) => {
     await ask("revoke", { kind: "wearable", name: id, lost: values["lost"] === "yes" });
-  }, t(`${key}.hint`));
+  }, withAlarm(patient, t(`${key}.hint`)));
 
   /** What was published when it was asked last. @type {Image[]} */
   let published = [];

@@ -1,0 +1,64 @@
+// Forms for a patient's alarm limits. The gateway decides which limits are risky.
+
+import { ask } from "./api.js";
+import { table } from "./chart.js";
+import { request, show } from "./dialog.js";
+import { h } from "./dom.js";
+import * as live from "./live.js";
+import { inWords } from "./monitoring.js";
+import { duration, t } from "./words.js";
+
+/** @typedef {Record<string, {range: string, own: boolean, far: string | null, risk?: string}>} Rules by sign */
+/** @typedef {Record<string, string | null>} Changes ranges by sign; null restores the default */
+
+/** @param {string} sign @param {string} value */
+const field = (sign, value) => ({ name: sign, label: t(`limit.${sign}`), type: "limits", value });
+
+/** @param {Rules} rules */
+const fields = (rules) => Object.entries(rules).map(([sign, { range }]) => field(sign, range));
+
+/** The ranges of a form that differ from the current ones. @param {Rules} rules @param {Record<string, string>} values @returns {Changes} */
+function changes(rules, values) {
+  return Object.fromEntries(Object.entries(rules).flatMap(([sign, before]) => {
+    const [low, high, off] = ["low", "high", "off"].map((part) => values[`${sign}.${part}`]);
+    if (!off && low && high && Number(low) >= Number(high)) throw new Error(t("limits.wrong", { what: t(`limit.${sign}`) }));
+    const range = off ? "off" : low || high ? `${low}..${high}` : null;
+    return range === before.range ? [] : [[sign, range]];
+  }));
+}
+
+/** Saves limits, risky ones after a confirmation. @param {string} patient @param {Changes} own */
+async function save(patient, own) {
+  /** @type {{limits: Rules}} */
+  const { limits } = await ask("preview_limits", { patient, own }).catch((error) => {
+    // The example after the allowed bounds is in the command line's syntax.
+    throw new Error(error.message.split(", for example")[0]);
+  });
+  const risks = Object.entries(limits).filter(([sign, { risk }]) => risk && sign in own)
+    .flatMap(([sign, { range, risk }]) => [h("strong", {}, `${t(`limit.${sign}`)}: ${inWords(range)}. `), t(`limits.risk.${risk}`), h("br")]);
+  const send = () => ask("limits", { patient, own });
+  if (risks.length === 0) await send();
+  else if (!(await request(t("limits.confirm", { who: live.whoIs(patient) }), [], t("limits.confirm.yes"), send, risks))) throw new Error(t("limits.kept"));
+}
+
+/** @param {string} patient @param {Rules} rules */
+export const changeLimits = (patient, rules) =>
+  request(`${t("limits.change")}: ${live.whoIs(patient)}`, fields(rules), t("ok"), (values) => save(patient, changes(rules, values)), t("limits.hint"));
+
+/** Offers the SpO2 limits that match scale 2 of NEWS2, unless the patient has their own. @param {string} patient */
+export async function offerScale2Limits(patient) {
+  const { limits: { sp_o2 } } = await ask("limits", { patient });
+  if (sp_o2.own) return;
+  await request(t("scale.limits", { who: live.whoIs(patient) }), [field("sp_o2", "88..92")], t("limits.change"),
+    (values) => save(patient, changes({ sp_o2 }, values)), t("scale.limits.hint"));
+}
+
+/** @param {string} patient @param {Rules} rules */
+export const rehearseLimits = (patient, rules) => request(`${t("limits.rehearse")}: ${live.whoIs(patient)}`, fields(rules), t("ok"), async (values) => {
+  const [found] = await ask("rehearse", { patients: [patient], since_ms: Date.now() - 7 * 86_400_000, own: changes(rules, values) });
+  await show(t("limits.rehearsed"), (close) => [
+    h("p", {}, t("limits.measured", { time: duration(found.measured_ms) })),
+    table([t("sign"), t("priority"), t("before"), t("after"), t("missed")], found.alarms.map((/** @type {any} */ row) =>
+      [t(`limit.${row.sign}`), t(`priority.${row.priority}`), row.before, row.after, row.missed])),
+    h("button", { class: "main", onclick: close }, t("ok"))]);
+}, t("limits.hint"));

@@ -1,0 +1,49 @@
+// A bed's spot readings, and the ways in which its monitoring differs from the defaults.
+
+import { SIGNS } from "./bed.js";
+import { h, refill } from "./dom.js";
+import { now } from "./live.js";
+import { duration, t } from "./words.js";
+
+/** @import { Patient } from "./types.js" */
+/** @typedef {{text: string, look: string}} Note */
+
+const PRESSURES = new Map([["systolic", "SYS"], ["diastolic", "DIA"], ["mean_pressure", "MAP"]]);
+
+/** @param {string} sign */
+const label = (sign) => SIGNS.find(({ limit }) => limit === sign)?.label ?? PRESSURES.get(sign) ?? t(`limit.${sign}`);
+
+/** `below 50, above 120` for `50..120`. @param {string} range */
+export function inWords(range) {
+  if (range === "off") return t("no_alarm");
+  const [low, high] = range.split("..");
+  return [low && t("limits.below", { low }), high && t("limits.above", { high })].filter(Boolean).join(", ");
+}
+
+/** @param {Patient} bed @returns {Note[]} */
+function marks({ own_limits = [], not_monitored = [], adult_limits }) {
+  // A large number has its own "NO ALARM".
+  const limits = own_limits.filter(({ sign, risk }) => risk !== "off" || !SIGNS.some(({ limit }) => limit === sign));
+  return [
+    ...limits.map(({ sign, range, risk }) =>
+      ({ text: t(risk === "off" ? "mark.off" : risk ? "mark.risky" : "mark.own", { sign: label(sign), range: inWords(range) }), look: risk ? "reduced" : "" })),
+    ...not_monitored.map((sign) => ({ text: t("mark.unmonitored", { sign: label(sign) }), look: "reduced" })),
+    ...(adult_limits ? [{ text: t("mark.adult"), look: "reduced" }] : []),
+  ];
+}
+
+/** `BP 60/30! (5 min ago)`. @param {Patient} bed @returns {Note[]} */
+function spots({ spot = [], told }) {
+  const pressures = spot.some(({ sign }) => sign === "systolic") ? spot.filter(({ sign }) => PRESSURES.has(sign)) : [];
+  const both = pressures.filter(({ sign }) => sign !== "mean_pressure").map(({ value }) => value.toFixed(0)).join("/");
+  return spot.filter((one) => one.sign === "systolic" || !pressures.includes(one)).map(({ sign, value, beyond, age_ms }) => {
+    const [text, isBeyond] = sign === "systolic" ? [`${t("pressure.short")} ${both}`, pressures.some((one) => one.beyond)] : [`${label(sign)} ${value}`, beyond];
+    return { text: t("spot", { value: text + (isBeyond ? "!" : ""), age: duration(age_ms + now() - told) }), look: isBeyond ? "caution" : "" };
+  });
+}
+
+/** Fills an element with both. @param {HTMLElement} element @param {Patient | undefined} bed */
+export function showMonitoring(element, bed) {
+  const notes = bed ? [...spots(bed), ...marks(bed)] : [];
+  refill(element, notes, () => notes.map(({ text, look }) => h("span", { class: look }, text)));
+}

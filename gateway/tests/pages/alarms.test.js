@@ -1,0 +1,148 @@
+// Limits, latched alarms and spot readings in the browser. All data is SIMULATED.
+import { AxeBuilder } from "@axe-core/playwright";
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { after, afterEach, before, test } from "node:test";
+import { browser, look, pictures, Ward } from "./support.js";
+
+let ward;
+let opened;
+let page;
+const troubles = [];
+
+before(async () => {
+  ward = await Ward.open([{ name: "Patient A" }, { name: "Patient B" }, { name: "Patient C" }]);
+  opened = await browser();
+});
+afterEach(() => page?.context().close());
+after(async () => {
+  await opened?.close();
+  await ward?.close();
+  assert.deepEqual(troubles.filter((text) => !/status of 400/.test(text)), []);
+});
+
+/** @param {string} path */
+const visit = (path) => page.goto(new URL(path, page.url()).href);
+/** @param {string} name */
+const press = (name) => page.getByRole("button", { name, exact: true }).last().click();
+/** @param {string} selector @param {string | RegExp} text */
+const shows = (selector, text) => page.locator(selector).getByText(text).first().waitFor({ timeout: 60_000 });
+/** @param {string[]} args */
+const json = (...args) => JSON.parse(ward.ask(...args, "--json"));
+
+/** @param {string} path @param {object} options */
+async function open(path, options = {}) {
+  page = await look(opened, { reducedMotion: "reduce", ...options }, troubles);
+  await page.goto(json("web").link);
+  await page.locator("nav").waitFor();
+  await visit(path);
+}
+
+/** Checks accessibility and saves a screenshot. @param {string} name */
+async function inspect(name) {
+  await page.screenshot({ path: join(pictures, `alarms-${name}.png`) });
+  const { violations } = await new AxeBuilder({ page }).analyze();
+  assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), []);
+}
+
+test("a risky limit is set only after a confirmation, and marks the bed", async () => {
+  await open("/bed/P001", { viewport: { width: 390, height: 800 } });
+  await press("Change limits");
+  await page.getByRole("group", { name: "SpO₂ %" }).getByLabel("Low").fill("58");
+  await inspect("limits");
+  await press("OK");
+  await shows("dialog", /dangerous for most adults/);
+  assert.equal(json("limits", "P001").limits.sp_o2.range, "90..");
+  await press("Yes, set these limits");
+  await shows(".monitoring", "RISKY SpO₂ limit: below 58");
+  await visit("/");
+  await shows("li.bed", "RISKY SpO₂ limit: below 58");
+});
+
+test("ordering scale 2 offers matching limits", async () => {
+  await open("/bed/P002");
+  await press("Order scale 2 (88 to 92 %)");
+  const high = page.getByRole("dialog").getByLabel("High");
+  assert.equal(await high.inputValue(), "92");
+  await high.clear();
+  await press("Change limits");
+  await shows(".monitoring", /^SpO₂ limit: below 88$/);
+});
+
+test("a child is admitted with a warning and observed without a score", async () => {
+  await open("/patients");
+  await press("Admit a patient");
+  await page.getByLabel("Name").fill("Patient D");
+  await page.locator("[name=born]").fill(`${new Date().getFullYear() - 3}-01-01`);
+  await press("OK");
+  await shows("#notice", /default alarm limits are for adults/);
+  await visit("/bed/P004");
+  await shows(".card", /Children get no score/);
+  await press("Observe");
+  await page.getByRole("dialog").getByLabel("Blood pressure").fill("60/30");
+  await press("OK");
+  await shows(".card", /pressure 60\/30/);
+  await shows(".monitoring", /BP 60\/30! \(\d+ s ago\)/);
+  assert.doesNotMatch(await page.locator(".cards").innerText(), /NEWS2/);
+  await visit("/");
+  await shows("li.bed", /BP 60\/30! \(\d+ s ago\)/);
+  await shows("li.bed", "Child with ADULT limits");
+  await press("I take it");
+  await shows(".alarm-line[data-priority=accepted]", /Patient D/);
+  await inspect("wall");
+});
+
+test("an unanswered alarm is named before a standby and outlasts a discharge", async () => {
+  await open("/bed/P003");
+  ward.wearable("W003", "heart", "stop");
+  await shows(".needs", "NO HEARTBEAT");
+  await press("Standby");
+  await shows("dialog", /ALARM at this moment: NO HEARTBEAT.*stay latched/);
+  await press("OK");
+  await shows("#notice", /on standby for 1 h/);
+  await shows(".needs", /NO HEARTBEAT at .*\d\d:\d\d, put on standby by .*: check the patient/);
+  await inspect("standby");
+  await visit("/handover?hours=1&german=false");
+  await shows("section", /NO HEARTBEAT, put on standby/);
+  json("patient", "discharge", "P003", "--yes");
+  await visit("/");
+  const row = page.locator(".needs li", { hasText: "Patient C: NO HEARTBEAT" });
+  await row.waitFor();
+  await inspect("discharged");
+  await row.getByRole("button", { name: "I take it" }).click();
+  await row.waitFor({ state: "detached" });
+});
+
+test("reminder times are set in the form of alarm times", async () => {
+  await open("/gateway");
+  await press("When alarms go on");
+  await page.getByLabel(/accepted high alarm/).fill("2.5");
+  await press("OK");
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  assert.equal(json("alarm", "times").remind_high_ms, 150_000);
+});
+
+test("a lost sign is marked as no longer monitored from its alarm", async () => {
+  await open("/bed/P002");
+  json("alarm", "times", "--no-data", "5s");
+  ward.wearable("W002", "finger", "off");
+  await shows(".needs", "SpO2 not measured");
+  await page.locator(".needs li", { hasText: "SpO2 not measured" }).getByRole("button", { name: "Stop monitoring" }).click();
+  await press("Stop monitoring");
+  await shows(".monitoring", "SpO₂ NOT MONITORED");
+});
+
+test("an alarm's course is translated and claims no recovery that was not seen", async () => {
+  await open("/", { locale: "de", timezoneId: "UTC" });
+  await page.locator("nav").waitFor();
+  const heart = { condition: "no_heartbeat", state: "on", text: "", what: "NO HEARTBEAT", since: "2020-03-04T12:00:00Z" };
+  const low = { ...heart, condition: "heart_rate_low", sign: "HR", what: "HR 28 < 50 (3 times)", count: 3 };
+  for (const [alarm, text] of [
+    [{ ...heart, state: "latched", latch: "late", lasted_ms: 25_000 }, "KEIN HERZSCHLAG um 4. März 2020 12:00 für 25 s, verspätet gemeldet: nach dem Patienten sehen"],
+    [{ ...heart, state: "latched", latch: "undated" }, "KEIN HERZSCHLAG, verspätet gemeldet, Zeit unbekannt: nach dem Patienten sehen"],
+    [{ ...heart, reminder: true, text: "reminder: NO HEARTBEAT" }, "Erinnerung: KEIN HERZSCHLAG"],
+    [{ ...low, settling: true }, "HR 28 < 50 (3-mal), vorerst behoben"],
+    [{ ...low, text: `${low.what} (last value, none now)` }, "HR 28 < 50 (3-mal) (letzter Wert, jetzt keiner)"],
+    [{ ...heart, condition: "computer_lost" }, "Computer aus"],
+  ]) assert.equal(await page.evaluate(async (one) => (await import("/files/bed.js")).said(one), alarm), text);
+});
