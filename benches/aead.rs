@@ -6,7 +6,7 @@ use std::hint::black_box;
 
 use aes_gcm::{Aes256Gcm, aead::Aead};
 use ascon_aead::AsconAead128;
-use benches::{
+use bench_kit::{
     cpu_time::{CpuTime, criterion},
     reference::Gcm,
 };
@@ -76,6 +76,18 @@ fn aes_256_gcm(c: &mut Criterion<CpuTime>) {
     }
 }
 
+/// The version before NIST's standard, which hospital devices use.
+fn ascon_128(c: &mut Criterion<CpuTime>) {
+    use ascon_v1::aead::{Aead as _, KeyInit as _};
+    let [seal, open] = [(); 2].map(|()| ascon_v1::Ascon128::new(&[1; 16].into()));
+    Cipher::new(
+        "ascon-aead",
+        move |plaintext| seal.encrypt(&[2; 16].into(), plaintext).unwrap(),
+        move |ciphertext| open.decrypt(&[2; 16].into(), ciphertext).unwrap(),
+    )
+    .bench(c, ["Ascon-128 v1.2 seal", "Ascon-128 v1.2 open"]);
+}
+
 fn ascon_aead128(c: &mut Criterion<CpuTime>) {
     let [seal, open] = [(); 2].map(|()| AsconAead128::new(&[1; 16].into()));
     Cipher::new(
@@ -104,5 +116,12 @@ fn aes_256_cbc(c: &mut Criterion<CpuTime>) {
     .bench(c, ["AES-256-CBC encrypt", "AES-256-CBC decrypt"]);
 }
 
-criterion_group!(name = benches; config = criterion(); targets = aes_256_gcm, ascon_aead128, aes_256_cbc);
+pub(crate) fn measure(c: &mut Criterion<CpuTime>) {
+    aes_256_gcm(c);
+    ascon_aead128(c);
+    ascon_128(c);
+    aes_256_cbc(c);
+}
+
+criterion_group!(name = benches; config = criterion(); targets = measure);
 criterion_main!(benches);

@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use benches::{
+use bench_kit::{
     cpu_time::{CpuTime, criterion},
     parties::{NOW, alert, group_of},
 };
@@ -62,5 +62,10 @@ fn members_of(count: usize) -> String {
     if count == 1 { "1 member".into() } else { format!("{count} members") }
 }
 
-criterion_group!(name = benches; config = criterion(); targets = broadcasts, departures);
+pub(crate) fn measure(c: &mut Criterion<CpuTime>) {
+    broadcasts(c);
+    departures(c);
+}
+
+criterion_group!(name = benches; config = criterion(); targets = measure);
 criterion_main!(benches);

@@ -4,7 +4,7 @@
 
 use std::hint::black_box;
 
-use benches::{
+use bench_kit::{
     cpu_time::{CpuTime, criterion},
     parties::vitals,
 };
@@ -73,5 +73,10 @@ fn size(bytes: &[u8]) -> Throughput {
     Throughput::Bytes(u64::try_from(bytes.len()).unwrap())
 }
 
-criterion_group!(name = benches; config = criterion(); targets = codecs, frames);
+pub(crate) fn measure(c: &mut Criterion<CpuTime>) {
+    codecs(c);
+    frames(c);
+}
+
+criterion_group!(name = benches; config = criterion(); targets = measure);
 criterion_main!(benches);

@@ -7,9 +7,12 @@ use std::hint::black_box;
 use aws_lc_rs::{
     agreement, kem,
     rand::SystemRandom,
-    signature::{Ed25519KeyPair, KeyPair},
+    signature::{
+        ECDSA_P256_SHA256_ASN1, ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, Ed25519KeyPair, KeyPair,
+        UnparsedPublicKey,
+    },
 };
-use benches::{
+use bench_kit::{
     cpu_time::{CpuTime, criterion},
     reference,
 };
@@ -114,5 +117,27 @@ fn pake(c: &mut Criterion<CpuTime>) {
         });
 }
 
-criterion_group!(name = benches; config = criterion(); targets = ed25519, x25519, ml_kem_768, pake);
+/// Signs the certificates for browsers and brokers.
+fn ecdsa_p256(c: &mut Criterion<CpuTime>) {
+    let (key, rng) = (EcdsaKeyPair::generate(&ECDSA_P256_SHA256_ASN1_SIGNING).unwrap(), SystemRandom::new());
+    let public = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key.public_key().as_ref());
+    let message = [7; 64];
+    let signature = key.sign(&rng, &message).unwrap();
+    c.benchmark_group("ECDSA P-256 sign").bench_function("aws-lc-rs", |b| {
+        b.iter(|| key.sign(&rng, black_box(&message)).unwrap());
+    });
+    c.benchmark_group("ECDSA P-256 verify").bench_function("aws-lc-rs", |b| {
+        b.iter(|| public.verify(black_box(&message), signature.as_ref()).unwrap());
+    });
+}
+
+pub(crate) fn measure(c: &mut Criterion<CpuTime>) {
+    ed25519(c);
+    ecdsa_p256(c);
+    x25519(c);
+    ml_kem_768(c);
+    pake(c);
+}
+
+criterion_group!(name = benches; config = criterion(); targets = measure);
 criterion_main!(benches);

@@ -4,7 +4,7 @@
 
 use std::hint::black_box;
 
-use benches::{
+use bench_kit::{
     cpu_time::{CpuTime, criterion},
     groups,
     lab::Textbook,
@@ -117,5 +117,12 @@ fn kem_in<const LIMBS: usize>(c: &mut Criterion<CpuTime>, bits: u32) {
         });
 }
 
-criterion_group!(name = benches; config = criterion(); targets = keygen, sign, verify, kem);
+pub(crate) fn measure(c: &mut Criterion<CpuTime>) {
+    keygen(c);
+    sign(c);
+    verify(c);
+    kem(c);
+}
+
+criterion_group!(name = benches; config = criterion(); targets = measure);
 criterion_main!(benches);

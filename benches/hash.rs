@@ -5,7 +5,7 @@
 use std::hint::black_box;
 
 use aws_lc_rs::{digest, hmac};
-use benches::{
+use bench_kit::{
     cpu_time::{CpuTime, criterion},
     reference,
 };
@@ -66,5 +66,20 @@ fn hkdf_sha256(c: &mut Criterion<CpuTime>) {
     });
 }
 
-criterion_group!(name = benches; config = criterion(); targets = sha_256, hmac_sha256, hkdf_sha256);
+/// With the parameters for staff PINs.
+fn argon2id(c: &mut Criterion<CpuTime>) {
+    let (argon2, mut hash) = (argon2::Argon2::default(), [0; 32]);
+    c.benchmark_group("Argon2id").bench_function(BenchmarkId::new("argon2", "19 MiB, 2 passes"), |b| {
+        b.iter(|| argon2.hash_password_into(black_box(b"123456"), &[1; 16], &mut hash).unwrap());
+    });
+}
+
+pub(crate) fn measure(c: &mut Criterion<CpuTime>) {
+    sha_256(c);
+    hmac_sha256(c);
+    hkdf_sha256(c);
+    argon2id(c);
+}
+
+criterion_group!(name = benches; config = criterion(); targets = measure);
 criterion_main!(benches);

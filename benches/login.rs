@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use benches::{
+use bench_kit::{
     cpu_time::{CpuTime, criterion},
     parties::{LoggedIn, Parties},
 };
@@ -49,5 +49,10 @@ fn login(
     });
 }
 
-criterion_group!(name = benches; config = criterion(); targets = full, resumed);
+pub(crate) fn measure(c: &mut Criterion<CpuTime>) {
+    full(c);
+    resumed(c);
+}
+
+criterion_group!(name = benches; config = criterion(); targets = measure);
 criterion_main!(benches);

@@ -5,7 +5,7 @@
 
 use std::hint::black_box;
 
-use benches::{
+use bench_kit::{
     aws_lc::ModExp,
     cpu_time::{CpuTime, criterion},
     reference,
@@ -18,7 +18,7 @@ use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
 
 const_monty_params!(Ffdhe, U3072, params::FFDHE3072, "Integers modulo ffdhe3072's p.");
 
-fn powers(c: &mut Criterion<CpuTime>) {
+pub(crate) fn measure(c: &mut Criterion<CpuTime>) {
     let mut rng = ChaCha20Rng::seed_from_u64(1);
     let peer = Ephemeral::generate(&mut rng).public();
     let mut group = c.benchmark_group("power modulo 3072 bits");
@@ -51,5 +51,5 @@ fn powers(c: &mut Criterion<CpuTime>) {
     }
 }
 
-criterion_group!(name = benches; config = criterion(); targets = powers);
+criterion_group!(name = benches; config = criterion(); targets = measure);
 criterion_main!(benches);

@@ -2,7 +2,7 @@
 //! spread is wide; crypto-primes works through the same seeds in every run, num-primes brings its own randomness and its
 //! "n-bit" primes may be shorter.
 
-use benches::{
+use bench_kit::{
     cpu_time::{CpuTime, criterion},
     groups,
 };
@@ -21,28 +21,29 @@ fn is_smoke_test() -> bool {
     std::env::args().any(|argument| argument == "--test")
 }
 
-fn signature_group(c: &mut Criterion<CpuTime>) {
-    let mut group = c.benchmark_group("signature group");
-    group.sample_size(10).sampling_mode(SamplingMode::Flat).throughput(Throughput::Bytes(384));
-    if !is_smoke_test() {
-        group.bench_function(BenchmarkId::new("FIPS 186-4", "from the sentence"), |b| {
-            b.iter(groups::signature_group);
-        });
-    }
-    group.bench_function(BenchmarkId::new("FIPS 186-4", "check at its counter"), |b| {
-        b.iter(groups::is_shipped_candidate);
-    });
-}
-
-fn safe_primes(c: &mut Criterion<CpuTime>) {
+pub(crate) fn measure(c: &mut Criterion<CpuTime>) {
+    signature_group(c, "check at its counter", groups::is_shipped_candidate);
     if is_smoke_test() {
         with_crypto_primes::<U256>(c, 64);
         return with_num_primes(c, 64);
     }
     with_crypto_primes::<U256>(c, 256);
     with_crypto_primes::<U512>(c, 512);
-    with_crypto_primes::<U1024>(c, 1024);
-    with_num_primes(c, 256);
+}
+
+/// These take a minute together, so plain `cargo bench` leaves them out.
+fn long_searches(c: &mut Criterion<CpuTime>) {
+    if !is_smoke_test() {
+        signature_group(c, "from the sentence", groups::signature_group);
+        with_crypto_primes::<U1024>(c, 1024);
+        with_num_primes(c, 256);
+    }
+}
+
+fn signature_group<T>(c: &mut Criterion<CpuTime>, name: &str, work: fn() -> T) {
+    let mut group = c.benchmark_group("signature group");
+    group.sample_size(10).sampling_mode(SamplingMode::Flat).throughput(Throughput::Bytes(384));
+    group.bench_function(BenchmarkId::new("FIPS 186-4", name), |b| b.iter(work));
 }
 
 fn with_crypto_primes<T: UnsignedWithMontyForm + RandomBits + RandomMod>(
@@ -78,5 +79,5 @@ fn safe_prime(
     group.bench_function(BenchmarkId::new(by, format!("{bits} bits")), work);
 }
 
-criterion_group!(name = benches; config = criterion(); targets = signature_group, safe_primes);
+criterion_group!(name = benches; config = criterion(); targets = measure, long_searches);
 criterion_main!(benches);

@@ -3,7 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a bench that cannot set itself up has nothing to measure")]
 
-use benches::cpu_time::{CpuTime, criterion};
+use bench_kit::cpu_time::{CpuTime, criterion};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use crypto::{
     framed,
@@ -15,7 +15,7 @@ const COUNTS: [usize; 4] = [1, 10, 100, 1_000];
 /// As long as a receipt's claim.
 const CLAIM: [u8; 90] = [7; 90];
 
-fn receipts(c: &mut Criterion<CpuTime>) {
+pub(crate) fn measure(c: &mut Criterion<CpuTime>) {
     let mut rng = ChaCha20Rng::seed_from_u64(1);
     let signed: Vec<(VerifyingKey, Signature)> = (0..1_000)
         .map(|_| SigningKey::generate(&mut rng))
@@ -45,5 +45,5 @@ fn receipts(c: &mut Criterion<CpuTime>) {
     }
 }
 
-criterion_group!(name = benches; config = criterion(); targets = receipts);
+criterion_group!(name = benches; config = criterion(); targets = measure);
 criterion_main!(benches);

@@ -1,5 +1,4 @@
-//! What the benches share: the clock, the references, parties that can log in to each other, the table of results and
-//! the goals.
+//! The system benchmarks, the speed goals and the report. What needs no gateway is in `bench_kit`.
 
 #![expect(
     clippy::expect_used,
@@ -10,25 +9,19 @@
 )]
 
 pub mod alarms;
-pub mod aws_lc;
-mod catalogue;
 pub mod check;
 pub mod clinic;
 pub mod consultation;
-pub mod cpu_time;
 pub mod export;
-pub mod groups;
 pub mod hospital;
-pub mod lab;
 pub mod legacy;
 pub mod load;
-pub mod markdown;
 mod mosquitto;
-pub mod parties;
 pub mod past;
-pub mod reference;
 pub mod rehearsal;
 pub mod report;
-pub mod table;
 mod worn;
 pub mod years;
+
+pub use bench_kit::{aws_lc, cpu_time, groups, lab, markdown, parties, reference, table};
+pub use instructions::{budget, wearer};

@@ -162,7 +162,9 @@ the echo, which the gateway's own runtime sends back in the same run.
 const TABLES: &str = "\
 ## Times
 
-`cargo bench -p benches` measures everything, most operations for two seconds each, and prints these tables;
+`cargo bench` measures every cryptographic primitive, most for 0.3 s each, and prints their tables within three minutes after its
+build. It does not compile the gateway, and leaves out the three longest prime searches. `cargo bench --bench aead` measures one
+family for two seconds a row, as for the figures below. `cargo bench -p benches` runs everything, system benchmarks included;
 `cargo bench -p benches --bench table` prints them again, with `-- --json` as JSON. `cargo bench -p benches --
 --save-baseline NAME` keeps a run to compare with.
 

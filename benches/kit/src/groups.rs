@@ -1,6 +1,6 @@
 //! Groups made on the spot, by the code that the tests of `crypto` use.
 
-#[path = "../../crypto/tests/common/derivation.rs"]
+#[path = "../../../crypto/tests/common/derivation.rs"]
 mod derivation;
 
 use crypto::{elgamal::params, sha256};

@@ -69,6 +69,8 @@ pub(crate) const FAMILIES: [Family; 11] = [
             operation("AES-256-GCM open", AWS_LC_RS),
             operation("Ascon-AEAD128 seal", Nothing),
             operation("Ascon-AEAD128 open", Nothing),
+            operation("Ascon-128 v1.2 seal", Nothing),
+            operation("Ascon-128 v1.2 open", Nothing),
             operation("AES-256-CBC encrypt", Nothing),
             operation("AES-256-CBC decrypt", Nothing),
         ],
@@ -80,6 +82,7 @@ pub(crate) const FAMILIES: [Family; 11] = [
             operation("SHA-256", AWS_LC_RS),
             operation("HMAC-SHA256", AWS_LC_RS),
             operation("HKDF-SHA256", AWS_LC_RS),
+            operation("Argon2id", Nothing),
         ],
     },
     Family {
@@ -88,6 +91,8 @@ pub(crate) const FAMILIES: [Family; 11] = [
         operations: &[
             operation("Ed25519 sign", AWS_LC_RS),
             operation("Ed25519 verify", AWS_LC_RS),
+            operation("ECDSA P-256 sign", Nothing),
+            operation("ECDSA P-256 verify", Nothing),
             operation("X25519, one side", AWS_LC_RS),
             operation("ML-KEM-768 keygen", AWS_LC_RS),
             operation("ML-KEM-768 encapsulate", AWS_LC_RS),

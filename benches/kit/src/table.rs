@@ -53,7 +53,7 @@ pub fn saved(name: &str) -> String {
 #[must_use]
 pub fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR")
-        .map_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../target"), PathBuf::from)
+        .map_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target"), PathBuf::from)
 }
 
 impl Row {
@@ -109,6 +109,14 @@ impl Table {
         self.rows.iter().map(|row| row.measured).max()
     }
 
+    /// The operations of these benchmarks that have no result.
+    #[must_use]
+    pub fn missing(&self, benches: &[&str]) -> Vec<&'static str> {
+        let families = FAMILIES.iter().filter(|family| benches.contains(&family.bench));
+        let operations = families.flat_map(|family| family.operations);
+        operations.filter(|operation| self.of(operation).next().is_none()).map(|it| it.name).collect()
+    }
+
     /// The rows of an operation.
     fn of<'a>(&'a self, operation: &'a Operation) -> impl Iterator<Item = &'a Row> {
         self.rows.iter().filter(|row| row.operation == operation.name)
@@ -137,7 +145,7 @@ impl Table {
             })
             .collect();
         if text.is_empty() {
-            return "Nothing measured yet; run: cargo bench -p benches\n".into();
+            return "Nothing measured yet; run: cargo bench\n".into();
         }
         text.join("\n")
     }
@@ -223,7 +231,7 @@ fn name_beside(reference: &Row, row: &Row) -> String {
 
 /// A time with its unit, to three or four digits.
 #[must_use]
-pub(crate) fn readable(ns: f64) -> String {
+pub fn readable(ns: f64) -> String {
     match ns {
         ..1e3 => format!("{ns:.1} ns"),
         ..1e6 => format!("{:.2} us", ns / 1e3),
@@ -275,6 +283,8 @@ mod tests {
         assert_eq!(cells(&markdown, "| AES-256-GCM"), expected);
         assert_eq!(cells(&markdown, "| AES-256-CBC")[0][8], "0.002555");
         assert_eq!(table.json()[1]["ratio"], 1.5);
+        let missing = table.missing(&["aead"]);
+        assert!(missing.contains(&"AES-256-GCM open") && !missing.contains(&"AES-256-GCM seal"));
     }
 
     #[test]

@@ -50,7 +50,7 @@ impl Measurement for CpuTime {
     }
 }
 
-/// Criterion on CPU time, with samples so long that a whole `cargo bench` takes about ten minutes.
+/// Criterion on CPU time, with about two seconds for each row.
 #[must_use]
 pub fn criterion() -> Criterion<CpuTime> {
     Criterion::default()
