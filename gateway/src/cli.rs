@@ -12,6 +12,7 @@ mod batch;
 mod broker;
 mod carry_out;
 mod channels;
+mod compat;
 mod erase;
 mod export;
 mod help;
@@ -90,6 +91,7 @@ pub use self::{
     verb::Verb,
     wearables::FirmwareVerb,
 };
+pub use crate::console::pairing::pairing_line;
 use crate::control::{
     Login, Request,
     client::{Client, Target},

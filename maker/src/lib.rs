@@ -3,6 +3,5 @@
 //!
 //! The programs `wearable` and `gateway` have the same verbs.
 
-pub mod factory;
-pub mod firmware;
-pub mod key;
+// Both paths are released, and this crate depends on the simulator, so the code has to be there.
+pub use wearable::{factory, firmware, maker as key};

@@ -93,3 +93,10 @@ fn whose(is_new: bool) -> Result<Option<PatientId>, Stop> {
 fn failed(error: &dyn std::error::Error) -> Stop {
     Stop::new(Exit::Failed, error.to_string())
 }
+
+/// Whether the program shows its full-screen interface.
+#[deprecated(note = "use `args.flags.form()`")]
+#[must_use]
+pub fn has_screen(args: &Args) -> bool {
+    !args.web && args.flags.form() == Form::Screen
+}

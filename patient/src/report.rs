@@ -74,7 +74,8 @@ fn message(letter: &Letter) -> Value {
 }
 
 /// The line of an event; `None` for events that only a screen needs.
-fn line(event: &AgentEvent) -> Option<Value> {
+#[must_use]
+pub fn line(event: &AgentEvent) -> Option<Value> {
     Some(match event {
         // Their words follow.
         AgentEvent::GatewayRefused(_) | AgentEvent::Ends(_) | AgentEvent::FileRefused => return None,

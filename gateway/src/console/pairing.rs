@@ -18,7 +18,7 @@ pub(crate) fn short_line(status: &Status, offer: &OfferView) -> String {
 }
 
 /// The exact line to type on the client's machine.
-pub(crate) fn pairing_line(status: &Status, offer: &OfferView) -> String {
+pub fn pairing_line(status: &Status, offer: &OfferView) -> String {
     let address = |listen: &str, default: &str| {
         if listen == default { String::new() } else { format!(" --gateway {listen}") }
     };

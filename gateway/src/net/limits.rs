@@ -20,7 +20,7 @@ use tokio::{
 };
 
 /// Connections at once, over both ports. Beyond, a connection waits in the listener's backlog.
-const MAX_CONNECTIONS: usize = 12_000;
+pub const MAX_CONNECTIONS: usize = 12_000;
 /// Files and sockets that connections leave to the store, the verbs and the console: without them a full house could not
 /// even be asked what is wrong. A gateway with nobody in it has 22 open.
 const RESERVED_DESCRIPTORS: usize = 40;
@@ -219,6 +219,20 @@ pub(crate) fn network_of(source: IpAddr) -> IpAddr {
     match source.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
         address => address,
+    }
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self::new(descriptor_limit())
+    }
+}
+
+impl Place {
+    /// Stops counting this connection as unauthenticated.
+    #[deprecated(note = "use `Limits::known`, which also refunds the login attempt")]
+    pub fn known(&mut self) {
+        (self.stranger, self.source) = (None, None);
     }
 }
 

@@ -10,6 +10,8 @@ use rusqlite::params;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+#[expect(deprecated, reason = "their released path")]
+pub use super::compat::{AuditEntry, AuditEvent};
 use super::{
     column::{Millis, Text, damaged, integer, text, time, unsigned},
     error::StoreError,

@@ -42,6 +42,9 @@ pub enum StoreError {
     /// A row of the journal is not what its chain says.
     #[error("the journal was changed at row {0}")]
     JournalBroken(u64),
+    /// The same, from the deprecated `View::verify_audit`.
+    #[error("the journal was changed at row {0}")]
+    AuditBroken(u64),
 
     /// A reader says that it has dealt with a row that there is not.
     #[error("there is no row {cursor} yet; the last is {last}")]

@@ -47,6 +47,7 @@ mod check;
 mod cipher;
 pub mod clients;
 mod column;
+mod compat;
 pub mod copy;
 pub mod drawn;
 pub mod drills;

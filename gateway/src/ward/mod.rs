@@ -41,6 +41,7 @@ pub(crate) mod channels;
 mod chart;
 mod charting;
 pub(crate) mod clocks;
+mod compat;
 pub mod consultation;
 mod copies;
 mod delivery;

@@ -12,11 +12,11 @@ use protocol::{
 use thiserror::Error;
 use tokio::time::timeout;
 
+pub use super::pairing::{Invitation, OFFER_LIFETIME, PAIRING_TRIES as OFFER_TRIES, PeopleError};
 use super::{
     State, Ward,
     alarms::{Limits, Profile, Range, Sign},
     event::rfc3339,
-    pairing::PeopleError,
     roster::Outbound,
     unwritten::DISK_LIMIT,
     view::{ClinicView, PersonView},

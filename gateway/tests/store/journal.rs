@@ -92,3 +92,27 @@ async fn a_reader_s_place_is_kept_for_each_stream() {
     assert_eq!(place("archive", Stream::Samples).await, 0);
     assert_eq!(place("another", Stream::Journal).await, 0);
 }
+
+#[tokio::test]
+#[expect(deprecated, reason = "the forwarders are under test")]
+async fn the_deprecated_audit_interface_writes_reads_and_verifies_the_journal() {
+    use gateway::store::audit::{AuditEntry, AuditEvent};
+    let folder = Folder::new();
+    let store = three_rows(&folder).await;
+    for detail in ["full", "full", "good"] {
+        store
+            .write(move |ledger| ledger.audit_change(AuditEvent::Storage, "disk", detail, NOW))
+            .await
+            .unwrap();
+    }
+    let rows = |entries: Vec<AuditEntry>| {
+        Vec::from_iter(entries.iter().map(|it| format!("{} {} {}{}", it.n, it.event, it.source, it.detail)))
+    };
+    let last = store.read(|view| view.audit_entries(3)).await.unwrap();
+    assert_eq!(rows(last), ["5 storage good", "4 storage full", "3 refused c"]);
+    assert_eq!(rows(store.read(|view| view.refusals(2)).await.unwrap()), ["3 refused c", "2 refused b"]);
+    assert_eq!(store.read(|view| view.verify_audit()).await, Ok(()));
+    let tampering = "DROP TRIGGER journal_keeps; DROP TRIGGER journal_stays; DELETE FROM journal WHERE n = 2";
+    folder.by_hand().execute_batch(tampering).unwrap();
+    assert_eq!(store.read(|view| view.verify_audit()).await, Err(StoreError::AuditBroken(2)));
+}

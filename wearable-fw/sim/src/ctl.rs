@@ -31,6 +31,16 @@ pub struct Target {
 }
 
 impl Target {
+    /// The wearable's data folder.
+    ///
+    /// # Errors
+    /// [`Stop`] if it cannot be determined.
+    #[deprecated(note = "use `host::datadir::resolve`")]
+    pub fn folder(&self) -> Result<PathBuf, Stop> {
+        let name = self.name.as_ref().map_or(FIRST, WearableName::as_str);
+        Ok(datadir::resolve("wearable", name, self.data_dir.as_deref(), false)?)
+    }
+
     /// Its end of the control socket.
     async fn connect(&self) -> Result<Caller, Stop> {
         let usual = self.name.as_ref().map_or(FIRST, WearableName::as_str);

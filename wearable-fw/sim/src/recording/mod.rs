@@ -20,3 +20,7 @@ pub use fault::{BadFile, Fault};
 pub use file::{Kind, Recording};
 pub use open::{Hints, MAX_FILE};
 pub use replay::{Recordings, Replay, ReplayError, ReplayOptions, Signals, finger_counts, sensor_counts};
+
+/// Why a recording cannot be used.
+#[deprecated(note = "use `Fault`")]
+pub type RecordingError = Fault;

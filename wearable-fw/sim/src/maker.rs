@@ -20,8 +20,9 @@ use host::{
     file,
 };
 use rand_core::CryptoRng;
-use wearable::identity::parse_maker;
 use zeroize::Zeroizing;
+
+use crate::identity::parse_maker;
 
 const SECRET: &str = "secret ";
 
@@ -94,6 +95,13 @@ pub fn read_public(path: &Path) -> Result<VerifyingKey, Stop> {
             format!("{} is no maker's public key (64 hex digits); use the maker's KEY.pub", path.display());
         Stop::new(Exit::Usage, said)
     })
+}
+
+/// Parses the content of a public key file.
+#[deprecated(note = "use `identity::parse_maker`")]
+#[must_use]
+pub fn parse_public(text: &[u8]) -> Option<VerifyingKey> {
+    parse_maker(text)
 }
 
 /// Reads a file of at most `limit` bytes.

@@ -20,19 +20,16 @@ use protocol::{
     id::{DeviceId, HardwareId},
     image::Header,
 };
-use provision::{
-    hotspot::Folder,
-    label::Label,
-    manifest::{LONGEST, Manifest, Serial},
-};
+pub use provision::manifest::{Manifest, Serial};
+use provision::{hotspot::Folder, label::Label, manifest::LONGEST};
 use rand_core::Rng;
 use serde_json::json;
-use wearable::{
-    agent::{self, HARDWARE},
+
+use crate::{agent, maker as key};
+pub use crate::{
+    agent::HARDWARE,
     identity::{DEVICE_ID, FLASH, MAKER, STORAGE_KEY},
 };
-
-use crate::key;
 
 /// What a person typed behind `factory`.
 #[derive(Debug, Clone, Arguments)]

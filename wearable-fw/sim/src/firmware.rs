@@ -14,7 +14,7 @@ use protocol::{
 };
 use serde_json::{Value, json};
 
-use crate::key;
+use crate::maker as key;
 
 fn parse_version(text: &str) -> Result<u32, &'static str> {
     text.parse().ok().filter(|version| *version > 0).ok_or("a version is a whole number from 1, such as 7")

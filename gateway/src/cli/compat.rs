@@ -1,0 +1,29 @@
+//! Deprecated forwarders for programs written against earlier releases.
+
+use host::exit::Stop;
+
+use super::{Cli, RunArgs, Verb};
+use crate::config::Config;
+
+impl Cli {
+    /// Whether the command line asks for the console.
+    #[deprecated(note = "use `Cli::form`")]
+    #[must_use]
+    pub const fn wants_screen(&self) -> bool {
+        match &self.verb {
+            Some(verb) => matches!(verb, Verb::Console { .. }),
+            None => !self.run.headless,
+        }
+    }
+}
+
+impl RunArgs {
+    /// The configuration that these arguments describe.
+    ///
+    /// # Errors
+    /// [`Stop`] if the data folder or a setting is invalid.
+    #[deprecated(note = "use `start()?.config()`")]
+    pub fn config(&self) -> Result<Config, Stop> {
+        self.start()?.config()
+    }
+}

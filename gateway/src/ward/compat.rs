@@ -1,0 +1,14 @@
+//! Deprecated forwarders for programs written against earlier releases.
+
+use super::{Ward, pairing::PeopleError, view::Status};
+
+impl Ward {
+    /// The ward's part of the status, without addresses and paths.
+    ///
+    /// # Errors
+    /// [`PeopleError::Store`].
+    #[deprecated(note = "send `Request::Status` to the API")]
+    pub async fn status(&self) -> Result<Status, PeopleError> {
+        Ok(self.status_of(&self.paired().await?))
+    }
+}
