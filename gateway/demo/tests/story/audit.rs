@@ -314,10 +314,7 @@ fn an_earlier_export_under_another_key_is_said_to_be_so() {
 #[test]
 fn a_released_patient_program_goes_on_and_the_released_past_is_in_the_tree() {
     for release in releases::all() {
-        let spot = Spot::new();
-        let data = release.join("data.tar.xz");
-        spot.run("tar", &["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()]).ended(0, &[]);
-        let ward = Ward::launched(spot, &[], &[]);
+        let ward = Ward::launched(releases::unpacked(&release), &[], &[]);
         let today = ward.patient("P001", &[]);
         today.wait(&json!({"event": "audit", "verdict": "proved"}));
         end(today);
@@ -329,7 +326,10 @@ fn a_released_patient_program_goes_on_and_the_released_past_is_in_the_tree() {
         of_patient(&ward).ended(0, &[]);
         let file = ward.spot.path().join("all.jsonl").display().to_string();
         ward.ask(&["audit", "export", "--until", "2999-01-01", "--remove", "--out", &file]);
-        assert!(fs::read_to_string(&file).unwrap().contains("audited"));
+        assert_eq!(
+            fs::read_to_string(&file).unwrap().contains("audited"),
+            release.ends_with(releases::FIRST)
+        );
         assert_eq!(verified(&ward, &["--against", &file], 0), json!([]));
         ward.verb(&["journal", "--verify"]).ended(0, &[]);
     }

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use aws_lc_rs::cipher::{AES_256, DecryptingKey, DecryptionContext, UnboundCipherKey};
 use gateway::recovery::RecoveryKey;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     export::{a_stay, entries, exported, upgraded},
@@ -15,8 +15,8 @@ use crate::{
 };
 
 const PAGE: usize = 4_096;
-/// How P001's row of `sample_keys` begins.
-const KEY_ROW: &[u8] = b"\x04\x15\x4c\x0cP001";
+/// How P001's row of `sample_keys` begins: without a former key, and with one.
+const KEY_ROWS: [&[u8]; 2] = [b"\x04\x15\x4c\x0cP001", b"\x04\x15\x4c\x4cP001"];
 
 /// Every page in a folder's database and its log, decrypted without SQLite: also what that would not show any more.
 fn decrypted(folder: &Path, key: &[u8]) -> Vec<u8> {
@@ -45,7 +45,8 @@ fn find(all: &[u8], part: &[u8]) -> Option<usize> {
 
 fn key_of_p001(ward: &Ward) -> Vec<u8> {
     let all = own(ward);
-    all[find(&all, KEY_ROW).unwrap() + KEY_ROW.len()..][..32].to_vec()
+    let start = KEY_ROWS.iter().find_map(|row| Some(find(&all, row)? + row.len())).unwrap();
+    all[start..][..32].to_vec()
 }
 
 #[test]
@@ -153,8 +154,17 @@ fn a_patient_of_a_release_is_erased() {
         let ward = upgraded(&release);
         let (key, others) = (key_of_p001(&ward), ward.ask(&["vitals", "P002", "--last", "1000000"]));
         ward.ask(&["patient", "discharge", "P001", "--yes"]);
-        let erased = ward.ask(&["erase", "P001", "--yes"]);
-        assert!(erased["samples"].as_u64() > Some(0) && erased["name"] == Value::Null, "{erased}");
+        // The first release had neither holds nor backups.
+        let is_first = release.ends_with(releases::FIRST);
+        if !is_first {
+            ward.ask(&["hold", "P001", "--release"]);
+        }
+        let said = ward.verb(&["erase", "P001", "--yes", "--json"]);
+        // Exit code 3: the release's backup folder is absent, so its copy could not be erased.
+        said.ended(if is_first { 0 } else { 3 }, &[]);
+        let erased = said.json();
+        assert_eq!(erased["in_backup"], !is_first);
+        assert!(erased["samples"].as_u64() > Some(0) && erased["name"].is_null(), "{erased}");
         // Its samples were rows of JSON.
         assert_eq!((find(&own(&ward), &key), find(&own(&ward), b"\"mantissa\"")), (None, None));
         assert_eq!(ward.ask(&["vitals", "P002", "--last", "1000000"]), others);

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::{
     consultation::{as_member, newly_paired, picture},
     releases,
-    support::{Program, Spot, Ward, fits},
+    support::{Program, Ward, fits},
     vitals::more_acknowledgements,
 };
 
@@ -213,9 +213,7 @@ fn nobody_gets_by_an_export_what_they_may_not_read() {
 
 /// A gateway with what a release wrote, when all of it is taken over.
 pub(crate) fn upgraded(release: &Path) -> Ward {
-    let (spot, data) = (Spot::new(), release.join("data.tar.xz"));
-    spot.run("tar", &["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()]).ended(0, &[]);
-    let ward = Ward::launched(spot, &[], &[]);
+    let ward = Ward::launched(releases::unpacked(release), &[], &[]);
     ward.ask(&["compact"]);
     ward
 }

@@ -65,7 +65,7 @@ fn of_two_copies_of_a_gateway_clients_follow_the_restored_one_and_the_old_one_sa
     let replaced = old.gateway().wait(&json!({"event": "replaced"}));
     patient.kill();
     wearable.kill();
-    for release in releases::all() {
+    for release in releases::named(releases::FIRST) {
         for (program, line) in [
             ("patient", old.patient_line("P001", &[])),
             ("wearable", vec!["--name", "W1", "--gateway", &old.wearables, "--headless"]),

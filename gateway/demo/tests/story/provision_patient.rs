@@ -306,7 +306,7 @@ fn a_computer_that_was_off_for_400_days_is_renewed_and_for_500_refused() {
 
 #[test]
 fn an_invited_computer_keeps_all_after_an_abort_and_its_messages_after_a_success() {
-    for release in [None].into_iter().chain(releases::all().pop().map(Some)) {
+    for release in [None].into_iter().chain(releases::all().into_iter().map(Some)) {
         let ward = Ward::open();
         let code = ward.code(&["--patient", "P001"]);
         let line = ward.patient_line("P001", &["--pair", &code]);

@@ -209,9 +209,7 @@ fn a_fleet_shows_its_codes_and_needs_neither_codes_nor_an_address_the_next_time(
 #[test]
 fn a_wearable_of_a_release_is_offered_the_step_and_keeps_its_settings() {
     for release in releases::all() {
-        let (spot, data) = (Spot::new(), release.join("data.tar.xz"));
-        spot.run("tar", &["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()]).ended(0, &[]);
-        let ward = Ward::launched(spot, &[], &[]);
+        let ward = Ward::launched(releases::unpacked(&release), &[], &[]);
         let wearable = start(&ward.spot, &["--gateway", &ward.wearables]);
         wearable.wait(&json!({"event": "session"}));
         let offer = ward.spot.run("wearable", &["ctl", "provision", "show"]).text();

@@ -1,8 +1,11 @@
 //! What is out there goes on working: the programs of each released main, and the data that they wrote.
 
+mod promises;
+
 use std::{
     fs,
     io::{self, Write},
+    mem::discriminant,
     path::{Path, PathBuf},
 };
 
@@ -13,17 +16,38 @@ use crate::{
     vitals::more_acknowledgements,
 };
 
-/// The folders of the releases; without any, says loudly what is not checked.
+/// The first release, for tests about what its programs cannot do.
+pub(crate) const FIRST: &str = "a6d06a1";
+
+/// The folder of each release, once. `VITALWARD_RELEASES` lists where to look, separated like `PATH`.
 pub(crate) fn all() -> Vec<PathBuf> {
-    let usual = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/releases");
-    let folder = std::env::var_os("VITALWARD_RELEASES").map_or_else(|| usual.into(), PathBuf::from);
-    let entries = fs::read_dir(&folder).map(|entries| entries.map(|entry| entry.unwrap().path()));
-    let mut found: Vec<PathBuf> = entries.into_iter().flatten().filter(|path| path.is_dir()).collect();
-    found.sort();
+    find("release", |_| true)
+}
+
+/// The folder of this release, if it is available.
+pub(crate) fn named(commit: &str) -> Vec<PathBuf> {
+    find(&format!("release {commit}"), |release| release.ends_with(commit))
+}
+
+/// The releases with an index of their answers and routes; they also have a backup and exported files.
+fn indexed() -> Vec<PathBuf> {
+    find("release with an index.json", |release| release.join("index.json").exists())
+}
+
+fn find(what: &str, is_wanted: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
+    let root = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
+    let places = std::env::var_os("VITALWARD_RELEASES")
+        .unwrap_or_else(|| "../shared/releases:../shared/releases-next".into());
+    let entries =
+        std::env::split_paths(&places).filter_map(|place| fs::read_dir(root.join(place)).ok()).flatten();
+    let mut found: Vec<PathBuf> =
+        entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir() && is_wanted(path)).collect();
+    found.sort_by(|a, b| a.file_name().cmp(&b.file_name()));
+    found.dedup_by(|a, b| a.file_name() == b.file_name());
     if found.is_empty() {
         let skipped = format!(
-            "\n!!! SKIP: no releases in {}: that old programs and data go on working is NOT checked. Set VITALWARD_RELEASES.\n\n",
-            folder.display()
+            "\n!!! SKIP: no {what} in {}: compatibility with it is NOT checked. Set VITALWARD_RELEASES.\n\n",
+            places.display()
         );
         // Past the test's own output, which is kept back while it passes.
         io::stderr().write_all(skipped.as_bytes()).unwrap();
@@ -31,9 +55,19 @@ pub(crate) fn all() -> Vec<PathBuf> {
     found
 }
 
+/// A computer with the data that a release wrote.
+pub(crate) fn unpacked(release: &Path) -> Spot {
+    let (spot, data) = (Spot::new(), release.join("data.tar.xz"));
+    spot.run("tar", &["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()]).ended(0, &[]);
+    spot
+}
+
 fn answer(release: &Path, name: &str) -> Value {
     serde_json::from_slice(&fs::read(release.join(name)).unwrap()).unwrap()
 }
+
+/// Fields that are left out while no device is connected or no one is being called.
+const TRANSIENT: [&str; 4] = ["data_age_ms", "simulated", "parts", "who"];
 
 /// Whether `new` has every field that `old` has, at every depth.
 #[track_caller]
@@ -41,13 +75,17 @@ fn has_all_fields(new: &Value, old: &Value) {
     match (new, old) {
         (Value::Object(new), Value::Object(old)) => {
             for (name, old) in old {
-                has_all_fields(new.get(name).unwrap_or_else(|| panic!("{name} is gone: {new:?}")), old);
+                match new.get(name) {
+                    Some(new) => has_all_fields(new, old),
+                    None => assert!(TRANSIENT.contains(&name.as_str()), "{name} is gone: {new:?}"),
+                }
             }
         }
         (Value::Array(new), Value::Array(old)) => {
             new.first().zip(old.first()).into_iter().for_each(|(new, old)| has_all_fields(new, old));
         }
-        _ => {}
+        (Value::Null, _) | (_, Value::Null) => {}
+        _ => assert_eq!(discriminant(new), discriminant(old), "{old} became {new}"),
     }
 }
 
@@ -67,11 +105,7 @@ pub(crate) fn released(ward: &Ward, release: &Path, program: &str, arguments: &[
 #[test]
 fn what_a_release_wrote_is_all_there_and_its_programs_go_on_without_a_new_pairing() {
     for release in all() {
-        let spot = Spot::new();
-        let data = release.join("data.tar.xz");
-        let unpack = ["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()];
-        spot.run("tar", &unpack).ended(0, &[]);
-        let ward = Ward::launched(spot, &[], &[]);
+        let ward = Ward::launched(unpacked(&release), &[], &[]);
 
         for (verb, name) in [("status", "status.json"), ("patients", "patients.json")] {
             has_all_fields(&ward.ask(&[verb]), &answer(&release, name));
@@ -96,7 +130,8 @@ fn what_a_release_wrote_is_all_there_and_its_programs_go_on_without_a_new_pairin
 
         ward.verb(&["journal", "--verify"]).ended(0, &[]);
         let journal = ward.verb(&["follow", "--reader", "archive", "--once"]).lines;
-        assert_eq!((&journal[0]["n"], &journal[0]["event"]), (&json!(1), &json!("audited")));
+        let first = if release.ends_with(FIRST) { "audited" } else { "started" };
+        assert_eq!((&journal[0]["n"], &journal[0]["event"]), (&json!(1), &json!(first)));
 
         // It sent once a minute; a story has less patience.
         ward.verb(&["settings", "--wearable", "W001", "--sample", "1s", "--upload", "1s"]).ended(0, &[]);
@@ -132,6 +167,7 @@ fn todays_verbs_list_and_revoke_at_a_released_gateway_that_still_runs() {
             ward.verb(&[list]).ended(0, &[]);
         }
         let said = ward.verb(&["revoke", "--wearable", "W1", "--lost"]).text();
-        assert!(said.contains("is revoked") && said.contains("erase it first"), "{said}");
+        assert!(said.contains("is revoked"), "{said}");
+        assert!(!release.ends_with(FIRST) || said.contains("erase it first"), "{said}");
     }
 }

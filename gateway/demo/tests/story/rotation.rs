@@ -201,7 +201,7 @@ fn no_key_changes_while_the_backup_cannot_take_it() {
 
 #[test]
 fn released_programs_are_served_by_the_old_keys_and_named_until_they_have_paired_anew() {
-    for release in releases::all() {
+    for release in releases::named(releases::FIRST) {
         let mut ward = Ward::open();
         let pair = |ward: &Ward, id: &str| {
             let code = ward.code(&["--patient", id]);
