@@ -38,6 +38,8 @@ mod rooms;
 pub mod second;
 mod selftest;
 mod sentence;
+#[cfg(test)]
+mod snapshot_tests;
 pub mod store;
 mod table;
 pub mod unrecorded;

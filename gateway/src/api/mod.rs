@@ -649,4 +649,6 @@ fn maker_key(text: &str) -> Result<VerifyingKey, Stop> {
 }
 
 #[cfg(test)]
+mod snapshot_tests;
+#[cfg(test)]
 pub(crate) mod tests;

@@ -215,6 +215,16 @@ fn all() -> Vec<Happening> {
 }
 
 #[test]
+fn released_journal_rows_decode_and_keep_every_field() {
+    let encode = |happening: &Happening| serde_json::to_string(happening).unwrap();
+    for row in crate::snapshot_tests::released("journal.jsonl", || all().iter().map(encode).collect()) {
+        let decoded = serde_json::from_str(&row).unwrap_or_else(|error| panic!("{error}: {row}"));
+        let [new, old] = [&encode(&decoded), &row].map(|text| serde_json::from_str(text).unwrap());
+        assert!(crate::snapshot_tests::has_fields(&new, &old), "{row} became {new}");
+    }
+}
+
+#[test]
 fn every_happening_comes_back_from_the_journal_from_a_stream_and_from_an_event_line() {
     for happening in all() {
         let entry = EntryView { n: 9, time: "then".into(), happening: happening.clone() };

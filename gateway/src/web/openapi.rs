@@ -131,6 +131,39 @@ fn plain(comment: &str) -> String {
 mod tests {
     use super::*;
 
+    /// One line for each field's type, each allowed value and each list of required fields.
+    fn describe(path: &str, value: &Value, facts: &mut Vec<String>) {
+        let Some(object) = value.as_object() else { return };
+        if object.contains_key("properties") {
+            facts.push(format!(
+                "{path} requires {}",
+                object.get("required").unwrap_or(&Value::Array(Vec::new()))
+            ));
+        }
+        for (key, inner) in object {
+            let each = inner.as_array().map_or_else(|| std::slice::from_ref(inner), Vec::as_slice);
+            match key.as_str() {
+                "type" | "enum" | "const" | "$ref" => {
+                    facts.extend(each.iter().map(|it| format!("{path} {key} {it}")))
+                }
+                "paths" | "properties" | "responses" | "schemas" | "securitySchemes" => {
+                    for (name, member) in inner.as_object().unwrap() {
+                        describe(format!("{path} {name}").trim_start(), member, facts);
+                    }
+                }
+                "get" | "post" | "items" => describe(&format!("{path} {key}"), inner, facts),
+                _ => each.iter().for_each(|it| describe(path, it, facts)),
+            }
+        }
+    }
+
+    #[test]
+    fn released_routes_and_request_fields_remain() {
+        let mut facts = Vec::new();
+        describe("", &openapi(), &mut facts);
+        crate::snapshot_tests::assert_kept("openapi.txt", &facts);
+    }
+
     #[test]
     fn every_request_is_described_by_its_own_type() {
         let document = openapi();
