@@ -393,6 +393,12 @@ impl GatewayEndpoint {
         matches!(self.state, State::Closed)
     }
 
+    /// Records that the caller sent a broadcast on this link, which postpones the next heartbeat.
+    #[deprecated(note = "not needed: heartbeats are independent of broadcasts")]
+    pub const fn note_sent(&mut self, now: Now) {
+        self.link.last_sent = now.mono;
+    }
+
     /// Tells the client this gateway's time. It goes before each alert, so that none is judged by a clock that was set since.
     pub fn tell_time(&mut self, now: Now) {
         self.told = now.mono;

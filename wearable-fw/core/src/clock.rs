@@ -16,6 +16,9 @@ pub const BUILD_FLOOR: UnixMillis = UnixMillis(1_735_689_600_000);
 /// day, and a gateway's clock may be put back by a day.
 const FLOOR_STEP_MS: u64 = 24 * 3_600_000;
 
+/// The step in which the floor in flash follows the time.
+pub const FLOOR_STEP: Duration = Duration::from_millis(FLOOR_STEP_MS);
+
 /// A gateway's time is heard late, by as long as its answer took. One that is less than this behind the device's own sets no clock back:
 /// the next sample would be dated before the last.
 const LATE_MS: u64 = 2_000;
@@ -116,7 +119,7 @@ impl DeviceClock {
     #[must_use]
     pub fn floor_to_keep(&self, now: Monotonic) -> Option<UnixMillis> {
         let floor = UnixMillis(self.wall(now)?.0.saturating_sub(FLOOR_STEP_MS));
-        (floor.since(self.floor) >= Duration::from_millis(FLOOR_STEP_MS)).then_some(floor)
+        (floor.since(self.floor) >= FLOOR_STEP).then_some(floor)
     }
 
     /// The floor was written down.
