@@ -33,13 +33,27 @@ const UNTOLD: u32 = 72;
 /// Rate over the beats of the last 10 s, as bedside monitors average it; up to [`INTERVALS`] of them.
 const AVERAGED: u32 = 10 * UNITS_PER_SECOND;
 const INTERVALS: usize = 24;
-/// Fewest intervals that make a rate.
+/// Fewest intervals that make a rate, unless one of them is a pause.
 const FEWEST: u64 = 3;
-/// Without a beat for this long there is no heart rate (20 bpm is the slowest measured).
+/// An interval from 3 s on is a pause. It counts towards the rate unless movement may have hidden beats in it.
 const PAUSE_SECONDS: u32 = 3;
+const PAUSE: u32 = PAUSE_SECONDS * UNITS_PER_SECOND;
+/// An interval beyond this (33 bpm) is slow.
+const SLOW: u32 = UNITS_PER_SECOND * 9 / 5;
+/// Longer pauses count as this: 3 bpm.
+const LONGEST: u32 = 20 * UNITS_PER_SECOND;
+/// Beats are steady when this many differ by at most one part in [`STEADY_PART`], in interval and in height.
+const STEADY_BEATS: usize = 8;
+const STEADY_PART: i32 = 5;
+/// Steady beats after which a swing is their own: more than are still undecided when movement starts.
+const OWN_SWING: u8 = 6;
+/// After this long without a beat, a pulse can no longer stem from the last beats.
+const PULSE_OUTLASTS: u32 = 20 * HZ;
+/// Least certainty of a steady rhythm, percent.
+const STEADY_QUALITY: i32 = 60;
 /// Without a beat for this long the heart is reported not to beat.
 const NO_BEAT_SECONDS: u32 = 4;
-/// Without a beat for this long, what was learnt is not of use any more.
+/// Without a beat for this long, the thresholds are relearnt if they refuse possible beats.
 const RELEARN_SECONDS: u32 = 6;
 /// Quality from which rate and beats are trusted.
 const TRUSTED: u8 = 50;
@@ -80,6 +94,14 @@ pub struct Ecg {
     lost: bool,
     /// Seconds since the electrodes last moved.
     calm_seconds: u8,
+    /// Whether the electrodes were still in a second without a beat, since the last beat.
+    rested: bool,
+    /// The same for the last interval.
+    was_rested: bool,
+    /// One bit for each of the last eight intervals: whether it was a pause.
+    pauses: u8,
+    /// Recent steady beats that look like movement.
+    steady: u8,
     signal: Signal,
     /// Tick at which learning started.
     started: u32,
@@ -109,6 +131,10 @@ impl Ecg {
             level: Level::default(),
             lost: false,
             calm_seconds: 0,
+            rested: false,
+            was_rested: false,
+            pauses: 0,
+            steady: 0,
             signal: Signal::new(rate_hz),
             started: 0,
             chain: Chain::new(),
@@ -134,6 +160,13 @@ impl Ecg {
         *self = Self { electrodes: self.electrodes, level: self.level.clone(), ..Self::start(self.rate_hz) };
     }
 
+    /// Admits peaks as small as P waves again, if there was no beat for long and the patient `has_pulse`.
+    pub(super) fn compare_with_pulse(&mut self, has_pulse: impl FnOnce() -> bool) {
+        if self.silence() > PULSE_OUTLASTS && has_pulse() {
+            self.chain.lower_floor();
+        }
+    }
+
     /// One sample in microvolt, limited to +-1 V. Returns the beat that is settled now, 1.5 s (after the start up to
     /// 3 s) after it happened.
     pub fn push(&mut self, microvolt: i32) -> Option<Beat> {
@@ -154,59 +187,103 @@ impl Ecg {
         }
         let now = self.signal.now();
         if now.is_multiple_of(HZ) {
+            let beating = self.chain.is_beating(now);
+            self.signal.follow_swing(beating && self.silence() < PAUSE_SECONDS * HZ && !self.is_slow());
             let calm = self.chain.is_calm(&self.signal);
             self.calm_seconds = if calm { self.calm_seconds.saturating_add(1) } else { 0 };
+            self.rested |= calm && !beating;
         }
-        if self.silence() > RELEARN_SECONDS * HZ && now.wrapping_sub(self.started) > RELEARN_SECONDS * HZ {
+        if self.silence() > RELEARN_SECONDS * HZ
+            && self.chain.may_miss_beats()
+            && self.chain.has_learnt()
+            && now.wrapping_sub(self.started) > RELEARN_SECONDS * HZ
+        {
             self.chain.relearn();
-            self.tachogram = Tachogram::new();
             self.started = now;
         }
         self.decide()
     }
 
     fn decide(&mut self) -> Option<Beat> {
+        let missed = self.chain.may_miss_beats();
         let peak = self.chain.decide(&self.signal, self.started)?;
         let trusted = self.quality().percent() >= TRUSTED;
         if let Some(last) = self.last.replace(peak) {
             let interval = peak.place().wrapping_sub(last.place());
-            if interval < PAUSE_SECONDS * UNITS_PER_SECOND {
-                self.intervals.push(interval.cast_signed());
+            if interval < PAUSE {
                 self.tachogram.push(interval, trusted);
-            } else {
-                self.intervals = Ring::new();
+            } else if interval < RELEARN_SECONDS * UNITS_PER_SECOND {
                 self.tachogram.interrupt();
+            } else {
+                self.tachogram = Tachogram::new();
             }
+            self.count(interval, missed);
+        }
+        self.was_rested = core::mem::take(&mut self.rested) && !missed;
+        if trusted {
+            self.chain.trust_heights();
+        }
+        // Movement does not repeat so exactly: the swing comes from fast or wide complexes.
+        let steady = self.calm_seconds == 0 && self.is_steady();
+        self.steady = if steady { (self.steady + 1).min(OWN_SWING) } else { self.steady.saturating_sub(1) };
+        if self.steady == OWN_SWING {
+            self.signal.adopt_swing();
         }
         (peak.middle > UNTOLD).then(|| Beat { samples_ago: self.signal.samples_since(peak.place()), trusted })
     }
 
-    /// Heart rate over the last 10 s, 20..=300 bpm. First value about 5 s after the lead is on.
+    /// Adds an interval to the rate. `missed`: it holds a refused peak that may have been a beat.
+    fn count(&mut self, interval: u32, missed: bool) {
+        let is_pause = interval >= PAUSE;
+        self.pauses = self.pauses << 1 | u8::from(is_pause);
+        let is_first_pause = self.pauses == 1;
+        let is_doubtful = is_pause && (!self.rested || (is_first_pause && missed));
+        // A single pause is not averaged with the rhythm before or after it.
+        if is_doubtful || is_first_pause || (self.pauses == 0b10 && interval <= SLOW) {
+            self.intervals = Ring::new();
+        }
+        if !is_doubtful {
+            self.intervals.push(interval.min(LONGEST).cast_signed());
+        }
+    }
+
+    fn is_steady(&self) -> bool {
+        are_alike(self.intervals.iter().rev()) && are_alike(self.chain.heights())
+    }
+
+    /// Whether the last interval was long enough for the swing to die away between beats.
+    fn is_slow(&self) -> bool {
+        self.intervals.iter().next_back().is_some_and(|interval| interval.unsigned_abs() > SLOW)
+    }
+
+    /// Heart rate over the last 10 s, saturating at 3 and 300 bpm. First value about 5 s after the lead is on.
     ///
     /// # Errors
     /// The reason why there is none.
     pub fn heart_rate(&self) -> Reading<Rate> {
-        let (mut count, mut sum) = (0, 0);
+        let (mut count, mut sum, mut enough) = (0, 0, false);
         let quality = self.state()?;
         for interval in self.intervals.iter().rev().map(i32::unsigned_abs) {
-            if count >= FEWEST && sum + interval > AVERAGED {
+            if enough && sum + interval > AVERAGED {
                 break;
             }
             (count, sum) = (count + 1, sum + interval);
+            enough |= count >= FEWEST || interval >= PAUSE;
         }
-        if count < FEWEST {
+        if !enough {
             return Err(Reason::Settling);
         }
         let since = self.last.map_or(0, |last| (self.signal.now() << PLACE).wrapping_sub(last.place()));
-        Rate::within(u64::from(600 * UNITS_PER_SECOND) * count / u64::from(sum.max(1)), 200..=3000)
-            .map(|value| Measurement {
-                value,
-                quality,
-                method: Method::EcgBeats,
-                calibration: 0,
-                delay_ms: (since + sum / 2) * 1000 / UNITS_PER_SECOND,
-            })
-            .ok_or(Reason::LowQuality)
+        Ok(Measurement {
+            value: Rate::clamped(
+                u64::from(600 * UNITS_PER_SECOND) * count / u64::from(sum.max(1)),
+                30..=3000,
+            ),
+            quality,
+            method: Method::EcgBeats,
+            calibration: 0,
+            delay_ms: (since + sum / 2) * 1000 / UNITS_PER_SECOND,
+        })
     }
 
     /// Variability of the accepted beats' intervals.
@@ -231,17 +308,21 @@ impl Ecg {
         if self.level.saturated {
             return Err(Reason::Saturated);
         }
+        if self.chain.awaits_qrs(self.signal.now()) {
+            return Err(Reason::Settling);
+        }
         let silence = self.silence();
         if silence > NO_BEAT_SECONDS * HZ {
             // Where electrodes move, and while the front end recovers, beats may be there unseen.
-            let calm = u32::from(self.calm_seconds) >= NO_BEAT_SECONDS;
+            let calm = u32::from(self.calm_seconds) >= NO_BEAT_SECONDS
+                || (self.rested && self.was_rested && self.is_slow());
             return Err(if calm { Reason::NoBeat } else { Reason::LowQuality });
         }
         if self.last.is_none() {
             return Err(Reason::Settling);
         }
         let quality = self.quality();
-        if silence > PAUSE_SECONDS * HZ || quality.percent() < TRUSTED {
+        if (silence > PAUSE_SECONDS * HZ && !self.is_slow()) || quality.percent() < TRUSTED {
             return Err(Reason::LowQuality);
         }
         Ok(quality)
@@ -265,10 +346,23 @@ impl Ecg {
     /// electrodes.
     fn quality(&self) -> Quality {
         let certain = self.chain.certainty() * 100 / CERTAIN;
+        // Close decisions that yield a steady rhythm were right.
+        let certain = if certain < STEADY_QUALITY && self.is_steady() { STEADY_QUALITY } else { certain };
         let alike = (self.chain.likeness() - CHANCE) * 100 / (SAME - CHANCE);
-        let disturbed = self.chain.disturbance(&self.signal) * 2 / 3;
+        // Each beat of a slow heart swings the baseline by itself.
+        let is_own = self.is_slow() && self.was_rested;
+        let disturbed = if is_own { 0 } else { self.chain.disturbance(&self.signal) * 2 / 3 };
         Quality::clamped((certain.clamp(0, 100).min(alike) * (ONE - disturbed) / ONE).into())
     }
+}
+
+/// Whether the first [`STEADY_BEATS`] values are nearly equal.
+fn are_alike(values: impl Iterator<Item = i32>) -> bool {
+    let (mut count, mut low, mut high) = (0, i32::MAX, 0);
+    for value in values.take(STEADY_BEATS) {
+        (count, low, high) = (count + 1, value.min(low), value.max(high));
+    }
+    count == STEADY_BEATS && high - low <= high / STEADY_PART
 }
 
 /// What the samples of the last second say of the front end.

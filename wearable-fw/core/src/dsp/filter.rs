@@ -7,12 +7,12 @@
     reason = "ring positions are reduced modulo the length when they change; no position comes from outside"
 )]
 
-/// The last `N` values, oldest first in [`Ring::iter`].
+/// The last `N` (at most 255) values, oldest first in [`Ring::iter`].
 #[derive(Clone, Debug)]
 pub(super) struct Ring<const N: usize> {
     values: [i32; N],
-    next: usize,
-    len: usize,
+    next: u8,
+    len: u8,
 }
 
 impl<const N: usize> Ring<N> {
@@ -21,19 +21,20 @@ impl<const N: usize> Ring<N> {
     }
 
     pub(super) const fn push(&mut self, value: i32) {
-        self.values[self.next] = value;
-        self.next = (self.next + 1) % N;
-        if self.len < N {
+        self.values[self.next as usize] = value;
+        self.next = if self.next as usize + 1 == N { 0 } else { self.next + 1 };
+        if !self.is_full() {
             self.len += 1;
         }
     }
 
     pub(super) const fn is_full(&self) -> bool {
-        self.len == N
+        self.len as usize == N
     }
 
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = i32> + Clone {
-        let (tail, head) = self.values[..self.len].split_at(if self.is_full() { self.next } else { 0 });
+        let (tail, head) =
+            self.values[..self.len.into()].split_at(if self.is_full() { self.next.into() } else { 0 });
         head.iter().chain(tail).copied()
     }
 }

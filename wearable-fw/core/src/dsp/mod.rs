@@ -52,9 +52,9 @@ impl Rate {
         self.0
     }
 
-    /// `None` outside `tenths`: a rate this method cannot measure is not a rate.
-    pub(crate) fn within(rate: u64, tenths: core::ops::RangeInclusive<u16>) -> Option<Self> {
-        u16::try_from(rate).ok().filter(|rate| tenths.contains(rate)).map(Self)
+    /// Saturates at the ends of the range `tenths`, so that a more extreme rate still has an extreme value.
+    pub(crate) fn clamped(rate: u64, tenths: core::ops::RangeInclusive<u16>) -> Self {
+        Self(u16::try_from(rate).unwrap_or(u16::MAX).clamp(*tenths.start(), *tenths.end()))
     }
 }
 
@@ -121,7 +121,7 @@ pub struct Measurement<T> {
 pub enum Reason {
     /// Signal present, not enough of it yet.
     Settling,
-    /// Signal present, no trustworthy value in it (noise, or outside the measured range).
+    /// Signal present, no trustworthy value in it.
     LowQuality,
     /// The body moves too much for this quantity.
     Motion,

@@ -10,12 +10,14 @@ use super::pulse::Pulse;
 use super::respiration::{ImpedanceRespiration, PulseRespiration};
 use super::spo2::{Calibration, Oximeter};
 use super::variability::Variability;
-use super::{PerfusionIndex, Quality, Rate, Reading, Reason, Saturation, UnsupportedRate};
+use super::{Method, PerfusionIndex, Quality, Rate, Reading, Reason, Saturation, UnsupportedRate};
 
 /// A stream that is this far behind another has stopped.
 const SILENT_SECONDS: u16 = 3;
 /// Rates that differ by less than this part are of one origin: monitors count the heart to 5 %.
 const SAME_ORIGIN: u16 = 20;
+/// A pulse below this (0.1 /min) does not contradict an ECG without beats: it has such pauses, or is ventilation.
+const SLOW_PULSE: u16 = 290;
 
 /// Samples per second of each stream. A stream that never brings samples has no readings; its rate is of no matter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,11 +41,11 @@ impl Default for SampleRates {
 /// What the device knows about the body now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Readings {
-    /// From the ECG, 20..=300 bpm, mean of the last 10 s.
+    /// From the ECG, 3..=300 bpm, mean of the last 10 s.
     pub heart_rate: Reading<Rate>,
     /// Variability of the heart's intervals.
     pub variability: Reading<Variability>,
-    /// From the PPG, 29..=220 bpm over up to 19 s at rest, ..=240 bpm in motion.
+    /// From the PPG, about 6..=300 bpm over up to 19 s at rest, 29..=240 bpm in motion.
     pub pulse_rate: Reading<Rate>,
     /// From the PPG, 50..=100 %, over the last 8 s.
     pub spo2: Reading<Saturation>,
@@ -130,7 +132,16 @@ impl Monitor {
             Some(Ok(light)) => {
                 let accelerometer = self.heard(Stream::Acceleration).is_ok().then_some(&self.accelerometer);
                 self.pulse.push(light, accelerometer);
+                self.ecg.compare_with_pulse(|| {
+                    self.pulse.rate().is_ok_and(|pulse| {
+                        pulse.method == Method::PulsePeriod && pulse.value.tenths() >= SLOW_PULSE
+                    })
+                });
                 self.oximeter.push(light, accelerometer.is_some_and(Accelerometer::moves_much));
+                if accelerometer.is_some_and(Accelerometer::came_to_rest) {
+                    // A new window is ready sooner than the artefacts leave the old one.
+                    self.pulse_respiration.lose(Reason::Motion);
+                }
                 self.pulse_respiration.push(light);
             }
         }
@@ -172,7 +183,10 @@ impl Monitor {
         Readings {
             heart_rate,
             variability: ecg.and_then(|()| self.ecg.variability()),
-            pulse_rate: light.and_then(|()| self.pulse.rate()),
+            pulse_rate: light.and_then(|()| self.pulse.rate()).and_then(|pulse| {
+                let in_pause = heart_rate == Err(Reason::NoBeat) && pulse.value.tenths() < SLOW_PULSE;
+                if in_pause { Err(Reason::LowPerfusion) } else { Ok(pulse) }
+            }),
             spo2: light.and_then(|()| self.oximeter.saturation()),
             perfusion: light.and_then(|()| self.oximeter.perfusion()),
             respiration: match impedance {

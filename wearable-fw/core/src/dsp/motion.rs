@@ -112,6 +112,12 @@ impl Accelerometer {
         self.seconds.iter().next_back().is_some_and(|second| i64::from(second) > MUCH_MILLI_G * MUCH_MILLI_G)
     }
 
+    /// Whether much movement, for all the seconds before, ended in the newest one.
+    pub(super) fn came_to_rest(&self) -> bool {
+        let is_much = |second: i32| i64::from(second) > MUCH_MILLI_G * MUCH_MILLI_G;
+        self.seconds.is_full() && !self.moves_much() && self.seconds.iter().take(SECONDS - 1).all(is_much)
+    }
+
     /// Power of the three axes together; `None` before a full window.
     pub(super) fn spectrum(&self) -> Option<Spectrum> {
         let [x, y, z] =

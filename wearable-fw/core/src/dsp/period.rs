@@ -39,6 +39,17 @@ const CLEARLY_PERIODIC: i64 = 550;
 const ALONE: i64 = 60;
 /// More waves than this in 19 s are noise.
 const MOST_WAVES: usize = 80;
+/// Rates (0.1 /min) beyond which the methods for extreme rates apply.
+const SLOW: u64 = 320;
+const FAST: u64 = 1650;
+/// Deviation from a pure sine, per mille, that a very fast pulse stays below. Second waves and noise exceed it.
+const IMPURE: i64 = 100;
+/// A beat rises by at least one part in this many within two samples; breathing is more gradual.
+const STEEP: i64 = 5;
+/// Samples that belong to a slow beat, with its second wave and the filter's rebound: 1.2 s.
+const BEAT_SAMPLES: i64 = 15;
+/// Slow beats are this many times steeper than anything between them; twice as many if there are only two.
+const QUIET: i64 = 5;
 
 /// The pulse at rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +68,69 @@ pub(super) fn rhythm(span: &Span<REST>, still: bool) -> Option<Rhythm> {
         *slot = value;
     }
     let values = values.split_at(REST - span.len()).1;
-    let period = period(values.split_at(values.len() - LENGTH).1);
+    let newest = values.split_at(values.len() - LENGTH).1;
+    let ordinary = ordinary(values, newest, still);
+    // At the extremes, the ordinary count may take every second beat, or the filter's rebound for a beat.
+    let counted = ordinary.map_or(0, |rhythm| rhythm.tenths);
+    very_fast(newest)
+        .filter(|fast| counted * 10 < fast.tenths * 9)
+        .or_else(|| if counted < 2 * SLOW { very_slow(values) } else { None })
+        .or(ordinary)
+}
+
+/// Above [`FAST`] a beat has too few samples for a shape, and the band leaves only a sine: count its zero crossings.
+fn very_fast(values: &[i32]) -> Option<Rhythm> {
+    // Subtracting the mean of seven removes breathing, and keeps a pulse of half the rate.
+    let mut levelled = [0; LENGTH - 6];
+    for (slot, near) in levelled.iter_mut().zip(values.windows(7)) {
+        *slot = near.get(3)? - near.iter().sum::<i32>() / 7;
+    }
+    let values = &levelled;
+    let crossings = values.iter().zip(values.iter().skip(1)).filter(|(a, b)| (**a < 0) != (**b < 0)).count();
+    let tenths = u64::try_from(crossings * 600 * 25 / (4 * (values.len() - 1)))
+        .ok()
+        .filter(|tenths| *tenths > FAST)?;
+    // A pure sine has cos 2x = 2 cos^2 x - 1.
+    let [first, second] = [1, 2].map(|lag| autocorrelation(values, lag));
+    (second - (2 * first * first / 1000 - 1000) < IMPURE).then_some(Rhythm { tenths, percent: 30 })
+}
+
+/// Below [`SLOW`] too few beats fit for a period: they must be steep and regular, with a quiet line between them.
+fn very_slow(values: &[i32]) -> Option<Rhythm> {
+    let rises = values.iter().zip(values.iter().skip(2)).map(|(a, b)| i64::from(b - a));
+    let steepest = rises.clone().max()?;
+    let (mut first, mut last, mut count, mut shortest, mut longest) = (None, 0, 0, i64::MAX, 0);
+    // The steepest rise between beats, that of the wave now rising, and whether the last beat has peaked.
+    let (mut between, mut wave, mut fell) = (0, 0, false);
+    for (rise, time) in rises.zip(0..) {
+        let is_apart = time - last > BEAT_SAMPLES;
+        if rise * 100 >= steepest * DOUBTFUL.end && (is_apart || first.is_none()) {
+            if first.is_some() {
+                (shortest, longest, count) = (shortest.min(time - last), longest.max(time - last), count + 1);
+            }
+            (first, last, wave) = (first.or(Some(time)), time, 0);
+            fell = false;
+        } else if rise <= 0 {
+            (between, fell) = (between.max(wave), first.is_some());
+        } else if is_apart || (fell && rise * 100 >= steepest * BEAT) {
+            wave = wave.max(rise);
+        }
+    }
+    let tenths = tenths((256 * (last - first?)).checked_div(count)?)?;
+    let edge = first?.max(i64::try_from(values.len()).ok()? - last);
+    let regular = longest.max(edge) * 2 <= shortest * 3;
+    let quiet = between * if count > 1 { QUIET } else { 2 * QUIET } < steepest;
+    let steep = steepest * STEEP >= i64::from(values.iter().max()? - values.iter().min()?);
+    (tenths < SLOW && regular && quiet && steep).then_some(Rhythm { tenths, percent: 30 })
+}
+
+/// Rate of an interval: 600 tenths of a minute x 12.5 Hz x 256 parts of a sample.
+fn tenths(interval: i64) -> Option<u64> {
+    u64::try_from(600 * 25 * 128 / interval).ok()
+}
+
+fn ordinary(values: &[i32], newest: &[i32], still: bool) -> Option<Rhythm> {
+    let period = period(newest);
     let agreeing = |interval: i64| {
         period
             .filter(|(period, _)| (interval - period).abs() * AGREEMENT <= *period)
@@ -75,8 +148,7 @@ pub(super) fn rhythm(span: &Span<REST>, still: bool) -> Option<Rhythm> {
         let Beats { interval, clear } = beats(values, SECOND_WITHIN.min(period * ALONE / 100))?;
         Some((interval, agreeing(interval).filter(|_| clear)?))
     })?;
-    // 600 tenths of a minute x 12.5 Hz x 256 parts of a sample.
-    Some(Rhythm { tenths: u64::try_from(600 * 25 * 128 / interval).ok()?, percent })
+    Some(Rhythm { tenths: tenths(interval)?, percent })
 }
 
 /// Period in 1/256 sample and its autocorrelation.

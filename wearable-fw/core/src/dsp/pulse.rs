@@ -87,7 +87,7 @@ impl Window {
 
     fn at_rest(&self) -> Reading<Rate> {
         let Rhythm { tenths, percent } = self.rhythm.ok_or(Reason::LowQuality)?;
-        let value = Rate::within(tenths, 290..=2200).ok_or(Reason::LowQuality)?;
+        let value = Rate::clamped(tenths, 30..=3000);
         // The middle of the beats' window, 80 ms a value.
         let delay = u32::try_from(self.infrared.len()).unwrap_or(0) * 40;
         Ok(self.measurement(value, percent, Method::PulsePeriod, delay))
@@ -95,7 +95,7 @@ impl Window {
 
     fn in_motion(&self) -> Reading<Rate> {
         let Estimate { tenths, percent } = self.tracker.estimate().ok_or(Reason::Motion)?;
-        let value = Rate::within(tenths, 290..=2400).ok_or(Reason::Motion)?;
+        let value = Rate::clamped(tenths, 290..=2400);
         Ok(self.measurement(value, percent.into(), Method::PulseSpectrum, TRACKER_DELAY_MS))
     }
 
@@ -134,7 +134,7 @@ impl Pulse {
         self.rate().ok().map(|rate| rate.quality)
     }
 
-    /// Pulse rate, 29..=220 bpm at rest, ..=240 bpm in motion, a new one each second. First value 10 s after the finger
+    /// Pulse rate, about 6..=300 bpm at rest, 29..=240 bpm in motion, a new one each second. First value 10 s after the finger
     /// is on.
     pub(super) fn rate(&self) -> Reading<Rate> {
         let window = self.window.as_ref().map_err(|reason| *reason)?;
@@ -142,8 +142,10 @@ impl Pulse {
             return Err(Reason::Settling);
         }
         let energy: i64 = window.infrared.newest(LENGTH).map(|value| i64::from(value).pow(2)).sum();
+        // Pauses between slow beats, and the band's edge for fast ones, leave less energy of the same pulse.
+        let is_extreme = window.rhythm.is_some_and(|rhythm| !(290..=2000).contains(&rhythm.tenths));
         match window.motion {
-            _ if energy < FAINT => Err(Reason::LowPerfusion),
+            _ if energy < if is_extreme { FAINT / 8 } else { FAINT } => Err(Reason::LowPerfusion),
             Motion::Moving => window.in_motion(),
             _ if energy > TOO_STRONG => Err(Reason::LowQuality),
             _ => window.at_rest(),

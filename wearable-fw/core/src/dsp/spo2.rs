@@ -54,6 +54,12 @@ const FEWEST: i64 = 40;
 const OUTLIER: i64 = 3;
 /// Seconds in which the usual energy follows.
 const LEARNING: i64 = 8;
+/// When this many of the last 24 segments are outliers, the pulse has changed and its energy is the usual one.
+const LASTING: u32 = 15;
+/// Lowest saturation reported, 0.1 %; a lower one reads as this.
+const LOWEST: i64 = 500;
+/// Ratio, Q16, beyond that of blood without any oxygen.
+const NO_BLOOD: i64 = 5 << 16;
 /// Squared correlation of red and infrared, percent, below which they do not show the same pulse.
 const SAME_PULSE: i64 = 50;
 /// Standard error of the saturation, 0.1 %, that a reading may have: with the 3.1 % of the calibration it stays within
@@ -204,6 +210,8 @@ struct Contact {
     /// Samples without a slope since the last second of them: time passes, and segments age.
     lost: i64,
     usual_energy: i64,
+    /// One bit for each of the last 24 segments: whether it was an outlier.
+    outliers: u32,
 }
 
 /// A ratio with its standard error, Q16.
@@ -231,6 +239,7 @@ impl Contact {
             segments: [Segment::default(); SEGMENTS],
             lost: 0,
             usual_energy: 0,
+            outliers: 0,
         }
     }
 
@@ -275,9 +284,12 @@ impl Contact {
 
     /// Once a second.
     const fn learn(&mut self, energy: i64) {
+        let is_outlier = energy > OUTLIER * self.usual_energy;
+        self.outliers = (self.outliers << 1 | is_outlier as u32) & 0xff_ffff;
         self.usual_energy += match self.usual_energy {
             0 => energy,
-            usual if energy <= OUTLIER * usual => (energy - usual) / LEARNING,
+            usual if !is_outlier => (energy - usual) / LEARNING,
+            usual if self.outliers.count_ones() >= LASTING => energy - usual,
             usual => usual / LEARNING,
         };
     }
@@ -392,7 +404,7 @@ impl Oximeter {
         self.contact = Err(reason);
     }
 
-    /// Saturation of the last 1.7 to 8 s, 50..=100 %.
+    /// Saturation of the last 1.7 to 8 s, saturating at 50 and 100 %.
     pub(super) fn saturation(&self) -> Reading<Saturation> {
         let contact = self.contact.as_ref().map_err(|reason| *reason)?;
         match contact.perfusion()?.0 {
@@ -401,12 +413,16 @@ impl Oximeter {
             _ => return Err(Reason::LowQuality),
         }
         let Estimate { ratio, error } = contact.estimate()?;
-        let (value, fall) = self.calibration.at(ratio).ok_or(Reason::LowQuality)?;
+        let (value, fall) =
+            self.calibration.at(ratio).filter(|_| ratio < NO_BLOOD).ok_or(Reason::LowQuality)?;
         let error = (error * fall) >> 24;
+        let value = (value + 128) >> 8;
+        // The error grows with the ratio. Far below every alarm limit, a larger one does not change the finding.
+        let largest_error = LARGEST_ERROR.max((800 - value) / 8);
         // Up to 3 % above full is calibration error; more is a wrong signal.
-        let tenths = u16::try_from((value + 128) >> 8)
+        let tenths = u16::try_from(value.max(LOWEST))
             .ok()
-            .filter(|tenths| (500..=1030).contains(tenths) && error <= LARGEST_ERROR)
+            .filter(|tenths| *tenths <= 1030 && error <= largest_error)
             .ok_or(Reason::LowQuality)?
             .min(1000);
         let quality = Quality::clamped(100 - 100 * error / LARGEST_ERROR);

@@ -25,8 +25,19 @@ const DECIDED: u32 = 150;
 const LEARNT: u32 = 3 * HZ;
 /// Peaks are at least 100 ms apart: those of the learning time, and two.
 const PENDING: usize = 32;
-/// No two beats are closer than 220 ms, the refractory time of the heart.
+/// Beats closer than 220 ms are only plausible in a run; a single such pair is one wide complex.
 const REFRACTORY: u32 = 22;
+/// Shortest interval of such a run (375 bpm), and the cost of starting one.
+const FASTEST: u32 = 16;
+const FAST_RUN: i32 = 6 * ONE;
+/// Height of a tall P wave (0.25 mV), or of a narrow QRS of about 0.3 mV.
+const P_WAVE: i32 = 96;
+/// After the start, peaks of that size wait this long for a QRS: more than one interval at 6 bpm.
+const FIRST_QRS: u32 = 11 * HZ;
+/// From this interval on (29 bpm), small peaks between beats are P waves rather than missed beats.
+const BLOCKED: i32 = 205;
+/// A beat's T wave ends within this time.
+const T_WAVE: u32 = 60;
 /// Within 360 ms of a beat lies its T wave (Pan and Tompkins), and after a P wave its QRS.
 const NEIGHBOUR: u32 = 36;
 /// Interval before any is known, 75 bpm.
@@ -76,6 +87,10 @@ pub(super) struct Chain {
     /// rate is trusted that leaves out every second beat.
     likeness: Ring<8>,
     skipped: u8,
+    /// Least height of a beat. It survives relearning, so that P waves without a QRS never become a heart rate.
+    floor: i32,
+    /// Whether a peak that could be a smaller QRS was refused since the last beat.
+    missed: bool,
     shapes: Shapes,
 }
 
@@ -88,6 +103,7 @@ struct Basis {
     /// Usual interval, ticks.
     interval: i32,
     disturbance: i32,
+    floor: i32,
 }
 
 impl Chain {
@@ -105,13 +121,51 @@ impl Chain {
             margins: Ring::new(),
             likeness: Ring::new(),
             skipped: 0,
+            floor: LEAST_HEIGHT,
+            missed: false,
             shapes: Shapes::new(),
         }
     }
 
     /// Forgets what beats look like, but not how large they were: what is movement is measured by that.
     pub(super) fn relearn(&mut self) {
-        *self = Self { amplitudes: self.amplitudes.clone(), likeness: self.likeness.clone(), ..Self::new() };
+        *self = Self {
+            amplitudes: self.amplitudes.clone(),
+            likeness: self.likeness.clone(),
+            floor: self.floor,
+            ..Self::new()
+        };
+    }
+
+    /// Whether relearning could find beats that the present thresholds refuse.
+    pub(super) const fn may_miss_beats(&self) -> bool {
+        self.missed
+    }
+
+    /// Takes the last beats as the measure of this patient's QRS.
+    pub(super) fn trust_heights(&mut self) {
+        self.floor = (eighths(&self.heights, 4) / 3).clamp(LEAST_HEIGHT, P_WAVE);
+    }
+
+    pub(super) const fn lower_floor(&mut self) {
+        self.floor = LEAST_HEIGHT;
+    }
+
+    /// Whether a peak as high as a beat occurred in the last second.
+    pub(super) fn is_beating(&self, now: u32) -> bool {
+        let least = self.floor.max(eighths(&self.heights, 4) / 2);
+        let is_beat = |peak: &Peak| now.wrapping_sub(peak.middle) <= HZ && i32::from(peak.height) >= least;
+        self.pending[..self.count].iter().any(is_beat)
+    }
+
+    /// Heights of the last beats, newest first.
+    pub(super) fn heights(&self) -> impl Iterator<Item = i32> {
+        self.heights.iter().rev()
+    }
+
+    /// Whether small peaks were seen since the start, and a QRS may still follow.
+    pub(super) fn awaits_qrs(&self, now: u32) -> bool {
+        now <= FIRST_QRS + LEARNT && self.last.is_none() && (self.missed || self.has_learnt())
     }
 
     /// Whether the first thresholds are known.
@@ -141,12 +195,18 @@ impl Chain {
             if now.wrapping_sub(started) < LEARNT {
                 return None;
             }
-            self.learn_heights(started);
+            self.learn_heights(started, if now < FIRST_QRS { P_WAVE } else { self.floor });
         }
         while self.count > 0 && now.wrapping_sub(self.pending[0].middle) >= DECIDED {
+            let peak = self.pending[0];
+            let is_t_wave = self.last.is_some_and(|last| peak.middle.wrapping_sub(last.middle) < T_WAVE);
+            self.missed |= !is_t_wave && i32::from(peak.height) >= self.floor;
+            if !self.has_learnt() {
+                self.forget_first();
+                continue;
+            }
             let basis = self.basis(signal);
             let odds = self.odds_of_first(&basis, now);
-            let peak = self.pending[0];
             self.forget_first();
             self.margins.push(odds.abs());
             if odds > 0 {
@@ -160,7 +220,8 @@ impl Chain {
             // the beats could be the other peaks of the other half. It makes what is known of others doubtful.
             let usual = [&self.heights, &self.flanks].map(|beats| eighths(beats, 4));
             let high = 2 * i32::from(peak.height) > usual[0];
-            let [height, flank] = if high && i32::from(peak.likeness) >= ALIKE {
+            // A new shape is not learnt at once, so a twin of the last beat counts as alike.
+            let [height, flank] = if self.is_twin(&peak) || (high && i32::from(peak.likeness) >= ALIKE) {
                 usual.map(|usual| usual / OTHERS_PART)
             } else {
                 [peak.height, peak.flank].map(i32::from)
@@ -186,23 +247,43 @@ impl Chain {
         if amplitude == 0 { 0 } else { (2 * (signal.swing() * ONE / amplitude - ONE / 8)).clamp(0, ONE) }
     }
 
+    /// Whether a peak has nearly the same measures as the last beat.
+    fn is_twin(&self, peak: &Peak) -> bool {
+        let near = |last: u16, new: u16| last.abs_diff(new) <= last / 12;
+        self.last.is_some_and(|last| {
+            near(last.height, peak.height)
+                && near(last.flank, peak.flank)
+                && near(last.amplitude, peak.amplitude)
+        })
+    }
+
     /// Whether a refused peak has the shape of a beat, and no higher one near it as P and T waves have.
     fn may_be_beat(&self, peak: &Peak) -> bool {
         let hides =
             |other: &Peak| other.height > peak.height && other.middle.abs_diff(peak.middle) < NEIGHBOUR;
-        i32::from(peak.likeness) > ALIKE
+        // In heart block, P waves stand alone between slow beats.
+        let is_p_wave =
+            i32::from(peak.height) < self.floor && !(1..BLOCKED).contains(&eighths(&self.intervals, 4));
+        !is_p_wave
+            && i32::from(peak.likeness) > ALIKE
             && i32::from(peak.height) * OTHERS_PART > eighths(&self.heights, 4)
             && !self.pending[..self.count].iter().chain(&self.last).any(hides)
     }
 
     /// The highest peak of each second is the first guess of a beat, if it is half as high as the highest of all: a slow
-    /// heart leaves seconds without one.
-    fn learn_heights(&mut self, started: u32) {
+    /// heart leaves seconds without one. Nothing is learnt until a peak reaches `floor`.
+    fn learn_heights(&mut self, started: u32, floor: i32) {
         let pending = &self.pending[..self.count];
-        let least = pending.iter().map(|peak| peak.height / 2).max().unwrap_or(0);
+        let highest = pending.iter().map(|peak| peak.height).max();
+        let Some(highest) = highest.filter(|highest| i32::from(*highest) >= floor) else { return };
+        if core::mem::take(&mut self.missed) && floor == P_WAVE {
+            // The small peaks before this one were P waves.
+            self.floor = (i32::from(highest) / 3).min(P_WAVE);
+        }
         for second in 0..LEARNT / HZ {
-            let of_second =
-                |peak: &&Peak| peak.middle.wrapping_sub(started) / HZ == second && peak.height >= least;
+            let of_second = |peak: &&Peak| {
+                peak.middle.wrapping_sub(started) % LEARNT / HZ == second && peak.height >= highest / 2
+            };
             let highest = pending.iter().filter(of_second).max_by_key(|peak| peak.height);
             if let Some(peak) = highest {
                 self.heights.push(peak.height.into());
@@ -237,7 +318,7 @@ impl Chain {
                 self.shapes.learn(signal, peak.middle);
             }
         }
-        self.last = Some(peak);
+        (self.last, self.missed) = (Some(peak), false);
     }
 
     fn basis(&self, signal: &Signal) -> Basis {
@@ -253,6 +334,8 @@ impl Chain {
             flank: usual(&self.flanks, &self.other_flanks),
             interval: if interval == 0 { FIRST_INTERVAL } else { interval },
             disturbance: self.disturbance(signal),
+            // A single small beat may pass where a new threshold may not.
+            floor: (self.floor * 3 / 4).max(LEAST_HEIGHT),
         }
     }
 
@@ -277,7 +360,9 @@ impl Chain {
                     *end = after(earlier, *chain).max(*end);
                 }
             }
-            let evidence = basis.evidence(peak);
+            // A twin outweighs the cost of a new rate, or a rate that doubles would stay halved.
+            let is_twin = i32::from(peak.likeness) > ALIKE && self.is_twin(peak);
+            let evidence = basis.evidence(peak) + if is_twin { NEW_RATE } else { 0 };
             let ending = basis.ending(peak, now);
             chains[position] = ends.map(|(total, interval)| ((total + evidence).max(NEVER), interval));
             for (best, (total, _)) in best.iter_mut().zip(chains[position]) {
@@ -306,7 +391,7 @@ impl Chain {
 impl Basis {
     /// Evidence that `peak` is a beat: positive for, negative against.
     fn evidence(&self, peak: &Peak) -> i32 {
-        if i32::from(peak.height) < LEAST_HEIGHT {
+        if i32::from(peak.height) < self.floor {
             return -HEIGHT_REACH;
         }
         let odds = |value: u16, [beat, other]: [i32; 2]| {
@@ -323,16 +408,17 @@ impl Basis {
     /// Cost of two beats in succession, `before` ticks after the one before them (0: not known); `None` if they cannot be.
     fn step(&self, from: &Peak, to: &Peak, before: i32) -> Option<i32> {
         let gap = to.middle.wrapping_sub(from.middle);
-        if gap < REFRACTORY {
+        if gap < FASTEST {
             return None;
         }
+        let starts_run = gap < REFRACTORY && gap.cast_signed().abs_diff(before) > 4;
         let unlike = if gap < NEIGHBOUR {
             (octaves(from.height.into()) - octaves(to.height.into())).abs() - ONE / 2
         } else {
             0
         };
         let uneven = uneven(gap, self.interval).min(NEW_RATE + uneven(gap, before));
-        Some(uneven + unlike.max(0))
+        Some(uneven + unlike.max(0) + if starts_run { FAST_RUN } else { 0 })
     }
 
     /// Cost of no beat from `last` until the newest peak there can be.

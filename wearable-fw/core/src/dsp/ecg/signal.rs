@@ -130,11 +130,21 @@ impl Signal {
         if self.now > HZ {
             self.swing += ((mean - earlier).abs() * 16 - self.swing) / 100;
         }
-        if self.now > 3 * HZ && self.now.is_multiple_of(HZ) {
+    }
+
+    /// Updates the patient's own swing, once a second. It only follows while the heart is `beating`: the flat line of a
+    /// pause would make the next beats look like movement.
+    pub(super) fn follow_swing(&mut self, beating: bool) {
+        let usual = self.usual_swing;
+        if self.now > 3 * HZ && (beating || usual == i32::MAX) {
             // Doubles in 3 min.
-            let usual = self.usual_swing;
             self.usual_swing = usual.saturating_add(usual / 256 + 1).min(self.swing);
         }
+    }
+
+    /// Accepts the present swing as the patient's own.
+    pub(super) fn adopt_swing(&mut self) {
+        self.usual_swing = self.usual_swing.max(self.swing);
     }
 
     pub(super) const fn now(&self) -> u32 {

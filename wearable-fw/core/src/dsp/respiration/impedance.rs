@@ -5,18 +5,23 @@
 //! Chain: means over 0.25 s (4 Hz), 32 s; steps cut, a moving mean of 12 s removed; breaths counted, autocorrelation
 //! and spectrum (`rhythm`). The median of the three is published when the count agrees with a clear period or a clear
 //! line, no breath is overdue and the trace is not much fainter than usual (which leaves the heart's oscillation).
+//! Apnoea and slower breathing read as the slowest rate.
 #![expect(clippy::indexing_slicing, reason = "a position reduced modulo the length")]
 
 use super::super::filter::sort;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason, UnsupportedRate};
-use super::rhythm::{self, Trace};
+use super::rhythm::{self, Trace, UNCONFIRMED};
 
 /// Breaths per minute.
 const FASTEST: usize = *rhythm::BREATHS.end();
 /// 32 s (Charlton 2021, doi 10.1016/j.bspc.2020.102339): three breaths at the slowest rate.
 const WINDOW: usize = 32 * rhythm::RATE_HZ;
-/// To the middle of the window.
-const DELAY_MS: u32 = 16_000;
+/// A faint rhythm below this (tenths per minute) is too slow for the heart: it is shallow breathing.
+const SLOWEST_HEART: i32 = 400;
+/// Samples of a faint trace that make an apnoea: 15 s.
+const APNOEA: usize = 15 * rhythm::RATE_HZ;
+/// Least autocorrelation, or share of the power, per mille, for a rate outside the ordinary range.
+const DOMINANT: i64 = 700;
 /// A new rate every 2 s.
 const RENEWAL: usize = 2 * rhythm::RATE_HZ;
 /// Breathing this many times fainter than usual may be the heart alone (cardiogenic oscillation).
@@ -96,60 +101,61 @@ impl ImpedanceRespiration {
         self.fresh += 1;
         self.filled = RATE_HZ - take;
         self.sum = value * self.filled;
-        if self.len == WINDOW && self.fresh >= RENEWAL {
+        if self.len >= rhythm::SHORTEST && self.fresh >= RENEWAL {
             self.fresh = 0;
             self.age = 0;
-            self.reading = self.renewed();
+            self.reading = rhythm::once_settled(self.renewed(), self.len);
         }
     }
 
     fn renewed(&mut self) -> Reading<Rate> {
         self.usual -= self.usual / FORGETTING;
-        let trace = Trace::new(self.levelled().into_iter()).ok_or(Reason::LowQuality)?;
-        let count = trace.counted().ok_or(Reason::LowQuality)?;
-        let overdue = count.silence > OVERDUE && count.silence * count.rate > OVERDUE_BREATHS;
-        if overdue || trace.deviation() * FAINTER < self.usual {
-            return Err(Reason::LowQuality);
-        }
-        let (period, correlation) = trace.period(FASTEST).ok_or(Reason::LowQuality)?;
-        let spectrum = trace.spectrum(FASTEST);
-        let line = spectrum.peak().ok_or(Reason::LowQuality)?;
-        let mut rates = [count.rate, period, line];
-        sort(&mut rates);
-        let agrees = |rate: i32| (rate - count.rate).abs() <= (count.rate / 10).max(10);
-        let correlation = if agrees(period) { correlation } else { 0 };
-        let concentration = if agrees(line) { i64::from(spectrum.near(line) / 10) } else { 0 };
-        if correlation.max(concentration) < PERIODIC {
-            return Err(Reason::LowQuality);
-        }
-        let value = rhythm::rate(rates[1]).ok_or(Reason::LowQuality)?;
-        self.usual = self.usual.max(trace.deviation());
+        let levelled = self.levelled();
+        let newest = |count: usize| Trace::new(levelled[self.len - count..self.len].iter().copied());
+        let is_faint = |deviation: i64| deviation * FAINTER < self.usual;
+        let stopped = is_faint(newest(APNOEA).map_or(0, |trace| trace.deviation()));
+        let trace = newest(self.len);
+        let deviation = trace.as_ref().map_or(0, Trace::deviation);
+        let found = trace.as_ref().and_then(breathing);
+        let (tenths, quality) = match found {
+            Some(found) if !stopped || (is_faint(deviation) && (60..SLOWEST_HEART).contains(&found.0)) => {
+                // It rises slowly, or breathing would look like apnoea after an artefact.
+                let most = self.usual + 2 * self.usual / FORGETTING + 1;
+                self.usual =
+                    if stopped || self.usual == 0 { deviation } else { deviation.clamp(self.usual, most) };
+                found
+            }
+            _ if stopped => (0, UNCONFIRMED),
+            _ => return Err(Reason::LowQuality),
+        };
         Ok(Measurement {
-            value,
-            quality: Quality::clamped((correlation + concentration) / 20),
+            value: rhythm::rate(tenths),
+            quality,
             method: Method::Impedance,
             calibration: 0,
-            delay_ms: DELAY_MS,
+            delay_ms: u32::try_from(self.len * 500 / rhythm::RATE_HZ).unwrap_or(0),
         })
     }
 
     /// The window, oldest first, with steps cut and without what is slower than the slowest breathing.
     #[expect(clippy::cast_possible_truncation, reason = "clamped")]
     fn levelled(&self) -> [i32; WINDOW] {
-        let (tail, head) = self.values.split_at(self.next);
+        let (tail, head) = self.values[..self.len].split_at(self.next);
         let mut course = [0_i64; WINDOW];
+        let course = &mut course[..self.len];
         for (slot, value) in course.iter_mut().zip(head.iter().chain(tail)) {
             *slot = i64::from(*value);
         }
         let change = |pair: &[i64]| pair[1] - pair[0];
-        let cut = STEP * course.windows(2).map(|pair| change(pair).abs()).sum::<i64>() / WINDOW as i64;
+        let cut = STEP * course.windows(2).map(|pair| change(pair).abs()).sum::<i64>() / self.len as i64;
         let (mut before, mut level) = (course[0], 0);
-        for value in &mut course {
+        for value in &mut *course {
             level += (*value - before).clamp(-cut, cut);
             before = core::mem::replace(value, level);
         }
         core::array::from_fn(|at| {
-            let around = &course[at.saturating_sub(SLOWEST / 2)..WINDOW.min(at + SLOWEST / 2 + 1)];
+            let at = at.min(self.len - 1);
+            let around = &course[at.saturating_sub(SLOWEST / 2)..self.len.min(at + SLOWEST / 2 + 1)];
             let mean = around.iter().sum::<i64>() / around.len() as i64;
             (course[at] - mean).clamp(i32::MIN.into(), i32::MAX.into()) as i32
         })
@@ -162,9 +168,32 @@ impl ImpedanceRespiration {
         self.reading = Err(Reason::NoSignal);
     }
 
-    /// 5..=60 breaths per minute; first after 32 s, new every 2 s.
+    /// 5..=120 breaths per minute; first after 22 to 32 s, new every 2 s.
     pub(in super::super) fn rate(&self) -> Reading<Rate> {
         let age_ms = self.age * 1000 / u32::from(self.rate_hz);
         self.reading.map(|measurement| Measurement { delay_ms: measurement.delay_ms + age_ms, ..measurement })
     }
+}
+
+/// The rate of a trace in tenths per minute, and its quality.
+fn breathing(trace: &Trace) -> Option<(i32, Quality)> {
+    let (count, period, crossed) = (trace.counted(), trace.period(FASTEST), trace.crossed());
+    if crossed > 585 && period.is_some_and(|(_, correlation)| correlation >= DOMINANT) {
+        return Some((crossed, UNCONFIRMED));
+    }
+    let spectrum = trace.spectrum(FASTEST);
+    let line = spectrum.peak()?;
+    let concentration = i64::from(spectrum.near(line) / 10);
+    let confirmed = count.zip(period).and_then(|(count, (period, correlation))| {
+        let overdue = count.silence > OVERDUE && count.silence * count.rate > OVERDUE_BREATHS;
+        let agrees = |rate: i32| (rate - count.rate).abs() <= (count.rate / 10).max(10);
+        let correlation = if agrees(period) { correlation } else { 0 };
+        let concentration = if agrees(line) { concentration } else { 0 };
+        let mut rates = [count.rate, period, line];
+        sort(&mut rates);
+        (!overdue && correlation.max(concentration) >= PERIODIC)
+            .then(|| (rates[1], Quality::clamped((correlation + concentration) / 20)))
+    });
+    let too_slow = count.is_none_or(|count| count.rate <= 50) || (line <= 50 && concentration >= DOMINANT);
+    confirmed.or_else(|| too_slow.then_some((0, UNCONFIRMED)))
 }

@@ -8,13 +8,14 @@
 //! of the nine. Published when four of the nine agree (so at least two modulations do) and the spectra of the last
 //! 80 s have more power there than chance would put.
 //!
-//! Beats sample the breathing, so a rate above half the pulse rate cannot be told from its mirror image below.
+//! Beats sample the breathing, so a rate above half the pulse rate appears as its mirror image below.
+//! The baseline between the beats shows which of the two is real.
 #![expect(clippy::indexing_slicing, reason = "constant positions, and one reduced modulo the length")]
 
-use super::super::filter::{Ring, eighths, sort};
+use super::super::filter::{Resampler, Ring, eighths, sort};
 use super::super::optics::Light;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason};
-use super::rhythm::{self, LONGEST, Spectrum, Trace};
+use super::rhythm::{self, LONGEST, SHORTEST, Spectrum, Trace, UNCONFIRMED};
 
 /// A beat's rise is the steepest within 0.28 s either side: 214 beats per minute at most.
 const REACH: usize = 7;
@@ -22,8 +23,14 @@ const REACH: usize = 7;
 const NO_BEAT: i32 = 75;
 /// A gap of a quarter of the window is bridged; after a longer one the window starts anew.
 const BRIDGED: i32 = 300;
-/// 32 s hold three breaths at the slowest rate; the window grows to 48 s.
-const SHORTEST: usize = 32 * rhythm::RATE_HZ;
+/// A line of the unsampled baseline must have this many times the power of the other explanations.
+const DOMINANT: i64 = 8;
+/// Renewals for which it must last.
+const LASTING: u8 = 6;
+/// Share of the power at the slowest rate, 1/10 000, that shows breathing too slow to count.
+const TOO_SLOW: i32 = 3500;
+/// Values of the unsampled baseline: 24 s.
+const BASELINE: usize = 24 * rhythm::RATE_HZ;
 /// A new rate every 2 s.
 const RENEWAL: usize = 2 * rhythm::RATE_HZ;
 /// 25 Hz samples in Q8 between two values of a trace.
@@ -138,10 +145,52 @@ fn extreme(before: i32, middle: i32, after: i32) -> i32 {
     }
 }
 
+/// The absorbance at 4 Hz, not sampled by beats.
+#[derive(Clone, Debug)]
+struct Baseline {
+    resampler: Resampler,
+    /// The low 16 bits of each value in Q16, newest last: only differences count.
+    values: [i16; BASELINE],
+}
+
+impl Baseline {
+    const fn new() -> Self {
+        Self { resampler: Resampler::new(25, 4), values: [0; BASELINE] }
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "only the low bits are kept")]
+    fn push(&mut self, absorbance: i32) {
+        if let Some([value, _]) = self.resampler.push([absorbance.unsigned_abs() >> 6, 0]) {
+            self.values.copy_within(1.., 0);
+            self.values[BASELINE - 1] = (value >> 2) as i16;
+        }
+    }
+
+    /// The breathing rate, if it is too fast for the beats, which show it at `seen`. All in tenths per minute.
+    fn fast_breathing(&self, seen: i32, pulse: i32) -> Option<i32> {
+        let trace = Trace::new(self.values.iter().map(|value| value.wrapping_sub(self.values[0]).into()))?;
+        let power = trace.power();
+        let at = |tenths: i32| power((tenths.unsigned_abs() as usize + 5) / 10);
+        // Modulation alone puts lines beside the pulse and its harmonic, and alternating beats at half of it.
+        let (direct, mirrored, sideband) =
+            (at(seen), at(pulse - seen), at(pulse + seen).max(3 * at(2 * pulse - seen)));
+        let (rate, line) = if mirrored > direct { (pulse - seen, mirrored) } else { (seen, direct) };
+        let is_fast = rate * 5 > pulse * 2 && rate <= 900;
+        let is_near_half = seen * 5 > pulse * 2;
+        let rival = if is_near_half { sideband } else { sideband.max(direct) };
+        (is_fast && line > DOMINANT * rival && (2 * rate - pulse).abs() > AGREEMENT).then_some(rate)
+    }
+}
+
 /// The three modulations on a common clock of 4 Hz.
 #[derive(Clone, Debug)]
 struct Window {
     beats: Beats,
+    baseline: Baseline,
+    /// Whether this window has given a rate.
+    breathed: bool,
+    /// Recent renewals in which the baseline showed fast breathing.
+    fast: u8,
     amplitudes: Ring<8>,
     intervals: Ring<8>,
     irregular: i32,
@@ -165,6 +214,9 @@ impl Window {
     const fn new(absorbance: i32) -> Self {
         Self {
             beats: Beats::new(absorbance),
+            baseline: Baseline::new(),
+            breathed: false,
+            fast: 0,
             amplitudes: Ring::new(),
             intervals: Ring::new(),
             irregular: 0,
@@ -184,6 +236,7 @@ impl Window {
     /// A new reading when there is one.
     fn push(&mut self, absorbance: i32) -> Option<Reading<Rate>> {
         let beat = self.beats.push(absorbance);
+        self.baseline.push(absorbance);
         self.since += 256;
         if self.since > BRIDGED * 256 {
             *self = Self::new(absorbance);
@@ -222,7 +275,9 @@ impl Window {
             return None;
         }
         self.fresh = 0;
-        Some(self.rate())
+        let reading = rhythm::once_settled(self.rate(), self.len);
+        self.breathed |= reading.is_ok();
+        Some(reading)
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "between two i32; cut to 16 bits")]
@@ -265,7 +320,7 @@ impl Window {
         }
         let fastest = (60 * 25 * 256 / 2 / interval.max(1)).clamp(0, 60) as usize;
         let mut rates = [0; 9];
-        let mut count = 0;
+        let (mut count, mut modulated, mut too_slow) = (0, false, [false; 3]);
         let limits = [
             (amplitude / LEAST_PART, amplitude / MOST_PART),
             (amplitude / LEAST_PART, amplitude / MOST_PART),
@@ -273,10 +328,13 @@ impl Window {
         ];
         for (which, (least, most)) in limits.into_iter().enumerate() {
             let Some(trace) = Trace::new(self.changes(which)) else { continue };
+            modulated |= trace.deviation() >= i64::from(least);
+            too_slow[which] = self.breathed && trace.deviation() < i64::from(least);
             if !(i64::from(least)..=i64::from(most)).contains(&trace.deviation()) {
                 continue;
             }
             let spectrum = trace.spectrum(fastest);
+            too_slow[which] = is_too_slow(&spectrum);
             let found = [
                 trace.period(fastest).map(|(rate, _)| rate),
                 spectrum.peak(),
@@ -289,27 +347,46 @@ impl Window {
             self.spectra = (self.spectra + 1).min(MEMORY);
             self.evidence.approach(&spectrum, self.spectra);
         }
+        let lag = (REACH as i32 + 3) * 256 + interval / 2 + SPACING - self.next_in;
+        let delay_ms = self.len as u32 * 500 / rhythm::RATE_HZ as u32 + lag as u32 * 40 / 256;
+        let measured = |tenths, quality| {
+            Ok(Measurement {
+                value: rhythm::rate(tenths),
+                quality,
+                method: Method::PulseModulation,
+                calibration: 0,
+                delay_ms,
+            })
+        };
+        if self.breathed && !modulated {
+            // A regular pulse that has lost all three modulations: apnoea.
+            return measured(0, UNCONFIRMED);
+        }
         let rates = &mut rates[..count];
         sort(rates);
         let median = *rates.get(count / 2).ok_or(Reason::LowQuality)?;
         let votes = rates.iter().filter(|rate| (*rate - median).abs() <= AGREEMENT).count();
         let power = self.evidence.near(median);
         let chance = Spectrum::chance(median, fastest);
-        // Close to half the beats is what alternates (bigeminy, beats counted twice): tenths, four fifths of `fastest`.
-        let alternates = median > fastest as i32 * 8;
-        if alternates || votes < VOTES || power < chance + ABOVE_CHANCE {
-            return Err(Reason::LowQuality);
+        if votes < VOTES || power < chance + ABOVE_CHANCE {
+            // Baseline and amplitude have stopped moving, or move more slowly than can be counted.
+            let too_slow = (too_slow[0] && too_slow[1]) || is_too_slow(&self.evidence);
+            return if too_slow { measured(0, UNCONFIRMED) } else { Err(Reason::LowQuality) };
         }
-        let value = rhythm::rate(median).ok_or(Reason::LowQuality)?;
-        let lag = (REACH as i32 + 3) * 256 + interval / 2 + SPACING - self.next_in;
-        Ok(Measurement {
-            value,
-            quality: Quality::clamped((votes as i64 * 100 / 9 + i64::from(power) / 100) / 2),
-            method: Method::PulseModulation,
-            calibration: 0,
-            delay_ms: self.len as u32 * 500 / rhythm::RATE_HZ as u32 + lag as u32 * 40 / 256,
-        })
+        let pulse = 600 * 25 * 256 * 8 / self.intervals.iter().sum::<i32>().max(1);
+        let fast = self.baseline.fast_breathing(median, pulse);
+        self.fast = if fast.is_some() { (self.fast + 1).min(2 * LASTING) } else { self.fast / 2 };
+        match fast.filter(|_| self.fast >= LASTING) {
+            Some(rate) => measured(rate, UNCONFIRMED),
+            // Close to half the beats is what alternates (bigeminy, beats counted twice): tenths, four fifths of `fastest`.
+            None if median > fastest as i32 * 8 => Err(Reason::LowQuality),
+            None => measured(median, Quality::clamped((votes as i64 * 100 / 9 + i64::from(power) / 100) / 2)),
+        }
     }
+}
+
+fn is_too_slow(spectrum: &Spectrum) -> bool {
+    spectrum.peak() == Some(50) && spectrum.near(50) >= TOO_SLOW
 }
 
 /// Streaming respiration from the optical pulse.
@@ -343,7 +420,7 @@ impl PulseRespiration {
         (self.window, self.reading) = (None, Err(reason));
     }
 
-    /// 5..=60 breaths per minute and at most two fifths of the pulse rate; first after some 35 s of pulse, new every 2 s.
+    /// 5..=90 breaths per minute and below the pulse rate; first after 25 to 35 s of pulse, new every 2 s.
     pub(in super::super) fn rate(&self) -> Reading<Rate> {
         self.reading
             .map(|measurement| Measurement { delay_ms: measurement.delay_ms + 40 * self.age, ..measurement })

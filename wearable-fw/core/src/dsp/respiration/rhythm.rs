@@ -17,19 +17,32 @@
 
 use core::ops::RangeInclusive;
 
-use super::super::Rate;
 use super::super::filter::sort;
+use super::super::{Quality, Rate, Reading, Reason};
 
 /// Samples per second of every trace: twice the fastest breathing (1 Hz) and room for the count.
 pub(super) const RATE_HZ: usize = 4;
 /// Longest trace.
 pub(super) const LONGEST: usize = 48 * RATE_HZ;
-/// Breaths per minute this product tells.
+/// Breaths per minute that all three ways measure.
 pub(super) const BREATHS: RangeInclusive<usize> = 5..=60;
 
-/// `None` outside [`BREATHS`].
-pub(super) fn rate(tenths: i32) -> Option<Rate> {
-    Rate::within(u64::try_from(tenths).ok()?, 50..=600)
+/// Shortest trace that gives a rate, 22 s, and the length that holds three of the slowest breaths.
+pub(super) const SHORTEST: usize = 22 * RATE_HZ;
+pub(super) const SETTLED: usize = 32 * RATE_HZ;
+
+/// Quality of a rate outside the range in which several ways confirm it.
+pub(super) const UNCONFIRMED: Quality = Quality(30);
+
+/// Saturates at the slowest of [`BREATHS`] and at half the rate of the trace.
+pub(super) fn rate(tenths: i32) -> Rate {
+    Rate::clamped(u64::try_from(tenths).unwrap_or(0), 50..=1200)
+}
+
+/// A trace of `len` samples that is not yet [`SETTLED`] needs five breaths for a `reading`.
+pub(super) fn once_settled(reading: Reading<Rate>, len: usize) -> Reading<Rate> {
+    let enough = reading.is_ok_and(|rate| usize::from(rate.value.tenths()) * len >= 5 * 600 * RATE_HZ);
+    if enough || len >= SETTLED { reading } else { Err(Reason::Settling) }
 }
 
 /// A maximum of this share of the greatest is the period; a later, greater one is its multiple.
@@ -136,8 +149,25 @@ impl Trace {
         Some(Count { rate: rate as i32, silence: (self.len - last) as i32 })
     }
 
+    /// Rate in tenths per minute by crossings of the mean, which also works above [`BREATHS`].
+    pub(super) fn crossed(&self) -> i32 {
+        let crossings = self.values().windows(2).filter(|pair| (pair[0] < 0) != (pair[1] < 0)).count();
+        (crossings * 300 * RATE_HZ / (self.len - 1)) as i32
+    }
+
     /// Share of the power at each whole rate per minute up to `fastest`, in 1/10 000.
     pub(super) fn spectrum(&self, fastest: usize) -> Spectrum {
+        let power_at = self.power();
+        let mut power = [0; Spectrum::LINES];
+        for rate in BREATHS.take_while(|rate| *rate <= fastest) {
+            power[rate] = power_at(rate);
+        }
+        let whole = power.iter().sum::<i64>().max(1);
+        Spectrum { shares: power.map(|power| (power * 10_000 / whole) as i32) }
+    }
+
+    /// Power as a function of the rate per minute.
+    pub(super) fn power(&self) -> impl Fn(usize) -> i64 {
         // Even and odd part around the middle: the one has only cosines, the other only sines.
         let half = self.len / 2;
         let mut parts = [(0, 0); LONGEST / 2];
@@ -149,9 +179,8 @@ impl Trace {
             let [after, before] = [half + at, half - 1 - at].map(|at| windowed(self.values[at]));
             *part = (after + before, after - before);
         }
-        let mut power = [0; Spectrum::LINES];
-        for rate in BREATHS.take_while(|rate| *rate <= fastest) {
-            let mut turn = rate;
+        move |rate| {
+            let mut turn = rate % TURN;
             let (mut cosine, mut sine) = (0, 0);
             for (even, odd) in &parts[..half] {
                 cosine += even * COSINES[turn];
@@ -159,10 +188,8 @@ impl Trace {
                 turn = (turn + 2 * rate) % TURN;
             }
             let square = |sum: i32| i64::from(sum >> 10).pow(2);
-            power[rate] = square(cosine) + square(sine);
+            square(cosine) + square(sine)
         }
-        let whole = power.iter().sum::<i64>().max(1);
-        Spectrum { shares: power.map(|power| (power * 10_000 / whole) as i32) }
     }
 }
 

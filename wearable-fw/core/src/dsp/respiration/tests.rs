@@ -145,13 +145,13 @@ fn a_pulse_without_breathing_has_no_rate() {
 }
 
 #[test]
-fn apnoea_ends_the_rate_and_breathing_brings_it_back() {
+fn apnoea_reads_as_the_slowest_rate_until_breathing_returns() {
     let mut pulse = Pulse::breathing(15.0, 72.0);
     (pulse.apnoea, pulse.scatter) = (100.0..220.0, [0.003; 3]);
     let readings = pulse.readings(320);
     assert!(readings[99].is_ok());
     let during = &readings[100 + 60..220];
-    assert!(during.iter().all(Result::is_err), "{during:?}");
+    assert_eq!(told(during, 5.0), (100, 0), "{during:?}");
     let (percent, error) = told(&readings[220 + 60..], 15.0);
     assert!(percent >= 90 && error <= 10, "{percent} %, {error}");
 }
@@ -278,14 +278,15 @@ fn heart_sighs_and_steps_do_not_break_the_chest() {
 }
 
 #[test]
-fn apnoea_leaves_the_heart_in_the_chest_and_no_rate() {
+fn the_heart_in_the_chest_does_not_hide_apnoea() {
     for (breaths, heart) in [(12.0, 50.0), (25.0, 50.0), (16.0, 75.0)] {
         let readings = of_impedance(125, 240, |time| {
             100.0 * wave(heart, time)
                 + if (100.0..180.0).contains(&time) { 0.0 } else { chest(breaths, time) }
         });
         assert!(readings[99].is_ok());
-        assert!(readings[100 + 14..180].iter().all(|reading| *reading == LOW_QUALITY), "{breaths}, {heart}");
+        assert_eq!(told(&readings[100 + 14..180], 5.0).1, 0, "{breaths}, {heart}");
+        assert_eq!(told(&readings[100 + 18..180], 5.0), (100, 0), "{breaths}, {heart}");
         assert!(readings[180 + 40..].iter().all(Result::is_ok));
     }
 }
@@ -311,14 +312,14 @@ fn impedance_settles_states_its_delay_and_restarts() {
     let push = |respiration: &mut ImpedanceRespiration, samples: Range<i32>| {
         samples.for_each(|sample| respiration.push(integer(chest(15.0, f64::from(sample) / 50.0))));
     };
-    push(&mut respiration, 0..1500);
+    push(&mut respiration, 0..1000);
     assert_eq!(respiration.rate(), Err(Reason::Settling));
-    push(&mut respiration, 1500..2050);
+    push(&mut respiration, 1000..2050);
     let Ok(Measurement { method, delay_ms, .. }) = respiration.rate() else { panic!("{respiration:?}") };
     assert!(method == Method::Impedance && (16_000..18_000).contains(&delay_ms), "{delay_ms}");
     respiration.restart();
     assert_eq!(respiration.rate(), Err(Reason::NoSignal));
-    push(&mut respiration, 0..1500);
+    push(&mut respiration, 0..1000);
     assert_eq!(respiration.rate(), Err(Reason::Settling));
     assert!(ImpedanceRespiration::new(24).is_err() && ImpedanceRespiration::new(251).is_err());
 }

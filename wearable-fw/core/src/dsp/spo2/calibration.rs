@@ -33,7 +33,7 @@ pub struct Point {
     pub saturation: u16,
 }
 
-/// Saturation by ratio: straight lines between points, nothing beyond the first and the last.
+/// Saturation by ratio: straight lines between points, nothing before the first; the last line is extended.
 ///
 /// A calibration belongs to one optical design; its version travels with every value so that it can be told later
 /// which table produced it.
@@ -96,9 +96,8 @@ impl Calibration {
     /// Saturation in 0.1 % and its fall per unit of ratio, both with 8 fraction bits, at a ratio with 16.
     pub(super) fn at(&self, ratio: i64) -> Option<(i64, i64)> {
         let thousandths = ratio * 1000;
-        let (from, to) = self.spans().find(|(from, to)| {
-            (i64::from(from.ratio) << 16..=i64::from(to.ratio) << 16).contains(&thousandths)
-        })?;
+        let (from, to) =
+            self.spans().take_while(|(from, _)| i64::from(from.ratio) << 16 <= thousandths).last()?;
         let fall = (i64::from(from.saturation) - i64::from(to.saturation)) * (1000 << 8)
             / (i64::from(to.ratio) - i64::from(from.ratio));
         let beyond = thousandths - (i64::from(from.ratio) << 16);

@@ -208,7 +208,7 @@ fn movement_withholds_at_once_and_its_seconds_have_no_vote() {
 #[test]
 fn slightly_above_the_line_is_full_and_far_off_it_is_nothing() {
     assert_near(Chain::new(100).after(pulse(0.27).take(1200)), 1000, 0);
-    for ratio in [0.0, 0.1, 2.0, 3.0] {
+    for ratio in [0.0, 0.1, 6.0] {
         assert_eq!(Chain::new(100).after(pulse(ratio).take(1200)), Err(Reason::LowQuality), "R {ratio}");
     }
 }
