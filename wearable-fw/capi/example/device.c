@@ -202,7 +202,7 @@ int main(int argc, char **argv) {
         check(vw_device_act(device, VW_ACT_PAIR, argv[4], now_ms()), "vw_device_act");
 
     const uint64_t end = now_ms() + LIMIT_MS;
-    uint64_t acknowledged = 0, last = 0, pushed = 0, pushed_at = 0, every_ms = 1000;
+    uint64_t acknowledged = 0, last = 0, pushed = 0, pushed_at = 0, measured_at = 0, every_ms = 1000;
     int wire = -1;
     while (forever ? !stopped : pushed < SAMPLES || acknowledged < last) {
         vw_event event;
@@ -216,14 +216,20 @@ int main(int argc, char **argv) {
         }
         check(more, "vw_device_event");
 
-        if (forever ? now_ms() - pushed_at >= every_ms : pushed < SAMPLES) {
-            const int32_t step = (int32_t)(pushed % SAMPLES);
-            pushed_at = now_ms();
-            const vw_value values[] = {
-                {.mdc = 147842, .unit = "/min", .mantissa = 60 + step, .quality = 90},
-                {.mdc = 150456, .unit = "%", .missing = 5, .quality = VW_NOT_ASSESSED}, /* no finger on it */
-                {.mdc = 150388, .unit = "Cel", .mantissa = 3650 + step, .exponent = -2, .quality = VW_NOT_ASSESSED},
-            };
+        const int32_t step = (int32_t)(pushed % SAMPLES);
+        const vw_value values[] = {
+            {.mdc = 147842, .unit = "/min", .mantissa = 60 + step, .quality = 90},
+            {.mdc = 150456, .unit = "%", .missing = 5, .quality = VW_NOT_ASSESSED}, /* no finger on it */
+            {.mdc = 150388, .unit = "Cel", .mantissa = 3650 + step, .exponent = -2, .quality = VW_NOT_ASSESSED},
+        };
+        int32_t urgent = 0;
+        if (now_ms() - measured_at >= 1000) { /* Check every second, whatever the sample interval. */
+            measured_at = now_ms();
+            urgent = vw_device_urgent(device, values, 3, now_ms());
+            check(urgent, "vw_device_urgent");
+        }
+        if (forever ? urgent || now_ms() - pushed_at >= every_ms : pushed < SAMPLES) {
+            pushed_at = measured_at = now_ms();
             int32_t result = vw_device_push(device, values, 3, 1 /* SIMULATED */, now_ms(), &last);
             if (result == VW_OK)
                 pushed++;

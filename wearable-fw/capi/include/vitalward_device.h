@@ -167,6 +167,13 @@ int32_t vw_device_send(vw_device *device, uint8_t *buffer, size_t capacity, size
 int32_t vw_device_tick(vw_device *device, uint64_t now_ms, uint64_t *next_ms);
 
 /*
+ * Returns 1 if these values must be pushed now, whatever the sample interval: one is beyond the default alarm limits, or
+ * one was in the last 90 s. Returns 0 if they may wait, or an error. Call it with every measurement between two samples.
+ * An urgent sample is sent at once, whatever the upload interval.
+ */
+int32_t vw_device_urgent(vw_device *device, const vw_value *values, size_t count, uint64_t now_ms);
+
+/*
  * Keeps a sample taken now; it is stored when this returns and sent when there is a session, until the gateway has it.
  * simulated = 1 if it was made up or played back: it is then marked SIMULATED wherever a person sees it.
  * Writes its number to *number, unless that is NULL.

@@ -142,6 +142,10 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
         (wish, self.device.poll_timeout().map(|due| due.0.saturating_sub(SHIFT)))
     }
 
+    pub(crate) fn is_urgent(&self, quantities: &[Quantity], now_ms: u64) -> bool {
+        self.device.is_urgent(quantities, time(now_ms))
+    }
+
     /// Keeps a sample; its number.
     pub(crate) fn push(
         &mut self,

@@ -267,6 +267,35 @@ pub unsafe extern "C" fn vw_device_tick(device: *mut VwDevice, now_ms: u64, next
     wish
 }
 
+/// # Safety
+/// `values` is null or points at `count` values whose strings are null or end with a zero.
+unsafe fn read_values(values: *const VwValue, count: usize) -> Option<Vec<Quantity>> {
+    if values.is_null() || !values.is_aligned() || !(1..=MAX_QUANTITIES).contains(&count) {
+        return None;
+    }
+    // SAFETY: it is neither null nor misaligned, and the caller guarantees the count.
+    let values = unsafe { slice::from_raw_parts(values, count) };
+    // SAFETY: the caller guarantees the strings.
+    values.iter().map(|value| unsafe { read_value(value) }).collect()
+}
+
+/// Returns 1 if these values must be pushed now, whatever the sample interval, and 0 if they may wait.
+///
+/// # Safety
+/// `device` is null or a living handle; `values` points at `count` values whose strings are null or end with a zero.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn vw_device_urgent(
+    device: *mut VwDevice,
+    values: *const VwValue,
+    count: usize,
+    now_ms: u64,
+) -> i32 {
+    // SAFETY: the caller guarantees the values and their strings.
+    let Some(quantities) = (unsafe { read_values(values, count) }) else { return VW_E_ARGUMENT };
+    // SAFETY: the caller guarantees a living handle.
+    unsafe { guarded(device, |endpoint| endpoint.is_urgent(&quantities, now_ms).into()) }
+}
+
 /// Keeps a sample until the gateway has it, and writes its number to `*number`.
 ///
 /// # Safety
@@ -281,15 +310,9 @@ pub unsafe extern "C" fn vw_device_push(
     now_ms: u64,
     number: *mut u64,
 ) -> i32 {
-    let fits = !values.is_null() && values.is_aligned() && (1..=MAX_QUANTITIES).contains(&count);
-    if !fits || !number.is_aligned() {
-        return VW_E_ARGUMENT;
-    }
-    // SAFETY: it is neither null nor misaligned, and the caller says that there are so many.
-    let values = unsafe { slice::from_raw_parts(values, count) };
-    // SAFETY: the caller says so of the strings.
-    let quantities = values.iter().map(|value| unsafe { read_value(value) }).collect::<Option<Vec<_>>>();
-    let Some(quantities) = quantities else { return VW_E_ARGUMENT };
+    // SAFETY: the caller guarantees the values and their strings.
+    let quantities = unsafe { read_values(values, count) };
+    let Some(quantities) = quantities.filter(|_| number.is_aligned()) else { return VW_E_ARGUMENT };
     let mut kept = 0;
     // SAFETY: the caller says that it is a living handle.
     let result = unsafe {

@@ -306,3 +306,18 @@ fn a_storage_that_fails_is_told() {
     assert_eq!(unsafe { vw_device_new(&config(&mut world), 0, &mut none) }, VW_E_STORAGE);
     assert!(none.is_null());
 }
+
+#[test]
+fn abnormal_values_are_urgent_at_any_exponent() {
+    let mut world = World::new();
+    let device = made(&mut world);
+    for (mantissa, exponent, urgent) in
+        [(97, 0, 0), (9, 1, 0), (8_999, -2, 1), (i32::MAX, 9, 1), (i32::MIN, -9, 1)]
+    {
+        let spo2 = VwValue { mdc: 150_456, unit: c"%".as_ptr(), mantissa, exponent, ..VALUE };
+        assert_eq!(unsafe { vw_device_urgent(device, &spo2, 1, 0) }, urgent, "{mantissa}e{exponent}");
+    }
+    assert_eq!(unsafe { vw_device_urgent(device, null(), 1, 0) }, VW_E_ARGUMENT);
+    assert_eq!(unsafe { vw_device_urgent(null_mut(), &VALUE, 1, 0) }, VW_E_ARGUMENT);
+    assert_eq!(unsafe { vw_device_free(device) }, VW_OK);
+}

@@ -23,6 +23,7 @@ mod reset;
 mod status;
 mod traffic;
 mod updates;
+mod urgency;
 mod waveforms;
 mod window;
 
@@ -59,6 +60,7 @@ pub use self::{
     measuring::RecordError,
     pairing::VALIDATION_LIMIT,
     updates::{LEAST_CHARGE, TRIAL_LIMIT, UpdateSetup},
+    urgency::is_abnormal,
     waveforms::Track,
     window::{CODE_INTERVAL, TRIES, WINDOW},
 };
@@ -155,6 +157,8 @@ pub struct Device<F, P, R> {
     /// When the stored samples go out next, if they do not go at once.
     upload: Option<Monotonic>,
     sampled: Option<Monotonic>,
+    /// Until when an abnormal finding suspends both intervals.
+    urgent_until: Monotonic,
     /// Whether its wearer calls for help, and no sample says so yet.
     calls: bool,
     events: Events,
@@ -222,6 +226,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             updates,
             upload: None,
             sampled: None,
+            urgent_until: now,
             calls: false,
             events: Events::default(),
             #[cfg(feature = "provisioning")]

@@ -237,10 +237,11 @@ fn run(device: &mut Board, sensors: &mut Sensors<Master>) -> ! {
 }
 
 fn keep(device: &mut Board, second: &Second, now: Monotonic) {
-    if now < device.sample_due(now) {
+    let quantities = quantities(second);
+    if now < device.sample_due(now) && !device.is_urgent(&quantities, now) {
         return;
     }
-    match device.record(quantities(second), true, now) {
+    match device.record(quantities, true, now) {
         // A loss is told as an event.
         Ok(_) | Err(RecordError::NotBound) => {}
         Err(error) => say!("sample not kept: {error}"),

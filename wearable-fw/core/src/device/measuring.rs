@@ -4,9 +4,9 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use protocol::{
+    cadence::Settings,
     error::Fault,
     id::Seq,
-    reading::Reason,
     time::Monotonic,
     vitals::{KnownQuantity, MAX_QUANTITIES, Quantity, Sample, SampleTime, UnverifiedBatch},
     waveform::Signal,
@@ -14,7 +14,10 @@ use protocol::{
 use rand_core::CryptoRng;
 use thiserror::Error;
 
-use super::{Device, Event};
+use super::{
+    Device, Event,
+    urgency::{FOLLOW_UP, is_abnormal},
+};
 use crate::{
     flash::Flash,
     proximity::Proximity,
@@ -83,11 +86,11 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         if let Some(gap) = gap {
             self.events.tell(Event::Lost(gap));
         }
-        let is_urgent = |quantity: &Quantity| {
-            quantity.reading == Err(Reason::NO_BEAT) || quantity.code == KnownQuantity::CALL_FOR_HELP.code
-        };
-        if sample.quantities.iter().any(is_urgent) {
-            // Neither a call for help nor a heart that does not beat waits for an upload.
+        if sample.quantities.iter().any(is_abnormal) {
+            self.urgent_until = now + FOLLOW_UP;
+        }
+        let is_call = |quantity: &Quantity| quantity.code == KnownQuantity::CALL_FOR_HELP.code;
+        if now < self.urgent_until || sample.quantities.iter().any(is_call) {
             self.upload = None;
         }
         self.transmit_with(Some(&sample), now);
@@ -129,10 +132,18 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.calls
     }
 
-    /// When the next sample is due: at once if the wearer calls for help.
+    /// Whether to [record](Self::record) these quantities even if no sample is due: one is abnormal, one was in the last
+    /// 90 s, or the wearer calls for help. Call it with every measurement, so that a long sample interval hides nothing.
+    #[must_use]
+    pub fn is_urgent(&self, quantities: &[Quantity], now: Monotonic) -> bool {
+        self.calls || now < self.urgent_until || quantities.iter().any(is_abnormal)
+    }
+
+    /// When the next sample is due: at once if the wearer calls for help, and every second after an abnormal finding.
     #[must_use]
     pub fn sample_due(&self, now: Monotonic) -> Monotonic {
-        let interval = Duration::from_millis(self.settings().cadence().sample_ms.into());
+        let settings = if now < self.urgent_until { Settings::LIVE } else { self.settings() };
+        let interval = Duration::from_millis(settings.cadence().sample_ms.into());
         self.sampled.filter(|_| !self.calls).map_or(now, |sampled| sampled + interval)
     }
 }

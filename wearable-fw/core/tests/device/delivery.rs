@@ -11,7 +11,7 @@ use protocol::{
     reading::Reason,
     status::Battery,
     time::UnixMillis,
-    vitals::{KnownQuantity, Sample},
+    vitals::{KnownQuantity, Quantity, Sample},
     waveform::{Signal, WaveformRequest},
 };
 use rand_chacha::rand_core::Rng;
@@ -219,6 +219,70 @@ fn a_heart_that_does_not_beat_waits_for_no_upload() {
     world.device().record(vec![stopped], true, now).unwrap();
     world.run(MOMENT);
     assert_eq!(world.device().uplink().waiting(), 0);
+}
+
+/// Measures for a second as a board does. Returns whether the gateway has the measurement by then.
+fn arrives_at_once(world: &mut World, quantity: Quantity) -> bool {
+    let (now, quantities) = (world.now(), vec![quantity]);
+    let device = world.device();
+    let seq = device.uplink().next_seq().0;
+    if now >= device.sample_due(now) || device.is_urgent(&quantities, now) {
+        device.record(quantities, true, now).unwrap();
+    }
+    world.settle();
+    world.run(Duration::from_secs(1));
+    world.heard_by(0).contains(&seq)
+}
+
+#[test]
+fn spo2_of_70_does_not_wait_for_a_five_minute_upload() {
+    let mut world = World::bound(60);
+    instruct(&mut world, &Instruction::Settings(settings(1, 300)));
+    world.sample_for(20);
+    assert!(!arrives_at_once(&mut world, KnownQuantity::SPO2.measured(97, 0)));
+    assert!(arrives_at_once(&mut world, KnownQuantity::SPO2.measured(70, 0)));
+}
+
+#[test]
+fn abnormal_values_and_their_recovery_arrive_at_once_at_any_interval() {
+    // A sign, its last normal value in tenths, and the direction in which it worsens.
+    let limits = [
+        (KnownQuantity::HEART_RATE, 500, -1),
+        (KnownQuantity::HEART_RATE, 1200, 1),
+        (KnownQuantity::PULSE_RATE, 500, -1),
+        (KnownQuantity::PULSE_RATE, 1200, 1),
+        (KnownQuantity::SPO2, 900, -1),
+        (KnownQuantity::RESPIRATION, 100, -1),
+        (KnownQuantity::RESPIRATION, 250, 1),
+        (KnownQuantity::BODY_TEMPERATURE, 360, -1),
+        (KnownQuantity::SKIN_TEMPERATURE, 385, 1),
+        (KnownQuantity::SYSTOLIC, 900, -1),
+        (KnownQuantity::DIASTOLIC, 950, 1),
+        (KnownQuantity::MEAN_PRESSURE, 600, -1),
+        (KnownQuantity::ETCO2, 450, 1),
+    ];
+    for (seed, (sign, limit, worse)) in (100..).zip(limits) {
+        let mut world = World::bound(seed);
+        let upload = 30 + world.rng.next_u32() % 271;
+        let sample = [1, 30, upload][world.rng.next_u32() as usize % 3];
+        instruct(&mut world, &Instruction::Settings(settings(sample, upload)));
+        world.sample_for(3);
+        for _ in 0..3 {
+            for second in 0..=world.rng.next_u32() % 70 {
+                let beyond = 1 + (world.rng.next_u32() % (second + 1)).cast_signed();
+                assert!(
+                    arrives_at_once(&mut world, sign.measured(limit + worse * beyond, -1)),
+                    "seed {seed}"
+                );
+            }
+            let normal = 0..world.rng.next_u32() % 240;
+            let arrived: Vec<bool> =
+                normal.map(|_| arrives_at_once(&mut world, sign.measured(limit, -1))).collect();
+            assert!(arrived.iter().take(60).all(|arrived| *arrived), "seed {seed}: the recovery waits");
+            let later = arrived.iter().skip(120).filter(|arrived| **arrived).count();
+            assert!(later <= 8, "seed {seed}: the intervals do not resume");
+        }
+    }
 }
 
 /// The numbers of the samples that a gateway has with a call for help.

@@ -343,8 +343,8 @@ impl Runner {
             self.carry_out(act, None)?;
         }
         self.unsampled_ms += STEP_MS;
-        let is_due =
-            self.unsampled_ms >= self.device.settings().cadence().sample_ms || self.device.is_calling();
+        let is_due = self.unsampled_ms >= self.device.settings().cadence().sample_ms
+            || self.device.is_urgent(&quantities(&step.sensed.second), self.clock.now());
         if is_due {
             self.unsampled_ms = 0;
         }
