@@ -82,7 +82,7 @@ pub(super) struct Watching {
     former: BTreeMap<DeviceId, (PatientId, Watch)>,
     /// Whose heart does not beat.
     pub(super) stopped: BTreeMap<PatientId, Stopped>,
-    worn: BTreeMap<PatientId, Vec<Worn>>,
+    pub(super) worn: BTreeMap<PatientId, Vec<Worn>>,
     /// Whether the disk has said who wore what at the start.
     knows_worn: bool,
     /// When somebody last got a device or lost one, with all that it had sent. Nobody was missed before that, unless an alarm says so.
