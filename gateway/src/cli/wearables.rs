@@ -115,9 +115,12 @@ impl Wanted {
         let is_slowed = |before: &&Cadence| self.over(**before).age_by_design() > before.age_by_design();
         let slowed = all.iter().filter(is_slowed).count();
         let all = several(all.len(), "wearable");
-        (slowed > 0).then(|| format!("This slows {slowed} of {all}: alarms of limits come later. Go on?"))
+        (slowed > 0).then(|| format!("This slows {slowed} of {all}: {SLOWER}. Go on?"))
     }
 }
+
+const SLOWER: &str =
+    "current firmware still sends abnormal values at once; with older firmware, alarms come later";
 
 /// What a wearable is set to. Of one that an earlier version paired, only its own word is known.
 pub(super) fn cadence_of(wearable: &WearableView) -> Cadence {
@@ -175,12 +178,10 @@ pub(super) async fn settings(
     } else if let Some(wearable) = wearable {
         // The gateway says what is wrong with a name.
         let before = named(&all, &wearable).map_or(Cadence::UNTOLD, cadence_of);
-        let slower = wanted
-            .question(&[before])
-            .map_or("", |_| "\nalarms of its limits come later than with a live device");
+        let slower = wanted.question(&[before]).map_or_else(String::new, |_| format!("\n{SLOWER}"));
         let waits = upload.is_none() && wanted.over(before).upload_ms > wanted.over(before).sample_ms;
         let waits = if waits { "\nto have its values sooner, give --upload, too" } else { "" };
-        let said = |set: &SettingsView| said(set) + slower + waits;
+        let said = |set: &SettingsView| if set.kept_live { said(set) } else { said(set) + &slower + waits };
         return common.print(&request(wearable, before), said).await.map(drop);
     }
     all.sort_by_cached_key(|wearable| (pieces(&wearable.patient), wearable.name.clone()));
@@ -217,7 +218,13 @@ pub(super) async fn set_clock(common: &Common, wearable: Option<String>) -> Resu
 
 fn said_of_settings(set: &SettingsView, name: &str) -> String {
     let [sample, upload] = [set.sample_ms, set.upload_ms].map(interval);
-    let when = if set.told { "it is being told" } else { "it is told after its next login" };
+    let when = if set.kept_live {
+        "it stays live while its patient's limits are narrower than the defaults"
+    } else if set.told {
+        "it is being told"
+    } else {
+        "it is told after its next login"
+    };
     format!("wearable {name} shall measure every {sample} and send every {upload}; {when}")
 }
 

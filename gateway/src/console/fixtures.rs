@@ -231,6 +231,7 @@ pub(super) fn wearable(patient: &str) -> WearableView {
         copied: false,
         has_no_time: false,
         takes_clock: true,
+        kept_live: false,
         brokered: false,
         data_age_ms: None,
         simulated: false,

@@ -37,6 +37,8 @@ pub(super) struct Device {
     pub(super) heard: Option<(Monotonic, bool)>,
     /// Whether it can be told to take this gateway's time, whatever it heard before.
     pub(super) takes_clock: bool,
+    /// Whether it was last sent live intervals because of its patient's limits.
+    pub(super) kept_live: bool,
     /// Whether its ECG, its oximeter and its thermometer have given a signal.
     pub(super) has_sensed: [bool; 3],
     pub(super) uptime: Uptime,
@@ -56,6 +58,7 @@ impl Device {
             uploaded: now,
             heard: None,
             takes_clock: false,
+            kept_live: false,
             has_sensed: [false; 3],
             uptime: Uptime::new(),
             late_from: None,

@@ -160,12 +160,7 @@ impl Ward {
         let (tell, told) = oneshot::channel();
         self.state().link_for_orders(client)?.unsent = Some(tell);
         let ClientId::Wearable(device) = *client else { return Ok(0) };
-        {
-            let _alone = self.setting.lock().await;
-            let settings = self.store.read(move |view| view.settings(device)).await?;
-            let settings = Instruction::Settings(settings.unwrap_or(protocol::cadence::Settings::LIVE));
-            self.state().roster.send(client, Outbound::Instruction(settings));
-        }
+        self.send_settings(device).await?;
         answered(told).await
     }
 

@@ -24,7 +24,7 @@
 //! - what other limits would have changed: [`rehearsal`]; how often alarms call somebody: `shifts`; searching past alarms: `past`
 //! - who is in session: `roster`; what they still have to get: `delivery`; whose clock is wrong: `clocks`
 //! - what waits for a disk that takes nothing: `unwritten`, `journal`; its copy for a crash: `pending`
-//! - what wearables tell of themselves and are told: [`wearables`]
+//! - what wearables tell of themselves and are told: [`wearables`], `intervals`
 
 pub mod access;
 mod admission;
@@ -55,6 +55,7 @@ pub mod export;
 mod heart;
 mod help;
 pub(crate) mod hospital;
+mod intervals;
 mod journal;
 pub(crate) mod keyring;
 mod keys;
@@ -433,25 +434,26 @@ impl Ward {
         let (mut health, mut integrity) = (self.store.health(), self.store.integrity());
         loop {
             tokio::select! {
-                            _ = tick.tick() => self.tell_updates(self.now().mono).await,
-                            _ = second.tick() => {
-                                self.write_late().await;
-                                self.write_emergencies().await;
-            self.save_monitoring().await.ok();
-                                self.follow_rotas().await;
-                            }
-                            _ = minute.tick() => self.each_minute().await,
-                            Ok(()) = health.changed() => {
-                                let health = *health.borrow_and_update();
-                                tracing::warn!(?health, "storage");
-                                self.tell_storage();
-                            }
-                            Ok(()) = integrity.changed() => {
-                                if integrity.borrow_and_update().is_damaged() {
-                                    self.tell_storage();
-                                }
-                            }
-                        }
+                _ = tick.tick() => self.tell_updates(self.now().mono).await,
+                _ = second.tick() => {
+                    self.write_late().await;
+                    self.write_emergencies().await;
+                    self.follow_rotas().await;
+                    self.follow_limits().await;
+                    self.save_monitoring().await.ok();
+                }
+                _ = minute.tick() => self.each_minute().await,
+                Ok(()) = health.changed() => {
+                    let health = *health.borrow_and_update();
+                    tracing::warn!(?health, "storage");
+                    self.tell_storage();
+                }
+                Ok(()) = integrity.changed() => {
+                    if integrity.borrow_and_update().is_damaged() {
+                        self.tell_storage();
+                    }
+                }
+            }
         }
     }
 

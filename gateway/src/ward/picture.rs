@@ -239,6 +239,7 @@ impl Ward {
                 worn_with_another: is_on_body(client) && worn.get(&client.patient) > Some(&1),
                 has_dead_sensor: state.has_dead_sensor(&client.patient, id, now),
                 set: paired.settings.get(&id).map(|set| (set.cadence().sample_ms, set.cadence().upload_ms)),
+                kept_live: state.needs_live(&client.patient, id),
                 suite: client.suite.map(Suite::number),
                 post_quantum: client.suite.map(Suite::is_post_quantum),
                 origin: state.legacy.has(id).then(|| Method::INSECURE_LINK.to_string()),

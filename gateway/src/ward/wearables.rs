@@ -94,7 +94,8 @@ impl Ward {
     /// [`Fault::LocalStorage`].
     pub(crate) async fn standing_instruction(&self, device: DeviceId) -> Result<Option<Instruction>, Fault> {
         let settings = self.store.read(move |view| view.settings(device)).await;
-        Ok(settings.map_err(|error| local(&error))?.map(Instruction::Settings))
+        let stored = settings.map_err(|error| local(&error))?;
+        Ok(self.effective_settings(device, stored).map(Instruction::Settings))
     }
 
     /// A wearable told about itself.
@@ -261,8 +262,15 @@ impl Ward {
         });
         kept.await?;
         self.publish(told);
-        let told = self.instruct(device, Instruction::Settings(settings));
-        Ok(SettingsView { wearable: device.to_string(), sample_ms, upload_ms, told })
+        let effective = self.effective_settings(device, Some(settings)).unwrap_or(settings);
+        let told = self.instruct(device, Instruction::Settings(effective));
+        Ok(SettingsView {
+            wearable: device.to_string(),
+            sample_ms,
+            upload_ms,
+            told,
+            kept_live: effective != settings,
+        })
     }
 
     /// Vouches for this gateway's clock: the wearable takes its time, also when it remembers a later one. `None`: all that are

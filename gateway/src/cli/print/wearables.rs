@@ -213,7 +213,12 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
     // Only the wide table has the mark that this explains.
     let mark = if is_wide { "* " } else { "" };
     let set = set.map(|(sample, upload)| {
-        format!("{mark}set to {}; it did not tell yet that it does so", intervals(sample, upload))
+        let why = if wearable.kept_live {
+            "kept live, because the patient's limits are narrower than the defaults"
+        } else {
+            "it did not tell yet that it does so"
+        };
+        format!("{mark}set to {}; {why}", intervals(sample, upload))
     });
     first.chain(refused).chain(set).collect()
 }
@@ -310,6 +315,7 @@ mod tests {
             copied: true,
             has_no_time: true,
             takes_clock: true,
+            kept_live: false,
             brokered: false,
             data_age_ms: None,
             simulated: false,

@@ -236,3 +236,29 @@ async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_f
     let said = noted(&ward, |h| matches!(h, Happening::FirmwarePublished { .. })).await;
     assert!(said[0].contains("is published to W1 only"), "{said:?}");
 }
+
+#[tokio::test]
+async fn a_wearable_is_kept_live_while_its_patients_limits_are_narrower() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let mut device = admitted(&ward, "ABC-DEF-GH2").await;
+    let ClientId::Wearable(id) = DEVICE else { unreachable!() };
+    let (by, patient) = (By::program("a test"), "P001".parse().unwrap());
+    ward.paired().await.unwrap();
+    let mut sent = || match *device.queue.try_recv().ok()? {
+        Outbound::Instruction(Instruction::Settings(settings)) => Some(settings),
+        _ => None,
+    };
+    assert!(!ward.set(&DEVICE.to_string(), every(300), &by).await.unwrap().kept_live);
+    assert_eq!(sent(), Some(every(300)));
+    for (range, expected) in [("60..100", Settings::LIVE), ("40..130", every(300))] {
+        let own = [(crate::ward::alarms::Sign::HeartRate, Some(range.parse().unwrap()))];
+        ward.limit(&patient, None, own.into(), &by).await.unwrap();
+        ward.follow_limits().await;
+        ward.follow_limits().await;
+        assert_eq!([sent(), sent()], [Some(expected), None]);
+        assert_eq!(ward.standing_instruction(id).await, Ok(Some(Instruction::Settings(expected))));
+        let set = ward.set(&DEVICE.to_string(), every(300), &by).await.unwrap();
+        assert_eq!((sent(), set.kept_live), (Some(expected), expected == Settings::LIVE));
+    }
+}

@@ -113,6 +113,7 @@
  * @property {boolean} [update_withdrawn]
  * @property {boolean} [worn_with_another]
  * @property {boolean} [has_dead_sensor]
+ * @property {boolean} [kept_live]
  * @property {{sample_ms: number, upload_ms: number, battery: number | null, charging: boolean | null, waiting: number, lost: number, firmware: string, firmware_version: number, hardware: string, update: Update | null, age_ms: number} | null} status
  */
 

@@ -24,10 +24,10 @@ function updating({ status, update_withdrawn }) {
 }
 
 /** What a device does, and what it was set to if that is something else. @param {Wearable} device */
-function intervals({ status, set }) {
+function intervals({ status, set, kept_live }) {
   const said = (/** @type {number[]} */ both) => both.map((ms) => `${ms / 1000} s`).join(" / ");
   const does = status ? said([status.sample_ms, status.upload_ms]) : "--";
-  return [does, set && said(set) !== does && h("small", {}, h("span", { class: "caution" }, t("intervals.waits", { set: said(set) })))];
+  return [does, set && said(set) !== does && h("small", {}, h("span", { class: "caution" }, kept_live ? t("intervals.live", { set: said(set) }) : t("intervals.waits", { set: said(set) })))];
 }
 
 /** Whom an image is offered. @param {Image} image */

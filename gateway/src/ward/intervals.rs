@@ -1,0 +1,103 @@
+//! The intervals that a wearable is sent. Firmware reports values beyond the default limits at once, but does not know
+//! a patient's own limits. Where those are narrower, the wearable is kept live and its stored settings wait.
+
+use protocol::{
+    cadence::Settings,
+    id::{DeviceId, PatientId},
+    message::Instruction,
+};
+
+use super::{
+    State, Ward,
+    alarms::{Limits, Profile, Range, Sign},
+};
+use crate::store::StoreError;
+
+/// Whether a value can be beyond these limits while it is within the defaults of every profile.
+fn is_narrower_than_default(limits: &Limits) -> bool {
+    let is_narrower = |(sign, own): (&Sign, &Range)| {
+        let defaults = [Profile::Standard, Profile::Minute].map(|profile| {
+            Limits { profile, ..Limits::default() }.rule(*sign).map(|rule| rule.range).unwrap_or_default()
+        });
+        own.low.is_some_and(|own| defaults.iter().filter_map(|range| range.low).all(|low| own > low))
+            || own
+                .high
+                .is_some_and(|own| defaults.iter().filter_map(|range| range.high).all(|high| own < high))
+    };
+    limits.own.iter().any(is_narrower)
+}
+
+impl State {
+    /// Whether this patient's limits require live data from the wearable.
+    pub(super) fn needs_live(&self, patient: &PatientId, device: DeviceId) -> bool {
+        self.people.get(patient).is_some_and(|person| is_narrower_than_default(&person.limits))
+            && !self.only_sends(device)
+    }
+
+    fn worn_devices(&self) -> impl Iterator<Item = (&PatientId, DeviceId)> {
+        self.watching
+            .worn
+            .iter()
+            .flat_map(|(patient, worn)| worn.iter().map(move |worn| (patient, worn.device)))
+    }
+}
+
+impl Ward {
+    /// The settings that the caller must send to a wearable now, given the stored ones.
+    pub(super) fn effective_settings(&self, device: DeviceId, stored: Option<Settings>) -> Option<Settings> {
+        let mut state = self.state();
+        let kept_live =
+            state.worn_devices().any(|(patient, id)| id == device && state.needs_live(patient, id));
+        if let Some(device) = state.devices.get_mut(&device) {
+            device.kept_live = kept_live;
+        }
+        if kept_live { Some(Settings::LIVE) } else { stored }
+    }
+
+    /// Sends a wearable its effective settings, if it is connected.
+    pub(super) async fn send_settings(&self, device: DeviceId) -> Result<(), StoreError> {
+        let _in_order = self.setting.lock().await;
+        let stored = self.store.read(move |view| view.settings(device)).await?;
+        let settings = self.effective_settings(device, stored).unwrap_or(Settings::LIVE);
+        self.instruct(device, Instruction::Settings(settings));
+        Ok(())
+    }
+
+    /// Updates the wearables whose patient, or whose patient's limits, changed.
+    pub(super) async fn follow_limits(&self) {
+        let changed: Vec<DeviceId> = {
+            let state = self.state();
+            let changed = state.worn_devices().filter(|(patient, id)| {
+                state.devices.get(id).is_some_and(|device| device.kept_live != state.needs_live(patient, *id))
+            });
+            changed.map(|(_, id)| id).collect()
+        };
+        for device in changed {
+            if let Err(error) = self.send_settings(device).await {
+                tracing::warn!(%error, "a wearable's intervals could not be updated; retrying");
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_limits_that_firmware_could_miss_are_narrower() {
+        for (sign, range, expected) in [
+            (Sign::HeartRate, "100..180", true),
+            (Sign::HeartRate, "50..119", true),
+            (Sign::HeartRate, "50..120", false),
+            (Sign::HeartRate, "off", false),
+            (Sign::SpO2, "88..92", true),
+            (Sign::SpO2, "85..", false),
+            (Sign::Systolic, "90..160", false),
+            (Sign::Systolic, "120..160", true),
+        ] {
+            let limits = Limits { own: [(sign, range.parse().unwrap())].into(), ..Limits::default() };
+            assert_eq!(is_narrower_than_default(&limits), expected, "{sign:?} {range}");
+        }
+    }
+}
