@@ -10,6 +10,10 @@
     reason = "a test's helpers may stop it, and count a record's samples"
 )]
 
+#[expect(dead_code, reason = "the firmware's tests use the rest")]
+#[path = "../../../wearable-fw/core/tests/extremes/patient.rs"]
+mod patient;
+
 use std::{path::PathBuf, time::Duration};
 
 use evaluate::{
@@ -17,12 +21,14 @@ use evaluate::{
     record::{self, Record},
 };
 use gateway::ward::{
-    alarms::{Condition, Priority},
+    alarms::{Condition, Limits, Priority, Profile, Sign},
     view::AlarmView,
 };
+use protocol::vitals::KnownQuantity;
 use simulation::Sim;
 use wearable_core::{
-    dsp::Reason,
+    device::is_abnormal,
+    dsp::{Readings, Reason},
     sensing::{self, Second},
 };
 
@@ -37,23 +43,27 @@ fn recording(name: &str) -> Option<Record> {
     Some(found.unwrap_or_else(|| panic!("there is no {name}")).read().unwrap())
 }
 
+/// The ward's alarms after its wearable has measured this for a second.
+fn after_second(sim: &mut Sim, readings: Readings) -> Vec<AlarmView> {
+    let (wearable, none) = (1, Err(Reason::NoSignal));
+    let second = Second {
+        readings,
+        body: none,
+        mcu: none,
+        imu: none,
+        acceleration: Err(Reason::NoSignal),
+        raw_pulse: Err(Reason::NoSignal),
+    };
+    sim.feel(wearable, sensing::quantities(&second));
+    sim.run_for(Duration::from_secs(1));
+    sim.node.ask(async |ward| ward.alarms())
+}
+
 /// The alarms about the heart that there are after each second of a record.
 fn alarms(record: &Record) -> Vec<Option<AlarmView>> {
     let mut sim = Sim::ward(1, 1, 1);
-    let wearable = 1;
     let seconds = play(record).unwrap().moments.into_iter().map(|moment| {
-        let none = Err(Reason::NoSignal);
-        let second = Second {
-            readings: moment.readings,
-            body: none,
-            mcu: none,
-            imu: none,
-            acceleration: Err(Reason::NoSignal),
-            raw_pulse: Err(Reason::NoSignal),
-        };
-        sim.feel(wearable, sensing::quantities(&second));
-        sim.run_for(Duration::from_secs(1));
-        let alarms = sim.node.ask(async |ward| ward.alarms());
+        let alarms = after_second(&mut sim, moment.readings);
         alarms.into_iter().find(|alarm| alarm.condition == Condition::NoHeartbeat)
     });
     seconds.collect()
@@ -95,5 +105,43 @@ fn a_heart_that_stops_is_an_alarm_within_ten_seconds() {
         println!("{name}: an alarm {} s after the heart stopped", first + 1 - STOPS);
         assert!(first < STOPS + 10, "{name}: after {} s", first + 1 - STOPS);
         assert_eq!(alarms[first].as_ref().unwrap().priority, Priority::High);
+    }
+}
+
+#[test]
+fn firmware_sends_at_once_whatever_is_beyond_a_default_limit() {
+    for sign in Sign::ALL {
+        let known = match sign {
+            Sign::HeartRate => KnownQuantity::HEART_RATE,
+            Sign::SpO2 => KnownQuantity::SPO2,
+            Sign::Respiration => KnownQuantity::RESPIRATION,
+            Sign::Systolic => KnownQuantity::SYSTOLIC,
+            Sign::Diastolic => KnownQuantity::DIASTOLIC,
+            Sign::MeanPressure => KnownQuantity::MEAN_PRESSURE,
+            Sign::Temperature => KnownQuantity::BODY_TEMPERATURE,
+            Sign::EndTidalCo2 => KnownQuantity::ETCO2,
+        };
+        for profile in [Profile::Standard, Profile::Minute] {
+            let Some(rule) = (Limits { profile, ..Limits::default() }).rule(sign) else { continue };
+            for (limit, beyond) in [(rule.range.low, -1), (rule.range.high, 1)] {
+                let Some(tenths) = limit.map(|limit| (limit.to_f64() * 10.0).round() as i32) else {
+                    continue;
+                };
+                assert!(is_abnormal(&known.measured(tenths + beyond, -1)), "{sign:?} {profile} {tenths}");
+            }
+        }
+    }
+}
+
+#[test]
+fn extreme_values_raise_a_high_alarm_through_firmware_and_gateway() {
+    let rates = [0, 4, 6, 8, 10, 12, 15, 18, 24, 28, 36, 170, 250, 300, 330].map(|rate| (rate, 97));
+    for (seed, (rate, spo2)) in (0..).zip(rates.into_iter().chain([(75, 80), (75, 55), (75, 20)])) {
+        let (mut sim, mut patient) = (Sim::ward(1, 1, 1), patient::Patient::new(seed));
+        let mut is_high =
+            |readings| after_second(&mut sim, readings).iter().any(|alarm| alarm.priority == Priority::High);
+        assert!(!patient.run(20).into_iter().any(&mut is_high));
+        (patient.heart_rate, patient.spo2) = (rate.into(), spo2.into());
+        assert!(patient.run(25).into_iter().any(is_high), "heart rate {rate}, SpO2 {spo2}");
     }
 }
