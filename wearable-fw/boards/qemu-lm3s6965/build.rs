@@ -13,6 +13,9 @@ const ECG: Range<usize> = 703..2_205;
 /// Whole pulses of the finger's PPG, 100 Hz, about 97 bpm.
 const PPG: Range<usize> = 35_658..36_786;
 
+/// Counts per stored step, as in `src/signals.rs`: finer than the recording.
+const INFRARED_STEP: i16 = 3;
+
 fn main() {
     let out = env::var("OUT_DIR").expect("cargo sets it");
     let out = Path::new(&out);
@@ -35,13 +38,19 @@ fn main() {
     fs::write(out.join("maker"), public_key(&key)).expect("OUT_DIR can be written");
 
     let ecg = cut("mitdb-208.rec", ECG).map(|count| (count - 1_024) as i16);
-    write(&out.join("ecg.i16"), ecg);
-    let light = cut("heartpy-data3.rec", PPG).map(|count| infrared(count - 512));
-    write(&out.join("infrared.i16"), light);
+    write(&out.join("ecg.i8"), ecg);
+    let light = cut("heartpy-data3.rec", PPG).map(|count| infrared(count - 512) / INFRARED_STEP);
+    write(&out.join("infrared.i8"), light);
 }
 
+/// Writes the change from each sample to the next, and from the last to the first: a byte each, to save flash.
 fn write(path: &Path, samples: impl Iterator<Item = i16>) {
-    fs::write(path, samples.flat_map(i16::to_le_bytes).collect::<Vec<u8>>()).expect("OUT_DIR can be written");
+    let samples: Vec<i16> = samples.collect();
+    let changes = samples
+        .iter()
+        .zip(samples.iter().cycle().skip(1))
+        .map(|(from, to)| i8::try_from(to - from).expect("a change fits in a byte").cast_unsigned());
+    fs::write(path, changes.collect::<Vec<u8>>()).expect("OUT_DIR can be written");
 }
 
 /// 32 bytes of the 64 hex digits that `wearable firmware keygen` writes into KEY.pub.

@@ -67,7 +67,7 @@ impl<const N: usize> Span<N> {
     /// The newest values of a spectrum, without their mean, under the window.
     fn windowed(&self) -> impl Iterator<Item = i32> {
         let mean = self.newest(LENGTH).sum::<i32>() / LENGTH as i32;
-        self.newest(LENGTH).zip(HANN).map(move |(value, weight)| ((value - mean) * weight) >> 15)
+        self.newest(LENGTH).zip(&HANN).map(move |(value, weight)| ((value - mean) * i32::from(*weight)) >> 15)
     }
 }
 
@@ -105,7 +105,7 @@ fn transform(points: &mut [[i32; 2]; POINTS]) {
     let mut half = 1;
     while half < POINTS {
         for offset in 0..half {
-            let [cosine, sine] = TURNS[offset * (POINTS / 2 / half)].map(i64::from);
+            let [cosine, sine] = TURNS[offset * (POINTS / 2 / half)].map(|part| -i64::from(part));
             for upper in (offset..POINTS).step_by(2 * half) {
                 let lower = upper + half;
                 let [real, imaginary] = points[lower].map(i64::from);
@@ -120,13 +120,13 @@ fn transform(points: &mut [[i32; 2]; POINTS]) {
     }
 }
 
-/// Cosine and sine of `at / 256` of a turn, Q15.
-const TURNS: [[i32; 2]; POINTS / 2] = {
+/// Cosine and sine of `at / 256` of a turn, Q15, negated so that 1 fits in 16 bits.
+const TURNS: [[i16; 2]; POINTS / 2] = {
     let mut turns = [[0; 2]; POINTS / 2];
     let mut point = [1 << 30, 0];
     let mut at = 0;
     while at < turns.len() {
-        turns[at] = [((point[0] + (1 << 14)) >> 15) as i32, ((point[1] + (1 << 14)) >> 15) as i32];
+        turns[at] = [-((point[0] + (1 << 14)) >> 15) as i16, -((point[1] + (1 << 14)) >> 15) as i16];
         point = turn(point, [1_073_418_433, 26_350_943]); // 2 pi / 256
         at += 1;
     }
@@ -134,12 +134,12 @@ const TURNS: [[i32; 2]; POINTS / 2] = {
 };
 
 /// `(1 - cos(2 pi (at + 1/2) / 100)) / 2`, Q15.
-const HANN: [i32; LENGTH] = {
+const HANN: [i16; LENGTH] = {
     let mut hann = [0; LENGTH];
     let mut point = [1_073_211_997, 33_727_046]; // pi / 100
     let mut at = 0;
     while at < hann.len() {
-        hann[at] = (((1 << 30) - point[0]) >> 16) as i32;
+        hann[at] = (((1 << 30) - point[0]) >> 16) as i16;
         point = turn(point, [1_071_623_040, 67_420_807]); // 2 pi / 100
         at += 1;
     }

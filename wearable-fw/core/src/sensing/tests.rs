@@ -236,7 +236,7 @@ mod travelling {
             raw_pulse: Ok(90_000),
             ..absent()
         };
-        let rate = crate::dsp::Rate::within(723, 0..=3000).unwrap();
+        let rate = crate::dsp::Rate::clamped(723, 0..=3000);
         second.readings.heart_rate = measured(rate, Method::EcgBeats, 0);
         second.readings.motion = Motion::Still;
         second.readings.pulse_rate = Err(Reason::FingerOff);

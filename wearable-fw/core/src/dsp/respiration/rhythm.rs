@@ -183,8 +183,8 @@ impl Trace {
             let mut turn = rate % TURN;
             let (mut cosine, mut sine) = (0, 0);
             for (even, odd) in &parts[..half] {
-                cosine += even * COSINES[turn];
-                sine += odd * COSINES[(turn + TURN * 3 / 4) % TURN];
+                cosine += even * i32::from(COSINES[turn]);
+                sine += odd * i32::from(COSINES[(turn + TURN * 3 / 4) % TURN]);
                 turn = (turn + 2 * rate) % TURN;
             }
             let square = |sum: i32| i64::from(sum >> 10).pow(2);
@@ -259,14 +259,14 @@ fn vertex(at: usize, values: &[i64]) -> i64 {
 const TURN: usize = 2 * 60 * RATE_HZ;
 
 /// Cosine of one turn in Q12.
-const COSINES: [i32; TURN] = {
+const COSINES: [i16; TURN] = {
     // cos(2 pi / 480) in Q30; cos((n + 1) a) = 2 cos(a) cos(n a) - cos((n - 1) a).
     const STEP: i64 = 1_073_649_834;
     let mut table = [0; TURN];
     let (mut before, mut now) = (STEP, 1 << 30);
     let mut at = 0;
     while at < TURN {
-        table[at] = ((now + (1 << 17)) >> 18) as i32;
+        table[at] = ((now + (1 << 17)) >> 18) as i16;
         (before, now) = (now, ((STEP * now) >> 29) - before);
         at += 1;
     }
