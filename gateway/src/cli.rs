@@ -2,6 +2,7 @@
 //! is printed for people is in `print`.
 
 mod access;
+mod added;
 mod alarms;
 mod alert;
 mod appliance;
@@ -86,7 +87,6 @@ pub use self::{
     run::{RunArgs, Settings, Start},
     second::SecondVerb,
     staff::{StaffVerb, Switch, TokenVerb},
-    standby::UntilForm,
     unlock::secret_of_start,
     verb::Verb,
     wearables::FirmwareVerb,
@@ -131,6 +131,8 @@ pub struct Common {
     /// Found out once.
     #[arg(skip)]
     login: Arc<OnceLock<Option<Login>>>,
+    #[command(flatten)]
+    added: added::Added,
 }
 
 impl Cli {

@@ -9,6 +9,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     Common,
+    added::{self, Added},
     ask::{agreed, can_ask, confirm, warn},
     json, line,
     print::{behind, table},
@@ -59,6 +60,8 @@ pub enum AlarmVerb {
         csv: bool,
     },
     /// Show after which times alarms go on to others, or change them.
+    #[command(arg = added::duration(added::REMIND_HIGH, "Remind the owner of an accepted high-priority alarm after this time; at most 1h"))]
+    #[command(arg = added::duration(added::REMIND_MEDIUM, "The same for medium priority; at most 4h"))]
     Times {
         /// Which gateway.
         #[command(flatten)]
@@ -78,12 +81,6 @@ pub enum AlarmVerb {
         /// After so long a patient's message without an answer is an alarm of low priority; at most 7d.
         #[arg(long, value_parser = parse_duration)]
         question: Option<Duration>,
-        /// Remind the owner of an accepted high-priority alarm after this time; at most 1h.
-        #[arg(long, value_parser = parse_duration)]
-        remind_high: Option<Duration>,
-        /// The same for medium priority; at most 4h.
-        #[arg(long, value_parser = parse_duration)]
-        remind_medium: Option<Duration>,
     },
     /// Somebody meant an alert.
     #[command(external_subcommand)]
@@ -224,7 +221,8 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
             }
             line(if csv { ecg_table(episode.ecg.as_ref())? } else { shown(&episode) }.trim_end())
         }
-        AlarmVerb::Times { common, next, all, nobody, no_data, question, remind_high, remind_medium } => {
+        AlarmVerb::Times { common, next, all, nobody, no_data, question } => {
+            let Added { remind_high, remind_medium, .. } = common.added;
             let mut times: Times = common.ask(&Request::AlarmTimes { times: None }).await?;
             let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
             let mut is_new = false;
@@ -386,12 +384,7 @@ pub(super) async fn silence(common: &Common, time: Duration) -> Result<(), Stop>
     common.print(&Request::Silence { time_ms }, said).await.map(drop)
 }
 
-pub(super) async fn limits(
-    common: &Common,
-    patient: String,
-    typed: &TypedLimits,
-    yes: bool,
-) -> Result<(), Stop> {
+pub(super) async fn limits(common: &Common, patient: String, typed: &TypedLimits) -> Result<(), Stop> {
     let (profile, own) = (typed.profile, typed.own());
     if profile.is_some() || !own.is_empty() {
         let preview = Request::PreviewLimits { patient: patient.clone(), profile, own: own.clone() };
@@ -399,7 +392,7 @@ pub(super) async fn limits(
         if let Ok(LimitsView { mut limits, .. }) = common.ask(&preview).await {
             limits.retain(|sign, _| profile.is_some() || own.contains_key(sign));
             let risks: Vec<String> = limits.iter().filter_map(risk).collect();
-            confirm(yes, &risks, &format!("Set these limits for {patient}?"))?;
+            confirm(common.added.yes, &risks, &format!("Set these limits for {patient}?"))?;
         }
     }
     let own = Some(own).filter(|own| !own.is_empty());

@@ -83,8 +83,8 @@ impl Verb {
                 Self::Alarm(verb) => alarms::alarm(verb).await.map(done),
                 Self::Silence { common, time } => alarms::silence(&common, time).await.map(done),
                 Self::Limits { verb: Some(verb), .. } => rehearsal::limits(verb).await.map(done),
-                Self::Limits { common, patient, limits, yes, .. } => {
-                    alarms::limits(&common, patient.unwrap_or_default(), &limits, yes).await.map(done)
+                Self::Limits { common, patient, limits, .. } => {
+                    alarms::limits(&common, patient.unwrap_or_default(), &limits).await.map(done)
                 }
                 Self::Observe { common, patient, typed, withdraw } => {
                     news2::observe(&common, patient, &typed, withdraw).await.map(done)

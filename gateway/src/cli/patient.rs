@@ -12,7 +12,7 @@ use super::{
     line,
     moment::parse_end,
     print::table,
-    standby::{self, UntilForm},
+    standby,
 };
 use crate::{
     console::bed::{Bed, still_open},
@@ -73,24 +73,19 @@ pub enum PatientVerb {
         to: Option<String>,
     },
     /// Nobody needs to watch over a patient until then, for instance during an examination.
+    #[command(arg = super::added::yes("Do not ask about open alarms or a distant time of day"))]
     Standby {
         /// Which gateway.
         #[command(flatten)]
         common: Common,
         /// Who.
         patient: String,
-        /// How the end was written.
-        #[command(flatten)]
-        form: UntilForm,
         /// The end: 2h (from now), 16:00, "2026-12-22 08:00"; at most 7 days.
         #[arg(long, value_name = "T", value_parser = parse_end, required_unless_present = "end")]
         until: Option<UnixMillis>,
         /// End it now.
         #[arg(long, conflicts_with = "until")]
         end: bool,
-        /// Do not ask about open alarms or a distant time of day.
-        #[arg(long)]
-        yes: bool,
     },
     /// A patient leaves: the bed is free, and their computer and wearables may not connect any more. What was measured stays.
     Discharge {
@@ -176,8 +171,8 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
             common,
             Request::EditPatient { patient, person: Details { room: room.or(to), ..Details::default() } },
         ),
-        PatientVerb::Standby { common, patient, form, until, yes, .. } => {
-            let request = standby::request(&common, patient, until, form, yes).await?;
+        PatientVerb::Standby { common, patient, until, .. } => {
+            let request = standby::request(&common, patient, until).await?;
             (common, request)
         }
         PatientVerb::Unmonitor { common, patient, sign } => {

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use clap::{ArgMatches, Args, Command, FromArgMatches};
 use host::{Clock, exit::Stop};
 use protocol::time::UnixMillis;
 
 use super::{
     Common,
+    added::Added,
     ask::{can_ask, confirm, open_alarms, warn},
-    moment::time_of_day,
     patient::who,
 };
 use crate::{control::Request, ward::view::PersonView, when};
@@ -19,43 +18,14 @@ const LONG: Duration = Duration::from_secs(6 * 3_600);
 /// A time of day that is farther away was probably meant as the one that has passed.
 const PASSED: Duration = Duration::from_secs(12 * 3_600);
 
-/// How `--until` was written. It adds no flag, and must precede that field, whose parsing removes the text.
-#[derive(Debug, Clone, Copy)]
-pub struct UntilForm {
-    is_time_of_day: bool,
-}
-
-impl FromArgMatches for UntilForm {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let text = matches.get_raw("until").and_then(|mut values| values.next()?.to_str());
-        Ok(Self { is_time_of_day: text.map(str::trim).and_then(time_of_day).is_some() })
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = Self::from_arg_matches(matches)?;
-        Ok(())
-    }
-}
-
-impl Args for UntilForm {
-    fn augment_args(command: Command) -> Command {
-        command
-    }
-
-    fn augment_args_for_update(command: Command) -> Command {
-        command
-    }
-}
-
 /// The request to send. For a script that names a time of day that has passed, it only reads the patient.
 pub(super) async fn request(
     common: &Common,
     patient: String,
     until: Option<UnixMillis>,
-    UntilForm { is_time_of_day }: UntilForm,
-    yes: bool,
 ) -> Result<Request, Stop> {
     let Some(until) = until else { return Ok(Request::Standby { patient, until_ms: None }) };
+    let Added { yes, is_time_of_day, .. } = common.added;
     let now = Clock::start().now().wall;
     let (end, exceeds) = (when::ahead(until, now), |limit| is_time_of_day && until.since(now) > limit);
     if exceeds(PASSED) && !yes && !can_ask() {

@@ -165,6 +165,7 @@ pub enum Verb {
     },
     /// Show or change the values beyond which there is an alarm about a patient.
     #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+    #[command(arg = super::added::yes("Set risky limits without asking"))]
     Limits {
         /// What to do instead.
         #[command(subcommand)]
@@ -178,9 +179,6 @@ pub enum Verb {
         /// From now on.
         #[command(flatten)]
         limits: TypedLimits,
-        /// Set risky limits without asking.
-        #[arg(long)]
-        yes: bool,
     },
     /// Write down what you observed of a patient and no device measures; the early warning score needs it.
     Observe {
