@@ -69,7 +69,7 @@ impl Console {
 }
 
 fn understood(line: &str) -> Option<Command> {
-    match line.trim().split_once(' ').unwrap_or((line.trim(), "")) {
+    match line.trim_ascii().split_once(' ').unwrap_or((line.trim_ascii(), "")) {
         ("switch", "configuration") => Some(Command::Slide(Switch::Configuration)),
         ("switch", "working") => Some(Command::Slide(Switch::Working)),
         ("code", code) => code.parse().ok().map(Command::Code),

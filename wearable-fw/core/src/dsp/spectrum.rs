@@ -105,7 +105,8 @@ fn transform(points: &mut [[i32; 2]; POINTS]) {
     let mut half = 1;
     while half < POINTS {
         for offset in 0..half {
-            let [cosine, sine] = TURNS[offset * (POINTS / 2 / half)].map(|part| -i64::from(part));
+            let at = offset * (POINTS / 2 / half);
+            let (cosine, sine) = (-i64::from(TURNS[at]), -i64::from(TURNS[at.abs_diff(POINTS / 4)]));
             for upper in (offset..POINTS).step_by(2 * half) {
                 let lower = upper + half;
                 let [real, imaginary] = points[lower].map(i64::from);
@@ -120,13 +121,13 @@ fn transform(points: &mut [[i32; 2]; POINTS]) {
     }
 }
 
-/// Cosine and sine of `at / 256` of a turn, Q15, negated so that 1 fits in 16 bits.
-const TURNS: [[i16; 2]; POINTS / 2] = {
-    let mut turns = [[0; 2]; POINTS / 2];
+/// Cosine of `at / 256` of a turn, Q15, negated so that 1 fits in 16 bits.
+const TURNS: [i16; POINTS / 2] = {
+    let mut turns = [0; POINTS / 2];
     let mut point = [1 << 30, 0];
     let mut at = 0;
     while at < turns.len() {
-        turns[at] = [-((point[0] + (1 << 14)) >> 15) as i16, -((point[1] + (1 << 14)) >> 15) as i16];
+        turns[at] = -((point[0] + (1 << 14)) >> 15) as i16;
         point = turn(point, [1_073_418_433, 26_350_943]); // 2 pi / 256
         at += 1;
     }
