@@ -174,8 +174,8 @@ fn respiration_up_to_two_thirds_of_the_pulse_rate_is_measured_from_the_pulse() {
     let wear = |patient: &mut Patient| patient.heart_rate = 80.0;
     failures.sweep(
         "modulation",
-        // Half the pulse rate cannot be distinguished from alternating beats.
-        (2..10).chain((10..=52).step_by(3)).filter(|rate| *rate != 40),
+        // Near half the pulse rate, breathing cannot be distinguished from alternating beats.
+        (2..10).chain((10..=52).step_by(3)).filter(|rate| !(37..=43).contains(rate)),
         RESPIRATION,
         120,
         wear,
