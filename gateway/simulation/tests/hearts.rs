@@ -10,6 +10,10 @@
     reason = "a test's helpers may stop it, and count a record's samples"
 )]
 
+#[expect(dead_code, reason = "the firmware's tests use the rest")]
+#[path = "../../../wearable-fw/core/tests/extremes/patient.rs"]
+mod patient;
+
 use std::{path::PathBuf, time::Duration};
 
 use evaluate::{
@@ -126,5 +130,18 @@ fn firmware_sends_at_once_whatever_is_beyond_a_default_limit() {
                 assert!(is_abnormal(&known.measured(tenths + beyond, -1)), "{sign:?} {profile} {tenths}");
             }
         }
+    }
+}
+
+#[test]
+fn extreme_values_raise_a_high_alarm_through_firmware_and_gateway() {
+    let rates = [0, 4, 6, 8, 10, 12, 15, 18, 24, 28, 36, 170, 250, 300, 330].map(|rate| (rate, 97));
+    for (seed, (rate, spo2)) in (0..).zip(rates.into_iter().chain([(75, 80), (75, 55), (75, 20)])) {
+        let (mut sim, mut patient) = (Sim::ward(1, 1, 1), patient::Patient::new(seed));
+        let mut is_high =
+            |readings| after_second(&mut sim, readings).iter().any(|alarm| alarm.priority == Priority::High);
+        assert!(!patient.run(20).into_iter().any(&mut is_high));
+        (patient.heart_rate, patient.spo2) = (rate.into(), spo2.into());
+        assert!(patient.run(25).into_iter().any(is_high), "heart rate {rate}, SpO2 {spo2}");
     }
 }
