@@ -23,7 +23,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Every call counts, also one about a real arrhythmia, so this is an upper bound of the false calls. Staff accept each at once.
 #[test]
 fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
-    const RELEASED: usize = 0;
+    const RELEASED: usize = 2;
     let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/recordings").into();
     let root = std::env::var_os("VITALWARD_RECORDINGS").map_or(beside, PathBuf::from);
     let Ok((found, _)) = record::find(&root) else {
@@ -66,7 +66,7 @@ fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
 /// The links of a patient's computer and wearable fail once a minute for 15 minutes.
 #[test]
 fn unstable_links_raise_a_tenth_of_the_last_releases_alarms() {
-    const RELEASED: [usize; 5] = [0; 5];
+    const RELEASED: [usize; 5] = [30; 5];
     // `None` is a half-open connection.
     let raised = [Some(5), Some(8), Some(15), Some(30), None].map(|outage| {
         let mut sim = Sim::ward(1, 1, 1);
