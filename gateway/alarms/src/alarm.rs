@@ -92,6 +92,9 @@ pub struct Alarm {
     pub is_late: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) baseline: Option<Baseline>,
+    /// The value of `began` when it was raised.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) first_began: Option<UnixMillis>,
     /// The priority of the latest finding.
     #[serde(skip)]
     pub(crate) current: Option<Priority>,
@@ -157,6 +160,12 @@ impl Alarm {
     #[must_use]
     pub const fn is_ongoing(&self) -> bool {
         self.gone.is_none() && self.absent.is_none()
+    }
+
+    /// A time that identifies it together with its number. `began` does not, because late data can move it.
+    #[must_use]
+    pub fn stamp(&self) -> UnixMillis {
+        self.first_began.unwrap_or(self.began.wall)
     }
 
     /// When the latest occurrence of its condition began.

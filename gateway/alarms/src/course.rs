@@ -106,6 +106,11 @@ impl Course {
         self.late_arrival.is_none_or(|arrival| now.since(arrival) >= IDLE)
     }
 
+    /// Whether live data covers a period, with a usable value at its end or later.
+    pub(crate) fn covers(&self, [onset, end]: [At; 2]) -> bool {
+        self.unbroken_since <= onset && self.live.last.is_some_and(|(last, _)| last >= end)
+    }
+
     /// Whether the last `count` readings form one series.
     pub(crate) const fn has_series(&self, count: u8) -> bool {
         self.series.0 >= count

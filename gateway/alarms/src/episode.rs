@@ -170,10 +170,12 @@ impl Alarms {
             is_late: value.is_some() && since.is_some(),
             baseline: None,
             current: None,
+            first_began: None,
         }
     }
 
     pub(crate) fn open(&mut self, mut alarm: Alarm, now: Now) {
+        alarm.first_began = Some(alarm.began.wall);
         self.changes.push(alarm.change(Some(Step::Began {}), now));
         self.break_silence(alarm.priority);
         self.active.insert(Key::of(&alarm), alarm);

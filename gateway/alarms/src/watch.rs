@@ -234,6 +234,13 @@ impl Watch {
                 evaluated.add_arrest(device, condition, lead, episode(&course.live));
             }
         }
+        // A cold finger is no arrest if another device was following the heart.
+        evaluated.late.retain(|(condition, _, span)| {
+            *condition != Condition::NoPulse
+                || !self
+                    .channels(Sign::HeartRate)
+                    .any(|(other, _, channel)| other != device && channel.course.covers(*span))
+        });
         evaluated
     }
 

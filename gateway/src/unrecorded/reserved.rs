@@ -6,6 +6,7 @@
 use std::{
     fs::File,
     io::{self, Seek, SeekFrom, Write},
+    os::unix::fs::OpenOptionsExt,
 };
 
 use crypto::AeadKey;
@@ -28,9 +29,11 @@ pub(crate) struct Reserved {
 impl Reserved {
     /// Opens or creates the file, and returns the value that it holds.
     pub(crate) fn open(data_dir: &DataDir, key: AeadKey) -> anyhow::Result<(Option<Vec<u8>>, Self)> {
-        let found = data_dir.read(FILE)?.unwrap_or_default();
+        // Monitoring must start even without this safeguard.
+        let log = |error: &dyn std::fmt::Display| tracing::error!(%error, "the reserved space for pending alarms is not usable");
+        let found = data_dir.read(FILE).inspect_err(|error| log(error)).ok().flatten().unwrap_or_default();
         if found.len() != 2 * COPY {
-            data_dir.write(FILE, &vec![0; 2 * COPY])?;
+            data_dir.write(FILE, &vec![0; 2 * COPY]).inspect_err(|error| log(error)).ok();
         }
         let value = found.chunks(COPY).find_map(|copy| {
             let (length, rest) = copy.split_first_chunk()?;
@@ -39,7 +42,12 @@ impl Reserved {
             zstd::decode_all(&*key.open(nonce, &[], sealed).ok()?).ok()
         });
         let used = if found.iter().any(|byte| *byte != 0) { COPY } else { 0 };
-        let file = File::options().write(true).open(data_dir.path().join(FILE))?;
+        let file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(0o600)
+            .open(data_dir.path().join(FILE))?;
         Ok((value, Self { file, key, used }))
     }
 

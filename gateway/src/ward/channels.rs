@@ -184,7 +184,7 @@ impl Ward {
             let (asked_since, passed) = alarm.call.so_far();
             Calling {
                 alarm: state.alarm_view(alarm, now),
-                began: alarm.began.wall,
+                began: alarm.stamp(),
                 asked_since,
                 passed: passed.clone(),
                 on_duty: state.on_duty(patient),

@@ -40,7 +40,10 @@ impl Answered {
         let is_taken = |step: &Step| matches!(step, Step::Call { standing: Standing::Taken { .. } });
         let taken = alarm.history.iter().rev().find(|(_, step)| is_taken(step));
         let taken = taken.map_or(now.wall, |(taken, _)| *taken);
-        Some(Self { at: Moment::ago(now, now.wall.since(taken)), covers: ON_THE_WAY })
+        Some(Self {
+            at: Moment::ago(now, now.wall.since(taken)),
+            covers: if alarm.gone.is_none() { ON_THE_WAY } else { Duration::ZERO },
+        })
     }
 }
 

@@ -22,6 +22,7 @@ fn is_narrower_than_default(limits: &Limits) -> bool {
         own.low.is_some_and(|own| defaults.iter().filter_map(|range| range.low).all(|low| own > low))
             || own
                 .high
+                .filter(|high| *sign != Sign::SpO2 || high.to_f64() < 100.0)
                 .is_some_and(|own| defaults.iter().filter_map(|range| range.high).all(|high| own < high))
     };
     limits.own.iter().any(is_narrower)
@@ -92,6 +93,7 @@ mod tests {
             (Sign::HeartRate, "50..120", false),
             (Sign::HeartRate, "off", false),
             (Sign::SpO2, "88..92", true),
+            (Sign::SpO2, "88..100", false),
             (Sign::SpO2, "85..", false),
             (Sign::Systolic, "90..160", false),
             (Sign::Systolic, "120..160", true),

@@ -169,6 +169,9 @@ impl State {
 
     /// Evaluates, as late data, a sample of a patient who no longer wears the device.
     pub(super) fn judge_former(&mut self, device: DeviceId, patient: &PatientId, sample: &Sample, now: Now) {
+        if self.people.contains_key(patient) {
+            self.hear_calls(device, patient, UnixMillis(0), std::slice::from_ref(sample), now);
+        }
         let taken = sample.taken.wall;
         let counts = !self.was_on_standby(patient, taken.unwrap_or(now.wall), now.wall);
         let Some(person) = self.people.get(patient).filter(|_| counts) else { return };
@@ -336,7 +339,9 @@ impl Ward {
                 .collect();
             left.iter().for_each(|patient| state.unwatch(patient, None, now));
             state.end_calls(now);
-            let Watching { alarms, reminders, departed, .. } = &mut state.watching;
+            let Watching { alarms, reminders, departed, former, .. } = &mut state.watching;
+            former.retain(|_, (patient, _)| state.people.contains_key(patient));
+            former.values_mut().for_each(|(patient, watch)| alarms.advance(patient, watch, now));
             alarms.remind(reminders, now);
             alarms.expire(now);
             departed.retain(|patient, _| alarms.concern(patient));
@@ -437,6 +442,13 @@ impl Ward {
         state.watching.departed = departed.map(|person| (person.patient.clone(), person)).collect();
         let mut resumed = Alarms::resumed(alarms, last, now);
         for episode in recent.into_iter().rev().filter(|episode| episode.ended.is_some()) {
+            // A patient's program repeats its call until it learns that staff accepted it.
+            if episode.alarm.condition == Condition::Help {
+                state
+                    .watching
+                    .answered
+                    .extend(episode.alarm.patient.clone().zip(Answered::of(&episode.alarm, now)));
+            }
             resumed.remember(episode.alarm, now);
         }
         for alarm in resumed.iter().filter(|alarm| alarm.is_ongoing()) {

@@ -211,7 +211,7 @@ impl Told {
         });
     }
 
-    /// Queues a repeat of one unaccepted alarm: high priority first, then the one that has been silent longest.
+    /// Queues a repeat of the unaccepted alarm that is most overdue.
     fn repeat(&mut self, calls: &[Calling], reader: &Reader, is_quiet: bool) {
         let now = reader.now.0;
         // A clock that was set back must not silence the phone.
@@ -227,7 +227,9 @@ impl Told {
             let interval = if call.was_high { REPEAT_HIGH_MS } else { REPEAT_MEDIUM_MS };
             overdue.extend(has_passed(last.rung, interval).then_some((interval, last)));
         }
-        if let Some((_, last)) = overdue.into_iter().min_by_key(|(interval, last)| (*interval, last.rung)) {
+        if let Some((_, last)) =
+            overdue.into_iter().min_by_key(|(interval, last)| last.rung.saturating_add(*interval))
+        {
             let repeat = Entry { id: drawn(), sent: None, excuse: None, is_repeat: true, ..last.clone() };
             self.entries.push(repeat);
             self.repeated = now;

@@ -97,6 +97,8 @@ async fn a_call_is_one_however_often_it_is_said_and_who_waits_in_vain_calls_othe
     assert_eq!(found(&bed).unwrap().2, State::Ack);
     bed.wait(20);
     assert_eq!(found(&bed), None, "15 minutes later it is over");
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
     call(&bed, 3_000);
     assert_eq!(found(&bed), None, "it was answered");
     call(&bed, 0);

@@ -16,7 +16,7 @@ use thiserror::Error;
 
 use super::{
     Device, Event,
-    urgency::{FOLLOW_UP, is_abnormal},
+    urgency::{FOLLOW_UP, has_finding},
 };
 use crate::{
     flash::Flash,
@@ -86,7 +86,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         if let Some(gap) = gap {
             self.events.tell(Event::Lost(gap));
         }
-        if sample.quantities.iter().any(is_abnormal) {
+        if has_finding(&sample.quantities) {
             self.urgent_until = now + FOLLOW_UP;
         }
         let is_call = |quantity: &Quantity| quantity.code == KnownQuantity::CALL_FOR_HELP.code;
@@ -136,7 +136,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     /// 90 s, or the wearer calls for help. Call it with every measurement, so that a long sample interval hides nothing.
     #[must_use]
     pub fn is_urgent(&self, quantities: &[Quantity], now: Monotonic) -> bool {
-        self.calls || now < self.urgent_until || quantities.iter().any(is_abnormal)
+        self.calls || now < self.urgent_until || has_finding(quantities)
     }
 
     /// When the next sample is due: at once if the wearer calls for help, and every second after an abnormal finding.

@@ -26,6 +26,16 @@ const NORMAL: [(KnownCode, i16, i16); 10] = [
     (KnownQuantity::ETCO2.code, 300, 450),
 ];
 
+/// Whether a sample could raise an alarm that calls a person.
+pub(super) fn has_finding(quantities: &[Quantity]) -> bool {
+    let beats = quantities
+        .iter()
+        .any(|quantity| quantity.code == KnownQuantity::HEART_RATE.code && quantity.reading.is_ok());
+    quantities.iter().any(|quantity| {
+        is_abnormal(quantity) || !beats && matches!(quantity.reading, Err(Reason::LOW_PERFUSION))
+    })
+}
+
 /// Whether a quantity could raise an alarm under default limits.
 #[must_use]
 pub fn is_abnormal(quantity: &Quantity) -> bool {

@@ -235,12 +235,15 @@ fn arrives_at_once(world: &mut World, quantity: Quantity) -> bool {
 }
 
 #[test]
-fn spo2_of_70_does_not_wait_for_a_five_minute_upload() {
-    let mut world = World::bound(60);
-    instruct(&mut world, &Instruction::Settings(settings(1, 300)));
-    world.sample_for(20);
-    assert!(!arrives_at_once(&mut world, KnownQuantity::SPO2.measured(97, 0)));
-    assert!(arrives_at_once(&mut world, KnownQuantity::SPO2.measured(70, 0)));
+fn low_spo2_or_a_lost_pulse_does_not_wait_for_a_five_minute_upload() {
+    let spo2 = KnownQuantity::SPO2;
+    for danger in [spo2.measured(70, 0), spo2.reading(Err(Reason::LOW_PERFUSION))] {
+        let mut world = World::bound(60);
+        instruct(&mut world, &Instruction::Settings(settings(1, 300)));
+        world.sample_for(20);
+        assert!(!arrives_at_once(&mut world, spo2.measured(97, 0)));
+        assert!(arrives_at_once(&mut world, danger));
+    }
 }
 
 #[test]

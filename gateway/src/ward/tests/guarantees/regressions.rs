@@ -270,3 +270,18 @@ async fn backlog_of_a_reassigned_device_alarms_for_its_earlier_wearer() {
     scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap();
     assert_eq!([&scene.call()["patient"], &scene.call()["condition"]], ["P001", "no_heartbeat"]);
 }
+
+#[tokio::test]
+async fn backlog_that_extends_an_alarm_keeps_its_identity_on_phones() {
+    let mut scene = Scene::new().await;
+    scene.disconnect();
+    scene.run(90, &with(SPO2, 70));
+    let backlog = scene.backlog.take().unwrap();
+    scene.run(7, &with(SPO2, 70));
+    let identity =
+        || scene.ward.calls().unwrap().iter().map(|call| (call.alarm.alarm, call.began)).collect::<Vec<_>>();
+    let before = identity();
+    scene.upload(&backlog);
+    assert_eq!(identity(), before);
+    assert_eq!(scene.call()["for_ms"], 96_000);
+}
