@@ -419,7 +419,8 @@ impl Gateway {
                     "the disk does not take all that was done; the next start tells what is missing"
                 );
             }
-            if let Err(error) = self.note.write(&left).and(self.pending.save(&self.ward)) {
+            let saved = self.pending.save(&self.ward);
+            if let Err(error) = self.note.write(&left).and(saved) {
                 tracing::error!(%error, "what is not recorded could not be noted");
             }
             self.store.close().await;

@@ -295,9 +295,10 @@ impl Worn {
         let readings = self.monitor.readings();
         assert_eq!(readings, self.monitor.clone().readings());
         let Readings { heart_rate, pulse_rate, respiration, spo2, perfusion, .. } = readings;
-        within(heart_rate, 200..=3000);
-        within(pulse_rate, 290..=2200);
-        within(respiration, 30..=700);
+        // The measurable ranges of docs/signals.md.
+        within(heart_rate, 30..=3000);
+        within(pulse_rate, 30..=3000);
+        within(respiration, 30..=1200);
         assert!(spo2.is_err() || spo2.is_ok_and(|spo2| (500..=1000).contains(&spo2.value.tenths())));
         assert!(perfusion.is_err() || perfusion.is_ok_and(|perfusion| perfusion.value.hundredths() <= 2000));
 

@@ -48,8 +48,10 @@ impl Alarms {
         self.pending.remove(key);
         let (reason, by) = self.administration.clone().unwrap_or((reason, None));
         (alarm.gone, alarm.better, alarm.latch) = (Some(Moment::of(now)), None, Some(reason));
-        // Missing data is expected of a patient who has left.
-        let matters = alarm.is_called() && (reason != Latch::Discharge || alarm.condition.is_physiological());
+        // Missing data is expected of a patient who has left, and of a sign that is no longer monitored.
+        let matters = alarm.is_called()
+            && (!matches!(reason, Latch::Discharge | Latch::Unmonitored)
+                || alarm.condition.is_physiological());
         if matters {
             self.changes.push(alarm.change(Some(Step::Interrupted { reason, by }), now));
         }

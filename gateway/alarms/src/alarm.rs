@@ -239,7 +239,7 @@ impl Alarm {
     /// How soon somebody must come now: a patient who was seen to recover waits for those still in danger.
     #[must_use]
     pub fn urgency(&self) -> Priority {
-        let is_over = matches!(self.latch, None | Some(Latch::Correction));
+        let is_over = !self.is_late && matches!(self.latch, None | Some(Latch::Correction));
         if self.state() == State::Latched && is_over {
             self.priority.min(Priority::Medium)
         } else {

@@ -75,6 +75,8 @@ pub enum Condition {
     Question,
     /// A vital sign that was measured continuously has no usable value.
     SignLost(Sign),
+    /// Staff observed that the patient responds only to voice or pain, or not at all.
+    Consciousness,
 }
 
 /// How the returns of a condition are joined into one alarm.
@@ -149,7 +151,13 @@ impl Condition {
     /// Whether it describes the patient's state, measured or observed. All others are technical.
     #[must_use]
     pub const fn is_physiological(self) -> bool {
-        self.is_of_body() || matches!(self, Self::Score | Self::Observed(_))
+        self.is_of_body() || self.is_observed()
+    }
+
+    /// Whether it rests on observations that staff typed.
+    #[must_use]
+    pub const fn is_observed(self) -> bool {
+        matches!(self, Self::Score | Self::Observed(_) | Self::Consciousness)
     }
 
     /// What people call it, without a value.
@@ -177,6 +185,7 @@ impl Condition {
             Self::Gap => "some vitals are missing".into(),
             Self::Clock => "a clock is wrong".into(),
             Self::Storage => "the disk takes nothing".into(),
+            Self::Consciousness => "reduced consciousness".into(),
             Self::Score => "NEWS2".into(),
             Self::Observed(sign) => format!("observed {} beyond its limit", sign.label()),
             Self::ObservationDue => "observation due".into(),
@@ -220,7 +229,7 @@ impl Condition {
 
     /// Whether it is over when a patient has no device any more.
     pub(crate) const fn is_said_by_devices(self) -> bool {
-        !matches!(self, Self::Help | Self::Score | Self::Observed(_) | Self::ObservationDue | Self::Question)
+        !self.is_observed() && !matches!(self, Self::Help | Self::ObservationDue | Self::Question)
     }
 
     /// The worse of two values.
@@ -257,6 +266,7 @@ impl fmt::Display for Condition {
             Self::Gap => "gap",
             Self::Clock => "clock",
             Self::Storage => "storage",
+            Self::Consciousness => "consciousness",
             Self::Score => "news2",
             Self::ObservationDue => "observation_due",
             Self::Question => "question",

@@ -65,13 +65,17 @@ impl Course {
         }
         let newest = self.live.reported;
         let follows_gap = newest.is_none_or(|newest| at.since(newest) > GAP);
-        if follows_gap && self.is_idle(now) && self.late.as_ref().and_then(|late| late.reported) < newest {
+        let is_current = now.since(at) <= limit;
+        if (follows_gap || !is_current && Some(at) > newest)
+            && self.is_idle(now)
+            && self.late.as_ref().and_then(|late| late.reported) < newest
+        {
             // The backlog will continue where the live data stopped.
             self.late.insert(Box::new(self.live)).is_isolated = false;
         }
         let adjoins = |late: &&Track| late.reported.is_some_and(|last| at.distance(last) <= GAP);
         let adjoining = self.late.as_deref().filter(adjoins);
-        if now.since(at) <= limit && newest.is_none_or(|newest| newest.since(at) <= JITTER) {
+        if is_current && newest.is_none_or(|newest| newest.since(at) <= JITTER) {
             if follows_gap {
                 self.unbroken_since = at;
                 self.live = adjoining.copied().unwrap_or(self.live);

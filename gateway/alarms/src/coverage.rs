@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Finding, Priority, Sign, Times, Watch, dwell::Timer};
 
+/// This much of each outage does not add up: any reconnect takes it.
+const RECONNECT: Duration = Duration::from_secs(2);
+
 /// Which of a patient's signs are expected, and for how long they have been missing.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Coverage {
@@ -14,6 +17,8 @@ pub struct Coverage {
     /// Data that a link delays is still evaluated, so a link escalates only if it is down for more than half of the time.
     #[serde(skip)]
     link: Timer<1>,
+    #[serde(skip)]
+    is_down: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -35,7 +40,16 @@ impl Coverage {
     /// The finding for a patient who has had no data for `lost`, or has data.
     pub fn link(&mut self, lost: Option<Duration>, times: &Times, now: Monotonic) -> Option<Finding> {
         let delay = Duration::from_millis(times.unwatched_ms);
-        let is_long = self.link.add(lost.is_some(), now, delay) || lost? >= delay;
+        match (std::mem::replace(&mut self.is_down, lost.is_some()), lost) {
+            (true, None) => self.link.add(false, now, delay),
+            // An outage is noticed some seconds after it began.
+            (false, Some(lost)) => {
+                let ago = lost.saturating_sub(RECONNECT).as_millis().try_into().unwrap_or(u64::MAX);
+                self.link.add(true, Monotonic(now.0.saturating_sub(ago)), delay)
+            }
+            _ => false,
+        };
+        let is_long = (lost? >= delay) | self.link.add(true, now, delay);
         Some(Finding { since: lost, ..Finding::of(if is_long { Priority::High } else { Priority::Low }) })
     }
 
@@ -86,7 +100,7 @@ impl Coverage {
 
     /// Resets all timers, for a standby.
     pub fn reset(&mut self) {
-        self.link = Timer::default();
+        (self.link, self.is_down) = Default::default();
         self.signs.values_mut().for_each(|expected| expected.missing = Timer::default());
     }
 

@@ -115,7 +115,7 @@ impl Alarms {
                     || !watch.is_continuous(sign)
                     || watch.is_measured(sign, now.mono) =>
                 {
-                    self.tell_sign(patient, watch, sign, now)
+                    self.tell_sign(patient, watch, sign, now);
                 }
                 (Condition::NoHeartbeat, _) => {}
                 _ if is_out_of_sight && condition.is_of_body() && !condition.is_said_by_patient() => {

@@ -206,7 +206,7 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
     let sets_age = is_new || matches!(&request, Request::EditPatient { person, .. } if person.born.is_some());
     if sets_age && is_child(person.born.as_deref(), host::Clock::start().now().wall) {
         warn(&format!(
-            "this patient is a child, and the default alarm limits are for adults. Set their own: gateway limits {} --hr LOW..HIGH --resp LOW..HIGH",
+            "this patient is a child, and the default alarm limits are for adults. Set their own: gateway limits {} --hr LOW..HIGH --resp LOW..HIGH --map LOW..HIGH",
             person.id
         ));
     }

@@ -57,7 +57,7 @@ impl View<'_> {
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn follows_mistake(&self, alarm: &Alarm) -> Result<bool, StoreError> {
-        let (Some(patient), Condition::Score | Condition::Observed(_), Some(gone)) =
+        let (Some(patient), Condition::Score | Condition::Observed(_) | Condition::Consciousness, Some(gone)) =
             (&alarm.patient, alarm.condition, alarm.gone)
         else {
             return Ok(false);

@@ -169,7 +169,7 @@ impl State {
                 }
                 _ => alarm.began.elapsed(now.mono),
             };
-        let with = if alarm.is_called() || alarm.call.owner().is_some() {
+        let with = if self.makes_call(alarm) || alarm.call.owner().is_some() {
             let (on_duty, all) = (self.on_duty(patient), self.clinicians());
             Some(alarm.call.standing(&on_duty, &all, &self.watching.times, now.mono))
         } else {
@@ -214,6 +214,7 @@ impl Ward {
                 std::cmp::Reverse(alarm.urgency()),
                 !alarm.is_ongoing(),
                 can_wait,
+                alarm.call.reminded().is_some(),
                 !alarm.condition.is_physiological(),
                 alarm.number,
             )
@@ -316,7 +317,7 @@ impl Ward {
     ) -> Result<AlarmView, AlarmError> {
         let name = self.answers(number, by, name)?;
         let view = self.with_alarms(|state, now| {
-            let taken = state.watching.alarms.take(number, &name, now)?;
+            let taken = state.accept(number, &name, now)?;
             Ok::<_, AlarmError>(state.alarm_view(&taken, now))
         })?;
         self.written_soon().await;

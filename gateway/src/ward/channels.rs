@@ -182,8 +182,12 @@ impl Ward {
             let patient = alarm.patient.as_ref();
             let newest = patient.and_then(|patient| state.beds.newest(patient, now.mono));
             let (asked_since, passed) = alarm.call.so_far();
+            let mut view = state.alarm_view(alarm, now);
+            state
+                .set_of(alarm)
+                .for_each(|other| view.text.extend(["; ", state.alarm_view(other, now).plain_text()]));
             Calling {
-                alarm: state.alarm_view(alarm, now),
+                alarm: view,
                 began: alarm.stamp(),
                 asked_since,
                 passed: passed.clone(),
@@ -193,7 +197,7 @@ impl Ward {
             }
         };
         let mut calls: Vec<Calling> =
-            state.watching.alarms.iter().filter(|alarm| alarm.is_called()).map(calling).collect();
+            state.watching.alarms.iter().filter(|alarm| state.makes_call(alarm)).map(calling).collect();
         calls.sort_by_key(|call| (std::cmp::Reverse(call.alarm.priority), call.alarm.alarm));
         (!state.is_off()).then_some(calls)
     }

@@ -158,7 +158,7 @@ impl Ward {
         let (happening, wrong, left) = withdrawn.await??;
         let now = self.now();
         self.state().administer(patient, Latch::Correction, Some(by), now, |state| {
-            state.forget_observed(&wrong, &left, now)
+            state.forget_observed(&wrong, &left, now);
         });
         self.publish(happening);
         self.look_after(std::slice::from_ref(patient));

@@ -5,6 +5,7 @@ mod administration;
 mod missing;
 mod monitoring;
 mod observed;
+mod sets;
 mod spot;
 
 use std::{
@@ -322,7 +323,7 @@ impl Ward {
                 };
                 match (state.people.get(patient), alarm.condition) {
                     (None, _) => true,
-                    (_, Condition::Score | Condition::Observed(_) | Condition::ObservationDue) => {
+                    (_, condition) if condition.is_observed() || condition == Condition::ObservationDue => {
                         !state.observations_count(patient, now.wall)
                     }
                     (Some(person), condition) => {

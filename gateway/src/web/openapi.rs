@@ -144,7 +144,7 @@ mod tests {
             let each = inner.as_array().map_or_else(|| std::slice::from_ref(inner), Vec::as_slice);
             match key.as_str() {
                 "type" | "enum" | "const" | "$ref" => {
-                    facts.extend(each.iter().map(|it| format!("{path} {key} {it}")))
+                    facts.extend(each.iter().map(|it| format!("{path} {key} {it}")));
                 }
                 "paths" | "properties" | "responses" | "schemas" | "securitySchemes" => {
                     for (name, member) in inner.as_object().unwrap() {

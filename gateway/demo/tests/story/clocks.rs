@@ -209,7 +209,7 @@ fn a_wearable_that_was_paired_while_the_gateway_ran_two_days_ahead_stays_live_an
         assert_eq!(ward.ask(&["wearables"])[0]["has_no_time"], true);
         let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "1"]);
         assert!(stored[0]["time_by_gateway"].is_string(), "{stored:#}");
-        if version.is_some() {
+        if version.is_some_and(|release| release.ends_with(releases::FIRST)) {
             let cure = "pair it again: gateway pair --wearable --patient P001";
             ward.verb(&["set-clock", "--wearable", "W1"]).ended(1, &[cure]);
         } else {

@@ -69,9 +69,7 @@ impl Bed {
     /// Accepts every alarm that is calling.
     pub(super) fn accept_calls(&self) {
         for call in self.ward.alarms().iter().filter(|alarm| alarm.call.is_some()) {
-            self.ward
-                .with_alarms(|state, now| state.watching.alarms.take(call.alarm, "Nurse A", now))
-                .unwrap();
+            self.ward.with_alarms(|state, now| state.accept(call.alarm, "Nurse A", now)).unwrap();
         }
     }
 

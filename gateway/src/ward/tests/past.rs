@@ -20,7 +20,7 @@ async fn arrest_and(count: u64, patient: &str, priority: Priority) -> Clinic {
     enter(&clinic.ward, "A").await;
     let found = Finding { since: Some(Duration::from_secs(10 * 86_400)), ..Finding::of(Priority::High) };
     clinic.ward.with_alarms(|state, now| {
-        state.watching.alarms.find(Some(&id("P001")), Condition::NoHeartbeat, Some(found), now)
+        state.watching.alarms.find(Some(&id("P001")), Condition::NoHeartbeat, Some(found), now);
     });
     clinic.wait(7).await;
     clinic.accept("Ann");

@@ -66,7 +66,7 @@ impl Clinic {
     /// Raises the alarm, or ends its cause.
     pub(crate) fn find(&self, priority: Option<Priority>) {
         self.ward.with_alarms(|state, now| {
-            state.watching.alarms.find(None, Condition::Help, priority.map(Finding::of), now)
+            state.watching.alarms.find(None, Condition::Help, priority.map(Finding::of), now);
         });
     }
 

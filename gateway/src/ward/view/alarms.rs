@@ -425,6 +425,7 @@ fn advice(alarm: &Alarm, what: &str) -> Option<String> {
             return Some(format!("{what}, recovered for now"));
         }
         _ if alarm.state() != State::Latched => return None,
+        _ if alarm.is_late => return Some(format!("{what}, {}: check the patient", Latch::Late)),
         Condition::NoHeartbeat => "the heart beats again".into(),
         Condition::Help => "took back a call for help".into(),
         Condition::TooLow(sign) | Condition::TooHigh(sign) => {

@@ -159,20 +159,30 @@ impl Ward {
         by: &By,
     ) -> Result<Vec<Sign>, PeopleError> {
         self.known(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
-        self.happened(Happening::Unmonitored { patient: patient.clone(), sign, by: by.clone() });
-        let stopped = self.with_alarms(|state, now| {
-            state.administer(patient, Latch::Unmonitored, Some(by), now, |State { watching, .. }| {
-                watching
-                    .watches
-                    .get_mut(patient)
-                    .into_iter()
-                    .for_each(|watch| watch.supersede(sign, now.mono));
-                watching.alarms.find(Some(patient), Condition::SignLost(sign), None, now);
+        // Respiration is derived from the oximeter's pulse wave, and is lost with it.
+        let has_lost_respiration =
+            self.state().watching.alarms.get(Some(patient), Condition::SignLost(Sign::Respiration)).is_some();
+        let mut stopped = Vec::new();
+        for sign in [sign]
+            .into_iter()
+            .chain((sign == Sign::SpO2 && has_lost_respiration).then_some(Sign::Respiration))
+            .rev()
+        {
+            self.happened(Happening::Unmonitored { patient: patient.clone(), sign, by: by.clone() });
+            stopped = self.with_alarms(|state, now| {
+                state.administer(patient, Latch::Unmonitored, Some(by), now, |State { watching, .. }| {
+                    watching
+                        .watches
+                        .get_mut(patient)
+                        .into_iter()
+                        .for_each(|watch| watch.supersede(sign, now.mono));
+                    watching.alarms.find(Some(patient), Condition::SignLost(sign), None, now);
+                });
+                let coverage = &mut state.watching.change_monitoring(patient).coverage;
+                coverage.stop(sign);
+                coverage.stopped().collect()
             });
-            let coverage = &mut state.watching.change_monitoring(patient).coverage;
-            coverage.stop(sign);
-            coverage.stopped().collect()
-        });
+        }
         // It is in effect already, and a failed write is retried.
         self.save_monitoring().await.ok();
         Ok(stopped)

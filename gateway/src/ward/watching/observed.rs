@@ -8,6 +8,7 @@ use protocol::{
 use crate::ward::{
     State,
     alarms::{Alarm, Condition, Finding, Level, Priority, Sign},
+    news2::{Consciousness, Part},
     observing::priority,
 };
 
@@ -36,24 +37,30 @@ impl State {
         self.watching.alarms.find(Some(patient), Condition::Score, score, now);
         self.watching.alarms.find(Some(patient), Condition::ObservationDue, due, now);
 
-        let abnormal: Vec<_> =
-            Sign::ALL.into_iter().filter_map(|sign| self.abnormal(patient, sign, now)).collect();
-        for sign in Sign::ALL {
-            let found = abnormal.iter().find(|(of, ..)| *of == sign).map(|&(_, taken, found)| {
+        let conditions =
+            [Condition::Consciousness].into_iter().chain(Sign::ALL.map(Condition::Observed)).enumerate();
+        let abnormal: Vec<_> = conditions
+            .clone()
+            .filter_map(|(place, condition)| {
+                Some((place, condition, self.abnormal(patient, condition, now)?))
+            })
+            .collect();
+        for (place, condition) in conditions {
+            let found = abnormal.iter().find(|(of, ..)| *of == place).map(|&(.., (taken, found))| {
                 // An alarm that was accepted before this set cannot make its call.
                 let alarm = |condition| self.watching.alarms.get(Some(patient), condition);
                 let calls = |alarm: &Alarm| alarm.call.accepted().is_none_or(|accepted| accepted >= taken);
-                let is_outranked = abnormal.iter().any(|&(other, at, worse)| {
+                let is_outranked = abnormal.iter().any(|&(other_place, other, (at, worse))| {
                     at == taken
-                        && (worse.priority, sign) > (found.priority, other)
-                        && alarm(Condition::Observed(other)).is_none_or(calls)
+                        && (worse.priority, place) > (found.priority, other_place)
+                        && alarm(other).is_none_or(calls)
                 });
                 let score_calls = score.zip(alarm(Condition::Score)).is_some_and(|(score, alarm)| {
                     score.priority.min(alarm.priority) >= found.priority && calls(alarm)
                 });
                 if is_outranked || score_calls { Finding { priority: Priority::Low, ..found } } else { found }
             });
-            self.watching.alarms.find(Some(patient), Condition::Observed(sign), found, now);
+            self.watching.alarms.find(Some(patient), condition, found, now);
         }
     }
 
@@ -80,18 +87,38 @@ impl State {
         }
     }
 
-    /// The last typed value of a sign with its time, if it is beyond a limit. It expires when the next observation is due, unless
+    /// The last typed value of a condition with its time, if it is abnormal. It expires when the next observation is due, unless
     /// its alarm is still unanswered.
-    fn abnormal(&self, patient: &PatientId, sign: Sign, now: Now) -> Option<(Sign, UnixMillis, Finding)> {
-        let known = self.charts.get(patient)?.found.get(&sign)?;
-        let (value, rule) = (known.level(), self.people.get(patient)?.limits.rule(sign)?);
-        let found = Finding {
-            value: Some(value),
-            limit: rule.passed_by(value),
-            ..Finding::of(rule.priority(value)?)
+    fn abnormal(&self, patient: &PatientId, condition: Condition, now: Now) -> Option<(UnixMillis, Finding)> {
+        let chart = self.charts.get(patient)?;
+        let (known, found) = if let Some(sign) = condition.sign() {
+            let known = chart.found.get(&sign)?;
+            let (value, rule) = (known.level(), self.people.get(patient)?.limits.rule(sign)?);
+            (
+                known,
+                Finding {
+                    value: Some(value),
+                    limit: rule.passed_by(value),
+                    ..Finding::of(rule.priority(value)?)
+                },
+            )
+        } else {
+            // NEWS2 gives an unresponsive adult only 3 points, and a child none.
+            let known = chart
+                .known
+                .get(&Part::Consciousness)
+                .filter(|known| known.value >= Consciousness::Voice.number())?;
+            (
+                known,
+                Finding::of(if known.value >= Consciousness::Pain.number() {
+                    Priority::High
+                } else {
+                    Priority::Medium
+                }),
+            )
         };
-        let alarm = self.watching.alarms.get(Some(patient), Condition::Observed(sign));
+        let alarm = self.watching.alarms.get(Some(patient), condition);
         let is_unanswered = alarm.is_some_and(|alarm| alarm.is_called() && alarm.call.owner().is_none());
-        (is_unanswered || !known.is_due(now.mono)).then_some((sign, known.at.wall, found))
+        (is_unanswered || !known.is_due(now.mono)).then_some((known.at.wall, found))
     }
 }

@@ -177,7 +177,7 @@ impl Scene {
     fn accept(&self, name: &str) {
         for call in self.calls() {
             let number = call["alarm"].as_u64().unwrap();
-            self.ward.with_alarms(|state, now| state.watching.alarms.take(number, name, now)).unwrap();
+            self.ward.with_alarms(|state, now| state.accept(number, name, now)).unwrap();
         }
     }
 

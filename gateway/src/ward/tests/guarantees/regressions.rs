@@ -285,3 +285,62 @@ async fn backlog_that_extends_an_alarm_keeps_its_identity_on_phones() {
     assert_eq!(identity(), before);
     assert_eq!(scene.call()["for_ms"], 96_000);
 }
+
+#[tokio::test]
+async fn link_that_is_down_20_of_25_seconds_calls() {
+    let mut scene = Scene::new().await;
+    for _ in 0..12 {
+        scene.run(5, &normal());
+        scene.run(20, &[]);
+    }
+    assert_eq!(scene.call()["priority"], "high");
+}
+
+#[tokio::test]
+async fn unresponsive_patient_calls_at_any_age() {
+    for is_child in [false, true] {
+        let mut scene = Scene::new().await;
+        if is_child {
+            scene.make_child().await;
+        }
+        for (level, priority) in [("V", "medium"), ("U", "high")] {
+            scene.observe(json!({"consciousness": level})).await;
+            assert_eq!(scene.call()["priority"], priority);
+            scene.accept("A");
+            scene.run(5, &normal());
+        }
+    }
+}
+
+#[tokio::test]
+async fn one_call_names_and_accepts_a_whole_set() {
+    for is_typed in [false, true] {
+        let mut scene = Scene::silent().await;
+        scene.ward.state().brokered.insert(BODY);
+        if is_typed {
+            scene.observe(json!({"pulse": 160, "spo2": 70})).await;
+        } else {
+            scene.send(0, &[cuff(60, 30), vec![HR.measured(160, 0), SPO2.measured(70, 0)]].concat());
+        }
+        scene.run(10, &[]);
+        assert_eq!(scene.call()["priority"], "high");
+        let [phoned] = &scene.ward.calls().unwrap()[..] else { panic!("{:?}", scene.alarms()) };
+        assert!(phoned.alarm.text.contains("HR 160") && phoned.alarm.text.contains("SpO2 70"), "{phoned:?}");
+        scene.accept("A");
+        scene.run(10, &[]);
+        scene.assert_quiet();
+    }
+}
+
+#[tokio::test]
+async fn arrest_that_ends_just_before_the_reconnect_stays_urgent() {
+    for newest_first in [false, true] {
+        let mut scene = Scene::new().await;
+        scene.disconnect();
+        scene.run(20, &arrest());
+        scene.run(7, &normal());
+        scene.reconnect(newest_first);
+        scene.run(30, &normal());
+        assert_eq!(scene.call()["priority"], "high");
+    }
+}

@@ -18,9 +18,12 @@ async fn reminder_times_are_validated_and_survive_a_restart() {
 
 #[tokio::test]
 async fn unmonitored_sign_is_quiet_until_it_is_measured_again() {
-    let (mut scene, off) = (Scene::new().await, failing(SPO2, Reason::FINGER_OFF));
+    let (mut scene, off) = (
+        Scene::new().await,
+        [HR.measured(75, 0), TEMP.measured(37, 0), SPO2.reading(Err(Reason::FINGER_OFF))],
+    );
     scene.run(260, &off);
-    scene.accept("A");
+    assert_eq!(scene.call()["condition"], "spo2_lost");
     scene.ward.unmonitor(&id("P001"), Sign::SpO2, &by()).await.unwrap();
     scene.restart().await;
     scene.run(600, &off);
