@@ -257,7 +257,10 @@ fn taken(episode: &EpisodeView, says: Says) -> Option<String> {
     let (first, later) = names.split_first()?;
     let first = format!("{first}, {}", says.t("taken_after").replace("{time}", &Readable(after).to_string()));
     let later = later.iter().map(|name| says.t("taken_then").replace("{name}", name));
-    Some([first].into_iter().chain(later).collect::<Vec<_>>().join("; "))
+    // It called again after it was accepted.
+    let open =
+        episode.alarm.owner.is_none().then(|| says.t("taken_then").replace("{name}", says.t("nobody")));
+    Some([first].into_iter().chain(later).chain(open).collect::<Vec<_>>().join("; "))
 }
 
 /// When nothing was measured for long.
