@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{
     Level, Priority, Side,
+    limits::Place,
     track::{At, Delays, ISOLATED, JITTER, Reading, Track},
 };
 
@@ -51,6 +52,25 @@ pub(crate) struct Course {
 }
 
 impl Course {
+    /// The fast path of [`Self::add`] for nearly all readings: current, normal, and directly after other normal ones. Returns
+    /// whether it applied.
+    #[inline]
+    pub(crate) fn add_normal(&mut self, place: Place, at: At) -> bool {
+        let (count, previous) = self.series;
+        let follows = u128::try_from(at.0.wrapping_sub(previous.0))
+            .is_ok_and(|ms| JITTER.as_millis() < ms && ms <= GAP.as_millis());
+        let applies = follows
+            && self.live.reported == Some(previous)
+            && self.live.is_calm()
+            && place.beyond().is_none();
+        if applies {
+            (self.series, self.interval) = ((count.saturating_add(1), at), GAP);
+            (self.live.reported, self.live.last, self.live.is_isolated) =
+                (Some(at), Some((at, place)), false);
+        }
+        applies
+    }
+
     pub(crate) fn add(
         &mut self,
         reading: Option<Reading>,

@@ -129,14 +129,19 @@ impl Sign {
     /// The sign and value of a quantity, if a body can have that value. Extreme values count, also where the sensor is in doubt.
     #[must_use]
     pub fn measured(quantity: &Quantity) -> Option<(Self, Level)> {
-        let ((sign, _), value) = (Self::of(&quantity.code)?, quantity.reading.ok()?.value.to_f64());
-        let possible = match sign {
+        let (sign, _) = Self::of(&quantity.code)?;
+        Some((sign, sign.value_of(quantity)?))
+    }
+
+    pub(crate) fn value_of(self, quantity: &Quantity) -> Option<Level> {
+        let value = quantity.reading.ok()?.value.to_f64();
+        let possible = match self {
             Self::SpO2 => 0.0..=100.0,
             Self::Respiration | Self::EndTidalCo2 => 0.0..=200.0,
             Self::Temperature => 10.0..=47.0,
             Self::HeartRate | Self::Systolic | Self::Diastolic | Self::MeanPressure => 0.0..=400.0,
         };
-        (possible.contains(&value) || quantity.is_plausible()).then(|| (sign, Level::of(value)))
+        (possible.contains(&value) || quantity.is_plausible()).then(|| Level::of(value))
     }
 
     /// The sign that a quantity tells, and how well.

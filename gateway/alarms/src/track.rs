@@ -70,6 +70,8 @@ pub(crate) struct Reading {
 pub(crate) struct Track {
     /// For the low and the high limit, in the order of [`Delays`].
     dwells: [[Dwell; 3]; 2],
+    /// An abnormal reading has not been drained from the dwells yet.
+    is_disturbed: bool,
     /// Since when the value has been back by its margin, and since when inside the limit.
     recovering: [Option<At>; 2],
     pub(crate) alarm: Option<(Side, Priority)>,
@@ -102,8 +104,9 @@ impl Track {
         if place.beyond().is_some() {
             self.abnormal = Some((at, value));
             self.onset.get_or_insert(at);
+            self.is_disturbed = true;
         } else if self.alarm.is_none() && self.dwells.as_flattened().iter().all(|dwell| dwell.is_empty()) {
-            self.onset = None;
+            (self.onset, self.is_disturbed) = (None, false);
             return;
         }
         let is_bridged = was_abnormal && place.beyond().is_some();
@@ -121,6 +124,11 @@ impl Track {
             self.confirm(place);
         }
         self.recover(place, at);
+    }
+
+    /// Whether a normal reading would change nothing but the times.
+    pub(crate) const fn is_calm(&self) -> bool {
+        !self.is_disturbed && self.alarm.is_none()
     }
 
     /// Lets time pass without a report. Returns whether an isolated reading has now been confirmed.

@@ -176,9 +176,22 @@ impl Watch {
         let worn = self.devices.entry(device).or_default();
         worn.limit = timing.limit;
         let sources = sources(sample);
-        let signs = Sign::ALL.into_iter().zip(&self.rules).zip(&mut worn.channels).zip(sources);
+        let is_current = timing.now.since(timing.at) <= timing.limit;
+        let [heart, ..] = sources;
+        let beats = heart.is_some_and(|(.., rate)| rate > Some(Level::whole(0)));
+        let signs = Sign::ALL.into_iter().zip(&self.rules).zip(&mut worn.channels).zip(&sources);
         for (((sign, rule), channel), source) in signs {
-            let Some((quantity, witness, mut value)) = source else { continue };
+            let Some((quantity, witness, mut value)) = *source else { continue };
+            let place_of = |value| match rule.as_ref().map_or(Place::Within, |rule| rule.place(value)) {
+                // Cool skin says nothing about the body.
+                place if witness == Witness::OnlyHigh && place.beyond() == Some(Side::Low) => Place::Within,
+                place => place,
+            };
+            let is_ordinary = is_current && beats && worn.raw.is_empty() && channel.impossible.is_empty();
+            if is_ordinary && value.is_some_and(|value| channel.course.add_normal(place_of(value), timing.at))
+            {
+                continue;
+            }
             let (was_notable, before) = (channel.is_notable(), channel.course.live.reported);
             let elapsed = before.map_or(Duration::MAX, |before| timing.at.since(before));
             let is_impossible = quantity.reading.is_ok() && value.is_none();
@@ -195,15 +208,9 @@ impl Watch {
             let is_continuous = channel.is_continuous(sign);
             let is_streamed = is_continuous && elapsed < ISOLATED;
             let reading = value.map(|value| {
-                let place = rule.as_ref().map_or(Place::Within, |rule| rule.place(value));
-                let is_cool_skin = witness == Witness::OnlyHigh && place.beyond() == Some(Side::Low);
+                let place = place_of(value);
                 let is_spot = sign.is_pressure() && (!is_streamed || matches!(place, Place::Far(_)));
-                Reading {
-                    place: if is_cool_skin { Place::Within } else { place },
-                    value: Some(value),
-                    is_spot,
-                    is_continuous,
-                }
+                Reading { place, value: Some(value), is_spot, is_continuous }
             });
             let late =
                 channel.course.add(reading, timing, rule.as_ref().map(Delays::from).unwrap_or_default());
@@ -219,8 +226,11 @@ impl Watch {
             }
         }
         for ((course, (condition, lead, delays)), is_present) in
-            worn.arrests.iter_mut().zip(ARRESTS).zip(arrests(sample))
+            worn.arrests.iter_mut().zip(ARRESTS).zip(if beats { [Some(false); 2] } else { arrests(sample) })
         {
+            if is_current && beats && course.add_normal(Place::Within, timing.at) {
+                continue;
+            }
             let place =
                 is_present.map(|is_present| if is_present { Place::Far(Side::Low) } else { Place::Within });
             let reading =
@@ -383,9 +393,12 @@ fn sources(sample: &Sample) -> [Option<Source<'_>>; Sign::ALL.len()] {
     let mut sources = [None; Sign::ALL.len()];
     for quantity in &sample.quantities {
         let Some((sign, witness)) = Sign::of(&quantity.code) else { continue };
-        let source = Some((quantity, witness, Sign::measured(quantity).map(|(_, value)| value)));
-        if let Some(best) = sources.get_mut(sign as usize).filter(|best| source.map(rank) > best.map(rank)) {
-            *best = source;
+        let Some(best) = sources.get_mut(sign as usize) else { continue };
+        if !matches!(best, Some((_, Witness::Own, Some(_)))) {
+            let source = (quantity, witness, sign.value_of(quantity));
+            if best.is_none_or(|best| rank(source) > rank(best)) {
+                *best = Some(source);
+            }
         }
     }
     sources

@@ -230,7 +230,7 @@ impl Beds {
             for from in kept {
                 for quantity in from.sample.quantities.iter().filter(|quantity| is_wanted(&quantity.code)) {
                     // What a device said before of the same is over.
-                    if !told.insert(&quantity.code) {
+                    if kept.len() > 1 && !told.insert(&quantity.code) {
                         continue;
                     }
                     let has_value = quantity.reading.is_ok();

@@ -7,7 +7,7 @@ use protocol::{
     id::{DeviceId, PatientId},
     reading::Method,
     time::{Now, UnixMillis},
-    vitals::{Quantity, Sample},
+    vitals::{KnownQuantity, Quantity, Sample},
 };
 use serde::{Deserialize, Serialize};
 
@@ -49,6 +49,16 @@ impl Spots {
         taken: UnixMillis,
         watch: &Watch,
     ) -> bool {
+        // A wearable's only spot readings are pressures, which come with their unit.
+        let has_pressure =
+            || sample.quantities.iter().any(|quantity| quantity.unit == KnownQuantity::SYSTOLIC.unit);
+        if !is_brokered
+            && self.newest.is_empty()
+            && self.devices.contains(&(device, false))
+            && !has_pressure()
+        {
+            return false;
+        }
         let (mut has_changed, mut only_spots) = (false, None);
         for quantity in &sample.quantities {
             let Some((sign, _)) = Sign::measured(quantity) else {
