@@ -18,6 +18,7 @@ pub(crate) fn short_line(status: &Status, offer: &OfferView) -> String {
 }
 
 /// The exact line to type on the client's machine.
+#[cfg_attr(not(feature = "cli"), expect(unreachable_pub, reason = "`cli` re-exports it"))]
 pub fn pairing_line(status: &Status, offer: &OfferView) -> String {
     let address = |listen: &str, default: &str| {
         if listen == default { String::new() } else { format!(" --gateway {listen}") }
