@@ -226,11 +226,11 @@ impl Beds {
         let mut best: Vec<(Rank, Reading<'_>)> = Vec::new();
         for kept in self.0.get(patient).into_iter().flat_map(BTreeMap::values) {
             let is_worn = kept.first().is_some_and(|newest| newest.is_current(now) && newest.is_worn());
-            let mut told = BTreeSet::new();
+            let mut seen = BTreeSet::new();
             for from in kept {
                 for quantity in from.sample.quantities.iter().filter(|quantity| is_wanted(&quantity.code)) {
                     // What a device said before of the same is over.
-                    if kept.len() > 1 && !told.insert(&quantity.code) {
+                    if kept.len() > 1 && !seen.insert(&quantity.code) {
                         continue;
                     }
                     let has_value = quantity.reading.is_ok();

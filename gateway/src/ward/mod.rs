@@ -24,7 +24,7 @@
 //! - what other limits would have changed: [`rehearsal`]; how often alarms call somebody: `shifts`; searching past alarms: `past`
 //! - who is in session: `roster`; what they still have to get: `delivery`; whose clock is wrong: `clocks`
 //! - what waits for a disk that takes nothing: `unwritten`, `journal`; its copy for a crash: `pending`
-//! - what wearables tell of themselves and are told: [`wearables`], `intervals`
+//! - status and settings of wearables: [`wearables`], `intervals`
 
 pub mod access;
 mod admission;
