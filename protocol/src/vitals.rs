@@ -116,7 +116,7 @@ pub struct KnownQuantity {
     pub name: &'static str,
     /// UCUM unit.
     pub unit: &'static str,
-    /// Physiologically possible values (Z Monitor limits); outside, the value is flagged, not believed.
+    /// Physiologically possible values, including those of a dying patient. A value outside them is flagged.
     pub plausible: Option<(f64, f64)>,
 }
 
@@ -138,21 +138,21 @@ const MDC_PRIVATE: u32 = (2 << 16) + 0xf000;
 
 known! {
     /// Heart rate from the ECG (MDC_ECG_HEART_RATE).
-    HEART_RATE = Mdc 147_842, "heart rate", "/min", Some((30.0, 250.0));
+    HEART_RATE = Mdc 147_842, "heart rate", "/min", Some((1.0, 400.0));
     /// Pulse rate from the oximeter (MDC_PULS_OXIM_PULS_RATE).
-    PULSE_RATE = Mdc 149_530, "pulse rate", "/min", Some((30.0, 250.0));
+    PULSE_RATE = Mdc 149_530, "pulse rate", "/min", Some((1.0, 400.0));
     /// Oxygen saturation from the oximeter (MDC_PULS_OXIM_SAT_O2).
-    SPO2 = Mdc 150_456, "SpO2", "%", Some((50.0, 100.0));
+    SPO2 = Mdc 150_456, "SpO2", "%", Some((1.0, 100.0));
     /// Strength of the pulse at the oximeter, AC over DC of the infrared light (MDC_BLD_PERF_INDEX).
     PERFUSION_INDEX = Mdc 150_488, "perfusion index", "%", None;
     /// Respiration rate (MDC_TTHOR_RESP_RATE).
-    RESPIRATION = Mdc 151_562, "respiration", "/min", Some((5.0, 60.0));
+    RESPIRATION = Mdc 151_562, "respiration", "/min", Some((0.0, 200.0));
     /// Standard deviation of the intervals between normal beats (LOINC: R-R interval.standard deviation).
     SDNN = Loinc "80404-7", "SDNN", "ms", None;
     /// Root mean square of the differences of successive intervals between normal beats.
     RMSSD = Mdc MDC_PRIVATE + 7, "RMSSD", "ms", None;
     /// Body temperature (MDC_TEMP_BODY).
-    BODY_TEMPERATURE = Mdc 150_364, "body temperature", "Cel", Some((25.0, 45.0));
+    BODY_TEMPERATURE = Mdc 150_364, "body temperature", "Cel", Some((10.0, 47.0));
     /// Temperature of the skin under a sensor (MDC_TEMP_SKIN). Earlier wearables send it as that of the body.
     SKIN_TEMPERATURE = Mdc 150_388, "skin temperature", "Cel", Some((25.0, 45.0));
     /// Whether the wearer moves: 0 still, 1 moving.
@@ -193,6 +193,10 @@ known! {
     GLUCOSE = Loinc "2339-0", "glucose", "mg/dL", None;
     /// How unusual a sample's values are together, 0 to 1. The gateway calculates it; no alarm goes by it.
     ANOMALY_SCORE = Mdc MDC_PRIVATE + 12, "anomaly score", "1", Some((0.0, 1.0));
+    /// The finding of the device's rhythm analysis, as the number of a [`Rhythm`](crate::rhythm::Rhythm).
+    RHYTHM = Mdc MDC_PRIVATE + 13, "rhythm", "1", None;
+    /// The rate of the beats that make up a bradycardia or tachycardia; only in samples with such a finding.
+    RHYTHM_RATE = Mdc MDC_PRIVATE + 14, "rhythm rate", "/min", None;
 }
 
 impl KnownQuantity {
