@@ -7,7 +7,7 @@
 //! - what a session does: [`session`] (records), [`vitals`] and their [`reading`]s, [`alert`] (alerts and receipts), [`group`] (broadcast key)
 //! - what a patient and the clinic write to each other: [`consult`]
 //! - what goes only to those who know it: [`ability`]
-//! - what else a wearable hears and says: [`status`], [`cadence`], [`waveform`], [`firmware`]
+//! - what else a wearable hears and says: [`status`], [`cadence`], [`rhythm`], [`waveform`], [`firmware`]
 //! - one connection put together: [`endpoint`]
 //!
 //! A vitals sample enters here as [`endpoint::gateway::Event::Vitals`] and leaves to the gateway's ward; an alert leaves
@@ -44,6 +44,7 @@ pub mod own;
 pub mod pairing;
 pub mod reading;
 pub mod replay;
+pub mod rhythm;
 pub mod session;
 pub mod status;
 #[cfg(feature = "testkit")]

@@ -59,6 +59,11 @@ open_set! {
     PULSE = 6, "pulse";
 }
 
+impl Signal {
+    /// Not a live signal: the ECG strips that a device has stored around the onsets of its [rhythm](crate::rhythm) findings.
+    pub const ECG_STRIPS: Self = Self(7);
+}
+
 /// What nurses and patients call the signal of this name; one of a later release keeps its name.
 #[must_use]
 pub fn signal_in_words(name: &str) -> &str {
