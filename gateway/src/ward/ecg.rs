@@ -4,12 +4,20 @@
 use std::time::Duration;
 
 use protocol::{
-    id::DeviceId,
-    time::Monotonic,
-    waveform::{Signal, Waveform},
+    id::{ClientId, DeviceId},
+    message::Instruction,
+    time::{Monotonic, Now},
+    waveform::{Signal, Waveform, WaveformRequest},
 };
 
-use super::{event::rfc3339, view::EcgView};
+use super::{
+    State,
+    alarms::{Alarm, Step},
+    event::rfc3339,
+    roster::Outbound,
+    view::EcgView,
+};
+use crate::api::By;
 
 /// For so long, in seconds.
 pub(super) const SECONDS: u16 = 30;
@@ -52,6 +60,47 @@ impl Recordings {
         let kept = done.filter(|recording| recording.batches.iter().any(|batch| !batch.samples.is_empty()));
         kept.filter_map(|recording| Some((recording.alarm, postcard::to_allocvec(&recording.batches).ok()?)))
             .collect()
+    }
+}
+
+impl State {
+    /// Starts the recording of an alarm, if this step calls for one.
+    pub(super) fn record_ecg(&mut self, alarm: &Alarm, step: Option<&Step>, now: Now) {
+        // The present ECG does not show an episode that is over.
+        let is_live = alarm.is_ongoing()
+            && (step == Some(&Step::Began {})
+                || step == Some(&Step::Again {}) && alarm.recurrences == 0 && alarm.is_late);
+        if is_live && alarm.condition.is_of_body() && alarm.is_called() {
+            self.ask_ecg(alarm, now);
+        }
+    }
+
+    /// Hands finished recordings to the store.
+    pub(super) fn collect_ecgs(&mut self, now: Now) {
+        for (alarm, ecg) in self.watching.recordings.take_done(now.mono) {
+            self.unnoted.keep_ecg(alarm, ecg);
+        }
+    }
+
+    /// Asks the device of somebody in danger for what can be seen of the heart.
+    fn ask_ecg(&mut self, alarm: &Alarm, now: Now) {
+        let worn = alarm
+            .patient
+            .as_ref()
+            .map_or(&[][..], |patient| self.worn_by(patient))
+            .iter()
+            .map(|worn| worn.device);
+        let here = |device: &DeviceId| {
+            !self.only_sends(*device) && self.roster.session(&ClientId::Wearable(*device)).is_some()
+        };
+        let Some(device) = alarm.device.into_iter().chain(worn).find(here) else { return };
+        let request = WaveformRequest { signal: Signal::ECG, seconds: SECONDS };
+        let by = By::program(&format!("alarm {}", alarm.number));
+        let request = self.device(device, now.mono).waveforms.ask(request, &by, now.mono);
+        let ask = Outbound::Instruction(Instruction::Waveform(request));
+        if self.roster.send(&ClientId::Wearable(device), ask) {
+            self.watching.recordings.begin(alarm.number, device, now.mono);
+        }
     }
 }
 

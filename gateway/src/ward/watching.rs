@@ -16,10 +16,8 @@ use std::{
 
 use protocol::{
     id::{ClientId, DeviceId, PatientId},
-    message::Instruction,
     time::{Monotonic, Now, UnixMillis},
     vitals::Sample,
-    waveform::{Signal, WaveformRequest},
 };
 
 use self::monitoring::Monitoring;
@@ -29,14 +27,12 @@ use super::{
         Alarm, Alarms, Change, Condition, Finding, Heard, Moment, Priority, Reminders, Side, Step, Times,
         Watch, is_replayed,
     },
-    ecg::{self, Recordings},
+    ecg::Recordings,
     heart::{self, Stopped},
     help::Answered,
     picture::{AT_ONCE, Paired},
-    roster::Outbound,
 };
 use crate::{
-    api::By,
     happening::Happening,
     person::Person,
     store::{StoreError, StoreHealth, alarms::Episode},
@@ -243,13 +239,7 @@ impl State {
         self.watching.alarms = alarms;
         let mut happened = Vec::new();
         for Change { alarm, step } in changes {
-            // The present ECG does not show an episode that is over.
-            let is_live = alarm.is_ongoing()
-                && (step == Some(Step::Began {})
-                    || step == Some(Step::Again {}) && alarm.recurrences == 0 && alarm.is_late);
-            if is_live && alarm.condition.is_of_body() && alarm.is_called() {
-                self.ask_ecg(&alarm, now);
-            }
+            self.record_ecg(&alarm, step.as_ref(), now);
             if alarm.condition == Condition::Help {
                 self.answer_call(&alarm, step.as_ref(), now);
             }
@@ -265,27 +255,6 @@ impl State {
         }
         happened.iter().for_each(|happening| self.unnoted.note(now.wall, happening.clone()));
         happened
-    }
-
-    /// Asks the device of somebody in danger for what can be seen of the heart.
-    fn ask_ecg(&mut self, alarm: &Alarm, now: Now) {
-        let worn = alarm
-            .patient
-            .as_ref()
-            .map_or(&[][..], |patient| self.worn_by(patient))
-            .iter()
-            .map(|worn| worn.device);
-        let here = |device: &DeviceId| {
-            !self.only_sends(*device) && self.roster.session(&ClientId::Wearable(*device)).is_some()
-        };
-        let Some(device) = alarm.device.into_iter().chain(worn).find(here) else { return };
-        let request = WaveformRequest { signal: Signal::ECG, seconds: ecg::SECONDS };
-        let by = By::program(&format!("alarm {}", alarm.number));
-        let request = self.device(device, now.mono).waveforms.ask(request, &by, now.mono);
-        let ask = Outbound::Instruction(Instruction::Waveform(request));
-        if self.roster.send(&ClientId::Wearable(device), ask) {
-            self.watching.recordings.begin(alarm.number, device, now.mono);
-        }
     }
 }
 
@@ -346,9 +315,7 @@ impl Ward {
             alarms.remind(reminders, now);
             alarms.expire(now);
             departed.retain(|patient, _| alarms.concern(patient));
-            for (alarm, ecg) in state.watching.recordings.take_done(now.mono) {
-                state.unnoted.keep_ecg(alarm, ecg);
-            }
+            state.collect_ecgs(now);
             let low = |is_so: bool| is_so.then(|| Finding::of(Priority::Low));
             let is_wrong = state.clocks.own_error(now).is_some();
             state.watching.alarms.find(None, Condition::Storage, low(is_stuck), now);
