@@ -6,6 +6,8 @@
 
 pub mod ecg;
 mod filter;
+#[cfg_attr(not(test), expect(dead_code, reason = "not yet part of the rhythm analysis"))]
+mod irregularity;
 mod monitor;
 pub mod motion;
 pub mod optics;
