@@ -191,6 +191,11 @@ impl Alarm {
 
     /// Whether a person must see it even after a recovery.
     pub(crate) fn latches(&self) -> bool {
+        self.is_critical() || matches!(self.condition, Condition::Rhythm(_))
+    }
+
+    /// Whether every return of its condition calls again.
+    pub(crate) fn is_critical(&self) -> bool {
         self.condition.is_physiological()
             && (self.priority == Priority::High || self.is_late && self.is_called())
     }

@@ -5,7 +5,10 @@ use std::{fmt, str::FromStr, time::Duration};
 use serde::{Deserialize, Serialize};
 use strum::IntoEnumIterator;
 
-use super::limits::{Level, Sign};
+use super::{
+    Arrhythmia,
+    limits::{Level, Sign},
+};
 
 /// How soon somebody must come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -77,6 +80,10 @@ pub enum Condition {
     SignLost(Sign),
     /// Staff observed that the patient responds only to voice or pain, or not at all.
     Consciousness,
+    /// A device's rhythm analysis has found this.
+    Rhythm(Arrhythmia),
+    /// The ECG is too noisy for rhythm analysis, or has been lost.
+    CannotAnalyse,
 }
 
 /// How the returns of a condition are joined into one alarm.
@@ -100,6 +107,7 @@ impl Condition {
             Self::Implausible(_) => Sign::ALL.map(Self::Implausible).to_vec(),
             Self::Observed(_) => Sign::ALL.map(Self::Observed).to_vec(),
             Self::SignLost(_) => Sign::ALL.map(Self::SignLost).to_vec(),
+            Self::Rhythm(_) => Arrhythmia::iter().map(Self::Rhythm).collect(),
             other => vec![other],
         })
     }
@@ -131,13 +139,18 @@ impl Condition {
     /// `None`: every occurrence is an alarm of its own.
     pub(crate) const fn recurrence(self) -> Option<Recurrence> {
         let (within, settles) = match self {
-            Self::NoData | Self::ComputerLost | Self::DeviceOff => (3_600, 120),
+            Self::NoData
+            | Self::ComputerLost
+            | Self::DeviceOff
+            | Self::Rhythm(Arrhythmia::AtrialFibrillation) => (3_600, 120),
             Self::TooLow(_)
             | Self::TooHigh(_)
             | Self::Score
             | Self::NoPulse
             | Self::DevicesDisagree
             | Self::SignLost(_)
+            | Self::Rhythm(_)
+            | Self::CannotAnalyse
             | Self::ElectrodeOff
             | Self::LooseElectrode
             | Self::FingerOff
@@ -152,6 +165,23 @@ impl Condition {
     #[must_use]
     pub const fn is_physiological(self) -> bool {
         self.is_of_body() || self.is_observed()
+    }
+
+    /// Whether a device raised it about the heart's rate, rhythm or pulse.
+    #[must_use]
+    pub const fn is_cardiac(self) -> bool {
+        self.is_of_body() && !self.is_said_by_patient() && matches!(self.sign(), None | Some(Sign::HeartRate))
+    }
+
+    /// Whether it is asystole or ventricular fibrillation.
+    #[must_use]
+    pub const fn is_arrest(self) -> bool {
+        matches!(self, Self::NoHeartbeat | Self::Rhythm(Arrhythmia::VentricularFibrillation))
+    }
+
+    /// Whether a higher value is worse.
+    pub(crate) const fn worsens_upwards(self) -> bool {
+        matches!(self, Self::TooHigh(_) | Self::Score) || matches!(self, Self::Rhythm(kind) if kind.is_fast())
     }
 
     /// Whether it rests on observations that staff typed.
@@ -191,6 +221,8 @@ impl Condition {
             Self::ObservationDue => "observation due".into(),
             Self::SignLost(sign) => format!("{} not measured: check the sensor", sign.label()),
             Self::Question => "question not answered".into(),
+            Self::Rhythm(kind) => kind.names().1.into(),
+            Self::CannotAnalyse => "cannot analyse ECG: check the electrodes".into(),
         }
     }
 
@@ -218,6 +250,7 @@ impl Condition {
                 | Self::NoPulse
                 | Self::TooLow(_)
                 | Self::TooHigh(_)
+                | Self::Rhythm(_)
         )
     }
 
@@ -236,7 +269,7 @@ impl Condition {
     pub(crate) fn worse(self, a: Option<Level>, b: Option<Level>) -> Option<Level> {
         // It may be beyond either end.
         let (Some(a), Some(b), false) = (a, b, matches!(self, Self::Observed(_))) else { return b.or(a) };
-        Some(if matches!(self, Self::TooHigh(_) | Self::Score) { a.max(b) } else { a.min(b) })
+        Some(if self.worsens_upwards() { a.max(b) } else { a.min(b) })
     }
 }
 
@@ -270,6 +303,8 @@ impl fmt::Display for Condition {
             Self::Score => "news2",
             Self::ObservationDue => "observation_due",
             Self::Question => "question",
+            Self::Rhythm(kind) => kind.names().0,
+            Self::CannotAnalyse => "cannot_analyse_ecg",
         })
     }
 }

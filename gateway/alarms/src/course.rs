@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
+use protocol::id::DeviceId;
+
 use super::{
-    Level, Priority, Side,
+    Finding, Level, Priority, Side,
     limits::Place,
     track::{At, Delays, ISOLATED, JITTER, Reading, Track},
 };
@@ -27,6 +29,12 @@ pub(crate) struct Timing {
     pub(crate) limit: Duration,
 }
 
+impl Timing {
+    pub(crate) fn is_current(self) -> bool {
+        self.now.since(self.at) <= self.limit
+    }
+}
+
 /// An alarm condition found in late data, as far as it has been read.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LateEpisode {
@@ -37,7 +45,13 @@ pub(crate) struct LateEpisode {
     pub(crate) value: Option<Level>,
 }
 
-#[derive(Debug, Default)]
+impl LateEpisode {
+    pub(crate) const fn finding(self, device: DeviceId) -> Finding {
+        Finding { value: self.value, device: Some(device), ..Finding::of(self.priority) }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Course {
     pub(crate) live: Track,
     pub(crate) late: Option<Box<Track>>,
@@ -85,7 +99,7 @@ impl Course {
         }
         let newest = self.live.reported;
         let follows_gap = newest.is_none_or(|newest| at.since(newest) > GAP);
-        let is_current = now.since(at) <= limit;
+        let is_current = timing.is_current();
         if (follows_gap || !is_current && Some(at) > newest)
             && self.is_idle(now)
             && self.late.as_ref().and_then(|late| late.reported) < newest

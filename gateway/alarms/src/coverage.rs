@@ -1,4 +1,4 @@
-//! Loss of monitoring: of a patient's link, and of each vital sign that was measured continuously.
+//! Loss of monitoring: of a patient's link, of the rhythm analysis, and of each vital sign that was measured continuously.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -17,19 +17,46 @@ pub struct Coverage {
     /// Data that a link delays is still evaluated, so a link escalates only if it is down for more than half of the time.
     #[serde(skip)]
     link: Timer<1>,
-    #[serde(skip)]
-    is_down: bool,
+    /// The rhythm analysis. Movement interrupts it often, so it too must be missing for more than half of the time.
+    #[serde(default)]
+    analysis: Option<Expected<1>>,
 }
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-struct Expected {
+struct Expected<const SLOWER: u32 = 2> {
     /// Staff marked the sign as no longer monitored.
     is_stopped: bool,
     /// It has been missing since then, so its return restarts monitoring.
     #[serde(skip, default = "yes")]
     was_missing: bool,
     #[serde(skip)]
-    missing: Timer,
+    missing: Timer<SLOWER>,
+}
+
+impl<const SLOWER: u32> Expected<SLOWER> {
+    fn stopped() -> Self {
+        Self { is_stopped: true, ..Self::default() }
+    }
+
+    /// Whether a measurement that was marked as stopped has returned.
+    const fn has_returned(&mut self, is_measured: bool) -> bool {
+        self.was_missing |= !is_measured;
+        self.is_stopped && self.was_missing && is_measured
+    }
+
+    fn finding(
+        &mut self,
+        is_missing: bool,
+        open_for: Option<Duration>,
+        [low, medium]: [Duration; 2],
+        now: Monotonic,
+    ) -> Option<Finding> {
+        self.missing.add(is_missing, now, medium);
+        let lost = self.missing.at_least(open_for.unwrap_or_default());
+        let priority = if lost >= medium { Priority::Medium } else { Priority::Low };
+        (is_missing && !self.is_stopped && lost >= low)
+            .then_some(Finding { since: Some(lost), ..Finding::of(priority) })
+    }
 }
 
 const fn yes() -> bool {
@@ -40,7 +67,7 @@ impl Coverage {
     /// The finding for a patient who has had no data for `lost`, or has data.
     pub fn link(&mut self, lost: Option<Duration>, times: &Times, now: Monotonic) -> Option<Finding> {
         let delay = Duration::from_millis(times.unwatched_ms);
-        match (std::mem::replace(&mut self.is_down, lost.is_some()), lost) {
+        match (self.link.is_bad(), lost) {
             (true, None) => self.link.add(false, now, delay),
             // An outage is noticed some seconds after it began.
             (false, Some(lost)) => {
@@ -55,14 +82,18 @@ impl Coverage {
 
     /// Starts to expect the signs that devices measure continuously. Returns whether that changed anything.
     pub fn learn(&mut self, watch: &Watch, now: Monotonic) -> bool {
-        let mut has_changed = false;
+        let mut has_changed = self.analysis.as_mut().map_or_else(
+            || watch.has_electrodes(),
+            |known| known.has_returned(watch.is_analysed(now) == Some(true)),
+        );
+        if has_changed {
+            self.analysis = Some(Expected::default());
+        }
         for sign in Sign::ALL.into_iter().filter(|sign| !sign.is_pressure()) {
             let starts = match self.signs.get_mut(&sign) {
                 None => watch.is_continuous(sign) || watch.has_sensor(sign),
                 Some(stopped) if stopped.is_stopped => {
-                    let is_measured = watch.is_measured(sign, now);
-                    stopped.was_missing |= !is_measured;
-                    stopped.was_missing && is_measured && watch.is_continuous(sign)
+                    stopped.has_returned(watch.is_measured(sign, now)) && watch.is_continuous(sign)
                 }
                 Some(_) => false,
             };
@@ -84,29 +115,54 @@ impl Coverage {
         times: &Times,
         now: Monotonic,
     ) -> Option<Finding> {
-        let expected = self.signs.get_mut(&sign).filter(|expected| !expected.is_stopped)?;
+        let expected = self.signs.get_mut(&sign)?;
         let delay = Duration::from_millis(times.unwatched_ms);
         let is_missing = watch.has_rule(sign) && !watch.is_measured(sign, now);
-        expected.missing.add(is_missing, now, delay * 2);
-        let lost = expected.missing.at_least(open_for.unwrap_or_default());
-        let priority = if lost >= delay * 2 { Priority::Medium } else { Priority::Low };
-        (is_missing && lost >= delay / 2).then_some(Finding { since: Some(lost), ..Finding::of(priority) })
+        expected.finding(is_missing, open_for, [delay / 2, delay * 2], now)
+    }
+
+    /// The same for the rhythm analysis, with medium priority after two and a half times the no-data time.
+    pub fn analysis(
+        &mut self,
+        watch: &Watch,
+        open_for: Option<Duration>,
+        times: &Times,
+        now: Monotonic,
+    ) -> Option<Finding> {
+        let delay = Duration::from_millis(times.unwatched_ms);
+        self.analysis.as_mut()?.finding(
+            watch.is_analysed(now) == Some(false),
+            open_for,
+            [delay / 2, delay * 5 / 2],
+            now,
+        )
     }
 
     /// Stops the signs' timers while another alarm explains why values are missing.
     pub fn pause(&mut self) {
         self.signs.values_mut().for_each(|expected| expected.missing.pause());
+        self.analysis.iter_mut().for_each(|expected| expected.missing.pause());
     }
 
     /// Resets all timers, for a standby.
     pub fn reset(&mut self) {
-        (self.link, self.is_down) = Default::default();
+        self.link = Timer::default();
+        self.analysis.iter_mut().for_each(|expected| expected.missing = Timer::default());
         self.signs.values_mut().for_each(|expected| expected.missing = Timer::default());
     }
 
-    /// Marks a sign as no longer monitored, until a device measures it again.
+    /// Marks a sign as no longer monitored, until a device measures it again. The heart rate includes the rhythm.
     pub fn stop(&mut self, sign: Sign) {
-        self.signs.insert(sign, Expected { is_stopped: true, ..Expected::default() });
+        self.signs.insert(sign, Expected::stopped());
+        if sign == Sign::HeartRate {
+            self.analysis = Some(Expected::stopped());
+        }
+    }
+
+    /// Whether any sign is still expected.
+    #[must_use]
+    pub fn expects_any(&self) -> bool {
+        self.signs.values().any(|expected| !expected.is_stopped)
     }
 
     /// The signs that are marked as no longer monitored.

@@ -41,7 +41,7 @@ impl Baseline {
 impl Alarm {
     fn side(&self) -> Side {
         match self.condition {
-            Condition::TooHigh(_) | Condition::Score => Side::High,
+            condition if condition.worsens_upwards() => Side::High,
             Condition::Observed(_) if self.value > self.limit => Side::High,
             _ => Side::Low,
         }
@@ -53,7 +53,8 @@ impl Alarm {
     }
 
     pub(crate) fn is_markedly_worse(&self, value: Level, reference: Level) -> bool {
-        let (fall, rise) = match self.condition.sign() {
+        let sign = if self.condition.is_cardiac() { Some(Sign::HeartRate) } else { self.condition.sign() };
+        let (fall, rise) = match sign {
             Some(Sign::HeartRate) => (7, 20),
             Some(Sign::SpO2) => (5, 5),
             Some(Sign::Respiration) => (3, 8),

@@ -57,6 +57,11 @@ impl<const SLOWER: u32> Timer<SLOWER> {
         self.dwell.add(is_bad, elapsed, delay)
     }
 
+    /// Whether the last reading was bad.
+    pub(crate) const fn is_bad(&self) -> bool {
+        self.dwell.was_bad
+    }
+
     /// The time until the next reading counts as neither good nor bad.
     pub(crate) const fn pause(&mut self) {
         self.last = None;

@@ -185,7 +185,8 @@ impl Alarms {
     fn reopen(&mut self, key: &Key, priority: Priority, now: Now) -> Option<Alarm> {
         let (earlier, recurrence) = (self.ended.get(key)?, key.condition.recurrence()?);
         let pause = earlier.gone?.elapsed(now.mono);
-        let is_relapse = earlier.is_seen() && earlier.is_called() && (pause >= RELAPSE || earlier.latches());
+        let is_relapse =
+            earlier.is_seen() && earlier.is_called() && (pause >= RELAPSE || earlier.is_critical());
         if is_relapse || pause > recurrence.within || priority < earlier.priority {
             return None;
         }
@@ -207,7 +208,7 @@ impl Alarms {
     /// Whether an alarm stays open although its condition is absent, because the condition is likely to return.
     fn keeps_open(&mut self, key: &Key, now: Now) -> bool {
         let Some(alarm) = self.active.get_mut(key).filter(|alarm| alarm.gone.is_none()) else { return false };
-        let is_flapping = alarm.recurrences > 0 && !alarm.latches() && alarm.better.is_none();
+        let is_flapping = alarm.recurrences > 0 && !alarm.is_critical() && alarm.better.is_none();
         let Some(recurrence) = key.condition.recurrence().filter(|_| is_flapping) else {
             return alarm.lingers(now.mono);
         };

@@ -1,7 +1,7 @@
 //! Alarms as values: what was found goes in with the time, and alarms come out. It knows no store, no socket and no screen.
 //!
 //! - From readings to findings: `limits` and `prescribed`; `watch` (a patient), `course` (one measurement), `track` (one ordered
-//!   series) and `dwell` (delays); `coverage` (missing readings)
+//!   series) and `dwell` (delays); `heart` and `rhythm` (cardiac arrest and arrhythmias); `coverage` (missing readings)
 //! - From findings to alarms: `signs`, `episode`, `deterioration`, `late` and `administration`
 //! - From alarms to people: `call` (escalation), and here accepting, reminders and sound
 //!
@@ -16,9 +16,11 @@ mod coverage;
 mod deterioration;
 mod dwell;
 mod episode;
+mod heart;
 mod late;
 mod limits;
 mod prescribed;
+mod rhythm;
 mod signs;
 #[cfg(test)]
 mod traces;
@@ -45,6 +47,7 @@ pub use self::{
     coverage::Coverage,
     limits::{Level, Limits, NoRange, Profile, Range, Rule, Side, Sign},
     prescribed::{LimitRisk, Senseless},
+    rhythm::Arrhythmia,
     signs::{Heard, OUT_OF_SIGHT, is_judged},
     track::BACK,
     watch::{IMPLAUSIBLE, Watch, feels_body, is_replayed},

@@ -9,7 +9,12 @@ use protocol::{
 };
 
 use super::{
-    Alarms, Condition, Finding, Latch, Moment, Side, Sign, Watch, course::Timing, feels_body, track::At,
+    Alarms, Condition, Finding, Latch, Level, Moment, Priority, Side, Sign, Watch,
+    course::Timing,
+    feels_body,
+    heart::Report,
+    limits::Place,
+    track::{At, Delays, Reading},
     watch::Evaluated,
 };
 
@@ -49,21 +54,59 @@ impl Alarms {
         let (age, arrival) = (taken.map(|taken| now.wall.since(taken)), At::from(now.mono));
         let uptime = At::from(Monotonic(sample.taken.since_boot_ms)).0.min(i64::MAX / 8);
         let at = age.map_or(At(UNDATED.0 + uptime), |age| arrival.minus(age));
-        let evaluated = watch.evaluate(device, sample, Timing { at, now: arrival, limit });
+        let report = Report::of(sample);
+        let evaluated = watch.evaluate(device, sample, report, Timing { at, now: arrival, limit });
         self.sample_age = age.unwrap_or_default();
         self.apply(patient, watch, evaluated, now);
         self.sample_age = Duration::ZERO;
+        self.follow_asystole(patient, watch, report, age?, now);
         (age? <= limit && feels_body(sample) == Some(true))
             .then(|| Monotonic(at.0.try_into().unwrap_or_default()))
     }
 
-    /// Evaluates the readings that no other has followed. Call it about once a second.
+    /// Adds the early warning score of a sample, and reports the episodes in late data. The caller reports the live score.
+    pub fn hear_score(
+        &mut self,
+        watch: &mut Watch,
+        heard: &Heard<'_>,
+        points: Level,
+        priority: Option<Priority>,
+        now: Now,
+    ) {
+        let Some((worn, taken)) = watch.devices.get_mut(&heard.device).zip(heard.taken) else { return };
+        let place = match priority {
+            Some(Priority::High) => Place::Far(Side::High),
+            Some(Priority::Medium) => Place::Beyond(Side::High),
+            _ => Place::Within,
+        };
+        let arrival = At::from(now.mono);
+        let timing = Timing { at: arrival.minus(now.wall.since(taken)), now: arrival, limit: heard.limit };
+        let reading = Reading { place, value: Some(points), ..Reading::NORMAL };
+        if let Some(late) = worn.score.add(Some(reading), timing, Delays([Condition::Score.held(); 3])) {
+            let span = [late.onset, late.until].map(|at| Moment::ago(now, arrival.since(at)));
+            self.report_late(
+                heard.patient,
+                Condition::Score,
+                late.finding(heard.device),
+                span,
+                Latch::Late,
+                now,
+            );
+        }
+    }
+
+    /// Evaluates the heart, and the readings that no other has followed. Call it about once a second.
     pub fn advance(&mut self, patient: &PatientId, watch: &mut Watch, now: Now) {
         let evaluated = watch.advance(now.mono.into());
         self.apply(patient, watch, evaluated, now);
+        self.check_asystole(patient, watch, now);
+        self.check_pulse(patient, watch, now);
     }
 
     fn apply(&mut self, patient: &PatientId, watch: &Watch, evaluated: Evaluated, now: Now) {
+        if evaluated.has_rhythm {
+            self.update_rhythms(patient, watch, now);
+        }
         evaluated.signs.into_iter().for_each(|sign| self.tell_sign(patient, watch, sign, now));
         for (condition, found, span @ [_, end]) in evaluated.late {
             let (latch, reference) =
@@ -73,9 +116,14 @@ impl Alarms {
         }
     }
 
+    /// The age of the sample that is being evaluated, if it waited long for its upload.
+    pub(crate) fn upload_delay(&self) -> Option<Duration> {
+        Some(self.sample_age).filter(|age| *age > DELAYED)
+    }
+
     /// Updates the alarms of one sign.
     pub fn tell_sign(&mut self, patient: &PatientId, watch: &Watch, sign: Sign, now: Now) {
-        let delay = Some(self.sample_age).filter(|age| *age > DELAYED);
+        let delay = self.upload_delay();
         for (condition, found) in [
             (Condition::TooLow(sign), watch.beyond(sign, Side::Low, now.mono)),
             (Condition::TooHigh(sign), watch.beyond(sign, Side::High, now.mono)),
@@ -117,7 +165,10 @@ impl Alarms {
                 {
                     self.tell_sign(patient, watch, sign, now);
                 }
-                (Condition::NoHeartbeat, _) => {}
+                (Condition::Rhythm(_), Some(watch)) if watch.is_analysed(now.mono) == Some(true) => {
+                    self.update_rhythms(patient, watch, now)
+                }
+                _ if condition.is_arrest() => {}
                 _ if is_out_of_sight && condition.is_of_body() && !condition.is_said_by_patient() => {
                     self.lose_sight(Some(patient), condition, now);
                 }

@@ -66,6 +66,12 @@ pub(crate) struct Reading {
     pub(crate) is_continuous: bool,
 }
 
+impl Reading {
+    /// A normal state in a series.
+    pub(crate) const NORMAL: Self =
+        Self { place: Place::Within, value: None, is_spot: false, is_continuous: true };
+}
+
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Track {
     /// For the low and the high limit, in the order of [`Delays`].

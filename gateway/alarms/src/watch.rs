@@ -13,11 +13,13 @@ use protocol::{
 };
 
 use super::{
-    Condition, Finding, Priority,
+    Alarm, Condition, Finding, Priority, Range,
     course::{Course, LateEpisode, Timing, episode},
     dwell::Dwell,
+    heart::{ASYSTOLE_AFTER, Asystole, NO_BEAT_AFTER, Report},
     limits::{Level, Limits, Place, Rule, Side, Sign, Witness},
-    track::{At, Delays, ISOLATED, Reading, Track},
+    rhythm::Analysis,
+    track::{At, Delays, ISOLATED, JITTER, Reading, Track},
 };
 
 /// For so long values cannot be true before that is said.
@@ -29,12 +31,10 @@ const SERIES: u8 = 3;
 const CUFF_SERIES: u8 = 10;
 /// A sample that is older than this on arrival has waited for its upload.
 const WAITED: Duration = Duration::from_secs(3);
-/// The values of a cuff measurement make one call. Among equally urgent ones the first of these makes it.
-const PRESSURES: [Sign; 3] = [Sign::MeanPressure, Sign::Systolic, Sign::Diastolic];
-/// Cardiac arrest in late data: the condition, how long the device takes to report it, and the further delay. For live data the
-/// ward decides, because it can compare several devices.
+/// Cardiac arrest in late data: the condition, how long the device takes to report it, and the further delay. For live data
+/// `heart` compares all devices.
 const ARRESTS: [(Condition, Duration, Delays); 2] = [
-    (Condition::NoHeartbeat, Duration::from_secs(4), Delays([Duration::from_secs(3); 3])),
+    (Condition::NoHeartbeat, NO_BEAT_AFTER, Delays([ASYSTOLE_AFTER.saturating_sub(NO_BEAT_AFTER); 3])),
     (Condition::NoPulse, Duration::ZERO, Delays([Condition::NoPulse.held(); 3])),
 ];
 
@@ -43,21 +43,21 @@ const ARRESTS: [(Condition, Duration, Delays); 2] = [
 pub(crate) struct Evaluated {
     /// Signs that are in alarm, or were until now.
     pub(crate) signs: Vec<Sign>,
+    /// The same is true of a rhythm.
+    pub(crate) has_rhythm: bool,
     /// Episodes in late data, with their onset and end.
     pub(crate) late: Vec<(Condition, Finding, [At; 2])>,
 }
 
 impl Evaluated {
     fn add_limit(&mut self, device: DeviceId, sign: Sign, rule: &Rule, episode: Option<LateEpisode>) {
-        let Some(LateEpisode { side, priority, onset, until, value }) = episode else { return };
+        let Some(episode @ LateEpisode { side, onset, until, .. }) = episode else { return };
         let condition = if side == Side::Low { Condition::TooLow(sign) } else { Condition::TooHigh(sign) };
-        let found = Finding { value, limit: rule.limit(side), device: Some(device), ..Finding::of(priority) };
-        self.late.push((condition, found, [onset, until]));
-        let rank = |(condition, found, _): &(Condition, Finding, _)| {
-            pressure_rank(condition.sign()?, found.priority)
-        };
-        let first = self.late.iter().filter_map(rank).max();
-        self.late.retain(|late| rank(late).is_none() || rank(late) == first);
+        self.late.push((
+            condition,
+            Finding { limit: rule.limit(side), ..episode.finding(device) },
+            [onset, until],
+        ));
     }
 
     fn add_arrest(
@@ -67,9 +67,11 @@ impl Evaluated {
         lead: Duration,
         episode: Option<LateEpisode>,
     ) {
-        let found = Finding { device: Some(device), ..Finding::of(Priority::High) };
-        self.late
-            .extend(episode.map(|episode| (condition, found, [episode.onset.minus(lead), episode.until])));
+        self.late.extend(
+            episode.map(|episode| {
+                (condition, episode.finding(device), [episode.onset.minus(lead), episode.until])
+            }),
+        );
     }
 }
 
@@ -78,18 +80,66 @@ impl Evaluated {
 pub struct Watch {
     limits: Limits,
     rules: [Option<Rule>; Sign::ALL.len()],
-    devices: BTreeMap<DeviceId, Worn>,
+    pub(crate) devices: BTreeMap<DeviceId, Worn>,
+    pub(crate) asystole: Option<Asystole>,
 }
 
 /// A device, and how its signs go.
 #[derive(Debug, Default)]
-struct Worn {
+pub(crate) struct Worn {
     channels: [Channel; Sign::ALL.len()],
     arrests: [Course; ARRESTS.len()],
+    pub(crate) analysis: Analysis,
+    /// The early warning score of its samples, for finding episodes in late data.
+    pub(crate) score: Course,
+    /// Its newest sample, and the newest reading of its oximeter.
+    pub(crate) report: Option<(At, Report)>,
+    pub(crate) oximeter: Option<(At, Result<bool, Reason>)>,
     /// How old its values may grow and still be what is so now.
-    limit: Duration,
+    pub(crate) limit: Duration,
     /// Its last temperatures, if it is an old device.
     raw: VecDeque<Level>,
+}
+
+impl Worn {
+    fn add_heart(
+        &mut self,
+        (device, sample): (DeviceId, &Sample),
+        report: Report,
+        limits: Range,
+        timing: Timing,
+        evaluated: &mut Evaluated,
+    ) {
+        let (at, is_current) = (timing.at, timing.is_current());
+        if is_current && self.report.is_none_or(|(newest, _)| at >= newest || newest.since(at) <= JITTER) {
+            self.report = Some((at, report));
+            self.oximeter = report.oximeter.map(|reading| (at, reading)).or(self.oximeter);
+        }
+        if let Some(rhythm) = report.rhythm {
+            self.analysis.add((device, sample), rhythm, limits, timing, evaluated);
+        }
+        for ((course, (condition, lead, delays)), is_present) in
+            self.arrests.iter_mut().zip(ARRESTS).zip(report.arrests())
+        {
+            if is_current && report.has_pulse && course.add_normal(Place::Within, at) {
+                continue;
+            }
+            let arrest = Reading {
+                place: Place::Far(Side::Low),
+                is_spot: report.confirms_asystole(),
+                ..Reading::NORMAL
+            };
+            let reading = is_present.map(|is_present| if is_present { arrest } else { Reading::NORMAL });
+            evaluated.add_arrest(device, condition, lead, course.add(reading, timing, delays));
+            // The live rule sees only the newest sample of an upload, and would miss an episode inside it.
+            if condition == Condition::NoPulse
+                && course.live.reported == Some(at)
+                && timing.now.since(at) > WAITED
+            {
+                evaluated.add_arrest(device, condition, lead, episode(&course.live));
+            }
+        }
+    }
 }
 
 /// One sign of one device.
@@ -123,7 +173,7 @@ impl Watch {
     #[must_use]
     pub fn new(limits: Limits) -> Self {
         let rules = Sign::ALL.map(|sign| limits.rule(sign));
-        Self { limits, rules, devices: BTreeMap::new() }
+        Self { limits, rules, devices: BTreeMap::new(), asystole: None }
     }
 
     /// What is judged by.
@@ -151,6 +201,32 @@ impl Watch {
             }
         }
         (self.limits, self.rules) = (limits, rules);
+        let range = self.heart_rate_limits();
+        self.devices.values_mut().for_each(|worn| worn.analysis.limit(range));
+    }
+
+    fn heart_rate_limits(&self) -> Range {
+        let [heart, ..] = &self.rules;
+        heart.map(|rule| rule.range).unwrap_or_default()
+    }
+
+    /// Restores the finding of an alarm that was ongoing before a restart, so that only a recovery ends it.
+    pub fn restore(&mut self, alarm: &Alarm, now: Monotonic) {
+        let Alarm { priority, value, limit, device, .. } = *alarm;
+        let found = Finding { value, limit, device, ..Finding::of(priority) };
+        match (alarm.condition, device) {
+            (Condition::NoHeartbeat, _) => self.asystole = Some(Asystole::noticed(alarm.began)),
+            (Condition::TooLow(sign), _) => self.resume(sign, Side::Low, found, now),
+            (Condition::TooHigh(sign), _) => self.resume(sign, Side::High, found, now),
+            (Condition::Rhythm(kind), Some(device)) => {
+                if let Some(Course { live, .. }) =
+                    self.devices.entry(device).or_default().analysis.course(kind)
+                {
+                    (live.alarm, live.abnormal) = (Some((Side::High, priority)), Some((now.into(), value)));
+                }
+            }
+            _ => {}
+        }
     }
 
     /// An alarm stood when the gateway ended: only values that are well back end it.
@@ -164,19 +240,28 @@ impl Watch {
 
     /// Evaluates a sample that is current for `limit` from `at`. Returns the signs that are in alarm, or were until now.
     pub fn hear(&mut self, device: DeviceId, sample: &Sample, at: Monotonic, limit: Duration) -> Vec<Sign> {
-        self.evaluate(device, sample, Timing { at: at.into(), now: at.into(), limit }).signs
+        self.evaluate(device, sample, Report::of(sample), Timing { at: at.into(), now: at.into(), limit })
+            .signs
     }
 
-    pub(crate) fn evaluate(&mut self, device: DeviceId, sample: &Sample, timing: Timing) -> Evaluated {
+    pub(crate) fn evaluate(
+        &mut self,
+        device: DeviceId,
+        sample: &Sample,
+        report: Report,
+        timing: Timing,
+    ) -> Evaluated {
         let mut evaluated = Evaluated::default();
         if self.channels(Sign::Temperature).any(|(_, _, channel)| channel.is_notable()) && is_replayed(sample)
         {
             return evaluated;
         }
+        let range = self.heart_rate_limits();
         let worn = self.devices.entry(device).or_default();
         worn.limit = timing.limit;
+        worn.add_heart((device, sample), report, range, timing, &mut evaluated);
         let sources = sources(sample);
-        let is_current = timing.now.since(timing.at) <= timing.limit;
+        let is_current = timing.is_current();
         let [heart, ..] = sources;
         let beats = heart.is_some_and(|(.., rate)| rate > Some(Level::whole(0)));
         let signs = Sign::ALL.into_iter().zip(&self.rules).zip(&mut worn.channels).zip(&sources);
@@ -225,25 +310,6 @@ impl Watch {
                 evaluated.signs.extend((was_notable || channel.is_notable()).then_some(sign));
             }
         }
-        for ((course, (condition, lead, delays)), is_present) in
-            worn.arrests.iter_mut().zip(ARRESTS).zip(if beats { [Some(false); 2] } else { arrests(sample) })
-        {
-            if is_current && beats && course.add_normal(Place::Within, timing.at) {
-                continue;
-            }
-            let place =
-                is_present.map(|is_present| if is_present { Place::Far(Side::Low) } else { Place::Within });
-            let reading =
-                place.map(|place| Reading { place, value: None, is_spot: false, is_continuous: true });
-            evaluated.add_arrest(device, condition, lead, course.add(reading, timing, delays));
-            // The ward sees only the newest sample of an upload, and would miss an episode inside it.
-            if condition == Condition::NoPulse
-                && course.live.reported == Some(timing.at)
-                && timing.now.since(timing.at) > WAITED
-            {
-                evaluated.add_arrest(device, condition, lead, episode(&course.live));
-            }
-        }
         // A cold finger is no arrest if another device was following the heart.
         evaluated.late.retain(|(condition, _, span)| {
             *condition != Condition::NoPulse
@@ -282,13 +348,6 @@ impl Watch {
     /// The finding for a sign that is too low or too high. A silent device counts only until another one measures the sign.
     #[must_use]
     pub fn beyond(&self, sign: Sign, side: Side, now: Monotonic) -> Option<Finding> {
-        let found = self.worst(sign, side, now)?;
-        let rank = |sign| pressure_rank(sign, self.worst(sign, side, now)?.priority);
-        let is_outranked = sign.is_pressure() && PRESSURES.into_iter().any(|other| rank(other) > rank(sign));
-        Some(if is_outranked { Finding { priority: Priority::Low, ..found } } else { found })
-    }
-
-    fn worst(&self, sign: Sign, side: Side, now: Monotonic) -> Option<Finding> {
         let limit = self.rules.get(sign as usize)?.as_ref()?.limit(side);
         let newest = || self.channels(sign).filter_map(|(_, _, channel)| channel.course.live.last).max();
         let found =
@@ -352,7 +411,10 @@ impl Watch {
 
     /// Drops the last readings of a sign from the devices that no longer measure it.
     pub fn supersede(&mut self, sign: Sign, now: Monotonic) {
-        for Worn { channels, limit, .. } in self.devices.values_mut() {
+        for Worn { channels, limit, analysis, .. } in self.devices.values_mut() {
+            if sign == Sign::HeartRate {
+                analysis.supersede(now.into(), *limit);
+            }
             let channel = channels.get_mut(sign as usize);
             if let Some(channel) = channel.filter(|channel| !channel.course.is_measured(now.into(), *limit)) {
                 channel.course.live.dismiss();
@@ -378,10 +440,6 @@ pub fn is_replayed(sample: &Sample) -> bool {
     !sample.simulated && sample.insecure_origin() == Some(Method::REPLAYED)
 }
 
-fn pressure_rank(sign: Sign, priority: Priority) -> Option<(Priority, usize)> {
-    Some((priority, PRESSURES.iter().rev().position(|known| *known == sign)?))
-}
-
 /// A quantity, how well it represents its sign, and its usable value.
 type Source<'a> = (&'a Quantity, Witness, Option<Level>);
 
@@ -404,32 +462,14 @@ fn sources(sample: &Sample) -> [Option<Source<'_>>; Sign::ALL.len()] {
     sources
 }
 
-/// Whether a sample shows each of [`ARRESTS`]; `None` if it cannot tell.
-fn arrests(sample: &Sample) -> [Option<bool>; ARRESTS.len()] {
-    let reading = |known: &KnownQuantity| {
-        Some(sample.quantities.iter().find(|quantity| quantity.code == known.code)?.reading)
-    };
-    let readings =
-        [&KnownQuantity::HEART_RATE, &KnownQuantity::PULSE_RATE, &KnownQuantity::SPO2].map(reading);
-    match readings {
-        _ if readings.iter().flatten().flatten().any(|measured| measured.value.mantissa > 0) => {
-            [Some(false); 2]
-        }
-        [Some(Err(Reason::NO_BEAT)), ..] => [Some(true), None],
-        // The ECG has seen a beat, and is counting again.
-        [Some(Err(Reason::SETTLING)), ..] => [Some(false), None],
-        [.., Some(Err(Reason::LOW_PERFUSION))] => [None, Some(true)],
-        _ => [None; 2],
-    }
-}
-
 /// Whether a device feels a body; absent: it has nothing to tell that by.
 pub fn feels_body(sample: &Sample) -> Option<bool> {
-    const SIGNS: [KnownQuantity; 4] = [
+    const SIGNS: [KnownQuantity; 5] = [
         KnownQuantity::HEART_RATE,
         KnownQuantity::PULSE_RATE,
         KnownQuantity::SPO2,
         KnownQuantity::RESPIRATION,
+        KnownQuantity::RHYTHM,
     ];
     let is_sign = |quantity: &&Quantity| SIGNS.iter().any(|sign| quantity.code == sign.code);
     let mut signs = sample.quantities.iter().filter(is_sign).peekable();

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use protocol::{id::PatientId, reading::Method, time::Now, vitals::KnownQuantity};
+use protocol::{id::PatientId, reading::Method, time::Now};
 use thiserror::Error;
 use tokio::time::timeout;
 
@@ -17,12 +17,12 @@ use super::{
     pairing::PeopleError,
     unwritten::DISK_LIMIT,
     view::{AlarmList, AlarmView, EpisodeView, StepView},
-    watching::Worn,
+    watching::{Watching, Worn},
 };
 use crate::{
     api::By,
     happening::Happening,
-    store::{StoreError, View, alarms::Episode, staff::key},
+    store::{Ledger, StoreError, View, alarms::Episode, staff::key},
 };
 
 /// Why an alarm was not answered, or limits were not changed.
@@ -134,14 +134,13 @@ impl State {
         if is_of_value && is_old {
             return Some(Method::INSECURE_LINK.to_string());
         }
-        let known = match alarm.condition.sign()? {
-            Sign::HeartRate => KnownQuantity::HEART_RATE,
-            Sign::SpO2 => KnownQuantity::SPO2,
-            Sign::Respiration => KnownQuantity::RESPIRATION,
-            Sign::Temperature => KnownQuantity::BODY_TEMPERATURE,
+        let (least, most) = match alarm.condition.sign()? {
+            Sign::HeartRate => (30.0, 250.0),
+            Sign::SpO2 => (50.0, 100.0),
+            Sign::Respiration => (5.0, 60.0),
+            Sign::Temperature => (25.0, 45.0),
             _ => return None,
         };
-        let (least, most) = known.plausible?;
         let is_doubtful =
             !self.brokered.contains(&alarm.device?) && !(least..=most).contains(&alarm.value?.to_f64());
         is_doubtful.then(|| "extreme value: check the patient, then the sensor".into())
@@ -156,13 +155,14 @@ impl State {
         let device = worn.iter().find(|known| worn.len() > 1 && Some(known.device) == alarm.device);
         let name = device.map(Worn::called);
         let without = patient.and_then(|patient| self.without(patient, now));
-        let stopped =
-            patient.and_then(|patient| self.watching.stopped.get(patient)).filter(|_| alarm.gone.is_none());
+        let watch =
+            patient.and_then(|patient| self.watching.watches.get(patient)).filter(|_| alarm.gone.is_none());
+        let stopped = watch.and_then(|watch| watch.asystole(now.mono));
         let lasts =
             match (alarm.condition, stopped, patient.and_then(|patient| self.beds.newest(patient, now.mono)))
             {
                 // Samples that come late say since when.
-                (Condition::NoHeartbeat, Some(stopped), _) => stopped.lasts(now.mono),
+                (Condition::NoHeartbeat, Some(stopped), _) => stopped,
                 // A device that feels no body still sends.
                 (Condition::NoData, _, Some(newest)) if alarm.is_ongoing() => {
                     newest.age(now.mono).max(alarm.onset().elapsed(now.mono))
@@ -178,10 +178,7 @@ impl State {
         let mut view = AlarmView::new(alarm, person, with, lasts, name.as_deref(), without);
         // Else it stands beside a heart rate, and one of the two seems wrong. A device that has fallen silent since reassures nobody.
         if alarm.condition == Condition::NoHeartbeat
-            && stopped.is_some_and(super::heart::Stopped::beats_again)
-            && patient
-                .map(|patient| self.beds.heart(patient, now.mono))
-                .is_some_and(|heart| heart.beats || heart.has_pulse)
+            && watch.is_some_and(|watch| watch.is_recovering(now.mono))
         {
             let text = format!("{} (beats again, not sure yet)", view.text);
             view.what = Some(std::mem::replace(&mut view.text, text));
@@ -190,9 +187,7 @@ impl State {
         if let Condition::TooLow(sign) | Condition::TooHigh(sign) = alarm.condition
             && alarm.is_ongoing()
             && !sign.is_pressure()
-            && !patient
-                .and_then(|patient| self.watching.watches.get(patient))
-                .is_some_and(|watch| watch.is_measured(sign, now.mono))
+            && !watch.is_some_and(|watch| watch.is_measured(sign, now.mono))
         {
             let text = format!("{} (last value, none now)", view.text);
             view.what = Some(std::mem::replace(&mut view.text, text));
@@ -208,12 +203,13 @@ impl Ward {
         let now = self.now();
         let state = self.state();
         let mut alarms: Vec<&Alarm> = state.watching.alarms.iter().collect();
-        alarms.sort_by_key(|alarm| {
-            let can_wait = alarm.condition != Condition::NoHeartbeat;
+        alarms.sort_by_cached_key(|alarm| {
+            let can_wait = !alarm.condition.is_arrest();
             (
                 std::cmp::Reverse(alarm.urgency()),
                 !alarm.is_ongoing(),
                 can_wait,
+                !state.makes_call(alarm),
                 alarm.call.reminded().is_some(),
                 !alarm.condition.is_physiological(),
                 alarm.number,
@@ -316,10 +312,7 @@ impl Ward {
         name: Option<&str>,
     ) -> Result<AlarmView, AlarmError> {
         let name = self.answers(number, by, name)?;
-        let view = self.with_alarms(|state, now| {
-            let taken = state.accept(number, &name, now)?;
-            Ok::<_, AlarmError>(state.alarm_view(&taken, now))
-        })?;
+        let view = self.with_alarms(|state, now| state.accept(number, &name, now))?;
         self.written_soon().await;
         Ok(view)
     }
@@ -335,7 +328,7 @@ impl Ward {
         name: Option<&str>,
     ) -> Result<AlarmView, AlarmError> {
         let name = self.answers(number, by, name)?;
-        self.with_alarms(|state, now| state.watching.alarms.pass(number, &name, now).map(drop))?;
+        self.with_alarms(|state, now| state.pass(number, &name, now))?;
         self.written_soon().await;
         let now = self.now();
         let state = self.state();
@@ -390,15 +383,13 @@ impl Ward {
         if !reminders.are_valid() {
             return Err(AlarmError::Reminders);
         }
-        let (now, event) = (self.now().wall, Happening::AlarmReminders { reminders, by: by.clone() });
-        let recorded = event.clone();
-        let saved = self.store.write(move |ledger| {
-            ledger.save_alarm_reminders(&reminders)?;
-            ledger.note(&recorded, now)
-        });
-        saved.await.map_err(PeopleError::from)?;
-        self.state().watching.reminders = reminders;
-        self.publish(event);
+        let event = Happening::AlarmReminders { reminders, by: by.clone() };
+        self.save_setting(
+            event,
+            move |ledger| ledger.save_alarm_reminders(&reminders),
+            |watching| watching.reminders = reminders,
+        )
+        .await?;
         Ok(reminders)
     }
 
@@ -416,15 +407,27 @@ impl Ward {
         if !times.are_in_order() {
             return Err(AlarmError::Times);
         }
-        let (now, happening) = (self.now().wall, Happening::AlarmTimes { times, by: by.clone() });
-        let noted = happening.clone();
-        let kept = self.store.write(move |ledger| {
-            ledger.keep_alarm_times(&times)?;
-            ledger.note(&noted, now)
-        });
-        kept.await.map_err(PeopleError::from)?;
-        self.with_alarms(|state, _| state.watching.times = times);
-        self.publish(happening);
+        let event = Happening::AlarmTimes { times, by: by.clone() };
+        self.save_setting(
+            event,
+            move |ledger| ledger.keep_alarm_times(&times),
+            |watching| watching.times = times,
+        )
+        .await?;
         Ok(times)
+    }
+
+    /// Stores a setting with its journal entry, and then applies it.
+    async fn save_setting(
+        &self,
+        event: Happening,
+        save: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
+        apply: impl FnOnce(&mut Watching) + Send,
+    ) -> Result<(), PeopleError> {
+        let (now, recorded) = (self.now().wall, event.clone());
+        self.store.write(move |ledger| save(ledger).and_then(|()| ledger.note(&recorded, now))).await?;
+        self.with_alarms(|state, _| apply(&mut state.watching));
+        self.publish(event);
+        Ok(())
     }
 }

@@ -10,7 +10,7 @@ use std::{
 use protocol::{
     cadence::Cadence,
     id::{ClientId, DeviceId, PatientId},
-    reading::{Measurement, Reason},
+    reading::Reason,
     time::{Monotonic, Now, UnixMillis},
     vitals::{Code, KnownQuantity, Quantity, Sample},
 };
@@ -22,8 +22,6 @@ use super::{
 
 /// A sample that was taken so far ahead of this clock has no time that can be believed: some gateway's clock was wrong once.
 const AHEAD: Duration = Duration::from_secs(60);
-/// What is older than the newest ECG by more says nothing of that.
-const WITNESS: Duration = Duration::from_secs(10);
 /// Samples that are kept of a device: one, unless it measures some quantities less often than others.
 const KEPT: usize = 8;
 
@@ -79,18 +77,6 @@ impl Newest {
 pub(crate) struct Reading<'a> {
     pub(crate) from: &'a Newest,
     pub(crate) quantity: &'a Quantity,
-}
-
-/// What a patient's devices say of a heart, together.
-pub(crate) struct Heart {
-    /// An ECG has a rate.
-    pub(crate) beats: bool,
-    /// An ECG shows no beat.
-    pub(crate) has_no_beat: bool,
-    /// There is a pulse, or oxygen, which is measured in it.
-    pub(crate) has_pulse: bool,
-    /// The device whose ECG shows no beat, if it has no pulse itself and another one has.
-    pub(crate) silent: Option<DeviceId>,
 }
 
 /// What came for every patient since this start, by device, the newest first.
@@ -158,26 +144,6 @@ impl Beds {
         let kept = self.0.get_mut(patient).and_then(|devices| devices.get_mut(&device));
         for newest in kept.into_iter().flatten().filter(|newest| newest.is_current(now)) {
             newest.limit = cadence.age_limit();
-        }
-    }
-
-    /// What a patient's devices say of a heart now. What one measured earlier than another says nothing of that moment.
-    pub(crate) fn heart(&self, patient: &PatientId, now: Monotonic) -> Heart {
-        let newest =
-            || self.0.get(patient).into_iter().flat_map(BTreeMap::values).filter_map(|kept| kept.first());
-        let current = || newest().filter(|newest| newest.is_current(now));
-        let latest =
-            current().filter_map(|newest| newest.heart().map(|_| newest.age(now))).min().unwrap_or_default();
-        let witnesses = || current().filter(|newest| newest.age(now) <= latest.saturating_add(WITNESS));
-        let said = || witnesses().filter_map(Newest::heart);
-        let silent =
-            witnesses().find(|newest| newest.heart() == Some(Err(Reason::NO_BEAT)) && !newest.has_pulse());
-        let has_pulse = witnesses().any(Newest::has_pulse);
-        Heart {
-            beats: said().any(is_sign_of_life),
-            has_no_beat: said().any(|heart| heart == Err(Reason::NO_BEAT)),
-            has_pulse,
-            silent: silent.map(|newest| newest.device).filter(|_| has_pulse),
         }
     }
 
@@ -278,29 +244,10 @@ fn kinds(sample: &Sample) -> impl Iterator<Item = (&Code, &String)> {
     sample.quantities.iter().map(|quantity| (&quantity.code, &quantity.unit))
 }
 
-/// A monitor says with a 0 that it finds none.
-pub(super) fn is_sign_of_life(reading: Result<Measurement, Reason>) -> bool {
-    reading.is_ok_and(|measured| measured.value.mantissa > 0)
-}
-
 /// Has a current value; is current, worn; how old, where that still matters.
 type Rank = (bool, (bool, bool, Reverse<Duration>));
 
 impl Newest {
-    /// What the ECG says, if there is one.
-    fn heart(&self) -> Option<Result<Measurement, Reason>> {
-        let heart = self.sample.quantities.iter().find(|said| said.code == KnownQuantity::HEART_RATE.code)?;
-        Some(heart.reading)
-    }
-
-    /// Whether it measured what only a heart that beats gives.
-    fn has_pulse(&self) -> bool {
-        const SIGNS: [KnownQuantity; 3] =
-            [KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE, KnownQuantity::SPO2];
-        let mut measured = self.sample.quantities.iter().filter(|said| is_sign_of_life(said.reading));
-        measured.any(|said| SIGNS.iter().any(|sign| said.code == sign.code))
-    }
-
     /// Whether the device is on a body: it measures what only that has.
     pub(crate) fn is_worn(&self) -> bool {
         feels_body(&self.sample) == Some(true)
@@ -472,23 +419,6 @@ mod tests {
             (name, value, reading.from.is_current(now))
         };
         readings.iter().map(shown).collect()
-    }
-
-    #[test]
-    fn a_rate_of_0_is_no_witness_of_a_beating_heart() {
-        for rate in [0, 20] {
-            let (patient, mut live) = ("P1".parse().unwrap(), Beds::default());
-            live.update(
-                &patient,
-                DEVICE,
-                &with(0, &[("heart rate", Some(rate))]),
-                None,
-                Cadence::UNTOLD,
-                at(0),
-            );
-            let heart = live.heart(&patient, Monotonic(0));
-            assert_eq!([heart.beats, heart.has_pulse], [rate > 0; 2]);
-        }
     }
 
     #[test]

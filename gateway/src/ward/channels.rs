@@ -51,6 +51,8 @@ struct Health {
 #[derive(Debug, Clone)]
 pub(crate) struct Calling {
     pub(crate) alarm: AlarmView,
+    /// The related alarms that its text names, and that are answered with it.
+    pub(crate) included: Vec<u64>,
     /// With its number it is one alarm: a gateway that was restored gives numbers again.
     pub(crate) began: UnixMillis,
     /// Since when people are asked; it changes when they are asked anew.
@@ -182,12 +184,9 @@ impl Ward {
             let patient = alarm.patient.as_ref();
             let newest = patient.and_then(|patient| state.beds.newest(patient, now.mono));
             let (asked_since, passed) = alarm.call.so_far();
-            let mut view = state.alarm_view(alarm, now);
-            state
-                .set_of(alarm)
-                .for_each(|other| view.text.extend(["; ", state.alarm_view(other, now).plain_text()]));
             Calling {
-                alarm: view,
+                alarm: state.call_view(alarm, state.included_in(alarm), now),
+                included: state.included_in(alarm).map(|other| other.number).collect(),
                 began: alarm.stamp(),
                 asked_since,
                 passed: passed.clone(),

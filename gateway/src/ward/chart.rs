@@ -201,6 +201,19 @@ impl Chart {
         })
     }
 
+    /// The least score at `time`: `measured`, completed by what was known then of the signs that a wearable does not measure.
+    pub(super) fn score_at(&self, measured: Signs, scale: Scale, time: UnixMillis) -> Total {
+        let complete = |signs: Signs, part: Part| {
+            let known = self.known.get(&part).filter(|known| known.at.wall <= time || known.by.is_none());
+            signs.with(part, signs.get(part).or_else(|| known.map(|known| known.value)))
+        };
+        [Part::Oxygen, Part::Systolic, Part::Consciousness, Part::Temperature]
+            .into_iter()
+            .fold(measured, complete)
+            .score(scale)
+            .at_least()
+    }
+
     /// `measured`: what devices say now. Of that and what was observed the worse counts.
     pub(super) fn assess(&self, measured: &Signs, scale: Scale, now: Monotonic) -> Assessed {
         let measured = &self.counted(measured, scale, now);

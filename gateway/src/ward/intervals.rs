@@ -1,17 +1,22 @@
 //! The intervals that a wearable is sent. Firmware reports values beyond the default limits at once, but does not know
-//! a patient's own limits. Where those are narrower, the wearable is kept live and its stored settings wait.
+//! a patient's own limits or observations. Where those matter, the wearable is kept live and its stored settings wait.
 
 use protocol::{
     cadence::Settings,
     id::{DeviceId, PatientId},
     message::Instruction,
+    time::UnixMillis,
 };
 
 use super::{
     State, Ward,
     alarms::{Limits, Profile, Range, Sign},
+    news2::{Scale, Signs},
 };
 use crate::store::StoreError;
+
+/// Firmware sends at once from 4 NEWS2 points of its own. With this many from observations, fewer make the 5 that call.
+const HIDDEN_POINTS: u8 = 2;
 
 /// Whether a value can be beyond these limits while it is within the defaults of every profile.
 fn is_narrower_than_default(limits: &Limits) -> bool {
@@ -29,9 +34,14 @@ fn is_narrower_than_default(limits: &Limits) -> bool {
 }
 
 impl State {
-    /// Whether this patient's limits require live data from the wearable.
+    /// Whether this patient's limits or NEWS2 require live data from the wearable.
     pub(super) fn needs_live(&self, patient: &PatientId, device: DeviceId) -> bool {
-        self.people.get(patient).is_some_and(|person| is_narrower_than_default(&person.limits))
+        let observed = self
+            .charts
+            .get(patient)
+            .map(|chart| chart.score_at(Signs::default(), Scale::One, UnixMillis(u64::MAX)).points);
+        (observed >= Some(HIDDEN_POINTS)
+            || self.people.get(patient).is_some_and(|person| is_narrower_than_default(&person.limits)))
             && !self.only_sends(device)
     }
 

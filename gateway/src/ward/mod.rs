@@ -19,7 +19,7 @@
 //! - the store's housekeeping: `upkeep`
 //! - who reads what, and proofs of the journal for patients: `audit`
 //! - how everything stands: `picture`, from `beds`; in numbers: `census`
-//! - what needs somebody, and who takes it: `watching` and [`answering`], with [`alarms`], `heart` and `help`
+//! - what needs somebody, and who takes it: `watching` and [`answering`], with [`alarms`] and `help`
 //! - what people observe, and the score that comes of all: [`observing`], with [`news2`] and `chart`; what was kept, and withdrawing it: `charting`
 //! - what other limits would have changed: [`rehearsal`]; how often alarms call somebody: `shifts`; searching past alarms: `past`
 //! - who is in session: `roster`; what they still have to get: `delivery`; whose clock is wrong: `clocks`
@@ -52,7 +52,6 @@ mod ending;
 pub mod erasure;
 pub mod event;
 pub mod export;
-mod heart;
 mod help;
 pub(crate) mod hospital;
 mod intervals;

@@ -7,7 +7,7 @@ use jiff::{Timestamp, civil::Date, tz::TimeZone};
 use protocol::{
     id::PatientId,
     time::{Now, UnixMillis},
-    vitals::KnownQuantity,
+    vitals::{KnownQuantity, Quantity},
 };
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -155,29 +155,9 @@ impl State {
     pub(super) fn measured(&self, patient: &PatientId, now: Now) -> Signs {
         let is_monitored =
             self.people.get(patient).is_none_or(|person| person.on_standby(now.wall).is_none());
-        let value = |known| {
-            let quantity = self.beds.current(patient, known, now.mono).filter(|_| is_monitored)?.quantity;
-            let is_possible = quantity.is_plausible() || Sign::measured(quantity).is_some();
-            Some(quantity.reading.ok().filter(|_| is_possible)?.value.to_f64())
-        };
-        // Only a person can say "air": a device does not know of a tube in the nose.
-        let has_oxygen = value(KnownQuantity::FIO2).is_some_and(|percent| percent >= ENRICHED);
-        let mut signs = Signs::default().with(Part::Oxygen, has_oxygen.then_some(1));
-        for (part, known) in [
-            (Part::Respiration, KnownQuantity::RESPIRATION),
-            (Part::SpO2, KnownQuantity::SPO2),
-            (Part::Systolic, KnownQuantity::SYSTOLIC),
-            (Part::Pulse, KnownQuantity::PULSE_RATE),
-            (Part::Pulse, KnownQuantity::HEART_RATE),
-        ] {
-            let cuff = (part == Part::Systolic).then(|| self.cuff_pressure(patient, now.wall)).flatten();
-            if let Some(value) = cuff.map(Level::to_f64).or_else(|| value(known)) {
-                // What would be a slip of the finger is, from a monitor, as bad as it can be.
-                let (least, most) = part.range();
-                signs.set(part, value.clamp(least.into(), most.into())).ok();
-            }
-        }
-        signs
+        let current =
+            |known| Some(self.beds.current(patient, known, now.mono).filter(|_| is_monitored)?.quantity);
+        scored_signs(current, self.cuff_pressure(patient, now.wall))
     }
 
     pub(super) fn assess(&self, patient: &PatientId, now: Now) -> Assessed {
@@ -249,6 +229,36 @@ impl State {
         };
         if self.is_child(patient, now) { view.without_score() } else { view }
     }
+}
+
+/// The signs that NEWS2 takes from measured quantities and from a cuff's systolic pressure.
+pub(super) fn scored_signs<'a>(
+    quantity: impl Fn(KnownQuantity) -> Option<&'a Quantity>,
+    cuff: Option<Level>,
+) -> Signs {
+    let value = |known| {
+        let quantity = quantity(known)?;
+        let is_possible = quantity.is_plausible() || Sign::measured(quantity).is_some();
+        Some(quantity.reading.ok().filter(|_| is_possible)?.value.to_f64())
+    };
+    // Only a person can say "air": a device does not know of a tube in the nose.
+    let has_oxygen = value(KnownQuantity::FIO2).is_some_and(|percent| percent >= ENRICHED);
+    let mut signs = Signs::default().with(Part::Oxygen, has_oxygen.then_some(1));
+    for (part, known) in [
+        (Part::Respiration, KnownQuantity::RESPIRATION),
+        (Part::SpO2, KnownQuantity::SPO2),
+        (Part::Systolic, KnownQuantity::SYSTOLIC),
+        (Part::Pulse, KnownQuantity::PULSE_RATE),
+        (Part::Pulse, KnownQuantity::HEART_RATE),
+    ] {
+        let cuff = cuff.filter(|_| part == Part::Systolic);
+        if let Some(value) = cuff.map(Level::to_f64).or_else(|| value(known)) {
+            // What would be a slip of the finger is, from a monitor, as bad as it can be.
+            let (least, most) = part.range();
+            signs.set(part, value.clamp(least.into(), most.into())).ok();
+        }
+    }
+    signs
 }
 
 /// How urgent a score is; absent: it is no alarm.

@@ -5,7 +5,7 @@ mod administration;
 mod missing;
 mod monitoring;
 mod observed;
-mod sets;
+mod related;
 mod spot;
 
 use std::{
@@ -24,11 +24,10 @@ use self::monitoring::Monitoring;
 use super::{
     State, Ward,
     alarms::{
-        Alarm, Alarms, Change, Condition, Finding, Heard, Moment, Priority, Reminders, Side, Step, Times,
-        Watch, is_replayed,
+        Alarm, Alarms, Change, Condition, Finding, Heard, Moment, Priority, Reminders, Step, Times, Watch,
+        is_replayed,
     },
     ecg::Recordings,
-    heart::{self, Stopped},
     help::Answered,
     picture::{AT_ONCE, Paired},
 };
@@ -77,8 +76,6 @@ pub(super) struct Watching {
     pub(super) watches: BTreeMap<PatientId, Watch>,
     /// The same for the backlog that a reassigned device still holds of an earlier wearer.
     former: BTreeMap<DeviceId, (PatientId, Watch)>,
-    /// Whose heart does not beat.
-    pub(super) stopped: BTreeMap<PatientId, Stopped>,
     pub(super) worn: BTreeMap<PatientId, Vec<Worn>>,
     /// Whether the disk has said who wore what at the start.
     knows_worn: bool,
@@ -126,7 +123,12 @@ impl State {
         if self.was_on_standby(patient, taken.unwrap_or(now.wall), now.wall) {
             return;
         }
-        let limit = self.device(device, now.mono).cadence().age_limit();
+        // During a standby, samples from before it are late data.
+        let limit = if self.was_on_standby(patient, now.wall, now.wall) {
+            Duration::ZERO
+        } else {
+            self.device(device, now.mono).cadence().age_limit()
+        };
         if !self.watching.monitoring.contains_key(patient) {
             self.watching.change_monitoring(patient);
         }
@@ -143,7 +145,8 @@ impl State {
         let Some((watch, monitoring)) = watches.get_mut(patient).zip(monitoring.get_mut(patient)) else {
             return;
         };
-        let at = alarms.hear(watch, &Heard { patient, device, sample, taken, limit }, now);
+        let heard = Heard { patient, device, sample, taken, limit };
+        let at = alarms.hear(watch, &heard, now);
         let Some(taken) = taken else { return };
         if monitoring.spots.add(device, self.brokered.contains(&device), sample, taken, watch) {
             unsaved.insert(patient.clone());
@@ -154,14 +157,7 @@ impl State {
                 None => drop(felt.insert(patient.clone(), at)),
             }
         }
-        if heart::are_about_heart(self, patient, std::slice::from_ref(sample))
-            && !self.was_on_standby(patient, now.wall, now.wall)
-        {
-            if heart::hear_heart(self, patient, sample, now) {
-                self.watching.alarms.find(Some(patient), Condition::NoHeartbeat, None, now);
-            }
-            self.judge_heart(patient, now);
-        }
+        self.score_sample(&heard, taken, now);
     }
 
     /// Evaluates, as late data, a sample of a patient who no longer wears the device.
@@ -178,15 +174,6 @@ impl State {
             known.unwrap_or_else(|| (patient.clone(), Watch::new(person.limits.clone())));
         alarms.hear(&mut watch, &Heard { patient, device, sample, taken, limit: Duration::ZERO }, now);
         former.insert(device, (wearer, watch));
-    }
-
-    /// Whether a heart has stood still for long enough.
-    fn judge_heart(&mut self, patient: &PatientId, now: Now) {
-        let stopped = self.watching.stopped.get(patient).filter(|stopped| stopped.is_sure(now.mono));
-        if let Some(since) = stopped.map(|stopped| stopped.lasts(now.mono)) {
-            let found = Finding { since: Some(since), ..Finding::of(Priority::High) };
-            self.watching.alarms.find(Some(patient), Condition::NoHeartbeat, Some(found), now);
-        }
     }
 
     /// Somebody answers for fewer patients than before, or for none.
@@ -425,38 +412,24 @@ impl Ward {
             if alarm.condition.is_of_body() {
                 state.watching.felt.insert(patient.clone(), now.mono);
             }
-            let (sign, side) = match alarm.condition {
-                Condition::NoHeartbeat => {
-                    state.watching.stopped.insert(patient.clone(), Stopped::noticed(alarm.began));
-                    continue;
-                }
+            match alarm.condition {
                 Condition::Help => {
                     state.watching.called.insert(patient.clone(), alarm.began);
                     let taken = Answered::of(alarm, now);
                     state.watching.answered.extend(taken.map(|taken| (patient.clone(), taken)));
-                    continue;
                 }
-                Condition::SignedOut => {
-                    state.away.insert(patient.clone());
-                    continue;
+                Condition::SignedOut => drop(state.away.insert(patient.clone())),
+                Condition::ComputerLost => drop(state.watching.cut_off.insert(patient.clone())),
+                Condition::Score => state.resume_score(patient, alarm.value),
+                condition if condition.is_of_body() => {
+                    let limits =
+                        state.people.get(patient).map(|person| person.limits.clone()).unwrap_or_default();
+                    let watch =
+                        state.watching.watches.entry(patient.clone()).or_insert_with(|| Watch::new(limits));
+                    watch.restore(alarm, now.mono);
                 }
-                Condition::ComputerLost => {
-                    state.watching.cut_off.insert(patient.clone());
-                    continue;
-                }
-                Condition::Score => {
-                    state.resume_score(patient, alarm.value);
-                    continue;
-                }
-                Condition::TooLow(sign) => (sign, Side::Low),
-                Condition::TooHigh(sign) => (sign, Side::High),
-                _ => continue,
-            };
-            let limits = state.people.get(patient).map(|person| person.limits.clone()).unwrap_or_default();
-            let Alarm { priority, value, limit, device, .. } = *alarm;
-            let found = Finding { value, limit, device, ..Finding::of(priority) };
-            let watch = state.watching.watches.entry(patient.clone()).or_insert_with(|| Watch::new(limits));
-            watch.resume(sign, side, found, now.mono);
+                _ => {}
+            }
         }
         state.watching.alarms = resumed;
         Ok(())

@@ -125,15 +125,16 @@ impl Entry {
     fn note(&self, call: &Calling, reader: &Reader) -> (Note, String) {
         let (owner, name) = (call.alarm.owner.as_deref(), reader.name.as_str());
         let mut note = Note { thread: Some(self.id.clone()), ..words::alarm(call, self.simulated, reader) };
+        let included: String = call.included.iter().map(json_of).collect();
         if !reader.has_buttons() {
-            return (note, json_of(&owner));
+            return (note, json_of(&owner) + &included);
         }
         let button =
             |label, what| (label, format!("{what}:{}:{}:{}", self.alarm.0, self.alarm.1, self.ticket));
         note.buttons.extend(owner.is_none().then(|| button("I take it", TAKE)));
         note.buttons.extend(may_pass(call, name).then(|| button("Pass on", PASS)));
         let shows = json_of(&(&call.alarm.call, call.alarm.state, call.alarm.priority, &note.buttons));
-        (note, shows)
+        (note, shows + &included)
     }
 }
 
@@ -259,7 +260,9 @@ impl Told {
             at += 1;
             let Some((message, shown)) = &entry.sent else { continue };
             let is_again =
-                self.entries.iter().skip(at).any(|later| later.alarm == entry.alarm && later.sent.is_some());
+                self.entries.iter().skip(at).any(|later| later.alarm == entry.alarm && later.sent.is_some())
+                    || entry.call(calls).is_none()
+                        && calls.iter().any(|call| call.included.contains(&entry.alarm.0));
             let (note, what) = match entry.call(calls).filter(|_| !is_again) {
                 Some(call) => match entry.note(call, reader) {
                     (_, shows) if shows == *shown => continue,

@@ -27,6 +27,7 @@ An alarm that asks you comes with two buttons. Not a medical device.";
 /// What `/bed` shows: nothing that a device says of itself.
 const SIGNS: &[KnownQuantity] = &[
     KnownQuantity::HEART_RATE,
+    KnownQuantity::RHYTHM,
     KnownQuantity::PULSE_RATE,
     KnownQuantity::SPO2,
     KnownQuantity::RESPIRATION,

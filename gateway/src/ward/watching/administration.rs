@@ -6,7 +6,7 @@ use protocol::{
     time::Now,
 };
 
-use super::Watching;
+use super::{Monitoring, Watching};
 use crate::{
     api::By,
     happening::Happening,
@@ -33,6 +33,7 @@ impl State {
         if let Some(person) = self.people.get(patient).filter(|person| person.on_standby(now.wall).is_none())
         {
             let Watching { watches, alarms, .. } = &mut self.watching;
+            watches.get(patient).into_iter().for_each(|watch| alarms.update_rhythms(patient, watch, now));
             for sign in Sign::ALL {
                 if person.limits.rule(sign).is_none() {
                     alarms.find(Some(patient), Condition::SignLost(sign), None, now);
@@ -107,15 +108,13 @@ impl State {
         now: Now,
     ) {
         self.administer(patient, Latch::DeviceRemoved, by, now, |state| {
-            if !state.beds.heart(patient, now.mono).has_no_beat
-                && state.watching.stopped.remove(patient).is_some()
-            {
-                state.watching.alarms.find(Some(patient), Condition::NoHeartbeat, None, now);
-            }
             let is_last = state.worn_by(patient).iter().all(|worn| worn.device == device);
             let Watching { worn, watches, changed, alarms, monitoring, unsaved, .. } = &mut state.watching;
             worn.get_mut(patient).into_iter().for_each(|worn| worn.retain(|worn| worn.device != device));
-            watches.get_mut(patient).into_iter().for_each(|watch| watch.forget(device));
+            watches
+                .get_mut(patient)
+                .into_iter()
+                .for_each(|watch| alarms.remove_device(patient, watch, device, now));
             changed.insert(patient.clone(), now.mono);
             // Which of several devices was right is unknown.
             for condition in [Condition::DevicesDisagree, Condition::NoPulse] {
@@ -138,8 +137,7 @@ impl State {
 
     /// Drops what devices have reported about a patient.
     fn forget(&mut self, patient: &PatientId) {
-        let Watching { stopped, watches, felt, gaps, .. } = &mut self.watching;
-        stopped.remove(patient);
+        let Watching { watches, felt, gaps, .. } = &mut self.watching;
         watches.remove(patient);
         felt.remove(patient);
         gaps.remove(patient);
@@ -177,9 +175,15 @@ impl Ward {
                         .into_iter()
                         .for_each(|watch| watch.supersede(sign, now.mono));
                     watching.alarms.find(Some(patient), Condition::SignLost(sign), None, now);
+                    if sign == Sign::HeartRate {
+                        watching.alarms.find(Some(patient), Condition::CannotAnalyse, None, now);
+                    }
                 });
-                let coverage = &mut state.watching.change_monitoring(patient).coverage;
+                let Monitoring { coverage, spots, .. } = state.watching.change_monitoring(patient);
                 coverage.stop(sign);
+                if !coverage.expects_any() {
+                    spots.mark_as_spot(|device| state.brokered.contains(device));
+                }
                 coverage.stopped().collect()
             });
         }

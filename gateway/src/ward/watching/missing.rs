@@ -220,18 +220,11 @@ impl State {
         let sensor = |said: Option<(Option<Reason>, DeviceId)>, wanted: Reason| {
             said.filter(|(reason, _)| *reason == Some(wanted)).map(|(_, device)| of_device(device))
         };
-        let has_stopped = self.watching.stopped.contains_key(patient);
-        let heart = self.beds.heart(patient, now);
-        let silent = heart.silent.filter(|_| !has_stopped);
+        let watch = self.watching.watches.get(patient);
+        let has_stopped = watch.is_some_and(|watch| watch.is_in_arrest(now));
+        let silent = watch.and_then(|watch| watch.contradicted_device(now)).filter(|_| !has_stopped);
         let loose = sensor(ecg, Reason::NO_BEAT).filter(|_| !has_stopped && silent.is_none());
-        // Without an ECG that sees something there is no other witness: this matters more than its electrode.
-        let no_pulse = sensor(oxygen, Reason::LOW_PERFUSION).filter(|_| !heart.beats && !heart.has_no_beat);
         let medium = |found: Finding| Finding { priority: Priority::Medium, ..found };
-        // What was so when a device was last heard is neither over nor sure.
-        if oxygen.is_some() || no_pulse.is_some() {
-            let priority = if heart.has_pulse || has_stopped { Priority::Medium } else { Priority::High };
-            found.push((Condition::NoPulse, no_pulse.map(|found| Finding { priority, ..found })));
-        }
         if without.is_none() {
             found.push((Condition::DevicesDisagree, silent.map(of_device).map(medium)));
         }
@@ -297,7 +290,6 @@ impl State {
         let is_explained = without.is_some() || no_data.flatten().is_some() || has_stopped;
         self.look_at_signs(patient, is_explained, time, &mut found);
         self.look_at_score(patient, time);
-        self.judge_heart(patient, time);
         // Of most there is nothing to tell.
         if found.iter().all(|(_, found)| found.is_none()) && !self.watching.alarms.concern(patient) {
             return;

@@ -15,7 +15,7 @@ use crate::{
     store::StoreError,
     ward::{
         State, Ward,
-        alarms::{Condition, Coverage, Finding, Priority, Sign},
+        alarms::{Condition, Coverage, Finding, Sign},
         view::{MonitoringView, OwnLimit},
     },
 };
@@ -111,25 +111,15 @@ impl State {
         if is_paused {
             return coverage.pause();
         }
-        let (has_alarms, mut covered_until) = (alarms.concern(patient), None::<UnixMillis>);
-        for sign in Sign::ALL {
-            let condition = Condition::SignLost(sign);
+        let has_alarms = alarms.concern(patient);
+        for condition in Sign::ALL.map(Condition::SignLost).into_iter().chain([Condition::CannotAnalyse]) {
             let open = has_alarms.then(|| alarms.get(Some(patient), condition)).flatten();
             let open_for =
                 open.filter(|alarm| alarm.is_ongoing()).map(|alarm| alarm.onset().elapsed(now.mono));
-            let mut lost = coverage.sign(sign, watch, open_for, times, now.mono);
-            // One sensor often gives several signs. The first makes the call, unless it was accepted before this one was lost.
-            if let Some(lost) = lost.as_mut().filter(|lost| lost.priority > Priority::Low) {
-                if covered_until.is_some_and(|until| Some(now.wall.since(until)) <= lost.since) {
-                    lost.priority = Priority::Low;
-                } else {
-                    covered_until = Some(
-                        open.filter(|alarm| alarm.is_called())
-                            .and_then(|alarm| alarm.call.accepted())
-                            .unwrap_or(now.wall),
-                    );
-                }
-            }
+            let lost = match condition {
+                Condition::SignLost(sign) => coverage.sign(sign, watch, open_for, times, now.mono),
+                _ => coverage.analysis(watch, open_for, times, now.mono),
+            };
             if open.is_some() || lost.is_some() {
                 found.push((condition, lost));
             }

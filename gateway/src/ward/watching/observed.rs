@@ -1,4 +1,4 @@
-//! Alarms from the early warning score and from typed observations. One set of observations makes one call.
+//! Alarms from the early warning score and from typed observations.
 
 use protocol::{
     id::PatientId,
@@ -7,9 +7,9 @@ use protocol::{
 
 use crate::ward::{
     State,
-    alarms::{Alarm, Condition, Finding, Level, Priority, Sign},
+    alarms::{Condition, Finding, Heard, Level, Priority, Sign},
     news2::{Consciousness, Part},
-    observing::priority,
+    observing::{priority, scored_signs},
 };
 
 impl State {
@@ -37,30 +37,23 @@ impl State {
         self.watching.alarms.find(Some(patient), Condition::Score, score, now);
         self.watching.alarms.find(Some(patient), Condition::ObservationDue, due, now);
 
-        let conditions =
-            [Condition::Consciousness].into_iter().chain(Sign::ALL.map(Condition::Observed)).enumerate();
-        let abnormal: Vec<_> = conditions
-            .clone()
-            .filter_map(|(place, condition)| {
-                Some((place, condition, self.abnormal(patient, condition, now)?))
-            })
-            .collect();
-        for (place, condition) in conditions {
-            let found = abnormal.iter().find(|(of, ..)| *of == place).map(|&(.., (taken, found))| {
-                // An alarm that was accepted before this set cannot make its call.
-                let alarm = |condition| self.watching.alarms.get(Some(patient), condition);
-                let calls = |alarm: &Alarm| alarm.call.accepted().is_none_or(|accepted| accepted >= taken);
-                let is_outranked = abnormal.iter().any(|&(other_place, other, (at, worse))| {
-                    at == taken
-                        && (worse.priority, place) > (found.priority, other_place)
-                        && alarm(other).is_none_or(calls)
-                });
-                let score_calls = score.zip(alarm(Condition::Score)).is_some_and(|(score, alarm)| {
-                    score.priority.min(alarm.priority) >= found.priority && calls(alarm)
-                });
-                if is_outranked || score_calls { Finding { priority: Priority::Low, ..found } } else { found }
-            });
+        for condition in [Condition::Consciousness].into_iter().chain(Sign::ALL.map(Condition::Observed)) {
+            let found = self.abnormal(patient, condition, now);
             self.watching.alarms.find(Some(patient), condition, found, now);
+        }
+    }
+
+    /// Scores a sample with the observations that were known when it was taken, so that late data can raise the score's alarm.
+    pub(super) fn score_sample(&mut self, heard: &Heard<'_>, taken: UnixMillis, now: Now) {
+        let Some(chart) = self.charts.get(heard.patient) else { return };
+        let signs = scored_signs(
+            |known| heard.sample.quantities.iter().find(|quantity| quantity.code == known.code),
+            None,
+        );
+        let score = chart.score_at(signs, self.scale(heard.patient), taken);
+        let priority = priority(score).filter(|_| !self.is_child(heard.patient, now));
+        if let Some(watch) = self.watching.watches.get_mut(heard.patient) {
+            self.watching.alarms.hear_score(watch, heard, Level::of(score.points.into()), priority, now);
         }
     }
 
@@ -87,9 +80,9 @@ impl State {
         }
     }
 
-    /// The last typed value of a condition with its time, if it is abnormal. It expires when the next observation is due, unless
+    /// The last typed value of a condition, if it is abnormal. It expires when the next observation is due, unless
     /// its alarm is still unanswered.
-    fn abnormal(&self, patient: &PatientId, condition: Condition, now: Now) -> Option<(UnixMillis, Finding)> {
+    fn abnormal(&self, patient: &PatientId, condition: Condition, now: Now) -> Option<Finding> {
         let chart = self.charts.get(patient)?;
         let (known, found) = if let Some(sign) = condition.sign() {
             let known = chart.found.get(&sign)?;
@@ -119,6 +112,6 @@ impl State {
         };
         let alarm = self.watching.alarms.get(Some(patient), condition);
         let is_unanswered = alarm.is_some_and(|alarm| alarm.is_called() && alarm.call.owner().is_none());
-        (is_unanswered || !known.is_due(now.mono)).then_some((known.at.wall, found))
+        (is_unanswered || !known.is_due(now.mono)).then_some(found)
     }
 }

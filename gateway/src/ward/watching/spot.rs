@@ -104,6 +104,11 @@ impl Spots {
         self.devices.contains(&(device, true))
     }
 
+    /// Treats these devices as spot devices until they send a series again.
+    pub(super) fn mark_as_spot(&mut self, applies: impl Fn(&DeviceId) -> bool) {
+        self.devices.iter_mut().for_each(|(device, is_spot)| *is_spot |= applies(device));
+    }
+
     pub(super) fn remove(&mut self, device: DeviceId) {
         self.newest.retain(|_, spot| spot.device != device);
         self.devices.retain(|(known, _)| *known != device);

@@ -21,6 +21,7 @@ fn call(number: u64, priority: &str, with: &Value) -> Calling {
         "since": "", "for_ms": 0, "owner": with["by"], "call": with, "text": "CALLS FOR HELP",
     });
     Calling {
+        included: Vec::new(),
         alarm: serde_json::from_value(alarm).unwrap(),
         began: UnixMillis(u64::MAX),
         asked_since: UnixMillis(1),
@@ -325,4 +326,14 @@ async fn an_unaccepted_alarm_keeps_ringing_under_any_rota_and_quiet_hours() {
             clinic.wait(30).await;
         }
     }
+}
+
+#[test]
+fn alarm_that_joins_another_call_updates_it_and_is_not_reported_as_over() {
+    let (mut told, ann) = (Told::default(), ann(false));
+    let [first, second] = [1, 2].map(|number| call(number, "high", &with("asked")));
+    assert_eq!(sent(&mut told, &[first.clone(), second], &ann, false).len(), 2);
+    let notes = sent(&mut told, &[Calling { included: vec![2], ..first }], &ann, false);
+    let [update] = &notes[..] else { panic!("{notes:?}") };
+    assert!(update.replaces.is_some() && update.title.starts_with("!!!"), "{update:?}");
 }

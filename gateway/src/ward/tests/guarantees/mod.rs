@@ -3,6 +3,7 @@
 
 mod properties;
 mod regressions;
+mod rhythms;
 mod settings;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -175,7 +176,7 @@ impl Scene {
 
     /// This nurse accepts all calls.
     fn accept(&self, name: &str) {
-        for call in self.calls() {
+        while let Some(call) = self.calls().first() {
             let number = call["alarm"].as_u64().unwrap();
             self.ward.with_alarms(|state, now| state.accept(number, name, now)).unwrap();
         }

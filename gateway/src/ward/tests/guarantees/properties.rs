@@ -8,34 +8,34 @@ use serde_json::json;
 
 use super::*;
 
-struct Dice(ChaCha8Rng);
+pub(super) struct Dice(ChaCha8Rng);
 
 impl Dice {
-    fn seconds(&mut self, range: RangeInclusive<u64>) -> u64 {
+    pub(super) fn seconds(&mut self, range: RangeInclusive<u64>) -> u64 {
         range.start() + self.0.next_u64() % (range.end() - range.start() + 1)
     }
 
     /// Between two values, in either order.
-    fn between(&mut self, a: i32, b: i32) -> i32 {
+    pub(super) fn between(&mut self, a: i32, b: i32) -> i32 {
         a.min(b) + i32::try_from(self.0.next_u32() % (a.abs_diff(b) + 1)).unwrap()
     }
 
-    fn flip(&mut self) -> bool {
+    pub(super) fn flip(&mut self) -> bool {
         self.between(0, 1) == 1
     }
 
-    fn pick<T: Clone>(&mut self, all: &[T]) -> T {
+    pub(super) fn pick<T: Clone>(&mut self, all: &[T]) -> T {
         all[self.0.next_u32() as usize % all.len()].clone()
     }
 
-    async fn maybe_restart(&mut self, scene: &mut Scene) {
+    pub(super) async fn maybe_restart(&mut self, scene: &mut Scene) {
         if self.flip() {
             scene.restart().await;
         }
     }
 }
 
-fn seeds() -> impl Iterator<Item = Dice> {
+pub(super) fn seeds() -> impl Iterator<Item = Dice> {
     let setting = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let all = setting("VITALWARD_SEED")
         .map_or_else(|| 0..setting("VITALWARD_SIM_RUNS").unwrap_or(24), |seed| seed..seed + 1);

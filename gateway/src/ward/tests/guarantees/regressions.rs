@@ -326,6 +326,8 @@ async fn one_call_names_and_accepts_a_whole_set() {
         assert_eq!(scene.call()["priority"], "high");
         let [phoned] = &scene.ward.calls().unwrap()[..] else { panic!("{:?}", scene.alarms()) };
         assert!(phoned.alarm.text.contains("HR 160") && phoned.alarm.text.contains("SpO2 70"), "{phoned:?}");
+        let low_oxygen = scene.alarms().into_iter().find(|alarm| alarm["sign"] == "SpO2").unwrap();
+        assert_eq!(low_oxygen["priority"], "high");
         scene.accept("A");
         scene.run(10, &[]);
         scene.assert_quiet();
@@ -343,4 +345,49 @@ async fn arrest_that_ends_just_before_the_reconnect_stays_urgent() {
         scene.run(30, &normal());
         assert_eq!(scene.call()["priority"], "high");
     }
+}
+
+#[tokio::test]
+async fn worse_reading_calls_without_cancelling_the_earlier_call() {
+    let mut scene = Scene::silent().await;
+    scene.ward.state().brokered.insert(BODY);
+    for (reading, wait) in [(TEMP.measured(40, 0), 10), (SPO2.measured(70, 0), 5)] {
+        scene.send(0, &[reading]);
+        scene.run(wait, &[]);
+    }
+    assert_eq!(scene.ward.calls().unwrap().len(), 2);
+    let accepted = scene.ward.take_alarm(2, &by(), Some("A")).await.unwrap();
+    assert!(accepted.text.ends_with("; TEMP 40 > 38.5"), "{accepted:?}");
+    scene.assert_quiet();
+    scene.ward.pass_alarm(2, &by(), Some("A")).await.unwrap();
+    assert!(scene.alarms().iter().all(|alarm| alarm["owner"].is_null()));
+}
+
+#[tokio::test]
+async fn high_score_during_an_outage_is_reported_late() {
+    for (seconds, expected) in [(200, None), (320, Some(9.0))] {
+        let mut scene = Scene::new().await;
+        scene.observe(json!({"oxygen": true})).await;
+        assert!(scene.ward.state().needs_live(&id("P001"), BODY));
+        scene.disconnect();
+        scene.run(seconds, &[HR.measured(115, 0), SPO2.measured(93, 0), RESP.measured(25, 0)]);
+        scene.run(60, &normal());
+        scene.reconnect(true);
+        let score =
+            scene.calls().into_iter().find(|call| call["condition"] == "news2" && call["latch"] == "late");
+        assert_eq!(score.and_then(|call| call["worst"].as_f64()), expected);
+    }
+}
+
+#[tokio::test]
+async fn oximeter_that_sent_a_series_is_a_spot_device_again_once_unmonitored() {
+    let mut scene = Scene::silent().await;
+    scene.ward.state().brokered.insert(BODY);
+    scene.run(5, &[SPO2.measured(97, 0)]);
+    scene.run(150, &[]);
+    assert_eq!(scene.call()["condition"], "no_data");
+    scene.ward.unmonitor(&id("P001"), crate::ward::alarms::Sign::SpO2, &by()).await.unwrap();
+    scene.run(1, &[SPO2.measured(97, 0)]);
+    scene.run(300, &[]);
+    assert!(scene.alarms().is_empty(), "{:?}", scene.alarms());
 }

@@ -1,0 +1,242 @@
+//! Asystole and "no pulse" in live data, from all of a patient's devices together. An ECG without beats counts as asystole
+//! unless a pulse contradicts it.
+
+use std::time::Duration;
+
+use protocol::{
+    id::{DeviceId, PatientId},
+    reading::Reason,
+    rhythm::Rhythm,
+    time::{Monotonic, Now},
+    vitals::{KnownQuantity, Sample},
+};
+
+use super::{Alarms, Condition, Finding, Moment, Priority, Watch, track::At};
+
+/// A device reports "no beat" after this long without one.
+pub(crate) const NO_BEAT_AFTER: Duration = Duration::from_secs(4);
+/// The time without a beat that raises the alarm. In recordings, slipping electrodes give "no beat" for up to 3 s.
+pub(crate) const ASYSTOLE_AFTER: Duration = Duration::from_secs(7);
+/// The heart must beat for this long before the alarm ends.
+const RECOVERY: Duration = Duration::from_secs(10);
+/// A report that is this much older than the newest ECG cannot contradict it.
+const SIMULTANEOUS: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ecg {
+    Beats,
+    NoBeat,
+    /// The device has seen a beat, and has no rate yet.
+    Settling,
+    Fibrillation,
+    Unusable,
+}
+
+/// What one sample says about the heart.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Report {
+    pub(crate) ecg: Option<Ecg>,
+    pub(crate) rhythm: Option<Result<Rhythm, Reason>>,
+    pub(crate) oximeter: Option<Result<bool, Reason>>,
+    /// It has a heart rate, a pulse rate or an SpO2.
+    pub(crate) has_pulse: bool,
+}
+
+impl Report {
+    pub(crate) fn of(sample: &Sample) -> Self {
+        // A monitor reports "none found" as 0.
+        let is_positive = |known: &KnownQuantity| {
+            let quantity = sample.quantities.iter().find(|quantity| quantity.code == known.code)?;
+            Some(quantity.reading.map(|measured| measured.value.mantissa > 0))
+        };
+        let (rhythm, oximeter) = (Rhythm::of(&sample.quantities), is_positive(&KnownQuantity::SPO2));
+        let (ecg, has_pulse) = match (rhythm, is_positive(&KnownQuantity::HEART_RATE)) {
+            // The device has checked the pulse wave itself, and averaged values lag behind it.
+            (Some(Ok(Rhythm::ASYSTOLE)), _) => (Some(Ecg::NoBeat), false),
+            (Some(Ok(Rhythm::VENTRICULAR_FIBRILLATION)), _) => (Some(Ecg::Fibrillation), false),
+            (_, Some(Ok(true))) => (Some(Ecg::Beats), true),
+            (_, rate) => (
+                rate.map(|rate| match rate {
+                    Err(Reason::NO_BEAT) => Ecg::NoBeat,
+                    Err(Reason::SETTLING) => Ecg::Settling,
+                    _ => Ecg::Unusable,
+                }),
+                [oximeter, is_positive(&KnownQuantity::PULSE_RATE)].contains(&Some(Ok(true))),
+            ),
+        };
+        Self { ecg, rhythm, oximeter, has_pulse }
+    }
+
+    pub(crate) fn confirms_asystole(self) -> bool {
+        self.rhythm == Some(Ok(Rhythm::ASYSTOLE))
+    }
+
+    /// Whether it shows asystole, and whether it shows "no pulse"; `None` if it cannot tell.
+    pub(crate) const fn arrests(self) -> [Option<bool>; 2] {
+        match (self.ecg, self.oximeter) {
+            _ if self.has_pulse => [Some(false); 2],
+            (Some(Ecg::NoBeat), _) => [Some(true), None],
+            (Some(Ecg::Settling | Ecg::Fibrillation), _) => [Some(false), None],
+            (_, Some(Err(Reason::LOW_PERFUSION))) => [None, Some(true)],
+            _ => [None; 2],
+        }
+    }
+}
+
+/// A period without beats.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Asystole {
+    noticed: Moment,
+    /// The last beat, as far as samples show it. A backlog can move it.
+    since: Option<Moment>,
+    /// When beats were first seen again.
+    recovering: Option<Monotonic>,
+}
+
+impl Asystole {
+    pub(crate) const fn noticed(noticed: Moment) -> Self {
+        Self { noticed, since: None, recovering: None }
+    }
+
+    fn duration(&self, now: Monotonic) -> Duration {
+        self.since.map_or(Duration::ZERO, |since| since.elapsed(now)).max(self.noticed.elapsed(now))
+    }
+
+    /// Moves the onset by a report of this age. A backlog arrives oldest first.
+    fn date(&mut self, report: Report, age: Duration, now: Now) {
+        let lead = if report.confirms_asystole() { ASYSTOLE_AFTER } else { NO_BEAT_AFTER };
+        let earlier = self.since.filter(|since| since.elapsed(now.mono) >= age + lead);
+        self.since = (!matches!(report.ecg, Some(Ecg::Beats | Ecg::Fibrillation)))
+            .then(|| earlier.unwrap_or_else(|| Moment::ago(now, age + lead)));
+    }
+}
+
+impl Watch {
+    /// The current reports that were taken at about the time of the newest ECG, or later.
+    fn reports(&self, now: Monotonic) -> impl Iterator<Item = (DeviceId, Report)> {
+        let current = self.devices.iter().filter_map(move |(id, worn)| {
+            worn.report.filter(|(at, _)| At::from(now).since(*at) <= worn.limit).map(|report| (*id, report))
+        });
+        let newest = current.clone().filter_map(|(_, (at, report))| report.ecg.map(|_| at)).max();
+        let newest = newest.unwrap_or_else(|| now.into());
+        current
+            .filter(move |(_, (at, _))| newest.since(*at) <= SIMULTANEOUS)
+            .map(|(id, (_, report))| (id, report))
+    }
+
+    fn shows(&self, ecg: Ecg, now: Monotonic) -> bool {
+        self.reports(now).any(|(_, report)| report.ecg == Some(ecg))
+    }
+
+    fn has_pulse(&self, now: Monotonic) -> bool {
+        self.reports(now).any(|(_, report)| report.has_pulse)
+    }
+
+    /// For how long the heart has not been beating.
+    #[must_use]
+    pub fn asystole(&self, now: Monotonic) -> Option<Duration> {
+        self.asystole.map(|asystole| asystole.duration(now))
+    }
+
+    /// Whether the heart beats again after asystole, but not yet for long enough.
+    #[must_use]
+    pub fn is_recovering(&self, now: Monotonic) -> bool {
+        self.asystole.is_some_and(|asystole| asystole.recovering.is_some()) && self.has_pulse(now)
+    }
+
+    /// Whether asystole or fibrillation explains why values are missing.
+    #[must_use]
+    pub fn is_in_arrest(&self, now: Monotonic) -> bool {
+        self.asystole.is_some() || self.shows(Ecg::Fibrillation, now)
+    }
+
+    /// The device that finds neither beat nor pulse while another one finds a pulse.
+    #[must_use]
+    pub fn contradicted_device(&self, now: Monotonic) -> Option<DeviceId> {
+        let (device, _) =
+            self.reports(now).find(|(_, report)| report.ecg == Some(Ecg::NoBeat) && !report.has_pulse)?;
+        self.has_pulse(now).then_some(device)
+    }
+}
+
+impl Alarms {
+    /// Starts, dates or ends a period without beats. Chest compressions make a pulse, so a pulse ends it only without an ECG.
+    pub(crate) fn follow_asystole(
+        &mut self,
+        patient: &PatientId,
+        watch: &mut Watch,
+        report: Report,
+        age: Duration,
+        now: Now,
+    ) {
+        if watch.asystole.is_none() && report.ecg != Some(Ecg::NoBeat) {
+            return;
+        }
+        let has_no_beat = watch.shows(Ecg::NoBeat, now.mono);
+        let (beats, has_pulse) = (watch.shows(Ecg::Beats, now.mono), watch.has_pulse(now.mono));
+        let is_new = watch.asystole.is_none();
+        if is_new && (has_pulse || !has_no_beat) {
+            return;
+        }
+        let asystole = watch.asystole.get_or_insert_with(|| Asystole::noticed(Moment::of(now)));
+        if is_new
+            || report.confirms_asystole()
+            || report.ecg.is_some() && age > asystole.noticed.elapsed(now.mono)
+        {
+            asystole.date(report, age, now);
+        }
+        let is_alarm =
+            self.get(Some(patient), Condition::NoHeartbeat).is_some_and(|alarm| alarm.gone.is_none());
+        asystole.recovering =
+            (beats || has_pulse && !has_no_beat).then(|| asystole.recovering.unwrap_or(now.mono));
+        let was_pause = !has_no_beat && matches!(report.ecg, Some(Ecg::Settling | Ecg::Fibrillation));
+        if asystole
+            .recovering
+            .map_or(!is_alarm && was_pause, |since| !is_alarm || now.mono.since(since) >= RECOVERY)
+        {
+            watch.asystole = None;
+            self.find(Some(patient), Condition::NoHeartbeat, None, now);
+        }
+        self.check_asystole(patient, watch, now);
+    }
+
+    pub(crate) fn check_asystole(&mut self, patient: &PatientId, watch: &Watch, now: Now) {
+        let ongoing = watch.asystole.filter(|asystole| asystole.recovering.is_none());
+        let since = ongoing.map(|asystole| asystole.duration(now.mono));
+        if since >= Some(ASYSTOLE_AFTER) {
+            self.find(
+                Some(patient),
+                Condition::NoHeartbeat,
+                Some(Finding { since, ..Finding::of(Priority::High) }),
+                now,
+            );
+        }
+    }
+
+    /// Checks for an oximeter without a pulse while no ECG is usable. Without a current oximeter the alarm stays as it is.
+    pub(crate) fn check_pulse(&mut self, patient: &PatientId, watch: &Watch, now: Now) {
+        let oximeters = watch.devices.iter().filter_map(|(id, worn)| {
+            let (_, reading) = worn.oximeter.filter(|(at, _)| At::from(now.mono).since(*at) <= worn.limit)?;
+            Some((reading.is_ok(), reading == Err(Reason::LOW_PERFUSION), *id))
+        });
+        let Some((_, finds_none, device)) = oximeters.max() else { return };
+        let has_ecg =
+            || [Ecg::Beats, Ecg::NoBeat, Ecg::Fibrillation].into_iter().any(|ecg| watch.shows(ecg, now.mono));
+        let found = (finds_none && !has_ecg()).then(|| {
+            let is_secondary = watch.has_pulse(now.mono) || watch.asystole.is_some();
+            Finding {
+                device: Some(device),
+                ..Finding::of(if is_secondary { Priority::Medium } else { Priority::High })
+            }
+        });
+        self.find(Some(patient), Condition::NoPulse, found, now);
+    }
+
+    /// Drops the readings of a device that the patient no longer wears. Asystole lasts only if another device shows it.
+    pub fn remove_device(&mut self, patient: &PatientId, watch: &mut Watch, device: DeviceId, now: Now) {
+        watch.forget(device);
+        if !watch.shows(Ecg::NoBeat, now.mono) && watch.asystole.take().is_some() {
+            self.find(Some(patient), Condition::NoHeartbeat, None, now);
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Asystole, with one device and with several.
+
+use super::*;
+
+#[tokio::test]
+async fn a_stopped_heart_is_an_alarm_until_it_beats_for_a_while_and_a_pulse_speaks_against_it() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &[NO_BEAT, (PULSE, Ok(70))]).await;
+    bed.wait(5);
+    let seen = bed.hear(BODY, &[NO_BEAT, (PULSE, Ok(70))]).await;
+    assert!(alarms(&seen).is_empty() && seen.needs[0].text.contains("pulse, no beat"), "{:?}", seen.needs);
+    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await), [Condition::NoHeartbeat]);
+    // Somebody who presses the chest makes a pulse.
+    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT, (PULSE, Ok(100))]).await), [Condition::NoHeartbeat]);
+    assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF, NO_PULSE]).await), [Condition::NoHeartbeat]);
+    bed.ward.write_journal().await.unwrap();
+    // A gateway that starts again knows since when.
+    bed.wait(420);
+    bed.ward = restarted(&bed.ward).await;
+    let seen = bed.hear(BODY, &[(HEART, Ok(60)), NO_PULSE]).await;
+    assert!(seen.needs[0].for_ms >= 420_000, "{:?}", seen.needs);
+    // A beat may be none.
+    bed.wait(9);
+    bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await;
+    for (wait, left) in [(2, 1), (9, 1), (2, 0)] {
+        bed.wait(wait);
+        let seen = bed.hear(BODY, &[(HEART, Ok(60))]).await;
+        assert_eq!(alarms(&seen).len(), left, "{wait}");
+        assert_eq!(seen.needs[0].text == "NO HEARTBEAT (beats again, not sure yet)", left == 1);
+    }
+    let over = bed.ward.alarms().into_iter().find(|alarm| alarm.state == State::Latched).unwrap();
+    assert_eq!((&*over.text, over.plain_text()), ("the heart beats again: go soon", "NO HEARTBEAT"));
+    assert_eq!(
+        noted(&bed.ward, |happening| {
+            matches!(happening, Happening::Alarm { condition: Condition::NoHeartbeat, .. })
+        })
+        .await,
+        [
+            "P001: ALARM: NO HEARTBEAT",
+            "P001: everybody is asked to take it (NO HEARTBEAT)",
+            "P001: NOBODY ANSWERS the alarm (NO HEARTBEAT)",
+            "P001: NO HEARTBEAT: over now, and nobody has seen it yet"
+        ]
+    );
+}
+
+#[tokio::test]
+async fn a_pause_after_which_a_device_counts_beats_again_is_no_stopped_heart() {
+    let mut bed = Bed::new().await;
+    let settling = (HEART, Err(Reason::SETTLING));
+    for said in [NO_BEAT, NO_BEAT, settling, settling, settling, settling] {
+        let sample = bed.sample(0, &[said]);
+        bed.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), &[sample], true);
+        assert_eq!(alarms(&beds(&bed.ward).await[0]), []);
+        bed.wait(1);
+    }
+    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
+    let seen = bed.hear(BODY, &[settling]).await;
+    assert_eq!(alarms(&seen), [Condition::NoHeartbeat], "until it beats for a while");
+}
+
+#[tokio::test]
+async fn no_second_device_hides_a_stopped_heart() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &[(HEART, Ok(70)), (PULSE, Ok(70))]).await;
+    bed.hear(DRAWER, &[LEAD_OFF]).await;
+    bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await;
+    assert_eq!(alarms(&bed.hear(DRAWER, &[LEAD_OFF]).await), [Condition::NoHeartbeat]);
+
+    // A pulse that another one measured a while ago says nothing of now.
+    let mut bed = Bed::new().await;
+    let cadence = Cadence { sample_ms: 300_000, upload_ms: 300_000 };
+    bed.ward.take_status(DRAWER, &id("P001"), &status(cadence, None));
+    let old = bed.sample(60, &[(PULSE, Ok(70))]);
+    bed.ward.show_vitals(DRAWER, &id("P001"), UnixMillis(0), &[old], true);
+    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
+}
+
+#[tokio::test]
+async fn a_heart_that_stopped_while_the_network_was_off_has_not_been_beating_since_then() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &[NO_BEAT]).await;
+    // What waited on the device comes after its newest sample, the oldest first.
+    let late = [(50, NO_BEAT), (45, (HEART, Ok(60))), (40, NO_BEAT), (35, NO_BEAT)];
+    let late = late.map(|(ago, said)| bed.sample(ago, &[said]));
+    bed.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), &late, false);
+    let lasts = beds(&bed.ward).await[0].needs[0].for_ms;
+    assert!(
+        (44_000..50_000).contains(&lasts),
+        "{lasts}: four seconds before the first sample without a beat"
+    );
+}
+
+#[tokio::test]
+async fn oxygen_is_measured_in_a_pulse_and_where_no_witness_is_left_that_is_said() {
+    let mut bed = Bed::new().await;
+    let oxygen = |said| (KnownQuantity::SPO2, said);
+    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT, oxygen(Ok(96))]).await), []);
+    bed.hear(BODY, &[LEAD_OFF, oxygen(Err(Reason::LOW_PERFUSION))]).await;
+    bed.wait(10);
+    let seen = bed.hear(BODY, &[LEAD_OFF, oxygen(Err(Reason::LOW_PERFUSION))]).await;
+    let what: Vec<Condition> = seen.needs.iter().map(|need| need.condition).collect();
+    assert_eq!(what, [Condition::NoPulse, Condition::ElectrodeOff]);
+}
+
+#[tokio::test]
+async fn a_heart_that_stopped_in_the_middle_of_an_upload_is_seen() {
+    let mut bed = Bed::new().await;
+    let samples = [(3, NO_BEAT), (2, NO_BEAT), (1, LEAD_OFF)].map(|(ago, said)| bed.sample(ago, &[said]));
+    bed.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), &samples, false);
+    assert_eq!(alarms(&beds(&bed.ward).await[0]), [Condition::NoHeartbeat]);
+}
+
+#[tokio::test]
+async fn rate_of_0_on_another_device_does_not_contradict_asystole() {
+    for rate in [0, 20] {
+        let mut bed = Bed::new().await;
+        bed.hear(DRAWER, &[(HEART, Ok(rate))]).await;
+        assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await).contains(&Condition::NoHeartbeat), rate == 0);
+    }
+}
