@@ -15,7 +15,8 @@ use super::filter::Ring;
 use super::variability::{Tachogram, Variability};
 use super::{Measurement, Method, Quality, Rate, Reading, Reason, UnsupportedRate};
 use chain::{Chain, ONE};
-use signal::{HZ, PLACE, Peak, Signal};
+pub(super) use signal::HZ;
+use signal::{PLACE, Peak, Signal};
 
 /// Input limit, +-1 V in microvolt: beyond the input range of any ECG front end, and far from overflow.
 const LIMIT: i32 = 1_000_000;
@@ -72,6 +73,17 @@ pub struct Beat {
     pub trusted: bool,
 }
 
+/// One step of the detector at [`HZ`], for rhythm analysis.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Tick {
+    /// The ECG, low-pass filtered.
+    pub(super) microvolt: i32,
+    /// Whether the signal starts, or resumes after a gap.
+    pub(super) is_first: bool,
+    /// The interval that ends with the beat settled in this step.
+    pub(super) interval_ms: Option<u32>,
+}
+
 /// What the front end's lead-off comparator says.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Electrodes {
@@ -110,6 +122,7 @@ pub struct Ecg {
     /// Intervals between the last beats, 1/16 tick.
     intervals: Ring<INTERVALS>,
     tachogram: Tachogram,
+    tick: Option<Tick>,
 }
 
 impl Ecg {
@@ -141,6 +154,7 @@ impl Ecg {
             last: None,
             intervals: Ring::new(),
             tachogram: Tachogram::new(),
+            tick: None,
         }
     }
 
@@ -171,6 +185,7 @@ impl Ecg {
     /// 3 s) after it happened.
     pub fn push(&mut self, microvolt: i32) -> Option<Beat> {
         let sample = microvolt.clamp(-LIMIT, LIMIT);
+        self.tick = None;
         self.level.push(sample, self.rate_hz);
         if self.is_lead_off() {
             self.lost = true;
@@ -201,7 +216,18 @@ impl Ecg {
             self.chain.relearn();
             self.started = now;
         }
-        self.decide()
+        let before = self.last;
+        let beat = self.decide();
+        let interval_ms = beat.and(before).zip(self.last).map(|(before, last)| {
+            last.place().wrapping_sub(before.place()).min(LONGEST) * 1000 / UNITS_PER_SECOND
+        });
+        self.tick = Some(Tick { microvolt: self.signal.smooth(), is_first: now == 1, interval_ms });
+        beat
+    }
+
+    /// The step that the newest sample completed.
+    pub(super) const fn tick(&self) -> Option<Tick> {
+        self.tick
     }
 
     fn decide(&mut self) -> Option<Beat> {
@@ -298,7 +324,7 @@ impl Ecg {
     }
 
     /// Why nothing can be said now, else how well it can.
-    fn state(&self) -> Result<Quality, Reason> {
+    pub(super) fn state(&self) -> Result<Quality, Reason> {
         if self.electrodes != Electrodes::Off && self.level.is_unknown() {
             return Err(Reason::NoSignal);
         }
@@ -329,7 +355,7 @@ impl Ecg {
     }
 
     /// Ticks from the last beat (or the start) to what is decided.
-    fn silence(&self) -> u32 {
+    pub(super) fn silence(&self) -> u32 {
         let last = self.last.map_or(0, |last| last.middle);
         self.chain.decided_until(self.signal.now()).wrapping_sub(last)
     }

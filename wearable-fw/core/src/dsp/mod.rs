@@ -6,7 +6,6 @@
 
 pub mod ecg;
 mod filter;
-#[cfg_attr(not(test), expect(dead_code, reason = "not yet part of the rhythm analysis"))]
 mod irregularity;
 mod monitor;
 pub mod motion;
@@ -14,6 +13,7 @@ pub mod optics;
 mod period;
 pub mod pulse;
 pub mod respiration;
+mod rhythm;
 mod spectrum;
 pub mod spo2;
 #[cfg(test)]
@@ -22,6 +22,7 @@ mod tracker;
 pub mod variability;
 
 pub use monitor::{Monitor, Readings, SampleRates, Stream};
+pub use rhythm::Rhythm;
 
 /// How far a measurement can be trusted, 0 (not at all) to 100 (clean signal).
 ///

@@ -8,6 +8,7 @@ use super::motion::{Accelerometer, Motion};
 use super::optics::Optics;
 use super::pulse::Pulse;
 use super::respiration::{ImpedanceRespiration, PulseRespiration};
+use super::rhythm::{Analysis, Rhythm};
 use super::spo2::{Calibration, Oximeter};
 use super::variability::Variability;
 use super::{Method, PerfusionIndex, Quality, Rate, Reading, Reason, Saturation, UnsupportedRate};
@@ -59,6 +60,8 @@ pub struct Readings {
     pub ecg_quality: Option<Quality>,
     /// Of the PPG; `None` without one.
     pub ppg_quality: Option<Quality>,
+    /// The most serious finding of rhythm analysis, or why the ECG cannot be analysed.
+    pub rhythm: Result<Rhythm, Reason>,
 }
 
 /// What brings samples.
@@ -78,6 +81,7 @@ pub enum Stream {
 #[derive(Clone, Debug)]
 pub struct Monitor {
     ecg: Ecg,
+    analysis: Analysis,
     optics: Optics,
     pulse: Pulse,
     oximeter: Oximeter,
@@ -97,6 +101,7 @@ impl Monitor {
     pub fn new(rates: SampleRates, calibration: Calibration) -> Result<Self, UnsupportedRate> {
         Ok(Self {
             ecg: Ecg::new(rates.ecg_hz)?,
+            analysis: Analysis::new(),
             optics: Optics::new(rates.ppg_hz)?,
             pulse: Pulse::new(),
             oximeter: Oximeter::new(calibration),
@@ -117,7 +122,12 @@ impl Monitor {
         if self.silences.end(Stream::Ecg) {
             self.ecg.relearn();
         }
-        self.ecg.push(microvolt)
+        let beat = self.ecg.push(microvolt);
+        if self.ecg.tick().is_some() && self.silences.is_silent(Stream::Ppg) {
+            self.analysis.lose_light();
+        }
+        self.analysis.push_ecg(&self.ecg, beat);
+        beat
     }
 
     /// One PPG sample in ADC counts of an 18-bit sensor; any value is taken.
@@ -132,6 +142,7 @@ impl Monitor {
             Some(Ok(light)) => {
                 let accelerometer = self.heard(Stream::Acceleration).is_ok().then_some(&self.accelerometer);
                 self.pulse.push(light, accelerometer);
+                self.analysis.push_light(light.infrared);
                 self.ecg.compare_with_pulse(|| {
                     self.pulse.rate().is_ok_and(|pulse| {
                         pulse.method == Method::PulsePeriod && pulse.value.tenths() >= SLOW_PULSE
@@ -174,7 +185,12 @@ impl Monitor {
     pub fn readings(&self) -> Readings {
         let ecg = self.heard(Stream::Ecg);
         let light = self.heard(Stream::Ppg);
-        let heart_rate = ecg.and_then(|()| self.ecg.heart_rate());
+        let rhythm = ecg.and_then(|()| self.analysis.rhythm(&self.ecg));
+        let is_arrest = rhythm.is_ok_and(|rhythm| rhythm >= Rhythm::Asystole);
+        let heart_rate =
+            if is_arrest { Err(Reason::NoBeat) } else { ecg.and_then(|()| self.ecg.heart_rate()) };
+        // Averages from before an arrest would count as signs of life.
+        let circulation = if is_arrest { Err(Reason::LowPerfusion) } else { Ok(()) };
         let impedance =
             self.heard(Stream::Impedance).and_then(|()| self.impedance.rate()).and_then(|breaths| {
                 let from_heart = heart_rate.is_ok_and(|heart| is_near(breaths.value, heart.value));
@@ -185,9 +201,9 @@ impl Monitor {
             variability: ecg.and_then(|()| self.ecg.variability()),
             pulse_rate: light.and_then(|()| self.pulse.rate()).and_then(|pulse| {
                 let in_pause = heart_rate == Err(Reason::NoBeat) && pulse.value.tenths() < SLOW_PULSE;
-                if in_pause { Err(Reason::LowPerfusion) } else { Ok(pulse) }
+                if in_pause { Err(Reason::LowPerfusion) } else { circulation.and(Ok(pulse)) }
             }),
-            spo2: light.and_then(|()| self.oximeter.saturation()),
+            spo2: light.and_then(|()| self.oximeter.saturation()).and_then(|spo2| circulation.and(Ok(spo2))),
             perfusion: light.and_then(|()| self.oximeter.perfusion()),
             respiration: match impedance {
                 Err(Reason::NoSignal) => light.and_then(|()| self.pulse_respiration.rate()),
@@ -199,10 +215,12 @@ impl Monitor {
             },
             ecg_quality: ecg.ok().and_then(|()| self.ecg.signal_quality()),
             ppg_quality: light.ok().and_then(|()| self.pulse.signal_quality()),
+            rhythm,
         }
     }
 
     fn lose_light(&mut self, reason: Reason) {
+        self.analysis.lose_light();
         self.pulse.lose(reason);
         self.oximeter.lose(reason);
         self.pulse_respiration.lose(reason);

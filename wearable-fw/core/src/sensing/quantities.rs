@@ -5,6 +5,7 @@ use alloc::{vec, vec::Vec};
 
 use protocol::{
     reading::{Measurement, Method, Reason},
+    rhythm::Rhythm,
     vitals::{Decimal, KnownQuantity, Quantity},
 };
 
@@ -12,6 +13,7 @@ use super::{Celsius, Second};
 use crate::dsp::{self, motion::Motion};
 
 /// The quantities of a second, what matters most first. Each is there, with a value or the reason why there is none.
+/// The rhythm comes last, preceded by its rate if the finding has one.
 #[must_use]
 pub fn quantities(second: &Second) -> Vec<Quantity> {
     use KnownQuantity as Known;
@@ -19,7 +21,8 @@ pub fn quantities(second: &Second) -> Vec<Quantity> {
     let acceleration = |known: Known, axis: usize| {
         direct(known, second.acceleration.map(|axes| axes.get(axis).copied().unwrap_or(0).into()), -3)
     };
-    vec![
+    let finding = readings.rhythm.map(finding);
+    let mut all = vec![
         measured(Known::HEART_RATE, readings.heart_rate, -1, |rate| rate.tenths()),
         measured(Known::PULSE_RATE, readings.pulse_rate, -1, |rate| rate.tenths()),
         measured(Known::SPO2, readings.spo2, -1, |saturation| saturation.tenths()),
@@ -37,7 +40,30 @@ pub fn quantities(second: &Second) -> Vec<Quantity> {
         acceleration(Known::ACCELERATION_Y, 1),
         acceleration(Known::ACCELERATION_Z, 2),
         direct(Known::RAW_PULSE, second.raw_pulse.map(u32::cast_signed), 0),
-    ]
+        direct(Known::RHYTHM, finding.map(|(rhythm, _)| rhythm.0.into()), 0),
+    ];
+    if let Ok((_, Some(rate))) = finding {
+        // Doubling the capacity would strain a board's heap.
+        all.reserve_exact(1);
+        all.insert(all.len() - 1, direct(Known::RHYTHM_RATE, Ok(rate.tenths().into()), -1));
+    }
+    all
+}
+
+const fn finding(rhythm: dsp::Rhythm) -> (Rhythm, Option<dsp::Rate>) {
+    match rhythm {
+        dsp::Rhythm::NoFinding => (Rhythm::NO_FINDING, None),
+        dsp::Rhythm::AtrialFibrillation => (Rhythm::ATRIAL_FIBRILLATION, None),
+        dsp::Rhythm::Tachycardia(rate) => (Rhythm::TACHYCARDIA, Some(rate)),
+        dsp::Rhythm::Bradycardia(rate) => (Rhythm::BRADYCARDIA, Some(rate)),
+        dsp::Rhythm::Pause => (Rhythm::PAUSE, None),
+        dsp::Rhythm::PulseLost => (Rhythm::PULSE_LOST, None),
+        dsp::Rhythm::VentricularTachycardia(rate) => (Rhythm::VENTRICULAR_TACHYCARDIA, Some(rate)),
+        dsp::Rhythm::Pulseless => (Rhythm::PULSELESS, None),
+        dsp::Rhythm::SustainedVt(rate) => (Rhythm::SUSTAINED_VT, Some(rate)),
+        dsp::Rhythm::Asystole => (Rhythm::ASYSTOLE, None),
+        dsp::Rhythm::VentricularFibrillation => (Rhythm::VENTRICULAR_FIBRILLATION, None),
+    }
 }
 
 fn celsius(known: KnownQuantity, reading: Result<Celsius, dsp::Reason>) -> Quantity {

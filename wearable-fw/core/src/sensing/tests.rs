@@ -218,7 +218,7 @@ mod travelling {
     #[test]
     fn every_quantity_is_there_and_says_why_it_has_no_value() {
         let all = quantities(&absent());
-        assert_eq!(all.len(), 17);
+        assert_eq!(all.len(), 18);
         assert!(all.iter().all(|quantity| quantity.reading == Err(Why::NO_SIGNAL)), "{all:?}");
     }
 

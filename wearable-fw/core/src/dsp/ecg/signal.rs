@@ -11,7 +11,7 @@
 use crate::dsp::filter::Boxcar;
 
 /// Ticks per second.
-pub(super) const HZ: u32 = 100;
+pub(in crate::dsp) const HZ: u32 = 100;
 /// Fraction bits of a place in time.
 pub(super) const PLACE: u32 = 4;
 /// Ticks that the band lies behind the newest sample: half of the low-pass and of the mean.
@@ -67,6 +67,8 @@ pub(super) struct Signal {
     filled: u32,
     area: i64,
     low: Option<[i32; 2]>,
+    /// The newest output of the low-pass.
+    smooth: i32,
     mean: Boxcar<13>,
     means: [i32; 10],
     /// Mean over 1 s of how far the 130 ms mean moves in 100 ms, 1/16 microvolt.
@@ -88,6 +90,7 @@ impl Signal {
             filled: 0,
             area: 0,
             low: None,
+            smooth: 0,
             mean: Boxcar::new(130, hz),
             means: [0; 10],
             swing: 0,
@@ -119,7 +122,8 @@ impl Signal {
         self.now = self.now.wrapping_add(1);
         let [before, middle] = self.low.unwrap_or([sample; 2]);
         self.low = Some([middle, sample]);
-        let mean = self.mean.push((before + 2 * middle + sample) / 4).0;
+        self.smooth = (before + 2 * middle + sample) / 4;
+        let mean = self.mean.push(self.smooth).0;
         let band = (self.mean.middle() - mean).clamp(-BAND_LIMIT, BAND_LIMIT);
         let slope = (band - self.band(self.now.wrapping_sub(1))).abs();
         self.band[(self.now % HISTORY) as usize] = i16::try_from(band).unwrap_or(0);
@@ -145,6 +149,10 @@ impl Signal {
     /// Accepts the present swing as the patient's own.
     pub(super) fn adopt_swing(&mut self) {
         self.usual_swing = self.usual_swing.max(self.swing);
+    }
+
+    pub(super) const fn smooth(&self) -> i32 {
+        self.smooth
     }
 
     pub(super) const fn now(&self) -> u32 {

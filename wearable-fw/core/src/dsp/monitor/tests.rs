@@ -187,7 +187,7 @@ fn a_stream_that_stops_loses_its_value_and_starts_anew() {
 fn state_is_small_enough_for_the_board() {
     // The board has 64 KiB for everything.
     let bytes = size_of::<Monitor>();
-    assert!(bytes < 8192, "{bytes}");
+    assert!(bytes < 9216, "{bytes}");
 }
 
 /// Silence is the boundary between two records: after it, nothing of the first is left.

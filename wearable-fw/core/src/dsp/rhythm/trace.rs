@@ -1,0 +1,43 @@
+//! The last two seconds of the ECG, filtered to about 1.5..18 Hz. Unlike the QRS band, this keeps wide complexes.
+#![expect(clippy::indexing_slicing, reason = "positions are reduced modulo the length")]
+
+/// Covers the beat detector's delay and half a complex.
+const LENGTH: usize = 200;
+/// Time constant of each high-pass stage, in ticks.
+const BASELINE_TICKS: i32 = 16;
+/// Microvolts; well above any ECG.
+const LIMIT: i32 = 8_000;
+
+#[derive(Clone, Debug)]
+pub(super) struct Trace {
+    /// The two high-pass stages, scaled by [`BASELINE_TICKS`].
+    baselines: Option<[i32; 2]>,
+    values: [i16; LENGTH],
+    newest: usize,
+}
+
+impl Trace {
+    pub(super) const fn new() -> Self {
+        Self { baselines: None, values: [0; LENGTH], newest: 0 }
+    }
+
+    /// One low-pass filtered sample within +-1 V.
+    pub(super) fn push(&mut self, mut microvolt: i32) {
+        for baseline in self.baselines.get_or_insert([microvolt * BASELINE_TICKS, 0]) {
+            *baseline += microvolt - *baseline / BASELINE_TICKS;
+            microvolt -= *baseline / BASELINE_TICKS;
+        }
+        self.newest = (self.newest + LENGTH - 1) % LENGTH;
+        self.values[self.newest] = i16::try_from(microvolt.clamp(-LIMIT, LIMIT)).unwrap_or(0);
+    }
+
+    /// The value `age` ticks ago, in microvolts.
+    pub(super) fn at(&self, age: u32) -> i32 {
+        self.values[(self.newest + age as usize) % LENGTH].into()
+    }
+
+    /// The size of the step that led to that value.
+    pub(super) fn slope(&self, age: u32) -> u32 {
+        self.at(age).abs_diff(self.at(age + 1))
+    }
+}
