@@ -81,7 +81,20 @@ pub(super) struct Tick {
     /// Whether the signal starts, or resumes after a gap.
     pub(super) is_first: bool,
     /// The interval that ends with the beat settled in this step.
-    pub(super) interval_ms: Option<u32>,
+    pub(super) interval: Option<Interval>,
+}
+
+/// The time between two beats.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Interval {
+    /// At most 20 s.
+    pub(super) ms: u32,
+    /// Ticks since the second beat.
+    pub(super) age: u32,
+    /// Whether that beat is trusted.
+    pub(super) is_trusted: bool,
+    /// Whether it is a pause in which beats may have been missed.
+    pub(super) is_doubtful: bool,
 }
 
 /// What the front end's lead-off comparator says.
@@ -216,13 +229,8 @@ impl Ecg {
             self.chain.relearn();
             self.started = now;
         }
-        let before = self.last;
-        let beat = self.decide();
-        let interval_ms = beat.and(before).zip(self.last).map(|(before, last)| {
-            last.place().wrapping_sub(before.place()).min(LONGEST) * 1000 / UNITS_PER_SECOND
-        });
-        self.tick = Some(Tick { microvolt: self.signal.smooth(), is_first: now == 1, interval_ms });
-        beat
+        self.tick = Some(Tick { microvolt: self.signal.smooth(), is_first: now == 1, interval: None });
+        self.decide()
     }
 
     /// The step that the newest sample completed.
@@ -243,7 +251,12 @@ impl Ecg {
             } else {
                 self.tachogram = Tachogram::new();
             }
-            self.count(interval, missed);
+            let is_doubtful = !self.count(interval, missed);
+            if let Some(tick) = &mut self.tick {
+                let ms = interval.min(LONGEST) * 1000 / UNITS_PER_SECOND;
+                tick.interval =
+                    Some(Interval { ms, age: self.signal.age(&peak), is_trusted: trusted, is_doubtful });
+            }
         }
         self.was_rested = core::mem::take(&mut self.rested) && !missed;
         if trusted {
@@ -258,8 +271,8 @@ impl Ecg {
         (peak.middle > UNTOLD).then(|| Beat { samples_ago: self.signal.samples_since(peak.place()), trusted })
     }
 
-    /// Adds an interval to the rate. `missed`: it holds a refused peak that may have been a beat.
-    fn count(&mut self, interval: u32, missed: bool) {
+    /// Adds an interval to the rate, and returns whether it counts. `missed`: it holds a refused peak that may have been a beat.
+    fn count(&mut self, interval: u32, missed: bool) -> bool {
         let is_pause = interval >= PAUSE;
         self.pauses = self.pauses << 1 | u8::from(is_pause);
         let is_first_pause = self.pauses == 1;
@@ -271,6 +284,7 @@ impl Ecg {
         if !is_doubtful {
             self.intervals.push(interval.min(LONGEST).cast_signed());
         }
+        !is_doubtful
     }
 
     fn is_steady(&self) -> bool {

@@ -123,10 +123,15 @@ impl Monitor {
             self.ecg.relearn();
         }
         let beat = self.ecg.push(microvolt);
-        if self.ecg.tick().is_some() && self.silences.is_silent(Stream::Ppg) {
-            self.analysis.lose_light();
+        if let Some(tick) = self.ecg.tick()
+            && self.analysis.push_ecg(tick)
+        {
+            if self.silences.is_silent(Stream::Ppg) {
+                self.analysis.lose_light();
+            }
+            let is_moving = self.heard(Stream::Acceleration).is_ok() && self.accelerometer.moves_much();
+            self.analysis.step(&self.ecg, self.pulse.rate().is_ok(), is_moving);
         }
-        self.analysis.push_ecg(&self.ecg, beat);
         beat
     }
 
@@ -142,13 +147,15 @@ impl Monitor {
             Some(Ok(light)) => {
                 let accelerometer = self.heard(Stream::Acceleration).is_ok().then_some(&self.accelerometer);
                 self.pulse.push(light, accelerometer);
-                self.analysis.push_light(light.infrared);
+
                 self.ecg.compare_with_pulse(|| {
                     self.pulse.rate().is_ok_and(|pulse| {
                         pulse.method == Method::PulsePeriod && pulse.value.tenths() >= SLOW_PULSE
                     })
                 });
-                self.oximeter.push(light, accelerometer.is_some_and(Accelerometer::moves_much));
+                let is_moving = accelerometer.is_some_and(Accelerometer::moves_much);
+                self.analysis.push_light(light.infrared, is_moving);
+                self.oximeter.push(light, is_moving);
                 if accelerometer.is_some_and(Accelerometer::came_to_rest) {
                     // A new window is ready sooner than the artefacts leave the old one.
                     self.pulse_respiration.lose(Reason::Motion);
@@ -187,8 +194,7 @@ impl Monitor {
         let light = self.heard(Stream::Ppg);
         let rhythm = ecg.and_then(|()| self.analysis.rhythm(&self.ecg));
         let is_arrest = rhythm.is_ok_and(|rhythm| rhythm >= Rhythm::Asystole);
-        let heart_rate =
-            if is_arrest { Err(Reason::NoBeat) } else { ecg.and_then(|()| self.ecg.heart_rate()) };
+        let heart_rate = self.analysis.heart_rate(rhythm, ecg.and_then(|()| self.ecg.heart_rate()));
         // Averages from before an arrest would count as signs of life.
         let circulation = if is_arrest { Err(Reason::LowPerfusion) } else { Ok(()) };
         let impedance =

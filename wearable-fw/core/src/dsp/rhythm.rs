@@ -1,18 +1,23 @@
 //! Rhythm analysis: the most serious finding that the ECG and the pulse wave support.
+//!
+//! `trace` filters the ECG. `oscillation` and `standstill` read it without relying on beats; `complexes` classifies the beats
+//! of [`Ecg`], and `ventricular` and `rates` count them. `pulses` can contradict a finding, and `circulation` notices when
+//! they stop. `analysis` combines the results. Method and limits: docs/rhythms.md.
 
+mod analysis;
+mod circulation;
+mod complexes;
 mod oscillation;
 mod pulses;
+mod rates;
+mod standstill;
 mod trace;
+mod ventricular;
 
-use self::{oscillation::Oscillation, pulses::Pulses, trace::Trace};
-use super::{
-    Rate, Reason,
-    ecg::{Beat, Ecg, HZ},
-    irregularity::Irregularity,
-};
+pub(super) use self::analysis::Analysis;
+use super::{Rate, ecg::HZ};
 
-/// Ticks without a QRS complex that make an asystole.
-const ASYSTOLE: u32 = 7 * HZ;
+const TICK_MS: u32 = 1000 / HZ;
 
 /// A confirmed result of rhythm analysis, in ascending order of urgency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -42,59 +47,6 @@ pub enum Rhythm {
     VentricularFibrillation,
 }
 
-#[derive(Clone, Debug)]
-pub(super) struct Analysis {
-    trace: Trace,
-    oscillation: Oscillation,
-    irregularity: Irregularity,
-    pulses: Pulses,
-    now: u32,
-}
-
-impl Analysis {
-    pub(super) fn new() -> Self {
-        Self {
-            trace: Trace::new(),
-            oscillation: Oscillation::default(),
-            irregularity: Irregularity::new(),
-            pulses: Pulses::default(),
-            now: 0,
-        }
-    }
-
-    /// Follows `ecg` after each of its samples.
-    pub(super) fn push_ecg(&mut self, ecg: &Ecg, beat: Option<Beat>) {
-        let Some(tick) = ecg.tick() else { return };
-        if tick.is_first {
-            *self = Self { pulses: self.pulses.clone(), ..Self::new() };
-        }
-        self.trace.push(tick.microvolt);
-        self.now = self.now.wrapping_add(1);
-        if let (Some(beat), Some(interval)) = (beat, tick.interval_ms) {
-            self.irregularity.push(interval, beat.trusted);
-        }
-        if self.now.is_multiple_of(HZ) {
-            self.oscillation.step(&self.trace, self.pulses.is_steady_for(4 * HZ));
-        }
-    }
-
-    pub(super) fn push_light(&mut self, infrared: i32) {
-        self.pulses.push(infrared);
-    }
-
-    pub(super) fn lose_light(&mut self) {
-        self.pulses = Pulses::default();
-    }
-
-    pub(super) fn rhythm(&self, ecg: &Ecg) -> Result<Rhythm, Reason> {
-        match ecg.state() {
-            Err(reason @ (Reason::NoSignal | Reason::LeadOff)) => Err(reason),
-            _ if self.oscillation.is_confirmed() => Ok(Rhythm::VentricularFibrillation),
-            Err(Reason::NoBeat) if self.pulses.regular().is_some() => Err(Reason::LowQuality),
-            Err(Reason::NoBeat) if ecg.silence() >= ASYSTOLE => Ok(Rhythm::Asystole),
-            Err(reason) => Err(reason),
-            Ok(_) if self.irregularity.is_fibrillation() => Ok(Rhythm::AtrialFibrillation),
-            Ok(_) => Ok(Rhythm::NoFinding),
-        }
-    }
+fn rate_of(interval_ms: u32) -> Rate {
+    Rate::clamped((600_000 / interval_ms.max(1)).into(), 30..=3000)
 }

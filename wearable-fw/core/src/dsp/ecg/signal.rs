@@ -184,6 +184,11 @@ impl Signal {
         self.now.wrapping_sub(tick) < HISTORY - 16
     }
 
+    /// Ticks since a peak's main deflection left the low-pass.
+    pub(super) const fn age(&self, peak: &Peak) -> u32 {
+        ((self.now << PLACE).wrapping_sub(peak.place()) >> PLACE) + MEAN_TICKS / 2
+    }
+
     /// Samples between `place` and the newest sample.
     pub(super) const fn samples_since(&self, place: u32) -> u32 {
         let places = (self.now.wrapping_add(BAND_DELAY) << PLACE).wrapping_sub(place) + (1 << PLACE) / 2;

@@ -6,10 +6,15 @@
 
 use core::ops::RangeInclusive;
 
-use super::{HZ, trace::Trace};
+use super::{HZ, TICK_MS, pulses::Pulses, trace::Trace, ventricular::SLOWEST_MS};
 
 /// The sum of both measures, in percent, below which a second counts towards an oscillation.
-const THRESHOLD: i32 = 100;
+const THRESHOLD: i32 = 110;
+/// The same while normal beats continue, and once the pulse has stopped.
+const WITH_BEATS: i32 = 80;
+const WITHOUT_PULSE: i32 = 130;
+/// Cycles that differ by less than this percentage are monomorphic.
+const MISMATCH: u32 = 22;
 /// The most that one second adds to the evidence, or takes from it.
 const STEP: i32 = 25;
 /// Evidence that confirms an oscillation: four clear seconds.
@@ -20,26 +25,93 @@ const HALF_PERIODS: RangeInclusive<u32> = 5..=22;
 const SMALLEST: u32 = 50;
 /// A slope below one part in this many of the steepest is flat.
 const FLAT_PART: u32 = 8;
+/// Muscle noise is never flat either, but faster: each tick by which the half period is below `NOISY` adds `NOISE`.
+const NOISY: u32 = 9;
+const NOISE: u32 = 8;
+/// A trace that repeats with at least this period consists of beats.
+const ORGANISED_MS: u32 = 500;
+
+/// What else is known about a second.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Context {
+    /// Normal beats or a regular pulse.
+    Beats,
+    Unknown,
+    PulseStopped,
+}
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Oscillation {
     evidence: i32,
     is_confirmed: bool,
+    /// Whether the last second added evidence.
+    is_active: bool,
+    /// One bit for each of the last seconds: whether its cycles were alike.
+    monomorphic: u8,
+    period_ms: u32,
 }
 
 impl Oscillation {
-    /// Evaluates the last second. A pulse that `contradicts` prevents a finding but never ends one, because chest
+    /// Evaluates the last second. A steady pulse rules out a new finding, but does not end a clear one: chest
     /// compressions produce a pulse too.
-    pub(super) fn step(&mut self, trace: &Trace, contradicts: bool) {
-        let step = organisation(trace).map_or(-STEP, |sum| (THRESHOLD - sum).clamp(-STEP, STEP));
-        self.evidence = (self.evidence + step).clamp(0, CONFIRMED + STEP);
-        self.is_confirmed =
-            if self.is_confirmed { self.evidence > 0 } else { self.evidence >= CONFIRMED && !contradicts };
+    pub(super) fn step(&mut self, trace: &Trace, context: Context, pulses: &Pulses) {
+        let sum = organisation(trace);
+        let period = sum.filter(|sum| *sum < WITHOUT_PULSE).and_then(|_| period_ms(trace));
+        let threshold = match context {
+            _ if period >= Some(ORGANISED_MS) => WITH_BEATS,
+            Context::Beats => WITH_BEATS,
+            Context::Unknown => THRESHOLD,
+            Context::PulseStopped => WITHOUT_PULSE,
+        };
+        let step = sum.map_or(-STEP, |sum| (threshold - sum).clamp(-STEP, STEP));
+        self.is_active = step > 0;
+        let period = period.filter(|period| *period < SLOWEST_MS);
+        self.monomorphic = self.monomorphic << 1 | u8::from(period.is_some());
+        self.period_ms = period.unwrap_or(self.period_ms);
+        // The surplus of a confirmed oscillation bridges eight doubtful seconds.
+        let most = if self.is_confirmed {
+            2 * CONFIRMED
+        } else if pulses.contradicts(period) {
+            STEP
+        } else {
+            CONFIRMED
+        };
+        self.evidence = (self.evidence + step).clamp(0, most);
+        self.is_confirmed = self.evidence >= if self.is_confirmed { 1 } else { CONFIRMED };
     }
 
     pub(super) const fn is_confirmed(&self) -> bool {
         self.is_confirmed
     }
+
+    pub(super) const fn is_active(&self) -> bool {
+        self.is_active
+    }
+
+    /// The period, if two of the last four seconds were monomorphic.
+    pub(super) fn period_ms(&self) -> Option<u32> {
+        ((self.monomorphic & 0b1111).count_ones() >= 2).then_some(self.period_ms)
+    }
+}
+
+/// The shortest delay, up to 900 ms, after which the last second repeats itself.
+fn period_ms(trace: &Trace) -> Option<u32> {
+    let (mut least, mut period) = (MISMATCH, None);
+    for delay in 10..90 {
+        let (mut difference, mut area) = (0, 1);
+        for age in (0..HZ / 3).map(|index| 3 * index) {
+            let (now, earlier) = (trace.at(age), trace.at(age + delay));
+            difference += now.abs_diff(earlier);
+            area += now.unsigned_abs() + earlier.unsigned_abs();
+        }
+        let mismatch = 100 * difference / area;
+        if mismatch < least {
+            (least, period) = (mismatch, Some(delay * TICK_MS));
+        } else if period.is_some() {
+            break;
+        }
+    }
+    period
 }
 
 /// Leakage plus flat time of the last second, in percent; `None` if it is too small, slow or fast for fibrillation.
@@ -61,5 +133,5 @@ fn organisation(trace: &Trace) -> Option<i32> {
         area += earlier.unsigned_abs();
         flat += u32::from(trace.slope(age) * FLAT_PART < steepest);
     }
-    Some((100 * leaked / area + 100 * flat / HZ).cast_signed())
+    Some((100 * leaked / area + 100 * flat / HZ + NOISE * NOISY.saturating_sub(half_period)).cast_signed())
 }

@@ -3,8 +3,8 @@
 //! The pulse rate and SpO2 are averages that outlive an arrest by many seconds; this is at most one beat old. A pulse is an
 //! upstroke of the infrared absorbance that is not much smaller than those before it.
 
-use super::HZ;
-use crate::dsp::optics::RATE_HZ;
+use super::{HZ, TICK_MS, rate_of};
+use crate::dsp::{Rate, optics::RATE_HZ};
 
 /// Ticks per sample.
 const TICKS: u32 = HZ / RATE_HZ;
@@ -16,6 +16,8 @@ const DECAY: u32 = 96;
 const SLOWEST: u32 = 2 * HZ;
 /// Successive similar pulses that make a regular pulse.
 const REGULAR: u8 = 3;
+/// Ticks that reach back to before the onset of a ventricular rhythm.
+const UNCHANGED: u32 = 3 * HZ;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pulses {
@@ -35,8 +37,8 @@ pub(super) struct Pulses {
 }
 
 impl Pulses {
-    /// One logarithm of the infrared light. Returns whether it completes a pulse.
-    pub(super) fn push(&mut self, infrared: i32) -> bool {
+    /// One logarithm of the infrared light.
+    pub(super) fn push(&mut self, infrared: i32, is_moving: bool) {
         let [first, second, third] = self.light.unwrap_or([infrared; 3]);
         self.light = Some([infrared, first, second]);
         let rise = u32::try_from(third - infrared).unwrap_or(0);
@@ -45,15 +47,17 @@ impl Pulses {
         let (height, age) = self.upstroke;
         if rise > 0 {
             self.upstroke = if rise > height { (rise, 0) } else { (height, age + TICKS) };
-            return false;
+            return;
         }
         self.upstroke = (0, 0);
-        let is_pulse = height >= FAINTEST.max(self.envelope * 2 / 5);
-        if is_pulse {
+        if height >= FAINTEST.max(self.envelope * 2 / 5) {
             let interval = core::mem::replace(&mut self.silence, age) - age;
+            // Convulsions and chest compressions are regular too, so in movement a regular pulse can only continue.
+            if is_moving && self.similar < REGULAR {
+                self.similar = 0;
+            }
             self.count(interval.min(2 * SLOWEST), height);
         }
-        is_pulse
     }
 
     fn count(&mut self, interval: u32, height: u32) {
@@ -75,8 +79,26 @@ impl Pulses {
         (self.similar >= REGULAR && self.silence <= self.interval * 3 / 2).then_some(self.interval)
     }
 
-    /// Whether a regular pulse has continued unchanged for `ticks`.
-    pub(super) fn is_steady_for(&self, ticks: u32) -> bool {
-        self.regular().is_some() && self.steady >= ticks
+    /// Whether anything like a pulse occurred in the last 3 s.
+    pub(super) const fn is_present(&self) -> bool {
+        self.height > 0 && self.silence < 3 * HZ
+    }
+
+    /// Whether the sensor has been on for `ticks` without finding a pulse.
+    pub(super) const fn is_absent_for(&self, ticks: u32) -> bool {
+        self.silence >= ticks
+    }
+
+    /// Whether a pulse has continued unchanged although the ECG seems to show ventricular beats at `interval_ms`, or
+    /// fibrillation (`None`). A pulse that follows those beats confirms them instead.
+    pub(super) fn contradicts(&self, interval_ms: Option<u32>) -> bool {
+        let follows =
+            |pulse: u32| interval_ms.is_some_and(|beats| beats.abs_diff(pulse * TICK_MS) <= beats / 6);
+        self.steady >= UNCHANGED && self.regular().is_some_and(|pulse| !follows(pulse))
+    }
+
+    /// Whether a regular pulse is so much faster than `rate` that the ECG must be missing beats.
+    pub(super) fn outpaces(&self, rate: Rate) -> bool {
+        self.regular().is_some_and(|pulse| rate_of(pulse * TICK_MS * 3 / 2) > rate)
     }
 }

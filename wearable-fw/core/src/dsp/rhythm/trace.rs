@@ -5,7 +5,7 @@
 const LENGTH: usize = 200;
 /// Time constant of each high-pass stage, in ticks.
 const BASELINE_TICKS: i32 = 16;
-/// Microvolts; well above any ECG.
+/// Microvolts; above any ECG, and 32 squares still fit in 31 bits.
 const LIMIT: i32 = 8_000;
 
 #[derive(Clone, Debug)]
@@ -29,6 +29,10 @@ impl Trace {
         }
         self.newest = (self.newest + LENGTH - 1) % LENGTH;
         self.values[self.newest] = i16::try_from(microvolt.clamp(-LIMIT, LIMIT)).unwrap_or(0);
+    }
+
+    pub(super) const fn holds(age: u32) -> bool {
+        (age as usize) < LENGTH
     }
 
     /// The value `age` ticks ago, in microvolts.

@@ -1,0 +1,150 @@
+//! Classifies each beat by comparing it with the patient's dominant complex, which is learnt here.
+
+use super::trace::Trace;
+
+/// Values of a shape, 20 ms apart: from 120 ms before the main deflection to 180 ms after it.
+const VALUES: usize = 16;
+const BEFORE: u32 = 12;
+/// Ticks by which shapes are shifted against each other. The main deflection of a wide complex is not well defined.
+const SHIFT: u32 = 8;
+/// Likeness, in percent, of a normal beat to the dominant complex, and of a repeated one to its predecessor.
+const NORMAL: i32 = 80;
+const REPEATED: i32 = 85;
+/// Percentages of the dominant width: a ventricular beat has at least the first, a normal one less than the second.
+const WIDER: u32 = 115;
+const WIDEST: u32 = 175;
+/// The least width of a ventricular beat that is not premature. A change of posture alters the shape but not the rate.
+const WIDE: u32 = 70;
+/// Without a dominant complex, it needs this width and an interval below this many milliseconds.
+const VERY_WIDE: u32 = 85;
+const FAST_MS: u32 = 460;
+/// The number of other beats that replace a well established dominant complex.
+const SUPPORT: u8 = 24;
+/// The support from which it counts.
+const ESTABLISHED: u8 = 4;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Class {
+    Normal,
+    /// `repeats` if it resembles the beat before it, which artefacts rarely do.
+    Ventricular {
+        repeats: bool,
+    },
+    Other,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Shape {
+    values: [i16; VALUES],
+    /// Microvolts per tick.
+    steepest: u32,
+    /// Area over the steepest slope, in arbitrary units: about 30 for a narrow complex and 100 for a wide one.
+    width: u32,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Complexes {
+    dominant: Shape,
+    support: u8,
+    /// The running mean of the intervals before normal beats.
+    interval_ms: u32,
+    last: Shape,
+}
+
+impl Complexes {
+    /// Classifies the beat `age` ticks ago. It changes the dominant complex only if it `may_teach`.
+    pub(super) fn classify(&mut self, trace: &Trace, age: u32, interval_ms: u32, may_teach: bool) -> Class {
+        if !Trace::holds(age + BEFORE + SHIFT) {
+            return Class::Other;
+        }
+        let shape = Shape::at(trace, age);
+        let (likeness, aligned) = self.dominant.best_match(trace, age);
+        let is_alike = likeness >= NORMAL && 100 * shape.width < self.dominant.width * WIDEST;
+        let is_premature = 10 * interval_ms < 9 * self.interval_ms;
+        let is_known = self.support >= ESTABLISHED;
+        let is_ventricular = if is_known {
+            !is_alike
+                && 100 * shape.width >= self.dominant.width * WIDER
+                && (is_premature || shape.width >= WIDE)
+        } else {
+            shape.width >= VERY_WIDE && interval_ms < FAST_MS
+        };
+        let class = if is_ventricular {
+            Class::Ventricular { repeats: self.last.best_match(trace, age).0 >= REPEATED }
+        } else if is_known && is_alike {
+            Class::Normal
+        } else {
+            Class::Other
+        };
+        if may_teach && (is_known || !is_ventricular) {
+            if is_alike {
+                self.interval_ms = (3 * self.interval_ms + interval_ms) / 4;
+                self.dominant.blend(&Shape::at(trace, aligned));
+                self.support = SUPPORT.min(self.support + 2);
+            } else if self.support > 1 {
+                self.support -= 1;
+            } else {
+                (self.dominant, self.support, self.interval_ms) = (shape.clone(), 1, interval_ms);
+            }
+        }
+        self.last = shape;
+        class
+    }
+
+    /// Whether the last beat recurs exactly `age` ticks ago.
+    pub(super) fn repeats_at(&self, trace: &Trace, age: u32) -> bool {
+        let likeness = self.last.likeness(trace, age);
+        likeness >= REPEATED && likeness >= self.last.likeness(trace, age - 1)
+    }
+
+    /// The steepest slope of the dominant complex, in microvolts per tick.
+    pub(super) fn usual_slope(&self) -> Option<u32> {
+        (self.support >= ESTABLISHED).then_some(self.dominant.steepest)
+    }
+}
+
+/// The ages of a shape's values, oldest first.
+fn ages(middle: u32) -> impl Iterator<Item = u32> {
+    (0..).map(move |index| (middle + BEFORE).saturating_sub(2 * index))
+}
+
+impl Shape {
+    fn at(trace: &Trace, middle: u32) -> Self {
+        let (mut values, mut area, mut steepest) = ([0; VALUES], 0, 1);
+        for (value, age) in values.iter_mut().zip(ages(middle)) {
+            *value = i16::try_from(trace.at(age)).unwrap_or(0);
+            area += u32::from(value.unsigned_abs());
+            steepest = trace.slope(age).max(trace.slope(age + 1)).max(steepest);
+        }
+        Self { values, steepest, width: 5 * area / steepest }
+    }
+
+    /// The greatest likeness near `middle` and its age.
+    fn best_match(&self, trace: &Trace, middle: u32) -> (i32, u32) {
+        let mut best = (0, middle);
+        for shifted in middle.saturating_sub(SHIFT)..middle + SHIFT + 1 {
+            best = best.max((self.likeness(trace, shifted), shifted));
+        }
+        best
+    }
+
+    /// In percent. Unlike a correlation, it also falls with a difference in size.
+    fn likeness(&self, trace: &Trace, middle: u32) -> i32 {
+        let (mut product, mut energy) = (0, 0);
+        for (own, age) in self.values.iter().zip(ages(middle)) {
+            let (own, other) = (i32::from(*own), trace.at(age));
+            product += own * other;
+            energy += own * own + other * other;
+        }
+        product / (energy / 200 + 1)
+    }
+
+    /// Moves an eighth of the way to `new`.
+    fn blend(&mut self, new: &Self) {
+        for (value, new) in self.values.iter_mut().zip(new.values) {
+            *value += (new - *value) / 8;
+        }
+        self.steepest = (7 * self.steepest + new.steepest + 4) / 8;
+        self.width = (7 * self.width + new.width + 4) / 8;
+    }
+}

@@ -1,0 +1,80 @@
+//! Pauses, extreme bradycardia and extreme tachycardia, from the intervals between beats.
+
+use super::{Rhythm, rate_of};
+use crate::dsp::filter::Ring;
+
+/// Mean intervals at 40 and 140 /min.
+const BRADYCARDIA_MS: u32 = 1500;
+const TACHYCARDIA_MS: u32 = 429;
+/// An extreme rate ends once it is back by one part in this many.
+const HYSTERESIS: u32 = 16;
+/// Two intervals of this length are a bradycardia too.
+const LONG_MS: u32 = 3000;
+/// A longer interval has been reported as asystole, which is sampled once a second.
+const PAUSE_MS: core::ops::Range<u32> = 4000..8000;
+/// Beats of 16 that must be trusted for a tachycardia.
+const TRUSTED: u32 = 12;
+/// Seconds for which a finding is reported, beyond the time to the next beat of a bradycardia.
+const HELD: u32 = 4;
+
+#[derive(Clone, Debug)]
+pub(super) struct Rates {
+    intervals_ms: Ring<16>,
+    /// One bit for each beat, with the newest in bit 0.
+    trusted: u16,
+    /// A finding and its remaining seconds.
+    held: Option<(Rhythm, u32)>,
+}
+
+impl Rates {
+    pub(super) const fn new() -> Self {
+        Self { intervals_ms: Ring::new(), trusted: 0, held: None }
+    }
+
+    /// A beat and the interval before it, which `is_complete` unless it may hide other beats.
+    pub(super) fn push(&mut self, interval_ms: u32, is_trusted: bool, is_complete: bool) {
+        let is_pause = PAUSE_MS.contains(&interval_ms) && is_complete && self.trusted & 1 == 1;
+        self.intervals_ms.push(interval_ms.cast_signed());
+        self.trusted = self.trusted << 1 | u16::from(is_trusted && is_complete);
+        if let Some(mean) = self.bradycardia_ms() {
+            self.held = Some((Rhythm::Bradycardia(rate_of(mean)), HELD + mean / 1000));
+        } else if is_pause {
+            self.held = Some((Rhythm::Pause, HELD));
+        } else if let Some(mean) = self.tachycardia_ms() {
+            self.held = Some((Rhythm::Tachycardia(rate_of(mean)), HELD));
+        }
+    }
+
+    /// A second has passed.
+    pub(super) fn step(&mut self) {
+        self.held = self.held.and_then(|(rhythm, seconds)| Some((rhythm, seconds.checked_sub(1)?)));
+    }
+
+    pub(super) fn finding(&self) -> Option<Rhythm> {
+        self.held.map(|(rhythm, _)| rhythm)
+    }
+
+    fn bradycardia_ms(&self) -> Option<u32> {
+        let count = if self.newest(2).all(|interval| interval > LONG_MS) { 2 } else { 4 };
+        let mean = self.newest(count).sum::<u32>() / count;
+        let margin =
+            if matches!(self.finding(), Some(Rhythm::Bradycardia(_))) { mean / HYSTERESIS } else { 0 };
+        let is_one_pause = self.newest(count).any(|interval| interval >= 2 * mean);
+        (mean + margin > BRADYCARDIA_MS && !is_one_pause && self.trusted.trailing_ones() >= count)
+            .then_some(mean)
+    }
+
+    fn tachycardia_ms(&self) -> Option<u32> {
+        let mean = self.newest(16).sum::<u32>() / 16;
+        let margin =
+            if matches!(self.finding(), Some(Rhythm::Tachycardia(_))) { mean / HYSTERESIS } else { 0 };
+        (mean - margin < TACHYCARDIA_MS
+            && self.intervals_ms.is_full()
+            && self.trusted.count_ones() >= TRUSTED)
+            .then_some(mean)
+    }
+
+    fn newest(&self, count: u32) -> impl Iterator<Item = u32> {
+        self.intervals_ms.iter().rev().take(count as usize).map(i32::unsigned_abs)
+    }
+}

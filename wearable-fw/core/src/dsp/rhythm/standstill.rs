@@ -1,0 +1,63 @@
+//! Asystole and pauses.
+//!
+//! The beat detector reports missing beats only on a calm baseline, and may adapt to P waves. So a trace without any slope
+//! as steep as a QRS complex counts as well.
+
+use super::{HZ, pulses::Pulses};
+use crate::dsp::{Reason, ecg::Ecg};
+
+/// Ticks without a QRS complex that make an asystole.
+pub(super) const ASYSTOLE: u32 = 7 * HZ;
+/// Slopes of an ordinary P wave (0.15 mV) and of a tall one (0.3 mV), in microvolts per tick.
+const P_WAVE: u32 = 36;
+const TALL_P_WAVE: u32 = 80;
+/// A pulse this long after the last QRS complex proves that the lead misses beats.
+const TRANSIT: u32 = 3 * HZ;
+/// Ticks for which that proof holds while the pulse is present but irregular.
+const PROOF: u32 = 20 * HZ;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Standstill {
+    /// Ticks since the trace was steeper than an ordinary and than a tall P wave.
+    quiet: [u32; 2],
+    /// Remaining ticks of the proof.
+    refuted: u32,
+}
+
+impl Standstill {
+    /// One tick's slope. `usual` is that of the patient's QRS complex, which may be smaller than others' P waves.
+    pub(super) fn push(&mut self, slope: u32, usual: Option<u32>) {
+        for (quiet, limit) in self.quiet.iter_mut().zip([P_WAVE, TALL_P_WAVE]) {
+            let is_steep = slope > usual.map_or(limit, |usual| limit.min(usual / 2));
+            *quiet = if is_steep { 0 } else { quiet.saturating_add(1) };
+        }
+    }
+
+    /// Compares the last second with the pulse.
+    pub(super) fn step(&mut self, ecg: &Ecg, pulses: &Pulses) {
+        let [quiet, _] = self.quiet;
+        self.refuted = if !pulses.is_present() || quiet.max(ecg.silence()) < TRANSIT {
+            0
+        } else if pulses.regular().is_some() {
+            PROOF
+        } else {
+            self.refuted.saturating_sub(HZ)
+        };
+    }
+
+    pub(super) const fn is_refuted(&self) -> bool {
+        self.refuted > 0
+    }
+
+    /// Whether the last beats may have been P waves.
+    pub(super) const fn is_faint(&self) -> bool {
+        self.quiet[1] > 2 * HZ
+    }
+
+    pub(super) fn is_asystole(&self, ecg: &Ecg, pulses: &Pulses) -> bool {
+        let [flat, faint] = self.quiet.map(|quiet| quiet >= ASYSTOLE);
+        (flat && !pulses.is_present())
+            || (faint && pulses.is_absent_for(ASYSTOLE))
+            || (ecg.silence() >= ASYSTOLE && !self.is_refuted() && ecg.state() == Err(Reason::NoBeat))
+    }
+}

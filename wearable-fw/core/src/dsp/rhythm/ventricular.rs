@@ -1,0 +1,103 @@
+//! Ventricular tachycardia (VT): runs of ventricular beats, and the duration of an episode.
+
+use super::{HZ, Rhythm, TICK_MS, complexes::Class, pulses::Pulses, rate_of};
+
+/// Abnormal beats that make a run.
+const BEATS: u32 = 5;
+/// How many of them must be ventricular, which allows for fusion beats, and how many must repeat their predecessor.
+const VENTRICULAR: u32 = 3;
+const REPEATS: u32 = 2;
+/// Ticks between two beats of a run. Anything closer is part of the same complex.
+const CLOSEST: u32 = 20;
+const FARTHEST: u32 = 80;
+/// Mean interval at 100 /min.
+pub(super) const SLOWEST_MS: u32 = 600;
+/// Ticks after which an episode is sustained.
+const SUSTAINED: u32 = 10 * HZ;
+/// Ticks from the last evidence to the end of an episode, including the beat detector's delay.
+const OVER: u32 = 5 * HZ;
+
+#[derive(Clone, Copy, Debug)]
+struct Episode {
+    /// Tick of the last evidence.
+    latest: u32,
+    /// Ticks in VT, without the gaps between runs.
+    duration: u32,
+    interval_ms: u32,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Ventricular {
+    /// Ticks of the last beats, newest first.
+    beats: [u32; 4],
+    /// Successive abnormal beats.
+    length: u32,
+    /// One bit for each beat, with the newest in bit 0.
+    ventricular: u8,
+    repeated: u8,
+    episode: Option<Episode>,
+}
+
+impl Ventricular {
+    /// Whether a beat at `tick` is distinct from the last one.
+    pub(super) const fn is_new(&self, tick: u32) -> bool {
+        tick.wrapping_sub(self.beats[0]).cast_signed().unsigned_abs() >= CLOSEST
+    }
+
+    /// Whether a beat at `tick` would closely follow a ventricular one.
+    pub(super) fn expects(&self, tick: u32) -> bool {
+        self.ventricular & 1 == 1 && (CLOSEST..FARTHEST).contains(&tick.wrapping_sub(self.beats[0]))
+    }
+
+    pub(super) fn push(&mut self, tick: u32, class: Class, pulses: &Pulses) {
+        let [last, second, third, first] = self.beats;
+        self.beats = [tick, last, second, third];
+        self.length = match class {
+            Class::Normal => 0,
+            _ if tick.wrapping_sub(last) > FARTHEST => 1,
+            _ => BEATS.min(self.length + 1),
+        };
+        self.ventricular = self.ventricular << 1 | u8::from(matches!(class, Class::Ventricular { .. }));
+        self.repeated = self.repeated << 1 | u8::from(class == Class::Ventricular { repeats: true });
+        if self.length < BEATS
+            || (self.ventricular & 0b1_1111).count_ones() < VENTRICULAR
+            || (self.repeated & 0b1111).count_ones() < REPEATS
+        {
+            return;
+        }
+        let interval_ms = tick.wrapping_sub(first) * TICK_MS / (BEATS - 1);
+        if interval_ms < SLOWEST_MS && (self.episode.is_some() || !pulses.contradicts(Some(interval_ms))) {
+            self.confirm(tick, BEATS * interval_ms / TICK_MS, interval_ms);
+        }
+    }
+
+    /// Records that the `span` ticks up to `tick` were VT.
+    pub(super) fn confirm(&mut self, tick: u32, span: u32, interval_ms: u32) {
+        let episode = self.episode.get_or_insert(Episode { latest: tick, duration: span, interval_ms });
+        if let Ok(later) = u32::try_from(tick.wrapping_sub(episode.latest).cast_signed()) {
+            *episode = Episode {
+                latest: tick,
+                duration: SUSTAINED.min(episode.duration + later.min(span)),
+                interval_ms,
+            };
+        }
+    }
+
+    /// Evaluates the last second. A VT that goes on although the pulse has stopped counts as sustained.
+    pub(super) fn step(&mut self, now: u32, is_pulseless: bool) {
+        self.episode.take_if(|episode| now.wrapping_sub(episode.latest) > OVER);
+        if let Some(episode) = self.episode.as_mut().filter(|_| is_pulseless) {
+            episode.duration = SUSTAINED;
+        }
+    }
+
+    pub(super) fn finding(&self) -> Option<Rhythm> {
+        let Episode { duration, interval_ms, .. } = self.episode?;
+        let rate = rate_of(interval_ms);
+        Some(if duration < SUSTAINED {
+            Rhythm::VentricularTachycardia(rate)
+        } else {
+            Rhythm::SustainedVt(rate)
+        })
+    }
+}
