@@ -123,15 +123,10 @@ impl Monitor {
             self.ecg.relearn();
         }
         let beat = self.ecg.push(microvolt);
-        if let Some(tick) = self.ecg.tick()
-            && self.analysis.push_ecg(tick)
-        {
-            if self.silences.is_silent(Stream::Ppg) {
-                self.analysis.lose_light();
-            }
-            let is_moving = self.heard(Stream::Acceleration).is_ok() && self.accelerometer.moves_much();
-            self.analysis.step(&self.ecg, self.pulse.rate().is_ok(), is_moving);
+        if self.ecg.tick().is_some() && self.silences.is_silent(Stream::Ppg) {
+            self.analysis.lose_light();
         }
+        self.analysis.push_ecg(&self.ecg);
         beat
     }
 
@@ -154,7 +149,7 @@ impl Monitor {
                     })
                 });
                 let is_moving = accelerometer.is_some_and(Accelerometer::moves_much);
-                self.analysis.push_light(light.infrared, is_moving);
+                self.analysis.push_light(light.infrared, &self.pulse, is_moving);
                 self.oximeter.push(light, is_moving);
                 if accelerometer.is_some_and(Accelerometer::came_to_rest) {
                     // A new window is ready sooner than the artefacts leave the old one.

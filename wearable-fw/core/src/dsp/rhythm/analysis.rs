@@ -10,20 +10,25 @@ use super::{
     rates::Rates,
     standstill::Standstill,
     trace::Trace,
-    ventricular::Ventricular,
+    ventricular::{SUSTAINED, Ventricular},
 };
 use crate::dsp::{
     Measurement, Method, Quality, Rate, Reading, Reason,
-    ecg::{Ecg, Interval, Tick},
+    ecg::{Ecg, Interval},
     irregularity::Irregularity,
+    optics::RATE_HZ,
+    pulse::Pulse,
 };
 
 /// Ticks after which the beat detector has decided on any complex.
 const DECIDED: u32 = 176;
-/// A monomorphic oscillation with a shorter period (200 /min) and no pulse is flutter.
-const FLUTTER_MS: u32 = 300;
+/// The least ticks in which an oscillation is confirmed.
+const CONFIRMATION: u32 = 4 * HZ;
+
 /// Seconds without a pulse that make a ventricular tachycardia pulseless.
 const STOPPED: u8 = 4;
+/// Seconds without a normal beat after which the ECG no longer suggests a circulation.
+const ABNORMAL: u8 = 15;
 /// The rate of a ventricular tachycardia rests on few beats: the lowest trusted quality, and their typical age.
 const VT_QUALITY: i64 = 50;
 const VT_DELAY_MS: u32 = 2500;
@@ -42,11 +47,11 @@ pub(in crate::dsp) struct Analysis {
     pulses: Pulses,
     circulation: Circulation,
     now: u32,
+    light_samples: u32,
+    /// Seconds since the last normal beat.
+    since_normal: u8,
     /// Normal beats less other beats in this second.
     normal: i8,
-
-    /// Stays set until the oscillation ends, because fibrillation has monomorphic seconds too.
-    is_fibrillating: bool,
 }
 
 impl Analysis {
@@ -62,14 +67,15 @@ impl Analysis {
             pulses: Pulses::default(),
             circulation: Circulation::default(),
             now: 0,
+            light_samples: 0,
+            since_normal: 0,
             normal: 0,
-
-            is_fibrillating: false,
         }
     }
 
-    /// Returns whether a second is complete, so that [`Self::step`] is due.
-    pub(in crate::dsp) fn push_ecg(&mut self, tick: Tick) -> bool {
+    /// Follows `ecg` after each of its samples.
+    pub(in crate::dsp) fn push_ecg(&mut self, ecg: &Ecg) {
+        let Some(tick) = ecg.tick() else { return };
         if tick.is_first {
             *self =
                 Self { pulses: self.pulses.clone(), circulation: self.circulation.clone(), ..Self::new() };
@@ -82,14 +88,27 @@ impl Analysis {
         }
         // The beat detector looks for steep complexes, and so misses some ventricular ones.
         let passed = self.now.wrapping_sub(DECIDED);
-        if self.ventricular.expects(passed) && self.complexes.repeats_at(&self.trace, DECIDED) {
+        if self.ventricular.expects(passed)
+            && !self.oscillation.is_artefact()
+            && self.complexes.repeats_at(&self.trace, DECIDED)
+        {
             self.ventricular.push(passed, Class::Ventricular { repeats: true }, &self.pulses);
         }
-        self.now.is_multiple_of(HZ)
+        if self.now.is_multiple_of(HZ) {
+            self.step(ecg);
+        }
     }
 
-    pub(in crate::dsp) fn push_light(&mut self, infrared: i32, is_moving: bool) {
+    pub(in crate::dsp) fn push_light(&mut self, infrared: i32, pulse: &Pulse, is_moving: bool) {
         self.pulses.push(infrared, is_moving);
+        self.light_samples = (self.light_samples + 1) % RATE_HZ;
+        if self.light_samples == 0 {
+            self.pulses.average = pulse.rate().ok().filter(|_| !is_moving).map(|rate| rate.value);
+            // Movement can hide or imitate a pulse, so it counts neither way.
+            if !is_moving {
+                self.circulation.step(&self.pulses, self.since_normal < ABNORMAL);
+            }
+        }
     }
 
     pub(in crate::dsp) fn lose_light(&mut self) {
@@ -97,23 +116,29 @@ impl Analysis {
     }
 
     fn push_beat(&mut self, Interval { ms, age, is_trusted, is_doubtful }: Interval) {
+        let is_trusted = is_trusted && !self.oscillation.is_artefact();
         self.irregularity.push(ms, is_trusted);
         let is_complete = !is_doubtful && !self.standstill.is_refuted() && !self.pulses.outpaces(rate_of(ms));
         self.rates.push(ms, is_trusted, is_complete);
         let tick = self.now.wrapping_sub(age);
-        if self.ventricular.is_new(tick) {
+        if self.ventricular.is_new(tick) && !self.oscillation.is_artefact() {
             let may_teach = is_trusted
                 && self.ventricular.finding().is_none()
-                && (self.pulses.is_present() || !self.standstill.is_faint());
+                && !self.circulation.has_stopped_for(STOPPED)
+                && !self.standstill.is_quiet_for(age + HZ / 2, &self.pulses);
             let class = self.complexes.classify(&self.trace, age, ms, may_teach);
-            self.normal += if class == Class::Normal { 1 } else { -1 };
+            if class == Class::Normal {
+                (self.normal, self.since_normal) = (self.normal + 1, 0);
+            } else {
+                self.normal -= 1;
+            }
             self.ventricular.push(tick, class, &self.pulses);
         }
     }
 
     /// Evaluates the last second.
-    pub(in crate::dsp) fn step(&mut self, ecg: &Ecg, has_pulse_rate: bool, is_moving: bool) {
-        self.circulation.step(&self.pulses, has_pulse_rate, is_moving);
+    fn step(&mut self, ecg: &Ecg) {
+        self.since_normal = self.since_normal.saturating_add(1);
         self.standstill.step(ecg, &self.pulses);
         let context = if core::mem::take(&mut self.normal) > 0 || self.pulses.regular().is_some() {
             Context::Beats
@@ -122,18 +147,14 @@ impl Analysis {
         } else {
             Context::Unknown
         };
+        // Fibrillation that turns into tachycardia stays urgent.
+        let span = if self.oscillation.is_fibrillation() { SUSTAINED } else { CONFIRMATION };
         self.oscillation.step(&self.trace, context, &self.pulses);
         self.ventricular.step(self.now, self.circulation.has_stopped_for(STOPPED));
-        self.rates.step();
-        if !self.oscillation.is_confirmed() {
-            self.is_fibrillating = false;
-        } else if self.oscillation.is_active() {
-            match self.oscillation.period_ms() {
-                Some(period) if period >= FLUTTER_MS || self.pulses.regular().is_some() => {
-                    self.ventricular.confirm(self.now, 4 * HZ, period)
-                }
-                _ => self.is_fibrillating = true,
-            }
+        let has_no_beat = self.standstill.has_no_beat(ecg, &self.pulses);
+        self.rates.step(has_no_beat, self.standstill.is_asystole(ecg, &self.pulses));
+        if let Some(period) = self.oscillation.tachycardia_ms() {
+            self.ventricular.confirm(self.now, span, period);
         }
     }
 
@@ -142,14 +163,15 @@ impl Analysis {
         let state = ecg.state();
         match state {
             Err(reason @ (Reason::NoSignal | Reason::LeadOff)) => return Err(reason),
-            _ if self.is_fibrillating => return Ok(Rhythm::VentricularFibrillation),
+            _ if self.oscillation.is_fibrillation() => return Ok(Rhythm::VentricularFibrillation),
             Err(Reason::Saturated) => return Err(Reason::Saturated),
             _ if self.standstill.is_asystole(ecg, &self.pulses) => return Ok(Rhythm::Asystole),
             _ => {}
         }
-        match (self.ventricular.finding().max(self.circulation.finding).max(self.rates.finding()), state) {
+        match (self.ventricular.finding().max(self.circulation.finding()).max(self.rates.finding()), state) {
             (Some(finding), _) => Ok(finding),
             (None, Err(reason)) => Err(reason),
+            _ if self.oscillation.is_artefact() => Err(Reason::LowQuality),
             _ if self.irregularity.is_fibrillation() => Ok(Rhythm::AtrialFibrillation),
             _ => Ok(Rhythm::NoFinding),
         }
@@ -170,6 +192,7 @@ impl Analysis {
                 calibration: 0,
                 delay_ms: VT_DELAY_MS,
             }),
+            Err(Reason::LowQuality) if self.oscillation.is_artefact() => Err(Reason::LowQuality),
             _ if counted.is_ok_and(|rate| rate.value.tenths() < SLOW && self.pulses.outpaces(rate.value)) => {
                 Err(Reason::LowQuality)
             }

@@ -2,40 +2,48 @@
 
 use super::{HZ, Rhythm, pulses::Pulses};
 
-/// Ticks from the last pulse to the first second that counts as absent.
+/// Ticks from the last pulse to the first second that counts as absent, so the count lags by one.
 const GAP: u32 = 2 * HZ;
 /// The pulse is lost after 25 s, so that a brief occlusion raises no alarm. The patient is pulseless after 60 s.
 const LOST: u8 = 24;
 const PULSELESS: u8 = 59;
-/// Seconds without a pulse that one second with a pulse cancels. A stray pulse thus only delays a finding.
+/// Absent seconds that one second with a pulse cancels. A stray pulse thus only delays a finding.
 const RECOVERY: u8 = 6;
+/// Irregular waves below one part in this many of the usual pulse are noise.
+const NOISE_PART: u32 = 5;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Circulation {
-    had_pulse: bool,
+    /// The running mean height of the pulse while its rate was measurable.
+    usual_height: Option<u32>,
     absent_seconds: u8,
-    pub(super) finding: Option<Rhythm>,
+    finding: Option<Rhythm>,
 }
 
 impl Circulation {
-    /// Evaluates the last second. Movement can hide or imitate a pulse, so it counts neither way.
-    pub(super) fn step(&mut self, pulses: &Pulses, has_pulse_rate: bool, is_moving: bool) {
-        self.had_pulse |= has_pulse_rate;
-        if !self.had_pulse || is_moving {
-            return;
+    /// Evaluates the last second. Without normal beats, a lost pulse is an arrest at once.
+    pub(super) fn step(&mut self, pulses: &Pulses, has_normal_beats: bool) {
+        let height = pulses.height();
+        if pulses.average.is_some() {
+            self.usual_height = Some(self.usual_height.map_or(height, |usual| (15 * usual + height) / 16));
         }
-        self.absent_seconds = if pulses.is_absent_for(GAP) {
+        let Some(usual) = self.usual_height else { return };
+        let is_noise = !pulses.is_steady() && height < usual / NOISE_PART;
+        self.absent_seconds = if is_noise || pulses.is_absent_for(GAP) {
             PULSELESS.min(self.absent_seconds + 1)
         } else {
             self.absent_seconds.saturating_sub(RECOVERY)
         };
-        if self.absent_seconds == 0 {
-            self.finding = None;
-        } else if self.absent_seconds == PULSELESS {
-            self.finding = Some(Rhythm::Pulseless);
-        } else if self.absent_seconds >= LOST {
-            self.finding.get_or_insert(Rhythm::PulseLost);
-        }
+        self.finding = match self.absent_seconds {
+            0 => None,
+            seconds if seconds < LOST => self.finding,
+            seconds if seconds < PULSELESS && has_normal_beats => self.finding.or(Some(Rhythm::PulseLost)),
+            _ => Some(Rhythm::Pulseless),
+        };
+    }
+
+    pub(super) const fn finding(&self) -> Option<Rhythm> {
+        self.finding
     }
 
     /// Whether a measurable pulse has been gone for `seconds`, at least 2.

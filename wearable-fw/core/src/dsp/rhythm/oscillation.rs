@@ -30,6 +30,8 @@ const NOISY: u32 = 9;
 const NOISE: u32 = 8;
 /// A trace that repeats with at least this period consists of beats.
 const ORGANISED_MS: u32 = 500;
+/// A monomorphic oscillation with a shorter period (200 /min) and no pulse is flutter.
+const FLUTTER_MS: u32 = 300;
 
 /// What else is known about a second.
 #[derive(Clone, Copy, Debug)]
@@ -40,57 +42,79 @@ pub(super) enum Context {
     PulseStopped,
 }
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum State {
+    #[default]
+    Absent,
+    /// The last second looked like fibrillation, but the pulse continued.
+    Artefact,
+    Tachycardia,
+    /// A tachycardia that the last second did not show.
+    Fading,
+    Fibrillation,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Oscillation {
     evidence: i32,
-    is_confirmed: bool,
-    /// Whether the last second added evidence.
-    is_active: bool,
+    state: State,
     /// One bit for each of the last seconds: whether its cycles were alike.
     monomorphic: u8,
+    /// The period in the last such second.
     period_ms: u32,
 }
 
 impl Oscillation {
-    /// Evaluates the last second. A steady pulse rules out a new finding, but does not end a clear one: chest
-    /// compressions produce a pulse too.
+    /// Evaluates the last second. A steady pulse rules out a new finding, but does not end a clear one: chest compressions
+    /// produce a pulse too.
     pub(super) fn step(&mut self, trace: &Trace, context: Context, pulses: &Pulses) {
         let sum = organisation(trace);
-        let period = sum.filter(|sum| *sum < WITHOUT_PULSE).and_then(|_| period_ms(trace));
+        let period = sum.filter(|sum| *sum < THRESHOLD).and_then(|_| period_ms(trace));
         let threshold = match context {
-            _ if period >= Some(ORGANISED_MS) => WITH_BEATS,
-            Context::Beats => WITH_BEATS,
-            Context::Unknown => THRESHOLD,
-            Context::PulseStopped => WITHOUT_PULSE,
+            Context::Unknown if period < Some(ORGANISED_MS) => THRESHOLD,
+            Context::PulseStopped if period < Some(ORGANISED_MS) => WITHOUT_PULSE,
+            _ => WITH_BEATS,
         };
         let step = sum.map_or(-STEP, |sum| (threshold - sum).clamp(-STEP, STEP));
-        self.is_active = step > 0;
         let period = period.filter(|period| *period < SLOWEST_MS);
         self.monomorphic = self.monomorphic << 1 | u8::from(period.is_some());
         self.period_ms = period.unwrap_or(self.period_ms);
-        // The surplus of a confirmed oscillation bridges eight doubtful seconds.
-        let most = if self.is_confirmed {
-            2 * CONFIRMED
-        } else if pulses.contradicts(period) {
-            STEP
+        // The surplus of a confirmed oscillation bridges seven doubtful seconds.
+        self.evidence = (self.evidence + step).clamp(0, 2 * CONFIRMED);
+        let is_new = matches!(self.state, State::Absent | State::Artefact);
+        self.state = if is_new && pulses.contradicts(period) {
+            self.evidence = self.evidence.min(STEP);
+            if step == STEP && period < Some(FLUTTER_MS) { State::Artefact } else { State::Absent }
+        } else if self.evidence == 0 || (is_new && self.evidence < CONFIRMED) {
+            State::Absent
         } else {
-            CONFIRMED
+            self.classify(step > 0, pulses)
         };
-        self.evidence = (self.evidence + step).clamp(0, most);
-        self.is_confirmed = self.evidence >= if self.is_confirmed { 1 } else { CONFIRMED };
     }
 
-    pub(super) const fn is_confirmed(&self) -> bool {
-        self.is_confirmed
+    fn classify(&self, is_oscillating: bool, pulses: &Pulses) -> State {
+        let is_tachycardia = (self.monomorphic & 0b1111).count_ones() >= 2
+            && (self.period_ms >= FLUTTER_MS || pulses.accompanies(self.period_ms));
+        match self.state {
+            // Fibrillation has monomorphic seconds too.
+            State::Fibrillation if self.monomorphic != u8::MAX => State::Fibrillation,
+            _ if !is_oscillating => State::Fading,
+            _ if is_tachycardia => State::Tachycardia,
+            _ => State::Fibrillation,
+        }
     }
 
-    pub(super) const fn is_active(&self) -> bool {
-        self.is_active
+    pub(super) fn is_fibrillation(&self) -> bool {
+        self.state == State::Fibrillation
     }
 
-    /// The period, if two of the last four seconds were monomorphic.
-    pub(super) fn period_ms(&self) -> Option<u32> {
-        ((self.monomorphic & 0b1111).count_ones() >= 2).then_some(self.period_ms)
+    pub(super) fn is_artefact(&self) -> bool {
+        self.state == State::Artefact
+    }
+
+    /// The period, if the oscillation is a ventricular tachycardia.
+    pub(super) fn tachycardia_ms(&self) -> Option<u32> {
+        (self.state == State::Tachycardia).then_some(self.period_ms)
     }
 }
 

@@ -16,11 +16,17 @@ const DECAY: u32 = 96;
 const SLOWEST: u32 = 2 * HZ;
 /// Successive similar pulses that make a regular pulse.
 const REGULAR: u8 = 3;
+/// The least ticks that they span; noise has brief regular stretches.
+const SHORTEST: u32 = 150;
+/// Ticks in which an upstroke is completed.
+const UPSTROKE: u32 = 24;
 /// Ticks that reach back to before the onset of a ventricular rhythm.
 const UNCHANGED: u32 = 3 * HZ;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pulses {
+    /// The published pulse rate at rest. It never vetoes a finding.
+    pub(super) average: Option<Rate>,
     /// The last samples, newest first.
     light: Option<[i32; 3]>,
     /// The steepest rise of the upstroke in progress, and its age in ticks.
@@ -62,7 +68,7 @@ impl Pulses {
 
     fn count(&mut self, interval: u32, height: u32) {
         let is_similar = interval <= SLOWEST
-            && interval.abs_diff(self.interval) <= self.interval / 5
+            && interval.abs_diff(self.interval) <= (self.interval / 5).max(TICKS)
             && height.abs_diff(self.height) <= height.min(self.height);
         if is_similar {
             (self.similar, self.steady) =
@@ -76,7 +82,16 @@ impl Pulses {
 
     /// The interval in ticks, if the pulse is regular and the next one is not overdue.
     pub(super) fn regular(&self) -> Option<u32> {
-        (self.similar >= REGULAR && self.silence <= self.interval * 3 / 2).then_some(self.interval)
+        let is_overdue = self.silence > self.interval + (self.interval / 2).max(UPSTROKE);
+        (self.similar >= REGULAR && self.steady >= SHORTEST && !is_overdue).then_some(self.interval)
+    }
+
+    pub(super) fn is_steady(&self) -> bool {
+        self.regular().is_some() && self.steady >= UNCHANGED
+    }
+
+    pub(super) const fn height(&self) -> u32 {
+        self.height
     }
 
     /// Whether anything like a pulse occurred in the last 3 s.
@@ -90,11 +105,20 @@ impl Pulses {
     }
 
     /// Whether a pulse has continued unchanged although the ECG seems to show ventricular beats at `interval_ms`, or
-    /// fibrillation (`None`). A pulse that follows those beats confirms them instead.
+    /// fibrillation (`None`). A pulse that follows those beats, or every second one, confirms them instead.
     pub(super) fn contradicts(&self, interval_ms: Option<u32>) -> bool {
-        let follows =
-            |pulse: u32| interval_ms.is_some_and(|beats| beats.abs_diff(pulse * TICK_MS) <= beats / 6);
-        self.steady >= UNCHANGED && self.regular().is_some_and(|pulse| !follows(pulse))
+        let follows = |pulse: u32| {
+            interval_ms.is_some_and(|beats| {
+                beats.abs_diff(pulse * TICK_MS) <= beats / 6
+                    || (2 * beats).abs_diff(pulse * TICK_MS) <= beats / 10
+            })
+        };
+        self.is_steady() && self.regular().is_some_and(|pulse| !follows(pulse))
+    }
+
+    /// Whether beats at `interval_ms` produce a pulse. Very fast pulses are too weak to be counted one by one.
+    pub(super) fn accompanies(&self, interval_ms: u32) -> bool {
+        self.regular().is_some() || (self.is_present() && self.average > Some(rate_of(interval_ms * 5 / 4)))
     }
 
     /// Whether a regular pulse is so much faster than `rate` that the ECG must be missing beats.

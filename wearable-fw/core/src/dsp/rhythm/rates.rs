@@ -10,30 +10,40 @@ const TACHYCARDIA_MS: u32 = 429;
 const HYSTERESIS: u32 = 16;
 /// Two intervals of this length are a bradycardia too.
 const LONG_MS: u32 = 3000;
-/// A longer interval has been reported as asystole, which is sampled once a second.
-const PAUSE_MS: core::ops::Range<u32> = 4000..8000;
+const PAUSE_MS: u32 = 4000;
 /// Beats of 16 that must be trusted for a tachycardia.
 const TRUSTED: u32 = 12;
 /// Seconds for which a finding is reported, beyond the time to the next beat of a bradycardia.
 const HELD: u32 = 4;
+
+/// What is known about the time since the last beat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Gap {
+    Unnoticed,
+    Open,
+    Reported,
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct Rates {
     intervals_ms: Ring<16>,
     /// One bit for each beat, with the newest in bit 0.
     trusted: u16,
+    gap: Gap,
     /// A finding and its remaining seconds.
     held: Option<(Rhythm, u32)>,
 }
 
 impl Rates {
     pub(super) const fn new() -> Self {
-        Self { intervals_ms: Ring::new(), trusted: 0, held: None }
+        Self { intervals_ms: Ring::new(), trusted: 0, gap: Gap::Unnoticed, held: None }
     }
 
     /// A beat and the interval before it, which `is_complete` unless it may hide other beats.
     pub(super) fn push(&mut self, interval_ms: u32, is_trusted: bool, is_complete: bool) {
-        let is_pause = PAUSE_MS.contains(&interval_ms) && is_complete && self.trusted & 1 == 1;
+        let is_pause =
+            (self.gap == Gap::Open || (interval_ms >= PAUSE_MS && is_complete)) && self.is_pause_new();
+        self.gap = Gap::Unnoticed;
         self.intervals_ms.push(interval_ms.cast_signed());
         self.trusted = self.trusted << 1 | u16::from(is_trusted && is_complete);
         if let Some(mean) = self.bradycardia_ms() {
@@ -45,13 +55,26 @@ impl Rates {
         }
     }
 
-    /// A second has passed.
-    pub(super) fn step(&mut self) {
+    /// A second has passed. A pause is reported once it is over, so that an asystole raises only one alarm.
+    pub(super) fn step(&mut self, has_no_beat: bool, is_asystole: bool) {
+        match self.gap {
+            _ if is_asystole => self.gap = Gap::Reported,
+            Gap::Unnoticed if has_no_beat => self.gap = Gap::Open,
+            // The signal has become unreadable, as it does when the patient faints.
+            Gap::Open if !has_no_beat && self.is_pause_new() => {
+                (self.gap, self.held) = (Gap::Reported, self.held.or(Some((Rhythm::Pause, HELD))))
+            }
+            _ => {}
+        }
         self.held = self.held.and_then(|(rhythm, seconds)| Some((rhythm, seconds.checked_sub(1)?)));
     }
 
     pub(super) fn finding(&self) -> Option<Rhythm> {
         self.held.map(|(rhythm, _)| rhythm)
+    }
+
+    fn is_pause_new(&self) -> bool {
+        self.gap != Gap::Reported && self.trusted & 1 == 1
     }
 
     fn bradycardia_ms(&self) -> Option<u32> {

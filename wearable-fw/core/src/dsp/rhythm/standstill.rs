@@ -1,4 +1,4 @@
-//! Asystole and pauses.
+//! Asystole.
 //!
 //! The beat detector reports missing beats only on a calm baseline, and may adapt to P waves. So a trace without any slope
 //! as steep as a QRS complex counts as well.
@@ -7,7 +7,7 @@ use super::{HZ, pulses::Pulses};
 use crate::dsp::{Reason, ecg::Ecg};
 
 /// Ticks without a QRS complex that make an asystole.
-pub(super) const ASYSTOLE: u32 = 7 * HZ;
+const ASYSTOLE: u32 = 7 * HZ;
 /// Slopes of an ordinary P wave (0.15 mV) and of a tall one (0.3 mV), in microvolts per tick.
 const P_WAVE: u32 = 36;
 const TALL_P_WAVE: u32 = 80;
@@ -28,8 +28,9 @@ impl Standstill {
     /// One tick's slope. `usual` is that of the patient's QRS complex, which may be smaller than others' P waves.
     pub(super) fn push(&mut self, slope: u32, usual: Option<u32>) {
         for (quiet, limit) in self.quiet.iter_mut().zip([P_WAVE, TALL_P_WAVE]) {
-            let is_steep = slope > usual.map_or(limit, |usual| limit.min(usual / 2));
-            *quiet = if is_steep { 0 } else { quiet.saturating_add(1) };
+            let limit = usual.map_or(limit, |usual| limit.min(usual / 2));
+            let hysteresis = if *quiet >= ASYSTOLE { limit / 2 } else { 0 };
+            *quiet = if slope > limit + hysteresis { 0 } else { quiet.saturating_add(1) };
         }
     }
 
@@ -49,15 +50,21 @@ impl Standstill {
         self.refuted > 0
     }
 
-    /// Whether the last beats may have been P waves.
-    pub(super) const fn is_faint(&self) -> bool {
-        self.quiet[1] > 2 * HZ
+    /// Whether the trace has shown nothing but P waves for `ticks`. Tall ones resemble a small QRS complex, so they count only
+    /// without a pulse.
+    pub(super) const fn is_quiet_for(&self, ticks: u32, pulses: &Pulses) -> bool {
+        !self.is_refuted()
+            && (self.quiet[0] >= ticks || (self.quiet[1] >= ticks && pulses.is_absent_for(ticks)))
+    }
+
+    /// Whether the beat detector finds nothing, and has not merely lost complexes that became smaller.
+    pub(super) fn has_no_beat(&self, ecg: &Ecg, pulses: &Pulses) -> bool {
+        !self.is_refuted()
+            && (self.quiet[1] >= TRANSIT || !pulses.is_present())
+            && ecg.state() == Err(Reason::NoBeat)
     }
 
     pub(super) fn is_asystole(&self, ecg: &Ecg, pulses: &Pulses) -> bool {
-        let [flat, faint] = self.quiet.map(|quiet| quiet >= ASYSTOLE);
-        (flat && !pulses.is_present())
-            || (faint && pulses.is_absent_for(ASYSTOLE))
-            || (ecg.silence() >= ASYSTOLE && !self.is_refuted() && ecg.state() == Err(Reason::NoBeat))
+        self.is_quiet_for(ASYSTOLE, pulses) || (ecg.silence() >= ASYSTOLE && self.has_no_beat(ecg, pulses))
     }
 }

@@ -8,12 +8,14 @@ const BEATS: u32 = 5;
 const VENTRICULAR: u32 = 3;
 const REPEATS: u32 = 2;
 /// Ticks between two beats of a run. Anything closer is part of the same complex.
-const CLOSEST: u32 = 20;
+const CLOSEST: u32 = 16;
 const FARTHEST: u32 = 80;
+/// The least ticks to a beat that only its shape reveals.
+const RECURRENCE: u32 = 22;
 /// Mean interval at 100 /min.
 pub(super) const SLOWEST_MS: u32 = 600;
 /// Ticks after which an episode is sustained.
-const SUSTAINED: u32 = 10 * HZ;
+pub(super) const SUSTAINED: u32 = 10 * HZ;
 /// Ticks from the last evidence to the end of an episode, including the beat detector's delay.
 const OVER: u32 = 5 * HZ;
 
@@ -46,7 +48,7 @@ impl Ventricular {
 
     /// Whether a beat at `tick` would closely follow a ventricular one.
     pub(super) fn expects(&self, tick: u32) -> bool {
-        self.ventricular & 1 == 1 && (CLOSEST..FARTHEST).contains(&tick.wrapping_sub(self.beats[0]))
+        self.ventricular & 1 == 1 && (RECURRENCE..FARTHEST).contains(&tick.wrapping_sub(self.beats[0]))
     }
 
     pub(super) fn push(&mut self, tick: u32, class: Class, pulses: &Pulses) {
@@ -71,13 +73,13 @@ impl Ventricular {
         }
     }
 
-    /// Records that the `span` ticks up to `tick` were VT.
+    /// Records that the `span` ticks up to `tick`, at most [`SUSTAINED`], were VT.
     pub(super) fn confirm(&mut self, tick: u32, span: u32, interval_ms: u32) {
         let episode = self.episode.get_or_insert(Episode { latest: tick, duration: span, interval_ms });
         if let Ok(later) = u32::try_from(tick.wrapping_sub(episode.latest).cast_signed()) {
             *episode = Episode {
                 latest: tick,
-                duration: SUSTAINED.min(episode.duration + later.min(span)),
+                duration: (episode.duration + later.min(span)).clamp(span, SUSTAINED),
                 interval_ms,
             };
         }

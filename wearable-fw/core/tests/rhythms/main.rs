@@ -1,0 +1,263 @@
+//! Rhythm analysis on seeded synthetic signals: each finding, its delay, and what the pulse may and may not veto.
+#![expect(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    clippy::cast_possible_truncation,
+    reason = "test code"
+)]
+
+mod patient;
+
+use patient::{
+    Finger::{self, Follows, Noisy, Off, Pulseless, Shaken, Unchanged},
+    Heart::{self, Fibrillation, Flat, PWaves, Sinus, Ventricular},
+    Patient, RESTING,
+};
+use wearable_core::dsp::{Rate, Readings, Reason, Rhythm};
+
+const VF: Rhythm = Rhythm::VentricularFibrillation;
+
+fn switched_on() -> impl Iterator<Item = Patient> {
+    (0..8).map(Patient::new)
+}
+
+fn resting() -> impl Iterator<Item = Patient> {
+    switched_on().zip(20..).map(|(mut patient, seconds)| {
+        assert_quiet(&patient.run(seconds, Sinus(RESTING), Follows));
+        patient
+    })
+}
+
+fn rhythms(readings: &[Readings]) -> Vec<Result<Rhythm, Reason>> {
+    readings.iter().map(|second| second.rhythm).collect()
+}
+
+/// Asserts that a finding holds without interruption from `second` on.
+#[track_caller]
+fn assert_from(second: usize, readings: &[Readings], is_expected: impl Fn(Rhythm) -> bool) {
+    let all = rhythms(readings);
+    assert!(all[second - 1..].iter().all(|rhythm| rhythm.is_ok_and(&is_expected)), "{all:?}");
+}
+
+fn worst(readings: &[Readings]) -> Rhythm {
+    rhythms(readings).into_iter().flatten().max().unwrap_or(Rhythm::NoFinding)
+}
+
+#[track_caller]
+fn assert_quiet(readings: &[Readings]) {
+    assert_eq!(worst(readings), Rhythm::NoFinding, "{:?}", rhythms(readings));
+}
+
+#[track_caller]
+fn assert_arrest(expected: Rhythm, readings: &[Readings]) {
+    assert_from(10, readings, |rhythm| rhythm == expected);
+    for second in readings.iter().filter(|second| second.rhythm == Ok(expected)) {
+        assert_eq!(second.heart_rate, Err(Reason::NoBeat));
+        assert!(second.pulse_rate.is_err() && second.spo2.is_err(), "{second:?}");
+    }
+}
+
+fn is_near(rate: Rate, expected: f64) -> bool {
+    (f64::from(rate.tenths()) / 10.0 / expected - 1.0).abs() < 0.05
+}
+
+/// An episode, followed by the resting rhythm.
+fn episode(patient: &Patient, seconds: usize, heart: Heart, finger: Finger) -> Vec<Readings> {
+    let mut patient = patient.clone();
+    let readings = [patient.run(seconds, heart, finger), patient.run(25, Sinus(RESTING), Follows)].concat();
+    assert_from(seconds + 22, &readings, |rhythm| rhythm == Rhythm::NoFinding);
+    readings
+}
+
+#[test]
+fn fibrillation_and_flutter_are_found_within_10_s_unless_a_pulse_continues() {
+    for patient in resting().chain(switched_on()) {
+        for heart in [Fibrillation(0.8), Fibrillation(0.1), Heart::Flutter] {
+            for finger in [Pulseless, Off, Shaken, Noisy] {
+                assert_arrest(VF, &patient.clone().run(20, heart, finger));
+            }
+        }
+    }
+}
+
+#[test]
+fn fibrillation_outlasts_noise_and_a_pulse_from_compressions_and_ends_with_normal_beats() {
+    for mut patient in resting() {
+        patient.run(12, Fibrillation(0.5), Pulseless);
+        assert_from(1, &patient.run(4, Heart::Noise, Pulseless), |rhythm| rhythm == VF);
+        assert_from(1, &episode(&patient, 20, Fibrillation(0.5), Unchanged)[..20], |rhythm| rhythm == VF);
+    }
+}
+
+#[test]
+fn asystole_is_found_within_10_s_and_p_waves_are_no_beats() {
+    for patient in resting().chain(switched_on()) {
+        for heart in [Flat, PWaves(0.12), Heart::Drifting] {
+            for finger in [Pulseless, Off, Shaken, Noisy] {
+                assert_arrest(Rhythm::Asystole, &patient.clone().run(30, heart, finger));
+            }
+        }
+        assert_arrest(Rhythm::Asystole, &patient.clone().run(40, PWaves(0.25), Pulseless));
+    }
+}
+
+#[test]
+fn a_small_ecg_with_a_pulse_is_no_asystole() {
+    for mut patient in resting().chain(switched_on()) {
+        patient.gain = 0.15;
+        assert_quiet(&patient.run(60, Sinus(RESTING), Follows));
+    }
+}
+
+#[test]
+fn a_pause_is_reported_when_it_is_over_unless_it_became_an_asystole() {
+    for mut patient in resting() {
+        assert_quiet(&episode(&patient, 2, Flat, Follows));
+        let pause = episode(&patient, 5, Flat, Follows);
+        assert_quiet(&pause[..5]);
+        assert_eq!(worst(&pause), Rhythm::Pause);
+        assert!(!rhythms(&episode(&patient, 9, Flat, Follows)).contains(&Ok(Rhythm::Pause)));
+        patient.run(5, Flat, Follows);
+        assert_eq!(worst(&patient.run(8, Heart::Noise, Shaken)), Rhythm::Pause);
+    }
+}
+
+#[test]
+fn ventricular_tachycardia_is_sustained_after_10_s_and_sets_the_heart_rate() {
+    for patient in resting() {
+        for (rate, finger) in [(115.0, Follows), (150.0, Off), (180.0, Follows), (180.0, Off)] {
+            let readings = &episode(&patient, 60, Ventricular(rate), finger)[..60];
+            assert_from(6, &readings[..8], |rhythm| matches!(rhythm, Rhythm::VentricularTachycardia(_)));
+            assert_from(
+                13,
+                readings,
+                |rhythm| matches!(rhythm, Rhythm::SustainedVt(found) if is_near(found, rate)),
+            );
+            assert!(is_near(readings[6].heart_rate.unwrap().value, rate));
+        }
+    }
+}
+
+#[test]
+fn pulseless_ventricular_tachycardia_is_urgent_at_once() {
+    for mut patient in resting() {
+        assert_from(7, &patient.run(20, Ventricular(160.0), Pulseless), |rhythm| {
+            matches!(rhythm, Rhythm::SustainedVt(_))
+        });
+    }
+}
+
+#[test]
+fn ventricular_tachycardia_at_power_on_is_not_learnt_as_normal() {
+    for mut patient in switched_on() {
+        assert_from(15, &patient.run(60, Ventricular(145.0), Off), |rhythm| {
+            matches!(rhythm, Rhythm::SustainedVt(_))
+        });
+    }
+}
+
+#[test]
+fn a_ventricular_run_needs_five_beats_above_100() {
+    for patient in resting() {
+        assert_quiet(&episode(&patient, 1, Ventricular(170.0), Follows));
+        assert_quiet(&episode(&patient, 15, Ventricular(85.0), Follows));
+        let run = episode(&patient, 2, Ventricular(160.0), Follows);
+        assert!(matches!(worst(&run), Rhythm::VentricularTachycardia(_)), "{:?}", rhythms(&run));
+    }
+}
+
+#[test]
+fn a_change_of_posture_in_sinus_tachycardia_is_no_finding() {
+    for mut patient in switched_on() {
+        patient.run(20, Sinus(115.0), Off);
+        patient.gain *= -0.6;
+        assert_quiet(&patient.run(30, Sinus(115.0), Off));
+    }
+}
+
+#[test]
+fn extreme_rates_are_reported_with_their_rate() {
+    for patient in resting() {
+        for finger in [Follows, Off] {
+            let run = |rate| patient.clone().run(40, Sinus(rate), finger);
+            for rate in [12.0, 18.0, 24.0, 37.0] {
+                assert_from(
+                    20,
+                    &run(rate),
+                    |rhythm| matches!(rhythm, Rhythm::Bradycardia(found) if is_near(found, rate)),
+                );
+            }
+            for rate in [145.0, 180.0, 220.0] {
+                assert_from(
+                    12,
+                    &run(rate),
+                    |rhythm| matches!(rhythm, Rhythm::Tachycardia(found) if is_near(found, rate)),
+                );
+            }
+            for rate in [42.0, 60.0, 135.0] {
+                assert_quiet(&run(rate));
+            }
+        }
+    }
+}
+
+#[test]
+fn an_unchanged_pulse_vetoes_what_it_contradicts_until_it_stops() {
+    for patient in resting() {
+        for heart in [Fibrillation(0.8), Flat, Ventricular(125.0), Sinus(24.0)] {
+            let mut patient = patient.clone();
+            assert_quiet(&patient.run(15, heart, Unchanged));
+            assert!(worst(&patient.run(14, heart, Pulseless)) > Rhythm::AtrialFibrillation, "{heart:?}");
+        }
+        assert_quiet(&episode(&patient, 5, Flat, Unchanged));
+    }
+}
+
+#[test]
+fn a_lost_pulse_is_reported_within_30_s_and_becomes_pulseless_after_60_s() {
+    for patient in resting() {
+        let readings = episode(&patient, 70, Sinus(RESTING), Pulseless);
+        assert_quiet(&readings[..20]);
+        assert_from(30, &readings[..58], |rhythm| rhythm == Rhythm::PulseLost);
+        assert_from(62, &readings[..70], |rhythm| rhythm == Rhythm::Pulseless);
+        assert_from(65, &patient.clone().run(70, Sinus(RESTING), Noisy), |rhythm| {
+            rhythm == Rhythm::Pulseless
+        });
+        assert_from(30, &patient.clone().run(40, Ventricular(55.0), Pulseless), |rhythm| {
+            rhythm == Rhythm::Pulseless
+        });
+    }
+}
+
+#[test]
+fn a_pulse_that_cannot_be_measured_is_not_lost() {
+    for (mut patient, finger) in resting().zip([Off, Shaken].repeat(4)).chain(switched_on().zip([Pulseless]))
+    {
+        assert_quiet(&patient.run(70, Sinus(RESTING), finger));
+    }
+}
+
+#[test]
+fn an_unreadable_ecg_gives_its_reason() {
+    for patient in resting() {
+        for (heart, finger, reason) in [
+            (Heart::Noise, Off, Reason::LowQuality),
+            (Heart::LeadOff, Off, Reason::LeadOff),
+            (Heart::Flutter, Unchanged, Reason::LowQuality),
+        ] {
+            let readings = patient.clone().run(60, heart, finger);
+            assert_quiet(&readings);
+            let all = rhythms(&readings);
+            assert!(all.iter().filter(|rhythm| **rhythm == Err(reason)).count() > 45, "{all:?}");
+        }
+    }
+}
+
+#[test]
+fn irregular_beats_are_atrial_fibrillation() {
+    for mut patient in resting() {
+        assert_from(90, &patient.run(100, Heart::Irregular, Follows), |rhythm| {
+            rhythm == Rhythm::AtrialFibrillation
+        });
+    }
+}

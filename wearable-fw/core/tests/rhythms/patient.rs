@@ -1,0 +1,159 @@
+//! A SIMULATED patient whose ECG and pulse wave can be set independently.
+
+use std::f64::consts::TAU;
+
+use wearable_core::dsp::{Monitor, Readings, SampleRates, ecg::Electrodes, spo2::Calibration};
+
+/// Rates are per minute, sizes in millivolts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Heart {
+    Sinus(f64),
+    Ventricular(f64),
+    Irregular,
+    Fibrillation(f64),
+    Flutter,
+    PWaves(f64),
+    Flat,
+    /// A flat line on a baseline that swings by millivolts.
+    Drifting,
+    /// Muscle noise hides everything.
+    Noise,
+    LeadOff,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Finger {
+    /// One pulse for each QRS complex.
+    Follows,
+    /// The resting pulse, whatever the ECG shows.
+    Unchanged,
+    Pulseless,
+    /// No pulse, and noise of a tenth of its size.
+    Noisy,
+    /// No pulse, and regular movement at 110 /min.
+    Shaken,
+    Off,
+}
+
+pub(crate) const RESTING: f64 = 72.0;
+
+#[derive(Clone)]
+pub(crate) struct Patient {
+    monitor: Monitor,
+    hz: u16,
+    random: u64,
+    /// Size and polarity of the QRS complex.
+    pub(crate) gain: f64,
+    time: f64,
+    /// The last two beats: seconds since each, and whether it was ventricular.
+    beats: [(f64, bool); 2],
+    jitter: f64,
+    phase: f64,
+}
+
+fn bell(time: f64, middle: f64, width: f64) -> f64 {
+    (-((time - middle) / width).powi(2)).exp()
+}
+
+impl Patient {
+    /// The seed chooses the ECG's sample rate, polarity and size.
+    pub(crate) fn new(seed: u64) -> Self {
+        let hz = [100, 250, 375, 500][(seed / 2 % 4) as usize];
+        let rates = SampleRates { ecg_hz: hz, ppg_hz: 25, acceleration_hz: 25, ..SampleRates::default() };
+        let monitor = Monitor::new(rates, Calibration::V1).unwrap();
+        let mut patient = Self {
+            monitor,
+            hz,
+            random: seed,
+            gain: 0.0,
+            time: 0.0,
+            beats: [(9.0, false); 2],
+            jitter: 0.0,
+            phase: 0.0,
+        };
+        patient.gain = (1.4 + 0.6 * patient.noise()) * if seed.is_multiple_of(2) { 1.0 } else { -1.0 };
+        patient
+    }
+
+    /// The readings at the end of each of the next `seconds`.
+    pub(crate) fn run(&mut self, seconds: usize, heart: Heart, finger: Finger) -> Vec<Readings> {
+        self.monitor.set_electrodes(if matches!(heart, Heart::LeadOff) {
+            Electrodes::Off
+        } else {
+            Electrodes::On
+        });
+        let second = |_| {
+            for _ in 0..25 {
+                (0..self.hz / 25).for_each(|_| self.ecg(heart));
+                self.light(finger);
+            }
+            self.monitor.readings()
+        };
+        (0..seconds).map(second).collect()
+    }
+
+    /// Uniform in -1..1.
+    fn noise(&mut self) -> f64 {
+        self.random =
+            self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (self.random >> 40) as f64 / f64::from(1 << 23) - 1.0
+    }
+
+    fn ecg(&mut self, heart: Heart) {
+        let step = 1.0 / f64::from(self.hz);
+        self.time += step;
+        self.beats.iter_mut().for_each(|beat| beat.0 += step);
+        let interval = match heart {
+            Heart::Sinus(rate) | Heart::Ventricular(rate) => 60.0 / rate,
+            Heart::Irregular => 0.7 + 0.25 * self.jitter,
+            _ => f64::INFINITY,
+        };
+        if self.beats[0].0 >= interval {
+            let since = (self.beats[0].0 - interval).min(step);
+            self.beats = [(since, matches!(heart, Heart::Ventricular(_))), self.beats[0]];
+            self.jitter = self.noise();
+        }
+        let scale = interval.min(0.85).sqrt();
+        let complexes = self.beats.map(|(since, is_ventricular)| {
+            let t_wave = bell(since, 0.1 + 0.28 * scale, 0.07 * scale);
+            if is_ventricular {
+                0.5 * t_wave - 1.3 * bell(since, 0.1, 0.045)
+            } else {
+                bell(since, 0.1, 0.015) + 0.25 * t_wave
+            }
+        });
+        let other = match heart {
+            Heart::Fibrillation(size) => {
+                self.phase += step * (5.0 + 1.5 * self.jitter);
+                if self.phase >= 1.0 {
+                    (self.phase, self.jitter) = (self.phase - 1.0, self.noise());
+                }
+                size * (1.0 - 0.4 * self.jitter) * (TAU * self.phase).sin()
+            }
+            Heart::Flutter => (TAU * 4.5 * self.time).sin(),
+            Heart::PWaves(size) => size * bell(self.time % 0.8, 0.3, 0.03),
+            Heart::Drifting => 2.0 * (TAU * 0.3 * self.time).sin(),
+            Heart::Noise => 3.0 * self.noise(),
+            _ => 0.0,
+        };
+        let millivolt = self.gain * (complexes[0] + complexes[1]) + other + 0.008 * self.noise();
+        self.monitor.push_ecg((1000.0 * millivolt) as i32);
+    }
+
+    fn light(&mut self, finger: Finger) {
+        let wave = |since: f64| bell(since, 0.25, 0.1) + 0.3 * bell(since, 0.45, 0.13);
+        let shaking =
+            if matches!(finger, Finger::Shaken) { (TAU * self.time * 110.0 / 60.0).sin() } else { 0.0 };
+        let blood = match finger {
+            Finger::Follows => wave(self.beats[0].0) + wave(self.beats[1].0),
+            Finger::Unchanged => wave(self.time % (60.0 / RESTING)),
+            Finger::Noisy => 0.05 * self.noise(),
+            _ => shaking / 2.0,
+        };
+        let counts = if matches!(finger, Finger::Off) { 900.0 } else { 90_000.0 };
+        let [red, infrared] =
+            [0.009, 0.02].map(|depth| (counts * (1.0 - depth * blood) + 3.0 * self.noise()) as i32);
+        self.monitor.push_acceleration([(500.0 * shaking) as i32, 0, 1000]);
+        self.monitor.push_ppg(red, infrared);
+    }
+}
