@@ -1,7 +1,10 @@
 //! The command line: what a person types, checked, and turned into what the device is started with. It opens nothing but
 //! the recording.
 
-use std::path::{Path, PathBuf};
+use std::{
+    io::{self, Write},
+    path::{Path, PathBuf},
+};
 
 use clap::{Parser, Subcommand, ValueEnum};
 use evaluate::cli::EvaluateArgs;
@@ -22,7 +25,7 @@ use wearable::{
     fleet::FleetArgs,
     identity::last_gateway,
     pico_box::{self, PicoFlags},
-    recording::{Hints, Recording},
+    recording::{Hints, Kind, Record, Recording},
     scenario::Scenario,
 };
 
@@ -79,7 +82,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     pub(crate) provisioning: provision::device::Flags,
 
-    /// An own recording in place of the shipped one of its kind (ECG or PPG): WFDB (.hea), CSV, or this program's form
+    /// Play your own recording: the ECG and pulse wave of a WFDB record (.hea), or one signal of a CSV or .rec file
     #[arg(long, value_name = "FILE", help_heading = SIMULATED)]
     pub(crate) recording: Option<PathBuf>,
 
@@ -302,10 +305,9 @@ impl Args {
         pairing: Option<Pairing>,
     ) -> Result<DeviceConfig, Stop> {
         let hints = Hints { rate_hz: self.recording_rate, signal: self.recording_signal };
-        let open = |path: &Path| Recording::open(path, &hints);
-        let recording = self.recording.as_deref().map(open).transpose();
-        let recording = recording.map_err(|bad| Stop::new(Exit::Usage, format!("--recording {bad}")))?;
-        let scenario = Scenario::load(&self.scenario)?;
+        let mut scenario = Scenario::load(&self.scenario)?;
+        let recording =
+            self.recording.map(|path| open_recording(&path, &hints, &mut scenario)).transpose()?;
         let speed = self.speed.or_else(|| scenario.speed.and_then(Speed::new)).unwrap_or(Speed::REAL);
         let is_gateway_chosen = self.gateway.is_some();
         let gateway = self.gateway.or_else(|| last_gateway(&data_dir));
@@ -327,6 +329,25 @@ impl Args {
             ..usual
         })
     }
+}
+
+/// Returns the file's main signal, adds its companion to the scenario, and reports what is played.
+fn open_recording(path: &Path, hints: &Hints, scenario: &mut Scenario) -> Result<Recording, Stop> {
+    let Record { main, companion, summary, .. } =
+        Record::open(path, hints).map_err(|bad| Stop::new(Exit::Usage, format!("--recording {bad}")))?;
+    let is_in_scenario = scenario.recordings.iter().any(|other| other.kind() != main.kind());
+    let other = match (main.kind(), is_in_scenario, companion) {
+        (Kind::Ecg, true, _) => "; the scenario overrides the pulse wave",
+        (Kind::Ppg, true, _) => "; the scenario overrides the ECG",
+        (Kind::Ecg, false, None) => "; there is no pulse wave, so the finger sensor is off",
+        (Kind::Ppg, false, None) => "; the ECG is the shipped one, from another person",
+        (_, false, Some(companion)) => {
+            scenario.recordings.push(companion);
+            ""
+        }
+    };
+    writeln!(io::stderr(), "{}: {summary}{other}", path.display()).ok();
+    Ok(main)
 }
 
 fn parse_rate(text: &str) -> Result<f64, String> {

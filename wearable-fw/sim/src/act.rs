@@ -20,6 +20,7 @@ x +0.1 | y -0.1 | z +0.1   the accelerometer, g
 spo2 -2 | 84 [over SECONDS] | usual [over SECONDS]    %
 heart-rate +10 | 150 | usual    in % of the recorded one, 50 to 200
 heart stop | beat          shake on | off             finger on | off          leads on | off
+heart vf | vt | af | p-waves | sinus RATE             a synthetic rhythm, until: heart beat
 nack optical | motion | temperature | ecg on | off    a sensor stops answering
 bus stuck | free           light, motion and temperature cannot be read
 reads late | prompt        once a second only, so that FIFOs overflow
@@ -97,6 +98,24 @@ pub enum Body {
     Finger(bool),
     /// Whether the electrodes are on.
     Leads(bool),
+    /// A synthetic rhythm replaces the recorded ECG and pulse, until [`Self::Heart`].
+    Rhythm(Rhythm),
+}
+
+/// A synthetic heart rhythm.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Rhythm {
+    /// Regular, at this rate per minute.
+    Sinus(u32),
+    /// Irregular at about 85 /min, without P waves.
+    AtrialFibrillation,
+    /// Wide complexes at 170 /min, with a pulse.
+    VentricularTachycardia,
+    /// About 5 Hz and 0.9 mV from peak to peak, without a pulse.
+    VentricularFibrillation,
+    /// Ventricular standstill, without a pulse.
+    PWavesOnly,
 }
 
 /// How a number changes.
@@ -231,6 +250,11 @@ fn parse(words: &[&str]) -> Option<Act> {
         ("z", how) => Act::Body(Body::Acceleration(2, change(how, 3, -2_000..=2_000)?)),
         ("spo2", how) => Act::Body(Body::Spo2(change(how, 1, 500..=1_000)?)),
         ("heart-rate", how) => Act::Body(Body::HeartRate(change(how, 0, 50..=200)?)),
+        ("heart", ["af"]) => Act::Body(Body::Rhythm(Rhythm::AtrialFibrillation)),
+        ("heart", ["vt"]) => Act::Body(Body::Rhythm(Rhythm::VentricularTachycardia)),
+        ("heart", ["vf"]) => Act::Body(Body::Rhythm(Rhythm::VentricularFibrillation)),
+        ("heart", ["p-waves"]) => Act::Body(Body::Rhythm(Rhythm::PWavesOnly)),
+        ("heart", ["sinus", rate]) => Act::Body(Body::Rhythm(Rhythm::Sinus(number(rate, 0, 10..=200)?))),
         ("heart", [what]) => Act::Body(Body::Heart(either(what, "beat", "stop")?)),
         ("shake", [what]) => Act::Body(Body::Shake(on(what)?)),
         ("finger", [what]) => Act::Body(Body::Finger(on(what)?)),
@@ -379,6 +403,11 @@ impl fmt::Display for Act {
             Self::Body(Body::Spo2(change)) => write!(f, "spo2 {}", Worded(*change, 1)),
             Self::Body(Body::HeartRate(change)) => write!(f, "heart-rate {}", Worded(*change, 0)),
             Self::Body(Body::Heart(beats)) => write!(f, "heart {}", if *beats { "beat" } else { "stop" }),
+            Self::Body(Body::Rhythm(Rhythm::AtrialFibrillation)) => f.write_str("heart af"),
+            Self::Body(Body::Rhythm(Rhythm::VentricularTachycardia)) => f.write_str("heart vt"),
+            Self::Body(Body::Rhythm(Rhythm::VentricularFibrillation)) => f.write_str("heart vf"),
+            Self::Body(Body::Rhythm(Rhythm::PWavesOnly)) => f.write_str("heart p-waves"),
+            Self::Body(Body::Rhythm(Rhythm::Sinus(rate))) => write!(f, "heart sinus {rate}"),
             Self::Body(Body::Shake(shakes)) => write!(f, "shake {}", on(shakes)),
             Self::Body(Body::Finger(is_on)) => write!(f, "finger {}", on(is_on)),
             Self::Body(Body::Leads(are_on)) => write!(f, "leads {}", on(are_on)),
@@ -442,6 +471,8 @@ mod tests {
             ("spo2 usual over 60", Act::Body(Body::Spo2(Change::Usual(60)))),
             ("heart-rate 150", Act::Body(Body::HeartRate(Change::To(150, 0)))),
             ("heart stop", Act::Body(Body::Heart(false))),
+            ("heart vf", Act::Body(Body::Rhythm(Rhythm::VentricularFibrillation))),
+            ("heart sinus 24", Act::Body(Body::Rhythm(Rhythm::Sinus(24)))),
             ("nack optical on", Act::Nack { sensor: Sensor::Optical, on: true }),
             ("bus stuck", Act::Bus { stuck: true }),
             ("reads prompt", Act::Reads { late: false }),
@@ -478,6 +509,7 @@ mod tests {
             "spo2 20",
             "spo2 +60",
             "heart-rate 300",
+            "heart sinus 0",
             "nack nose on",
             "button hold 61",
             "clock skew -90",

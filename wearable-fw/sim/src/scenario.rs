@@ -33,7 +33,7 @@ const MAX_EVENTS: usize = 1_000;
 const MAX_SECOND: u32 = 7 * 86_400;
 
 /// Those that come with the program, beside the usual one.
-const BUILT_IN: [(&str, &str); 12] = [
+const BUILT_IN: [(&str, &str); 15] = [
     ("desaturation", include_str!("../scenarios/desaturation.toml")),
     ("hypoxia", include_str!("../scenarios/hypoxia.toml")),
     ("fever", include_str!("../scenarios/fever.toml")),
@@ -46,6 +46,9 @@ const BUILT_IN: [(&str, &str); 12] = [
     ("offline", include_str!("../scenarios/offline.toml")),
     ("sensor-fault", include_str!("../scenarios/sensor-fault.toml")),
     ("trouble", include_str!("../scenarios/trouble.toml")),
+    ("vf", include_str!("../scenarios/vf.toml")),
+    ("vt", include_str!("../scenarios/vt.toml")),
+    ("af", include_str!("../scenarios/af.toml")),
 ];
 
 /// A scenario that cannot be used.
@@ -134,7 +137,7 @@ pub struct Scenario {
     pub speed: Option<f64>,
     /// Seconds for which the device has been worn when it starts.
     pub worn: u32,
-    /// Second of the recordings to start with; else the seed chooses.
+    /// Second of the recordings to start with; else 0, or for the shipped ones a second that the seed chooses.
     pub start: Option<u32>,
     /// Seconds of the recordings to play in a circle; else all. With neither this nor `start`, a calm stretch of the shipped ones.
     pub length: Option<u32>,

@@ -97,6 +97,7 @@ impl Course {
             Body::Spo2(change) => self.spo2.change(change, second),
             Body::HeartRate(change) => self.heart_rate.change(change, second),
             Body::Heart(beats) => self.contact.beats = beats,
+            Body::Rhythm(_) => self.contact.beats = true,
             Body::Shake(shakes) => self.contact.shakes = shakes,
             Body::Finger(is_on) => self.contact.finger = is_on,
             Body::Leads(are_on) => self.contact.leads = are_on,

@@ -44,6 +44,8 @@ pub struct Recording {
     zero: i16,
     step: i32,
     samples: Vec<i16>,
+    /// The seconds without a valid sample, ascending.
+    gaps: Vec<u64>,
 }
 
 impl Kind {
@@ -105,10 +107,10 @@ impl Recording {
         let (pairs, _) = data.as_chunks::<2>();
         let samples = pairs.iter().map(|pair| i16::from_le_bytes(*pair)).collect();
         let Fields { title, origin, licence, kind, rate_hz, zero, step, .. } = fields;
-        Ok(Self { title, origin, licence, kind, rate_hz, zero, step, samples })
+        Ok(Self { title, origin, licence, kind, rate_hz, zero, step, samples, gaps: Vec::new() })
     }
 
-    /// A recording of microvolts or of a pulse wave, at any rate from the least that is of use.
+    /// A recording of microvolts or of a pulse wave, at any rate from the least that is of use. NaN marks an invalid sample.
     ///
     /// # Errors
     /// [`Fault::Header`] for too few samples, in a second or altogether.
@@ -125,22 +127,38 @@ impl Recording {
             return Err(Fault::Header(said));
         }
         // A thousandth is less than what any clock of a recorder is off.
-        if (taken_hz - rate_hz).abs() > rate_hz / 1_000.0 {
+        let rate_hz =
+            if (rate_hz.round() - rate_hz).abs() > rate_hz / 1_000.0 { rate_hz } else { rate_hz.round() };
+        if (taken_hz - rate_hz).abs() > f64::EPSILON {
             values = at_another_rate(&values, rate_hz / taken_hz);
         }
-        if kind == Kind::Ppg {
-            make_ordinary(&mut values);
+        let is_invalid = |values: &[f64]| values.iter().all(|value| value.is_nan());
+        if is_invalid(&values) {
+            return Err(Fault::Header("has only invalid samples".into()));
         }
+        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "25 to 500")]
+        let rate_hz = taken_hz as u16;
+        let seconds = (0..).zip(values.chunks(rate_hz.into()));
+        let gaps = seconds.filter_map(|(second, values)| is_invalid(values).then_some(second)).collect();
+        hold_invalid(&mut values);
         let highest = values.iter().fold(0.0, |highest, value| f64::max(highest, value.abs()));
         let step = (highest / f64::from(i16::MAX)).ceil().clamp(1.0, 1_000.0);
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "clamped, or saturates")]
-        let (samples, step, rate_hz) = (
-            values.iter().map(|value| (value / step).round() as i16).collect(),
-            step as i32,
-            taken_hz as u16,
-        );
+        #[expect(clippy::cast_possible_truncation, reason = "clamped, or saturates")]
+        let (samples, step) =
+            (values.iter().map(|value| (value / step).round() as i16).collect(), step as i32);
         let (origin, licence) = ("a file of the user's".into(), "the file's".into());
-        Ok(Self { title, origin, licence, kind, rate_hz, zero: 0, step, samples })
+        Ok(Self { title, origin, licence, kind, rate_hz, zero: 0, step, samples, gaps })
+    }
+
+    /// Drops whole seconds beyond a length.
+    pub(super) fn at_most(mut self, seconds: u32) -> Self {
+        self.samples.truncate((seconds as usize + 1) * usize::from(self.rate_hz) - 1);
+        self
+    }
+
+    /// Whether a sample lies in a second in which nothing was recorded.
+    pub(super) fn is_gap(&self, place: u64) -> bool {
+        self.gaps.binary_search(&(place / u64::from(self.rate_hz))).is_ok()
     }
 
     /// What it is a recording of.
@@ -215,14 +233,36 @@ fn at_another_rate(values: &[f64], step: f64) -> Vec<f64> {
 }
 
 /// Leaves the pulse of an ordinary finger in the unit of the shipped recordings as it is, and makes one of any other scale.
-fn make_ordinary(pulse: &mut [f64]) {
+pub(super) fn make_ordinary(pulse: &mut [f64]) {
     const ORDINARY: RangeInclusive<f64> = 50.0..=400.0;
-    let count = pulse.len().max(1) as f64;
-    let mean = pulse.iter().sum::<f64>() / count;
-    let rms = (pulse.iter().map(|value| (value - mean).powi(2)).sum::<f64>() / count).sqrt();
+    let (mean, rms) = mean_and_rms(pulse);
     if !ORDINARY.contains(&rms) || mean.abs() > 1_000.0 {
-        let scale = 120.0 / rms.max(f64::MIN_POSITIVE);
-        pulse.iter_mut().for_each(|value| *value = (*value - mean) * scale);
+        normalise(pulse, f64::MAX);
+    }
+}
+
+/// Centres a pulse wave and scales it to that of an ordinary finger, by no more than `highest_gain`.
+pub(super) fn normalise(pulse: &mut [f64], highest_gain: f64) {
+    let (mean, rms) = mean_and_rms(pulse);
+    let gain = (120.0 / rms).min(highest_gain);
+    pulse.iter_mut().for_each(|value| *value = (*value - mean) * gain);
+}
+
+fn mean_and_rms(values: &[f64]) -> (f64, f64) {
+    let valid = || values.iter().filter(|value| !value.is_nan());
+    let count = valid().count().max(1) as f64;
+    let mean = valid().sum::<f64>() / count;
+    (mean, (valid().map(|value| (value - mean).powi(2)).sum::<f64>() / count).sqrt())
+}
+
+/// Replaces each NaN by the previous valid value, or by the first one.
+pub(super) fn hold_invalid(values: &mut [f64]) {
+    let mut held = values.iter().copied().find(|value| !value.is_nan()).unwrap_or_default();
+    for value in values {
+        if value.is_nan() {
+            *value = held;
+        }
+        held = *value;
     }
 }
 

@@ -11,7 +11,9 @@ mod file;
 mod named;
 mod open;
 mod player;
+mod record;
 mod replay;
+mod synthetic;
 pub mod wfdb;
 
 pub(crate) use course::{ACCELERATION_HZ, Level};
@@ -19,6 +21,7 @@ pub use course::{Contact, Motion, Temperatures};
 pub use fault::{BadFile, Fault};
 pub use file::{Kind, Recording};
 pub use open::{Hints, MAX_FILE};
+pub use record::Record;
 pub use replay::{Recordings, Replay, ReplayError, ReplayOptions, Signals, finger_counts, sensor_counts};
 
 /// Why a recording cannot be used.

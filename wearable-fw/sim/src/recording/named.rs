@@ -6,7 +6,8 @@ use host::table::number;
 use super::{fault::Fault, file::Kind};
 
 /// Signals of the body in volts that are no ECG.
-const OTHERS: &[&str] = &["eeg", "emg", "eog", "resp"];
+const OTHERS: &[&str] =
+    &["eeg", "emg", "eog", "resp", "respiration", "abp", "art", "bp", "cvp", "pap", "icp", "co2", "spo2"];
 const LIGHT: &[&str] = &["ir", "infrared", "red"];
 const PULSE: &[&str] = &["ppg", "pleth"];
 const TIMES: &[&str] = &["t", "time", "timestamp", "seconds"];
@@ -60,7 +61,7 @@ impl Named {
         }
     }
 
-    fn kind(&self) -> Option<Kind> {
+    pub(super) fn kind(&self) -> Option<Kind> {
         if self.is(PULSE) || self.is(LIGHT) {
             Some(Kind::Ppg)
         } else if self.is(&["ecg", "ekg"]) || (self.microvolts().is_some() && !self.is(OTHERS)) {

@@ -6,15 +6,15 @@
 use std::path::Path;
 
 use host::{
-    file::{read, read_text, text},
+    file::{read, text},
     table::{StringRecord, Table, finite, number},
 };
 
 use super::{
     fault::{BadFile, Fault},
-    file::Recording,
+    file::{Kind, Recording, make_ordinary},
     named::{Named, choose},
-    wfdb,
+    record::{Record, header_of},
 };
 
 /// Longest file: hours of a table, a day of WFDB.
@@ -35,9 +35,8 @@ impl Recording {
     /// # Errors
     /// [`BadFile`], which says what is wrong or missing; at most 64 MiB are read.
     pub fn open(path: &Path, hints: &Hints) -> Result<Self, BadFile> {
-        let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
-        if ["hea", "dat", "atr"].iter().any(|wfdb| extension.eq_ignore_ascii_case(wfdb)) {
-            return of_wfdb(&path.with_extension("hea"), hints);
+        if let Some(header) = header_of(path) {
+            return Record::of_wfdb(&header, hints).map(|record| record.main);
         }
         let opened = read(path, MAX_FILE).map_err(Fault::from).and_then(|bytes| {
             if Self::is_its_form(&bytes) {
@@ -53,19 +52,8 @@ impl Recording {
     }
 }
 
-fn title(path: &Path) -> String {
+pub(super) fn title(path: &Path) -> String {
     path.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default()
-}
-
-fn of_wfdb(path: &Path, hints: &Hints) -> Result<Recording, BadFile> {
-    let header = read_text(path, MAX_FILE).map_err(Fault::from).and_then(|text| wfdb::Header::parse(&text));
-    let header = header.map_err(|fault| fault.of(path))?;
-    let (signal, kind) = header.signal(hints.signal.as_deref()).map_err(|fault| fault.of(path))?;
-    let data = path.with_file_name(&signal.file);
-    let samples = read(&data, MAX_FILE).map_err(Fault::from).and_then(|bytes| header.samples(signal, &bytes));
-    let values = samples.map_err(|fault| fault.of(&data))?.into_iter().map(f64::from).collect();
-    let rate_hz = hints.rate_hz.unwrap_or(signal.rate_hz);
-    Recording::of(title(path), kind, rate_hz, values).map_err(|fault| fault.of(&data))
 }
 
 type Row = (usize, StringRecord);
@@ -107,7 +95,10 @@ fn of_table(text: &str, title: String, hints: &Hints) -> Result<Recording, Fault
     };
     let Some((place, named)) = signals.get(*chosen) else { return Err(Fault::Empty) };
     let scale = named.scale(*kind)?;
-    let values = column(*place)?.into_iter().map(|value| value * scale).collect();
+    let mut values: Vec<f64> = column(*place)?.into_iter().map(|value| value * scale).collect();
+    if *kind == Kind::Ppg {
+        make_ordinary(&mut values);
+    }
     Recording::of(title, *kind, rate_hz, values)
 }
 
@@ -155,7 +146,7 @@ fn no_number_is_missing(rows: &[Row], numbers: &[f64]) -> Result<(), Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::recording::Kind;
+    use crate::recording::wfdb;
     use proptest::prelude::*;
 
     /// 12 s of a heart with 75 beats a minute, -400 to 400.

@@ -40,6 +40,19 @@ impl Player {
         Self { recording, begin, end, at: at * PARTS }
     }
 
+    /// A player of a synthetic pulse that follows this ECG, in step with it.
+    pub(super) fn following_pulse(&self) -> Option<Self> {
+        let recording = Arc::new(self.recording.following_pulse()?);
+        let [begin, end, at] = [self.begin, self.end, self.at]
+            .map(|place| place * u64::from(recording.rate_hz()) / u64::from(self.recording.rate_hz()));
+        Some(Self { recording, begin, end, at })
+    }
+
+    /// Whether the next second was not recorded.
+    pub(super) fn is_in_gap(&self) -> bool {
+        self.recording.is_gap(self.at / PARTS)
+    }
+
     /// The next second at `percent` of the recorded pace.
     pub(super) fn second(&mut self, percent: u32) -> Vec<i32> {
         (0..self.recording.rate_hz()).map(|_| self.sample(percent)).collect()

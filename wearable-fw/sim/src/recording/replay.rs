@@ -6,8 +6,8 @@
 //! Semi-synthetic: SpO2 needs two wavelengths and the shipped PPG has one. The recorded waveform w (pulses,
 //! breathing, artefacts) becomes the infrared absorbance, and R x w the red one, with R from the patient's SpO2
 //! through the inverse of the firmware's calibration. So pulse timing and disturbances are real; SpO2 shows that
-//! the chain recovers what was put in, not that the calibration holds for people. ECG and PPG are of two people
-//! and not in step. What is played of the shipped ones, and the breathing that is added, is told in `calm`.
+//! the chain recovers what was put in, not that the calibration holds for people. The shipped ECG and PPG are of two
+//! people and not in step. What is played of the shipped ones, and the breathing that is added, is told in `calm`.
 
 use std::sync::{Arc, OnceLock};
 
@@ -19,6 +19,7 @@ use super::{
     fault::Fault,
     file::{Kind, Recording},
     player::Player,
+    synthetic::Heart,
 };
 use crate::act::Body;
 
@@ -37,7 +38,8 @@ const RAIL: i32 = 2_400_000;
 pub struct ReplayOptions {
     /// Same seed, same patient: place in the recordings, SpO2 and temperature bases, noise.
     pub seed: u64,
-    /// Start this many seconds into both recordings (modulo their length); `None` lets the seed choose.
+    /// Start this many seconds into both recordings (modulo their length); with `None` the seed chooses a place in
+    /// the shipped ones, and others start at their beginning.
     pub start: Option<u32>,
     /// Play only so many seconds from there, in a circle; `None` for all of the recording. With neither this nor
     /// `start`, the shipped recordings are a calm stretch each, with synthetic breathing.
@@ -126,6 +128,11 @@ pub struct Replay {
     breathing: Option<Breathing>,
     /// The pulse wave's mean, what is left of it without a heart.
     mean_amplitude: i32,
+    seed: u64,
+    /// Replaces both recordings.
+    synthetic: Option<Heart>,
+    /// The ECG came without a pulse wave. The shipped one would contradict an arrest in it, so the finger sensor is off.
+    lacks_pulse: bool,
 }
 
 impl Replay {
@@ -146,19 +153,45 @@ impl Replay {
         let calm_ecg = (is_free && Arc::ptr_eq(ecg, &shipped.ecg)).then_some(calm::ECG);
         let calm_ppg = (is_free && Arc::ptr_eq(ppg, &shipped.ppg)).then_some(calm::PPG);
         let breathing = calm_ppg.is_some().then_some(Breathing::of(options.seed));
-        let [ecg, ppg] = [(ecg, calm_ecg), (ppg, calm_ppg)].map(|(recording, stretch)| {
-            let (recording, chosen) = (Arc::clone(recording), random.up_to(i32::MAX).cast_unsigned());
-            match stretch {
-                Some(samples) => Player::within(recording, samples, chosen),
-                None => Player::new(recording, options.start.unwrap_or(chosen), options.length),
-            }
-        });
-        let mean_amplitude = recordings.ppg.mean();
-        Ok(Self { ecg, ppg, second: 0, course: Course::new(random), breathing, mean_amplitude })
+        let lacks_pulse = !Arc::ptr_eq(ecg, &shipped.ecg) && Arc::ptr_eq(ppg, &shipped.ppg);
+        let [ecg, ppg] = [(ecg, shipped.ecg, calm_ecg), (ppg, shipped.ppg, calm_ppg)].map(
+            |(recording, shipped, stretch)| {
+                let (recording, chosen) = (Arc::clone(recording), random.up_to(i32::MAX).cast_unsigned());
+                let chosen = if Arc::ptr_eq(&recording, &shipped) { chosen } else { 0 };
+                match stretch {
+                    Some(samples) => Player::within(recording, samples, chosen),
+                    None => Player::new(recording, options.start.unwrap_or(chosen), options.length),
+                }
+            },
+        );
+        let (mean_amplitude, seed) = (recordings.ppg.mean(), options.seed);
+        let mut course = Course::new(random);
+        course.act(Body::Finger(!lacks_pulse), 0);
+        Ok(Self {
+            ecg,
+            ppg,
+            second: 0,
+            course,
+            breathing,
+            mean_amplitude,
+            seed,
+            synthetic: None,
+            lacks_pulse,
+        })
     }
 
     /// Something is done to the patient at the start of the next second.
     pub fn act(&mut self, body: Body) {
+        match body {
+            Body::Rhythm(rhythm) => self.synthetic = Some(Heart::new(rhythm, self.seed)),
+            Body::Heart(_) => self.synthetic = None,
+            Body::Finger(_) | Body::Spo2(_) if self.lacks_pulse => {
+                let Some(pulse) = self.ecg.following_pulse() else { return };
+                (self.ppg, self.breathing, self.lacks_pulse) = (pulse, None, false);
+                self.course.act(Body::Finger(true), self.second);
+            }
+            _ => {}
+        }
         self.course.act(body, self.second);
     }
 
@@ -176,14 +209,21 @@ impl Replay {
 
     pub fn next_second(&mut self) -> Signals {
         let pace = self.course.heart_rate(self.second);
+        let mut contact = self.course.contact();
+        contact.leads &= !self.ecg.is_in_gap();
+        contact.finger &= !self.ppg.is_in_gap();
         let mut ecg = self.ecg.second(pace);
         let mut amplitudes = self.ppg.second(pace);
+        if let Some(heart) = &mut self.synthetic {
+            heart.second(&mut ecg, &mut amplitudes);
+        }
         if let Some(breathing) = self.breathing {
             breathing.shape(self.second, &mut amplitudes);
         }
-        let contact = self.course.contact();
         if !contact.beats {
             ecg.fill_with(|| self.course.hiss());
+        }
+        if !contact.beats || self.synthetic.as_ref().is_some_and(|heart| !heart.pumps()) {
             amplitudes.fill(self.mean_amplitude);
         }
         let electrodes = if contact.leads { Electrodes::On } else { Electrodes::Off };

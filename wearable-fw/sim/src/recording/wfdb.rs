@@ -7,7 +7,7 @@ use std::path::{Component, Path};
 
 use super::{
     fault::Fault,
-    file::Kind,
+    file::{Kind, hold_invalid},
     named::{Named, choose},
 };
 
@@ -43,9 +43,13 @@ pub struct Signal {
     place: usize,
     /// Samples of all signals of the file each time.
     all: usize,
-    gain: f64,
+    /// Frames that precede its first sample.
+    skew: usize,
+    /// Counts per unit.
+    pub(super) gain: f64,
     baseline: i32,
-    checksum: Option<i16>,
+    /// Modulo 65536: some programs write it signed, others unsigned.
+    checksum: Option<i32>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,12 +68,16 @@ impl Header {
     /// # Errors
     /// [`Fault::Line`], [`Fault::Header`].
     pub fn parse(text: &str) -> Result<Self, Fault> {
-        let mut lines =
-            (1..).zip(text.lines()).filter(|(_, line)| !line.starts_with('#') && !line.trim().is_empty());
+        let mut lines = (1..)
+            .zip(text.lines().map(str::trim))
+            .filter(|(_, line)| !line.starts_with('#') && !line.is_empty());
         let (line, record) = lines.next().ok_or_else(|| Fault::Header("is an empty header".into()))?;
         let mut fields = record.split_whitespace();
         if fields.next().is_some_and(|name| name.contains('/')) {
-            return Err(wrong(line, "the record is of several segments; give the header of one of them"));
+            return Err(wrong(
+                line,
+                "a record of several segments is not supported; give the header of one segment",
+            ));
         }
         let count = fields.next().and_then(|field| field.parse().ok());
         let count: usize = count
@@ -82,7 +90,9 @@ impl Header {
             .ok_or_else(|| wrong(line, "the sample rate is not 1 to 10000 Hz"))?;
         let samples = match fields.next() {
             None | Some("0") => None,
-            Some(field) => Some(field.parse().map_err(|_| wrong(line, "the number of samples is none"))?),
+            Some(field) => {
+                Some(field.parse().map_err(|_| wrong(line, "the number of samples is not a number"))?)
+            }
         };
         let described = lines.take(count).map(|(line, described)| Signal::parse(line, described, rate_hz));
         let mut signals: Vec<Signal> = described.collect::<Result<_, _>>()?;
@@ -110,35 +120,70 @@ impl Header {
         self.signals.get(place).map(|signal| (signal, kind)).ok_or(Fault::Empty)
     }
 
-    /// A signal's samples out of its file: in microvolts, if its unit is one of voltage, else as they were counted.
+    /// A signal's samples out of its file: in microvolts, if its unit is one of voltage, else as they were counted. An invalid
+    /// sample repeats the previous one.
     ///
     /// # Errors
     /// [`Fault::Header`] where the bytes are not as many or not those that the header describes.
     pub fn samples(&self, signal: &Signal, bytes: &[u8]) -> Result<Vec<i32>, Fault> {
-        let bytes = bytes.get(signal.begin..).unwrap_or_default();
-        let times = self.samples.unwrap_or_else(|| signal.format.values_in(bytes.len()) / signal.all);
-        let needed = times.checked_mul(signal.all).and_then(|values| signal.format.bytes_of(values));
-        if needed != Some(bytes.len()) {
-            let length = bytes.len();
-            return Err(Fault::Header(format!("{length} bytes are not the {times} samples of the header")));
-        }
-        let values = signal.format.values(bytes);
-        let its = values.chunks(signal.all).take(times);
-        let raw: Vec<i32> =
-            its.flat_map(|all| all.iter().skip(signal.place).take(signal.each)).copied().collect();
-        let sum = raw.iter().fold(0_i32, |sum, value| sum.wrapping_add(*value));
-        if signal.checksum.is_some_and(|checksum| i32::from(checksum) != (sum << 16) >> 16) {
-            return Err(Fault::Header("the samples do not add up to the header's checksum".into()));
-        }
-        let per_unit = Named::new(&[&signal.unit]).microvolts().unwrap_or(signal.gain);
+        let mut values = self.values(signal, bytes)?;
+        hold_invalid(&mut values);
         #[expect(clippy::cast_possible_truncation, reason = "saturates, and beyond +-1 V is the rail")]
-        let physical =
-            |value: i32| (f64::from(value - signal.baseline) * per_unit / signal.gain).round() as i32;
-        Ok(raw.into_iter().map(physical).collect())
+        Ok(values.into_iter().map(|value| value.round() as i32).collect())
+    }
+
+    /// As [`Self::samples`], with NaN for an invalid sample.
+    pub(super) fn values(&self, signal: &Signal, bytes: &[u8]) -> Result<Vec<f64>, Fault> {
+        let bytes = bytes.get(signal.begin..).unwrap_or_default();
+        let length = bytes.len();
+        let times = self.samples.unwrap_or_else(|| signal.format.values_in(length) / signal.all);
+        let needed = times
+            .checked_mul(signal.all)
+            .and_then(|values| signal.format.bytes_of(values))
+            .unwrap_or(usize::MAX);
+        // Without a number of samples the checksum is a placeholder. With it, the checksum shows that extra bytes are padding.
+        let checksum = self.samples.and(signal.checksum);
+        if length < needed || length > needed && checksum.is_none() {
+            let cause = if length < needed || self.samples.is_none() { "truncated" } else { "too long" };
+            return Err(Fault::Header(format!(
+                "is {cause}: {length} bytes are not the {times} samples of the header"
+            )));
+        }
+        let mut raw = Vec::new();
+        for frame in signal.format.values(bytes).chunks(signal.all).take(times) {
+            raw.extend_from_slice(frame.get(signal.place..signal.place + signal.each).unwrap_or_default());
+        }
+        let sum = raw.iter().fold(0_i32, |sum, value| sum.wrapping_add(*value));
+        if checksum.is_some_and(|checksum| checksum << 16 != sum << 16) {
+            return Err(Fault::Header(
+                "is damaged: the samples do not add up to the header's checksum".into(),
+            ));
+        }
+        let (per_unit, invalid) = (signal.per_unit(), signal.format.invalid());
+        let physical = |value: &i32| {
+            if *value == invalid {
+                f64::NAN
+            } else {
+                f64::from(value - signal.baseline) * per_unit / signal.gain
+            }
+        };
+        let mut values: Vec<f64> =
+            raw.iter().skip(signal.skew.saturating_mul(signal.each)).map(physical).collect();
+        values.resize(raw.len(), f64::NAN);
+        Ok(values)
     }
 }
 
 impl Signal {
+    pub(super) fn kind(&self) -> Option<Kind> {
+        self.named().kind()
+    }
+
+    /// The value that [`Header::values`] gives for one of its units.
+    pub(super) fn per_unit(&self) -> f64 {
+        Named::new(&[&self.unit]).microvolts().unwrap_or(self.gain)
+    }
+
     fn named(&self) -> Named {
         Named::new(&[&self.name, &self.unit])
     }
@@ -147,12 +192,12 @@ impl Signal {
         let field = |place| described.split_whitespace().nth(place);
         let file = field(0).filter(|file| is_plain_name(file));
         let file = file.ok_or_else(|| wrong(line, "the signal file is no plain file name"))?.to_owned();
-        let (format, each, begin) = field(1).and_then(format_each_and_begin).ok_or_else(|| {
+        let (format, each, skew, begin) = field(1).and_then(layout).ok_or_else(|| {
             let format = field(1).unwrap_or_default();
-            wrong(line, &format!("the signal's format is {format:?}; 16, 80 and 212 are read"))
+            wrong(line, &format!("format {format:?} is not supported; 16, 80 and 212 are read"))
         })?;
-        let (gain, baseline, unit) =
-            gain_baseline_and_unit(field(2)).ok_or_else(|| wrong(line, "the gain is none"))?;
+        let (gain, baseline, unit) = gain_baseline_and_unit(field(2))
+            .ok_or_else(|| wrong(line, "the gain is not a number from 0.001 to 1e9"))?;
         let integer = |place| field(place).and_then(|field| field.parse::<i32>().ok());
         let baseline = baseline.or_else(|| integer(4)).unwrap_or(0);
         if baseline.unsigned_abs() > 1 << 16 {
@@ -162,11 +207,34 @@ impl Signal {
         let checksum = field(6).and_then(|field| field.parse().ok());
         let rate_hz = record_hz * f64::from(each);
         let (each, place, all) = (each.into(), 0, 0);
-        Ok(Self { name, unit, file, rate_hz, format, begin, each, place, all, gain, baseline, checksum })
+        Ok(Self {
+            name,
+            unit,
+            file,
+            rate_hz,
+            format,
+            begin,
+            each,
+            place,
+            all,
+            skew,
+            gain,
+            baseline,
+            checksum,
+        })
     }
 }
 
 impl Format {
+    /// The lowest value marks a sample that was not recorded.
+    const fn invalid(self) -> i32 {
+        match self {
+            Self::Words => -32_768,
+            Self::Bytes => -128,
+            Self::Packed => -2_048,
+        }
+    }
+
     const fn values_in(self, bytes: usize) -> usize {
         match self {
             Self::Words => bytes / 2,
@@ -201,9 +269,10 @@ fn unpacked(group: &[u8]) -> [i32; 2] {
     [signed((nibbles & 0x0f) << 8 | low), signed((nibbles & 0xf0) << 4 | second)]
 }
 
-/// `212`, `16x4` for four samples each time, `16+24` for 24 bytes before the first.
-fn format_each_and_begin(field: &str) -> Option<(Format, u8, usize)> {
+/// `212`, `16x4` for four samples each time, `16:3` for a skew of three frames, `16+24` for 24 bytes before the first.
+fn layout(field: &str) -> Option<(Format, u8, usize, usize)> {
     let (field, begin) = field.split_once('+').unwrap_or((field, "0"));
+    let (field, skew) = field.split_once(':').unwrap_or((field, "0"));
     let (number, each) = field.split_once('x').unwrap_or((field, "1"));
     let format = match number {
         "16" => Format::Words,
@@ -211,7 +280,7 @@ fn format_each_and_begin(field: &str) -> Option<(Format, u8, usize)> {
         "212" => Format::Packed,
         _ => return None,
     };
-    Some((format, each.parse().ok().filter(|each| *each > 0)?, begin.parse().ok()?))
+    Some((format, each.parse().ok().filter(|each| *each > 0)?, skew.parse().ok()?, begin.parse().ok()?))
 }
 
 /// `200(1024)/mV`: counts per mV and the count that means 0. Without a gain, 200.
@@ -247,6 +316,14 @@ const TEXT: u16 = 63;
 /// # Errors
 /// [`Fault::Header`] for a file that ends in the middle or goes back.
 pub fn annotations(bytes: &[u8]) -> Result<Vec<(u64, char)>, Fault> {
+    Ok(annotations_with_text(bytes)?.into_iter().map(|(sample, code, _)| (sample, code)).collect())
+}
+
+/// As [`annotations`], each with its text. That of a rhythm change (`+`) names the rhythm, such as `(AFIB`.
+///
+/// # Errors
+/// Those of [`annotations`].
+pub fn annotations_with_text(bytes: &[u8]) -> Result<Vec<(u64, char, String)>, Fault> {
     let bad = || Fault::Header("is no annotation file, or a part of it is missing".into());
     let mut words = bytes.as_chunks::<2>().0.iter().map(|word| u16::from_le_bytes(*word));
     let (mut found, mut at) = (Vec::new(), 0_i64);
@@ -259,12 +336,19 @@ pub fn annotations(bytes: &[u8]) -> Result<Vec<(u64, char)>, Fault> {
                 let (high, low) = words.next().zip(words.next()).ok_or_else(bad)?;
                 at += i64::from((u32::from(high) << 16 | u32::from(low)).cast_signed());
             }
-            TEXT => drop((0..number.div_ceil(2)).try_for_each(|_| words.next().map(drop)).ok_or_else(bad)?),
+            TEXT => {
+                let bytes: Vec<u8> =
+                    words.by_ref().take(number.div_ceil(2).into()).flat_map(u16::to_le_bytes).collect();
+                let bytes = bytes.get(..number.into()).ok_or_else(bad)?;
+                if let Some((.., text)) = found.last_mut() {
+                    *text = String::from_utf8_lossy(bytes).trim_end_matches('\0').to_owned();
+                }
+            }
             code if ABOUT_IT.contains(&code) => {}
             code => {
                 at += i64::from(number);
                 let letter = CODES.chars().nth(code.into()).unwrap_or(' ');
-                found.push((u64::try_from(at).map_err(|_| bad())?, letter));
+                found.push((u64::try_from(at).map_err(|_| bad())?, letter, String::new()));
             }
         }
     }
@@ -347,7 +431,7 @@ mod tests {
         assert!(refused("100 1 360 9\n").contains("0 of its 1 signals"));
         assert!(refused("100 1 360 9\n../a.dat 212\n").contains("plain"));
         assert!(refused("100 1 360 9\n/etc/passwd 212\n").contains("plain"));
-        for format in ["310", "212:4", "16x0", "16x", "16+x", "-16", "x"] {
+        for format in ["310", "212:x", "16x0", "16x", "16+x", "-16", "x"] {
             assert!(refused(&format!("100 1 360 9\na.dat {format}\n")).contains("212 are read"), "{format}");
         }
         for gain in ["x", "200(1024", "NaN", "-1", "1e-9"] {
@@ -367,6 +451,7 @@ mod tests {
             [&[28 << 10 | 5], &text[..], &[normal | 95, SKIP << 10, 1, 0, ventricular | 4, 62 << 10 | 1, 0]];
         let found = annotations(&words(&file.concat())).unwrap();
         assert_eq!(found, [(5, '+'), (100, 'N'), (100 + 65_536 + 4, 'V')]);
+        assert_eq!(annotations_with_text(&words(&file.concat())).unwrap()[0].2, "(N");
         for cut in [
             &[][..],
             &[normal | 95],

@@ -66,7 +66,7 @@ impl Plain {
     pub(super) fn take(line: &str, screen: &Screen) -> io::Result<Wish> {
         match line {
             "" => {
-                let all = screen.head().into_iter().chain(screen.numbers());
+                let all = screen.head().into_iter().chain(screen.numbers()).chain(screen.rhythm());
                 all.map(|line| sentence(&line)).try_for_each(|line: String| print(&line))?;
                 Ok(Wish::Nothing)
             }

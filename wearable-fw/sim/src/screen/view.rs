@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use protocol::{
     reading::{Measurement, Reason},
+    rhythm::Rhythm,
     time::Readable,
     vitals::{KnownQuantity, Quantity},
 };
@@ -63,13 +64,15 @@ pub fn draw(frame: &mut Frame<'_>, screen: &Screen) {
     let heights = [
         Constraint::Length(3),
         Constraint::Length(notice_height),
+        Constraint::Length(u16::from(inner.height > 5 + notice_height + MENU || screen.has_finding())),
         Constraint::Max(MENU),
         Constraint::Min(0),
         Constraint::Length(2),
     ];
-    let [head, middle, body, curve, foot] = Layout::vertical(heights).areas(inner);
+    let [head, middle, rhythm, body, curve, foot] = Layout::vertical(heights).areas(inner);
     frame.render_widget(Paragraph::new(screen.head()), head);
     frame.render_widget(notice, middle);
+    frame.render_widget(screen.rhythm().unwrap_or_default(), rhythm);
     let [numbers, menu] = Layout::horizontal([Constraint::Length(NUMBERS), Constraint::Min(0)]).areas(body);
     frame.render_widget(Paragraph::new(screen.numbers()), numbers);
     let lines = menu::lines(&screen.state).into_iter().map(Line::from).collect::<Vec<_>>();
@@ -139,6 +142,24 @@ impl Screen {
         ]
     }
 
+    fn analysis(&self) -> Option<Result<Rhythm, Reason>> {
+        Rhythm::of(&quantities(&self.state.step.as_ref()?.sensed.second))
+    }
+
+    fn has_finding(&self) -> bool {
+        matches!(self.analysis(), Some(Ok(rhythm)) if rhythm != Rhythm::NO_FINDING)
+    }
+
+    pub(super) fn rhythm(&self) -> Option<Line<'static>> {
+        let (text, colour) = match self.analysis()? {
+            Ok(rhythm @ Rhythm::NO_FINDING) => (rhythm.to_string(), Color::Green),
+            Ok(rhythm @ Rhythm::ATRIAL_FIBRILLATION) => (rhythm.to_string(), Color::Yellow),
+            Ok(rhythm) => (rhythm.to_string().to_uppercase(), Color::Red),
+            Err(reason) => (format!("-- {reason}"), Color::Yellow),
+        };
+        Some(Line::from(vec![Span::raw("rhythm  "), Span::styled(text, self.style(colour))]))
+    }
+
     /// What is done to the way to the gateway.
     fn wire(&self) -> String {
         let condition = self.state.condition;
@@ -193,7 +214,10 @@ impl Screen {
         let Some(step) = &self.state.step else { return vec![Line::from("no sample yet")] };
         let all = quantities(&step.sensed.second);
         let (device, patient): (Vec<_>, Vec<_>) = all.iter().partition(|quantity| is_of_device(quantity));
-        let mut lines: Vec<Line<'static>> = patient.iter().map(|quantity| self.number(quantity)).collect();
+        let rhythm = [KnownQuantity::RHYTHM, KnownQuantity::RHYTHM_RATE];
+        let patient =
+            patient.iter().filter(|quantity| rhythm.iter().all(|known| quantity.code != known.code));
+        let mut lines: Vec<Line<'static>> = patient.map(|quantity| self.number(quantity)).collect();
         let value = |known: KnownQuantity| {
             let found = device.iter().find(|quantity| quantity.code == known.code);
             found
@@ -387,6 +411,14 @@ mod tests {
         assert!(dots.iter().any(|dots| *dots >= 5), "an R wave stands out: {dots:?}");
         let (low, _) = drawn(&screen, 80, 24);
         assert!(!low.contains("ECG, the last"), "{low}");
+    }
+
+    #[test]
+    fn the_rhythm_is_shown_by_name() {
+        for (seconds, expected) in [(55, "rhythm  no finding"), (75, "rhythm  VENTRICULAR FIBRILLATION")] {
+            let (text, _) = drawn(&screen("vf", seconds), 80, 24);
+            assert!(text.contains(expected) && text.contains("raw pulse"), "{text}");
+        }
     }
 
     #[test]
