@@ -59,6 +59,7 @@ mod provision_wearable;
 mod releases;
 mod restart;
 mod restore;
+mod rhythms;
 mod rotation;
 mod score;
 mod second_day;
