@@ -11,6 +11,7 @@ use crate::{Options, goals::Set, plot::Span};
 #[command(
     after_help = "Folders it knows below --recordings: mitdb, mitdb60s, nstdb, uwoxi, oxiwear, troika, bidmc, cinc2015 (what\n\
                   follows an underscore in a folder's name is of no matter). The shipped excerpts are always played.\n\
+                  The set rhythm plays the records listed in cases.csv, in --recordings or its folder rhythms.\n\
                   Ends with 0; with 3 if a file was refused; with 1 if --check is given and a goal is missed."
 )]
 pub struct EvaluateArgs {

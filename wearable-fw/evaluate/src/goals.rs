@@ -5,6 +5,8 @@
 use clap::ValueEnum;
 use serde::Serialize;
 
+pub use crate::rhythm::Measure;
+
 /// A group of figures, as `--set` names it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -27,6 +29,8 @@ pub enum Set {
     Alarm,
     /// What it costs.
     Cost,
+    /// Rhythm alarms, from the recording to the gateway's alarm rules.
+    Rhythm,
 }
 
 /// One figure.
@@ -84,6 +88,8 @@ pub enum Metric {
     MonitorState,
     /// Times real time.
     Speed,
+    /// A figure of the rhythm set.
+    Rhythm(Measure),
 }
 
 /// What a figure should be.
@@ -199,6 +205,7 @@ impl Metric {
             Self::ContradictedAsystole => {
                 row("alarm.contradicted", "No beat in the ECG, but a pulse", "s", 0)
             }
+            Self::Rhythm(measure) => measure.description(),
             Self::EcgState => row("cost.ecg_state", "State of the ECG", "B", 0).goal(AtMost(2048.0)),
             Self::MonitorState => row("cost.state", "State of everything", "B", 0),
             Self::Speed => {
@@ -227,6 +234,7 @@ impl Metric {
             Self::DesaturationFound | Self::DesaturationDelay | Self::DesaturationFalse => Set::Desaturation,
             Self::ContradictedAsystole => Set::Alarm,
             Self::EcgState | Self::MonitorState | Self::Speed => Set::Cost,
+            Self::Rhythm(_) => Set::Rhythm,
         }
     }
 }

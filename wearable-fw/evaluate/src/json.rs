@@ -7,6 +7,7 @@
 //! records     [{name, seconds, scored, beats|null, trusted_beats|null, trends{}, episodes|null, answer|null, said{}}]
 //! refused     [{file, why}]
 //! speed       {times_real_time, cpu_s_per_hour} | null
+//! rhythm      {failing{ID: [{record, why}]}, records[{name, finger, onset_s, seconds, findings[], alarms[]}]}, if played
 //! ```
 
 use std::path::Path;

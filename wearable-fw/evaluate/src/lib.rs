@@ -18,6 +18,7 @@ pub mod play;
 pub mod plot;
 pub mod record;
 pub mod report;
+mod rhythm;
 pub mod score;
 pub mod signals;
 pub mod speed;
@@ -41,6 +42,7 @@ use self::{
     plot::{Marks, Span},
     record::{Collection, Found, Record},
     report::{Scored, Scores},
+    rhythm::Rhythms,
     table::Colours,
 };
 
@@ -91,8 +93,9 @@ pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write)
     for record in shipped.iter().filter(|record| options.wants(&record.name)) {
         evaluation.add(record, options)?;
     }
+    let rhythms = Rhythms::evaluate(options, &mut evaluation.refused);
     if let Some(root) = root {
-        if !evaluation.add_folder(root, options)? {
+        if !evaluation.add_folder(root, options)? && !rhythms.is_listed {
             let folder = root.display();
             writeln!(
                 complaints,
@@ -105,6 +108,7 @@ pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write)
     }
     if let Some(wanted) = &options.record
         && evaluation.scored.is_empty()
+        && rhythms.is_empty()
         && evaluation.refused.is_empty()
     {
         return Err(Stop::new(Exit::Usage, format!("there is no record {wanted:?}; --records lists them")));
@@ -116,16 +120,19 @@ pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write)
     let wants_speed =
         options.record.is_none() && (options.sets.is_empty() || options.sets.contains(&Set::Cost));
     let speed = wants_speed.then(|| speed::measure(&shipped).ok().flatten()).flatten();
-    let figures = report::figures(&scored, speed, &options.sets);
+    let mut figures = report::figures(&scored, speed, &options.sets);
+    figures.extend(rhythms.figures());
     for bad in &refused {
         writeln!(complaints, "refused: {bad}").map_err(|error| closed(&error))?;
     }
     let shown = if options.json {
-        serde_json::to_string_pretty(&json::document(root, &figures, &scored, &refused, speed))
+        let mut document = json::document(root, &figures, &scored, &refused, speed);
+        rhythms.add_to(&mut document);
+        serde_json::to_string_pretty(&document)
             .map_err(io::Error::other)
             .and_then(|text| writeln!(out, "{text}"))
     } else {
-        show(out, &figures, &scored, options).and_then(|()| match &drawn {
+        show(out, &figures, &scored, &rhythms, options).and_then(|()| match &drawn {
             Some(drawn) => writeln!(out, "{drawn}"),
             None => Ok(()),
         })
@@ -133,9 +140,12 @@ pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write)
     shown.map_err(|error| closed(&error))?;
     let missed = figures.iter().any(|figure| figure.is_met() == Some(false));
     // A goal that nothing was held against is not met.
-    let unchecked = root.is_some() && scored.iter().all(|scored| scored.collection == Collection::Shipped);
+    let only_shipped = scored.iter().all(|scored| scored.collection == Collection::Shipped);
+    let unchecked =
+        root.is_some() && !rhythms.has_recordings() && (only_shipped || options.sets.contains(&Set::Rhythm));
     if options.check && unchecked {
-        writeln!(complaints, "--check: no recording of that folder was played")
+        let kind = if only_shipped { "" } else { "rhythm " };
+        writeln!(complaints, "--check: no {kind}recording of that folder was played")
             .map_err(|error| closed(&error))?;
     }
     Ok(match (refused.is_empty(), options.check && (missed || unchecked)) {
@@ -153,14 +163,17 @@ fn show(
     out: &mut impl Write,
     figures: &[report::Figure],
     scored: &[Scored],
+    rhythms: &Rhythms,
     options: &Options,
 ) -> io::Result<()> {
     let colours = Colours(options.colours);
     if options.record.is_none() {
         table::write(out, figures, colours)?;
+        rhythms.write_failing(out)?;
     }
     if options.each || options.record.is_some() {
         table::write_records(out, scored, colours)?;
+        rhythms.write_records(out)?;
     }
     Ok(())
 }

@@ -40,6 +40,7 @@ const fn title(set: Set) -> &'static str {
         Set::Desaturation => "Desaturation (* semi-synthetic: real pulses, saturation put in)",
         Set::Alarm => "Around an alarm",
         Set::Cost => "Cost on this machine",
+        Set::Rhythm => "Rhythm alarms (false: not justified by the annotations of the preceding 30 s)",
     }
 }
 

@@ -12,7 +12,7 @@ use super::{
 
 const MAX_ANNOTATORS: usize = 8;
 /// Beat codes of the MIT-BIH annotations (PhysioNet, "Annotation codes").
-const BEAT_CODES: &str = "NLRBAaJSVrFejnE/fQ?";
+pub(crate) const BEAT_CODES: &str = "NLRBAaJSVrFejnE/fQ?";
 /// Seconds over which reference beats become a heart rate.
 const BEATS_WINDOW: f64 = 10.0;
 /// Seconds over which breaths become a respiration rate.

@@ -16,7 +16,8 @@ use std::{
     process::Command,
 };
 
-use evaluate::Options;
+use clap::ValueEnum;
+use evaluate::{Options, goals::Set};
 use host::exit::Exit;
 use serde_json::Value;
 
@@ -231,7 +232,7 @@ fn a_table_gives_the_same_result_however_it_was_saved() {
     for (name, text) in &saved {
         fs::write(root.path().join(format!("oxiwear_x/{name}.csv")), text).unwrap();
     }
-    let sets = vec![evaluate::goals::Set::Spo2];
+    let sets = vec![Set::Spo2];
     let (exit, document) = json(Options { recordings: Some(root.path().into()), sets, ..Options::default() });
     assert_eq!((exit, &document["refused"]), (Exit::Done, &Value::Array(Vec::new())));
     let answer = |name: &str| record(&document, &format!("oxiwear_x/{name}"))["answer"].clone();
@@ -385,7 +386,7 @@ fn the_table_fits_a_terminal_and_marks_goals_in_words() {
 fn sets_and_records_are_chosen() {
     let root = made::folder();
     let recordings = Some(root.path().to_owned());
-    let sets = vec![evaluate::goals::Set::Noise];
+    let sets = vec![Set::Noise];
     let (_, document) = json(Options { recordings: recordings.clone(), sets, ..Options::default() });
     assert_eq!(document["records"].as_array().unwrap().len(), 3, "the shipped ones and one of the set");
     assert!(document["figures"].as_array().unwrap().iter().any(|figure| figure["set"] == "noise"));
@@ -405,11 +406,61 @@ fn a_missed_goal_fails_only_if_asked() {
     let noise =
         (0..32_400_u32).flat_map(|sample| ((sample.wrapping_mul(2_654_435_761) >> 20) as i16).to_le_bytes());
     fs::write(root.path().join("nstdb/c1.i16"), noise.collect::<Vec<_>>()).unwrap();
-    let sets = vec![evaluate::goals::Set::Noise];
+    let sets = vec![Set::Noise];
     let options = Options { recordings: Some(root.path().into()), sets, ..Options::default() };
     let result = run(&options);
     assert!(result.exit == Exit::Done && result.out.contains("MISSED"), "{}", result.out);
     assert_eq!(run(&Options { check: true, ..options }).exit, Exit::Failed);
+}
+
+#[test]
+fn rhythm_cases_are_scored_by_their_alarms_and_failures_are_named() {
+    let root = tempfile::tempdir().unwrap();
+    let folder = root.path().join("rhythms");
+    for name in ["healthy", "arrest"] {
+        made::annotated(&folder.join("db"), name);
+    }
+    let mut data = fs::read(folder.join("db/arrest.dat")).unwrap();
+    data[50 * 360 * 4..].fill(0);
+    fs::write(folder.join("db/arrest.dat"), data).unwrap();
+    let options = |root: &Path| Options {
+        recordings: Some(root.into()),
+        sets: vec![Set::Rhythm],
+        check: true,
+        ..Options::default()
+    };
+    let list = |rows: &str| {
+        fs::write(
+            folder.join("cases.csv"),
+            format!("record,rhythm,truth,onset_s,end_s,seconds,pulse\n{rows}"),
+        )
+        .unwrap()
+    };
+
+    list("db/arrest,asystole,1,50,90,90,stops\ndb/healthy,ordinary,,,,90,beats\n");
+    let (exit, document) = json(options(root.path()));
+    assert_eq!(exit, Exit::Done, "{}", document["rhythm"]["failing"]);
+    assert_eq!(figure(&document, "rhythm.asystole_new_30s")["value"], 100.0);
+    assert_eq!(figure(&document, "rhythm.false_alarms")["value"], 0.0);
+
+    list("db/healthy,vt,1,50,90,90,none\ndb/arrest,ordinary,,,,90,none\ndb/lost,vf,1,50,90,90,stops\n");
+    let result = run(&options(&folder));
+    assert_eq!(result.exit, Exit::Failed);
+    assert!(
+        result.out.contains("db/healthy (never)") && result.out.contains("no_heartbeat at 5"),
+        "{}",
+        result.out
+    );
+    assert!(result.out.lines().all(|line| line.len() <= 100), "{}", result.out);
+    assert_eq!(result.complaints.matches("lost.hea: cannot be read").count(), 1);
+
+    list("../arrest,vf,1,50,90,90,stops\n");
+    let result = run(&options(&folder));
+    assert!(
+        result.exit == Exit::Failed && result.complaints.contains("cases.csv: line 2"),
+        "{}",
+        result.complaints
+    );
 }
 
 /// The recordings that real figures come from, or a loud word.
@@ -433,7 +484,8 @@ fn the_scorer_of_the_recordings_agrees_on_every_figure() {
     }
     let folder = tempfile::tempdir().unwrap();
     let detections = Some(folder.path().to_owned());
-    let (_, document) = json(Options { recordings: Some(root), detections, ..Options::default() });
+    let sets = Set::value_variants().iter().copied().filter(|set| *set != Set::Rhythm).collect();
+    let (_, document) = json(Options { recordings: Some(root), sets, detections, ..Options::default() });
     let manifest = folder.path().join("manifest.csv");
     let output = match Command::new("python3").arg(&scorer).arg("run").arg(&manifest).output() {
         Ok(output) => output,

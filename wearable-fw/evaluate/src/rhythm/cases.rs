@@ -1,0 +1,190 @@
+//! The cases to play: the rows of `cases.csv`, and synthetic ones.
+
+use std::path::{Component, Path, PathBuf};
+
+use host::table::{Table, finite};
+use wearable::{
+    act::{Body, Rhythm},
+    recording::{Hints, Record, Recording},
+};
+
+use super::{
+    bed::{self, Log},
+    reference::Reference,
+};
+use crate::file::{self, BadFile, Fault};
+
+/// Synthetic cases have a normal rhythm for this many seconds, and the abnormal one for as many again.
+const SYNTHETIC_ONSET: u32 = 60;
+/// Seconds between the synthetic pulses before an arrest: 80 /min.
+const PULSE_INTERVAL: f64 = 0.75;
+
+/// The figures that a case counts towards.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Group {
+    Vf,
+    VfWithoutFinger,
+    Vt,
+    Asystole,
+    SyntheticArrest,
+    SyntheticSlow,
+    /// A bedside monitor's alarm that experts judged. A long record continues after it.
+    Challenge {
+        is_true: bool,
+        is_arrest: bool,
+        is_long: bool,
+    },
+    /// An ECG with annotated beats and rhythms.
+    Ordinary,
+}
+
+/// Where the signals come from. All but the last have a recorded ECG.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    RecordedPulse,
+    PulseStops,
+    PulseOfBeats,
+    FingerOff,
+    Synthetic(Body),
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Case {
+    /// `folder/name`.
+    pub(super) name: String,
+    pub(super) group: Group,
+    pub(super) source: Source,
+    /// The labelled event, in seconds of the record.
+    pub(super) onset: f64,
+    pub(super) end: f64,
+}
+
+/// A case that was played.
+#[derive(Debug)]
+pub(super) struct Outcome {
+    pub(super) case: Case,
+    pub(super) log: Log,
+    pub(super) reference: Reference,
+}
+
+/// The list of cases in a folder, or in its subfolder `rhythms`, `rhythms_2` or the like.
+pub(super) fn find(root: &Path) -> Option<PathBuf> {
+    let entries = root.read_dir().ok()?.flatten();
+    let below = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("rhythms"));
+    let folders = below.map(|entry| entry.path()).chain([root.to_owned()]);
+    folders.map(|folder| folder.join("cases.csv")).filter(|list| list.exists()).min()
+}
+
+pub(super) fn read(list: &Path) -> Result<Vec<Case>, Fault> {
+    let table = Table::parse(&file::read_text(list)?)?;
+    let rows = table.columns(["record", "rhythm", "truth", "onset_s", "end_s", "seconds", "pulse"])?;
+    let mut cases = Vec::new();
+    for (line, [name, rhythm, truth, onset, end, seconds, pulse]) in rows {
+        let wrong = |what| Err(Fault::Line { line, what });
+        if name.contains(char::is_control)
+            || !Path::new(name).components().all(|part| matches!(part, Component::Normal(_)))
+        {
+            return wrong(format!("record {name:?} is not a path within this folder"));
+        }
+        let source = match pulse.to_lowercase().as_str() {
+            "recorded" => Source::RecordedPulse,
+            "stops" => Source::PulseStops,
+            "beats" => Source::PulseOfBeats,
+            "none" => Source::FingerOff,
+            _ => return wrong(format!("pulse {pulse:?} is not recorded, stops, beats or none")),
+        };
+        let rhythm = rhythm.to_lowercase();
+        if rhythm == "ordinary" {
+            cases.push(Case { name: name.into(), group: Group::Ordinary, source, onset: 0.0, end: 0.0 });
+            continue;
+        }
+        let (onset, end, seconds) = (finite(line, onset)?, finite(line, end)?, finite(line, seconds)?);
+        if !(0.0..end).contains(&onset) {
+            return wrong(format!("onset_s {onset} is not between 0 and end_s"));
+        }
+        let group = match (rhythm.as_str(), truth, source) {
+            ("asystole" | "vf" | "vt" | "bradycardia" | "tachycardia", "0" | "1", _)
+                if name.starts_with("challenge") =>
+            {
+                Group::Challenge {
+                    is_true: truth == "1",
+                    is_arrest: rhythm == "asystole" || rhythm == "vf",
+                    is_long: seconds > end,
+                }
+            }
+            ("vf", "1", Source::FingerOff) => Group::VfWithoutFinger,
+            ("vf", "1", _) => Group::Vf,
+            ("vt", "1", _) => Group::Vt,
+            ("asystole", "1", _) => Group::Asystole,
+            _ => return wrong(format!("no figure covers rhythm {rhythm:?} with truth {truth:?}")),
+        };
+        let case = Case { name: name.into(), group, source, onset, end };
+        cases.push(case.clone());
+        if group == Group::Vf {
+            cases.push(Case { group: Group::VfWithoutFinger, source: Source::FingerOff, ..case });
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn synthetic() -> Vec<Case> {
+    let case = |name: &str, group, act| Case {
+        name: format!("synthetic/{name}"),
+        group,
+        source: Source::Synthetic(act),
+        onset: SYNTHETIC_ONSET.into(),
+        end: (2 * SYNTHETIC_ONSET).into(),
+    };
+    let mut cases = vec![
+        case("vf", Group::SyntheticArrest, Body::Rhythm(Rhythm::VentricularFibrillation)),
+        case("asystole", Group::SyntheticArrest, Body::Heart(false)),
+        case("p-waves", Group::SyntheticArrest, Body::Rhythm(Rhythm::PWavesOnly)),
+    ];
+    cases.extend(
+        [12, 18, 24, 28].map(|rate| {
+            case(&format!("rate-{rate}"), Group::SyntheticSlow, Body::Rhythm(Rhythm::Sinus(rate)))
+        }),
+    );
+    cases
+}
+
+impl Case {
+    pub(super) const fn is_recorded(&self) -> bool {
+        !matches!(self.source, Source::Synthetic(_))
+    }
+
+    pub(super) fn play(&self, folder: &Path) -> Result<Outcome, BadFile> {
+        let header = folder.join(format!("{}.hea", self.name));
+        let is_annotated = self.group == Group::Ordinary || self.source == Source::PulseOfBeats;
+        let reference = if is_annotated { Reference::read(&header)? } else { Reference::default() };
+        let log = if let Source::Synthetic(act) = self.source {
+            let acts = [(0, Body::Rhythm(Rhythm::Sinus(75))), (SYNTHETIC_ONSET, act)];
+            bed::play(Vec::new(), &acts, 2 * SYNTHETIC_ONSET)
+        } else {
+            let record = Record::open(&header, &Hints { signal: Some("ecg".into()), rate_hz: None })?;
+            let seconds = record.main.seconds();
+            bed::play(self.signals(record, &reference).map_err(|fault| fault.of(&header))?, &[], seconds)
+        };
+        let log = log.map_err(|error| Fault::Header(error.to_string()).of(&header))?;
+        Ok(Outcome { case: self.clone(), log, reference })
+    }
+
+    fn signals(&self, record: Record, reference: &Reference) -> Result<Vec<Recording>, Fault> {
+        let Record { main: ecg, companion, .. } = record;
+        if self.onset >= f64::from(ecg.seconds()) {
+            return Err(Fault::Header(format!("ends before the onset at {} s", self.onset)));
+        }
+        let pulse = match self.source {
+            Source::RecordedPulse => {
+                Some(companion.ok_or_else(|| Fault::Header("has no usable pulse wave".into()))?)
+            }
+            Source::PulseStops => {
+                let beats = (0_u32..).map(|beat| f64::from(beat) * PULSE_INTERVAL);
+                Some(ecg.synthetic_pulse(&beats.take_while(|time| *time < self.onset).collect::<Vec<_>>())?)
+            }
+            Source::PulseOfBeats => Some(ecg.synthetic_pulse(&reference.beat_times())?),
+            Source::FingerOff | Source::Synthetic(_) => None,
+        };
+        Ok([ecg].into_iter().chain(pulse).collect())
+    }
+}
