@@ -186,6 +186,7 @@ impl Word {
             _ if alarm.state == State::Latched => harmless(&text),
             Condition::TooLow(sign) => format!("{} low", sign.label()),
             Condition::TooHigh(sign) => format!("{} high", sign.label()),
+            Condition::Score => format!("NEWS2 {}", alarm.value.unwrap_or_default()),
             condition => condition.said(),
         };
         let is_answered = alarm.condition == Condition::Help && alarm.state == State::Ack;
@@ -378,8 +379,7 @@ impl<'a> Bed<'a> {
         let number = Number::of(sign, |name| self.quantity(name));
         if number.value.is_some() || number.why_not.is_some() {
             let is_beyond = number.value.is_some() && self.patient.beyond.contains(&sign.judged());
-            // The gateway compares only possible values with limits, however extreme they are.
-            return Number { is_beyond, is_plausible: number.is_plausible || is_beyond, ..number };
+            return Number { is_beyond, ..number };
         }
         // The others may be new; this one is too old to be shown.
         let is_it = |name: &str| sign.quantities().any(|known| known == name);

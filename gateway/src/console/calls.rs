@@ -38,13 +38,18 @@ impl Calls {
     }
 
     /// Accepted high-priority alarms: the danger lasts, so they stay in the banner and the count.
-    pub(super) fn accepted_high(&self) -> impl Iterator<Item = &AlarmView> {
+    fn accepted_high(&self) -> impl Iterator<Item = &AlarmView> {
         self.list.alarms.iter().filter(|alarm| alarm.owner.is_some() && alarm.priority == Priority::High)
+    }
+
+    /// The alarms that every count on the screen refers to.
+    pub(super) fn urgent(&self) -> impl Iterator<Item = &AlarmView> {
+        self.untaken().chain(self.accepted_high())
     }
 
     /// `2 ALARMS`, if there are any.
     pub(super) fn count(&self) -> Option<String> {
-        match self.untaken().chain(self.accepted_high()).count() {
+        match self.urgent().count() {
             0 => None,
             1 => Some("1 ALARM".into()),
             count => Some(format!("{count} ALARMS")),

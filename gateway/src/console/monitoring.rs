@@ -37,21 +37,32 @@ impl Bed<'_> {
             .chain(monitoring.adult_limits.then(|| "child with ADULT limits".into()))
     }
 
+    /// The BP column: the current pressure, or else the last spot reading, marked `@` unless it is beyond its limit.
+    pub(crate) fn pressure_cell(&self) -> String {
+        let current = self.pressure();
+        match self.spot_pressure().filter(|_| current.value.is_none()) {
+            Some((value, is_beyond)) => value + if is_beyond { "!" } else { "@" },
+            None => current.short(),
+        }
+    }
+
+    /// `60/30`, and whether it is beyond its limits.
+    pub(crate) fn spot_pressure(&self) -> Option<(String, bool)> {
+        let all = &self.patient.monitoring.spot;
+        let find = |sign| all.iter().find(|spot| spot.sign == sign).map(|spot| spot.value.round());
+        let lower = find(Sign::Diastolic).map(|lower| format!("/{lower}")).unwrap_or_default();
+        let is_beyond = all.iter().any(|spot| spot.sign.is_pressure() && spot.beyond);
+        Some((format!("{}{lower}", find(Sign::Systolic)?), is_beyond))
+    }
+
     /// `BP 60/30! (5 min ago)`; those beyond their limits first.
     fn spots(&self) -> impl Iterator<Item = String> {
         let all = &self.patient.monitoring.spot;
-        let find = |sign| all.iter().find(|spot| spot.sign == sign);
         let describe = |spot: &SpotView| {
-            let (value, is_beyond) = match spot.sign {
-                Sign::Systolic => {
-                    let lower = find(Sign::Diastolic).map(|lower| format!("/{}", lower.value.round()));
-                    (
-                        format!("BP {}{}", spot.value.round(), lower.unwrap_or_default()),
-                        all.iter().any(|one| one.sign.is_pressure() && one.beyond),
-                    )
-                }
-                sign if sign.is_pressure() && find(Sign::Systolic).is_some() => return None,
-                sign => (format!("{} {}", sign.label(), spot.value), spot.beyond),
+            let (value, is_beyond) = match (spot.sign, self.spot_pressure()) {
+                (Sign::Systolic, Some((value, is_beyond))) => (format!("BP {value}"), is_beyond),
+                (sign, Some(_)) if sign.is_pressure() => return None,
+                (sign, _) => (format!("{} {}", sign.label(), spot.value), spot.beyond),
             };
             let age = Readable(Duration::from_millis(spot.age_ms) + self.later);
             Some((is_beyond, format!("{value}{} ({age} ago)", if is_beyond { "!" } else { "" })))

@@ -57,7 +57,7 @@ pub(super) fn collect(ward: &Ward, places: &Places, page: &mut Vec<Family>) -> u
                 missing.add(&labels.and("metric", gauge.name), 1);
                 continue;
             };
-            // Doubted or not: the alert for a heart rate of 35 must not end when it falls to 25.
+            // Doubted or not: an alert must not end because the value gets worse.
             gauge.add(labels, number);
             if !value.is_plausible {
                 doubted.add(&labels.and("metric", gauge.name), 1);

@@ -123,7 +123,7 @@ fn a_value_has_a_series_while_it_is_current_and_no_person_is_named() {
     assert_eq!(GAUGES.map(|name| page.series(name)), [0; 11]);
 
     let mut lacking = later(200, vitals(25));
-    (lacking.values[1], lacking.values[7]) = (None, Some(20.0));
+    (lacking.values[1], lacking.values[7]) = (None, Some(5.0));
     hospital.stores("patient_1", device.sealed(&lacking));
     let page = Page::of(ward);
     page.has("heart_rate_bpm{BED} 25")

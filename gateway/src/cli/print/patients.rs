@@ -71,7 +71,7 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
     let below = below(patients);
     let table = if patients.iter().map(bed).any(|bed| bed.has_pressure() || bed.is_of_hospital()) {
         let rows = rows.zip(patients.iter().map(bed)).map(|(row, bed)| {
-            widened(row, bed.pressure().short(), bed.anomaly().unwrap_or_else(|| "--".into()))
+            widened(row, bed.pressure_cell(), bed.anomaly().unwrap_or_else(|| "--".into()))
         });
         // A hospital's ids differ at their ends, so none is cut.
         wide_table(widened(head, "BP", "ANOM"), rows)

@@ -85,17 +85,10 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     let is_taken = alarm.owner.is_some();
     let word = Word::of_call(alarm, state.age(now));
     let with = state.with(alarm);
-    let others = state
-        .calls
-        .list
-        .alarms
-        .iter()
-        .filter(|other| is_taken || other.owner.is_none() || other.priority == Priority::High)
-        .count()
-        - 1;
+    let others = state.calls.urgent().filter(|other| other.alarm != alarm.alarm).count();
     let [long, short] = match others {
         0 => [String::new(), String::new()],
-        count => [format!(", and {count} more"), format!(" +{count}")],
+        count => [format!(", and {count} more"), format!("; +{count}")],
     };
     let before = match &with {
         Some(with) if is_taken => format!(" {}: ", sentence::begin(with)),

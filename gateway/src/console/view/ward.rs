@@ -40,6 +40,7 @@ const AGE: usize = 6;
 const PULSE: [&str; 2] = ["  * pulse", " *pulse"];
 const INSECURE: [&str; 2] = ["  ~ insecure link", " ~insecure"];
 const SKIN: [&str; 2] = ["  ^ skin", " ^skin"];
+const SPOT: [&str; 2] = ["  @ spot reading", " @spot"];
 /// Stands above the words.
 const NEEDS: &str = "WHAT NEEDS YOU";
 /// Columns that words have before names and rooms do: `NO HEARTBEAT; battery 9 %`; up to the second number if some bed needs them for
@@ -47,7 +48,7 @@ const NEEDS: &str = "WHAT NEEDS YOU";
 const WORDS: (usize, usize) = (26, 34);
 /// Columns of a blood pressure, with its mark.
 const PRESSURE: usize = 8;
-/// Columns that words and names keep beside blood pressure and anomaly score: `TEMP 39.5 > 38.5 +1`, `patient_12`.
+/// Columns that words and names keep beside blood pressure and anomaly score: `TEMP 39.5 > 38.5; +1`, `patient_12`.
 const BESIDE: (usize, usize) = (20, 10);
 
 /// Which columns there are, and how wide.
@@ -169,15 +170,16 @@ pub(super) fn draw(
     let first = (at / rows * rows).min(order.len().saturating_sub(rows));
     let seen = first..(first + rows).min(order.len());
     let mut lines = Vec::new();
-    let mut has_pulse = false;
+    let (mut has_pulse, mut has_spot) = (false, false);
     for (patient, name) in order.iter().zip(&names).skip(first).take(rows) {
         let bed = state.bed(patient, now);
         has_pulse |= bed.number(Sign::Heart).is_pulse;
+        has_spot |= columns.has_pressure && bed.pressure_cell().ends_with('@');
         let is_chosen = Some(patient.id.as_str()) == chosen;
         lines.push(line(&bed, name, is_chosen, &columns, state, palette, now, area.width));
     }
     if !state.is_small {
-        lines.insert(0, title(&columns, has_pulse, area.width).style(palette.faint()));
+        lines.insert(0, title(&columns, has_pulse, has_spot, area.width).style(palette.faint()));
     }
     if order.len() > room {
         lines.push(elsewhere(state, &order, &seen, palette, now, area.width));
@@ -195,7 +197,7 @@ fn draw_empty(frame: &mut Frame<'_>, area: Rect, state: &State) {
     frame.render_widget(Paragraph::new(lines).alignment(Alignment::Center).wrap(Wrap { trim: true }), area);
 }
 
-fn title(columns: &Columns, has_pulse: bool, width: u16) -> Line<'static> {
+fn title(columns: &Columns, has_pulse: bool, has_spot: bool, width: u16) -> Line<'static> {
     let mut said = format!("     {} ", pad("PATIENT", columns.name));
     if columns.room > 0 {
         said += &format!("{} ", pad("ROOM", columns.room));
@@ -221,8 +223,12 @@ fn title(columns: &Columns, has_pulse: bool, width: u16) -> Line<'static> {
     }
     said += NEEDS;
     let room = usize::from(width).saturating_sub(said.len());
-    let marks =
-        [(has_pulse, PULSE), (columns.has_insecure, INSECURE), (columns.has_skin && columns.has_body, SKIN)];
+    let marks = [
+        (has_pulse, PULSE),
+        (columns.has_insecure, INSECURE),
+        (has_spot, SPOT),
+        (columns.has_skin && columns.has_body, SKIN),
+    ];
     let (long, short): (Vec<_>, Vec<_>) =
         marks.into_iter().filter(|(is_used, _)| *is_used).map(|(_, [long, short])| (long, short)).unzip();
     let first = |count| [&long, &short].map(|all| all.iter().take(count).copied().collect::<String>());
@@ -280,7 +286,7 @@ fn line(
         spans.push(Span::styled(format!("{short:>SIGN$}"), style));
     }
     if columns.has_pressure {
-        rest += &format!("{:>PRESSURE$}", bed.pressure().short());
+        rest += &format!("{:>PRESSURE$}", bed.pressure_cell());
     }
     if columns.has_score {
         let score = bed.patient.news2.as_ref().map_or_else(|| "-- ".into(), |score| score.short());
@@ -328,7 +334,7 @@ fn line(
     let left = room.saturating_sub(behind.len() + words.width() + 2);
     spans.push(words);
     // A spot reading is never cut off from its age.
-    if notes.first().is_some_and(|note| note.text.len() + " +9".len() <= left) {
+    if notes.first().is_some_and(|note| note.text.len() + "; +9".len() <= left) {
         spans.push(Span::raw(format!("; {}", fitting(&notes, left))));
     }
     spans.push(Span::raw(behind));
@@ -340,25 +346,26 @@ fn tersely<'a>(words: impl Iterator<Item = &'a Word>) -> String {
 }
 
 /// As much as fits, the most urgent first: for how long it has been so goes before a word does, and the last words before the first. What
-/// calls somebody loses its values before any of it goes, and then leaves its mark: `+2!!!`.
+/// calls somebody loses its values before any of it goes, and then leaves its mark: `2 more!!!`, or `+2!!!`.
 pub(super) fn fitting(words: &[Word], width: usize) -> String {
     let hidden = |count: usize| words.iter().skip(count).filter_map(|word| word.calls).max().map_or("", mark);
     let more = |count: usize| match words.len().saturating_sub(count) {
-        0 => String::new(),
-        more => format!(" +{more}{}", hidden(count)),
+        0 => [String::new(), String::new()],
+        more => [format!("; {more} more{}", hidden(count)), format!("; +{more}{}", hidden(count))],
     };
     let said = |count: usize, lasting: usize| {
         let word = |(at, word): (usize, &Word)| if at < lasting { word.short() } else { word.brief() };
-        words.iter().enumerate().take(count).map(word).collect::<Vec<_>>().join("; ") + &more(count)
+        words.iter().enumerate().take(count).map(word).collect::<Vec<_>>().join("; ")
     };
-    let terse = |count: usize| tersely(words.iter().take(count)) + &more(count);
+    let terse = |count: usize| tersely(words.iter().take(count));
     let calling = words.iter().filter(|word| word.calls.is_some()).count();
     let ways = (1..=words.len()).rev().flat_map(|count| {
         let last = (calling > 1 && count <= calling).then(|| terse(count));
-        [count, 1, 0].map(|lasting| said(count, lasting)).into_iter().chain(last)
+        let texts = [count, 1, 0].map(|lasting| said(count, lasting)).into_iter().chain(last);
+        texts.flat_map(move |text| more(count).map(|more| text.clone() + &more))
     });
     let first = || {
-        let more = if words.len() > 1 { format!(" +{}", words.len() - 1) } else { String::new() };
+        let more = if words.len() > 1 { format!("; +{}", words.len() - 1) } else { String::new() };
         cut(&words.first().map_or_else(String::new, Word::least), width.saturating_sub(more.len())) + &more
     };
     ways.into_iter().find(|said| columns(said) <= width).unwrap_or_else(first)

@@ -42,9 +42,8 @@ export function number(bed, { quantities, digits, limit }) {
     return { text: "--", why: hasOnlyTemperature(bed) && found.length > 0 ? t("not_measured") : reason(shown?.reason), mark: "", isSkin: false };
   }
   const isPulse = shown === second && quantities[1] === "pulse rate";
-  // The gateway compares only possible values with limits, however extreme they are.
   const isBeyond = bed.beyond?.includes(limit);
-  return { text: shown.value.toFixed(digits), why: link(found.find(({ quantity }) => quantity === shown)?.origin), mark: shown.plausible === false && !isBeyond ? "?" : (isPulse ? "*" : "") + (isBeyond ? "!" : ""), isSkin: shown.name === "skin temperature" };
+  return { text: shown.value.toFixed(digits), why: link(found.find(({ quantity }) => quantity === shown)?.origin), mark: shown.plausible === false ? "?" : (isPulse ? "*" : "") + (isBeyond ? "!" : ""), isSkin: shown.name === "skin temperature" };
 }
 
 /** Whether an alarm's condition is present now. @param {Alarm} alarm */

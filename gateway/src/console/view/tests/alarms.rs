@@ -1,6 +1,9 @@
 //! Alarms on the screen.
 
+use protocol::vitals::KnownQuantity;
+
 use super::*;
+use crate::ward::event::QuantityView;
 
 /// Twelve beds: a heart that has stopped, a fast one, and a finger sensor that is off; Ben is asked.
 fn called() -> State {
@@ -41,7 +44,7 @@ fn of_three_alarms_at_once_everything_that_matters_is_read_at_any_size() {
         let beds = if size.1 > 16 { &beds[..] } else { &beds[..4] };
         assert_shows(&screen, beds);
     }
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT for 7 min, asking Ben, and 2 more"]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT for 7 min, asking Ben, and 1 more"]);
     assert_shows(&drawn(&mut ward, (40, 12), START), &["!!! room 3, Name 3: NO HEARTBEAT"]);
     keys(&mut ward, "a");
     let asked = ["Who takes it: room 3, Name 3, NO HEARTBEAT?", "1   Ben", "doctor, on duty", "2   Ann"];
@@ -121,7 +124,7 @@ fn an_alarm_that_calls_somebody_is_never_hidden_behind_a_bare_count() {
     ];
     assert_shows(&drawn(&mut ward, (80, 24), START), &["HR low; SpO2 low; RESP low"]);
     ward.patients[0].needs.insert(0, need(Condition::NoHeartbeat, "NO HEARTBEAT"));
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT; HR low; SpO2 low +1!!!"]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT; HR low; SpO2 low; +1!!!"]);
     let coloured = buffer(&mut ward, (80, 24), Palette::Colours, START);
     let is_oxygen = |cells: &&[ratatui::buffer::Cell]| cells.iter().map(|cell| cell.symbol()).eq(["9", "8"]);
     assert_eq!(coloured.content().windows(2).find(is_oxygen).unwrap()[0].fg, Color::Red);
@@ -143,7 +146,7 @@ fn a_call_for_help_that_somebody_has_says_how_it_ends_and_how_it_is_given_back()
 fn a_low_alarm_never_takes_the_banner_from_an_accepted_high_one() {
     let mut ward = called();
     ward.calls.list.alarms[0].owner = Some("Ann".into());
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["2 ALARMS", "Name 7: HR 132", "2 more"]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["2 ALARMS", "Name 7: HR 132", "1 more"]);
     ward.calls.list.alarms.remove(1);
     for typed in ["", "/name 9\n"] {
         keys(&mut ward, typed);
@@ -177,9 +180,11 @@ fn reduced_monitoring_and_spot_readings_are_shown_on_the_bed() {
     });
     let mut bed = measured(named("P001", "Patient A", "1"), sample(1, START));
     bed.monitoring = serde_json::from_value(monitoring).unwrap();
+    bed.readings[2].quantity = QuantityView::new(&KnownQuantity::SYSTOLIC.measured(60, 0));
+    bed.readings[2].current = false;
     let mut ward = state(picture(vec![bed], Vec::new()));
     assert_shows(&drawn(&mut ward, (40, 12), START), &["#Patient A"]);
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["SpO2 RISKY limits 58.."]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["SpO2 RISKY limits 58..", "36.8   60/30!"]);
     keys(&mut ward, "\n");
     let notes =
         ["SpO2 RISKY limits 58..", "RESP NOT MONITORED", "BP 60/30! (6 min ago)", "HR limits 45..130"];
@@ -189,9 +194,19 @@ fn reduced_monitoring_and_spot_readings_are_shown_on_the_bed() {
 #[test]
 fn an_extreme_value_is_marked_as_beyond_its_limit() {
     let mut bed = measured(patient("P001"), sample(1, START));
-    if let crate::ward::event::ReadingView::Measured(heart) = &mut bed.readings[0].quantity.reading {
-        (heart.value, heart.plausible) = (28.0, false);
-    }
+    bed.readings[0].quantity = QuantityView::new(&KnownQuantity::HEART_RATE.measured(28, 0));
     bed.beyond = vec![crate::ward::alarms::Sign::HeartRate];
     assert_shows(&drawn(&mut state(picture(vec![bed], Vec::new())), (80, 24), START), &["28!"]);
+}
+
+#[test]
+fn a_count_of_hidden_alarms_does_not_read_as_a_score() {
+    let score = AlarmView {
+        value: Some(9.0),
+        priority: Priority::High,
+        ..need(Condition::Score, "NEWS2 9: critical care NOW")
+    };
+    let words = [score, need(Condition::NoPulse, "no pulse found")]
+        .map(|alarm| crate::console::bed::Word::of(&alarm, std::time::Duration::ZERO));
+    assert_eq!(crate::console::view::ward::fitting(&words, 20), "NEWS2 9; 1 more!!");
 }
