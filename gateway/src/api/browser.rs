@@ -369,8 +369,10 @@ impl Api {
 
     /// What happened last, the newest first: whoever may see it happen may see that it did.
     pub(crate) async fn lately(&self, count: u32, by: &By) -> Option<Value> {
-        let mut entries = self.ward.journal(count).await.ok()?;
-        entries.retain(|entry| self.sees_happening(by, &entry.happening));
+        let entries = self.ward.recent_events(count, |event| {
+            self.sees_happening(by, event) && event.for_nurses(ToString::to_string).is_some()
+        });
+        let entries = entries.await.ok()?;
         serde_json::to_value(entries).ok()
     }
 

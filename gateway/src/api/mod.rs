@@ -85,7 +85,9 @@ use crate::{
 };
 
 /// Rows of the journal that are listed at once.
-const MOST_ROWS: u32 = 10_000;
+pub(crate) const MOST_ROWS: u32 = 10_000;
+/// Events that a console starts with. It keeps the most important of them.
+pub(crate) const RECENT_EVENTS: u32 = 2_000;
 /// Longest name of a reader.
 const MAX_READER: usize = 64;
 /// Longest that a reader may wait for what comes next, or somebody for a copy.
@@ -594,6 +596,12 @@ impl Api {
                 "at most {MOST_ROWS} rows at once; all of them: gateway follow --reader NAME --after 0 --once"
             ))),
             Request::Journal { last } => value(&ward.journal(last).await.map_err(store)?),
+            Request::RecentEvents {} => value(
+                &ward
+                    .recent_events(RECENT_EVENTS, crate::happening::Happening::is_for_ward)
+                    .await
+                    .map_err(store)?,
+            ),
             Request::VerifyJournal {} => value(&ward.verify_journal().await.map_err(store)?),
             Request::AuditList { .. }
             | Request::AuditRows { .. }

@@ -120,7 +120,9 @@ impl Request {
             Self::Compact {} | Self::Holds {} | Self::Hold { .. } | Self::TakeOver {} | Self::Stop {} => {
                 Right::Maintain
             }
-            Self::Journal { .. } | Self::VerifyJournal {} | Self::Follow { .. } => Right::Export,
+            Self::Journal { .. } | Self::RecentEvents {} | Self::VerifyJournal {} | Self::Follow { .. } => {
+                Right::Export
+            }
             Self::AuditList { .. } | Self::AuditRows { .. } | Self::AuditHead { .. } => Right::Export,
             Self::AuditArchive { .. } | Self::AddSecond { .. } | Self::RemoveSecond {} => Right::Backup,
             Self::BackUp { .. } | Self::RecoveryKey { .. } | Self::ForgetRecoveryKey {} => Right::Backup,

@@ -679,6 +679,8 @@ pub enum Request {
         /// How many at most.
         last: u32,
     },
+    /// The same for the recent events that concern the ward.
+    RecentEvents {},
     /// [`JournalProof`](crate::ward::view::JournalProof): whether the journal is what was written.
     VerifyJournal {},
     /// [`Found`](crate::audit::Found): rows of the journal that fit, as far as one search goes.

@@ -15,6 +15,7 @@ use super::{
     print::{behind, table},
 };
 use crate::{
+    api::MOST_ROWS,
     config::parse_duration,
     console,
     control::Request,
@@ -152,7 +153,18 @@ impl TypedLimits {
 
 pub(super) async fn list(common: &Common, past: Option<u32>, patient: Option<String>) -> Result<(), Stop> {
     let is_past = past.is_some() || patient.is_some();
-    let said = |list: &Vec<AlarmView>| alarms(list, is_past);
+    let limit = past.unwrap_or(MOST_ROWS).min(MOST_ROWS - 1) as usize;
+    let said = |list: &Vec<AlarmView>| match list.split_at_checked(limit) {
+        Some((shown, [_, ..])) if is_past => {
+            format!(
+                "{}\nOnly the last {limit} are shown; there are older alarms.",
+                alarms(shown, true).trim_end()
+            )
+        }
+        _ => alarms(list, is_past),
+    };
+    // One more shows whether the list is cut.
+    let past = past.map(|past| past.saturating_add((!common.json).into()));
     match patient {
         None => common.print_seen(&Request::Alarms { past, patient }, said).await,
         Some(_) => common.print(&Request::Alarms { past, patient }, said).await.map(drop),

@@ -1,7 +1,7 @@
 //! Questions before what others would notice; and what people call each other.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io::{self, IsTerminal, Write},
     time::Duration,
 };
@@ -10,11 +10,11 @@ use host::exit::{Exit, Stop};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::Common;
+use super::{Common, wearables::named};
 use crate::{
     console::bed::alarm_warnings,
     control::Request,
-    ward::view::{AlarmView, AlertReport, PatientView, PersonView},
+    ward::view::{AlarmView, AlertReport, PatientView, PersonView, WearableView},
 };
 
 /// Asks whether to go on. Without a terminal, as over `ssh`, nobody can answer, and it takes `--yes`.
@@ -53,12 +53,26 @@ pub(super) fn confirm(yes: bool, warnings: &[String], question: &str) -> Result<
     not_declined(yes || warnings.is_empty(), || host::plain::shown(question))
 }
 
-/// Warnings about a patient's open alarms. A caller who may not see alarms gets none.
-pub(super) async fn open_alarms(common: &Common, patient: &str) -> Vec<String> {
+/// A patient's open alarms. A caller who may not see alarms gets none.
+pub(super) async fn alarms_of(common: &Common, patient: &str) -> Vec<AlarmView> {
     let mut alarms: Vec<AlarmView> =
         common.ask(&Request::Alarms { past: None, patient: None }).await.unwrap_or_default();
     alarms.retain(|alarm| alarm.patient.as_deref() == Some(patient));
-    alarm_warnings(&alarms, Duration::ZERO)
+    alarms
+}
+
+/// Warnings about a patient's open alarms.
+pub(super) async fn open_alarms(common: &Common, patient: &str) -> Vec<String> {
+    alarm_warnings(&alarms_of(common, patient).await, Duration::ZERO)
+}
+
+/// Names the open alarms of the patients who wear these devices.
+pub(super) async fn warn_of_wearers(common: &Common, devices: &[String]) {
+    let worn: Vec<WearableView> = common.ask(&Request::Wearables {}).await.unwrap_or_default();
+    let wearers: BTreeSet<_> = devices.iter().filter_map(|name| Some(&named(&worn, name)?.patient)).collect();
+    for patient in wearers {
+        open_alarms(common, patient).await.iter().for_each(|warning| warn(&format!("{patient}: {warning}")));
+    }
 }
 
 /// Asks on a terminal for a text; Enter alone means `usual`.
@@ -84,8 +98,7 @@ pub(super) async fn people(common: &Common) -> Option<Vec<PersonView>> {
     at_once(common, &Request::People { all: false }).await
 }
 
-/// A further line that names some patients, if there are any. No alarm says that somebody has no device, and no list of beds has those
-/// with nothing paired.
+/// A further line that names some patients, if there are any. No alarm says that somebody has no device.
 pub(super) async fn those(common: &Common, label: &str, is: fn(&PersonView) -> bool) -> String {
     // A gateway of the first release knows no such patients, nor the request.
     let people: Vec<PersonView> = common.ask(&Request::People { all: false }).await.unwrap_or_default();

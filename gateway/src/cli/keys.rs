@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 
 use super::{
     Common, answered,
-    ask::{Called, not_declined},
+    ask::{Called, not_declined, warn_of_wearers},
     done, json,
     legacy::LegacyVerb,
     line, own_keys,
@@ -155,6 +155,7 @@ impl KeysVerb {
                 output.give(&Request::KeysRotate { devices, grace_ms }, &more).await
             }
             Self::Revoke { common, devices, yes } => {
+                warn_of_wearers(&common, &devices).await;
                 not_declined(yes, || format!("Take no more vitals from {}?", devices.join(", ")))?;
                 list(&common, &Request::KeysRevoke { devices }).await
             }

@@ -15,13 +15,17 @@ use host::{
 use serde::Serialize;
 
 use super::{
-    Common, json, line,
+    Common,
+    alarms::priority,
+    ask::alarms_of,
+    json, line,
     print::{behind, table},
 };
 use crate::{
     console::observed::{Given, Typed, decimal},
     control::Request,
     ward::{
+        alarms::Priority,
         news2::{Consciousness, Part, Risk, Scale, Score, Signs},
         view::{News2View, PartView},
     },
@@ -51,7 +55,16 @@ pub(super) async fn observe(
         Some(number) => Request::WithdrawObservation { patient, number },
         None => Request::Observe { patient, observation: typed.observation() },
     };
-    common.print(&request, whole).await.map(drop)
+    let score = common.print(&request, whole).await?;
+    if !common.json {
+        // A single value can be an emergency, whatever the score's risk.
+        for alarm in
+            alarms_of(common, &score.patient).await.iter().filter(|alarm| alarm.priority > Priority::Low)
+        {
+            line(&format!("ALARM {}, {} priority: {}", alarm.alarm, priority(alarm.priority), alarm.text))?;
+        }
+    }
+    Ok(())
 }
 
 pub(super) async fn news2(common: &Common, what: Option<String>, scale: Option<u8>) -> Result<(), Stop> {

@@ -176,6 +176,10 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
             (common, request)
         }
         PatientVerb::Unmonitor { common, patient, sign } => {
+            if let Ok(person) = common.ask::<PersonView>(&Request::Person { patient: patient.clone() }).await
+            {
+                open_alarms(&common, &person.id).await.iter().for_each(|warning| warn(warning));
+            }
             let text = |signs: &Vec<Sign>| {
                 let labels: Vec<&str> = signs.iter().map(|sign| sign.label()).collect();
                 format!("not monitored until a device measures it again: {}", labels.join(", "))

@@ -16,7 +16,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     Common,
-    ask::{Called, agreed, can_ask, people},
+    ask::{Called, agreed, can_ask, people, warn_of_wearers},
     batch, done, line,
     pairing::{network, warn_of_other_wearables},
     print::{interval, table},
@@ -326,6 +326,7 @@ async fn confirmed<T: DeserializeOwned + Serialize>(
     said: impl FnOnce(&T) -> String,
 ) -> Result<Exit, Stop> {
     let Named { device, yes, common } = named;
+    warn_of_wearers(common, std::slice::from_ref(device)).await;
     if !yes && let Err(would) = common.ask::<T>(&request(device.clone(), false)).await {
         if would.code() != Some("unconfirmed") {
             return Err(would);

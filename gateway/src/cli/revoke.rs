@@ -6,7 +6,7 @@ use protocol::{credential::ClientKind, id::PatientId};
 
 use super::{
     Common,
-    ask::{Called, can_ask, device_names, not_declined, open_alarms, warn},
+    ask::{Called, can_ask, device_names, not_declined, warn_of_wearers},
     wearables::named,
     whom,
 };
@@ -50,8 +50,7 @@ impl Typed {
         let worn: Vec<WearableView> = common.ask(&Request::Wearables {}).await.unwrap_or_default();
         let people = if !yes && can_ask() { Called::ask(&common).await } else { Called::default() };
         if kind == ClientKind::Wearable {
-            let wearer = named(&worn, &name).map(|one| one.patient.as_str()).unwrap_or_default();
-            open_alarms(&common, wearer).await.iter().for_each(|warning| warn(warning));
+            warn_of_wearers(&common, std::slice::from_ref(&name)).await;
         }
         not_declined(yes, || match kind {
             ClientKind::Patient => {

@@ -25,8 +25,6 @@ use crate::{
 
 /// Refusals that are listed.
 const REFUSALS: usize = 200;
-/// How much of what happened before the console was opened is looked through: most of it only concerns the machine.
-const PAST: u32 = 2_000;
 
 /// What the console asks the gateway.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -270,7 +268,11 @@ pub(super) async fn carry_out(client: &mut Client, ask: Ask) -> Result<Answer, S
             },
         }),
         Ask::People => Answer::People(client.request(&Request::People { all: false }).await?),
-        Ask::Past => Answer::Past(client.request(&Request::Journal { last: PAST }).await?),
+        Ask::Past => Answer::Past(match client.request(&Request::RecentEvents {}).await {
+            Ok(events) => events,
+            // An older gateway cannot filter.
+            Err(_) => client.request(&Request::Journal { last: crate::api::RECENT_EVENTS }).await?,
+        }),
         Ask::Shifts => Answer::Shifts(client.request(&Request::Shifts {}).await?),
         Ask::Trend { patient, span, until, overview } => {
             let step_ms = ms(span.step());

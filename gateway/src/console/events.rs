@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 
 use protocol::{
-    alert::Stage,
     credential::ClientKind,
     id::{ClientId, PatientId},
     time::UnixMillis,
@@ -11,7 +10,7 @@ use protocol::{
 
 use super::state::State;
 use crate::{
-    happening::{AuditStep, Client, ConsultationStep, Happening, KeyStep, LegacyStep, Step},
+    happening::{Client, Happening, KeyStep, LegacyStep, Step},
     sentence::{self, Tone},
     when,
 };
@@ -32,7 +31,7 @@ pub(super) struct Log {
 impl Log {
     /// Takes in what happens now.
     pub(super) fn push(&mut self, entry: Entry) {
-        if entry.is_for_nurses() {
+        if entry.what.is_for_ward() {
             if !self.make_room() {
                 self.entries.pop_front();
             }
@@ -44,7 +43,7 @@ impl Log {
     /// Takes in what happened before, newest first. The last of it may have come here by itself.
     pub(super) fn begin_with(&mut self, past: impl Iterator<Item = Entry>) {
         let is_new = |entry: &Entry| !self.entries.iter().any(|known| known.is(entry));
-        let past: Vec<Entry> = past.filter(Entry::is_for_nurses).filter(is_new).collect();
+        let past: Vec<Entry> = past.filter(|entry| entry.what.is_for_ward()).filter(is_new).collect();
         for entry in past {
             if self.entries.len() < KEPT || !entry.gives_way() && self.make_room() {
                 self.entries.push_front(entry);
@@ -81,40 +80,6 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    const fn is_for_nurses(&self) -> bool {
-        use Happening as H;
-        !matches!(
-            &self.what,
-            H::Refused { .. }
-                | H::MoreRefused { .. }
-                | H::WaveformAsked { .. }
-                | H::Renumbered { .. }
-                | H::BrokenChain { .. }
-                | H::Firmware { .. }
-                | H::Pruned { .. }
-                | H::KeyRotated {}
-                | H::KeyProtected { .. }
-                | H::OwnKeysRotated { .. }
-                | H::Provisioning(_)
-                | H::CertificateRenewed { .. }
-                | H::ManifestImported { .. }
-                | H::Legacy { step: LegacyStep::Imported { .. }, .. }
-                | H::Key { step: KeyStep::Provisioned {} | KeyStep::Imported {} | KeyStep::Exported {}, .. }
-                | H::Consultation {
-                    step: ConsultationStep::Delivered { .. }
-                        | ConsultationStep::Read { .. }
-                        | ConsultationStep::FileOpened { .. }
-                        | ConsultationStep::FileCame { is_good: true, .. },
-                    ..
-                }
-                | H::Dropped { .. }
-                | H::Audited { .. }
-                | H::Read { .. }
-                | H::Audit { step: AuditStep::Archived { .. } | AuditStep::Disputed { restored: true, .. } }
-                | H::Receipt { stage: Stage::Decrypted, .. }
-        )
-    }
-
     /// Whether it only says that somebody has read a message.
     pub(super) const fn is_receipt(&self) -> bool {
         matches!(self.what, Happening::Receipt { .. })

@@ -1,14 +1,53 @@
 //! What of all that happens concerns care. What is not named here is for whoever looks after the gateway, and stays in the journal.
 
-use protocol::id::DeviceId;
+use protocol::{alert::Stage, id::DeviceId};
 
-use super::{AccessStep, ConsultationStep, Happening, KeyStep, LegacyStep, Step};
+use super::{AccessStep, AuditStep, ConsultationStep, Happening, KeyStep, LegacyStep, Step};
 use crate::{
     sentence::{patients, quoted},
     ward::view::AlertKind,
 };
 
 impl Happening {
+    /// Whether the console lists it.
+    pub(crate) const fn is_for_ward(&self) -> bool {
+        !matches!(
+            self,
+            Self::Refused { .. }
+                | Self::MoreRefused { .. }
+                | Self::WaveformAsked { .. }
+                | Self::Renumbered { .. }
+                | Self::BrokenChain { .. }
+                | Self::Firmware { .. }
+                | Self::Pruned { .. }
+                | Self::KeyRotated {}
+                | Self::KeyProtected { .. }
+                | Self::OwnKeysRotated { .. }
+                | Self::Provisioning(_)
+                | Self::CertificateRenewed { .. }
+                | Self::ManifestImported { .. }
+                | Self::Legacy { step: LegacyStep::Imported { .. }, .. }
+                | Self::Key {
+                    step: KeyStep::Provisioned {} | KeyStep::Imported {} | KeyStep::Exported {},
+                    ..
+                }
+                | Self::Consultation {
+                    step: ConsultationStep::Delivered { .. }
+                        | ConsultationStep::Read { .. }
+                        | ConsultationStep::FileOpened { .. }
+                        | ConsultationStep::FileCame { is_good: true, .. },
+                    ..
+                }
+                | Self::Dropped { .. }
+                | Self::Audited { .. }
+                | Self::Read { .. }
+                | Self::Audit {
+                    step: AuditStep::Archived { .. } | AuditStep::Disputed { restored: true, .. }
+                }
+                | Self::Receipt { stage: Stage::Decrypted, .. }
+        )
+    }
+
     /// As a nurse says it, if it concerns care. Of a device or computer that is missed, its alarm tells.
     pub(crate) fn for_nurses(&self, name: impl Fn(&DeviceId) -> String) -> Option<String> {
         Some(match self {

@@ -1,4 +1,4 @@
-//! Searches past alarms. The filter comes before any limit, so that unimportant alarms cannot displace important ones.
+//! Searches past alarms and events. The filter comes before any limit, so that unimportant entries cannot displace important ones.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,17 @@ use protocol::{id::PatientId, time::UnixMillis};
 use super::{
     Ward,
     answering::Whole,
-    view::{AlarmView, EpisodeView},
+    view::{AlarmView, EntryView, EpisodeView},
 };
-use crate::store::{StoreError, alarms::Episode};
+use crate::{
+    happening::Happening,
+    store::{StoreError, alarms::Episode, audit::Filter},
+};
 
 /// Alarms per query; other lists run in between.
 pub(super) const PAGE: u32 = 500;
+/// Journal rows that are searched for a screen, which waits for the result.
+const SEARCHED: u32 = 20_000;
 
 impl Ward {
     /// All of a patient's alarms that called a person and were open at any time since then, newest first, without their ECG.
@@ -69,6 +74,24 @@ impl Ward {
             let page = page.await?;
             let (now, state) = (self.now(), self.state());
             found.extend(page.iter().map(|(is_mistake, one)| state.episode_view(one, *is_mistake, now)));
+        }
+        Ok(found)
+    }
+
+    /// The last `limit` journal events that pass a filter, newest first.
+    pub(crate) async fn recent_events(
+        &self,
+        limit: u32,
+        is_wanted: impl Fn(&Happening) -> bool,
+    ) -> Result<Vec<EntryView>, StoreError> {
+        let (mut found, mut before, limit) = (Vec::new(), u64::MAX, limit as usize);
+        for _ in 0..SEARCHED / PAGE {
+            let (page, next) =
+                self.store.list(move |view| view.search(&Filter::default(), before, PAGE)).await?;
+            let wanted = page.into_iter().filter(|entry| is_wanted(&entry.happening));
+            found.extend(wanted.take(limit - found.len()).map(EntryView::new));
+            let Some(next) = next.filter(|_| found.len() < limit) else { break };
+            before = next;
         }
         Ok(found)
     }

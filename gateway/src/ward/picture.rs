@@ -71,7 +71,7 @@ impl Ward {
         Ok(paired)
     }
 
-    /// The beds of those of whom something is paired, by patient.
+    /// The beds that have a computer, a device, an alarm or an observation, by patient.
     ///
     /// # Errors
     /// The store's.
@@ -80,7 +80,12 @@ impl Ward {
         let all = self.all_beds(&paired);
         let mut beds: Vec<PatientView> =
             all.chunks(AT_ONCE).flat_map(|some| self.beds_of(&paired, some, true)).collect();
-        beds.retain(|bed| bed.has_computer || bed.without != Some(Without::NoWearable));
+        beds.retain(|bed| {
+            bed.has_computer
+                || bed.without != Some(Without::NoWearable)
+                || !bed.needs.is_empty()
+                || !bed.monitoring.spot.is_empty()
+        });
         Ok(beds)
     }
 

@@ -38,10 +38,17 @@ fn a_time_of_day_that_has_just_passed_starts_no_standby() {
 #[test]
 fn standby_revocation_and_discharge_name_an_unanswered_alarm() {
     let (ward, _) = ward();
-    let _wearable = ward.pair_wearable("W1", "P001", &[]);
+    let _wearables = ["W1", "W2", "W3"].map(|name| ward.pair_wearable(name, "P001", &[]));
     ward.ask(&["observe", "P001", "--bp", "60/30"]);
     ward.gateway().wait(&json!({"event": "alarm", "priority": "high"}));
-    for command in ["patient standby p001 --until 2h", "revoke W1", "patient discharge P001 --yes"] {
+    for command in [
+        "patient unmonitor p001 etco2",
+        "cert revoke W2",
+        "provision reset W3",
+        "patient standby p001 --until 2h",
+        "revoke W1",
+        "patient discharge P001 --yes",
+    ] {
         ward.verb(&command.split(' ').collect::<Vec<_>>())
             .ended(0, &["ALARM at this moment", "stay latched"]);
     }
@@ -66,4 +73,23 @@ fn reminder_times_and_unmonitored_signs_are_set_without_a_question() {
         [120_000, 1_800_000, 60_000]
     );
     assert_eq!(ward.ask(&["patient", "unmonitor", "P001", "spo2"]), json!(["sp_o2"]));
+}
+
+#[test]
+fn alarms_of_a_patient_without_devices_are_named_and_a_cut_list_says_so() {
+    let (ward, _) = ward();
+    let observed = ward.verb(&["observe", "P001", "--hr", "0", "--resp", "0"]).text();
+    assert!(observed.contains("HIGH priority: observed HR 0"), "{observed}");
+    assert!(ward.verb(&["patients"]).text().contains("ALARM P001 Patient A: "));
+    let count = ward.ask(&["alarms", "--past", "99"]).as_array().unwrap().len();
+    for last in [count - 1, count] {
+        let command = ["alarms", "--past", &last.to_string()];
+        let text = ward.verb(&command).text();
+        assert_eq!(
+            (text.matches("(P001)").count(), text.contains("older alarms")),
+            (last, last < count),
+            "{text}"
+        );
+        assert_eq!(ward.ask(&command).as_array().unwrap().len(), last);
+    }
 }
