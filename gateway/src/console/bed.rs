@@ -6,6 +6,7 @@ use std::time::Duration;
 use host::text::harmless;
 use protocol::{
     reading::Reason,
+    rhythm::Rhythm,
     time::{Readable, UnixMillis},
     vitals::KnownQuantity,
 };
@@ -14,9 +15,9 @@ use super::names;
 use crate::{
     sentence,
     ward::{
-        alarms::{self, Condition, Latch, Priority, State},
+        alarms::{self, Arrhythmia, Condition, Latch, Priority, State},
         event::{NO_BEAT, QuantityView},
-        view::{self, AlarmView, AlertKind, AlertReport, PatientView, Without},
+        view::{self, AlarmView, AlertKind, AlertReport, PatientView, VF, Without},
     },
     when,
 };
@@ -121,7 +122,11 @@ impl Number {
     pub(crate) fn of<'a>(sign: Sign, of: impl Fn(&str) -> Option<&'a QuantityView>) -> Self {
         let found = sign.quantities().find_map(&of);
         let pulse = of(KnownQuantity::PULSE_RATE.name).filter(|_| sign == Sign::Heart);
-        let pulse = pulse.filter(|pulse| stands_in(pulse, found));
+        let is_vf = sign == Sign::Heart
+            && found.and_then(QuantityView::measured).is_none()
+            && of(KnownQuantity::RHYTHM.name)
+                .is_some_and(|rhythm| rhythm.is_rhythm(Rhythm::VENTRICULAR_FIBRILLATION));
+        let pulse = pulse.filter(|pulse| !is_vf && stands_in(pulse, found));
         let shown = pulse.or(found);
         let measured = shown.and_then(QuantityView::measured);
         Self {
@@ -131,11 +136,16 @@ impl Number {
             is_plausible: measured.is_none_or(|measured| measured.plausible),
             is_insecure: shown.is_some_and(QuantityView::is_insecure),
             is_beyond: false,
-            why_not: shown.and_then(QuantityView::why_not).map(str::to_owned),
+            why_not: if is_vf { Some(VF) } else { shown.and_then(QuantityView::why_not) }.map(str::to_owned),
         }
     }
 
-    /// `72`, `96*` for a pulse, `36.6~` over an insecure link, `86!` beyond its limit, `290?` for a doubtful value, `--` for nothing.
+    /// What stands in place of a missing value.
+    pub(crate) fn placeholder(&self) -> &'static str {
+        if self.why_not.as_deref() == Some(VF) { VF } else { "--" }
+    }
+
+    /// `72`, `96*` for a pulse, `36.6~` over an insecure link, `86!` beyond its limit, `500?` for a doubtful value, `--` for nothing.
     pub(crate) fn short(&self) -> String {
         let mark = match (self.is_plausible, self.is_pulse) {
             (false, _) => "?",
@@ -144,7 +154,9 @@ impl Number {
             (true, true) => "*",
             (true, false) => " ",
         };
-        self.value.as_ref().map_or_else(|| "-- ".into(), |value| format!("{value}{mark}"))
+        self.value
+            .as_ref()
+            .map_or_else(|| format!("{} ", self.placeholder()), |value| format!("{value}{mark}"))
     }
 }
 
@@ -186,6 +198,8 @@ impl Word {
             _ if alarm.state == State::Latched => harmless(&text),
             Condition::TooLow(sign) => format!("{} low", sign.label()),
             Condition::TooHigh(sign) => format!("{} high", sign.label()),
+            Condition::Rhythm(Arrhythmia::VentricularFibrillation) if alarm.is_ongoing() => VF.into(),
+            Condition::Rhythm(Arrhythmia::VentricularTachycardia) if alarm.is_ongoing() => "VT".into(),
             Condition::Score => format!("NEWS2 {}", alarm.value.unwrap_or_default()),
             condition => condition.said(),
         };
@@ -202,8 +216,7 @@ impl Word {
 
     /// The same, also for how long where only whoever should come needs to know it.
     pub(crate) fn of_call(alarm: &AlarmView, later: Duration) -> Self {
-        let matters =
-            alarm.priority >= Priority::Medium && alarm.state != State::Latched && !alarm.course.settling;
+        let matters = alarm.priority >= Priority::Medium && alarm.is_ongoing();
         let lasts = matters.then(|| Duration::from_millis(alarm.for_ms) + later);
         let word = Self::of(alarm, later);
         Self { lasts: word.lasts.or(lasts), ..word }
@@ -299,13 +312,17 @@ impl<'a> Bed<'a> {
 
     /// How urgent the alarm is that a number is in now, taken or not.
     pub(super) fn alarm_of(&self, sign: Sign) -> Option<Priority> {
-        self.limit_alarm(|found| found == sign.judged())
+        let arrest = self
+            .patient
+            .needs
+            .iter()
+            .find(|need| sign == Sign::Heart && need.condition.is_arrest() && need.is_ongoing());
+        self.limit_alarm(|found| found == sign.judged()).max(arrest.map(|need| need.priority))
     }
 
     /// The highest priority among the ongoing limit alarms of some signs.
     pub(super) fn limit_alarm(&self, is_meant: impl Fn(alarms::Sign) -> bool) -> Option<Priority> {
-        let needs =
-            self.patient.needs.iter().filter(|need| need.state != State::Latched && !need.course.settling);
+        let needs = self.patient.needs.iter().filter(|need| need.is_ongoing());
         needs.filter(|need| matches!(need.condition, Condition::TooLow(sign) | Condition::TooHigh(sign) if is_meant(sign))).map(|need| need.priority).max()
     }
 

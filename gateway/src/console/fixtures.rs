@@ -6,8 +6,9 @@ use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use protocol::{
     id::{BootId, DeviceId, Seq},
     reading::{Method, Reason},
+    rhythm::Rhythm,
     time::{Monotonic, Now, UnixMillis},
-    vitals::{Decimal, Sample, SampleTime},
+    vitals::{Decimal, KnownQuantity, Quantity, Sample, SampleTime},
 };
 
 use super::{
@@ -26,8 +27,8 @@ use crate::{
         },
         view::{
             AlarmList, AlarmView, AlertKind, AlertReport, BackupView, ClinicView, Computer, ConversationView,
-            MessageKind, MessageState, MessageView, Missing, OfferView, PatientView, Reading, SignTrend,
-            Status, StatusView, TrendView, WearableView, Without,
+            MessageKind, MessageState, MessageView, Missing, OfferView, PatientView, Reading, RhythmView,
+            SignTrend, Status, StatusView, TrendView, WearableView, Without,
         },
     },
 };
@@ -52,6 +53,7 @@ pub(crate) fn quantity(name: &str, text: &str, unit: &str) -> QuantityView {
         reading: ReadingView::Measured(MeasurementView {
             value: text.parse().unwrap(),
             text: text.into(),
+            label: None,
             plausible: true,
             quality: Some(97),
             method: "ECG beats".into(),
@@ -116,6 +118,20 @@ pub(super) fn measured(bed: PatientView, sample: SampleView) -> PatientView {
     }
 }
 
+/// The bed of P001, whose wearable has sent these quantities.
+pub(super) fn analysed(quantities: &[Quantity]) -> PatientView {
+    let sample =
+        SampleView { quantities: quantities.iter().map(QuantityView::new).collect(), ..sample(1, START) };
+    PatientView { rhythm: Some(RhythmView::of(quantities)), ..measured(patient("P001"), sample) }
+}
+
+pub(crate) fn fibrillating() -> PatientView {
+    analysed(&[
+        KnownQuantity::HEART_RATE.reading(Err(Reason::NO_BEAT)),
+        Rhythm::VENTRICULAR_FIBRILLATION.quantity(),
+    ])
+}
+
 pub(crate) fn patient(id: &str) -> PatientView {
     PatientView {
         id: id.into(),
@@ -144,6 +160,7 @@ pub(crate) fn patient(id: &str) -> PatientView {
         news2: None,
         question_since: None,
         last_unread: None,
+        rhythm: None,
         monitoring: Default::default(),
     }
 }
@@ -155,7 +172,7 @@ pub(super) fn named(id: &str, name: &str, room: &str) -> PatientView {
 }
 
 /// Something that needs somebody for seven minutes.
-pub(super) fn need(condition: Condition, text: &str) -> AlarmView {
+pub(crate) fn need(condition: Condition, text: &str) -> AlarmView {
     let is_heart = condition == Condition::NoHeartbeat;
     AlarmView {
         phone: None,

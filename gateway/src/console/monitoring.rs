@@ -1,16 +1,37 @@
-//! A bed's spot readings, and the ways in which its monitoring differs from the defaults.
+//! A bed's rhythm and spot readings, and the ways in which its monitoring differs from the defaults.
 
 use std::time::Duration;
 
-use protocol::time::Readable;
+use protocol::{time::Readable, vitals::KnownQuantity};
 
 use super::bed::Bed;
 use crate::ward::{
-    alarms::{LimitRisk, Sign},
-    view::{OwnLimit, SpotView},
+    alarms::{Condition, LimitRisk, Sign},
+    view::{OwnLimit, RhythmStatus, RhythmView, SpotView},
 };
 
 impl Bed<'_> {
+    /// The rhythm. It becomes stale with its reading, also while the gateway is silent.
+    pub(crate) fn rhythm(&self) -> Option<RhythmView> {
+        let rhythm = self.patient.rhythm.as_ref()?;
+        let holds =
+            rhythm.status == RhythmStatus::NoAnalysis || self.quantity(KnownQuantity::RHYTHM.name).is_some();
+        Some(if holds { rhythm.clone() } else { RhythmView::unknown(RhythmStatus::Stale) })
+    }
+
+    /// The rhythm for an overview, unless an alarm already names it.
+    pub(crate) fn rhythm_note(&self) -> Option<String> {
+        let rhythm = self.rhythm().filter(RhythmView::is_notable)?;
+        let is_named = self.patient.needs.iter().filter(|need| need.is_ongoing()).any(|need| {
+            matches!(
+                (need.condition, rhythm.status),
+                (Condition::Rhythm(_), RhythmStatus::Analysed)
+                    | (Condition::CannotAnalyse, RhythmStatus::CannotAnalyse)
+            )
+        });
+        (!is_named).then(|| rhythm.to_string())
+    }
+
     /// Reduced monitoring, then spot readings, then the other prescribed limits.
     pub(crate) fn notes(&self) -> Vec<String> {
         let ordinary = self.patient.monitoring.own_limits.iter().filter(|own| own.risk.is_none());

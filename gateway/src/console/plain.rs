@@ -344,7 +344,8 @@ fn said_of(bed: &Bed<'_>, now: Now) -> String {
         .unwrap_or_else(|| bed.gaps());
     // Screen readers skip punctuation.
     let notes = bed.notes().into_iter().map(|note| note.replace('!', " (beyond its limit)"));
-    let words = words.iter().map(Word::whole).chain(notes).collect::<Vec<_>>().join("; ");
+    let words =
+        words.iter().map(Word::whole).chain(notes).chain(bed.rhythm_note()).collect::<Vec<_>>().join("; ");
     let parts =
         [numbers.join(", "), words, only.unwrap_or_default()].into_iter().filter(|part| !part.is_empty());
     parts.chain(bed.wants_name().then(|| "No name yet".into())).collect::<Vec<_>>().join(". ")

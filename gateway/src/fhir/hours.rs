@@ -22,6 +22,8 @@ const SERIES: usize = 512;
 const OFF: f64 = 1_000.0;
 /// Most places from one value to the next.
 const GAP: f64 = 3_600.0;
+/// The longest sampling interval with its tolerance, in milliseconds. A rhythm is not assumed to last across more.
+const RHYTHM_GAP: u64 = 301_000;
 
 /// What all values of a series have in common.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,7 +88,17 @@ impl Series {
         points.sort_by_key(|point| point.time);
         let mut rest = points.as_slice();
         while let Some(&Point { time, cursor, part, cells }) = rest.first() {
-            let (period, places) = grid(rest);
+            // SampledData holds only numbers: a rhythm is one Observation for as long as it lasts without a gap.
+            let is_rhythm = self.sign.is_rhythm();
+            let same = is_rhythm.then(|| rest.chunk_by(|a, b| a.cells == b.cells).next()).flatten();
+            let (period, mut places) = grid(same.unwrap_or(rest));
+            if is_rhythm {
+                let steps = rest.iter().zip(rest.iter().skip(1)).zip(places.iter().enumerate().skip(1));
+                let unbroken = steps
+                    .take_while(|((a, b), (at, place))| at == *place && b.time - a.time <= RHYTHM_GAP)
+                    .count();
+                places.truncate(unbroken + 1);
+            }
             let (run, after) = rest.split_at(places.len());
             let last = run.last().filter(|_| run.len() > 1).map(|last| last.time);
             let source = if last.is_some() { id::HOUR } else { id::SAMPLE };
@@ -99,8 +111,8 @@ impl Series {
                 is_insecure: self.is_insecure,
             };
             each(&match last {
-                Some(_) => self.observation(run, period, &places, &origin),
-                None => self.sign.measured(cells, &origin),
+                Some(_) if !is_rhythm => self.observation(run, period, &places, &origin),
+                _ => self.sign.measured(cells, &origin),
             })?;
             rest = after;
         }
@@ -127,7 +139,7 @@ impl Series {
                     Some(Cell::Measured(measured)) => has_value = write!(data, "{} ", measured.value).is_ok(),
                     Some(Cell::Implausible(_)) => lack("implausible".into(), 1),
                     Some(Cell::Missing(reason)) => lack(reason.to_string(), 1),
-                    None => lack("not measured".into(), 1),
+                    Some(Cell::Rhythm(_)) | None => lack("not measured".into(), 1),
                 }
             }
             let value = if has_value {

@@ -2,6 +2,7 @@
 
 use protocol::{
     reading::{Measurement, Reason},
+    rhythm::Rhythm,
     vitals::{Code, Decimal, KnownQuantity, Quantity},
 };
 use serde_json::{Value, json};
@@ -31,6 +32,8 @@ const PROFILES: [(KnownQuantity, &str, &[&str]); 5] = [
     (KnownQuantity::RESPIRATION, "resprate", &["9279-1"]),
     (KnownQuantity::BODY_TEMPERATURE, "bodytemp", &["8310-5"]),
 ];
+/// LOINC: heart rate rhythm.
+const RHYTHM: &[&str] = &["8884-9"];
 /// MDC_ECG_ELEC_POTL: devices do not say which lead it is.
 const ECG: &str = "131328";
 /// Level of responsiveness.
@@ -48,8 +51,9 @@ pub(crate) struct Sign {
 /// What a sample has of a sign; only the blood pressure uses more than the first.
 pub(super) type Cells = [Option<Cell>; 3];
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cell {
+    Rhythm(Rhythm),
     Measured(Measurement),
     Implausible(Decimal),
     Missing(Reason),
@@ -57,6 +61,9 @@ pub(super) enum Cell {
 
 impl Cell {
     fn of(quantity: &Quantity) -> Self {
+        if let Some(rhythm) = Rhythm::of(std::slice::from_ref(quantity)) {
+            return rhythm.map_or_else(Self::Missing, Self::Rhythm);
+        }
         match quantity.reading {
             Ok(measured) if quantity.is_plausible() => Self::Measured(measured),
             Ok(measured) => Self::Implausible(measured.value),
@@ -69,6 +76,7 @@ impl Cell {
             Self::Measured(Measurement { value, .. }) => {
                 json!({ "valueQuantity": quantity(value.to_f64(), unit) })
             }
+            Self::Rhythm(rhythm) => json!({ "valueCodeableConcept": finding(rhythm) }),
             Self::Implausible(value) => absent("error", &format!("implausible: {value} {unit}")),
             Self::Missing(reason @ (Reason::SETTLING | Reason::NO_SCORE)) => {
                 absent("temp-unknown", &reason.to_string())
@@ -76,6 +84,22 @@ impl Cell {
             Self::Missing(reason) => absent("error", &reason.to_string()),
         }
     }
+}
+
+/// A rhythm by name, and in SNOMED CT where that has a matching concept.
+fn finding(rhythm: Rhythm) -> Value {
+    let snomed = match rhythm {
+        Rhythm::ATRIAL_FIBRILLATION => Some("49436004"),
+        Rhythm::TACHYCARDIA => Some("3424008"),
+        Rhythm::BRADYCARDIA => Some("48867003"),
+        Rhythm::VENTRICULAR_TACHYCARDIA | Rhythm::SUSTAINED_VT => Some("25569003"),
+        Rhythm::ASYSTOLE => Some("397829000"),
+        Rhythm::VENTRICULAR_FIBRILLATION => Some("71908006"),
+        _ => None,
+    };
+    let snomed = snomed.map(|code| json!({ "system": "http://snomed.info/sct", "code": code }));
+    let name = rhythm.to_string();
+    json!({ "coding": [{ "system": "urn:vitalward:rhythm", "code": name.replace(' ', "-") }, snomed], "text": name })
 }
 
 /// The signs of a sample, each with the place of its first quantity.
@@ -98,6 +122,10 @@ pub(super) fn signs(quantities: &[Quantity]) -> Vec<(u64, Sign, Cells)> {
 impl Sign {
     fn pressure() -> Self {
         Self { code: PRESSURE, unit: KnownQuantity::SYSTOLIC.unit.into() }
+    }
+
+    pub(super) fn is_rhythm(&self) -> bool {
+        self.code == KnownQuantity::RHYTHM.code
     }
 
     pub(super) fn unit(&self) -> &str {
@@ -123,7 +151,8 @@ impl Sign {
             Code::Mdc(code) => json!({ "system": MDC, "code": code.to_string() }),
             Code::Loinc(code) => json!(is_code(code).then(|| json!({ "system": LOINC, "code": code }))),
         };
-        let loinc = loinc.unwrap_or_default().iter().map(|code| json!({ "system": LOINC, "code": code }));
+        let loinc = if self.is_rhythm() { RHYTHM } else { loinc.unwrap_or_default() };
+        let loinc = loinc.iter().map(|code| json!({ "system": LOINC, "code": code }));
         let coding: Vec<_> = loinc.chain([own]).take(if is_typed { 1 } else { 3 }).collect();
         json!({ "code": { "coding": coding, "text": name }, "category": profile.map(|_| category("vital-signs")) })
     }

@@ -120,3 +120,23 @@ fn a_date_stands_for_all_of_its_time() {
         assert_eq!(span(&[bad]), None, "{bad}");
     }
 }
+
+#[test]
+fn a_rhythm_is_one_coded_observation_until_it_changes_or_samples_are_missing() {
+    use protocol::rhythm::Rhythm;
+    let rhythm = |second| match second {
+        0..10 => Rhythm::NO_FINDING.quantity(),
+        10..40 => Rhythm::VENTRICULAR_FIBRILLATION.quantity(),
+        _ => KnownQuantity::RHYTHM.reading(Err(Reason::LEAD_OFF)),
+    };
+    let all = written((0..20).chain(30..50).map(|second| sample(second * 1_000, 1, vec![rhythm(second)])));
+    let [normal, first, second, off] = &all[..] else { panic!("{all:?}") };
+    assert_eq!(normal["valueCodeableConcept"]["text"], "no finding");
+    for (one, start) in [(first, 10_000), (second, 30_000)] {
+        assert_eq!(one["code"]["coding"][0]["code"], "8884-9");
+        assert_eq!(one["valueCodeableConcept"]["coding"][1]["code"], "71908006");
+        assert_eq!(one["effectiveDateTime"], instant(NOON + start));
+        assert_eq!(one["extension"][0]["valueDateTime"], instant(NOON + start + 9_000));
+    }
+    assert_eq!(off["dataAbsentReason"]["text"], "lead off");
+}

@@ -35,6 +35,10 @@ pub(super) fn collect(ward: &Ward, places: &Places, page: &mut Vec<Family>) -> u
     let mut alarms = Family::new("vitalward_alarm", "1 for each alarm of a bed while its cause lasts.");
     let mut missing = Family::new("vitalward_value_missing", "1: a bed has vitals, but no longer this one.");
     let mut doubted = Family::new("vitalward_value_implausible", "1: the ward doubts this value.");
+    let mut rhythms = Family::new(
+        "vitalward_rhythm",
+        "1 for each bed with vitals; rhythm is the finding, or why there is none.",
+    );
     let mut active = 0;
     for bed in ward.counted_beds() {
         let real = places.of(&bed.devices).and("patient", bed.patient.as_str());
@@ -44,6 +48,11 @@ pub(super) fn collect(ward: &Ward, places: &Places, page: &mut Vec<Family>) -> u
         let own = labels(bed.is_simulated);
         active += usize::from(bed.without.is_none());
         beds.add(&own.and("state", &bed.without.map_or_else(|| "current".into(), word)), 1);
+        if let Some(rhythm) = &bed.rhythm {
+            let name =
+                rhythm.finding.as_ref().map_or_else(|| word(rhythm.status), |name| name.replace(' ', "_"));
+            rhythms.add(&own.and("rhythm", &name), 1);
+        }
         for (condition, priority) in &bed.alarms {
             alarms.add(&own.and("condition", &condition.to_string()).and("priority", &word(priority)), 1);
         }
@@ -64,6 +73,6 @@ pub(super) fn collect(ward: &Ward, places: &Places, page: &mut Vec<Family>) -> u
             }
         }
     }
-    page.extend(gauges.into_iter().chain([beds, alarms, missing, doubted]));
+    page.extend(gauges.into_iter().chain([beds, alarms, missing, doubted, rhythms]));
     active
 }

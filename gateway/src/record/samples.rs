@@ -22,7 +22,11 @@ pub(crate) fn csv(samples: &[SampleView], is_first: bool) -> String {
     };
     // A unit that lists its values has commas.
     let title = |KnownQuantity { name, unit, .. }: &KnownQuantity| {
-        if unit.starts_with('{') { (*name).to_owned() } else { format!("{name} ({unit})") }
+        if unit.starts_with('{') || *name == KnownQuantity::RHYTHM.name {
+            (*name).to_owned()
+        } else {
+            format!("{name} ({unit})")
+        }
     };
     let head = is_first.then(|| row("time,device,number,simulated", "origin", &title));
     let rows = samples.iter().map(|sample| {
@@ -31,9 +35,9 @@ pub(crate) fn csv(samples: &[SampleView], is_first: bool) -> String {
         let origin = sample.origin.as_ref().map_or_else(String::new, |origin| format!("\"{origin}\""));
         row(&format!("{time},{},{},{simulated}", sample.device, sample.seq), &origin, &|known| {
             let quantity = sample.quantities.iter().find(|quantity| quantity.name == known.name);
-            quantity
-                .and_then(QuantityView::measured)
-                .map_or_else(String::new, |measured| measured.text.clone())
+            quantity.and_then(QuantityView::measured).map_or_else(String::new, |measured| {
+                measured.label.as_ref().unwrap_or(&measured.text).clone()
+            })
         })
     });
     head.into_iter().chain(rows).collect()

@@ -12,6 +12,7 @@ use host::{plain::local, text::harmless};
 use protocol::{
     id::DeviceId,
     reading::Measurement,
+    rhythm::Rhythm,
     time::UnixMillis,
     vitals::{Decimal, KnownQuantity, Quantity},
 };
@@ -29,7 +30,8 @@ use crate::{
     when::parsed,
 };
 
-const KNOWN: usize = KnownQuantity::ALL.len();
+/// The quantities before `sample number`. Newer columns go at the end, so that released ones keep their positions.
+const KNOWN: usize = 28;
 /// No longer text is taken for a date.
 const DATE: usize = 32;
 
@@ -65,14 +67,16 @@ impl<W: Write> Table<W> {
     /// The file's.
     pub fn new(to: W, decimals: Decimals) -> io::Result<Self> {
         let mut line = "\u{feff}time\tentry\twho\ttext\toutcome\tsimulated\tNEWS2".to_owned();
-        for KnownQuantity { name, unit, .. } in KnownQuantity::ALL {
+        for KnownQuantity { name, unit, .. } in KnownQuantity::ALL.iter().take(KNOWN) {
             line += &match readable(unit) {
                 unit if unit == "1" || unit.starts_with('{') => format!("\t{name}"),
                 unit => format!("\t{name} ({unit})"),
             };
         }
-        line.extend(KnownQuantity::ALL.iter().map(|known| format!("\tquality of {}", known.name)));
-        line += "\tsample number\tms since 1970";
+        line.extend(
+            KnownQuantity::ALL.iter().take(KNOWN).map(|known| format!("\tquality of {}", known.name)),
+        );
+        line += "\tsample number\tms since 1970\trhythm\trhythm rate (/min)";
         let mut table = Self {
             to,
             decimals,
@@ -130,6 +134,7 @@ impl<W: Write> Table<W> {
         notes.extend(time.is_none().then(|| "time unknown".to_owned()));
         notes.extend(dated.map(|_| "time by the gateway".to_owned()));
         notes.extend(sample.insecure_origin().map(|origin| origin.to_string()));
+        let (rhythm, mut rate) = (Rhythm::of(&sample.quantities).and_then(Result::ok), None);
         for quantity @ Quantity { code, unit, reading } in &sample.quantities {
             let column =
                 KnownQuantity::ALL.iter().position(|known| *code == known.code && unit == known.unit);
@@ -137,6 +142,10 @@ impl<W: Write> Table<W> {
             match (place, reading) {
                 (Some(place), Ok(Measurement { value, quality, .. })) if quantity.is_plausible() => {
                     *place = Some((*value, *quality));
+                }
+                _ if *code == KnownQuantity::RHYTHM.code && rhythm.is_some() => {}
+                (_, Ok(measured)) if *code == KnownQuantity::RHYTHM_RATE.code && column.is_some() => {
+                    rate = Some(measured.value)
                 }
                 // With its reason, or that it cannot be believed.
                 _ => notes.push(QuantityView::new(quantity).said()),
@@ -150,6 +159,10 @@ impl<W: Write> Table<W> {
         let simulated = if sample.simulated { "SIMULATED" } else { "" };
         write!(self.line, "\tsample\t{who}\t{}\t\t{simulated}\t", own(&notes.join("; "))).ok();
         self.numbers(&values, Some(sample.seq.0), time);
+        self.line.push('\t');
+        rhythm.map(|rhythm| write!(self.line, "{rhythm}"));
+        self.line.push('\t');
+        rate.iter().for_each(|rate| number(&mut self.line, *rate, self.decimals));
         self.end_line()
     }
 }
@@ -172,6 +185,7 @@ impl<W: Write> Writer for Table<W> {
             let text = if is_typed { typed(&text) } else { own(&text) };
             write!(self.line, "\t{kind}\t{}\t{text}\t{}\t\t{score}", typed(&who), own(&outcome)).ok();
             self.numbers(&values, None, time);
+            self.line += "\t\t";
             self.end_line()?;
         }
         Ok(())

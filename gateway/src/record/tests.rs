@@ -129,3 +129,28 @@ fn a_part_gives_its_samples_back_as_they_were() {
     serde_json::from_str::<Part>(&sent).unwrap().unpack(&stored.patient, take).unwrap();
     assert_eq!(got, [Some(stored.clone()), Some(stored), None]);
 }
+
+#[test]
+fn the_rhythm_is_named_after_the_released_columns() {
+    let rhythm = protocol::rhythm::Rhythm::BRADYCARDIA.quantity();
+    let rates = [KnownQuantity::HEART_RATE, KnownQuantity::RHYTHM_RATE].map(|known| known.measured(28, 0));
+    let entries = [sample(Some(NOON), [&rates[..], &[rhythm]].concat())];
+    for (name, cell) in [
+        ("rhythm", "extreme bradycardia"),
+        ("rhythm rate (/min)", "28"),
+        ("heart rate (/min)", "28"),
+        ("text", ""),
+    ] {
+        assert_eq!(column(&entries, Decimals::Any, name), [cell]);
+    }
+    let mut file = Vec::new();
+    Table::new(&mut file, Decimals::Any).unwrap();
+    let head = host::file::text(&file).unwrap();
+    assert!(head.contains("\tanomaly score\tquality of heart rate\t"), "{head}");
+    assert_eq!(head.split('\t').position(|name| name == "sample number"), Some(63));
+
+    let [Entry::Sample(stored)] = entries else { panic!() };
+    let csv =
+        samples::csv(&[crate::ward::event::SampleView::new("", stored.received, &stored.sample, None)], true);
+    assert!(csv.contains("anomaly score (1),rhythm,") && csv.ends_with(",extreme bradycardia,28\n"), "{csv}");
+}

@@ -81,8 +81,13 @@ impl Words {
                 row("observation", time, by, observation.to_string(), outcome.unwrap_or_default())
             }
             Entry::Alarm(episode @ EpisodeView { alarm, .. }) => {
-                let text =
-                    format!("{} priority: {}{}", said(&alarm.priority), alarm.plain_text(), alarm.whence());
+                let text = format!(
+                    "{} priority: {}{}{}",
+                    said(&alarm.priority),
+                    alarm.plain_text(),
+                    alarm.term(),
+                    alarm.whence()
+                );
                 let (who, outcome) = answered(episode);
                 row("alarm", &alarm.since, &who, text, outcome)
             }

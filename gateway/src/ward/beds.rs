@@ -11,6 +11,7 @@ use protocol::{
     cadence::Cadence,
     id::{ClientId, DeviceId, PatientId},
     reading::Reason,
+    rhythm::Rhythm,
     time::{Monotonic, Now, UnixMillis},
     vitals::{Code, KnownQuantity, Quantity, Sample},
 };
@@ -18,6 +19,7 @@ use protocol::{
 use super::{
     alarms::{Limits, Sign, feels_body},
     event::SampleView,
+    view::{RhythmStatus, RhythmView},
 };
 
 /// A sample that was taken so far ahead of this clock has no time that can be believed: some gateway's clock was wrong once.
@@ -169,7 +171,14 @@ impl Beds {
     /// The newest of each quantity of a patient, in the order in which devices send them: a current value, else why a device has
     /// none now, else the last there was. Of several devices the one that is worn counts, and always the same.
     pub(crate) fn readings(&self, patient: &PatientId, now: Monotonic) -> Vec<Reading<'_>> {
-        self.readings_of(patient, |_| true, now)
+        let mut readings = self.readings_of(patient, |code| *code != KnownQuantity::RHYTHM_RATE.code, now);
+        // A rhythm's rate ends with its finding, so both come from one sample.
+        if let Some(from) = rhythm_source(&readings) {
+            let rate =
+                from.sample.quantities.iter().find(|rate| rate.code == KnownQuantity::RHYTHM_RATE.code);
+            readings.extend(rate.map(|quantity| Reading { from, quantity }));
+        }
+        readings
     }
 
     /// The same of one quantity, if it is current.
@@ -199,8 +208,9 @@ impl Beds {
                     if kept.len() > 1 && !seen.insert(&quantity.code) {
                         continue;
                     }
-                    let has_value = quantity.reading.is_ok();
-                    let rank = (has_value && from.is_current(now), from.rank(is_worn, now));
+                    let has_value = quantity.reading.is_ok() && from.is_current(now);
+                    let finding = Rhythm::of(std::slice::from_ref(quantity)).and_then(Result::ok);
+                    let rank = (has_value, finding.filter(|_| has_value), from.rank(is_worn, now));
                     let reading = Reading { from, quantity };
                     match best.iter_mut().find(|(_, known)| known.quantity.code == quantity.code) {
                         Some(known) if rank > known.0 => *known = (rank, reading),
@@ -211,6 +221,24 @@ impl Beds {
             }
         }
         best.into_iter().map(|(_, reading)| reading).collect()
+    }
+}
+
+fn rhythm_source<'a>(readings: &[Reading<'a>]) -> Option<&'a Newest> {
+    readings
+        .iter()
+        .find(|reading| reading.quantity.code == KnownQuantity::RHYTHM.code)
+        .map(|reading| reading.from)
+}
+
+/// The rhythm of a bed with these readings.
+pub(super) fn rhythm(readings: &[Reading<'_>], now: Monotonic) -> RhythmView {
+    match rhythm_source(readings) {
+        Some(from) if from.is_current(now) => RhythmView::of(&from.sample.quantities),
+        Some(_) if !readings.iter().any(|reading| reading.from.is_current(now)) => {
+            RhythmView::unknown(RhythmStatus::Stale)
+        }
+        _ => RhythmView::unknown(RhythmStatus::NoAnalysis),
     }
 }
 
@@ -244,8 +272,8 @@ fn kinds(sample: &Sample) -> impl Iterator<Item = (&Code, &String)> {
     sample.quantities.iter().map(|quantity| (&quantity.code, &quantity.unit))
 }
 
-/// Has a current value; is current, worn; how old, where that still matters.
-type Rank = (bool, (bool, bool, Reverse<Duration>));
+/// Has a current value; the more serious rhythm; is current, worn; how old, where that still matters.
+type Rank = (bool, Option<Rhythm>, (bool, bool, Reverse<Duration>));
 
 impl Newest {
     /// Whether the device is on a body: it measures what only that has.
@@ -486,5 +514,29 @@ mod tests {
             live.update(&patient, DEVICE, &sample, None, Cadence::UNTOLD, at(20_000 + odd));
         }
         assert!(live.readings(&patient, now).len() <= KEPT + 1);
+    }
+
+    #[test]
+    fn the_most_serious_current_rhythm_is_shown_and_its_rate_ends_with_it() {
+        let (patient, mut live) = ("P1".parse().unwrap(), Beds::default());
+        let normal = [("rhythm", Some(0))];
+        for (device, ms, quantities, text, count) in [
+            (
+                OTHER,
+                0,
+                &[("rhythm", Some(6)), ("rhythm rate", Some(180))][..],
+                "rhythm: ventricular tachycardia 180 /min",
+                2,
+            ),
+            (DEVICE, 1_000, &normal, "rhythm: ventricular tachycardia 180 /min", 2),
+            (OTHER, 2_000, &normal, "rhythm: no finding", 1),
+            (DEVICE, 20_000, &[("heart rate", Some(70))], "no rhythm analysis", 2),
+        ] {
+            live.update(&patient, device, &with(ms, quantities), None, Cadence::UNTOLD, at(ms));
+            let readings = live.readings(&patient, Monotonic(ms));
+            assert_eq!((&*rhythm(&readings, Monotonic(ms)).to_string(), readings.len()), (text, count));
+        }
+        let later = Monotonic(60_000);
+        assert_eq!(rhythm(&live.readings(&patient, later), later), RhythmView::unknown(RhythmStatus::Stale));
     }
 }

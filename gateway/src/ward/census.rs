@@ -11,9 +11,9 @@ use protocol::{
 use super::{
     State, Ward,
     alarms::{Condition, Priority},
-    beds::Reading,
+    beds::{self, Reading},
     picture::AT_ONCE,
-    view::{CentralStatus, MqttStatus, Without},
+    view::{CentralStatus, MqttStatus, RhythmView, Without},
 };
 use crate::store::StoreHealth;
 
@@ -40,6 +40,7 @@ pub(crate) struct CountedBed {
     pub(crate) without: Option<Without>,
     /// What its devices have told of; empty for a bed without vitals.
     pub(crate) values: Vec<Value>,
+    pub(crate) rhythm: Option<RhythmView>,
     /// Those whose cause lasts.
     pub(crate) alarms: Vec<(Condition, Priority)>,
 }
@@ -108,6 +109,7 @@ impl State {
             is_simulated: self.beds.newest(patient, now.mono).is_some_and(|newest| newest.sample.simulated)
                 && readings.iter().all(|reading| reading.from.sample.simulated),
             without,
+            rhythm: (!readings.is_empty()).then(|| beds::rhythm(&readings, now.mono)),
             values: readings.iter().filter_map(value).collect(),
             alarms: alarms.map(|alarm| (alarm.condition, alarm.priority)).collect(),
         }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use jiff::Timestamp;
 use protocol::{
     reading::{Measurement, Method, Reason},
+    rhythm::Rhythm,
     time::UnixMillis,
     vitals::{KnownQuantity, Quantity, Sample},
 };
@@ -284,6 +285,7 @@ pub(super) struct QuantityFields {
     reason: Option<String>,
     value: Option<f64>,
     text: Option<String>,
+    label: Option<String>,
     plausible: Option<bool>,
     quality: Option<u8>,
     method: Option<String>,
@@ -300,6 +302,7 @@ impl TryFrom<QuantityFields> for QuantityView {
             None => ReadingView::Measured(MeasurementView {
                 value: fields.value.ok_or("a quantity has a value or a reason")?,
                 text: fields.text.unwrap_or_default(),
+                label: fields.label,
                 plausible: fields.plausible.unwrap_or(true),
                 quality,
                 method: fields.method.unwrap_or_default(),
@@ -333,6 +336,9 @@ pub struct MeasurementView {
     pub value: f64,
     /// The value as it was sent, with all its digits.
     pub text: String,
+    /// The name that a coded value stands for, such as `atrial fibrillation`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
     /// False if it cannot be true; then it is shown as such and not believed.
     pub plausible: bool,
     /// How far it can be trusted, 0 to 100; absent: not assessed.
@@ -372,15 +378,17 @@ impl SampleView {
 impl QuantityView {
     pub(crate) fn new(quantity: &Quantity) -> Self {
         let code = quantity.code.to_string();
+        let rhythm = Rhythm::of(std::slice::from_ref(quantity)).transpose();
         Self {
             name: KnownQuantity::of(&quantity.code).map_or_else(|| code.clone(), |known| known.name.into()),
             code,
             unit: quantity.unit.clone(),
-            reading: match quantity.reading {
+            reading: match rhythm.and(quantity.reading) {
                 Ok(Measurement { value, quality, method, calibration }) => {
                     ReadingView::Measured(MeasurementView {
                         value: value.to_f64(),
                         text: value.to_string(),
+                        label: rhythm.ok().flatten().map(|rhythm| rhythm.to_string()),
                         plausible: quantity.is_plausible(),
                         quality,
                         method: method.to_string(),
@@ -399,6 +407,15 @@ impl QuantityView {
             ReadingView::Measured(measured) => Some(measured),
             ReadingView::NoReading { .. } => None,
         }
+    }
+
+    /// The name of its value, if that is a code.
+    pub(crate) fn label(&self) -> Option<&str> {
+        self.measured()?.label.as_deref()
+    }
+
+    pub(crate) fn is_rhythm(&self, rhythm: Rhythm) -> bool {
+        self.label().is_some_and(|label| label == rhythm.to_string())
     }
 
     /// Whether its value came over an insecure link.
@@ -439,6 +456,9 @@ impl QuantityView {
         let Some(measured) = self.measured() else {
             return format!("{name} -- {}", self.why_not().unwrap_or_default());
         };
+        if let Some(label) = &measured.label {
+            return format!("{name}: {label}");
+        }
         let doubt = if measured.plausible { "" } else { " (implausible)" };
         if *name == KnownQuantity::MOTION.name && measured.plausible {
             return format!("{name} {}", if measured.value < 0.5 { "still" } else { "moving" });

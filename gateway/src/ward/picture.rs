@@ -179,6 +179,7 @@ impl Ward {
         // On standby a device may lie on a table.
         let watched = person.filter(|_| standby.is_none());
         let beyond = watched.map(|person| beds::beyond(&readings, &person.limits, now)).unwrap_or_default();
+        let rhythm = beds::rhythm(&readings, now);
         let mut readings: Vec<Reading> = readings.iter().map(|reading| reading_view(reading, now)).collect();
         state.add_spot_readings(patient, &mut readings, time);
         let mut needs: Vec<_> =
@@ -199,6 +200,7 @@ impl Ward {
             epoch: session.map(|_| state.roster.epoch().to_string()),
             has_computer: computer.is_some(),
             without: state.without(patient, time),
+            rhythm: (!readings.is_empty()).then_some(rhythm),
             readings,
             last_vitals: newest.filter(|_| with_samples).map(Newest::view),
             vitals_age_ms: newest.map(|newest| millis(newest.age(now))),

@@ -16,6 +16,7 @@ mod patients;
 mod provisioning;
 mod reach;
 mod rehearsal;
+mod rhythm;
 mod second;
 mod shifts;
 mod staff;
@@ -25,7 +26,6 @@ use std::{fmt, path::Path};
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::legacy::SAMPLE_KEY_ADVICE;
 pub use self::{
     alarms::{AlarmCourse, AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView},
     alerts::{AlertKind, AlertReport, Missing},
@@ -49,10 +49,15 @@ pub use self::{
     provisioning::{CertificateView, DeviceView, JobView, ManifestView, Offered, ResetView},
     reach::{DrillView, LastDrillView, ReachView},
     rehearsal::{CountView, RehearsalView, SpellView},
+    rhythm::{RhythmStatus, RhythmView},
     second::{SecondProgress, SecondState, SecondView},
     shifts::{BedCallsView, CallsView, ConditionCallsView, ShiftView, ShiftsView},
     staff::{DutyView, MemberView, OnDuty, TokenView},
     wearables::{ClockSet, ImageView, SettingsView, StatusView, UpdateView, WaveformAsked, WearableView},
+};
+pub(crate) use self::{
+    legacy::SAMPLE_KEY_ADVICE,
+    rhythm::{VF, per_minute},
 };
 use super::{
     clocks::own_clock,

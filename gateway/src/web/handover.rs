@@ -164,11 +164,12 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
                 p { (says.t(if now.is_of_hospital() { "device" } else { "old.device" })) ": " (says.origin(origin)) ". " @if now.has_only_temperature() { (says.t("only_temperature")) } }
             }
             @if let Some(numbers) = says.numbers(&now, until) { p { (numbers) } }
+            @for note in says.monitoring(&now, until) { p { (note) } }
             @if let Some(score) = &patient.news2 {
                 p.urgent[patient.needs.iter().any(is_score)] { (says.score(score, until)) }
             }
             @for need in patient.needs.iter().filter(|need| !is_score(need)) {
-                p class="urgent" { (says.need(need)) }
+                p class="urgent" { (says.need(need, until)) }
             }
             @if let Some(since) = &patient.question_since { p class="urgent" { (says.t("question.since").replace("{time}", &says.moment(since, until))) } }
             @if let Some(score) = now.anomaly() { p { (says.t("anomaly")) " " (score) ". " (says.t("anomaly.about")) } }

@@ -143,6 +143,29 @@ test("an alarm's course is translated and claims no recovery that was not seen",
     [{ ...heart, reminder: true, text: "reminder: NO HEARTBEAT" }, "Erinnerung: KEIN HERZSCHLAG"],
     [{ ...low, settling: true }, "HR 28 < 50 (3-mal), vorerst behoben"],
     [{ ...low, text: `${low.what} (last value, none now)` }, "HR 28 < 50 (3-mal) (letzter Wert, jetzt keiner)"],
+    [{ ...heart, condition: "ventricular_tachycardia", value: 180 }, "Kammertachykardie 180 /min"],
+    [{ ...heart, condition: "ventricular_fibrillation", state: "latched" }, "KAMMERFLIMMERN beendet: nach dem Patienten sehen"],
     [{ ...heart, condition: "computer_lost" }, "Computer aus"],
   ]) assert.equal(await page.evaluate(async (one) => (await import("/files/bed.js")).said(one), alarm), text);
+});
+
+test("a rhythm is shown by name, and only while it is current", async () => {
+  await open("/", { locale: "de" });
+  await page.locator("nav").waitFor();
+  const quantities = [{ name: "heart rate", reason: "no beat" }, { name: "rhythm", value: 10 }];
+  const vf = { status: "analysed", finding: "ventricular fibrillation" };
+  for (const [rhythm, age_ms, expected] of [
+    [vf, 0, ["VF", "Rhythmus: Kammerflimmern"]],
+    [vf, 61_000, ["--", "kein aktueller Rhythmus"]],
+    [{ status: "ecg_off" }, 0, ["--", "EKG AUS: keine Rhythmusanalyse"]],
+    [{ status: "no_analysis" }, 61_000, ["--", "keine Rhythmusanalyse"]],
+  ]) {
+    const readings = quantities.map((quantity) => ({ quantity, age_ms, current: true, limit_ms: 60_000 }));
+    assert.deepEqual(await page.evaluate(async (sent) => {
+      const [{ number, SIGNS }, { showMonitoring }, { now }] = await Promise.all(["bed", "monitoring", "live"].map((name) => import(`/files/${name}.js`)));
+      const [bed, notes] = [{ ...sent, told: now() }, document.createElement("p")];
+      showMonitoring(notes, bed);
+      return [number(bed, SIGNS[0]).text, notes.textContent];
+    }, { rhythm, readings }), expected);
+  }
 });

@@ -127,6 +127,7 @@ fn a_value_has_a_series_while_it_is_current_and_no_person_is_named() {
     hospital.stores("patient_1", device.sealed(&lacking));
     let page = Page::of(ward);
     page.has("heart_rate_bpm{BED} 25")
+        .has(r#"vitalward_rhythm{BED,rhythm="no_analysis"} 1"#)
         .has(r#"vitalward_value_implausible{BED,metric="temperature_celsius"} 1"#)
         .has(r#"vitalward_value_missing{BED,metric="spo2_percent"} 1"#);
     assert_eq!(["spo2_percent", "anomaly_score"].map(|name| page.series(name)), [0, 0]);

@@ -65,7 +65,8 @@ fn the_main_job_a_newcomer_sees_vitals_arrive_and_a_broadcast_come_back_with_rec
         assert_eq!(sample["simulated"], json!(true));
         for quantity in sample["quantities"].as_array().unwrap() {
             if quantity["reason"].is_null() {
-                has_exactly(quantity, "code name unit value text plausible quality method calibration");
+                let label = if quantity["name"] == "rhythm" { " label" } else { "" };
+has_exactly(quantity, &format!("code name unit value text plausible quality method calibration{label}"));
                 assert!(quantity["value"].is_number() && quantity["method"].is_string());
             } else {
                 has_exactly(quantity, "code name unit reason");

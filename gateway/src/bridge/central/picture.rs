@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::vitals::KnownQuantity;
+use protocol::{rhythm::Rhythm, vitals::KnownQuantity};
 use region::{Alarm, Bed, Both, MOST_ALARMS, MOST_BEDS, Picture};
 
 use crate::ward::{
@@ -10,7 +10,7 @@ use crate::ward::{
     alarms::{Priority, Sign},
     event::NO_BEAT,
     picture::AT_ONCE,
-    view::{AlarmView, PatientView, Reading},
+    view::{AlarmView, PatientView, Reading, VF},
 };
 
 /// The quantities that are shown as each of a bed's signs, and with how many decimals.
@@ -53,15 +53,30 @@ fn bed(bed: &PatientView) -> Bed {
     let readings = || shown.iter().flatten().map(|(_, reading, _)| reading);
     let simulated = bed.readings.iter().any(|reading| reading.simulated).then(|| "SIMULATED".to_owned());
     let without = bed.without.map(|why| why.sentence(bed.vitals_age_ms.map(Duration::from_millis)));
-    let reasons = shown.iter().flatten().filter_map(|(sign, reading, _)| {
-        Some(format!("{} -- {}", sign.label(), reading.quantity.why_not()?))
-    });
+    let rhythm = bed.rhythm.as_ref().filter(|rhythm| rhythm.is_notable());
+    let is_vf = |sign| {
+        sign == Sign::HeartRate && rhythm.is_some_and(|rhythm| rhythm.is(Rhythm::VENTRICULAR_FIBRILLATION))
+    };
+    let reasons =
+        shown.iter().flatten().filter(|(sign, ..)| !is_vf(*sign)).filter_map(|(sign, reading, _)| {
+            Some(format!("{} -- {}", sign.label(), reading.quantity.why_not()?))
+        });
     let origin = readings().filter_map(|reading| reading.origin.clone()).max();
     Bed {
         patient: bed.id.clone(),
-        signs: shown.map(|shown| shown.and_then(|(_, reading, digits)| number(reading, digits))),
+        signs: shown.map(|shown| {
+            shown.and_then(|(sign, reading, digits)| {
+                number(reading, digits).or_else(|| is_vf(sign).then(|| VF.into()))
+            })
+        }),
         age_ms: readings().map(|reading| reading.age_ms).max().or(bed.vitals_age_ms),
-        notes: simulated.into_iter().chain(origin).chain(without).chain(reasons).collect(),
+        notes: simulated
+            .into_iter()
+            .chain(origin)
+            .chain(without)
+            .chain(reasons)
+            .chain(rhythm.map(ToString::to_string))
+            .collect(),
     }
 }
 
@@ -96,5 +111,15 @@ fn alarm(alarm: &AlarmView) -> Alarm {
         owner: alarm.owner.clone(),
         with: alarm.with(),
         for_ms: alarm.for_ms,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn fibrillation_is_named_in_place_of_the_heart_rate() {
+        let bed = super::bed(&crate::console::fixtures::fibrillating());
+        assert_eq!(bed.signs[0].as_deref(), Some("VF"));
+        assert_eq!(bed.notes, ["rhythm: ventricular fibrillation"]);
     }
 }

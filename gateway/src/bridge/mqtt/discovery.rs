@@ -6,7 +6,7 @@ use mqtt::{Delivery, Link};
 use protocol::id::DoctorId;
 use serde_json::{Value, json};
 
-use super::tree::{KEYS, VALID_SECONDS};
+use super::tree::{KEYS, RHYTHM, VALID_SECONDS};
 use crate::ward::{
     event::readable,
     view::{PatientView, Reading},
@@ -81,12 +81,16 @@ fn topic(node: &str, key: &str) -> String {
 }
 
 fn sensor(key: &str, unit: Option<&str>) -> [(&'static str, Value); 4] {
+    // Without a value it renders `None`, which makes the sensor unknown.
+    let template = match key {
+        RHYTHM => "{{ (value_json.rhythm or {}).get('finding') }}".into(),
+        _ => ["{{ value_json.readings.get('", key, "', {}).get('value') }}"].concat(),
+    };
     [
-        // Without a value it renders `None`, which makes the sensor unknown.
-        ("value_template", json!(["{{ value_json.readings.get('", key, "', {}).get('value') }}"].concat())),
+        ("value_template", json!(template)),
         ("unit_of_measurement", json!(unit)),
         ("device_class", json!((unit == Some("°C")).then_some("temperature"))),
-        ("state_class", json!("measurement")),
+        ("state_class", json!((key != RHYTHM).then_some("measurement"))),
     ]
 }
 
@@ -131,5 +135,13 @@ mod tests {
         assert_eq!(all.find(|unit| unit.contains(['[', '{', '*'])), None);
         assert_eq!(unit(KnownQuantity::SYSTOLIC.unit).unwrap(), "mmHg");
         assert_eq!(unit(KnownQuantity::ANOMALY_SCORE.unit), None);
+    }
+
+    #[test]
+    fn the_rhythm_is_a_text_sensor() {
+        let config = BTreeMap::from(sensor(RHYTHM, None));
+        assert!(
+            config["state_class"].is_null() && config["value_template"].to_string().contains("'finding'")
+        );
     }
 }

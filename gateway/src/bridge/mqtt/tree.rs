@@ -31,6 +31,8 @@ use crate::{
 
 /// For how long a bed's state may be believed: until three more should have come.
 pub(super) const VALID_SECONDS: u64 = 15;
+/// The rhythm is a name, so a state has it beside the numeric readings.
+pub(super) const RHYTHM: &str = KnownQuantity::RHYTHM.name;
 pub(super) const ONLINE: &str = "online";
 pub(super) const OFFLINE: &str = "offline";
 
@@ -129,7 +131,8 @@ impl Tree {
 }
 
 fn state(bed: &PatientView, now: UnixMillis) -> Value {
-    let known = |one: &Reading| Some((KEYS.get(&one.quantity.code)?, reading(one, now)));
+    let known =
+        |one: &Reading| Some((KEYS.get(&one.quantity.code).filter(|key| *key != RHYTHM)?, reading(one, now)));
     let alarm = |AlarmView { alarm, condition, priority, state, since, origin, .. }: &AlarmView| {
         json!({
             "alarm": alarm, "condition": condition, "priority": priority,
@@ -141,6 +144,7 @@ fn state(bed: &PatientView, now: UnixMillis) -> Value {
         "time": rfc3339(now),
         "valid_until": rfc3339(UnixMillis(now.0 + VALID_SECONDS * 1_000)),
         "without": bed.without,
+        "rhythm": bed.rhythm,
         "readings": bed.readings.iter().filter_map(known).collect::<BTreeMap<_, _>>(),
         "alarms": bed.needs.iter().map(alarm).collect::<Vec<_>>(),
     })
@@ -166,4 +170,16 @@ fn reading(reading: &Reading, now: UnixMillis) -> Value {
         "origin": reading.origin,
         "simulated": reading.simulated,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_state_names_the_rhythm_and_has_no_code_among_its_readings() {
+        let state = state(&crate::console::fixtures::fibrillating(), UnixMillis(0));
+        assert_eq!(state["rhythm"]["finding"], "ventricular fibrillation");
+        assert_eq!(Vec::from_iter(state["readings"].as_object().unwrap().keys()), ["heart_rate"]);
+    }
 }

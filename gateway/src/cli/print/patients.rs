@@ -100,8 +100,14 @@ fn below(patients: &[PatientView]) -> String {
         let words = bed(patient).words(now);
         let origin = bed(patient).origin();
         let only = (origin.is_some() && bed(patient).has_only_temperature()).then(|| ONLY_TEMPERATURE.into());
-        let words: Vec<String> =
-            words.iter().map(Word::whole).chain(bed(patient).notes()).chain(only).chain(clock).collect();
+        let words: Vec<String> = words
+            .iter()
+            .map(Word::whole)
+            .chain(bed(patient).notes())
+            .chain(only)
+            .chain(bed(patient).rhythm_note())
+            .chain(clock)
+            .collect();
         if !words.is_empty() {
             let alarm =
                 if patient.needs.iter().any(|need| need.priority == Priority::High) { "ALARM " } else { "" };
@@ -163,7 +169,9 @@ fn wide(patients: &[PatientView]) -> String {
         let question = if patient.question_since.is_some() { ", question waits" } else { "" };
         let state = format!("{}{}{question}", computer(patient), clock.unwrap_or_default());
         let name = patient.name.clone().unwrap_or_else(|| "-".into());
-        let vitals = [vec![newest_vitals(patient)], Bed::new(patient, Duration::ZERO).notes()].concat();
+        let bed = Bed::new(patient, Duration::ZERO);
+        let rhythm = bed.rhythm().iter().map(ToString::to_string).collect();
+        let vitals = [vec![newest_vitals(patient)], bed.notes(), rhythm].concat();
         [patient.id.clone(), name, state, since, vitals.join("; ")]
     });
     wide_table(["PATIENT", "NAME", "COMPUTER", "SINCE", "VITALS"], rows)
@@ -203,6 +211,7 @@ mod tests {
             Ok((value, quality)) => ReadingView::Measured(MeasurementView {
                 value,
                 text: value.to_string(),
+                label: None,
                 plausible: true,
                 quality,
                 method: String::new(),
@@ -288,6 +297,21 @@ mod tests {
         let beds = [PatientView { no_alarm, ..crate::console::fixtures::patient("P001") }];
         for is_wide in [false, true] {
             assert!(patients(&beds, is_wide).contains("SpO2 ALARM OFF"));
+        }
+    }
+
+    #[test]
+    fn lists_of_patients_and_samples_name_the_rhythm() {
+        use crate::cli::print::vitals::{every_quantity, vitals};
+        let beds = [crate::console::fixtures::fibrillating()];
+        let samples = beds[0].last_vitals.as_slice();
+        for text in [
+            patients(&beds, false),
+            patients(&beds, true),
+            vitals(samples, &mut None),
+            every_quantity(samples, &mut None),
+        ] {
+            assert!(text.contains("rhythm: ventricular fibrillation"), "{text}");
         }
     }
 }

@@ -1,13 +1,17 @@
 //! A patient's samples: as a table of the four numbers that everybody knows, with every quantity, or for a spreadsheet.
 
 use host::{plain, text::begin};
+use protocol::{rhythm::Rhythm, vitals::KnownQuantity};
 
 use crate::{
     console::{
         bed::{Number, Sign},
         hospital::{anomaly, pressure},
     },
-    ward::event::{QuantityView, SampleView},
+    ward::{
+        event::{QuantityView, SampleView},
+        view::per_minute,
+    },
     when,
 };
 
@@ -51,12 +55,16 @@ pub(in crate::cli) fn vitals(samples: &[SampleView], says_skin: &mut Option<bool
         let whys = Sign::ALL.into_iter().zip(&numbers).filter_map(why);
         let pressure = pressure(of).value.map(|both| format!("BP {both}"));
         let anomaly = anomaly(of).map(|score| format!("anomaly {score}"));
+        let rate =
+            of(KnownQuantity::RHYTHM_RATE.name).and_then(QuantityView::measured).map(|rate| rate.value);
+        let rhythm = of(KnownQuantity::RHYTHM.name).filter(|rhythm| !rhythm.is_rhythm(Rhythm::NO_FINDING));
         let [.., warmth] = &numbers;
         let other = (warmth.value.is_some() && warmth.is_skin != says_skin)
             .then(|| if warmth.is_skin { "SKIN, not body" } else { "body, not skin" }.to_owned());
         let notes: Vec<String> = simulated
             .into_iter()
             .chain(sample.origin.clone())
+            .chain(rhythm.map(|rhythm| rhythm.said() + &per_minute(rate)))
             .chain(other)
             .chain(reckoned)
             .chain(whys)

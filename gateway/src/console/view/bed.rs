@@ -111,10 +111,11 @@ pub(super) fn draw(
     }
 }
 
-/// The notes on monitoring and the values that have no large number, none parted from its name or unit; then the anomaly score.
+/// The rhythm, the notes on monitoring and the values that have no large number, none parted from its name or unit; then the anomaly score.
 fn further(bed: &Bed<'_>, width: usize) -> Vec<Line<'static>> {
     let mut lines: Vec<Line<'_>> = Vec::new();
-    for value in bed.notes().into_iter().chain(bed.further()) {
+    let rhythm = bed.rhythm().map(|rhythm| rhythm.to_string());
+    for value in rhythm.into_iter().chain(bed.notes()).chain(bed.further()) {
         let value = Span::raw(format!("  {value} "));
         match lines.last_mut().filter(|line| line.width() + value.width() <= width) {
             Some(line) => line.push_span(value),

@@ -99,8 +99,9 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     let who = room.as_ref().map_or_else(|| name.clone(), |room| format!("{room}, {name}"));
     let whence = &word.whence;
     let phone = harmless(&alarm.telephone());
+    let term = if state.is_wide { alarm.term() } else { "" };
     let ways = [
-        format!(": {}{whence}{phone}{with}{}{long}", word.with(" for"), word.ends),
+        format!(": {}{term}{whence}{phone}{with}{}{long}", word.with(" for"), word.ends),
         format!(": {}{whence}{phone}{with}{long}", word.with(" for")),
         format!(": {}{whence}{with}{long}", word.with(" for")),
         format!(": {}{whence}{with}{short}", word.with("")),

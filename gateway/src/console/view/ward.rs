@@ -310,15 +310,21 @@ fn line(
     let used: usize = spans.iter().map(Span::width).sum();
     let (mut words, mut style) = (bed.words(now.wall), style);
     let mut notes: Vec<Word> = bed.notes().iter().map(|note| Word::new(note, None)).collect();
+    let mut rhythm = bed.rhythm_note().map(|note| Word::new(&note, None));
     if priority.or(asks).is_none() && bed.patient.without == Some(Without::SpotOnly) {
         // The readings say more than "spot readings only".
         words.splice(..0, notes.drain(..));
     } else if words.is_empty() {
-        style = if notes.is_empty() { palette.faint() } else { style };
+        style = if notes.is_empty() && rhythm.is_none() { palette.faint() } else { style };
+        let at = notes.len();
         words = notes.drain(..).chain(bed.gaps()).collect();
+        // "only TEMP" says more; any other gap says less.
+        let at = if bed.has_only_temperature() { words.len() } else { at };
+        words.splice(at..at, rhythm.take());
         let nameless = if is_chosen { "no name yet: press i" } else { "no name yet" };
         words.extend(bed.wants_name().then(|| Word::new(nameless, None)));
     }
+    notes.extend(rhythm);
     let room = usize::from(width).saturating_sub(used);
     // What stands behind the words never hides what needs somebody.
     let first = words.first().map_or(0, |word| host::text::columns(&word.text));

@@ -9,7 +9,7 @@ use std::{
 use protocol::time::Readable;
 use serde::{Deserialize, Serialize};
 
-use super::patients::Without;
+use super::{patients::Without, per_minute};
 use crate::{
     api::Role,
     person::{Details, Person},
@@ -338,10 +338,25 @@ impl AlarmView {
         said + &self.whence()
     }
 
-    /// Where it stands among those of its bed: first what calls somebody and nobody has taken. A heart that stands still gives way to nothing.
+    /// Where it stands among those of its bed: first what calls somebody and nobody has taken. A cardiac arrest gives way to nothing.
     pub(crate) fn place_at_bed(&self) -> impl Ord + use<> {
         let waits = self.owner.is_none() && self.priority > Priority::Low;
-        (Reverse(waits || self.condition == Condition::NoHeartbeat), Reverse(self.priority), self.condition)
+        let (is_arrest, is_rhythm) =
+            (self.condition.is_arrest(), matches!(self.condition, Condition::Rhythm(_)));
+        (
+            Reverse((waits || is_arrest, self.priority, self.is_ongoing(), is_arrest, is_rhythm)),
+            self.condition,
+        )
+    }
+
+    /// Whether its condition is present now.
+    pub(crate) fn is_ongoing(&self) -> bool {
+        self.state != State::Latched && !self.course.settling
+    }
+
+    /// The clinical term, where the text uses everyday words: ` (asystole)`, or nothing.
+    pub(crate) fn term(&self) -> &'static str {
+        if self.condition == Condition::NoHeartbeat && self.what.is_none() { " (asystole)" } else { "" }
     }
 
     /// Its text for who reads it later, without what was to be done.
@@ -364,12 +379,15 @@ impl AlarmView {
     /// For how long it has been so, where that matters: how a device's battery came to be empty tells nobody anything.
     #[must_use]
     pub fn lasts(&self, later: Duration) -> Option<Duration> {
-        let matters = self.state != State::Latched
-            && !self.course.settling
+        let matters = self.is_ongoing()
             && self.course.latch.is_none()
             && matches!(
                 self.condition,
-                Condition::NoHeartbeat | Condition::Help | Condition::NoData | Condition::DevicesDisagree
+                Condition::NoHeartbeat
+                    | Condition::Help
+                    | Condition::Rhythm(_)
+                    | Condition::NoData
+                    | Condition::DevicesDisagree
             );
         matters.then(|| Duration::from_millis(self.for_ms) + later)
     }
@@ -409,6 +427,7 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String
         Condition::Battery => format!("{whose}battery {value} %"),
         Condition::Score => format!("NEWS2 {}", said(alarm.worst, alarm)),
         Condition::DeviceOff if device.is_some() => format!("device {} is off", device.unwrap_or_default()),
+        Condition::Rhythm(_) => alarm.condition.said() + &per_minute(alarm.value.map(Level::to_f64)),
         condition => whose + &condition.said(),
     }
 }
@@ -421,6 +440,10 @@ fn advice(alarm: &Alarm, what: &str) -> Option<String> {
             return (alarm.state() == State::Latched).then(|| format!("{what}: check the patient"));
         }
         Condition::Score if alarm.state() != State::Latched => return Some(score(alarm, &value)),
+        // The end of an arrhythmia is no recovery: fibrillation can end in asystole.
+        Condition::Rhythm(_) if !alarm.is_ongoing() => {
+            return Some(format!("{what} ended: check the patient"));
+        }
         _ if alarm.gone.is_none() && !alarm.is_ongoing() => {
             return Some(format!("{what}, recovered for now"));
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use protocol::time::Readable;
 use serde::{Deserialize, Serialize};
 
-use super::{AlarmView, News2View};
+use super::{AlarmView, News2View, RhythmView};
 use crate::ward::{
     alarms::{LimitRisk, Range, Sign},
     event::{QuantityView, SampleView},
@@ -81,6 +81,9 @@ pub struct PatientView {
     /// When the clinic wrote its last message, RFC 3339; absent: the patient has read that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_unread: Option<String>,
+    /// The heart rhythm, or why it is not known; absent: no device has sent anything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rhythm: Option<RhythmView>,
     /// Spot readings, and where monitoring differs from the defaults.
     #[serde(flatten)]
     pub monitoring: MonitoringView,

@@ -29,13 +29,13 @@ const telephone = ({ phone }) => (phone ? `${t("person.phone")} ${phone}` : "");
 const isUrgent = ({ owner, priority }) => priority === "high" || (priority === "medium" && !owner);
 
 /** Whether a vital sign is missing now. @param {Alarm | undefined} alarm */
-const isLoss = (alarm) => alarm?.sign && alarm.condition.endsWith("_lost") && alarm.state !== "latched";
+const isLoss = (alarm) => alarm && alarm.state !== "latched" && (alarm.sign ? alarm.condition.endsWith("_lost") : alarm.condition === "cannot_analyse_ecg");
 
-/** Marks the sign of a `SIGN_lost` alarm as no longer monitored. @param {Alarm} alarm */
+/** Marks the sign of such an alarm as no longer monitored. @param {Alarm} alarm */
 function unmonitor(alarm) {
   const name = alarm.condition.replace(/_lost$/, "");
-  const sign = { spo2: "sp_o2", etco2: "end_tidal_co2" }[name] ?? name;
-  return request(t("unmonitor.sure", { sign: alarm.sign ?? name, who: place(alarm) }), [], t("unmonitor"),
+  const sign = { spo2: "sp_o2", etco2: "end_tidal_co2", cannot_analyse_ecg: "heart_rate" }[name] ?? name;
+  return request(t("unmonitor.sure", { sign: alarm.sign ?? "HR", who: place(alarm) }), [], t("unmonitor"),
     () => ask("unmonitor", { patient: alarm.patient, sign }), t("unmonitor.hint"));
 }
 
@@ -107,7 +107,7 @@ export function alarmLine() {
     line.dataset["priority"] = next && isUrgent(next) ? (next.owner ? "accepted" : next.priority) : "";
     say(text, next ? `${place(next)}: ${said(next)}` : "");
     const age = next && isOngoing(next) ? t("for", { age: duration(next.for_ms + live.now() - live.called) }) : "";
-    say(more, next ? [age, withWhom(next), telephone(next), open.length > 1 && t("alarm.more", { count: open.length - 1 })].filter(Boolean).join(" · ") : "");
+    say(more, next ? [age && next.condition === "no_heartbeat" && t("finding.asystole"), age, withWhom(next), telephone(next), open.length > 1 && t("alarm.more", { count: open.length - 1 })].filter(Boolean).join(" · ") : "");
     take.hold(next?.owner ? undefined : next);
     pass.hold(next?.call ? next : undefined);
     say(silence, silent ? t("alarm.sound_again", { age: duration(Math.ceil((silent - (live.now() - live.called)) / 60_000) * 60_000) }) : t("alarm.silence"));

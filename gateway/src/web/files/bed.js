@@ -27,6 +27,28 @@ export function current(bed) {
     reading.current && reading.limit_ms !== null && age(bed, reading) <= reading.limit_ms);
 }
 
+/** The conditions that rhythm analysis raises, apart from asystole. */
+const ARRHYTHMIAS = ["ventricular_fibrillation", "ventricular_tachycardia", "extreme_bradycardia", "extreme_tachycardia", "pause", "pulse_lost", "atrial_fibrillation"];
+
+/** ` 180 /min`, or nothing. @param {number | null | undefined} rate */
+export const perMinute = (rate) => (typeof rate === "number" ? ` ${rate.toFixed(0)} /min` : "");
+
+/** The translated name of a rhythm. @param {string} name */
+export const findingName = (name) => word(`finding.${name}`, name);
+
+/** A bed's rhythm. It becomes stale with its reading, also while the gateway is silent. @param {Patient} bed */
+export function rhythmOf(bed) {
+  const holds = !bed.rhythm || bed.rhythm.status === "no_analysis" || current(bed).some(({ quantity }) => quantity.name === "rhythm");
+  return holds ? bed.rhythm : { status: "stale", finding: null, rate: null };
+}
+
+/** What is shown for a sign without a value. @param {Patient} bed @param {string} limit @param {string | undefined} given */
+function placeholder(bed, limit, given) {
+  const finding = rhythmOf(bed)?.finding;
+  if (limit === "heart_rate" && finding === "ventricular fibrillation") return { text: "VF", why: findingName(finding) };
+  return { text: "--", why: hasOnlyTemperature(bed) && current(bed).length > 0 ? t("not_measured") : reason(given) };
+}
+
 /**
  * A vital sign: its value and over which insecure link it came, or why there is none. A pulse stands in for a heart rate that is not known, but not for a heart that does not beat.
  * @param {Patient} bed
@@ -38,9 +60,7 @@ export function number(bed, { quantities, digits, limit }) {
   const [first, second] = quantities.map(of);
   const isMissing = !first || (first.value === undefined && first.reason !== "no beat");
   const shown = isMissing && second?.value !== undefined ? second : first ?? second;
-  if (shown?.value === undefined) {
-    return { text: "--", why: hasOnlyTemperature(bed) && found.length > 0 ? t("not_measured") : reason(shown?.reason), mark: "", isSkin: false };
-  }
+  if (shown?.value === undefined) return { ...placeholder(bed, limit, shown?.reason), mark: "", isSkin: false };
   const isPulse = shown === second && quantities[1] === "pulse rate";
   const isBeyond = bed.beyond?.includes(limit);
   return { text: shown.value.toFixed(digits), why: link(found.find(({ quantity }) => quantity === shown)?.origin), mark: shown.plausible === false ? "?" : (isPulse ? "*" : "") + (isBeyond ? "!" : ""), isSkin: shown.name === "skin temperature" };
@@ -52,7 +72,8 @@ export const isOngoing = ({ state, settling }) => state !== "latched" && !settli
 /** How urgent the alarm is that a vital sign is in now, taken or not; `beyond` while it is none yet. @param {Patient | undefined} bed @param {(typeof SIGNS)[number]} sign */
 export function alarmOf(bed, { limit }) {
   const name = limit === "sp_o2" ? "spo2" : limit;
-  return bed?.needs.find((alarm) => isOngoing(alarm) && [`${name}_low`, `${name}_high`].includes(alarm.condition))?.priority
+  const arrests = limit === "heart_rate" ? ["no_heartbeat", "ventricular_fibrillation"] : [];
+  return bed?.needs.find((alarm) => isOngoing(alarm) && [`${name}_low`, `${name}_high`, ...arrests].includes(alarm.condition))?.priority
     ?? (bed?.beyond?.includes(limit) ? "beyond" : "");
 }
 
@@ -102,8 +123,9 @@ export function reason(given) {
 const UNITS = new Map([["Cel", "°C"], ["[g]", "g"], ["mm[Hg]", "mmHg"], ["10*3/uL", "× 10⁹/L"]]);
 
 /** A value as people read it. @param {Reading} reading */
-export function worth({ quantity: { text, unit, reason: why }, origin }) {
+export function worth({ quantity: { text, label, unit, reason: why }, origin }) {
   if (!text) return reason(why);
+  if (label) return findingName(label);
   // Old devices send thousandths of a degree, which no thermometer of theirs knows.
   if (origin && unit === "Cel") return `${Number(text).toFixed(1)} °C`;
   // Such as {0:still,1:moving}.
@@ -131,7 +153,7 @@ function plainly({ condition, text, what = text, sign: label = "", value, worst,
   if (condition === "no_data" && count) return t("alarm.unstable");
   const key = `alarm.${label ? condition.split("_").at(-1) : condition}`;
   // The comparison in `what` is followed by the alarm's course in English.
-  return isKnown(key) ? t(key, { sign: label, number: value ?? "" }) : what.match(/\S+ \S+ [<>] [\d.]+/)?.[0] ?? what;
+  return isKnown(key) ? t(key, { sign: label, number: value ?? "", rate: perMinute(value) }) : what.match(/\S+ \S+ [<>] [\d.]+/)?.[0] ?? what;
 }
 
 /** ` at 14:03 for 25 s, reported late`, ` (3 times)`, or nothing. @param {Alarm} alarm */
@@ -143,6 +165,8 @@ function course({ since, lasted_ms, count, latch, latched_by }) {
 /** The key of the advice or doubt that goes with an alarm, if any. @param {Alarm} alarm */
 function advice({ latch, state, condition, settling, text, what }) {
   if (latch) return "alarm.check";
+  // The end of an arrhythmia is no recovery: fibrillation can end in asystole.
+  if (ARRHYTHMIAS.includes(condition) && (state === "latched" || settling)) return "alarm.ended";
   if (state === "latched") return condition === "help" ? "alarm.help.back" : "alarm.latched";
   if (condition === "news2") return "";
   if (settling) return "alarm.settling";
@@ -152,7 +176,7 @@ function advice({ latch, state, condition, settling, text, what }) {
 }
 
 /** @param {Alarm} alarm */
-const isOfLimit = ({ condition }) => /_(low|high)$/.test(condition);
+const hasWorst = ({ condition }) => /_(low|high)$/.test(condition) || ARRHYTHMIAS.includes(condition);
 
 /** The same with what is to be done, or how sure it is. @param {Alarm} alarm */
 export function said(alarm) {
@@ -163,7 +187,7 @@ export function said(alarm) {
 
 /** One that is past, with the worst that it was. @param {Alarm} alarm */
 export function toldOf(alarm) {
-  const worst = isOfLimit(alarm) && typeof alarm.worst === "number" ? `, ${t("worst", { value: alarm.worst })}` : "";
+  const worst = hasWorst(alarm) && typeof alarm.worst === "number" ? `, ${t("worst", { value: alarm.worst })}` : "";
   return plainly(alarm) + course(alarm) + whence(alarm.origin) + worst;
 }
 

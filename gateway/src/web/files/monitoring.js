@@ -1,6 +1,6 @@
-// A bed's spot readings, and the ways in which its monitoring differs from the defaults.
+// A bed's rhythm and spot readings, and the ways in which its monitoring differs from the defaults.
 
-import { SIGNS } from "./bed.js";
+import { findingName, perMinute, rhythmOf, SIGNS } from "./bed.js";
 import { h, refill } from "./dom.js";
 import { now } from "./live.js";
 import { duration, t } from "./words.js";
@@ -42,8 +42,18 @@ function spots({ spot = [], told }) {
   });
 }
 
-/** Fills an element with both. @param {HTMLElement} element @param {Patient | undefined} bed */
-export function showMonitoring(element, bed) {
-  const notes = bed ? [...spots(bed), ...marks(bed)] : [];
+/** @param {Patient} bed @param {boolean} isTile a tile leaves out what needs no attention @returns {Note[]} */
+function rhythm(bed, isTile) {
+  const found = rhythmOf(bed);
+  if (!found) return [];
+  const { status, finding, rate } = found;
+  const text = t(`rhythm.${status}`, { finding: findingName(finding ?? "") }) + perMinute(rate);
+  if (finding === "no finding" || status === "settling" || status === "stale") return isTile ? [] : [{ text, look: "" }];
+  return [{ text, look: finding ? "caution" : "reduced" }];
+}
+
+/** Fills an element with all notes. @param {HTMLElement} element @param {Patient | undefined} bed */
+export function showMonitoring(element, bed, isTile = false) {
+  const notes = bed ? [...rhythm(bed, isTile), ...spots(bed), ...marks(bed)] : [];
   refill(element, notes, () => notes.map(({ text, look }) => h("span", { class: look }, text)));
 }

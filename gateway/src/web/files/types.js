@@ -10,6 +10,7 @@
  * @property {string} unit
  * @property {number} [value]
  * @property {string} [text]
+ * @property {string} [label] the name of a coded value
  * @property {boolean} [plausible]
  * @property {string} [reason]
  */
@@ -82,6 +83,7 @@
  * @property {string[]} [beyond] signs that are beyond their limits, also if that is no alarm yet
  * @property {{sign: string, value: number, time: string, age_ms: number, by: string | null, beyond: boolean}[]} [spot]
  * @property {{sign: string, range: string, risk: string | null}[]} [own_limits]
+ * @property {{status: string, finding: string | null, rate: number | null}} [rhythm]
  * @property {string[]} [not_monitored]
  * @property {boolean} [adult_limits] a child has the default limits
  * @property {boolean} connected

@@ -141,7 +141,7 @@ function tile(id) {
   /** @param {Patient} bed */
   function draw(bed) {
     drawHospital(bed);
-    showMonitoring(notes, bed);
+    showMonitoring(notes, bed, true);
     say(name, live.nameOf(bed.id));
     say(room, bed.room ?? "");
     room.dataset["word"] = t("room", { room: "" });

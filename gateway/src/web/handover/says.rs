@@ -7,10 +7,10 @@ use protocol::time::{Readable, UnixMillis};
 use crate::{
     console::{self, bed::Sign},
     ward::{
-        alarms::{self, Condition, State},
+        alarms::{self, Condition, Latch, State},
         news2::Consciousness,
         observing::Observation,
-        view::{AlarmView, LimitsView, News2View, RuleView},
+        view::{AlarmCourse, AlarmView, LimitsView, News2View, RhythmView, RuleView, per_minute},
     },
     web::page::Files,
     when,
@@ -53,7 +53,9 @@ impl Says {
         let taken = self.t("measured.at").replace("{time}", &when::moment_in(taken, now, self.german));
         let said = |sign: Sign| {
             let number = bed.number(sign);
-            let Some(value) = number.value else { return format!("{} --", sign.label()) };
+            let Some(value) = &number.value else {
+                return format!("{} {}", sign.label(), number.placeholder());
+            };
             let label = if number.is_pulse { self.t("part_of_score.pulse") } else { sign.label() };
             let doubt = if number.is_plausible { "" } else { "?" };
             let skin = if number.is_skin { format!(" ({})", self.t("skin")) } else { String::new() };
@@ -61,6 +63,28 @@ impl Says {
         };
         let pressure = bed.pressure().value.map(|both| format!("{} {both} mmHg", self.t("observe.pressure")));
         Some(Sign::ALL.map(said).into_iter().chain(pressure).chain([taken]).collect::<Vec<_>>().join(" · "))
+    }
+
+    /// The rhythm, an earlier cuff pressure with its time, and the signs that are not monitored.
+    pub(super) fn monitoring(self, bed: &console::bed::Bed<'_>, now: UnixMillis) -> Vec<String> {
+        let monitoring = &bed.patient.monitoring;
+        let cuff = monitoring.spot.iter().find(|spot| spot.sign.is_pressure() && spot.by.is_none());
+        let cuff = cuff.filter(|_| bed.pressure().value.is_none()).zip(bed.spot_pressure()).map(
+            |(spot, (value, _))| {
+                format!("{} {value} mmHg ({})", self.t("observe.pressure"), self.moment(&spot.time, now))
+            },
+        );
+        let stopped = monitoring
+            .not_monitored
+            .iter()
+            .map(|sign| self.t("mark.unmonitored").replace("{sign}", sign.label()));
+        bed.rhythm().map(|rhythm| self.rhythm(&rhythm)).into_iter().chain(cuff).chain(stopped).collect()
+    }
+
+    fn rhythm(self, rhythm: &RhythmView) -> String {
+        let key = format!("finding.{}", rhythm.finding.as_deref().unwrap_or_default());
+        let finding = self.t(&key).trim_start_matches("finding.");
+        self.named("rhythm", rhythm.status).replace("{finding}", finding) + &per_minute(rhythm.rate)
     }
 
     /// `blood pressure 95/60, A: alert, on oxygen, 38.4 °C`.
@@ -121,8 +145,9 @@ impl Says {
     }
 
     pub(super) fn worst(self, alarm: &AlarmView) -> String {
-        let worst =
-            alarm.worst.filter(|_| matches!(alarm.condition, Condition::TooLow(_) | Condition::TooHigh(_)));
+        let worst = alarm.worst.filter(|_| {
+            matches!(alarm.condition, Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Rhythm(_))
+        });
         worst.map_or_else(String::new, |worst| {
             format!(", {}", self.t("worst").replace("{value}", &worst.to_string()))
         })
@@ -143,35 +168,69 @@ impl Says {
 
     pub(super) fn alarm(self, alarm: &AlarmView) -> String {
         let origin = alarm.origin.as_ref().map(|origin| format!(" ({})", self.origin(origin)));
-        self.condition(alarm) + &origin.unwrap_or_default()
+        let term = if alarm.term().is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", self.t("finding.asystole"))
+        };
+        self.condition(alarm) + &self.course(&alarm.course) + &term + &origin.unwrap_or_default()
     }
 
-    pub(super) fn condition(self, alarm: &AlarmView) -> String {
-        // Numbers and limits are the same in all languages.
+    fn condition(self, alarm: &AlarmView) -> String {
         let key = match alarm.condition {
             Condition::Implausible(_) => "alarm.implausible".into(),
             Condition::Observed(_) => "alarm.observed".into(),
+            Condition::SignLost(_) => "alarm.lost".into(),
+            Condition::NoData if alarm.course.count.is_some() => "alarm.unstable".into(),
             other => format!("alarm.{other}"),
         };
         if !WORDS.contains_key(&key) {
-            return alarm.plain_text().to_owned();
+            // Numbers and limits are the same in all languages.
+            return alarm.plain_text().trim_start_matches("reminder: ").replace(&alarm.course.suffix(), "");
         }
-        let said = self.t(&key).replace("{sign}", alarm.condition.sign().map_or("", alarms::Sign::label));
-        said.replace("{number}", &alarm.value.unwrap_or_default().to_string()) + &alarm.course.suffix()
+        self.t(&key)
+            .replace("{sign}", alarm.condition.sign().map_or("", alarms::Sign::label))
+            .replace("{number}", &alarm.value.unwrap_or_default().to_string())
+            .replace("{rate}", &per_minute(alarm.value))
     }
 
-    /// What needs somebody now, and how sure that is.
-    pub(super) fn need(self, need: &AlarmView) -> String {
+    /// ` for 25 s, reported late`, ` (3 times)`, or nothing.
+    fn course(self, course: &AlarmCourse) -> String {
+        let lasted = course.lasted_ms.map(|ms| Readable(Duration::from_millis(ms)).to_string());
+        let parts = [
+            lasted.map(|time| format!(" {}", self.t("course.lasted").replace("{time}", &time))),
+            course
+                .count
+                .map(|count| format!(" ({})", self.t("course.count").replace("{count}", &count.to_string()))),
+            course.latch.map(|latch| format!(", {}", self.named("latch", latch))),
+            course
+                .latched_by
+                .as_ref()
+                .map(|name| format!(" {}", self.t("course.by").replace("{name}", name))),
+        ];
+        parts.into_iter().flatten().collect()
+    }
+
+    /// An open alarm, with its advice or doubt.
+    pub(super) fn need(self, need: &AlarmView, now: UnixMillis) -> String {
         let text = self.alarm(need);
-        match need.condition {
-            _ if need.course.latch.is_some() || need.course.reminder || need.course.settling => {
-                console::bed::Word::of(need, Duration::ZERO).text + &need.whence()
-            }
+        let with = |key| self.t(key).replace("{text}", &text);
+        let has_doubt = need.text.strip_prefix(need.plain_text()).is_some_and(|rest| rest.starts_with(" ("));
+        let text = match (need.course.latch, need.condition) {
+            (Some(Latch::Undated), _) => with("alarm.check"),
+            (Some(_), _) => format!(
+                "{} {}",
+                self.t("course.at").replace("{time}", &self.moment(&need.since, now)),
+                with("alarm.check")
+            ),
+            (_, Condition::Rhythm(_)) if !need.is_ongoing() => with("alarm.ended"),
             _ if need.state == State::Latched => format!("{text} ({})", self.t("over")),
-            _ if need.what.is_none() => text,
-            Condition::NoHeartbeat => self.t("alarm.beats").replace("{text}", &text),
-            _ => self.t("alarm.unmeasured").replace("{text}", &text),
-        }
+            _ if need.course.settling => with("alarm.settling"),
+            (_, Condition::NoHeartbeat) if has_doubt => with("alarm.beats"),
+            _ if has_doubt => with("alarm.unmeasured"),
+            _ => text,
+        };
+        if need.course.reminder { format!("{}: {text}", self.t("alarm.reminder")) } else { text }
     }
 
     /// `SpO₂ % below 82 (urgent below 77)`, of each sign whose limits somebody has changed.
@@ -232,5 +291,47 @@ mod tests {
                 when::clock(UnixMillis(1_000))
             )
         );
+    }
+
+    #[test]
+    fn every_condition_and_rhythm_is_translated() {
+        let says = Says { german: true };
+        for condition in Condition::all() {
+            let is_numeric =
+                matches!(condition, Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Score);
+            assert_eq!(
+                says.alarm(&fixtures::need(condition, "English")) == "English",
+                is_numeric,
+                "{condition}"
+            );
+        }
+        for rhythm in protocol::rhythm::Rhythm::ALL {
+            let view = RhythmView::of(&[rhythm.quantity()]);
+            assert!(!says.rhythm(&view).contains(&rhythm.to_string()), "{rhythm}");
+            assert_eq!(Says { german: false }.rhythm(&view), view.to_string());
+        }
+    }
+
+    #[test]
+    fn the_course_of_an_alarm_is_translated() {
+        for (condition, course, text) in [
+            ("heart_rate_low", r#"{"count": 3, "settling": true}"#, "HR 28 < 50 (3-mal), vorerst behoben"),
+            ("heart_rate_low", r#"{"reminder": true}"#, "Erinnerung: HR 28 < 50"),
+            (
+                "no_pulse",
+                r#"{"latch": "standby", "latched_by": "A"}"#,
+                "auf Standby gesetzt von A: nach dem Patienten sehen",
+            ),
+            (
+                "ventricular_fibrillation",
+                r#"{"settling": true}"#,
+                "KAMMERFLIMMERN beendet: nach dem Patienten sehen",
+            ),
+        ] {
+            let course: AlarmCourse = serde_json::from_str(course).unwrap();
+            let alarm = fixtures::need(condition.parse().unwrap(), &format!("HR 28 < 50{}", course.suffix()));
+            let german = Says { german: true }.need(&AlarmView { course, ..alarm }, UnixMillis(0));
+            assert!(german.ends_with(text), "{german}");
+        }
     }
 }

@@ -210,3 +210,26 @@ fn a_count_of_hidden_alarms_does_not_read_as_a_score() {
         .map(|alarm| crate::console::bed::Word::of(&alarm, std::time::Duration::ZERO));
     assert_eq!(crate::console::view::ward::fitting(&words, 20), "NEWS2 9; 1 more!!");
 }
+
+#[test]
+fn fibrillation_replaces_the_heart_rate_until_it_is_stale() {
+    let mut ward = state(picture(vec![crate::console::fixtures::fibrillating()], Vec::new()));
+    for typed in ["", "\n"] {
+        keys(&mut ward, typed);
+        assert_shows(&drawn(&mut ward, (80, 24), START), &["  VF ", "rhythm: ventricular fibrillation"]);
+        let later = drawn(&mut ward, (80, 24), after(13));
+        assert!(!later.contains("VF") && !later.contains("fibrillation"), "{later}");
+    }
+}
+
+#[test]
+fn a_bed_says_why_its_rhythm_is_not_monitored() {
+    for (quantity, text) in [
+        (KnownQuantity::HEART_RATE.measured(72, 0), "no rhythm analysis"),
+        (KnownQuantity::RHYTHM.reading(Err(Reason::NO_SIGNAL)), "ECG OFF"),
+        (KnownQuantity::RHYTHM.reading(Err(Reason::MOTION)), "cannot analyse ECG"),
+    ] {
+        let mut ward = state(picture(vec![crate::console::fixtures::analysed(&[quantity])], Vec::new()));
+        assert_shows(&drawn(&mut ward, (80, 24), START), &[text]);
+    }
+}
