@@ -25,7 +25,10 @@ fn a_stolen_key_opens_one_device_until_it_is_revoked_and_never_again() {
     hospital.drops("auth_failed", thief(other.bed.clone()));
     hospital.drops("mismatch", thief(Bed::new("hospital_1_patient", "ward_1", "1").unwrap()));
 
-    assert_eq!(hospital.ward.ask(&["keys", "revoke", robbed.name()])[0]["status"], "revoked");
+    hospital.ward.ask(&["observe", "patient_1", "--bp", "60/30"]);
+    let revoked = hospital.ward.verb(&["keys", "revoke", robbed.name(), "--json"]);
+    revoked.ended(0, &["patient_1: ALARM at this moment"]);
+    assert_eq!(revoked.json()[0]["status"], "revoked");
     hospital.drops("revoked", robbed.sealed(&vitals(40)));
     hospital.ward.has_recorded(&json!({"event": "key", "step": "revoked", "device": robbed.name()}));
     hospital.stores("patient_2", other.sealed(&vitals(70)));

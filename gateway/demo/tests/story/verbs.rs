@@ -66,7 +66,10 @@ fn the_main_job_a_newcomer_sees_vitals_arrive_and_a_broadcast_come_back_with_rec
         for quantity in sample["quantities"].as_array().unwrap() {
             if quantity["reason"].is_null() {
                 let label = if quantity["name"] == "rhythm" { " label" } else { "" };
-has_exactly(quantity, &format!("code name unit value text plausible quality method calibration{label}"));
+                has_exactly(
+                    quantity,
+                    &format!("code name unit value text plausible quality method calibration{label}"),
+                );
                 assert!(quantity["value"].is_number() && quantity["method"].is_string());
             } else {
                 has_exactly(quantity, "code name unit reason");

@@ -15,10 +15,7 @@ use crate::{
         talk::Deed,
     },
     sentence,
-    ward::{
-        alarms::Priority,
-        view::{AlarmView, PatientView},
-    },
+    ward::view::PatientView,
     when,
 };
 
@@ -222,8 +219,7 @@ pub(in crate::console) fn wording(question: &Question, state: &State, now: Now) 
             };
             let said = "Without the gateway nobody is watched over, from no screen, and no message is sent. Devices keep \
                         what they measure until it is started again. To leave this screen alone, press q.";
-            let is_urgent = |alarm: &&AlarmView| alarm.priority >= Priority::Medium;
-            let alarms = match state.calls.list.alarms.iter().filter(is_urgent).count() {
+            let alarms = match state.calls.urgent().count() {
                 0 => None,
                 1 => Some("There is an ALARM at this moment.".to_owned()),
                 count => Some(format!("There are {count} ALARMS at this moment.")),
