@@ -150,7 +150,6 @@ fn the_rhythm_is_named_after_the_released_columns() {
     assert_eq!(head.split('\t').position(|name| name == "sample number"), Some(63));
 
     let [Entry::Sample(stored)] = entries else { panic!() };
-    let csv =
-        samples::csv(&[crate::ward::event::SampleView::new("", stored.received, &stored.sample, None)], true);
+    let csv = samples::csv(&[SampleView::new("", stored.received, &stored.sample, None)], true);
     assert!(csv.contains("anomaly score (1),rhythm,") && csv.ends_with(",extreme bradycardia,28\n"), "{csv}");
 }

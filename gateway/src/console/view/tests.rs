@@ -461,7 +461,7 @@ fn what_needs_somebody_is_read_whole_beside_long_names_and_rooms() {
     ];
     let mut ward = state(picture(patients, Vec::new()));
     let alarm = "!!! Intensive care P001, M";
-    let tight = ["NO HEARTBEAT; battery 9 %", "NO HEARTBEAT; no data ", "NO HEARTBEAT; no data +1", alarm];
+    let tight = ["NO HEARTBEAT; battery 9 %", "NO HEARTBEAT; no data ", "NO HEARTBEAT; no data;+1", alarm];
     assert_shows(&drawn(&mut ward, (80, 24), START), &tight);
     let roomy = ["NO HEARTBEAT 104 s; battery 9 %", "NO HEARTBEAT 104 s; no data 10 min", alarm];
     assert_shows(&drawn(&mut ward, (140, 40), START), &roomy);

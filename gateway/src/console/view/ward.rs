@@ -48,7 +48,7 @@ const NEEDS: &str = "WHAT NEEDS YOU";
 const WORDS: (usize, usize) = (26, 34);
 /// Columns of a blood pressure, with its mark.
 const PRESSURE: usize = 8;
-/// Columns that words and names keep beside blood pressure and anomaly score: `TEMP 39.5 > 38.5; +1`, `patient_12`.
+/// Columns that words and names keep beside blood pressure and anomaly score: `TEMP 39.5 > 38.5;+1`, `patient_12`.
 const BESIDE: (usize, usize) = (20, 10);
 
 /// Which columns there are, and how wide.
@@ -340,7 +340,7 @@ fn line(
     let left = room.saturating_sub(behind.len() + words.width() + 2);
     spans.push(words);
     // A spot reading is never cut off from its age.
-    if notes.first().is_some_and(|note| note.text.len() + "; +9".len() <= left) {
+    if notes.first().is_some_and(|note| note.text.len() + ";+9".len() <= left) {
         spans.push(Span::raw(format!("; {}", fitting(&notes, left))));
     }
     spans.push(Span::raw(behind));
@@ -357,7 +357,7 @@ pub(super) fn fitting(words: &[Word], width: usize) -> String {
     let hidden = |count: usize| words.iter().skip(count).filter_map(|word| word.calls).max().map_or("", mark);
     let more = |count: usize| match words.len().saturating_sub(count) {
         0 => [String::new(), String::new()],
-        more => [format!("; {more} more{}", hidden(count)), format!("; +{more}{}", hidden(count))],
+        more => [format!("; {more} more{}", hidden(count)), format!(";+{more}{}", hidden(count))],
     };
     let said = |count: usize, lasting: usize| {
         let word = |(at, word): (usize, &Word)| if at < lasting { word.short() } else { word.brief() };
@@ -371,7 +371,7 @@ pub(super) fn fitting(words: &[Word], width: usize) -> String {
         texts.flat_map(move |text| more(count).map(|more| text.clone() + &more))
     });
     let first = || {
-        let more = if words.len() > 1 { format!("; +{}", words.len() - 1) } else { String::new() };
+        let more = if words.len() > 1 { format!(";+{}", words.len() - 1) } else { String::new() };
         cut(&words.first().map_or_else(String::new, Word::least), width.saturating_sub(more.len())) + &more
     };
     ways.into_iter().find(|said| columns(said) <= width).unwrap_or_else(first)

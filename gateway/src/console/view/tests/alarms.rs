@@ -124,7 +124,7 @@ fn an_alarm_that_calls_somebody_is_never_hidden_behind_a_bare_count() {
     ];
     assert_shows(&drawn(&mut ward, (80, 24), START), &["HR low; SpO2 low; RESP low"]);
     ward.patients[0].needs.insert(0, need(Condition::NoHeartbeat, "NO HEARTBEAT"));
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT; HR low; SpO2 low; +1!!!"]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT; HR low; SpO2 low;+1!!!"]);
     let coloured = buffer(&mut ward, (80, 24), Palette::Colours, START);
     let is_oxygen = |cells: &&[ratatui::buffer::Cell]| cells.iter().map(|cell| cell.symbol()).eq(["9", "8"]);
     assert_eq!(coloured.content().windows(2).find(is_oxygen).unwrap()[0].fg, Color::Red);
@@ -208,7 +208,7 @@ fn a_count_of_hidden_alarms_does_not_read_as_a_score() {
     };
     let words = [score, need(Condition::NoPulse, "no pulse found")]
         .map(|alarm| crate::console::bed::Word::of(&alarm, std::time::Duration::ZERO));
-    assert_eq!(crate::console::view::ward::fitting(&words, 20), "NEWS2 9; 1 more!!");
+    assert_eq!(ward::fitting(&words, 20), "NEWS2 9; 1 more!!");
 }
 
 #[test]
