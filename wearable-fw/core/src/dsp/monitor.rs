@@ -123,10 +123,14 @@ impl Monitor {
             self.ecg.relearn();
         }
         let beat = self.ecg.push(microvolt);
-        if self.ecg.tick().is_some() && self.silences.is_silent(Stream::Ppg) {
-            self.analysis.lose_light();
+        if let Some(tick) = self.ecg.tick()
+            && self.analysis.push_ecg(tick)
+        {
+            if self.silences.is_silent(Stream::Ppg) {
+                self.analysis.lose_light(Reason::NoSignal);
+            }
+            self.analysis.step(&self.ecg);
         }
-        self.analysis.push_ecg(&self.ecg);
         beat
     }
 
@@ -221,7 +225,7 @@ impl Monitor {
     }
 
     fn lose_light(&mut self, reason: Reason) {
-        self.analysis.lose_light();
+        self.analysis.lose_light(reason);
         self.pulse.lose(reason);
         self.oximeter.lose(reason);
         self.pulse_respiration.lose(reason);

@@ -261,6 +261,18 @@ mod travelling {
     }
 
     #[test]
+    fn the_rhythm_comes_last_after_its_rate() {
+        let mut second = absent();
+        second.readings.rhythm =
+            Ok(crate::dsp::Rhythm::SustainedVt(crate::dsp::Rate::clamped(1725, 0..=3000)));
+        let expected = [
+            KnownQuantity::RHYTHM_RATE.measured(1725, -1),
+            protocol::rhythm::Rhythm::SUSTAINED_VT.quantity(),
+        ];
+        assert!(quantities(&second).ends_with(&expected));
+    }
+
+    #[test]
     fn motion_unknown_is_settling_or_no_accelerometer() {
         let settling = Second { acceleration: Ok([0, 0, 1000]), ..absent() };
         let motion = |second: &Second| of(&quantities(second), KnownQuantity::MOTION).reading;

@@ -13,7 +13,7 @@ use patient::{
     Heart::{self, Fibrillation, Flat, PWaves, Sinus, Ventricular},
     Patient, RESTING,
 };
-use wearable_core::dsp::{Rate, Readings, Reason, Rhythm};
+use wearable_core::dsp::{Rate, Readings, Reason, Rhythm, Stream};
 
 const VF: Rhythm = Rhythm::VentricularFibrillation;
 
@@ -226,6 +226,15 @@ fn a_lost_pulse_is_reported_within_30_s_and_becomes_pulseless_after_60_s() {
         assert_from(30, &patient.clone().run(40, Ventricular(55.0), Pulseless), |rhythm| {
             rhythm == Rhythm::Pulseless
         });
+    }
+}
+
+#[test]
+fn a_gap_in_the_samples_does_not_hide_a_lost_pulse() {
+    for (mut patient, stream) in resting().zip([Stream::Ppg, Stream::Ecg]) {
+        patient.run(10, Sinus(RESTING), Pulseless);
+        patient.monitor.interrupt(stream);
+        assert_from(30, &patient.run(40, Sinus(RESTING), Pulseless), |rhythm| rhythm >= Rhythm::PulseLost);
     }
 }
 

@@ -39,7 +39,7 @@ pub(crate) const RESTING: f64 = 72.0;
 
 #[derive(Clone)]
 pub(crate) struct Patient {
-    monitor: Monitor,
+    pub(crate) monitor: Monitor,
     hz: u16,
     random: u64,
     /// Size and polarity of the QRS complex.

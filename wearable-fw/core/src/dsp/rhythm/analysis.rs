@@ -14,7 +14,7 @@ use super::{
 };
 use crate::dsp::{
     Measurement, Method, Quality, Rate, Reading, Reason,
-    ecg::{Ecg, Interval},
+    ecg::{Ecg, Interval, Tick},
     irregularity::Irregularity,
     optics::RATE_HZ,
     pulse::Pulse,
@@ -29,6 +29,7 @@ const CONFIRMATION: u32 = 4 * HZ;
 const STOPPED: u8 = 4;
 /// Seconds without a normal beat after which the ECG no longer suggests a circulation.
 const ABNORMAL: u8 = 15;
+
 /// The rate of a ventricular tachycardia rests on few beats: the lowest trusted quality, and their typical age.
 const VT_QUALITY: i64 = 50;
 const VT_DELAY_MS: u32 = 2500;
@@ -73,9 +74,8 @@ impl Analysis {
         }
     }
 
-    /// Follows `ecg` after each of its samples.
-    pub(in crate::dsp) fn push_ecg(&mut self, ecg: &Ecg) {
-        let Some(tick) = ecg.tick() else { return };
+    /// Returns whether a second is complete, so that [`Self::step`] is due.
+    pub(in crate::dsp) fn push_ecg(&mut self, tick: Tick) -> bool {
         if tick.is_first {
             *self =
                 Self { pulses: self.pulses.clone(), circulation: self.circulation.clone(), ..Self::new() };
@@ -94,9 +94,7 @@ impl Analysis {
         {
             self.ventricular.push(passed, Class::Ventricular { repeats: true }, &self.pulses);
         }
-        if self.now.is_multiple_of(HZ) {
-            self.step(ecg);
-        }
+        self.now.is_multiple_of(HZ)
     }
 
     pub(in crate::dsp) fn push_light(&mut self, infrared: i32, pulse: &Pulse, is_moving: bool) {
@@ -111,8 +109,9 @@ impl Analysis {
         }
     }
 
-    pub(in crate::dsp) fn lose_light(&mut self) {
-        (self.pulses, self.circulation) = Default::default();
+    pub(in crate::dsp) fn lose_light(&mut self, reason: Reason) {
+        self.pulses = Pulses::default();
+        self.circulation.interrupt(reason);
     }
 
     fn push_beat(&mut self, Interval { ms, age, is_trusted, is_doubtful }: Interval) {
@@ -137,7 +136,7 @@ impl Analysis {
     }
 
     /// Evaluates the last second.
-    fn step(&mut self, ecg: &Ecg) {
+    pub(in crate::dsp) fn step(&mut self, ecg: &Ecg) {
         self.since_normal = self.since_normal.saturating_add(1);
         self.standstill.step(ecg, &self.pulses);
         let context = if core::mem::take(&mut self.normal) > 0 || self.pulses.regular().is_some() {

@@ -1,6 +1,7 @@
 //! Loss of pulse: a measurable pulse vanishes while the finger sensor stays on.
 
 use super::{HZ, Rhythm, pulses::Pulses};
+use crate::dsp::Reason;
 
 /// Ticks from the last pulse to the first second that counts as absent, so the count lags by one.
 const GAP: u32 = 2 * HZ;
@@ -39,6 +40,14 @@ impl Circulation {
             seconds if seconds < LOST => self.finding,
             seconds if seconds < PULSELESS && has_normal_beats => self.finding.or(Some(Rhythm::PulseLost)),
             _ => Some(Rhythm::Pulseless),
+        };
+    }
+
+    /// Restarts the count. A pulse is still expected afterwards, unless the sensor left the finger.
+    pub(super) fn interrupt(&mut self, reason: Reason) {
+        *self = Self {
+            usual_height: self.usual_height.filter(|_| reason != Reason::FingerOff),
+            ..Self::default()
         };
     }
 

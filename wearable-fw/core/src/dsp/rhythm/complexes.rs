@@ -10,6 +10,8 @@ const SHIFT: u32 = 8;
 /// Likeness, in percent, of a normal beat to the dominant complex, and of a repeated one to its predecessor.
 const NORMAL: i32 = 80;
 const REPEATED: i32 = 85;
+/// From this likeness on, no shift is tried.
+const ALIGNED: i32 = 95;
 /// Percentages of the dominant width: a ventricular beat has at least the first, a normal one less than the second.
 const WIDER: u32 = 115;
 const WIDEST: u32 = 175;
@@ -121,7 +123,10 @@ impl Shape {
 
     /// The greatest likeness near `middle` and its age.
     fn best_match(&self, trace: &Trace, middle: u32) -> (i32, u32) {
-        let mut best = (0, middle);
+        let mut best = (self.likeness(trace, middle), middle);
+        if best.0 >= ALIGNED {
+            return best;
+        }
         for shifted in middle.saturating_sub(SHIFT)..middle + SHIFT + 1 {
             best = best.max((self.likeness(trace, shifted), shifted));
         }

@@ -19,8 +19,8 @@ const MISMATCH: u32 = 22;
 const STEP: i32 = 25;
 /// Evidence that confirms an oscillation: four clear seconds.
 const CONFIRMED: i32 = 4 * STEP;
-/// Half periods in ticks: 10 to 2.3 Hz.
-const HALF_PERIODS: RangeInclusive<u32> = 5..=22;
+/// Half periods in ticks: 10 to 1.7 Hz.
+const HALF_PERIODS: RangeInclusive<u32> = 5..=30;
 /// Smaller peaks (microvolts) are asystole.
 const SMALLEST: u32 = 50;
 /// A slope below one part in this many of the steepest is flat.

@@ -1,8 +1,8 @@
-//! The last two seconds of the ECG, filtered to about 1.5..18 Hz. Unlike the QRS band, this keeps wide complexes.
+//! The last 2.5 s of the ECG, filtered to about 1.5..18 Hz. Unlike the QRS band, this keeps wide complexes.
 #![expect(clippy::indexing_slicing, reason = "positions are reduced modulo the length")]
 
-/// Covers the beat detector's delay and half a complex.
-const LENGTH: usize = 200;
+/// Covers the beat detector's delay and half a complex. A power of two saves divisions.
+const LENGTH: usize = 256;
 /// Time constant of each high-pass stage, in ticks.
 const BASELINE_TICKS: i32 = 16;
 /// Microvolts; above any ECG, and 32 squares still fit in 31 bits.
