@@ -82,10 +82,10 @@ impl Coverage {
 
     /// Starts to expect the signs that devices measure continuously. Returns whether that changed anything.
     pub fn learn(&mut self, watch: &Watch, now: Monotonic) -> bool {
-        let mut has_changed = self.analysis.as_mut().map_or_else(
-            || watch.has_electrodes(),
-            |known| known.has_returned(watch.is_analysed(now) == Some(true)),
-        );
+        let mut has_changed = self
+            .analysis
+            .as_mut()
+            .map_or_else(|| watch.has_electrodes(), |known| known.has_returned(watch.is_analysed(now)));
         if has_changed {
             self.analysis = Some(Expected::default());
         }
@@ -130,12 +130,7 @@ impl Coverage {
         now: Monotonic,
     ) -> Option<Finding> {
         let delay = Duration::from_millis(times.unwatched_ms);
-        self.analysis.as_mut()?.finding(
-            watch.is_analysed(now) == Some(false),
-            open_for,
-            [delay / 2, delay * 5 / 2],
-            now,
-        )
+        self.analysis.as_mut()?.finding(!watch.is_analysed(now), open_for, [delay / 2, delay * 5 / 2], now)
     }
 
     /// Stops the signs' timers while another alarm explains why values are missing.
@@ -157,6 +152,11 @@ impl Coverage {
         if sign == Sign::HeartRate {
             self.analysis = Some(Expected::stopped());
         }
+    }
+
+    /// After a device was removed, rhythm analysis is expected only if another one provides it.
+    pub fn relearn_analysis(&mut self) {
+        self.analysis.take_if(|expected| !expected.is_stopped);
     }
 
     /// Whether any sign is still expected.

@@ -167,7 +167,7 @@ impl Alarms {
             returned: None,
             absent: None,
             latch: None,
-            is_late: value.is_some() && since.is_some(),
+            is_late: since.is_some() && (value.is_some() || matches!(key.condition, Condition::Rhythm(_))),
             baseline: None,
             current: None,
             first_began: None,

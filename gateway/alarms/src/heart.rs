@@ -57,7 +57,8 @@ impl Report {
             (_, Some(Ok(true))) => (Some(Ecg::Beats), true),
             (_, rate) => (
                 rate.map(|rate| match rate {
-                    Err(Reason::NO_BEAT) => Ecg::NoBeat,
+                    Err(Reason::NO_BEAT) if rhythm != Some(Ok(Rhythm::PAUSE)) => Ecg::NoBeat,
+                    _ if matches!(rhythm, Some(Ok(_))) => Ecg::Settling,
                     Err(Reason::SETTLING) => Ecg::Settling,
                     _ => Ecg::Unusable,
                 }),
@@ -76,6 +77,9 @@ impl Report {
         match (self.ecg, self.oximeter) {
             _ if self.has_pulse => [Some(false); 2],
             (Some(Ecg::NoBeat), _) => [Some(true), None],
+            (Some(Ecg::Settling), Some(Err(Reason::LOW_PERFUSION))) if self.rhythm.is_some() => {
+                [Some(false), Some(true)]
+            }
             (Some(Ecg::Settling | Ecg::Fibrillation), _) => [Some(false), None],
             (_, Some(Err(Reason::LOW_PERFUSION))) => [None, Some(true)],
             _ => [None; 2],

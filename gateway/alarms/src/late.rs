@@ -31,7 +31,11 @@ impl Alarms {
                 .map(Baseline::value)
                 .or(alarm.worst);
             let closed = alarm.call.accepted().filter(|_| alarm.latch.is_some());
+            let is_relapse = alarm.latch.is_none()
+                && alarm.is_critical()
+                && alarm.call.accepted().is_some_and(|accepted| onset.wall > accepted);
             alarm.priority >= found.priority
+                && !is_relapse
                 && closed.is_none_or(|closed| end.wall <= closed + STILL_GOING)
                 && alarm.began.wall <= end.wall + ADJOINING
                 && alarm.gone.is_none_or(|gone| onset.wall <= gone.wall)

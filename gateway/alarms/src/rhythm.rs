@@ -78,7 +78,7 @@ impl Arrhythmia {
         })
     }
 
-    /// Whether it is an alarm at this rate, under a patient's heart-rate limits.
+    /// Whether it raises an alarm at this rate, under a patient's heart-rate limits.
     fn counts(self, rate: Option<Level>, Range { low, high }: Range) -> bool {
         match self {
             Self::Bradycardia => {
@@ -94,9 +94,15 @@ impl Arrhythmia {
     /// Whether it can go on unreported: a sample carries only its most serious finding.
     fn is_masked_by(self, rhythm: Rhythm) -> bool {
         match self {
-            Self::AtrialFibrillation => rhythm > Rhythm::ATRIAL_FIBRILLATION,
-            Self::PulseLost => rhythm > Rhythm::PULSE_LOST,
-            _ => !Rhythm::ALL.contains(&rhythm),
+            Self::Pause => false,
+            // Flutter lies between the two, and a device may alternate.
+            Self::VentricularFibrillation if rhythm == Rhythm::SUSTAINED_VT => true,
+            _ => {
+                rhythm != Rhythm::ASYSTOLE
+                    && Rhythm::ALL
+                        .iter()
+                        .any(|own| *own < rhythm && Self::of(*own).is_some_and(|(kind, _)| kind == self))
+            }
         }
     }
 
@@ -173,7 +179,7 @@ impl Analysis {
         }
     }
 
-    /// Drops the findings that are no alarm under new heart-rate limits.
+    /// Drops the findings that raise no alarm under new heart-rate limits.
     pub(crate) fn limit(&mut self, limits: Range) {
         self.courses
             .retain(|(kind, course)| kind.counts(course.live.abnormal.and_then(|(_, rate)| rate), limits));
@@ -194,10 +200,9 @@ impl Analysis {
 }
 
 impl Watch {
-    /// Whether a device is analysing the ECG; `None` if no device has rhythm analysis.
-    pub(crate) fn is_analysed(&self, now: Monotonic) -> Option<bool> {
-        let able = self.devices.values().filter(|worn| worn.analysis.analysed.live.reported.is_some());
-        able.map(|worn| worn.analysis.is_running(now.into(), worn.limit)).max()
+    /// Whether a device is analysing the ECG.
+    pub(crate) fn is_analysed(&self, now: Monotonic) -> bool {
+        self.devices.values().any(|worn| worn.analysis.is_running(now.into(), worn.limit))
     }
 
     pub(crate) fn has_electrodes(&self) -> bool {
@@ -213,7 +218,7 @@ impl Watch {
             let counts = if worn.analysis.is_running(now.into(), worn.limit) {
                 is_open || live.reported == Some(at)
             } else {
-                is_open && self.is_analysed(now) != Some(true)
+                is_open && !self.is_analysed(now)
             };
             counts.then(|| kind.graded(Finding { value, device: Some(*device), ..Finding::of(priority) }))
         });

@@ -165,7 +165,7 @@ impl Alarms {
                 {
                     self.tell_sign(patient, watch, sign, now);
                 }
-                (Condition::Rhythm(_), Some(watch)) if watch.is_analysed(now.mono) == Some(true) => {
+                (Condition::Rhythm(_), Some(watch)) if watch.is_analysed(now.mono) => {
                     self.update_rhythms(patient, watch, now)
                 }
                 _ if condition.is_arrest() => {}

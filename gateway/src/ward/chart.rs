@@ -201,17 +201,18 @@ impl Chart {
         })
     }
 
-    /// The least score at `time`: `measured`, completed by what was known then of the signs that a wearable does not measure.
+    /// The least score at `time`: `measured`, completed by the observations made until then and by the last cuff pressure.
     pub(super) fn score_at(&self, measured: Signs, scale: Scale, time: UnixMillis) -> Total {
         let complete = |signs: Signs, part: Part| {
-            let known = self.known.get(&part).filter(|known| known.at.wall <= time || known.by.is_none());
+            let earlier =
+                self.replaced.get(&part).filter(|(at, _)| *at > time).and_then(|(_, known)| known.as_ref());
+            let counts = |known: &&Known| {
+                if known.by.is_some() { known.at.wall <= time } else { part == Part::Systolic }
+            };
+            let known = self.known.get(&part).into_iter().chain(earlier).find(counts);
             signs.with(part, signs.get(part).or_else(|| known.map(|known| known.value)))
         };
-        [Part::Oxygen, Part::Systolic, Part::Consciousness, Part::Temperature]
-            .into_iter()
-            .fold(measured, complete)
-            .score(scale)
-            .at_least()
+        Part::ALL.into_iter().fold(measured, complete).score(scale).at_least()
     }
 
     /// `measured`: what devices say now. Of that and what was observed the worse counts.

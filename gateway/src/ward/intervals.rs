@@ -15,7 +15,8 @@ use super::{
 };
 use crate::store::StoreError;
 
-/// Firmware sends at once from 4 NEWS2 points of its own. With this many from observations, fewer make the 5 that call.
+/// Firmware sends at once from 4 NEWS2 points of its own. With this many from observations, a lower device score
+/// reaches the alarm threshold of 5.
 const HIDDEN_POINTS: u8 = 2;
 
 /// Whether a value can be beyond these limits while it is within the defaults of every profile.

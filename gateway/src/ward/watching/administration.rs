@@ -116,13 +116,14 @@ impl State {
                 .into_iter()
                 .for_each(|watch| alarms.remove_device(patient, watch, device, now));
             changed.insert(patient.clone(), now.mono);
-            // Which of several devices was right is unknown.
-            for condition in [Condition::DevicesDisagree, Condition::NoPulse] {
+            // These may rest on the removed device. They return if they still apply.
+            for condition in [Condition::DevicesDisagree, Condition::NoPulse, Condition::CannotAnalyse] {
                 alarms.find(Some(patient), condition, None, now);
             }
             if let Some(monitoring) = monitoring.get_mut(patient) {
                 unsaved.insert(patient.clone());
                 monitoring.spots.remove(device);
+                monitoring.coverage.relearn_analysis();
                 if is_last {
                     monitoring.coverage = Coverage::default();
                 }

@@ -22,11 +22,15 @@ enum Group {
 }
 
 fn rank(alarm: &Alarm) -> impl Ord {
-    let is_headline = matches!(
-        alarm.condition,
-        Condition::Rhythm(Arrhythmia::VentricularTachycardia | Arrhythmia::PulseLost)
-    ) || alarm.condition.is_of_body() && alarm.condition.sign() == Some(Sign::MeanPressure);
-    (alarm.urgency(), alarm.is_ongoing(), alarm.condition.is_arrest(), is_headline, Reverse(alarm.number))
+    let gravity = match alarm.condition {
+        condition if condition.is_arrest() => 3,
+        Condition::NoPulse | Condition::Rhythm(Arrhythmia::PulseLost) => 2,
+        Condition::Rhythm(Arrhythmia::VentricularTachycardia)
+        | Condition::TooLow(Sign::MeanPressure)
+        | Condition::TooHigh(Sign::MeanPressure) => 1,
+        _ => 0,
+    };
+    (alarm.urgency(), alarm.is_ongoing(), gravity, Reverse(alarm.number))
 }
 
 impl State {
@@ -47,6 +51,7 @@ impl State {
     /// Whether the call of `leader` includes `other`. A cardiac arrest is never included in another call.
     fn includes(&self, leader: &Alarm, other: &Alarm) -> bool {
         rank(leader) > rank(other)
+            && leader.priority >= other.priority
             && !other.condition.is_arrest()
             && (leader.is_ongoing() || !other.is_ongoing())
             && (leader.latch, leader.call.accepted()) == (other.latch, other.call.accepted())

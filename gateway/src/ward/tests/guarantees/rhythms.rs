@@ -156,3 +156,26 @@ async fn unreadable_ecg_escalates_despite_a_good_pulse_until_it_is_unmonitored()
         assert_eq!(scene.call()["condition"], "cannot_analyse_ecg");
     }
 }
+
+#[tokio::test]
+async fn second_arrest_during_an_outage_calls_again() {
+    let (mut scene, fibrillation) = (monitored().await, finding(Rhythm::VENTRICULAR_FIBRILLATION, 0));
+    scene.run(5, &fibrillation);
+    scene.accept("A");
+    scene.disconnect();
+    for sample in [sinus(), fibrillation, sinus()] {
+        scene.run(25, &sample);
+    }
+    scene.reconnect(true);
+    assert_eq!([&scene.call()["latch"], &scene.call()["priority"]], ["late", "high"]);
+}
+
+#[tokio::test]
+async fn loss_of_pulse_rings_despite_an_unanswered_call_and_ends_no_other_finding() {
+    let mut scene = monitored().await;
+    scene.run(1, &finding(Rhythm::BRADYCARDIA, 35));
+    scene.run(10, &finding(Rhythm::PULSE_LOST, 0));
+    assert_eq!([&scene.call()["state"], &scene.call()["priority"]], ["on", "high"]);
+    scene.run(1, &finding(Rhythm::PULSELESS, 0));
+    assert_eq!(scene.calls().len(), 2);
+}
