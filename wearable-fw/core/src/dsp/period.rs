@@ -19,37 +19,37 @@ use super::spectrum::{LENGTH, Span};
 pub(super) const REST: usize = 240;
 /// First and last lag that can be a maximum, 250..=29 /min.
 const LAGS: [usize; 2] = [3, 26];
-const FIRST_MAXIMUM_PERCENT: i64 = 85;
+const FIRST_MAXIMUM_PERCENT: i32 = 85;
 /// Autocorrelation (per mille) below which the window is noise: clean pulses reach 600..900, artefacts 200..400.
-const PERIODIC: i64 = 450;
+const PERIODIC: i32 = 450;
 /// Beats and autocorrelation may differ by one part of this: respiratory arrhythmia separates mean and commonest.
-const AGREEMENT: i64 = 10;
+const AGREEMENT: i32 = 10;
 /// Intervals outside these hundredths of the median hold a false beat, or miss one.
-const REGULAR: core::ops::RangeInclusive<i64> = 60..=160;
+const REGULAR: core::ops::RangeInclusive<i32> = 60..=160;
 /// Rise of a beat, and of a wave that may or may not be one, percent of the rise of a strong wave.
-const BEAT: i64 = 45;
-const DOUBTFUL: core::ops::Range<i64> = 30..60;
+const BEAT: i32 = 45;
+const DOUBTFUL: core::ops::Range<i32> = 30..60;
 /// A wave smaller than both its neighbours (percent) and within 0.45 s of the first may be that beat's second wave
 /// (Millasseau 2002, Clin Sci 103:371: the reflected wave of a finger's pulse comes 0.2..0.4 s after the first).
-const SECOND: i64 = 90;
-const SECOND_WITHIN: i64 = 256 * 45 / 8;
+const SECOND: i32 = 90;
+const SECOND_WITHIN: i32 = 256 * 45 / 8;
 /// Autocorrelation (per mille) from which it may tell beats from second waves, and the part of the period (percent) in
 /// which there is one beat: a second wave comes within half of it.
-const CLEARLY_PERIODIC: i64 = 550;
-const ALONE: i64 = 60;
+const CLEARLY_PERIODIC: i32 = 550;
+const ALONE: i32 = 60;
 /// More waves than this in 19 s are noise.
 const MOST_WAVES: usize = 80;
 /// Rates (0.1 /min) beyond which the methods for extreme rates apply.
 const SLOW: u64 = 320;
 const FAST: u64 = 1650;
 /// Deviation from a pure sine, per mille, that a very fast pulse stays below. Second waves and noise exceed it.
-const IMPURE: i64 = 100;
+const IMPURE: i32 = 100;
 /// A beat rises by at least one part in this many within two samples; breathing is more gradual.
-const STEEP: i64 = 5;
+const STEEP: i32 = 5;
 /// Samples that belong to a slow beat, with its second wave and the filter's rebound: 1.2 s.
-const BEAT_SAMPLES: i64 = 15;
+const BEAT_SAMPLES: i32 = 15;
 /// Slow beats are this many times steeper than anything between them; twice as many if there are only two.
-const QUIET: i64 = 5;
+const QUIET: i32 = 5;
 
 /// The pulse at rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub(super) struct Rhythm {
     /// 0.1 /min.
     pub(super) tenths: u64,
     /// Likeness of one period to the next, percent; 30 for an arrhythmic pulse.
-    pub(super) percent: i64,
+    pub(super) percent: i32,
 }
 
 /// `None` where there is no rhythm or no witness to it.
@@ -97,9 +97,9 @@ fn very_fast(values: &[i32]) -> Option<Rhythm> {
 
 /// Below [`SLOW`] too few beats fit for a period: they must be steep and regular, with a quiet line between them.
 fn very_slow(values: &[i32]) -> Option<Rhythm> {
-    let rises = values.iter().zip(values.iter().skip(2)).map(|(a, b)| i64::from(b - a));
+    let rises = values.iter().zip(values.iter().skip(2)).map(|(a, b)| b - a);
     let steepest = rises.clone().max()?;
-    let (mut first, mut last, mut count, mut shortest, mut longest) = (None, 0, 0, i64::MAX, 0);
+    let (mut first, mut last, mut count, mut shortest, mut longest) = (None, 0, 0, i32::MAX, 0);
     // The steepest rise between beats, that of the wave now rising, and whether the last beat has peaked.
     let (mut between, mut wave, mut fell) = (0, 0, false);
     for (rise, time) in rises.zip(0..) {
@@ -117,21 +117,21 @@ fn very_slow(values: &[i32]) -> Option<Rhythm> {
         }
     }
     let tenths = tenths((256 * (last - first?)).checked_div(count)?)?;
-    let edge = first?.max(i64::try_from(values.len()).ok()? - last);
+    let edge = first?.max(i32::try_from(values.len()).ok()? - last);
     let regular = longest.max(edge) * 2 <= shortest * 3;
     let quiet = between * if count > 1 { QUIET } else { 2 * QUIET } < steepest;
-    let steep = steepest * STEEP >= i64::from(values.iter().max()? - values.iter().min()?);
+    let steep = steepest * STEEP >= values.iter().max()? - values.iter().min()?;
     (tenths < SLOW && regular && quiet && steep).then_some(Rhythm { tenths, percent: 30 })
 }
 
 /// Rate of an interval: 600 tenths of a minute x 12.5 Hz x 256 parts of a sample.
-fn tenths(interval: i64) -> Option<u64> {
+fn tenths(interval: i32) -> Option<u64> {
     u64::try_from(600 * 25 * 128 / interval).ok()
 }
 
 fn ordinary(values: &[i32], newest: &[i32], still: bool) -> Option<Rhythm> {
     let period = period(newest);
-    let agreeing = |interval: i64| {
+    let agreeing = |interval: i32| {
         period
             .filter(|(period, _)| (interval - period).abs() * AGREEMENT <= *period)
             .map(|(_, likeness)| likeness / 10)
@@ -152,13 +152,13 @@ fn ordinary(values: &[i32], newest: &[i32], still: bool) -> Option<Rhythm> {
 }
 
 /// Period in 1/256 sample and its autocorrelation.
-fn period(values: &[i32]) -> Option<(i64, i64)> {
+fn period(values: &[i32]) -> Option<(i32, i32)> {
     let mut correlations = [0; LAGS[1] + 2];
     for (lag, correlation) in correlations.iter_mut().enumerate().skip(LAGS[0] - 1) {
         *correlation = autocorrelation(values, lag);
     }
     let maxima = || {
-        correlations.windows(3).zip(1_i64..).skip(LAGS[0] - 1).filter_map(|(near, lag)| match *near {
+        correlations.windows(3).zip(1_i32..).skip(LAGS[0] - 1).filter_map(|(near, lag)| match *near {
             [before, at, after] if before < at && at >= after => Some((lag, before, at, after)),
             _ => None,
         })
@@ -171,22 +171,22 @@ fn period(values: &[i32]) -> Option<(i64, i64)> {
 }
 
 /// Correlation of the values with themselves `lag` earlier, per mille of the two parts' amplitudes.
-fn autocorrelation(values: &[i32], lag: usize) -> i64 {
+fn autocorrelation(values: &[i32], lag: usize) -> i32 {
     let (late, early) = (values.split_at(lag).1, values.split_at(values.len() - lag).0);
     let scale = energy(late).isqrt() * energy(early).isqrt();
     let product: i64 = late.iter().zip(early).map(|(late, early)| i64::from(*late) * i64::from(*early)).sum();
-    product * 1000 / scale.max(1)
+    i32::try_from(product * 1000 / scale.max(1)).unwrap_or(0)
 }
 
 struct Beats {
     /// Mean, in 1/256 sample.
-    interval: i64,
+    interval: i32,
     /// No doubt which waves are beats.
     clear: bool,
 }
 
 /// Waves with a stronger one closer than `alone` (1/256 sample) are none.
-fn beats(values: &[i32], alone: i64) -> Option<Beats> {
+fn beats(values: &[i32], alone: i32) -> Option<Beats> {
     let mut waves = [Wave::default(); MOST_WAVES];
     let waves = find_waves(values, &mut waves)?;
     let mut rises = [0; MOST_WAVES];
@@ -229,25 +229,26 @@ fn beats(values: &[i32], alone: i64) -> Option<Beats> {
         .fold((0, 0), |(sum, count), interval| (sum + interval, count + 1));
     let clear = (alone > 0 || doubtful * 8 <= count) && regular * 10 >= count * 9 && regular >= 6;
     (regular >= 3 && regular * 4 >= count * 3)
-        .then(|| Beats { interval: sum / i64::try_from(regular).unwrap_or(1), clear })
+        .then(|| Beats { interval: sum / i32::try_from(regular).unwrap_or(1), clear })
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Wave {
     /// Of the maximum, in 1/256 sample.
-    time: i64,
+    time: i32,
     /// From the minimum before.
-    rise: i64,
+    rise: i32,
 }
 
 /// Maxima that rise by more than 0.4 rms and fall by as much after; `None` when there are too many.
 fn find_waves<'a>(values: &[i32], waves: &'a mut [Wave; MOST_WAVES]) -> Option<&'a [Wave]> {
-    let least = (energy(values) * 4 / (25 * i64::try_from(values.len()).ok()?)).isqrt();
+    let least =
+        i32::try_from((energy(values) * 4 / (25 * i64::try_from(values.len()).ok()?)).isqrt()).ok()?;
     let mut found = 0;
-    let mut lowest = i64::MAX;
-    let mut top: Option<(i64, i64)> = None;
+    let mut lowest = i32::MAX;
+    let mut top: Option<(i32, i32)> = None;
     let mut near = [0; 3];
-    for (value, middle) in values.iter().copied().map(i64::from).zip(-1..) {
+    for (value, middle) in values.iter().copied().zip(-1..) {
         near = [near[1], near[2], value];
         let [before, at, after] = near;
         if top.is_none() {
@@ -267,7 +268,7 @@ fn find_waves<'a>(values: &[i32], waves: &'a mut [Wave; MOST_WAVES]) -> Option<&
 }
 
 /// Place of the top of a parabola through three neighbours, the middle one the highest, in 1/256.
-const fn vertex(middle: i64, before: i64, at: i64, after: i64) -> i64 {
+const fn vertex(middle: i32, before: i32, at: i32, after: i32) -> i32 {
     middle * 256 + 128 * (after - before) / (2 * at - before - after)
 }
 

@@ -96,12 +96,12 @@ impl Window {
     fn in_motion(&self) -> Reading<Rate> {
         let Estimate { tenths, percent } = self.tracker.estimate().ok_or(Reason::Motion)?;
         let value = Rate::clamped(tenths, 290..=2400);
-        Ok(self.measurement(value, percent.into(), Method::PulseSpectrum, TRACKER_DELAY_MS))
+        Ok(self.measurement(value, percent, Method::PulseSpectrum, TRACKER_DELAY_MS))
     }
 
-    fn measurement(&self, value: Rate, percent: i64, method: Method, delay: u32) -> Measurement<Rate> {
+    fn measurement(&self, value: Rate, percent: i32, method: Method, delay: u32) -> Measurement<Rate> {
         let delay_ms = delay + self.samples * 1000 / RATE_HZ;
-        Measurement { value, quality: Quality::clamped(percent), method, calibration: 0, delay_ms }
+        Measurement { value, quality: Quality::clamped(percent.into()), method, calibration: 0, delay_ms }
     }
 }
 

@@ -3,6 +3,7 @@
 //! Owns both methods and the reading of a rhythm that they share. Knows neither wavelengths nor beats of the ECG.
 //! A rate is told only where independent ways to read it agree.
 
+mod baseline;
 mod impedance;
 mod modulation;
 mod rhythm;

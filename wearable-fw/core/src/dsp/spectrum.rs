@@ -12,7 +12,8 @@
 
 /// Bins of a spectrum: [`tenths`] 293..=2402.
 pub(super) const BINS: usize = 73;
-const FIRST: usize = 10;
+/// Lines of the transform below the first bin.
+pub(super) const FIRST: usize = 10;
 /// Values of a spectrum's window.
 pub(super) const LENGTH: usize = 100;
 const POINTS: usize = 256;

@@ -6,7 +6,8 @@
 //! (spectral subtraction, Boll 1979), as likelihood of every rate in a forward filter over rates (Rabiner 1989); the
 //! rate of a body drifts with a scale of 3 /min in a second. A lost track is found again by the evidence alone: any
 //! rate keeps a small belief. Belief alone would follow an artefact, so an estimate also needs evidence over some
-//! seconds: its line stands clear of the movement's lines, and stands out of what they leave.
+//! seconds: its line stands clear of the movement's lines, and stands out of what they leave. It must
+//! not be a harmonic of a slow pulse, whose own line the band or the movement may hide.
 #![expect(
     clippy::indexing_slicing,
     clippy::cast_possible_truncation,
@@ -14,7 +15,7 @@
     reason = "bins are counted by constants; beliefs add up to at most ONE and products are shifted back"
 )]
 
-use super::spectrum::{BINS, Spectrum, tenths};
+use super::spectrum::{BINS, FIRST, Spectrum, tenths};
 
 /// The sum of a belief.
 const ONE: u32 = 1 << 20;
@@ -31,6 +32,13 @@ const CLEAR_PERCENT: i32 = 5;
 const LONE_PERCENT: i32 = 30;
 /// The belief that must stand at the rate.
 const BELIEVED_PERCENT: i32 = 60;
+/// Power of other harmonics, in percent of the rate's own, from which the pulse may be slower.
+const HARMONICS_PERCENT: i32 = 6;
+/// A rate below this (0.1 /min) is published even then, because it already shows a slow pulse.
+const SLOW: u64 = 495;
+/// The last bins at which harmonics may be too close to resolve (67 /min), and may outweigh the pulse (97 /min).
+const UNRESOLVED: usize = 13;
+const LAST_HARMONIC: usize = 23;
 
 /// Belief over rates, and the evidence for the likeliest.
 #[derive(Clone, Debug)]
@@ -40,6 +48,8 @@ pub(super) struct Tracker {
     best: usize,
     clear: i32,
     lone: i32,
+    /// The same mean of [`harmonics`].
+    harmonics: i32,
 }
 
 /// The likeliest rate.
@@ -53,7 +63,7 @@ pub(super) struct Estimate {
 
 impl Tracker {
     pub(super) const fn new() -> Self {
-        Self { belief: [ONE / BINS as u32; BINS], best: 0, clear: 0, lone: 0 }
+        Self { belief: [ONE / BINS as u32; BINS], best: 0, clear: 0, lone: 0, harmonics: 0 }
     }
 
     /// A second later.
@@ -64,18 +74,20 @@ impl Tracker {
         let best = self.best();
         if best.abs_diff(self.best) > NEAR {
             // What spoke for another rate does not speak for this one.
-            (self.clear, self.lone) = (0, 0);
+            (self.clear, self.lone, self.harmonics) = (0, 0, 0);
         }
         self.best = best;
         let near = near(best);
-        let [mut clear, mut lone] = [0; 2];
+        let [mut clear, mut lone, mut others] = [0; 3];
         for (light, rest) in lights.iter().zip(&rests) {
             let stands = near.clone().filter(|bin| movement[*bin] < MOVES).map(|bin| light[bin]).sum::<u32>();
             clear += share(stands, light) / 2;
             lone += share(rest[near.clone()].iter().sum(), rest) / 2;
+            others += harmonics(light, &movement, best) / 2;
         }
         self.clear += (clear - self.clear) / 8;
         self.lone += (lone - self.lone) / 8;
+        self.harmonics += (others - self.harmonics) / 8;
     }
 
     fn update(&mut self, likelihood: &[u32; BINS]) {
@@ -118,13 +130,34 @@ impl Tracker {
         let mass = u64::from(belief.iter().sum::<u32>()).max(1);
         let believed = (mass * 100 / u64::from(ONE)) as i32;
         let (clear, lone) = (self.clear >> 8, self.lone >> 8);
-        (believed >= BELIEVED_PERCENT && clear >= CLEAR_PERCENT && lone >= LONE_PERCENT)
-            .then(|| Estimate { tenths: tenths(weighted * 256 / mass), percent: believed.min(lone) })
+        let tenths = tenths(weighted * 256 / mass);
+        let hides_slow_pulse = tenths >= SLOW && self.harmonics >> 8 >= HARMONICS_PERCENT;
+        (believed >= BELIEVED_PERCENT && clear >= CLEAR_PERCENT && lone >= LONE_PERCENT && !hides_slow_pulse)
+            .then(|| Estimate { tenths, percent: believed.min(lone) })
     }
 
     fn best(&self) -> usize {
         (0..BINS).max_by_key(|bin| self.belief[near(*bin)].iter().sum::<u32>()).unwrap_or(0)
     }
+}
+
+/// Power where only a slower pulse than `best` has lines, in percent (Q8) of that at `best`; at most 25.
+fn harmonics(light: &[u32; BINS], movement: &[u32; BINS], best: usize) -> i32 {
+    if best > LAST_HARMONIC {
+        return 0;
+    }
+    let bin = |twelfths: usize| ((best + FIRST) * twelfths + 6) / 12 - FIRST;
+    let at = |twelfths| light[bin(twelfths)];
+    let unexplained = |twelfths| if movement[bin(twelfths)] < 0x8000 { at(twelfths) } else { 0 };
+    let power = if best <= UNRESOLVED {
+        unexplained(18).max(unexplained(21))
+    } else {
+        // Lines of half and of a third of the rate, above the noise between them.
+        let half = unexplained(18).saturating_sub(at(15).midpoint(at(21)));
+        let third = at(8).min(at(16)).min(4 * at(20)).saturating_sub(3 * at(18));
+        half.max(third)
+    };
+    (power * 25_600 / (light[best] + 1)).min(25 << 8).cast_signed()
 }
 
 fn near(bin: usize) -> core::ops::Range<usize> {

@@ -3,7 +3,7 @@
 
 mod patient;
 
-use std::ops::RangeInclusive;
+use std::{f64::consts::TAU, ops::RangeInclusive};
 
 use patient::{Complex, Gap, Patient};
 use wearable_core::dsp::{Readings, Reason, motion::Motion};
@@ -34,6 +34,15 @@ impl Failures {
         {
             seen.dedup();
             self.0.push(format!("{case}: {values} values, {seen:?}"));
+        }
+    }
+
+    /// No reading has a value in the `wrong` range.
+    fn exclude(&mut self, case: &str, readings: &[Readings], sign: Sign, wrong: RangeInclusive<u16>) {
+        let values = readings.iter().flat_map(sign).map(|tenths| (tenths + 5) / 10);
+        let seen: Vec<_> = values.filter(|value| wrong.contains(value)).collect();
+        if !seen.is_empty() {
+            self.0.push(format!("{case}: {seen:?}"));
         }
     }
 
@@ -169,13 +178,13 @@ fn every_respiration_rate_is_measured_by_impedance() {
 }
 
 #[test]
-fn respiration_up_to_two_thirds_of_the_pulse_rate_is_measured_from_the_pulse() {
+fn respiration_below_and_above_the_pulse_rate_is_measured_from_the_pulse() {
     let mut failures = Failures::default();
     let wear = |patient: &mut Patient| patient.heart_rate = 80.0;
     failures.sweep(
         "modulation",
-        // Near half the pulse rate, breathing cannot be distinguished from alternating beats.
-        (2..10).chain((10..=52).step_by(3)).filter(|rate| !(37..=43).contains(rate)),
+        // The beats hide breathing near their rate and half of it. The next test covers those too.
+        (2..10).chain((10..=100).step_by(3)).filter(|rate| !matches!(rate, 37..=43 | 70..=86)),
         RESPIRATION,
         120,
         wear,
@@ -184,6 +193,94 @@ fn respiration_up_to_two_thirds_of_the_pulse_rate_is_measured_from_the_pulse() {
             near(rate.max(5.0))
         },
     );
+    failures.assert_none();
+}
+
+#[test]
+fn fast_breathing_never_reads_as_normal_from_the_pulse() {
+    let mut failures = Failures::default();
+    for rate in 27..=100_u16 {
+        for (healthy, pulse) in [(0, 40.0), (50, 55.0), (0, 70.0), (50, 85.0)] {
+            let mut patient = Patient::new(rate.into());
+            (patient.complex, patient.heart_rate) = (None, pulse * patient.between(1.0, 1.4));
+            patient.run(healthy);
+            patient.respiration = rate.into();
+            // The earlier breathing leaves the window of 48 s.
+            patient.run(healthy);
+            let case = format!("{rate} at a pulse of {:.1}", patient.heart_rate);
+            failures.exclude(&case, &patient.run(60), RESPIRATION, 10..=25);
+        }
+    }
+    failures.assert_none();
+}
+
+#[test]
+fn an_extreme_pulse_never_reads_as_normal_at_rest_or_in_motion() {
+    let mut failures = Failures::default();
+    for gap in [None, Some(Gap::Shaking), Some(Gap::Rocking)] {
+        for rate in (0..8_u16).chain((8..40).step_by(2)).chain((240..=340).step_by(20)) {
+            let mut patient = Patient::new(rate.into());
+            (patient.complex, patient.gap, patient.coupling) = (None, gap, patient.between(0.001, 0.01));
+            patient.run(20);
+            patient.heart_rate = rate.into();
+            patient.run(22);
+            failures.exclude(&format!("{rate}, {gap:?}"), &patient.run(60), PULSE, 50..=120);
+        }
+    }
+    failures.assert_none();
+}
+
+#[test]
+fn uneven_beats_alone_give_no_respiration_rate() {
+    let mut failures = Failures::default();
+    let mayer_waves = (0..12).map(|beat| 1.0 + 0.08 * (f64::from(beat) * TAU / 12.0).sin()).collect();
+    for rhythm in [vec![1.0, 0.85, 1.15], vec![1.0, 1.0, 0.8, 1.2], mayer_waves] {
+        for seed in 0..4 {
+            let mut patient = Patient::new(seed);
+            (patient.complex, patient.respiration, patient.rhythm) = (None, 0.0, rhythm.clone());
+            let mut readings = patient.run(90);
+            patient.rhythm = vec![1.0];
+            readings.extend(patient.run(90));
+            failures.exclude(&format!("{rhythm:.2?}, seed {seed}"), &readings, RESPIRATION, 0..=120);
+        }
+    }
+    failures.assert_none();
+}
+
+#[test]
+fn respiration_is_measured_from_the_pulse_in_atrial_fibrillation() {
+    let mut failures = Failures::default();
+    let wear = |patient: &mut Patient| {
+        (patient.complex, patient.heart_rate) = (None, 110.0);
+        patient.rhythm = (0..400).map(|_| patient.between(0.7, 1.3)).collect();
+    };
+    failures.sweep("AF", (6..=28).step_by(2), RESPIRATION, 90, wear, |patient, rate| {
+        patient.respiration = rate;
+        near(rate)
+    });
+    failures.assert_none();
+}
+
+#[test]
+fn slow_and_fast_respiration_return_within_30_s_after_a_gap() {
+    let mut failures = Failures::default();
+    let mut seeds = 0..;
+    for gap in [Gap::Arrest, Gap::SensorsOff, Gap::Shaking, Gap::Rocking] {
+        for rate in [5.0, 7.0, 10.0, 12.0, 20.0, 30.0] {
+            for (seconds, seed) in [2, 4, 5, 8, 11, 20, 60].into_iter().zip(&mut seeds) {
+                let mut patient = Patient::new(seed);
+                (patient.complex, patient.has_impedance) = (None, seed % 2 == 0);
+                (patient.respiration, patient.heart_rate) = (rate, patient.between(80.0, 120.0));
+                patient.run(50);
+                patient.gap = Some(gap);
+                patient.run(seconds);
+                patient.gap = None;
+                patient.run(29);
+                let case = format!("{rate}, {gap:?} for {seconds} s, seed {seed}");
+                failures.check(&case, &patient.run(4), RESPIRATION, &near(rate));
+            }
+        }
+    }
     failures.assert_none();
 }
 

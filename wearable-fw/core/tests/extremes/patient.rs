@@ -36,6 +36,10 @@ pub(crate) struct Patient {
     pub(crate) complex: Option<Complex>,
     pub(crate) has_impedance: bool,
     pub(crate) gap: Option<Gap>,
+    /// Factor on the artefact in the light.
+    pub(crate) coupling: f64,
+    /// Factors on successive beat intervals, repeated.
+    pub(crate) rhythm: Vec<f64>,
     monitor: Monitor,
     random: u64,
     size: f64,
@@ -63,6 +67,8 @@ impl Patient {
             complex: Some(Complex::Narrow),
             has_impedance: false,
             gap: None,
+            coupling: 0.08,
+            rhythm: vec![1.0],
             monitor: Monitor::new(rates, Calibration::V1).unwrap(),
             random: seed,
             size: 0.0,
@@ -99,11 +105,12 @@ impl Patient {
         self.time += step;
         self.beats = self.beats.map(|since| since + step);
         let chest = (TAU * self.breath).sin();
-        let period = 60.0 / self.heart_rate * (1.0 + 0.03 * chest);
+        let period = 60.0 / self.heart_rate * (1.0 + 0.03 * chest) * self.rhythm.first().unwrap();
         if self.gap != Some(Gap::Arrest) {
             self.breath += step * self.respiration / 60.0;
             if self.beats[0] >= period {
                 self.beats = [(self.beats[0] - period).min(step), self.beats[0]];
+                self.rhythm.rotate_left(1);
             }
         }
         self.artefact = match self.gap {
@@ -137,8 +144,11 @@ impl Patient {
         let blood = 0.02 * self.size * ((1.0 + 0.1 * chest) * pulse + 0.15 * chest);
         let [red, infrared] =
             [(60_000.0, (111.3 - self.spo2) / 33.5), (90_000.0, 1.0)].map(|(counts, ratio): (f64, f64)| {
-                let light =
-                    if is_off { 900.0 } else { counts * (-ratio * blood - 0.08 * self.artefact).exp() };
+                let light = if is_off {
+                    900.0
+                } else {
+                    counts * (-ratio * blood - self.coupling * self.artefact).exp()
+                };
                 (light + self.between(-3.0, 3.0)) as i32
             });
         self.monitor.push_acceleration([(900.0 * self.artefact) as i32, 0, 1000]);

@@ -6,7 +6,7 @@
 //! and spectrum (`rhythm`). The median of the three is published when the count agrees with a clear period or a clear
 //! line, no breath is overdue and the trace is not much fainter than usual (which leaves the heart's oscillation).
 //! Apnoea and slower breathing read as the slowest rate.
-#![expect(clippy::indexing_slicing, reason = "a position reduced modulo the length")]
+#![expect(clippy::indexing_slicing, reason = "positions are bounded by the window's length")]
 
 use super::super::filter::sort;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason, UnsupportedRate};
@@ -21,7 +21,7 @@ const SLOWEST_HEART: i32 = 400;
 /// Samples of a faint trace that make an apnoea: 15 s.
 const APNOEA: usize = 15 * rhythm::RATE_HZ;
 /// Least autocorrelation, or share of the power, per mille, for a rate outside the ordinary range.
-const DOMINANT: i64 = 700;
+const DOMINANT: i32 = 700;
 /// A new rate every 2 s.
 const RENEWAL: usize = 2 * rhythm::RATE_HZ;
 /// Breathing this many times fainter than usual may be the heart alone (cardiogenic oscillation).
@@ -37,7 +37,7 @@ const STEP: i64 = 2;
 /// Samples of the slowest breath.
 const SLOWEST: usize = 60 * rhythm::RATE_HZ / *rhythm::BREATHS.start();
 /// Least autocorrelation, or share of the power, per mille: noise in 128 samples stays below 0.3.
-const PERIODIC: i64 = 450;
+const PERIODIC: i32 = 450;
 
 /// Streaming respiration from impedance.
 #[derive(Clone, Debug)]
@@ -46,8 +46,8 @@ pub struct ImpedanceRespiration {
     /// Part of a quarter of a second that is in `sum`, in 1/`rate_hz`.
     filled: i64,
     sum: i64,
+    /// Newest last.
     values: [i32; WINDOW],
-    next: usize,
     len: usize,
     fresh: usize,
     usual: i64,
@@ -70,7 +70,6 @@ impl ImpedanceRespiration {
             filled: 0,
             sum: 0,
             values: [0; WINDOW],
-            next: 0,
             len: 0,
             fresh: 0,
             usual: 0,
@@ -95,8 +94,8 @@ impl ImpedanceRespiration {
         if self.filled < rate_hz {
             return;
         }
-        self.values[self.next] = (self.sum / rate_hz) as i32;
-        self.next = (self.next + 1) % WINDOW;
+        self.values.copy_within(1.., 0);
+        self.values[WINDOW - 1] = (self.sum / rate_hz) as i32;
         self.len = (self.len + 1).min(WINDOW);
         self.fresh += 1;
         self.filled = RATE_HZ - take;
@@ -104,14 +103,18 @@ impl ImpedanceRespiration {
         if self.len >= rhythm::SHORTEST && self.fresh >= RENEWAL {
             self.fresh = 0;
             self.age = 0;
-            self.reading = rhythm::once_settled(self.renewed(), self.len);
+            self.reading = self.renewed();
         }
     }
 
     fn renewed(&mut self) -> Reading<Rate> {
         self.usual -= self.usual / FORGETTING;
+        // Drop an artefact from the window as soon as enough signal follows it.
+        if self.swing(self.len) * 2 > self.swing(rhythm::SHORTEST) * 3 {
+            self.len = rhythm::SHORTEST;
+        }
         let levelled = self.levelled();
-        let newest = |count: usize| Trace::new(levelled[self.len - count..self.len].iter().copied());
+        let newest = |count: usize| Trace::new(count, &|at| levelled[self.len - count + at]);
         let is_faint = |deviation: i64| deviation * FAINTER < self.usual;
         let stopped = is_faint(newest(APNOEA).map_or(0, |trace| trace.deviation()));
         let trace = newest(self.len);
@@ -137,13 +140,18 @@ impl ImpedanceRespiration {
         })
     }
 
+    /// Mean change over the newest `len` values.
+    fn swing(&self, len: usize) -> u64 {
+        let pairs = self.values[WINDOW - len..].windows(2);
+        pairs.map(|pair| u64::from(pair[0].abs_diff(pair[1]))).sum::<u64>() / len as u64
+    }
+
     /// The window, oldest first, with steps cut and without what is slower than the slowest breathing.
     #[expect(clippy::cast_possible_truncation, reason = "clamped")]
     fn levelled(&self) -> [i32; WINDOW] {
-        let (tail, head) = self.values[..self.len].split_at(self.next);
         let mut course = [0_i64; WINDOW];
         let course = &mut course[..self.len];
-        for (slot, value) in course.iter_mut().zip(head.iter().chain(tail)) {
+        for (slot, value) in course.iter_mut().zip(&self.values[WINDOW - self.len..]) {
             *slot = i64::from(*value);
         }
         let change = |pair: &[i64]| pair[1] - pair[0];
@@ -163,12 +171,12 @@ impl ImpedanceRespiration {
 
     /// Forgets everything, as after a gap in the samples.
     pub(in super::super) const fn restart(&mut self) {
-        (self.filled, self.sum, self.next, self.len, self.fresh, self.usual) = (0, 0, 0, 0, 0, 0);
+        (self.filled, self.sum, self.len, self.fresh, self.usual) = (0, 0, 0, 0, 0);
         self.age = 0;
         self.reading = Err(Reason::NoSignal);
     }
 
-    /// 5..=120 breaths per minute; first after 22 to 32 s, new every 2 s.
+    /// 5..=120 breaths per minute; first after 22 s, new every 2 s.
     pub(in super::super) fn rate(&self) -> Reading<Rate> {
         let age_ms = self.age * 1000 / u32::from(self.rate_hz);
         self.reading.map(|measurement| Measurement { delay_ms: measurement.delay_ms + age_ms, ..measurement })
@@ -183,7 +191,7 @@ fn breathing(trace: &Trace) -> Option<(i32, Quality)> {
     }
     let spectrum = trace.spectrum(FASTEST);
     let line = spectrum.peak()?;
-    let concentration = i64::from(spectrum.near(line) / 10);
+    let concentration = spectrum.near(line) / 10;
     let confirmed = count.zip(period).and_then(|(count, (period, correlation))| {
         let overdue = count.silence > OVERDUE && count.silence * count.rate > OVERDUE_BREATHS;
         let agrees = |rate: i32| (rate - count.rate).abs() <= (count.rate / 10).max(10);
@@ -192,7 +200,7 @@ fn breathing(trace: &Trace) -> Option<(i32, Quality)> {
         let mut rates = [count.rate, period, line];
         sort(&mut rates);
         (!overdue && correlation.max(concentration) >= PERIODIC)
-            .then(|| (rates[1], Quality::clamped((correlation + concentration) / 20)))
+            .then(|| (rates[1], Quality::clamped(((correlation + concentration) / 20).into())))
     });
     let too_slow = count.is_none_or(|count| count.rate <= 50) || (line <= 50 && concentration >= DOMINANT);
     confirmed.or_else(|| too_slow.then_some((0, UNCONFIRMED)))

@@ -8,13 +8,14 @@
 //! of the nine. Published when four of the nine agree (so at least two modulations do) and the spectra of the last
 //! 80 s have more power there than chance would put.
 //!
-//! Beats sample the breathing, so a rate above half the pulse rate appears as its mirror image below.
-//! The baseline between the beats shows which of the two is real.
-#![expect(clippy::indexing_slicing, reason = "constant positions, and one reduced modulo the length")]
+//! The continuous `baseline` resolves aliases of fast breathing. In an irregular rhythm it also replaces the interval,
+//! and must confirm the rate.
+#![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
 
-use super::super::filter::{Resampler, Ring, eighths, sort};
+use super::super::filter::{Ring, eighths, sort};
 use super::super::optics::Light;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason};
+use super::baseline::{Baseline, Line, SPAN};
 use super::rhythm::{self, LONGEST, SHORTEST, Spectrum, Trace, UNCONFIRMED};
 
 /// A beat's rise is the steepest within 0.28 s either side: 214 beats per minute at most.
@@ -23,14 +24,28 @@ const REACH: usize = 7;
 const NO_BEAT: i32 = 75;
 /// A gap of a quarter of the window is bridged; after a longer one the window starts anew.
 const BRIDGED: i32 = 300;
-/// A line of the unsampled baseline must have this many times the power of the other explanations.
-const DOMINANT: i64 = 8;
-/// Renewals for which it must last.
+/// [`Line::lead`] from which a line is present, confirms the seen rate, and replaces it.
+const PRESENT: i32 = 5;
+const CLEAR: i32 = 10;
+const DOMINANT: i32 = 60;
+/// [`Line::over_seen`] that always rules out the seen rate.
+const STRONG: i32 = 75;
+/// Renewals for which a line must be dominant.
 const LASTING: u8 = 6;
 /// Share of the power at the slowest rate, 1/10 000, that shows breathing too slow to count.
 const TOO_SLOW: i32 = 3500;
-/// Values of the unsampled baseline: 24 s.
-const BASELINE: usize = 24 * rhythm::RATE_HZ;
+/// Uneven timing alone moves baseline and amplitude. [`Window::excess`] up to which it explains them (more if
+/// the intervals scatter widely), and from which it cannot.
+const TIMING_ONLY: i64 = 18;
+const BEYOND_TIMING: i64 = 30;
+/// Mean change between successive intervals, percent, above which a rhythm is irregular whatever the excess.
+const ARRHYTHMIC: i32 = 30;
+/// Breathing at rest, tenths per minute. Vasomotion and ectopic patterns imitate the rates on either side.
+const RESTING: core::ops::RangeInclusive<i32> = 100..=250;
+/// Percent of the pulse rate from which a rate may be trigeminy.
+const TRIGEMINY: i32 = 28;
+/// A window that holds three of the slowest breaths.
+const SETTLED: usize = 32 * rhythm::RATE_HZ;
 /// A new rate every 2 s.
 const RENEWAL: usize = 2 * rhythm::RATE_HZ;
 /// 25 Hz samples in Q8 between two values of a trace.
@@ -47,15 +62,20 @@ const LEAST_INTERVAL: i32 = 13;
 const MOST_PART: i32 = 5;
 const MOST_INTERVAL_PART: i32 = 20;
 /// Share of intervals (per mille, over 16 beats) off their median by 30 %: noise has half of them there.
-const IRREGULAR: i32 = 250;
+const NOISE: i32 = 330;
 /// Rates agree within the resolution of a window of 48 s, tenths per minute.
 const AGREEMENT: i32 = 25;
 /// Rates that agree: one modulation has three.
 const VOTES: usize = 4;
 /// Spectra that the evidence is a mean of: three every 2 s, 32 s of windows of 48 s.
-const MEMORY: i32 = 48;
-/// Share of the power near the rate beyond what an even spectrum has there, 1/10 000.
+const MEMORY: i16 = 48;
+/// Share of the power near the rate beyond what an even spectrum has there, 1/10 000. A resting rate with a
+/// majority of the votes needs no margin.
 const ABOVE_CHANCE: i32 = 500;
+/// The same in an irregular rhythm, for each percent by which successive intervals differ.
+const ABOVE_CHANCE_IRREGULAR: i32 = 130;
+/// The same for fewer than five breaths in a window that is not [`SETTLED`].
+const ABOVE_CHANCE_EARLY: i32 = 4000;
 
 /// Baseline, amplitude (absorbance, Q20) and interval (25 Hz samples, Q8) of a beat.
 type Modulations = [i32; 3];
@@ -145,69 +165,36 @@ fn extreme(before: i32, middle: i32, after: i32) -> i32 {
     }
 }
 
-/// The absorbance at 4 Hz, not sampled by beats.
-#[derive(Clone, Debug)]
-struct Baseline {
-    resampler: Resampler,
-    /// The low 16 bits of each value in Q16, newest last: only differences count.
-    values: [i16; BASELINE],
-}
-
-impl Baseline {
-    const fn new() -> Self {
-        Self { resampler: Resampler::new(25, 4), values: [0; BASELINE] }
-    }
-
-    #[expect(clippy::cast_possible_truncation, reason = "only the low bits are kept")]
-    fn push(&mut self, absorbance: i32) {
-        if let Some([value, _]) = self.resampler.push([absorbance.unsigned_abs() >> 6, 0]) {
-            self.values.copy_within(1.., 0);
-            self.values[BASELINE - 1] = (value >> 2) as i16;
-        }
-    }
-
-    /// The breathing rate, if it is too fast for the beats, which show it at `seen`. All in tenths per minute.
-    fn fast_breathing(&self, seen: i32, pulse: i32) -> Option<i32> {
-        let trace = Trace::new(self.values.iter().map(|value| value.wrapping_sub(self.values[0]).into()))?;
-        let power = trace.power();
-        let at = |tenths: i32| power((tenths.unsigned_abs() as usize + 5) / 10);
-        // Modulation alone puts lines beside the pulse and its harmonic, and alternating beats at half of it.
-        let (direct, mirrored, sideband) =
-            (at(seen), at(pulse - seen), at(pulse + seen).max(3 * at(2 * pulse - seen)));
-        let (rate, line) = if mirrored > direct { (pulse - seen, mirrored) } else { (seen, direct) };
-        let is_fast = rate * 5 > pulse * 2 && rate <= 900;
-        let is_near_half = seen * 5 > pulse * 2;
-        let rival = if is_near_half { sideband } else { sideband.max(direct) };
-        (is_fast && line > DOMINANT * rival && (2 * rate - pulse).abs() > AGREEMENT).then_some(rate)
-    }
-}
-
 /// The three modulations on a common clock of 4 Hz.
 #[derive(Clone, Debug)]
 struct Window {
     beats: Beats,
     baseline: Baseline,
-    /// Whether this window has given a rate.
+    /// Whether breathing was seen beyond doubt, so that its absence means apnoea.
     breathed: bool,
     /// Recent renewals in which the baseline showed fast breathing.
     fast: u8,
     amplitudes: Ring<8>,
     intervals: Ring<8>,
-    irregular: i32,
+    outliers: i32,
+    /// The last beat with its outliers, and the mean change between such beats in Q2.
+    raw: Modulations,
+    steps: Modulations,
     /// The last beat's, and 25 Hz samples in Q8 since its middle.
     modulations: Option<Modulations>,
     since: i32,
     /// 25 Hz samples in Q8 from the middle of the last beat to the next value.
     next_in: i32,
     values: Modulations,
-    /// From one value to the next, cut to 16 bits.
+    /// From one value to the next, cut to 16 bits; newest last.
     changes: [[i16; 3]; LONGEST],
-    next: usize,
     len: usize,
     fresh: usize,
+    /// Values since the last gap in the beats.
+    unbroken: usize,
     /// Mean of the last spectra, and how many it holds.
     evidence: Spectrum,
-    spectra: i32,
+    spectra: i16,
 }
 
 impl Window {
@@ -219,15 +206,17 @@ impl Window {
             fast: 0,
             amplitudes: Ring::new(),
             intervals: Ring::new(),
-            irregular: 0,
+            outliers: 0,
+            raw: [0; 3],
+            steps: [0; 3],
             modulations: None,
             since: 0,
             next_in: 0,
             values: [0; 3],
             changes: [[0; 3]; LONGEST],
-            next: 0,
             len: 0,
             fresh: 0,
+            unbroken: 0,
             evidence: Spectrum::new(),
             spectra: 0,
         }
@@ -235,13 +224,13 @@ impl Window {
 
     /// A new reading when there is one.
     fn push(&mut self, absorbance: i32) -> Option<Reading<Rate>> {
-        let beat = self.beats.push(absorbance);
-        self.baseline.push(absorbance);
+        let beat = self.beats.push(absorbance).filter(|beat| beat[1] >= FAINT / 2);
+        self.baseline.push((self.beats.smooth[REACH + 1] + self.beats.smooth[REACH - 2]) / 6);
         self.since += 256;
         if self.since > BRIDGED * 256 {
-            *self = Self::new(absorbance);
+            *self = Self { breathed: self.breathed, ..Self::new(absorbance) };
         }
-        if !self.beats.beating && self.since > NO_BEAT * 256 {
+        if beat.is_none() && self.since > NO_BEAT * if self.beats.beating { 512 } else { 256 } {
             return Some(Err(Reason::LowPerfusion));
         }
         let [baseline, amplitude, interval] = beat?;
@@ -253,30 +242,40 @@ impl Window {
             self.modulations = beat;
             self.values = [baseline, amplitude, interval];
             self.next_in = SPACING;
+            self.raw = self.values;
             return Some(Err(Reason::Settling));
         };
-        let usual = |value: i32, others: &Ring<8>, percent: i32, instead: i32| {
+        let usual = |value: i32, others: &Ring<8>, tenths: i32, instead: i32| {
             let median = eighths(others, 4);
-            if i64::from(value - median).abs() * 100 <= i64::from(median) * i64::from(percent) {
-                value
-            } else {
-                instead
-            }
+            if (value - median).abs() * 10 <= median * tenths { value } else { instead }
         };
         let kept = [
             baseline,
-            usual(amplitude, &self.amplitudes, 50, last[1]),
-            usual(interval, &self.intervals, 30, last[2]),
+            usual(amplitude, &self.amplitudes, 5, last[1]),
+            usual(interval, &self.intervals, 3, last[2]),
         ];
-        self.irregular += (if kept[2] == interval { 0 } else { 1000 } - self.irregular) / 16;
+        self.outliers += (if kept[2] == interval { 0 } else { 1000 } - self.outliers) / 16;
+        for (which, value) in [baseline, amplitude, interval].into_iter().enumerate() {
+            self.steps[which] += ((value - self.raw[which]).abs() * 4 - self.steps[which]) / 24;
+            self.raw[which] = value;
+        }
         self.interpolate(last, kept, distance);
+        if distance * 10 > 18 * eighths(&self.intervals, 4) {
+            self.unbroken = 0;
+        }
         self.modulations = Some(kept);
         if self.fresh < RENEWAL || self.len < SHORTEST {
             return None;
         }
         self.fresh = 0;
-        let reading = rhythm::once_settled(self.rate(), self.len);
-        self.breathed |= reading.is_ok();
+        let reading = self.rate();
+        // Drop an artefact or a gap from the window as soon as enough signal follows it.
+        let has_artefact = self.swing(self.len) > self.swing(SHORTEST) * if reading.is_ok() { 3 } else { 2 };
+        if has_artefact || (reading.is_err() && (SHORTEST..self.len).contains(&self.unbroken)) {
+            (self.len, self.spectra) = (SHORTEST, 0);
+            self.baseline.forget_lines();
+            return Some(self.rate());
+        }
         Some(reading)
     }
 
@@ -287,20 +286,44 @@ impl Window {
                 from + (i64::from(to - from) * i64::from(self.next_in) / i64::from(distance)) as i32
             };
             let values = [0, 1, 2].map(|which| part((from[which], to[which])));
-            self.changes[self.next] =
+            self.changes.copy_within(1.., 0);
+            self.changes[LONGEST - 1] =
                 [0, 1, 2].map(|which| (values[which] - self.values[which]).clamp(-CUT, CUT) as i16);
             self.values = values;
-            self.next = (self.next + 1) % LONGEST;
             self.len = (self.len + 1).min(LONGEST);
             self.fresh += 1;
+            self.unbroken = (self.unbroken + 1).min(LONGEST);
             self.next_in += SPACING;
         }
         self.next_in -= distance;
     }
 
-    fn changes(&self, which: usize) -> impl Iterator<Item = i32> + Clone {
-        let (tail, head) = self.changes[..self.len].split_at(if self.len == LONGEST { self.next } else { 0 });
-        head.iter().chain(tail).map(move |changes| i32::from(changes[which]))
+    #[expect(clippy::cast_possible_truncation, reason = "the span is small")]
+    fn trace(&self, which: usize, irregular: bool) -> Option<Trace> {
+        let changes = &self.changes[LONGEST - self.len..];
+        let change = |at: usize| i32::from(changes[at][which]);
+        match which {
+            _ if !irregular => Trace::new(self.len, &change),
+            2 => self.baseline.changes(self.len),
+            _ => {
+                Trace::new(self.len + 1 - SPAN, &|at| (at..at + SPAN).map(change).sum::<i32>() / SPAN as i32)
+            }
+        }
+    }
+
+    /// Mean change of the beats' baseline over the newest `len` values.
+    fn swing(&self, len: usize) -> usize {
+        self.changes[LONGEST - len..]
+            .iter()
+            .map(|changes| usize::from(changes[0].unsigned_abs()))
+            .sum::<usize>()
+            / len
+    }
+
+    /// Relative change of baseline plus amplitude from beat to beat, over that of the interval, in tenths.
+    fn excess(&self, amplitude: i32, interval: i32) -> i64 {
+        i64::from(self.steps[0] + self.steps[1]) * i64::from(interval * 10)
+            / (i64::from(self.steps[2] + 1) * i64::from(amplitude))
     }
 
     #[expect(
@@ -313,28 +336,33 @@ impl Window {
         if amplitude < FAINT {
             return Err(Reason::LowPerfusion);
         }
-        // Half the pulse rate, in breaths per minute.
         let interval = eighths(&self.intervals, 4);
-        if self.irregular > IRREGULAR {
+        if self.outliers > NOISE {
             return Err(Reason::LowQuality);
         }
+        // Half the pulse rate, in breaths per minute.
         let fastest = (60 * 25 * 256 / 2 / interval.max(1)).clamp(0, 60) as usize;
+        let (excess, step) = (self.excess(amplitude, interval), self.steps[2] / 4);
+        let scatter = step * 100 / interval.max(1);
+        let irregular = scatter > ARRHYTHMIC
+            || (excess < TIMING_ONLY.max((scatter * 3 / 2).into()) && step > 4 * LEAST_INTERVAL);
+        let beyond_timing = !irregular && excess >= BEYOND_TIMING;
         let mut rates = [0; 9];
         let (mut count, mut modulated, mut too_slow) = (0, false, [false; 3]);
-        let limits = [
-            (amplitude / LEAST_PART, amplitude / MOST_PART),
-            (amplitude / LEAST_PART, amplitude / MOST_PART),
-            (LEAST_INTERVAL, interval / MOST_INTERVAL_PART),
-        ];
-        for (which, (least, most)) in limits.into_iter().enumerate() {
-            let Some(trace) = Trace::new(self.changes(which)) else { continue };
+        for (which, too_slow) in too_slow.iter_mut().enumerate() {
+            let (least, most) = if which == 2 && !irregular {
+                (LEAST_INTERVAL, interval / MOST_INTERVAL_PART)
+            } else {
+                (amplitude / LEAST_PART, amplitude / MOST_PART)
+            };
+            let Some(trace) = &self.trace(which, irregular) else { continue };
             modulated |= trace.deviation() >= i64::from(least);
-            too_slow[which] = self.breathed && trace.deviation() < i64::from(least);
+            *too_slow = self.breathed && trace.deviation() < i64::from(least);
             if !(i64::from(least)..=i64::from(most)).contains(&trace.deviation()) {
                 continue;
             }
             let spectrum = trace.spectrum(fastest);
-            too_slow[which] = is_too_slow(&spectrum);
+            *too_slow = is_too_slow(&spectrum);
             let found = [
                 trace.period(fastest).map(|(rate, _)| rate),
                 spectrum.peak(),
@@ -367,21 +395,58 @@ impl Window {
         let median = *rates.get(count / 2).ok_or(Reason::LowQuality)?;
         let votes = rates.iter().filter(|rate| (*rate - median).abs() <= AGREEMENT).count();
         let power = self.evidence.near(median);
-        let chance = Spectrum::chance(median, fastest);
-        if votes < VOTES || power < chance + ABOVE_CHANCE {
+        let is_early = self.len < SETTLED && median as usize * self.len < 5 * 600 * rhythm::RATE_HZ;
+        let needed = if votes > VOTES && RESTING.contains(&median) { 0 } else { ABOVE_CHANCE };
+        let needed = if irregular { ABOVE_CHANCE_IRREGULAR * scatter.clamp(15, 50) } else { needed };
+        let needed = if is_early { needed.max(ABOVE_CHANCE_EARLY) } else { needed };
+        if votes < VOTES || power < Spectrum::chance(median, fastest) + needed {
             // Baseline and amplitude have stopped moving, or move more slowly than can be counted.
             let too_slow = (too_slow[0] && too_slow[1]) || is_too_slow(&self.evidence);
-            return if too_slow { measured(0, UNCONFIRMED) } else { Err(Reason::LowQuality) };
+            let credible = beyond_timing || (self.breathed && !irregular);
+            return if too_slow && credible { measured(0, UNCONFIRMED) } else { Err(Reason::LowQuality) };
         }
         let pulse = 600 * 25 * 256 * 8 / self.intervals.iter().sum::<i32>().max(1);
-        let fast = self.baseline.fast_breathing(median, pulse);
-        self.fast = if fast.is_some() { (self.fast + 1).min(2 * LASTING) } else { self.fast / 2 };
-        match fast.filter(|_| self.fast >= LASTING) {
-            Some(rate) => measured(rate, UNCONFIRMED),
-            // Close to half the beats is what alternates (bigeminy, beats counted twice): tenths, four fifths of `fastest`.
-            None if median > fastest as i32 * 8 => Err(Reason::LowQuality),
-            None => measured(median, Quality::clamped((votes as i64 * 100 / 9 + i64::from(power) / 100) / 2)),
+        let line = self.baseline.strongest(median, pulse, self.len).ok_or(Reason::LowQuality)?;
+        let confirmed = line.rate == median && line.lead >= CLEAR && median * 100 <= pulse * TRIGEMINY;
+        // Few beats to a breath repeat only after several breaths, which leaves no line at that slower rate.
+        let is_subharmonic = line.lead < PRESENT
+            && rates[count - 1] - rates[count - 2] <= AGREEMENT / 5
+            && rates[count - 2] > (median + AGREEMENT).max(pulse * 3 / 8);
+        if is_subharmonic || !(confirmed || beyond_timing || (!irregular && RESTING.contains(&median))) {
+            return Err(Reason::LowQuality);
         }
+        self.breathed |=
+            (beyond_timing || (confirmed && !irregular && line.lead >= DOMINANT)) && votes >= VOTES + 2;
+        // Close to half the beats is what alternates (bigeminy, beats counted twice): tenths, four fifths of `fastest`.
+        if median > fastest as i32 * 8 || self.may_be_alias(median, line, beyond_timing) {
+            let dominant =
+                beyond_timing && line.lead >= DOMINANT && (2 * line.rate - pulse).abs() > AGREEMENT;
+            self.fast = if dominant { (self.fast + 1).min(2 * LASTING) } else { self.fast / 2 };
+            return if self.fast >= LASTING {
+                measured(line.rate, UNCONFIRMED)
+            } else {
+                Err(Reason::LowQuality)
+            };
+        }
+        // One renewal does not turn fast breathing into a normal rate.
+        self.fast /= 2;
+        if self.fast > 0 && RESTING.contains(&median) {
+            return Err(Reason::LowQuality);
+        }
+        let peak = self.evidence.peak().filter(|peak| (peak - median).abs() <= AGREEMENT).unwrap_or(median);
+        measured(median.midpoint(peak), Quality::clamped(((votes as i32 * 100 / 9 + power / 100) / 2).into()))
+    }
+
+    const fn may_be_alias(&self, seen: i32, line: Line, beyond_timing: bool) -> bool {
+        // Fast breathing averages out of a beat's baseline, but not out of its amplitude. Strong sinus arrhythmia
+        // looks similar, so it needs a greater difference.
+        let [baseline, amplitude, _] = self.steps;
+        let needed = match 2 * amplitude / (baseline + 1) {
+            ..5 => STRONG,
+            5..7 if !beyond_timing => STRONG * 2 / 3,
+            _ => PRESENT,
+        };
+        line.rate != seen && line.over_seen >= needed
     }
 }
 
@@ -420,7 +485,7 @@ impl PulseRespiration {
         (self.window, self.reading) = (None, Err(reason));
     }
 
-    /// 5..=90 breaths per minute and below the pulse rate; first after 25 to 35 s of pulse, new every 2 s.
+    /// 5..=120 breaths per minute; first after 25 s of pulse, new every 2 s.
     pub(in super::super) fn rate(&self) -> Reading<Rate> {
         self.reading
             .map(|measurement| Measurement { delay_ms: measurement.delay_ms + 40 * self.age, ..measurement })

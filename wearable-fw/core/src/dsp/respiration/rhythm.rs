@@ -18,7 +18,7 @@
 use core::ops::RangeInclusive;
 
 use super::super::filter::sort;
-use super::super::{Quality, Rate, Reading, Reason};
+use super::super::{Quality, Rate};
 
 /// Samples per second of every trace: twice the fastest breathing (1 Hz) and room for the count.
 pub(super) const RATE_HZ: usize = 4;
@@ -27,9 +27,8 @@ pub(super) const LONGEST: usize = 48 * RATE_HZ;
 /// Breaths per minute that all three ways measure.
 pub(super) const BREATHS: RangeInclusive<usize> = 5..=60;
 
-/// Shortest trace that gives a rate, 22 s, and the length that holds three of the slowest breaths.
+/// Shortest trace that gives a rate, 22 s.
 pub(super) const SHORTEST: usize = 22 * RATE_HZ;
-pub(super) const SETTLED: usize = 32 * RATE_HZ;
 
 /// Quality of a rate outside the range in which several ways confirm it.
 pub(super) const UNCONFIRMED: Quality = Quality(30);
@@ -39,14 +38,8 @@ pub(super) fn rate(tenths: i32) -> Rate {
     Rate::clamped(u64::try_from(tenths).unwrap_or(0), 50..=1200)
 }
 
-/// A trace of `len` samples that is not yet [`SETTLED`] needs five breaths for a `reading`.
-pub(super) fn once_settled(reading: Reading<Rate>, len: usize) -> Reading<Rate> {
-    let enough = reading.is_ok_and(|rate| usize::from(rate.value.tenths()) * len >= 5 * 600 * RATE_HZ);
-    if enough || len >= SETTLED { reading } else { Err(Reason::Settling) }
-}
-
 /// A maximum of this share of the greatest is the period; a later, greater one is its multiple.
-const FIRST_MAXIMUM_PERCENT: i64 = 80;
+const FIRST_MAXIMUM_PERCENT: i32 = 80;
 /// Deviations beyond this many mean deviations are artefacts (a sine reaches 1.6) and are cut.
 const CUT: i64 = 3;
 const SCALE: i32 = 2047;
@@ -60,20 +53,24 @@ pub(super) struct Trace {
 }
 
 impl Trace {
-    /// The first [`LONGEST`] of `samples`. `None` without any change.
-    pub(super) fn new(samples: impl Iterator<Item = i32> + Clone) -> Option<Self> {
-        let samples = samples.take(LONGEST).map(i64::from);
-        let len = samples.clone().count();
+    /// The first `len` values of `sample`, at most [`LONGEST`]. `None` without any change.
+    // Not generic: a copy for each caller costs flash.
+    pub(super) fn new(len: usize, sample: &dyn Fn(usize) -> i32) -> Option<Self> {
+        let mut values = [0; LONGEST];
+        for (at, value) in values.get_mut(..len)?.iter_mut().enumerate() {
+            *value = sample(at);
+        }
+        let samples = values[..len].iter().copied().map(i64::from);
         let count = i64::try_from(len).ok().filter(|count| *count >= 8)?;
         let mean = samples.clone().sum::<i64>() / count;
-        let deviation = samples.clone().map(|value| (value - mean).abs()).sum::<i64>() / count;
+        let deviation = samples.map(|value| (value - mean).abs()).sum::<i64>() / count;
         // 20 bits are left of the cut, so that the quotient needs only 32.
         let cut = CUT * deviation;
         let shift = (44 - cut.leading_zeros() as i32).max(0);
         let unit = (cut >> shift) as i32;
-        let mut values = [0; LONGEST];
-        for (slot, value) in values.iter_mut().zip(samples) {
-            *slot = (((value - mean).clamp(-cut, cut) >> shift) as i32 * SCALE).checked_div(unit)?;
+        for value in &mut values[..len] {
+            *value =
+                (((i64::from(*value) - mean).clamp(-cut, cut) >> shift) as i32 * SCALE).checked_div(unit)?;
         }
         Some(Self { values, len, deviation })
     }
@@ -88,7 +85,7 @@ impl Trace {
     }
 
     /// Rate in tenths per minute and correlation in per mille of the period below `fastest` breaths per minute.
-    pub(super) fn period(&self, fastest: usize) -> Option<(i32, i64)> {
+    pub(super) fn period(&self, fastest: usize) -> Option<(i32, i32)> {
         const LAGS: usize = 60 * RATE_HZ / *BREATHS.start() + 2;
         let shortest = (60 * RATE_HZ).div_ceil(fastest.max(1)).max(2);
         let last = LAGS.min(self.len / 2);
@@ -103,7 +100,7 @@ impl Trace {
             energies[1] -= values[self.len - lag] * values[self.len - lag];
             if lag >= shortest - 1 {
                 let scale = (energies[0] as u64 * energies[1] as u64).isqrt() as i64;
-                *slot = i64::from(product(&values[lag..], values)) * 1000 / scale.max(1);
+                *slot = (i64::from(product(&values[lag..], values)) * 1000 / scale.max(1)) as i32;
             }
         }
         let maxima = || {
@@ -114,7 +111,7 @@ impl Trace {
         let greatest = maxima().map(|lag| correlations[lag]).max().filter(|greatest| *greatest > 0)?;
         let lag = maxima().find(|lag| correlations[*lag] * 100 >= greatest * FIRST_MAXIMUM_PERCENT)?;
         let period = vertex(lag, &correlations);
-        Some(((60 * 10 * 256 * RATE_HZ as i64 / period) as i32, correlations[lag]))
+        Some((60 * 10 * 256 * RATE_HZ as i32 / period, correlations[lag]))
     }
 
     /// Rate in tenths per minute by counting breaths: maxima above a fifth of their third quartile, with the trace
@@ -163,7 +160,7 @@ impl Trace {
             power[rate] = power_at(rate);
         }
         let whole = power.iter().sum::<i64>().max(1);
-        Spectrum { shares: power.map(|power| (power * 10_000 / whole) as i32) }
+        Spectrum { shares: power.map(|power| (power * 10_000 / whole) as i16) }
     }
 
     /// Power as a function of the rate per minute.
@@ -205,7 +202,7 @@ pub(super) struct Count {
 /// Power at each rate per minute.
 #[derive(Clone, Debug)]
 pub(super) struct Spectrum {
-    shares: [i32; Self::LINES],
+    shares: [i16; Self::LINES],
 }
 
 impl Spectrum {
@@ -216,7 +213,7 @@ impl Spectrum {
     }
 
     /// Moves by `part` of the way towards another spectrum.
-    pub(super) fn approach(&mut self, other: &Self, part: i32) {
+    pub(super) fn approach(&mut self, other: &Self, part: i16) {
         for (share, other) in self.shares.iter_mut().zip(other.shares) {
             *share += (other - *share) / part;
         }
@@ -226,8 +223,8 @@ impl Spectrum {
     pub(super) fn peak(&self) -> Option<i32> {
         let (line, share) = (0..).zip(&self.shares).max_by_key(|(_, share)| **share)?;
         let inside = (BREATHS.start() + 1..*BREATHS.end()).contains(&line) && *share > 0;
-        let lines: [i64; Self::LINES] = self.shares.map(i64::from);
-        Some((if inside { vertex(line, &lines) } else { line as i64 * 256 } * 10 / 256) as i32)
+        let lines: [i32; Self::LINES] = self.shares.map(i32::from);
+        Some(if inside { vertex(line, &lines) } else { line as i32 * 256 } * 10 / 256)
     }
 
     /// Share within 2.5 per minute (the resolution of a window of 48 s) of `tenths`, in 1/10 000.
@@ -235,7 +232,7 @@ impl Spectrum {
         (0..)
             .zip(&self.shares)
             .filter(|(line, _)| (line * 10 - tenths).abs() <= 25)
-            .map(|(_, share)| share)
+            .map(|(_, share)| i32::from(*share))
             .sum()
     }
 
@@ -243,16 +240,16 @@ impl Spectrum {
     pub(super) fn chance(tenths: i32, fastest: usize) -> i32 {
         let mut even = Self::new();
         let lines = BREATHS.take_while(|rate| *rate <= fastest);
-        let share = 10_000 / (lines.clone().count().max(1) as i32);
+        let share = 10_000 / (lines.clone().count().max(1) as i16);
         lines.for_each(|line| even.shares[line] = share);
         even.near(tenths)
     }
 }
 
 /// Position of the parabola's vertex through three values around a maximum, in 1/256.
-fn vertex(at: usize, values: &[i64]) -> i64 {
+fn vertex(at: usize, values: &[i32]) -> i32 {
     let [before, top, after] = [values[at - 1], values[at], values[at + 1]];
-    at as i64 * 256 + (128 * (after - before)).checked_div(2 * top - before - after).unwrap_or(0)
+    at as i32 * 256 + (128 * (after - before)).checked_div(2 * top - before - after).unwrap_or(0)
 }
 
 /// Half samples in a minute: a rate of `n` per minute turns by `n` entries of the table in half a sample.
