@@ -10,7 +10,7 @@
 use alloc::{vec, vec::Vec};
 use core::{fmt, marker::PhantomData, ops::Range};
 
-use crc::{CRC_32_ISO_HDLC, Crc};
+use crc::{CRC_32_ISO_HDLC, Crc, NoTable};
 use crypto::{Secret, aead::AeadKey, purpose::StorageKey};
 use embedded_storage::nor_flash::{NorFlashError, NorFlashErrorKind};
 use protocol::id::DeviceId;
@@ -28,7 +28,7 @@ const BOUND: usize = 12;
 /// Zeros behind a record that is read: fields that an earlier firmware did not know are `None`, `false` or 0. A later one's
 /// fields are left unread. So a record outlives an update and its rollback **if fields are only ever appended**.
 const LATER_FIELDS: usize = 8;
-const CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
+const CRC: Crc<u32, NoTable> = Crc::<u32, NoTable>::new(&CRC_32_ISO_HDLC);
 
 /// An encoded record.
 type Content = Zeroizing<Vec<u8>>;

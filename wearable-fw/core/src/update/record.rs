@@ -2,14 +2,14 @@
 
 use core::ops::Range;
 
-use crc::{CRC_32_ISO_HDLC, Crc};
+use crc::{CRC_32_ISO_HDLC, Crc, NoTable};
 use embedded_storage::nor_flash::NorFlash;
 
 use super::{BLOCK, Layout, Slot};
 
 const MAGIC: [u8; 4] = *b"VWUP";
 const LENGTH: usize = 24;
-const CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
+const CRC: Crc<u32, NoTable> = Crc::<u32, NoTable>::new(&CRC_32_ISO_HDLC);
 
 /// What is remembered of updates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
