@@ -26,6 +26,7 @@ use vitalward_protocol::{
         network::{MAX_PASSPHRASE, MAX_SSID, MIN_PASSPHRASE},
     },
     reading::{Method, Reason},
+    rhythm::Rhythm,
     session::{MAX_KEY_AGE, MAX_RECORDS_PER_KEY, MAX_SESSION_AGE},
     vitals::{Code, KnownQuantity, MAX_QUANTITIES, MAX_SAMPLES, MAX_TEXT},
     waveform::{self, MAX_PACKED, MAX_RATE_MILLIHERTZ, MAX_SECONDS, Signal},
@@ -110,7 +111,7 @@ fn the_table_of_quantities_is_the_code() {
 }
 
 #[test]
-fn the_tables_of_methods_and_reasons_are_the_code() {
+fn the_tables_of_methods_reasons_and_rhythms_are_the_code() {
     let methods: Vec<Vec<String>> =
         Method::ALL.iter().map(|m| vec![m.0.to_string(), m.to_string()]).collect();
     let reasons: Vec<Vec<String>> =
@@ -119,6 +120,9 @@ fn the_tables_of_methods_and_reasons_are_the_code() {
         rows(&document(), heading).into_iter().map(|row| row[..2].to_vec()).collect()
     };
     assert_eq!((named("### Methods"), named("### Reasons")), (methods, reasons));
+    let rhythms: Vec<Vec<String>> =
+        Rhythm::ALL.iter().map(|r| vec![r.0.to_string(), r.to_string()]).collect();
+    assert_eq!(named("### Rhythms"), rhythms);
 }
 
 #[test]

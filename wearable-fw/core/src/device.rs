@@ -21,6 +21,7 @@ mod provisioning;
 mod refusal;
 mod reset;
 mod status;
+mod strips;
 mod traffic;
 mod updates;
 mod urgency;
@@ -49,7 +50,9 @@ use self::{
     event::Events,
     line::Line,
     status::Status,
+    strips::Strips,
     updates::Updates,
+    urgency::Rhythms,
     waveforms::Waveforms,
     window::Window,
 };
@@ -59,6 +62,7 @@ pub use self::{
     line::LinkWish,
     measuring::RecordError,
     pairing::VALIDATION_LIMIT,
+    strips::StripSetup,
     updates::{LEAST_CHARGE, TRIAL_LIMIT, UpdateSetup},
     urgency::is_abnormal,
     waveforms::Track,
@@ -153,6 +157,8 @@ pub struct Device<F, P, R> {
     outbox: VecDeque<Vec<u8>>,
     status: Status,
     waveforms: Waveforms,
+    strips: Strips,
+    rhythms: Rhythms,
     updates: Updates,
     /// When the stored samples go out next, if they do not go at once.
     upload: Option<Monotonic>,
@@ -223,6 +229,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             outbox: VecDeque::new(),
             status: Status::default(),
             waveforms: Waveforms::new(&setup.tracks),
+            strips: Strips::none(),
+            rhythms: Rhythms::START,
             updates,
             upload: None,
             sampled: None,

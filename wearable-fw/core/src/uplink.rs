@@ -14,6 +14,7 @@
 //! follows from the numbers, so no power cut can make it wrong.
 
 use alloc::{collections::VecDeque, vec::Vec};
+use core::ops::Range;
 
 use embedded_storage::nor_flash::NorFlashErrorKind;
 use protocol::{
@@ -22,10 +23,11 @@ use protocol::{
 };
 use thiserror::Error;
 
+pub(crate) use self::item::{decode_sample, encode_sample};
 use self::{
     front::Front,
     gap::Lost,
-    item::{Item, Mark, Marks, encode_sample},
+    item::{Item, Mark, Marks},
     queue::{Pushed, Queue, Then},
     thinning::Thinning,
 };
@@ -346,6 +348,15 @@ impl Uplink {
     /// # Errors
     /// [`StoreError::Flash`], [`StoreError::Damaged`].
     pub fn next_batch<F: Flash>(&mut self, flash: &mut F) -> Result<Option<VitalsBatch>, StoreError> {
+        self.next_batch_with(flash, &|_, _| None)
+    }
+
+    /// The same where `rescue` may hold a copy of a lost sample. It returns the first one among the given numbers.
+    pub(crate) fn next_batch_with<F: Flash>(
+        &mut self,
+        flash: &mut F,
+        rescue: &impl Fn(&mut F, &Range<u64>) -> Option<Sample>,
+    ) -> Result<Option<VitalsBatch>, StoreError> {
         loop {
             let again = self.in_flight.get(self.sent).map(|batch| batch.last);
             if again.is_none() && self.in_flight.len() >= self.limits.in_flight.max(1) {
@@ -354,7 +365,20 @@ impl Uplink {
             let before = self.sent.checked_sub(1).and_then(|before| self.in_flight.get(before));
             let after = before.map_or(self.mark.acknowledged, |batch| batch.last);
             let previous = self.chain_before(self.sent);
-            let samples = self.collect(flash, after, again)?;
+            let mut samples = self.collect(flash, after, again)?;
+            let next = samples
+                .first()
+                .map(|first| first.seq.0)
+                .or_else(|| again.map(|last| last.0.saturating_add(1)));
+            let lost = after.0.saturating_add(1)..next.unwrap_or(0);
+            if !lost.is_empty()
+                && let Some(rescued) = rescue(flash, &lost)
+            {
+                samples.clear();
+                samples.push(rescued);
+                // Later batches are formed anew, so that none has to take up the rest of this one.
+                self.in_flight.truncate(self.sent);
+            }
             let batch = VitalsBatch { previous, samples };
             let Some(last) = batch.last() else {
                 if again.is_none() {

@@ -38,7 +38,7 @@ use protocol::{credential::Suite, firmware::Firmware, id::DeviceId, time::Monoto
 use rand_core::Rng as _;
 use static_cell::StaticCell;
 use wearable_core::{
-    device::{Device, Event, HOLD, LinkWish, RecordError, Setup, UpdateSetup},
+    device::{Device, Event, HOLD, LinkWish, RecordError, Setup, StripSetup, UpdateSetup},
     flash::Layout,
     mode::Switch,
     proximity::Label,
@@ -73,6 +73,9 @@ const LAYOUT: Layout = Layout {
     samples: EEPROM + 0x1800..EEPROM + 0x19c00,
     thinned: EEPROM + 0x19c00..EEPROM + 0x1fc00,
 };
+/// 32 strips at the end of the card.
+const STRIPS: StripSetup =
+    StripSetup { region: EEPROM - 0x20000..EEPROM, ecg_hz: signals::ECG_HZ, seconds: 16 };
 /// A sample is 0.3 KB on the line and 2 KB while it is looked at; the arena is [`memory::ARENA_BYTES`].
 const LIMITS: Limits = Limits { in_flight: 2, samples_per_batch: 2, batch_bytes: 1_024 };
 /// In the order of its choice. Suite 4's key exchange alone takes 48 KB of stack (`src/bin/suite4.rs` measures it), which
@@ -155,6 +158,7 @@ fn start_device(bus: &'static Bus) -> &'static mut Board {
             Err(_) => give_up("the storage cannot be read, or its layout does not fit"),
         }
     });
+    needed(device.keep_strips(&STRIPS), "the strips do not fit");
     if let Some((mode, damaged)) = found {
         say!("start {starts}, device {}, state: {mode}", device.id());
         if damaged {
@@ -200,7 +204,7 @@ fn run(device: &mut Board, sensors: &mut Sensors<Master>) -> ! {
             if pressed.take_if(|held| now >= *held).is_some() {
                 say!("button: held; let go to pair");
             }
-            let Some(second) = sensors.tick() else { continue };
+            let Some(second) = sensors.tick(|microvolt| device.push_ecg(&[microvolt], now)) else { continue };
             keep(device, &second, now);
             if seen.is_multiple_of(STATUS_TICKS) {
                 say!("samples that wait: {}", device.uplink().waiting());

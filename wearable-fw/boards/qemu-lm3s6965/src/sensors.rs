@@ -45,12 +45,13 @@ impl<I: I2c> Sensors<I> {
     }
 
     /// A tick has passed; at the end of a second, what was measured in it.
-    pub(crate) fn tick(&mut self) -> Option<Second> {
+    pub(crate) fn tick(&mut self, mut on_ecg: impl FnMut(i32)) -> Option<Second> {
         self.monitor.push_acceleration(AT_REST.map(i32::from));
         let [red, infrared] = self.signals.light();
         self.monitor.push_ppg(red, infrared);
         self.infrared = infrared;
         for microvolt in self.signals.ecg() {
+            on_ecg(microvolt);
             // The beat is counted by the monitor.
             let _: Option<_> = self.monitor.push_ecg(microvolt);
         }

@@ -6,7 +6,7 @@ use crate::clock::TICKS_PER_SECOND;
 static ECG: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/ecg.i8"));
 static INFRARED: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/infrared.i8"));
 
-const ECG_HZ: u32 = 360;
+pub(crate) const ECG_HZ: u16 = 360;
 /// Microvolt per count.
 const ECG_STEP: i32 = 5;
 /// Infrared counts per stored step.
@@ -29,7 +29,7 @@ pub(crate) struct Signals {
 impl Signals {
     /// The ECG of a tick, 3 or 4 samples, microvolt.
     pub(crate) fn ecg(&mut self) -> impl Iterator<Item = i32> {
-        self.due += ECG_HZ;
+        self.due += u32::from(ECG_HZ);
         let samples = self.due / TICKS_PER_SECOND;
         self.due %= TICKS_PER_SECOND;
         (0..samples).map(|_| self.ecg.next(ECG) * ECG_STEP)

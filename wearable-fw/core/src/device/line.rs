@@ -200,7 +200,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         let validating = self.test_due().or(validating);
         let window = self.window.as_ref().map(|window| window.until);
         let (person, trial) = (self.controls.poll_timeout(), self.updates.poll_timeout());
-        let all = [connection, upload, validating, window, person, trial];
+        let all = [connection, upload, validating, window, person, trial, self.strips.poll_timeout()];
         all.into_iter().flatten().min()
     }
 
@@ -248,6 +248,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     pub(super) fn leave(&mut self, next: Monotonic) {
         self.drain();
         self.waveforms.stop();
+        self.strips.stop();
         match &mut self.line.state {
             State::Waiting(at) => *at = next,
             State::Dialing => {}

@@ -7,6 +7,7 @@ use protocol::{
     cadence::Settings,
     error::Fault,
     id::Seq,
+    rhythm::Rhythm,
     time::Monotonic,
     vitals::{KnownQuantity, MAX_QUANTITIES, Quantity, Sample, SampleTime, UnverifiedBatch},
     waveform::Signal,
@@ -86,7 +87,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         if let Some(gap) = gap {
             self.events.tell(Event::Lost(gap));
         }
-        if has_finding(&sample.quantities) {
+        let change = self.rhythms.record(&sample.quantities, now);
+        if change.is_some() || self.rhythms.is_unusable() || has_finding(&sample.quantities) {
             self.urgent_until = now + FOLLOW_UP;
         }
         let is_call = |quantity: &Quantity| quantity.code == KnownQuantity::CALL_FOR_HELP.code;
@@ -94,6 +96,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             self.upload = None;
         }
         self.transmit_with(Some(&sample), now);
+        self.save_strip(sample, change.unwrap_or(Rhythm::NO_FINDING), now);
         Ok(gap)
     }
 
@@ -133,10 +136,11 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     }
 
     /// Whether to [record](Self::record) these quantities even if no sample is due: one is abnormal, one was in the last
-    /// 90 s, or the wearer calls for help. Call it with every measurement, so that a long sample interval hides nothing.
+    /// 90 s, the rhythm has changed or cannot be analysed, or the wearer calls for help.
+    /// Call it with every measurement, so that a long sample interval hides nothing.
     #[must_use]
     pub fn is_urgent(&self, quantities: &[Quantity], now: Monotonic) -> bool {
-        self.calls || now < self.urgent_until || has_finding(quantities)
+        self.calls || now < self.urgent_until || has_finding(quantities) || self.rhythms.is_news(quantities)
     }
 
     /// When the next sample is due: at once if the wearer calls for help, and every second after an abnormal finding.

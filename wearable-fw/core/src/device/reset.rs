@@ -13,7 +13,7 @@ use crate::{
 };
 
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
-    /// Keys, bindings and samples go; the identity and the numbers of samples stay. Cut off, it goes on at the next start.
+    /// Keys, bindings, samples and strips go; the identity and the numbers of samples stay. Cut off, it goes on at the next start.
     pub(super) fn reset(&mut self, now: Monotonic) {
         self.part(now);
         self.window = None;
@@ -28,6 +28,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     pub(super) fn erase(&mut self) -> bool {
         let erased = self.commit().map_err(BootError::from).and_then(|()| {
             self.uplink.erase(&mut self.flash)?;
+            self.strips.erase(&mut self.flash)?;
             Ok(self.store.erase(&mut self.flash)?)
         });
         match &erased {

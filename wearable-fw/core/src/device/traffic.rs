@@ -10,7 +10,7 @@ use protocol::{
     message::{FromClient, Instruction},
     time::Monotonic,
     vitals::Sample,
-    waveform::WaveformRequest,
+    waveform::{Signal, WaveformRequest},
 };
 use rand_core::CryptoRng;
 
@@ -44,11 +44,13 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             }
         }
         self.send_waveform(now);
+        self.send_strip(now);
     }
 
     fn send_samples(&mut self, now: Monotonic) {
         while self.line.is_established() {
-            let batch = self.uplink.next_batch(&mut self.flash);
+            let batch =
+                self.uplink.next_batch_with(&mut self.flash, &|flash, lost| self.strips.finding(flash, lost));
             if let Some(gap) = self.uplink.poll_unreadable() {
                 self.events.tell(Event::Storage(refusal::UNREADABLE.into()));
                 self.events.tell(Event::Lost(gap));
@@ -126,6 +128,9 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     }
 
     fn show(&mut self, request: WaveformRequest, now: Monotonic) {
+        if request.signal == Signal::ECG_STRIPS && self.strips.are_kept() {
+            return if request.seconds == 0 { self.strips.stop() } else { self.handle_strip_request() };
+        }
         if self.waveforms.request(request, now) {
             return self.events.tell(Event::Waveform(request));
         }

@@ -1,9 +1,11 @@
 //! Findings that wait for neither the sample interval nor the upload interval.
 
-use core::time::Duration;
+use core::{ops::Range, time::Duration};
 
 use protocol::{
     reading::Reason,
+    rhythm::Rhythm,
+    time::Monotonic,
     vitals::{Decimal, KnownCode, KnownQuantity, Quantity},
 };
 
@@ -12,7 +14,7 @@ pub(super) const FOLLOW_UP: Duration = Duration::from_secs(90);
 
 /// Normal ranges in tenths, inclusive: the narrowest default limits of the gateway's profiles. The gateway relies on
 /// them, and keeps the device live for a patient whose own limits are narrower.
-const NORMAL: [(KnownCode, i16, i16); 10] = [
+const NORMAL: [(KnownCode, i16, i16); 11] = [
     (KnownQuantity::HEART_RATE.code, 500, 1200),
     (KnownQuantity::PULSE_RATE.code, 500, 1200),
     (KnownQuantity::SPO2.code, 900, 1000),
@@ -24,31 +26,110 @@ const NORMAL: [(KnownCode, i16, i16); 10] = [
     (KnownQuantity::DIASTOLIC.code, 550, 950),
     (KnownQuantity::MEAN_PRESSURE.code, 600, 1100),
     (KnownQuantity::ETCO2.code, 300, 450),
+    // Atrial fibrillation can last for years, so only its onset and end are urgent.
+    (KnownQuantity::RHYTHM.code, 0, 10 * Rhythm::ATRIAL_FIBRILLATION.0 as i16),
 ];
+
+/// A value scores one NEWS2 point for each of these ranges that it is outside, as far as it is [`NORMAL`]. In tenths,
+/// inclusive, allowing for rounding. The first two rows count only without a heart rate.
+const NEWS2: [(KnownCode, i16, i16); 15] = [
+    (KnownQuantity::PULSE_RATE.code, 505, 904),
+    (KnownQuantity::PULSE_RATE.code, 0, 1104),
+    (KnownQuantity::HEART_RATE.code, 505, 904),
+    (KnownQuantity::HEART_RATE.code, 0, 1104),
+    (KnownQuantity::SPO2.code, 955, 1000),
+    (KnownQuantity::SPO2.code, 935, 1000),
+    (KnownQuantity::SPO2.code, 915, 1000),
+    (KnownQuantity::RESPIRATION.code, 115, 204),
+    (KnownQuantity::RESPIRATION.code, 0, 204),
+    (KnownQuantity::RESPIRATION.code, 0, 244),
+    (KnownQuantity::BODY_TEMPERATURE.code, 361, 380),
+    (KnownQuantity::SKIN_TEMPERATURE.code, i16::MIN, 380),
+    (KnownQuantity::SYSTOLIC.code, 1105, i16::MAX),
+    (KnownQuantity::SYSTOLIC.code, 1005, i16::MAX),
+    (KnownQuantity::SYSTOLIC.code, 905, i16::MAX),
+];
+/// One below the score that calls a person, because observations by staff add to it.
+const URGENT_POINTS: usize = 4;
+
+/// The device is live while a spell of unusable ECG has this many samples. A shorter artefact raises no alarm, and by the
+/// end the alarm has long reached its highest priority.
+const UNUSABLE: Range<u16> = 15..600;
+/// A spell of unusable ECG ends after this much usable ECG.
+const USABLE_AGAIN: Duration = Duration::from_secs(30);
+
+/// What the recorded samples have said about the rhythm.
+#[derive(Debug)]
+pub(super) struct Rhythms {
+    /// The last result of a successful analysis.
+    last: Rhythm,
+    /// Samples without a result in the present spell.
+    unusable: u16,
+    spell_ends: Monotonic,
+}
+
+impl Rhythms {
+    pub(super) const START: Self = Self { last: Rhythm::NO_FINDING, unusable: 0, spell_ends: Monotonic(0) };
+
+    /// Whether the gateway needs this sample to time a change of rhythm or a spell of unusable ECG.
+    pub(super) fn is_news(&self, quantities: &[Quantity]) -> bool {
+        match Rhythm::of(quantities) {
+            Some(Ok(rhythm)) => rhythm != self.last || self.unusable > 0,
+            Some(Err(_)) => self.unusable < UNUSABLE.end,
+            None => false,
+        }
+    }
+
+    pub(super) fn is_unusable(&self) -> bool {
+        UNUSABLE.contains(&self.unusable)
+    }
+
+    /// Notes a recorded sample. Returns its rhythm if that is a change.
+    pub(super) fn record(&mut self, quantities: &[Quantity], now: Monotonic) -> Option<Rhythm> {
+        let Ok(rhythm) = Rhythm::of(quantities).unwrap_or(Ok(self.last)) else {
+            (self.unusable, self.spell_ends) = (self.unusable.saturating_add(1), now + USABLE_AGAIN);
+            return None;
+        };
+        // The recovery from a long spell is sent at once too.
+        let goes_on = now < self.spell_ends || self.unusable >= UNUSABLE.end;
+        self.unusable = if goes_on { self.unusable.min(UNUSABLE.start) } else { 0 };
+        (core::mem::replace(&mut self.last, rhythm) != rhythm).then_some(rhythm)
+    }
+}
 
 /// Whether a sample could raise an alarm that calls a person.
 pub(super) fn has_finding(quantities: &[Quantity]) -> bool {
     let beats = quantities
         .iter()
         .any(|quantity| quantity.code == KnownQuantity::HEART_RATE.code && quantity.reading.is_ok());
+    let scored = if beats { &NEWS2[2..] } else { &NEWS2[..] };
+    let mut points = 0;
     quantities.iter().any(|quantity| {
-        is_abnormal(quantity) || !beats && matches!(quantity.reading, Err(Reason::LOW_PERFUSION))
+        points += ranges_exceeded(quantity, scored);
+        points >= URGENT_POINTS
+            || is_abnormal(quantity)
+            || !beats && matches!(quantity.reading, Err(Reason::LOW_PERFUSION))
     })
 }
 
 /// Whether a quantity could raise an alarm under default limits.
 #[must_use]
 pub fn is_abnormal(quantity: &Quantity) -> bool {
-    let Decimal { mantissa, exponent } = match quantity.reading {
-        Ok(measured) => measured.value,
-        Err(reason) => return reason == Reason::NO_BEAT,
-    };
+    matches!(quantity.reading, Err(Reason::NO_BEAT)) || ranges_exceeded(quantity, &NORMAL) > 0
+}
+
+fn ranges_exceeded(quantity: &Quantity, ranges: &[(KnownCode, i16, i16)]) -> usize {
+    let Ok(measured) = quantity.reading else { return 0 };
+    let Decimal { mantissa, exponent } = measured.value;
     // In integers: floating point would cost a board kilobytes of flash.
     let scaled = |value: i64, digits: i16| (0..digits).fold(value, |value, _| value.saturating_mul(10));
     let digits = i16::from(exponent) + 1;
     let value = scaled(mantissa.into(), digits);
-    NORMAL.iter().any(|&(code, low, high)| {
-        quantity.code == code
-            && !(scaled(low.into(), -digits)..=scaled(high.into(), -digits)).contains(&value)
-    })
+    ranges
+        .iter()
+        .filter(|&&(code, low, high)| {
+            quantity.code == code
+                && !(scaled(low.into(), -digits)..=scaled(high.into(), -digits)).contains(&value)
+        })
+        .count()
 }

@@ -105,7 +105,11 @@ impl Stored<'_> {
     }
 }
 
-pub(super) fn encode_sample(sample: &Sample) -> Vec<u8> {
+pub(crate) fn decode_sample(bytes: &[u8]) -> Option<Sample> {
+    Stored { seq: Seq(0), bytes: bytes.strip_prefix(&[SAMPLE])? }.decode()
+}
+
+pub(crate) fn encode_sample(sample: &Sample) -> Vec<u8> {
     encode(SAMPLE, sample)
 }
 

@@ -1,23 +1,23 @@
 //! Which of the oldest samples are kept when there is no room for all: one in ten, and every one at which a quantity
-//! began or ceased to have a value, or has none for another reason. A course keeps its shape that way, and each event its
-//! beginning and its end.
+//! began or ceased to have a value, or has none for another reason, or the rhythm changed. A course keeps its shape that way,
+//! and each event its beginning and its end.
 
-use crc::{CRC_32_ISO_HDLC, Crc};
+use crc::{CRC_32_ISO_HDLC, Crc, NoTable};
 use protocol::{
     id::Seq,
-    vitals::{Code, Sample},
+    vitals::{Code, KnownQuantity, Sample},
 };
 
 /// One in so many is kept however alike they are.
 const KEEP_ONE_IN: u64 = 10;
 
-const CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
+const CRC: Crc<u32, NoTable> = Crc::<u32, NoTable>::new(&CRC_32_ISO_HDLC);
 
 /// The last sample that was kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Thinning {
     kept: Seq,
-    /// A checksum over which quantities had no value and why.
+    /// A checksum over the rhythm, and over which quantities had no value and why.
     states: u32,
 }
 
@@ -49,6 +49,9 @@ fn states(sample: &Sample) -> u32 {
             Code::Loinc(code) => digest.update(code.as_bytes()),
         }
         match quantity.reading {
+            Ok(rhythm) if quantity.code == KnownQuantity::RHYTHM.code => {
+                digest.update(&rhythm.value.mantissa.to_le_bytes())
+            }
             Ok(_) => digest.update(&[0]),
             Err(reason) => digest.update(&[1, reason.0]),
         }

@@ -24,12 +24,12 @@ use crate::world::{Wearable, World, layout};
 
 const MOMENT: Duration = Duration::from_secs(30);
 
-fn settings(sample_s: u32, upload_s: u32) -> Settings {
+pub(crate) fn settings(sample_s: u32, upload_s: u32) -> Settings {
     let interval = |seconds: u32| Interval::try_from(seconds * 1_000).unwrap();
     Settings::new(interval(sample_s), interval(upload_s)).unwrap()
 }
 
-fn instruct(world: &mut World, instruction: &Instruction) {
+pub(crate) fn instruct(world: &mut World, instruction: &Instruction) {
     let (id, now) = (world.id(), world.gateway_now());
     assert!(world.gateways[0].instruct(&id, instruction, now));
     world.run(Duration::from_secs(1));
@@ -222,7 +222,7 @@ fn a_heart_that_does_not_beat_waits_for_no_upload() {
 }
 
 /// Measures for a second as a board does. Returns whether the gateway has the measurement by then.
-fn arrives_at_once(world: &mut World, quantity: Quantity) -> bool {
+pub(crate) fn arrives_at_once(world: &mut World, quantity: Quantity) -> bool {
     let (now, quantities) = (world.now(), vec![quantity]);
     let device = world.device();
     let seq = device.uplink().next_seq().0;
@@ -284,6 +284,32 @@ fn abnormal_values_and_their_recovery_arrive_at_once_at_any_interval() {
             assert!(arrived.iter().take(60).all(|arrived| *arrived), "seed {seed}: the recovery waits");
             let later = arrived.iter().skip(120).filter(|arrived| **arrived).count();
             assert!(later <= 8, "seed {seed}: the intervals do not resume");
+        }
+    }
+}
+
+#[test]
+fn normal_values_that_add_up_to_four_news2_points_are_urgent() {
+    let mut world = World::bound(61);
+    let signs = [
+        KnownQuantity::HEART_RATE,
+        KnownQuantity::PULSE_RATE,
+        KnownQuantity::SPO2,
+        KnownQuantity::RESPIRATION,
+    ];
+    for (values, points) in [
+        ([111, 111, 95, 20], 3),
+        ([111, 111, 93, 20], 4),
+        ([90, 90, 94, 24], 3),
+        ([91, 91, 94, 21], 4),
+        ([70, 70, 91, 11], 4),
+        ([50, 50, 96, 25], 4),
+    ] {
+        let quantities: Vec<_> =
+            signs.iter().zip(values).map(|(sign, value)| sign.measured(value, 0)).collect();
+        let now = world.now();
+        for quantities in [&quantities[..], &quantities[1..]] {
+            assert_eq!(world.device().is_urgent(quantities, now), points >= 4, "{values:?}");
         }
     }
 }

@@ -7,6 +7,7 @@ mod delivery;
 mod pairing;
 mod power;
 mod provisioning;
+mod rhythms;
 mod trust;
 mod updates;
 mod world;

@@ -64,7 +64,7 @@ fn a_month_wears_all_pages_alike() {
             uplink.acknowledge(&mut flash, batch.last().unwrap()).unwrap();
         }
     }
-    let pages = |range: &core::ops::Range<u32>| range.start as usize / 4096..range.end as usize / 4096;
+    let pages = |range: &Range<u32>| range.start as usize / 4096..range.end as usize / 4096;
     let worn = |range| flash.erases()[pages(range)].iter().copied();
     let (least, most) = (worn(&MIB.samples).min().unwrap(), worn(&MIB.samples).max().unwrap());
     std::println!("erases in a month at 30 s: {least} to {most}; thinned {:?}", worn(&MIB.thinned).max());

@@ -1,0 +1,321 @@
+//! ECG strips: the seconds around the onset of a rhythm finding, kept in flash until the gateway has stored them.
+//!
+//! An onset saves the [history], and a second strip continues it 15 s later. Each request of the gateway confirms the
+//! previous strip and asks for the next. A strip also holds its finding, which therefore outlives a full sample queue.
+
+mod history;
+mod slot;
+
+use core::{ops::Range, time::Duration};
+
+use embedded_storage::nor_flash::NorFlashError;
+use protocol::{
+    id::Seq,
+    message::FromClient,
+    rhythm::Rhythm,
+    time::{Monotonic, UnixMillis},
+    vitals::{Decimal, KnownQuantity, Sample, SampleTime},
+    waveform::{Packed, Signal, Waveform},
+};
+use rand_core::CryptoRng;
+
+use self::{
+    history::{HZ, History, PERIOD_MS},
+    slot::{Header, Slot, WORD},
+};
+use super::{BootError, Device};
+use crate::{flash::Flash, proximity::Proximity, uplink::StoreError};
+
+/// The time from an onset to its second strip. Until then only a more serious finding saves another, which limits wear.
+const SEQUEL_AFTER: Duration = Duration::from_secs(15);
+/// The second strip overlaps the first.
+const SEQUEL_SAMPLES: usize = 1_600;
+/// Samples in a batch: this many always fit.
+const BATCH: u32 = 128;
+/// The time between batches, which leaves the link to the vital signs.
+const PACE: Duration = Duration::from_millis(50);
+
+/// How a board keeps ECG strips.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StripSetup {
+    /// Whole erase pages that nothing else uses. A strip takes 4 KiB, and an episode two or three strips.
+    pub region: Range<u32>,
+    /// The sample rate of [`Device::push_ecg`], 100 to 500 Hz.
+    pub ecg_hz: u16,
+    /// How far a strip reaches back from the detection, 16 to 32 s. A second takes 100 bytes of heap.
+    pub seconds: u8,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+enum Transfer {
+    #[default]
+    Unasked,
+    /// The gateway has asked, and no strip is stored.
+    Idle,
+    /// The gateway has asked, and a strip may be stored.
+    Asked,
+    /// A strip waits until the gateway has its sample, and so its alarm.
+    Behind(Seq),
+    Sending {
+        slot: Slot,
+        sent: u32,
+        level: i32,
+    },
+    Unconfirmed(Slot),
+}
+
+#[derive(Debug)]
+pub(super) struct Strips {
+    start: u32,
+    /// Zero on a device that keeps no strips.
+    slots: u32,
+    history: History,
+    /// The finding whose second strip is due at `sequel_due`.
+    episode: Rhythm,
+    sequel_due: Monotonic,
+    transfer: Transfer,
+    batch_due: Monotonic,
+}
+
+impl Strips {
+    pub(super) fn none() -> Self {
+        Self {
+            start: 0,
+            slots: 0,
+            history: History::default(),
+            episode: Rhythm::NO_FINDING,
+            sequel_due: Monotonic(0),
+            transfer: Transfer::Unasked,
+            batch_due: Monotonic(0),
+        }
+    }
+
+    pub(super) const fn are_kept(&self) -> bool {
+        self.slots > 0
+    }
+
+    /// The session is over. An unconfirmed strip is sent again in the next one.
+    pub(super) const fn stop(&mut self) {
+        self.transfer = Transfer::Unasked;
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Monotonic> {
+        matches!(self.transfer, Transfer::Sending { .. }).then_some(self.batch_due)
+    }
+
+    pub(super) fn erase<F: Flash>(&mut self, flash: &mut F) -> Result<(), StoreError> {
+        self.history.clear();
+        self.episode = Rhythm::NO_FINDING;
+        (0..self.slots)
+            .try_for_each(|index| self.slot::<F>(index).wipe(flash))
+            .map_err(|error| StoreError::Flash(error.kind()))
+    }
+
+    /// The first sample with one of these numbers that a strip holds.
+    pub(super) fn finding<F: Flash>(&self, flash: &mut F, numbers: &Range<u64>) -> Option<Sample> {
+        let slot = self
+            .least(flash, 0, &|_, header| Some(header?.sample.seq.0).filter(|seq| numbers.contains(seq)))?;
+        Some(slot.header(flash)?.sample)
+    }
+
+    fn slot<F: Flash>(&self, index: u32) -> Slot {
+        Slot(self.start + index % self.slots * Slot::size::<F>())
+    }
+
+    /// The slot with the least key; among equals, the first from index `from` on.
+    fn least<F: Flash>(
+        &self,
+        flash: &mut F,
+        from: u16,
+        key: &dyn Fn(Slot, Option<&Header>) -> Option<u64>,
+    ) -> Option<Slot> {
+        let (mut found, mut least) = (None, u64::MAX);
+        for index in 0..self.slots {
+            let slot = self.slot::<F>(index + u32::from(from));
+            if let Some(key) = key(slot, slot.header(flash).as_ref()).filter(|key| *key < least) {
+                (found, least) = (Some(slot), key);
+            }
+        }
+        found
+    }
+
+    fn save<F: Flash>(&mut self, flash: &mut F, mut sample: Sample, is_onset: bool) -> Result<(), F::Error> {
+        // The lethal rhythms rank equally, so none displaces the onset of another.
+        let rank = 2 * u32::from(self.episode.min(Rhythm::PULSELESS).0) + u32::from(is_onset);
+        let busy = match self.transfer {
+            Transfer::Sending { slot, .. } | Transfer::Unconfirmed(slot) => Some(slot),
+            _ => None,
+        };
+        let (codes, level) = self.history.newest(if is_onset { usize::MAX } else { SEQUEL_SAMPLES });
+        let checksum = slot::checksum(codes);
+        // Starting anywhere spreads the wear.
+        let slot = self.least(flash, (checksum >> 16) as u16, &|slot, header| {
+            let held = header.map_or(0, |header| header.rank);
+            (held < rank && Some(slot) != busy).then_some(held.into())
+        });
+        let age_ms =
+            sample.taken.since_boot_ms.saturating_sub(self.history.end_ms) + codes.len() as u64 * PERIOD_MS;
+        let (Some(slot), Ok(count), Ok(age_ms)) = (slot, codes.len().try_into(), age_ms.try_into()) else {
+            return Ok(());
+        };
+        sample.quantities.retain(|one| {
+            one.code == KnownQuantity::RHYTHM.code || one.code == KnownQuantity::RHYTHM_RATE.code
+        });
+        if matches!(self.transfer, Transfer::Idle) {
+            self.transfer = Transfer::Asked;
+        }
+        slot.write(flash, &Header { rank, count, level, age_ms, checksum, sample }, codes)
+    }
+
+    /// Chooses the strip to send: the most serious one, and of those the oldest.
+    fn choose<F: Flash>(&self, flash: &mut F, acknowledged: Seq) -> Result<Transfer, F::Error> {
+        let slot = self.least(flash, 0, &|_, header| {
+            header.map(|header| u64::from(!header.rank) << 56 | header.sample.seq.0)
+        });
+        let Some(slot) = slot else { return Ok(Transfer::Idle) };
+        let Some(header) = slot.header(flash) else { return Ok(Transfer::Asked) };
+        if header.sample.seq > acknowledged {
+            Ok(Transfer::Behind(header.sample.seq))
+        } else if header.count > 0 && slot.is_intact(flash, &header)? {
+            Ok(Transfer::Sending { slot, sent: 0, level: header.level })
+        } else {
+            slot.release(flash).map(|()| Transfer::Asked)
+        }
+    }
+
+    /// The next batch. An empty one ends a strip.
+    fn next_batch<F: Flash>(
+        &mut self,
+        flash: &mut F,
+        acknowledged: Seq,
+    ) -> Result<Option<Waveform>, F::Error> {
+        if matches!(self.transfer, Transfer::Asked)
+            || matches!(self.transfer, Transfer::Behind(seq) if seq <= acknowledged)
+        {
+            self.transfer = self.choose(flash, acknowledged)?;
+        }
+        let Transfer::Sending { slot, sent, mut level } = self.transfer else { return Ok(None) };
+        // After a failed read, the strip waits for the next session.
+        self.stop();
+        let Some(Header { count, age_ms, sample, .. }) = slot.header(flash) else { return Ok(None) };
+        let count = count.saturating_sub(sent).min(BATCH);
+        let (mut codes, mut samples) = ([0; BATCH as usize], [0; BATCH as usize]);
+        slot.read(flash, sent, &mut codes)?;
+        for (sample, code) in samples.iter_mut().zip(&codes) {
+            level = level.wrapping_add(history::step(*code));
+            *sample = level;
+        }
+        self.transfer = if count == 0 {
+            Transfer::Unconfirmed(slot)
+        } else {
+            Transfer::Sending { slot, sent: sent + count, level }
+        };
+        let shifted = |ms: u64| ms.saturating_sub(age_ms.into()) + u64::from(sent) * PERIOD_MS;
+        let SampleTime { since_boot_ms, wall } = sample.taken;
+        Ok(Some(Waveform {
+            signal: Signal::ECG_STRIPS,
+            boot: sample.boot,
+            first: sent.into(),
+            taken: SampleTime {
+                since_boot_ms: shifted(since_boot_ms),
+                wall: wall.map(|wall| UnixMillis(shifted(wall.0))),
+            },
+            rate_millihertz: u32::from(HZ) * 1_000,
+            scale: Decimal { mantissa: 1, exponent: 0 },
+            unit: "uV".into(),
+            simulated: sample.simulated,
+            samples: Packed::pack(samples.get(..count as usize).unwrap_or_default()).0,
+        }))
+    }
+}
+
+impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
+    /// Keeps the ECG around rhythm findings from now on. Call it right after [`Self::boot`].
+    ///
+    /// # Errors
+    /// [`BootError::Layout`] if `setup` is outside its documented ranges, or the flash has words of more than 32 bytes.
+    pub fn keep_strips(&mut self, setup: &StripSetup) -> Result<(), BootError> {
+        let StripSetup { ref region, ecg_hz, seconds } = *setup;
+        let slots = region.end.saturating_sub(region.start) / Slot::size::<F>();
+        let is_apart = |other: &Range<u32>| other.end <= region.start || region.end <= other.start;
+        let layout = &self.setup.layout;
+        let fits = slots > 0
+            && region.end as usize <= self.flash.capacity()
+            && (region.start as usize).is_multiple_of(F::ERASE_SIZE)
+            && WORD.is_multiple_of(F::WRITE_SIZE.max(F::READ_SIZE))
+            && is_apart(&layout.config)
+            && is_apart(&layout.samples)
+            && is_apart(&layout.thinned)
+            && self.setup.update.as_ref().is_none_or(|update| {
+                update.layout.slots.iter().all(is_apart) && update.layout.record.iter().all(is_apart)
+            })
+            && (HZ..=500).contains(&ecg_hz)
+            && (16..=32).contains(&seconds);
+        if !fits {
+            return Err(BootError::Layout);
+        }
+        (self.strips.start, self.strips.slots) = (region.start, slots);
+        self.strips.history = History::new(ecg_hz, seconds);
+        // Without a configuration, `boot` may just have completed an interrupted factory reset.
+        if self.configuration.reserved.is_none()
+            && let Err(error) = self.strips.erase(&mut self.flash)
+        {
+            self.recover(error);
+        }
+        Ok(())
+    }
+
+    /// Adds ECG samples in microvolt, the last of them taken now, to the history for [strips](Self::keep_strips).
+    pub fn push_ecg(&mut self, microvolts: &[i32], now: Monotonic) {
+        if self.strips.are_kept() && self.configuration.bound.is_some() {
+            self.strips.history.push(microvolts, self.clock.since_boot_ms(now));
+        }
+    }
+
+    /// Saves a strip if one is due with this sample. `onset` is the finding that begins with it.
+    pub(super) fn save_strip(&mut self, sample: Sample, onset: Rhythm, now: Monotonic) {
+        let strips = &mut self.strips;
+        let is_onset = onset > strips.episode;
+        if is_onset {
+            (strips.episode, strips.sequel_due) = (onset, now + SEQUEL_AFTER);
+        } else if strips.episode == Rhythm::NO_FINDING || now < strips.sequel_due {
+            return;
+        }
+        let saved = strips.save(&mut self.flash, sample, is_onset);
+        if !is_onset {
+            strips.episode = Rhythm::NO_FINDING;
+        }
+        if let Err(error) = saved {
+            self.recover(StoreError::Flash(error.kind()));
+        }
+    }
+
+    /// The gateway has stored the previous strip, and asks for the next.
+    pub(super) fn handle_strip_request(&mut self) {
+        if let Transfer::Unconfirmed(slot) = core::mem::replace(&mut self.strips.transfer, Transfer::Asked)
+            && let Err(error) = slot.release(&mut self.flash)
+        {
+            self.recover(StoreError::Flash(error.kind()));
+        }
+    }
+
+    pub(super) fn send_strip(&mut self, now: Monotonic) {
+        if self.strips.poll_timeout().is_some_and(|due| now < due) {
+            return;
+        }
+        self.strips.batch_due = now + PACE;
+        if !self.outbox.is_empty() {
+            return;
+        }
+        match self.strips.next_batch(&mut self.flash, self.uplink.acknowledged()) {
+            Ok(Some(mut batch)) => {
+                if batch.taken.wall.is_none() && batch.boot == self.boot {
+                    batch.taken = self.clock.sample_time(batch.taken.since_boot_ms);
+                }
+                self.say(&FromClient::Waveform(&batch), now);
+            }
+            Ok(None) => {}
+            Err(error) => self.recover(StoreError::Flash(error.kind())),
+        }
+    }
+}
