@@ -324,10 +324,18 @@ fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
             &crate::sentence::alarm_step(&step.step),
         );
     }
-    if let Some(EcgView { samples, rate_hz, simulated, .. }) = ecg {
+    if let Some(EcgView { samples, rate_hz, simulated, onset_s, later, .. }) = ecg {
         let seconds = f64::from(u32::try_from(samples.len()).unwrap_or(u32::MAX)) / rate_hz;
         let simulated = if *simulated { " (SIMULATED)" } else { "" };
-        said += &format!("\nECG of {seconds:.0} s{simulated}: gateway alarm show {} --csv", alarm.alarm);
+        let before = onset_s
+            .filter(|onset| *onset > 0.0)
+            .map(|onset| format!(", from {onset:.0} s before the alarm"))
+            .unwrap_or_default();
+        let more = if later.is_empty() { String::new() } else { format!(", and {} more", later.len()) };
+        said += &format!(
+            "\nECG of {seconds:.0} s{simulated}{before}{more}: gateway alarm show {} --csv",
+            alarm.alarm
+        );
     }
     said
 }
@@ -336,9 +344,22 @@ fn ecg_table(ecg: Option<&EcgView>) -> Result<String, Stop> {
     let ecg = ecg.ok_or_else(|| Stop::new(Exit::Failed, "there is no ECG of this alarm"))?;
     let simulated = if ecg.simulated { ",SIMULATED" } else { "" };
     let mut table = format!("seconds,{}{simulated}\n", ecg.unit);
-    for (n, sample) in (0_u32..).zip(&ecg.samples) {
-        let value = sample.map_or_else(String::new, |sample| format!("{:.4}", f64::from(sample) * ecg.scale));
-        table += &format!("{:.4},{value}\n", f64::from(n) / ecg.rate_hz);
+    let mut end = 0.0;
+    for (index, part) in
+        std::iter::once(ecg).chain(&ecg.later).filter(|part| part.unit == ecg.unit).enumerate()
+    {
+        // A row without a value separates the episodes.
+        if index > 0 {
+            table += &format!("{end:.4},\n");
+            end += 1.0;
+        }
+        let start = part.onset_s.map_or(end, |onset| -onset);
+        for (n, sample) in (0_u32..).zip(&part.samples) {
+            let value =
+                sample.map_or_else(String::new, |sample| format!("{:.4}", f64::from(sample) * part.scale));
+            table += &format!("{:.4},{value}\n", start + f64::from(n) / part.rate_hz);
+            end = start + f64::from(n + 1) / part.rate_hz;
+        }
     }
     Ok(table)
 }

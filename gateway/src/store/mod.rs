@@ -51,6 +51,7 @@ mod compat;
 pub mod copy;
 pub mod drawn;
 pub mod drills;
+pub(crate) mod ecg;
 pub mod erasure;
 mod error;
 mod former;

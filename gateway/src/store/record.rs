@@ -23,7 +23,7 @@ use super::{
 
 /// Rows of a page.
 const PAGE: u32 = 500;
-/// Each may have half a minute of ECG.
+/// Each may have a few minutes of ECG.
 const ALARMS: u32 = 50;
 /// Of a time with more hours than these, all files of the patient are looked at.
 const HOURS: u32 = 10_000;

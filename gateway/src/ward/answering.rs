@@ -271,7 +271,11 @@ impl Ward {
         let alarm = self.state().episode_view(&episode, is_mistake, self.now());
         let history =
             episode.alarm.history.into_iter().map(|(at, step)| StepView { time: rfc3339(at), step });
-        EpisodeView { alarm, history: history.collect(), ecg: ecg.and_then(|ecg| ecg::read(&ecg)) }
+        EpisodeView {
+            alarm,
+            history: history.collect(),
+            ecg: ecg.and_then(|ecg| ecg::read(&ecg, episode.alarm.began.wall)),
+        }
     }
 
     /// Who answers: a member of the staff who has shown that it is they, or who is asked at this moment.

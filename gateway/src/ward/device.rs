@@ -11,6 +11,7 @@ use protocol::{
 
 use super::{
     copies::Copies,
+    ecg::Transfer,
     elapsed_ms,
     update::Update,
     uptime::Uptime,
@@ -47,6 +48,7 @@ pub(super) struct Device {
     pub(super) copies: Copies,
     pub(super) update: Update,
     pub(super) waveforms: Waveforms,
+    pub(super) strips: Transfer,
 }
 
 impl Device {
@@ -65,6 +67,7 @@ impl Device {
             copies: Copies::default(),
             update: Update::default(),
             waveforms: Waveforms::default(),
+            strips: Transfer::default(),
         }
     }
 
@@ -74,6 +77,7 @@ impl Device {
         self.takes_clock = takes_clock;
         self.uptime.enter();
         self.waveforms = Waveforms::default();
+        self.strips = Transfer::default();
     }
 
     /// Its samples came; `is_live`: one that it had just taken, ahead of what waits.
@@ -81,6 +85,9 @@ impl Device {
         self.uploaded = now;
         self.heard = samples.last().map(|sample| (now, sample.simulated)).or(self.heard);
         self.uptime.hear(samples, is_live, now);
+        if let Some(sample) = samples.last() {
+            self.strips.hear(sample);
+        }
     }
 
     /// When a sample was taken that says no time itself, as far as that is known.

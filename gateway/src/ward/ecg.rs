@@ -1,5 +1,8 @@
-//! The ECG of an alarm: when a body is in danger, its device is asked for half a minute of it, so that whoever comes later sees what was
-//! seen. A value; it knows no session and no disk.
+//! The ECG of an alarm: half a minute that is recorded live when it begins, and the [strips] that the device has stored
+//! around the onset. [`trace`] joins them for display.
+
+mod strips;
+mod trace;
 
 use std::time::Duration;
 
@@ -7,17 +10,16 @@ use protocol::{
     id::{ClientId, DeviceId},
     message::Instruction,
     time::{Monotonic, Now},
-    waveform::{Signal, Waveform, WaveformRequest},
+    waveform::{MAX_SECONDS, Signal, Waveform, WaveformRequest},
 };
 
+pub(super) use self::{strips::Transfer, trace::read};
 use super::{
     State,
     alarms::{Alarm, Step},
-    event::rfc3339,
     roster::Outbound,
-    view::EcgView,
 };
-use crate::api::By;
+use crate::{api::By, store::ecg::Source};
 
 /// For so long, in seconds.
 pub(super) const SECONDS: u16 = 30;
@@ -54,12 +56,11 @@ impl Recordings {
         }
     }
 
-    /// Those that are over, as they are kept.
-    pub(super) fn take_done(&mut self, now: Monotonic) -> Vec<(u64, Vec<u8>)> {
+    /// Those that are over.
+    pub(super) fn take_done(&mut self, now: Monotonic) -> Vec<(u64, Vec<Waveform>)> {
         let done = self.0.extract_if(.., |recording| now > recording.until + SLACK);
         let kept = done.filter(|recording| recording.batches.iter().any(|batch| !batch.samples.is_empty()));
-        kept.filter_map(|recording| Some((recording.alarm, postcard::to_allocvec(&recording.batches).ok()?)))
-            .collect()
+        kept.map(|recording| (recording.alarm, recording.batches)).collect()
     }
 }
 
@@ -75,10 +76,20 @@ impl State {
         }
     }
 
-    /// Hands finished recordings to the store.
+    /// Hands finished recordings and strips to the store, and requests further strips.
     pub(super) fn collect_ecgs(&mut self, now: Now) {
         for (alarm, ecg) in self.watching.recordings.take_done(now.mono) {
-            self.unnoted.keep_ecg(alarm, ecg);
+            self.unnoted.keep_ecg(Source::Live(alarm), ecg);
+        }
+        for (id, device) in &mut self.devices {
+            if let Some(strip) = device.strips.take_strip(now.mono) {
+                self.unnoted.keep_ecg(Source::Strip(*id), strip);
+            } else if matches!(device.strips, Transfer::Due) && !self.unnoted.has_ecg(Source::Strip(*id)) {
+                device.strips = Transfer::Receiving(Vec::new());
+                let request = WaveformRequest { signal: Signal::ECG_STRIPS, seconds: MAX_SECONDS };
+                self.roster
+                    .send(&ClientId::Wearable(*id), Outbound::Instruction(Instruction::Waveform(request)));
+            }
         }
     }
 
@@ -104,40 +115,17 @@ impl State {
     }
 }
 
-/// A signal as it was kept.
-pub(super) fn read(kept: &[u8]) -> Option<EcgView> {
-    let mut batches: Vec<Waveform> = postcard::from_bytes(kept).ok()?;
-    batches.sort_by_key(|batch| batch.first);
-    let Waveform { boot, rate_millihertz, scale, ref unit, simulated, taken, first, .. } =
-        *batches.first()?;
-    let most = u64::from(rate_millihertz) * u64::from(SECONDS) * 2 / 1_000;
-    let mut samples = Vec::new();
-    // After a reset of the device the numbers begin anew.
-    for batch in batches.iter().filter(|batch| batch.boot == boot && batch.first - first < most) {
-        let at = usize::try_from(batch.first - first).ok()?;
-        samples.resize(samples.len().max(at), None);
-        samples.truncate(at);
-        samples.extend(batch.samples.unpack().into_iter().map(Some));
-    }
-    Some(EcgView {
-        time: taken.wall.map(rfc3339),
-        rate_hz: f64::from(rate_millihertz) / 1_000.0,
-        scale: scale.to_f64(),
-        unit: unit.clone(),
-        simulated,
-        samples,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use protocol::{
         id::BootId,
+        time::UnixMillis,
         vitals::{Decimal, SampleTime},
         waveform::Packed,
     };
 
     use super::*;
+    use crate::ward::view::EcgView;
 
     const DEVICE: DeviceId = DeviceId::from_bytes([1; 16]);
 
@@ -155,6 +143,34 @@ mod tests {
         }
     }
 
+    fn joined(batches: &[Waveform]) -> EcgView {
+        read(&postcard::to_allocvec(batches).unwrap(), UnixMillis(1_040)).unwrap()
+    }
+
+    #[test]
+    fn strips_and_the_live_signal_form_one_recording_for_each_episode() {
+        let at = |ms| SampleTime { since_boot_ms: ms, wall: Some(UnixMillis(1_000 + ms)) };
+        let strip = |ms, samples| Waveform {
+            signal: Signal::ECG_STRIPS,
+            taken: at(ms),
+            rate_millihertz: 50_000,
+            scale: Decimal { mantissa: 1, exponent: 0 },
+            unit: "uV".into(),
+            ..batch(0, samples)
+        };
+        let live = Waveform { taken: at(50), ..batch(900, &[7, 8]) };
+        assert_eq!(joined(std::slice::from_ref(&live)).onset_s, None);
+        let ecg = joined(&[strip(60_040, &[1, 2, 3]), live, strip(0, &[0, 100, 200])]);
+        assert_eq!((ecg.samples, ecg.onset_s), ([0, 10, 20, 30, 40, 7, 8].map(Some).to_vec(), Some(0.04)));
+        assert_eq!((ecg.later[0].samples.len(), ecg.later[0].onset_s), (3, Some(-60.0)));
+    }
+
+    #[test]
+    fn absurd_numbers_and_rates_do_not_inflate_a_recording() {
+        let slow = Waveform { rate_millihertz: 1, ..batch(1, &[0; 100]) };
+        assert_eq!(joined(&[batch(0, &[1]), batch(1 << 47, &[2]), slow]).samples, [Some(1)]);
+    }
+
     #[test]
     fn half_a_minute_is_kept_with_its_gaps_and_nothing_after_it() {
         let mut recordings = Recordings::default();
@@ -166,7 +182,7 @@ mod tests {
         assert!(recordings.take_done(Monotonic(35_000)).is_empty());
         let done = recordings.take_done(Monotonic(35_001));
         assert_eq!(done[0].0, 7);
-        let ecg = read(&done[0].1).unwrap();
+        let ecg = joined(&done[0].1);
         assert_eq!(ecg.samples, [Some(1), Some(2), Some(3), None, None, Some(4), Some(5)]);
         assert_eq!((ecg.rate_hz, ecg.scale, ecg.simulated), (100.0, 0.005, true));
     }

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use protocol::time::UnixMillis;
+use protocol::{time::UnixMillis, waveform::Waveform};
 use tokio::sync::Notify;
 
 use super::{
@@ -23,6 +23,7 @@ use crate::{
     store::{
         StoreError,
         alarms::Episode,
+        ecg::Source,
         journal::{Chain, Stream},
         vitals::StoredSample,
     },
@@ -46,7 +47,7 @@ pub(super) struct Unnoted {
     /// The store's version of alarms after the last write, committed or not. No row up to it is newer than those in `alarms`.
     pub(super) version: Arc<AtomicI64>,
     /// Signals of alarms.
-    ecgs: Vec<(u64, Vec<u8>)>,
+    ecgs: Vec<(Source, Vec<Waveform>)>,
     /// How many there was no room for.
     dropped: u64,
     /// Whether the disk did not take them when it was last tried.
@@ -76,11 +77,15 @@ impl Unnoted {
         }
     }
 
-    /// A disk that takes nothing for long loses some: they are not what an alarm is about.
-    pub(super) fn keep_ecg(&mut self, alarm: u64, ecg: Vec<u8>) {
-        if self.ecgs.len() < AT_ONCE {
-            self.ecgs.push((alarm, ecg));
+    /// A long disk failure loses live recordings. Strips need no limit: each device has at most one here.
+    pub(super) fn keep_ecg(&mut self, source: Source, ecg: Vec<Waveform>) {
+        if self.ecgs.len() < AT_ONCE || matches!(source, Source::Strip(_)) {
+            self.ecgs.push((source, ecg));
         }
+    }
+
+    pub(super) fn has_ecg(&self, source: Source) -> bool {
+        self.ecgs.iter().any(|(waiting, _)| *waiting == source)
     }
 
     pub(super) fn has_alarms(&self) -> bool {
@@ -160,7 +165,10 @@ impl Ward {
                 let unnoted = &self.state().unnoted;
                 let batch: Vec<_> = unnoted.waiting.iter().take(AT_ONCE).cloned().collect();
                 let alarms: Vec<Arc<Episode>> = unnoted.alarms.values().take(AT_ONCE).cloned().collect();
-                (batch, alarms, unnoted.ecgs.clone(), unnoted.dropped)
+                // An ECG is added to stored alarms, so those go first.
+                let ecgs =
+                    if alarms.len() == unnoted.alarms.len() { unnoted.ecgs.clone() } else { Vec::new() };
+                (batch, alarms, ecgs, unnoted.dropped)
             };
             if batch.is_empty() && alarms.is_empty() && ecgs.is_empty() {
                 self.wake.done.notify_waiters();
@@ -171,7 +179,7 @@ impl Ward {
             let version = Arc::clone(&self.state().unnoted.version);
             let written = self.store.write(move |ledger| {
                 alarms.iter().try_for_each(|alarm| ledger.keep_alarm(alarm))?;
-                ecgs.iter().try_for_each(|(alarm, ecg)| ledger.keep_ecg(*alarm, ecg))?;
+                ecgs.iter().try_for_each(|(source, ecg)| ledger.add_ecg(*source, ecg, now))?;
                 version.store(ledger.alarms_version()?, Ordering::SeqCst);
                 batch.iter().try_for_each(|(at, happening)| ledger.note_late(happening, *at))?;
                 if dropped > 0 { ledger.note(&Happening::NotKept { count: dropped }, now) } else { Ok(()) }

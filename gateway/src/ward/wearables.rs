@@ -210,7 +210,7 @@ impl Ward {
         Ok(Instruction::Chunk(FirmwareChunk { image, offset, bytes: bytes.map_err(|error| local(&error))? }))
     }
 
-    /// Samples of a signal, for whoever watches. They are not stored.
+    /// Samples of a live signal or of a stored ECG strip.
     ///
     /// # Errors
     /// Those of [`Waveforms::take`](super::waveforms::Waveforms::take); then they are dropped.
@@ -218,6 +218,9 @@ impl Ward {
         let now = self.now().mono;
         {
             let mut state = self.state();
+            if waveform.signal == Signal::ECG_STRIPS {
+                return state.device(device, now).strips.receive(waveform, now);
+            }
             state.device(device, now).waveforms.take(waveform, now)?;
             state.watching.recordings.hear(device, waveform, now);
         }

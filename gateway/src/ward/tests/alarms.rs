@@ -50,7 +50,7 @@ pub(super) struct Bed {
     time: &'static Later,
     seq: u64,
     _folder: tempfile::TempDir,
-    session: Admitted,
+    pub(super) session: Admitted,
 }
 
 impl Bed {

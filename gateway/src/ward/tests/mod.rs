@@ -18,6 +18,7 @@ mod people;
 mod reach;
 pub(crate) mod rota;
 mod staff;
+mod strips;
 mod vitals;
 mod wearables;
 

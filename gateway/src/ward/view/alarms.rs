@@ -195,6 +195,12 @@ pub struct EcgView {
     pub simulated: bool,
     /// The samples; null where some were lost on the way.
     pub samples: Vec<Option<i32>>,
+    /// Seconds from the first sample to the beginning of the alarm; absent without a dated strip from the device.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub onset_s: Option<f64>,
+    /// The recordings of later episodes of the same alarm.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub later: Vec<Self>,
 }
 
 /// The limits of a patient.
