@@ -1,11 +1,12 @@
 /*
  * A whole device in C: pairs with a code, sends ten SIMULATED samples, waits until the gateway has them, ends.
  *
- *   device [--forever] ADDRESS PORT FILE [CODE]
+ *   device [--forever | --ecg] ADDRESS PORT FILE [CODE]
  *
  * FILE is its storage and its identity, made at the first start. CODE is what `gateway pair --wearable` shows; a device that
  * is paired needs none. One line for each event; ends with 0 when everything is acknowledged. With --forever it measures as
  * often as its gateway wants until Ctrl-C, as a real device does: `maker check-device` needs that.
+ * --ecg also runs until Ctrl-C, and has the library analyse a SIMULATED ECG that turns into ventricular flutter after 12 s.
  *
  *   cargo build --release -p wearable-capi
  *   gcc -std=c11 -Wall -Wextra -Iwearable-fw/capi/include wearable-fw/capi/example/device.c \
@@ -15,6 +16,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <math.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -29,9 +31,11 @@
 
 #define SAMPLES 10
 #define PAGES 16
+#define STRIP_PAGES 16
+#define ECG_HZ 250
 #define IDENTITY 48        /* Bytes of UUID and storage key, in front of the pages. */
 #define LIMIT_MS 60000     /* Without --forever it gives up then. */
-#define LISTEN_MS 200      /* Longest sleep. */
+#define LISTEN_MS 20       /* Longest sleep. */
 
 static void fail(const char *what) {
     fprintf(stderr, "device: %s: %s\n", what, errno ? strerror(errno) : "not possible");
@@ -112,6 +116,9 @@ static int open_storage(const char *path, vw_config *config) {
         if (pwrite(file, identity, IDENTITY, 0) != IDENTITY || fdatasync(file) != 0)
             fail(path);
     }
+    for (off_t page = (lseek(file, 0, SEEK_END) - IDENTITY) / VW_PAGE; page < PAGES + STRIP_PAGES; page++)
+        if (file_erase(&file, (uint32_t)page * VW_PAGE) != 0)
+            fail(path);
     memcpy(config->device_id, identity, 16);
     memcpy(config->storage_key, identity + 16, 32);
     return file;
@@ -166,6 +173,26 @@ static void tell(const vw_event *event) {
     fflush(stdout);
 }
 
+/* SIMULATED, microvolt: 75 narrow beats a minute, then a wave of 5 Hz. */
+static int32_t ecg_at(double seconds) {
+    const double from_beat = (fmod(seconds, 0.8) - 0.4) / 0.015;
+    return (int32_t)(seconds < 12 ? 1000 * exp(-from_beat * from_beat) : 600 * sin(2 * M_PI * 5 * seconds));
+}
+
+/* Passes on the ECG that is due, a tenth of a second at a time, and ends each second. */
+static void monitor(vw_device *device, uint64_t started) {
+    static uint64_t taken;
+    while ((taken + ECG_HZ / 10) * 1000 <= (now_ms() - started) * ECG_HZ) {
+        int32_t microvolts[ECG_HZ / 10];
+        for (size_t i = 0; i < ECG_HZ / 10; i++)
+            microvolts[i] = ecg_at((double)taken++ / ECG_HZ);
+        check(vw_device_signal(device, VW_SIGNAL_ECG, microvolts, ECG_HZ / 10, now_ms()), "vw_device_signal");
+        const int32_t result = taken % ECG_HZ == 0 ? vw_device_measure(device, NULL, 0, now_ms()) : VW_OK;
+        if (result != VW_E_UNPAIRED)
+            check(result, "vw_device_measure");
+    }
+}
+
 static volatile sig_atomic_t stopped;
 
 static void stop(int signal) {
@@ -182,7 +209,8 @@ int main(int argc, char **argv) {
         .hardware = "c-example",
         .random = {.fill = system_random},
     };
-    const int forever = argc > 1 && strcmp(argv[1], "--forever") == 0;
+    const int ecg = argc > 1 && strcmp(argv[1], "--ecg") == 0;
+    const int forever = ecg || (argc > 1 && strcmp(argv[1], "--forever") == 0);
     if (forever) {
         argc--;
         argv++;
@@ -190,18 +218,22 @@ int main(int argc, char **argv) {
         signal(SIGTERM, stop);
     }
     if (argc != 4 && argc != 5) {
-        fprintf(stderr, "usage: device [--forever] ADDRESS PORT FILE [CODE]\n");
+        fprintf(stderr, "usage: device [--forever | --ecg] ADDRESS PORT FILE [CODE]\n");
         return 64;
     }
     int file = open_storage(argv[3], &config);
     config.storage = (vw_storage){&file, PAGES, file_read, file_write, file_erase};
 
     vw_device *device;
-    check(vw_device_new(&config, now_ms(), &device), "vw_device_new");
+    const vw_signals signals = {.ecg_hz = ECG_HZ, .strip_pages = STRIP_PAGES, .simulated = 1};
+    if (ecg)
+        check(vw_device_new_monitor(&config, &signals, now_ms(), &device), "vw_device_new_monitor");
+    else
+        check(vw_device_new(&config, now_ms(), &device), "vw_device_new");
     if (argc == 5) /* the person who typed the code is at the device */
         check(vw_device_act(device, VW_ACT_PAIR, argv[4], now_ms()), "vw_device_act");
 
-    const uint64_t end = now_ms() + LIMIT_MS;
+    const uint64_t started = now_ms(), end = started + LIMIT_MS;
     uint64_t acknowledged = 0, last = 0, pushed = 0, pushed_at = 0, measured_at = 0, every_ms = 1000;
     int wire = -1;
     while (forever ? !stopped : pushed < SAMPLES || acknowledged < last) {
@@ -223,12 +255,14 @@ int main(int argc, char **argv) {
             {.mdc = 150388, .unit = "Cel", .mantissa = 3650 + step, .exponent = -2, .quality = VW_NOT_ASSESSED},
         };
         int32_t urgent = 0;
-        if (now_ms() - measured_at >= 1000) { /* Check every second, whatever the sample interval. */
+        if (!ecg && now_ms() - measured_at >= 1000) { /* Check every second, whatever the sample interval. */
             measured_at = now_ms();
             urgent = vw_device_urgent(device, values, 3, now_ms());
             check(urgent, "vw_device_urgent");
         }
-        if (forever ? urgent || now_ms() - pushed_at >= every_ms : pushed < SAMPLES) {
+        if (ecg) {
+            monitor(device, started);
+        } else if (forever ? urgent || now_ms() - pushed_at >= every_ms : pushed < SAMPLES) {
             pushed_at = measured_at = now_ms();
             int32_t result = vw_device_push(device, values, 3, 1 /* SIMULATED */, now_ms(), &last);
             if (result == VW_OK)

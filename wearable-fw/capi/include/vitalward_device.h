@@ -181,6 +181,45 @@ int32_t vw_device_urgent(vw_device *device, const vw_value *values, size_t count
 int32_t vw_device_push(vw_device *device, const vw_value *values, size_t count, uint8_t simulated, uint64_t now_ms,
                        uint64_t *number);
 
+/*
+ * Rhythm analysis. A device that is made with vw_device_new_monitor passes its raw signals to vw_device_signal and calls
+ * vw_device_measure every second, in place of vw_device_urgent and vw_device_push. The library then sends findings at once,
+ * stores the ECG around them, and shows the live ECG on request. On other devices these functions return VW_E_ARGUMENT.
+ */
+typedef struct vw_signals {
+    uint16_t ecg_hz;          /* 100 to 500. */
+    uint16_t ppg_hz;          /* 25 to 400, or 0 without the sensor. */
+    uint16_t acceleration_hz; /* 25 to 200, or 0 without the sensor. */
+    uint8_t strip_pages;      /* Pages of storage for ECG strips, BEHIND vw_storage.pages. An episode takes 2 or 3. */
+    uint8_t simulated;        /* 1 if the signals are made up or played back. */
+} vw_signals;
+
+/* Like vw_device_new. It also opens the storage of a device that vw_device_new made. */
+int32_t vw_device_new_monitor(const vw_config *config, const vw_signals *signals, uint64_t now_ms, vw_device **device);
+
+#define VW_SIGNAL_ECG 0          /* Microvolt. Yields heart rate, rhythm, rhythm rate and ECG quality. */
+#define VW_SIGNAL_PPG 1          /* Pairs of red and infrared, counts of 18 bits. Yields pulse rate and PPG quality. */
+#define VW_SIGNAL_ACCELERATION 2 /* Triples of x, y and z in mg. Yields motion. */
+
+/*
+ * Takes count numbers of a signal, oldest first, the last of them sampled now. Pass every signal about ten times a second,
+ * whatever the sample interval. A signal that stops for 3 s is reported as "no signal".
+ */
+int32_t vw_device_signal(vw_device *device, uint32_t signal, const int32_t *numbers, size_t count, uint64_t now_ms);
+
+/* Reports whether the ECG electrodes have contact (1, as at the start) or not (0). Without it a loose electrode can look
+   like asystole. */
+int32_t vw_device_electrodes(vw_device *device, uint8_t on);
+
+#define VW_MOST_OWN_VALUES 25
+
+/*
+ * Ends a second. If a sample is due or urgent, keeps the results of the analysis together with the device's own values,
+ * such as SpO2, and returns 1; otherwise returns 0, or an error. An own value replaces a result of the same code.
+ * With count 0, values may be NULL.
+ */
+int32_t vw_device_measure(vw_device *device, const vw_value *values, size_t count, uint64_t now_ms);
+
 /* Writes the next event to *event. Returns 1 if there was one, 0 if not, or an error. */
 int32_t vw_device_event(vw_device *device, vw_event *event);
 

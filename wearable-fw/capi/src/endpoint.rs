@@ -9,18 +9,20 @@ use protocol::{
     id::{DeviceId, WearableName},
     pairing::code::PairingCode,
     time::Monotonic,
-    vitals::Quantity,
+    vitals::{Decimal, Quantity},
+    waveform::Signal,
 };
 use rand_core::CryptoRng;
 use wearable_core::{
-    device::{BootError, Device, HOLD, LinkWish, RESET_HOLD, RecordError, Setup},
+    device::{BootError, Device, HOLD, LinkWish, RESET_HOLD, RecordError, Setup, StripSetup, Track},
+    dsp::Stream,
     flash::{Flash, Layout},
     mode::Switch,
     proximity::Label,
     uplink::Limits,
 };
 
-use crate::report::Report;
+use crate::{analysis::Analysis, report::Report};
 
 /// Bytes of a page of the caller's storage.
 pub(crate) const PAGE: usize = 4096;
@@ -30,6 +32,9 @@ pub(crate) const LEAST_PAGES: u32 = 8;
 /// Batches of this size keep a board's buffers at 2 KiB.
 const LIMITS: Limits = Limits { in_flight: 4, samples_per_batch: 32, batch_bytes: 2_048 };
 const REFUSED_WAIT: Duration = Duration::from_secs(60);
+
+/// A sample is taken this much early, so that jitter in the caller's second does not skip it.
+const JITTER: Duration = Duration::from_millis(500);
 
 /// Who the device is.
 pub(crate) struct Identity {
@@ -56,11 +61,27 @@ pub(crate) enum Action {
 pub(crate) struct Endpoint<F, R> {
     device: Device<F, Label, R>,
     sending: Vec<u8>,
+    analysis: Option<Analysis>,
 }
 
 impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
-    pub(crate) fn boot(flash: F, rng: R, identity: Identity, now_ms: u64) -> Result<Self, BootError> {
-        let pages = u32::try_from(flash.capacity() / PAGE).unwrap_or(u32::MAX / 4096);
+    /// The flash behind the first `pages` keeps ECG strips.
+    pub(crate) fn boot(
+        flash: F,
+        pages: u32,
+        rng: R,
+        identity: Identity,
+        analysis: Option<Analysis>,
+        now_ms: u64,
+    ) -> Result<Self, BootError> {
+        let region = layout(pages).samples.end..u32::try_from(flash.capacity()).unwrap_or(0);
+        let ecg_hz = analysis.as_ref().map(|analysis| analysis.ecg_hz);
+        let track = ecg_hz.map(|hz| Track {
+            signal: Signal::ECG,
+            rate_millihertz: u32::from(hz) * 1_000,
+            scale: Decimal { mantissa: 1, exponent: 0 },
+            unit: "uV",
+        });
         let Identity { id, name, firmware, storage_key } = identity;
         let setup = Setup {
             id,
@@ -71,12 +92,15 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
             limits: LIMITS,
             suites: ClientKind::Wearable.suites().to_vec(),
             switch: Switch::Working,
-            tracks: Vec::new(),
+            tracks: track.into_iter().collect(),
             update: None,
             refused_wait: REFUSED_WAIT,
         };
-        let (device, _) = Device::boot(flash, Label, rng, setup, time(now_ms))?;
-        Ok(Self { device, sending: Vec::new() })
+        let (mut device, _) = Device::boot(flash, Label, rng, setup, time(now_ms))?;
+        if let Some(ecg_hz) = ecg_hz.filter(|_| !region.is_empty()) {
+            device.keep_strips(&StripSetup { region, ecg_hz, seconds: 32 })?;
+        }
+        Ok(Self { device, sending: Vec::new(), analysis })
     }
 
     /// The person at the device did with its button what asks for this.
@@ -155,6 +179,32 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
     ) -> Result<u64, RecordError> {
         self.device.record(quantities, simulated, time(now_ms))?;
         Ok(self.device.uplink().taken().0)
+    }
+
+    /// `None` if the analysis does not take these samples.
+    pub(crate) fn signal(&mut self, stream: Stream, numbers: &[i32], now_ms: u64) -> Option<()> {
+        let (analysis, now) = (self.analysis.as_mut()?, time(now_ms));
+        analysis.push(stream, numbers, now)?;
+        if stream == Stream::Ecg {
+            self.device.push_ecg(numbers, now);
+            self.device.waveform(Signal::ECG, numbers, analysis.simulated, now);
+        }
+        Some(())
+    }
+
+    /// `None` without analysis.
+    pub(crate) fn set_electrodes(&mut self, are_on: bool) -> Option<()> {
+        self.analysis.as_mut().map(|analysis| analysis.set_electrodes(are_on))
+    }
+
+    /// Keeps a sample if one is due or urgent, and returns whether it did. `None` without analysis.
+    pub(crate) fn measure(&mut self, own: Vec<Quantity>, now_ms: u64) -> Option<Result<bool, RecordError>> {
+        let (analysis, now) = (self.analysis.as_mut()?, time(now_ms));
+        let quantities = analysis.sample(own, now);
+        if now + JITTER < self.device.sample_due(now) && !self.device.is_urgent(&quantities, now) {
+            return Some(Ok(false));
+        }
+        Some(self.device.record(quantities, analysis.simulated, now).map(|_| true))
     }
 
     pub(crate) fn event(&mut self) -> Option<Report> {

@@ -22,11 +22,19 @@ use protocol::{
 use wearable_core::device::{LinkWish, RecordError};
 
 mod caller;
+mod signals;
 mod types;
 
 use self::caller::{Random, Storage};
-pub use self::types::{VwConfig, VwEvent, VwRandom, VwStorage, VwValue};
+pub use self::{
+    signals::{
+        VW_MOST_OWN_VALUES, VW_SIGNAL_ACCELERATION, VW_SIGNAL_ECG, VW_SIGNAL_PPG, vw_device_electrodes,
+        vw_device_measure, vw_device_new_monitor, vw_device_signal,
+    },
+    types::{VwConfig, VwEvent, VwRandom, VwSignals, VwStorage, VwValue},
+};
 use crate::{
+    analysis::Analysis,
     endpoint::{Action, Endpoint, Identity, LEAST_PAGES, PAGE},
     report,
 };
@@ -104,6 +112,20 @@ pub unsafe extern "C" fn vw_device_new(
     now_ms: u64,
     device: *mut *mut VwDevice,
 ) -> i32 {
+    // SAFETY: the caller guarantees both pointers.
+    unsafe { create(config, None, now_ms, device) }
+}
+
+/// `monitor` is the analysis and the pages for its strips.
+///
+/// # Safety
+/// As for [`vw_device_new`].
+unsafe fn create(
+    config: *const VwConfig,
+    monitor: Option<(Analysis, u8)>,
+    now_ms: u64,
+    device: *mut *mut VwDevice,
+) -> i32 {
     if device.is_null() || !device.is_aligned() {
         return VW_E_ARGUMENT;
     }
@@ -118,9 +140,14 @@ pub unsafe extern "C" fn vw_device_new(
     }
     // SAFETY: the caller says that it points at a configuration, and that has the size of ours.
     let config = unsafe { &*config };
+    let (analysis, strip_pages) = monitor.unzip();
     // SAFETY: the caller says so of the strings.
-    let Some((identity, storage, random)) = (unsafe { read_config(config) }) else { return VW_E_ARGUMENT };
-    let booted = catch_unwind(AssertUnwindSafe(|| Endpoint::boot(storage, random, identity, now_ms)));
+    let Some((identity, storage, random)) = (unsafe { read_config(config, strip_pages.unwrap_or(0)) }) else {
+        return VW_E_ARGUMENT;
+    };
+    let booted = catch_unwind(AssertUnwindSafe(|| {
+        Endpoint::boot(storage, config.storage.pages, random, identity, analysis, now_ms)
+    }));
     match booted {
         Ok(Ok(endpoint)) => {
             let made = Box::new(VwDevice { magic: MAGIC, endpoint: Mutex::new(Inner(endpoint)) });
@@ -321,9 +348,7 @@ pub unsafe extern "C" fn vw_device_push(
                 kept = seq;
                 VW_OK
             }
-            Err(RecordError::NotBound) => VW_E_UNPAIRED,
-            Err(RecordError::Unfit(_)) => VW_E_ARGUMENT,
-            Err(RecordError::Store(_)) => VW_E_STORAGE,
+            Err(error) => record_error(&error),
         })
     };
     if !number.is_null() {
@@ -331,6 +356,14 @@ pub unsafe extern "C" fn vw_device_push(
         unsafe { number.write(kept) };
     }
     result
+}
+
+const fn record_error(error: &RecordError) -> i32 {
+    match error {
+        RecordError::NotBound => VW_E_UNPAIRED,
+        RecordError::Unfit(_) => VW_E_ARGUMENT,
+        RecordError::Store(_) => VW_E_STORAGE,
+    }
 }
 
 /// Writes the next event to `*event`. 1 if there was one, 0 if not.
@@ -431,7 +464,7 @@ unsafe fn text<'a>(pointer: *const c_char, most: usize) -> Option<&'a str> {
 
 /// # Safety
 /// Its strings are null or end with a zero.
-unsafe fn read_config(config: &VwConfig) -> Option<(Identity, Storage, Random)> {
+unsafe fn read_config(config: &VwConfig, strip_pages: u8) -> Option<(Identity, Storage, Random)> {
     let made_up = config.storage_key.iter().all(|byte| Some(byte) == config.storage_key.first());
     // As memory that nobody wrote, or erased flash.
     let nobody = [[0; 16], [0xff; 16]].contains(&config.device_id);
@@ -443,7 +476,7 @@ unsafe fn read_config(config: &VwConfig) -> Option<(Identity, Storage, Random)> 
         unsafe { (text(config.name, 64)?, text(config.firmware, 64)?, text(config.hardware, 64)?) };
     let printable = firmware.len() <= 32 && firmware.chars().all(|c| c.is_ascii_graphic() || c == ' ');
     let VwStorage { context, pages, read, write, erase } = config.storage;
-    let capacity = usize::try_from(pages).ok()?.checked_mul(PAGE)?;
+    let capacity = usize::try_from(pages).ok()?.checked_add(strip_pages.into())?.checked_mul(PAGE)?;
     let fits = pages >= LEAST_PAGES && u32::try_from(capacity).is_ok();
     let identity = Identity {
         id: DeviceId::from_bytes(config.device_id),

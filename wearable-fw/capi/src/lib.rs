@@ -6,6 +6,7 @@
 //! `endpoint` speaks to [`wearable_core::device`], whose rules hold here as on our own boards.
 #![warn(missing_docs)]
 
+mod analysis;
 mod endpoint;
 pub mod ffi;
 mod report;

@@ -114,6 +114,44 @@ const VALUE: VwValue = VwValue {
 };
 
 #[test]
+fn signals_that_a_device_has_not_declared_are_refused() {
+    let mut world = World::new();
+    let good = VwSignals { ecg_hz: 250, ppg_hz: 100, acceleration_hz: 0, strip_pages: 0, simulated: 1 };
+    let (config, numbers) = (config(&mut world), [i32::MAX, i32::MIN, 0]);
+    let mut device = std::ptr::dangling_mut();
+    let signal =
+        |device, signal, count| unsafe { vw_device_signal(device, signal, numbers.as_ptr(), count, 0) };
+    unsafe {
+        for wrong in [VwSignals { ecg_hz: 0, ..good }, VwSignals { ppg_hz: 401, ..good }] {
+            assert_eq!(vw_device_new_monitor(&config, &wrong, 0, &mut device), VW_E_ARGUMENT);
+            assert!(device.is_null());
+        }
+        assert_eq!(vw_device_new_monitor(&config, null(), 0, &mut device), VW_E_ARGUMENT);
+        assert_eq!(vw_device_new_monitor(&config, &good, 0, &mut device), VW_OK);
+        assert_eq!([signal(device, VW_SIGNAL_ECG, 3), signal(device, VW_SIGNAL_PPG, 2)], [VW_OK; 2]);
+        for (which, count) in
+            [(VW_SIGNAL_PPG, 3), (VW_SIGNAL_ACCELERATION, 3), (3, 1), (VW_SIGNAL_ECG, usize::MAX)]
+        {
+            assert_eq!(signal(device, which, count), VW_E_ARGUMENT);
+        }
+        assert_eq!(vw_device_signal(device, VW_SIGNAL_ECG, null(), 1, 0), VW_E_ARGUMENT);
+        assert_eq!(vw_device_measure(device, null(), 1, 0), VW_E_ARGUMENT);
+        assert_eq!(vw_device_measure(device, null(), 0, 0), VW_E_UNPAIRED);
+        assert_eq!(vw_device_free(device), VW_OK);
+        let plain = made(&mut world);
+        assert_eq!(
+            [
+                signal(plain, VW_SIGNAL_ECG, 3),
+                vw_device_electrodes(plain, 0),
+                vw_device_measure(plain, &VALUE, 1, 0)
+            ],
+            [VW_E_ARGUMENT; 3]
+        );
+        assert_eq!(vw_device_free(plain), VW_OK);
+    }
+}
+
+#[test]
 fn a_configuration_that_is_wrong_makes_no_device() {
     let mut world = World::new();
     let good = config(&mut world);

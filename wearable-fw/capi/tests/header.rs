@@ -51,8 +51,10 @@ fn assertions() -> String {
         text, VwValue = "vw_value":
         loinc, unit, mdc, mantissa, calibration, exponent, quality, method, missing
     );
+    fields!(text, VwSignals = "vw_signals": ecg_hz, ppg_hz, acceleration_hz, strip_pages, simulated);
     fields!(text, VwEvent = "vw_event": number, kind, text);
     numbers!(text: VW_OK, VW_E_ARGUMENT, VW_E_UNPAIRED, VW_E_STORAGE, VW_E_BUSY, VW_E_BROKEN);
+    numbers!(text: VW_SIGNAL_ECG, VW_SIGNAL_PPG, VW_SIGNAL_ACCELERATION, VW_MOST_OWN_VALUES);
     numbers!(text: VW_ACT_PAIR, VW_ACT_RETRY, VW_ACT_RESET, VW_ACT_GOODBYE);
     numbers!(text: VW_LINK_NOTHING, VW_LINK_DIAL, VW_LINK_HANG_UP, VW_TEXT, VW_PAGE, VW_LEAST_PAGES, VW_MOST_VALUES);
     for (name, number) in ffi::EVENTS.iter().chain(ffi::MODES) {
@@ -87,7 +89,7 @@ fn it_is_c_of_1999_and_cpp_too() {
 /// The exported functions, as the source writes them, with C's types.
 #[test]
 fn every_function_is_declared_as_it_is() {
-    let source = include_str!("../src/ffi.rs");
+    let source = concat!(include_str!("../src/ffi.rs"), include_str!("../src/ffi/signals.rs"));
     let mut functions = 0;
     for exported in source.split("#[unsafe(no_mangle)]").skip(1) {
         let (name, rest) = exported.split_once("extern \"C\" fn ").unwrap().1.split_once('(').unwrap();
@@ -105,6 +107,8 @@ fn every_function_is_declared_as_it_is() {
                     "VwConfig" => "vw_config",
                     "VwValue" => "vw_value",
                     "VwEvent" => "vw_event",
+                    "VwSignals" => "vw_signals",
+                    "i32" => "int32_t",
                     "c_char" => "char",
                     "u8" => "uint8_t",
                     "u32" => "uint32_t",

@@ -11,7 +11,10 @@ use wearable::agent::Pairing;
 
 use crate::{
     conformance::check_device,
-    support::{Spot, Ward, program::built},
+    support::{
+        Spot, Ward,
+        program::{built, until},
+    },
     vitals::has_no_gap,
 };
 
@@ -70,6 +73,33 @@ fn a_device_in_c_pairs_sends_its_samples_and_goes_on_after_a_restart() {
     assert!(said.text().contains("up to number 20"), "{said:?}");
     let vitals = ward.ask(&["vitals", "--patient", "P001", "--last", "100"]);
     assert_eq!(has_no_gap(&vitals), 20, "numbers are never used twice");
+}
+
+#[test]
+fn flutter_in_the_raw_ecg_of_a_c_device_raises_an_alarm_with_the_beats_before_it() {
+    let (device, ward) = (DEVICE.to_str().unwrap(), Ward::open());
+    let _patient = ward.pair("P001", &[]);
+    let (host, port) = address(&ward.wearables);
+    let storage = ward.spot.path().join("c-device");
+    let code = ward.code(&["--wearable", "--patient", "P001"]);
+    let _device = ward.spot.start(device, &["--ecg", host, port, storage.to_str().unwrap(), &code]);
+    let fibrillation = || {
+        let alarms = ward.ask(&["alarms"]);
+        let found = alarms
+            .as_array()?
+            .iter()
+            .find(|alarm| alarm["condition"].to_string().contains("ventricular_fib"));
+        found.map(|alarm| alarm["alarm"].to_string())
+    };
+    let number = until("the alarm", fibrillation, Option::is_some).unwrap();
+    let ecg =
+        until("its strip", || ward.ask(&["alarm", "show", &number])["ecg"].take(), |ecg| !ecg.is_null());
+    assert!(ecg["onset_s"].as_f64() > Some(5.0) && ecg["simulated"] == true, "{ecg}");
+    let samples: Vec<i64> =
+        ecg["samples"].as_array().unwrap().iter().filter_map(serde_json::Value::as_i64).collect();
+    let (beats, rest) = samples.split_at(200);
+    assert!(beats.iter().any(|uv| *uv > 800) && beats.iter().all(|uv| *uv > -50), "{beats:?}");
+    assert!(rest.iter().any(|uv| *uv < -500), "{rest:?}");
 }
 
 #[test]

@@ -54,6 +54,22 @@ pub struct VwConfig {
     pub random: VwRandom,
 }
 
+/// `vw_signals` of the header.
+#[derive(Debug, Clone, Copy)]
+#[repr(C)]
+pub struct VwSignals {
+    /// 100 to 500.
+    pub ecg_hz: u16,
+    /// 25 to 400, or 0 without the sensor.
+    pub ppg_hz: u16,
+    /// 25 to 200, or 0 without the sensor.
+    pub acceleration_hz: u16,
+    /// Pages for ECG strips, behind those of `vw_storage`.
+    pub strip_pages: u8,
+    /// 1 if the signals are made up or played back.
+    pub simulated: u8,
+}
+
 /// `vw_value` of the header.
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]

@@ -1,0 +1,111 @@
+//! The C functions for a device that has its raw signals analysed.
+
+use core::slice;
+
+use wearable_core::dsp::Stream;
+
+use super::{
+    MOST_BYTES, VW_E_ARGUMENT, VW_MOST_VALUES, VW_OK, VwConfig, VwDevice, VwSignals, VwValue, create,
+    guarded, read_values, record_error,
+};
+use crate::analysis::{Analysis, MOST_RESULTS};
+
+/// `vw_device_signal`: the ECG, microvolt.
+pub const VW_SIGNAL_ECG: u32 = 0;
+/// `vw_device_signal`: pairs of red and infrared light, counts of 18 bits.
+pub const VW_SIGNAL_PPG: u32 = 1;
+/// `vw_device_signal`: triples of x, y and z, mg.
+pub const VW_SIGNAL_ACCELERATION: u32 = 2;
+/// The most values that a caller adds in `vw_device_measure`.
+pub const VW_MOST_OWN_VALUES: usize = VW_MOST_VALUES - MOST_RESULTS;
+
+/// Like `vw_device_new`, for a device with rhythm analysis.
+///
+/// # Safety
+/// As for `vw_device_new`; `signals` is null or points at a `vw_signals`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn vw_device_new_monitor(
+    config: *const VwConfig,
+    signals: *const VwSignals,
+    now_ms: u64,
+    device: *mut *mut VwDevice,
+) -> i32 {
+    // SAFETY: it is aligned, and the caller guarantees the rest.
+    let signals = if signals.is_aligned() { unsafe { signals.as_ref() } } else { None };
+    let monitor = signals.and_then(|signals| {
+        let rates = [signals.ecg_hz, signals.ppg_hz, signals.acceleration_hz];
+        Some((Analysis::new(rates, signals.simulated != 0)?, signals.strip_pages))
+    });
+    // Bad signals are refused like a missing configuration, which also clears the handle.
+    let config = if monitor.is_some() { config } else { core::ptr::null() };
+    // SAFETY: the caller guarantees both pointers.
+    unsafe { create(config, monitor, now_ms, device) }
+}
+
+/// Takes samples of a signal (`VW_SIGNAL_*`), the last of them taken now.
+///
+/// # Safety
+/// `device` is null or a living handle; `numbers` is null or points at `count` numbers.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn vw_device_signal(
+    device: *mut VwDevice,
+    signal: u32,
+    numbers: *const i32,
+    count: usize,
+    now_ms: u64,
+) -> i32 {
+    let stream = match signal {
+        VW_SIGNAL_ECG => Stream::Ecg,
+        VW_SIGNAL_PPG => Stream::Ppg,
+        VW_SIGNAL_ACCELERATION => Stream::Acceleration,
+        _ => return VW_E_ARGUMENT,
+    };
+    if numbers.is_null() || !numbers.is_aligned() || count > MOST_BYTES / size_of::<i32>() {
+        return VW_E_ARGUMENT;
+    }
+    // SAFETY: it is neither null nor misaligned, and the caller guarantees the count.
+    let numbers = unsafe { slice::from_raw_parts(numbers, count) };
+    // SAFETY: the caller guarantees a living handle.
+    unsafe {
+        guarded(device, |endpoint| endpoint.signal(stream, numbers, now_ms).map_or(VW_E_ARGUMENT, |()| VW_OK))
+    }
+}
+
+/// Reports whether the ECG electrodes have contact.
+///
+/// # Safety
+/// `device` is null or a living handle.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn vw_device_electrodes(device: *mut VwDevice, on: u8) -> i32 {
+    // SAFETY: the caller guarantees a living handle.
+    unsafe { guarded(device, |endpoint| endpoint.set_electrodes(on != 0).map_or(VW_E_ARGUMENT, |()| VW_OK)) }
+}
+
+/// Ends a second. Returns 1 if a sample was due or urgent and is stored, and 0 if none was needed.
+///
+/// # Safety
+/// `device` is null or a living handle; `values` points at `count` values whose strings are null or end with a zero, or
+/// `count` is 0.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn vw_device_measure(
+    device: *mut VwDevice,
+    values: *const VwValue,
+    count: usize,
+    now_ms: u64,
+) -> i32 {
+    let own = match count {
+        0 => Some(Vec::new()),
+        // SAFETY: the caller guarantees the values and their strings.
+        1..=VW_MOST_OWN_VALUES => unsafe { read_values(values, count) },
+        _ => None,
+    };
+    let Some(own) = own else { return VW_E_ARGUMENT };
+    // SAFETY: the caller guarantees a living handle.
+    unsafe {
+        guarded(device, |endpoint| match endpoint.measure(own, now_ms) {
+            Some(Ok(is_stored)) => is_stored.into(),
+            Some(Err(error)) => record_error(&error),
+            None => VW_E_ARGUMENT,
+        })
+    }
+}
