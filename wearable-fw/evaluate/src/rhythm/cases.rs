@@ -2,7 +2,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use host::table::{Table, finite};
+use host::table::{Table, finite, number};
 use wearable::{
     act::{Body, Rhythm},
     recording::{Hints, Record, Recording},
@@ -102,20 +102,20 @@ pub(super) fn read(list: &Path) -> Result<Vec<Case>, Fault> {
         if !(0.0..end).contains(&onset) {
             return wrong(format!("onset_s {onset} is not between 0 and end_s"));
         }
-        let group = match (rhythm.as_str(), truth, source) {
-            ("asystole" | "vf" | "vt" | "bradycardia" | "tachycardia", "0" | "1", _)
+        let group = match (rhythm.as_str(), number(truth), source) {
+            ("asystole" | "vf" | "vt" | "bradycardia" | "tachycardia", Some(0.0 | 1.0), _)
                 if name.starts_with("challenge") =>
             {
                 Group::Challenge {
-                    is_true: truth == "1",
+                    is_true: number(truth) == Some(1.0),
                     is_arrest: rhythm == "asystole" || rhythm == "vf",
                     is_long: seconds > end,
                 }
             }
-            ("vf", "1", Source::FingerOff) => Group::VfWithoutFinger,
-            ("vf", "1", _) => Group::Vf,
-            ("vt", "1", _) => Group::Vt,
-            ("asystole", "1", _) => Group::Asystole,
+            ("vf", Some(1.0), Source::FingerOff) => Group::VfWithoutFinger,
+            ("vf", Some(1.0), _) => Group::Vf,
+            ("vt", Some(1.0), _) => Group::Vt,
+            ("asystole", Some(1.0), _) => Group::Asystole,
             _ => return wrong(format!("no figure covers rhythm {rhythm:?} with truth {truth:?}")),
         };
         let case = Case { name: name.into(), group, source, onset, end };
