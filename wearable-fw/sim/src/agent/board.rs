@@ -4,7 +4,7 @@
 //! A device that a maker made (`wearable factory`) has the maker's key in its folder and images in its flash. Its
 //! bootloader decides as on every board; what the image says is then the version, and the program is the same.
 
-use std::{io, time::Duration};
+use std::{fs::File, io, ops::Range, time::Duration};
 
 use crypto::identity::VerifyingKey;
 use host::{SystemRng, datadir::DataDir, entropy::system_rng};
@@ -14,7 +14,7 @@ use protocol::{
 };
 use rand_core::Rng;
 use wearable_core::{
-    device::{BootError, BootReport, Device, Setup, Track, UpdateSetup},
+    device::{BootError, BootReport, Device, Setup, StripSetup, Track, UpdateSetup},
     flash::Layout,
     mode::Switch,
     proximity::Label,
@@ -38,6 +38,10 @@ pub(super) type Wearable = Device<FileFlash, Label, SystemRng>;
 const CONFIG_PAGES: u32 = 4;
 /// A megabyte for an image, and the head in front of it.
 const SLOT_PAGES: u32 = 257;
+/// One for each ECG strip.
+const STRIP_PAGES: u32 = 64;
+/// The rate of the ECG front end.
+const ECG_HZ: u16 = 256;
 /// As much as goes into one batch without dwarfing what it costs to seal and commit it.
 const LIMITS: Limits = Limits { in_flight: 4, samples_per_batch: 64, batch_bytes: 48 * 1_024 };
 
@@ -80,8 +84,19 @@ impl FlashSize {
         }
     }
 
-    const fn capacity(self) -> u32 {
-        self.images().slots[1].end + 2 * PAGE
+    /// Behind the images.
+    const fn strips(self) -> Range<u32> {
+        let start = self.images().record[1].end;
+        start..start + STRIP_PAGES * PAGE
+    }
+
+    /// Opens the flash in a device's folder. That of an earlier release ends before the strips, and is extended.
+    fn open(self, dir: &DataDir) -> io::Result<FileFlash> {
+        let (path, strips) = (dir.path().join(FLASH), self.strips());
+        if path.metadata().is_ok_and(|file| file.len() == u64::from(strips.start)) {
+            File::options().write(true).open(&path)?.set_len(strips.end.into())?;
+        }
+        FileFlash::open(&path, strips.end, self.durable)
     }
 }
 
@@ -91,7 +106,7 @@ impl FlashSize {
 /// The file system's, or why the image is not taken.
 pub fn install_first(dir: &DataDir, maker: VerifyingKey, image: &[u8]) -> io::Result<Result<u32, Refusal>> {
     let size = FlashSize::default();
-    let mut flash = FileFlash::open(&dir.path().join(FLASH), size.capacity(), size.durable)?;
+    let mut flash = size.open(dir)?;
     Ok(update::factory(&mut flash, &size.images(), &Trust { maker, hardware: HARDWARE }, image))
 }
 
@@ -115,7 +130,7 @@ impl Board {
     /// The board of a data folder, with an identity from now on.
     pub(super) fn open(dir: DataDir, made: Made) -> Result<Self, DeviceError> {
         Identity::open(&dir)?;
-        let flash = FileFlash::open(&dir.path().join(FLASH), made.size.capacity(), made.size.durable)?;
+        let flash = made.size.open(&dir)?;
         Ok(Self { dir, made, trouble: flash.trouble() })
     }
 
@@ -164,7 +179,9 @@ impl Board {
             update,
             refused_wait: self.made.refused_wait,
         };
-        Ok(Device::boot(flash, Label, system_rng(), setup, now)?)
+        let (mut device, report) = Device::boot(flash, Label, system_rng(), setup, now)?;
+        device.keep_strips(&StripSetup { region: self.made.size.strips(), ecg_hz: ECG_HZ, seconds: 32 })?;
+        Ok((device, report))
     }
 
     /// The bootloader, on a board with a maker: which image starts, and its version.
@@ -189,7 +206,12 @@ fn tracks() -> Vec<Track> {
     let microvolt = Decimal { mantissa: 1, exponent: 0 };
     let counts = microvolt;
     vec![
-        Track { signal: Signal::ECG, rate_millihertz: 256_000, scale: microvolt, unit: "uV" },
+        Track {
+            signal: Signal::ECG,
+            rate_millihertz: u32::from(ECG_HZ) * 1_000,
+            scale: microvolt,
+            unit: "uV",
+        },
         Track { signal: Signal::PPG_INFRARED, rate_millihertz: 100_000, scale: counts, unit: "1" },
         Track { signal: Signal::PPG_RED, rate_millihertz: 100_000, scale: counts, unit: "1" },
     ]

@@ -342,6 +342,7 @@ impl Runner {
         for act in acts {
             self.carry_out(act, None)?;
         }
+        self.device.push_ecg(&step.sensed.ecg, self.clock.now());
         self.unsampled_ms += STEP_MS;
         let is_due = self.unsampled_ms >= self.device.settings().cadence().sample_ms
             || self.device.is_urgent(&quantities(&step.sensed.second), self.clock.now());
