@@ -10,7 +10,7 @@ use super::{
     rates::Rates,
     standstill::Standstill,
     trace::Trace,
-    ventricular::{SUSTAINED, Ventricular},
+    ventricular::{SLOWEST_MS, SUSTAINED, Ventricular},
 };
 use crate::dsp::{
     Measurement, Method, Quality, Rate, Reading, Reason,
@@ -118,7 +118,7 @@ impl Analysis {
         let is_trusted = is_trusted && !self.oscillation.is_artefact();
         self.irregularity.push(ms, is_trusted);
         let is_complete = !is_doubtful && !self.standstill.is_refuted() && !self.pulses.outpaces(rate_of(ms));
-        self.rates.push(ms, is_trusted, is_complete);
+        let mut is_recognised = false;
         let tick = self.now.wrapping_sub(age);
         if self.ventricular.is_new(tick) && !self.oscillation.is_artefact() {
             let may_teach = is_trusted
@@ -131,8 +131,11 @@ impl Analysis {
             } else {
                 self.normal -= 1;
             }
+            is_recognised = class == Class::Normal;
             self.ventricular.push(tick, class, &self.pulses);
         }
+        // A sudden rise in rate lowers the beat detector's confidence, but a normal complex is no artefact.
+        self.rates.push(ms, is_trusted || (is_recognised && ms < SLOWEST_MS), is_complete);
     }
 
     /// Evaluates the last second.

@@ -7,6 +7,7 @@ const VALUES: usize = 16;
 const BEFORE: u32 = 12;
 /// Ticks by which shapes are shifted against each other. The main deflection of a wide complex is not well defined.
 const SHIFT: u32 = 8;
+
 /// Likeness, in percent, of a normal beat to the dominant complex, and of a repeated one to its predecessor.
 const NORMAL: i32 = 80;
 const REPEATED: i32 = 85;
@@ -15,7 +16,9 @@ const ALIGNED: i32 = 95;
 /// Percentages of the dominant width: a ventricular beat has at least the first, a normal one less than the second.
 const WIDER: u32 = 115;
 const WIDEST: u32 = 175;
-/// The least width of a ventricular beat that is not premature. A change of posture alters the shape but not the rate.
+/// The least width of a ventricular beat. It is higher unless the beat is premature, because a change of posture alters the
+/// shape but not the rate.
+const WIDE_PREMATURE: u32 = 38;
 const WIDE: u32 = 70;
 /// Without a dominant complex, it needs this width and an interval below this many milliseconds.
 const VERY_WIDE: u32 = 85;
@@ -48,7 +51,7 @@ struct Shape {
 pub(super) struct Complexes {
     dominant: Shape,
     support: u8,
-    /// The running mean of the intervals before normal beats.
+    /// The running mean of the intervals.
     interval_ms: u32,
     last: Shape,
 }
@@ -67,7 +70,7 @@ impl Complexes {
         let is_ventricular = if is_known {
             !is_alike
                 && 100 * shape.width >= self.dominant.width * WIDER
-                && (is_premature || shape.width >= WIDE)
+                && shape.width >= if is_premature { WIDE_PREMATURE } else { WIDE }
         } else {
             shape.width >= VERY_WIDE && interval_ms < FAST_MS
         };
@@ -79,8 +82,8 @@ impl Complexes {
             Class::Other
         };
         if may_teach && (is_known || !is_ventricular) {
+            self.interval_ms = (7 * self.interval_ms + interval_ms) / 8;
             if is_alike {
-                self.interval_ms = (3 * self.interval_ms + interval_ms) / 4;
                 self.dominant.blend(&Shape::at(trace, aligned));
                 self.support = SUPPORT.min(self.support + 2);
             } else if self.support > 1 {
@@ -127,7 +130,7 @@ impl Shape {
         if best.0 >= ALIGNED {
             return best;
         }
-        for shifted in middle.saturating_sub(SHIFT)..middle + SHIFT + 1 {
+        for shifted in middle.saturating_sub(SHIFT)..=middle + SHIFT {
             best = best.max((self.likeness(trace, shifted), shifted));
         }
         best

@@ -62,7 +62,7 @@ impl Rates {
             Gap::Unnoticed if has_no_beat => self.gap = Gap::Open,
             // The signal has become unreadable, as it does when the patient faints.
             Gap::Open if !has_no_beat && self.is_pause_new() => {
-                (self.gap, self.held) = (Gap::Reported, self.held.or(Some((Rhythm::Pause, HELD))))
+                (self.gap, self.held) = (Gap::Reported, self.held.or(Some((Rhythm::Pause, HELD))));
             }
             _ => {}
         }

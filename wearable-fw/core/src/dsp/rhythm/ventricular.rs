@@ -4,6 +4,7 @@ use super::{HZ, Rhythm, TICK_MS, complexes::Class, pulses::Pulses, rate_of};
 
 /// Abnormal beats that make a run.
 const BEATS: u32 = 5;
+
 /// How many of them must be ventricular, which allows for fusion beats, and how many must repeat their predecessor.
 const VENTRICULAR: u32 = 3;
 const REPEATS: u32 = 2;
@@ -35,7 +36,7 @@ pub(super) struct Ventricular {
     /// Successive abnormal beats.
     length: u32,
     /// One bit for each beat, with the newest in bit 0.
-    ventricular: u8,
+    wide: u8,
     repeated: u8,
     episode: Option<Episode>,
 }
@@ -46,9 +47,9 @@ impl Ventricular {
         tick.wrapping_sub(self.beats[0]).cast_signed().unsigned_abs() >= CLOSEST
     }
 
-    /// Whether a beat at `tick` would closely follow a ventricular one.
+    /// Whether a beat at `tick` would closely follow an abnormal one.
     pub(super) fn expects(&self, tick: u32) -> bool {
-        self.ventricular & 1 == 1 && (RECURRENCE..FARTHEST).contains(&tick.wrapping_sub(self.beats[0]))
+        self.length > 0 && (RECURRENCE..FARTHEST).contains(&tick.wrapping_sub(self.beats[0]))
     }
 
     pub(super) fn push(&mut self, tick: u32, class: Class, pulses: &Pulses) {
@@ -59,10 +60,10 @@ impl Ventricular {
             _ if tick.wrapping_sub(last) > FARTHEST => 1,
             _ => BEATS.min(self.length + 1),
         };
-        self.ventricular = self.ventricular << 1 | u8::from(matches!(class, Class::Ventricular { .. }));
+        self.wide = self.wide << 1 | u8::from(matches!(class, Class::Ventricular { .. }));
         self.repeated = self.repeated << 1 | u8::from(class == Class::Ventricular { repeats: true });
         if self.length < BEATS
-            || (self.ventricular & 0b1_1111).count_ones() < VENTRICULAR
+            || (self.wide & 0b1_1111).count_ones() < VENTRICULAR
             || (self.repeated & 0b1111).count_ones() < REPEATS
         {
             return;
