@@ -50,7 +50,7 @@ fn states(sample: &Sample) -> u32 {
         }
         match quantity.reading {
             Ok(rhythm) if quantity.code == KnownQuantity::RHYTHM.code => {
-                digest.update(&rhythm.value.mantissa.to_le_bytes())
+                digest.update(&rhythm.value.mantissa.to_le_bytes());
             }
             Ok(_) => digest.update(&[0]),
             Err(reason) => digest.update(&[1, reason.0]),
