@@ -102,6 +102,19 @@ fn asystole_is_found_within_10_s_and_p_waves_are_no_beats() {
 }
 
 #[test]
+fn recovery_from_a_long_arrest_raises_no_other_finding() {
+    for patient in resting() {
+        for (heart, arrest) in [(Fibrillation(0.5), VF), (Flat, Rhythm::Asystole)] {
+            let after = rhythms(&episode(&patient, 75, heart, Follows)[75..]);
+            assert!(
+                after.iter().flatten().all(|rhythm| [arrest, Rhythm::NoFinding].contains(rhythm)),
+                "{after:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_small_ecg_with_a_pulse_is_no_asystole() {
     for mut patient in resting().chain(switched_on()) {
         patient.gain = 0.15;

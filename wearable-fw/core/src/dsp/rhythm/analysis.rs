@@ -127,11 +127,9 @@ impl Analysis {
                 && !self.standstill.is_quiet_for(age + HZ / 2, &self.pulses);
             let class = self.complexes.classify(&self.trace, age, ms, may_teach);
             if class == Class::Normal {
-                (self.normal, self.since_normal) = (self.normal + 1, 0);
-            } else {
-                self.normal -= 1;
+                (is_recognised, self.since_normal) = (true, 0);
             }
-            is_recognised = class == Class::Normal;
+            self.normal += if is_recognised { 1 } else { -1 };
             self.ventricular.push(tick, class, &self.pulses);
         }
         // A sudden rise in rate lowers the beat detector's confidence, but a normal complex is no artefact.
@@ -140,7 +138,6 @@ impl Analysis {
 
     /// Evaluates the last second.
     pub(in crate::dsp) fn step(&mut self, ecg: &Ecg) {
-        self.since_normal = self.since_normal.saturating_add(1);
         self.standstill.step(ecg, &self.pulses);
         let context = if core::mem::take(&mut self.normal) > 0 || self.pulses.regular().is_some() {
             Context::Beats
@@ -149,12 +146,21 @@ impl Analysis {
         } else {
             Context::Unknown
         };
+        self.since_normal = self.since_normal.saturating_add(1);
         // Fibrillation that turns into tachycardia stays urgent.
         let span = if self.oscillation.is_fibrillation() { SUSTAINED } else { CONFIRMATION };
         self.oscillation.step(&self.trace, context, &self.pulses);
         self.ventricular.step(self.now, self.circulation.has_stopped_for(STOPPED));
         let has_no_beat = self.standstill.has_no_beat(ecg, &self.pulses);
-        self.rates.step(has_no_beat, self.standstill.is_asystole(ecg, &self.pulses));
+        let is_asystole = self.standstill.is_asystole(ecg, &self.pulses);
+        self.rates.step(has_no_beat, is_asystole);
+        if is_asystole || self.oscillation.is_fibrillation() {
+            self.circulation.defer();
+            self.irregularity = Irregularity::new();
+        }
+        if self.oscillation.is_fibrillation() {
+            self.rates = Rates::new();
+        }
         if let Some(period) = self.oscillation.tachycardia_ms() {
             self.ventricular.confirm(self.now, span, period);
         }

@@ -43,6 +43,11 @@ impl Circulation {
         };
     }
 
+    /// The ECG shows an arrest. The pulse gets time to return after it, so that a recovery raises no new alarm.
+    pub(super) fn defer(&mut self) {
+        (self.absent_seconds, self.finding) = (self.absent_seconds.min(LOST * 2 / 3), None);
+    }
+
     /// Restarts the count. A pulse is still expected afterwards, unless the sensor left the finger.
     pub(super) fn interrupt(&mut self, reason: Reason) {
         *self = Self {

@@ -4,8 +4,6 @@
 //! filter that cancels a sine of the mean frequency (Kuo and Dillman 1978, Computers in Cardiology 5:347), and the share of
 //! time in which the trace is flat compared with its steepest slope.
 
-use core::ops::RangeInclusive;
-
 use super::{HZ, TICK_MS, pulses::Pulses, trace::Trace, ventricular::SLOWEST_MS};
 
 /// The sum of both measures, in percent, below which a second counts towards an oscillation.
@@ -19,8 +17,10 @@ const MISMATCH: u32 = 22;
 const STEP: i32 = 25;
 /// Evidence that confirms an oscillation: four clear seconds.
 const CONFIRMED: i32 = 4 * STEP;
-/// Half periods in ticks: 10 to 1.7 Hz.
-const HALF_PERIODS: RangeInclusive<u32> = 5..=30;
+/// Half periods in ticks: 10 to 2.3 Hz. Confirmed fibrillation may slow to 1.7 Hz, where movement is common too.
+const SHORTEST: u32 = 5;
+const LONGEST: u32 = 22;
+const LONGEST_CONFIRMED: u32 = 30;
 /// Smaller peaks (microvolts) are asystole.
 const SMALLEST: u32 = 50;
 /// A slope below one part in this many of the steepest is flat.
@@ -68,7 +68,8 @@ impl Oscillation {
     /// Evaluates the last second. A steady pulse rules out a new finding, but does not end a clear one: chest compressions
     /// produce a pulse too.
     pub(super) fn step(&mut self, trace: &Trace, context: Context, pulses: &Pulses) {
-        let sum = organisation(trace);
+        let is_new = matches!(self.state, State::Absent | State::Artefact);
+        let sum = organisation(trace, if is_new { LONGEST } else { LONGEST_CONFIRMED });
         let period = sum.filter(|sum| *sum < THRESHOLD).and_then(|_| period_ms(trace));
         let threshold = match context {
             Context::Unknown if period < Some(ORGANISED_MS) => THRESHOLD,
@@ -81,7 +82,7 @@ impl Oscillation {
         self.period_ms = period.unwrap_or(self.period_ms);
         // The surplus of a confirmed oscillation bridges seven doubtful seconds.
         self.evidence = (self.evidence + step).clamp(0, 2 * CONFIRMED);
-        let is_new = matches!(self.state, State::Absent | State::Artefact);
+
         self.state = if is_new && pulses.contradicts(period) {
             self.evidence = self.evidence.min(STEP);
             if step == STEP && period < Some(FLUTTER_MS) { State::Artefact } else { State::Absent }
@@ -139,7 +140,7 @@ fn period_ms(trace: &Trace) -> Option<u32> {
 }
 
 /// Leakage plus flat time of the last second, in percent; `None` if it is too small, slow or fast for fibrillation.
-fn organisation(trace: &Trace) -> Option<i32> {
+fn organisation(trace: &Trace, longest: u32) -> Option<i32> {
     let [mut area, mut path, mut peak, mut steepest] = [0; 4];
     for age in 0..HZ {
         let (size, slope) = (trace.at(age).unsigned_abs(), trace.slope(age));
@@ -147,7 +148,7 @@ fn organisation(trace: &Trace) -> Option<i32> {
     }
     // For a sine, area over path is the half period over pi.
     let half_period = (area * 22 / 7 + path / 2).checked_div(path)?;
-    if peak < SMALLEST || !HALF_PERIODS.contains(&half_period) {
+    if peak < SMALLEST || !(SHORTEST..=longest).contains(&half_period) {
         return None;
     }
     let (mut leaked, mut flat) = (0, 0);
