@@ -193,7 +193,7 @@ fn alarms(alarms: &[AlarmView], is_past: bool) -> String {
             priority(alarm.priority).into(),
             who,
             room,
-            alarm.text.clone() + alarm.term() + &alarm.whence(),
+            alarm.text.clone() + alarm.term(alarms) + &alarm.whence(),
             when::exactly(&alarm.since),
             lasts,
             with.unwrap_or_else(|| "-".into()),

@@ -85,7 +85,7 @@ impl Words {
                     "{} priority: {}{}{}",
                     said(&alarm.priority),
                     alarm.plain_text(),
-                    alarm.term(),
+                    alarm.term(&[]),
                     alarm.whence()
                 );
                 let (who, outcome) = answered(episode);

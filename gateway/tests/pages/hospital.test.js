@@ -48,7 +48,7 @@ test("a hospital's beds show pressure and score while they are current, are name
   const shows = (text) => until(`the page shows ${text}`, async () => text.test(await page.locator("main").innerText()), 40_000);
   const visit = (path) => page.goto(new URL(path, page.url()).href);
 
-  await shows(/patient_2.*BP 121\/78\s+Anomaly [01]\.\d\d\s+insecure link.*patient_10.*Anomaly --/s);
+  await shows(/patient_2.*BP 121\/78\s+Anomaly [01]\.\d\d\s+no rhythm analysis\s+insecure link.*patient_10.*Anomaly --/s);
   await page.locator(".waves").first().waitFor({ state: "hidden" });
   await isForEverybody(page, "wall");
   await page.getByRole("button", { name: "No name yet" }).first().click();
@@ -68,6 +68,6 @@ test("a hospital's beds show pressure and score while they are current, are name
   assert.equal(await page.locator("canvas:visible").count(), 0);
   await isForEverybody(page, "bed");
   clearInterval(sending);
-  await shows(/BP mmHg\s+--\s+Anomaly --/);
+  await shows(/BP mmHg\s+--\s+no rhythm analysis\s+Anomaly --/);
   assert.deepEqual(troubles, []);
 });

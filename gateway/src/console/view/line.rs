@@ -99,7 +99,7 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     let who = room.as_ref().map_or_else(|| name.clone(), |room| format!("{room}, {name}"));
     let whence = &word.whence;
     let phone = harmless(&alarm.telephone());
-    let term = if state.is_wide { alarm.term() } else { "" };
+    let term = if state.is_wide { alarm.term(&state.calls.list.alarms) } else { "" };
     let ways = [
         format!(": {}{term}{whence}{phone}{with}{}{long}", word.with(" for"), word.ends),
         format!(": {}{whence}{phone}{with}{long}", word.with(" for")),

@@ -15,8 +15,8 @@ use crate::{
     person::{Details, Person},
     ward::{
         alarms::{
-            Alarm, Condition, Latch, Level, LimitRisk, Limits, Priority, Profile, Range, Sign, Standing,
-            State, Step,
+            Alarm, Arrhythmia, Condition, Latch, Level, LimitRisk, Limits, Priority, Profile, Range, Sign,
+            Standing, State, Step,
         },
         event::rfc3339,
         news2::{Risk, Total},
@@ -360,9 +360,19 @@ impl AlarmView {
         self.state != State::Latched && !self.course.settling
     }
 
-    /// The clinical term, where the text uses everyday words: ` (asystole)`, or nothing.
-    pub(crate) fn term(&self) -> &'static str {
-        if self.condition == Condition::NoHeartbeat && self.what.is_none() { " (asystole)" } else { "" }
+    /// The clinical term, where the text uses everyday words: ` (asystole)`, or nothing. The alarm stays open when asystole
+    /// turns into fibrillation, which is treated differently, so the term gives way to that among the `open` alarms.
+    pub(crate) fn term(&self, open: &[Self]) -> &'static str {
+        let is_vf = |other: &Self| {
+            other.patient == self.patient
+                && other.is_ongoing()
+                && other.condition == Condition::Rhythm(Arrhythmia::VentricularFibrillation)
+        };
+        if self.condition == Condition::NoHeartbeat && self.what.is_none() && !open.iter().any(is_vf) {
+            " (asystole)"
+        } else {
+            ""
+        }
     }
 
     /// Its text for who reads it later, without what was to be done.

@@ -28,6 +28,9 @@ const telephone = ({ phone }) => (phone ? `${t("person.phone")} ${phone}` : "");
 /** Whether an alarm belongs in the banner and the count: a high one does even when accepted. @param {Alarm} alarm */
 const isUrgent = ({ owner, priority }) => priority === "high" || (priority === "medium" && !owner);
 
+/** The clinical term for "no heartbeat". That alarm stays open when asystole turns into fibrillation, so the bed decides. @param {Alarm} alarm */
+const term = ({ condition, patient }) => condition === "no_heartbeat" && live.patients.get(patient ?? "")?.rhythm?.finding === "asystole" && t("finding.asystole");
+
 /** Whether a vital sign is missing now. @param {Alarm | undefined} alarm */
 const isLoss = (alarm) => alarm && alarm.state !== "latched" && (alarm.sign ? alarm.condition.endsWith("_lost") : alarm.condition === "cannot_analyse_ecg");
 
@@ -107,7 +110,7 @@ export function alarmLine() {
     line.dataset["priority"] = next && isUrgent(next) ? (next.owner ? "accepted" : next.priority) : "";
     say(text, next ? `${place(next)}: ${said(next)}` : "");
     const age = next && isOngoing(next) ? t("for", { age: duration(next.for_ms + live.now() - live.called) }) : "";
-    say(more, next ? [age && next.condition === "no_heartbeat" && t("finding.asystole"), age, withWhom(next), telephone(next), open.length > 1 && t("alarm.more", { count: open.length - 1 })].filter(Boolean).join(" · ") : "");
+    say(more, next ? [term(next), age, withWhom(next), telephone(next), open.length > 1 && t("alarm.more", { count: open.length - 1 })].filter(Boolean).join(" · ") : "");
     take.hold(next?.owner ? undefined : next);
     pass.hold(next?.call ? next : undefined);
     say(silence, silent ? t("alarm.sound_again", { age: duration(Math.ceil((silent - (live.now() - live.called)) / 60_000) * 60_000) }) : t("alarm.silence"));

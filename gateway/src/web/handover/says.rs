@@ -144,7 +144,11 @@ impl Says {
         format!("{said}{}", since.unwrap_or_default())
     }
 
+    /// The worst value or rhythm of an episode.
     pub(super) fn worst(self, alarm: &AlarmView) -> String {
+        if alarm.condition == Condition::NoHeartbeat {
+            return format!(" ({})", self.t("finding.asystole"));
+        }
         let worst = alarm.worst.filter(|_| {
             matches!(alarm.condition, Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Rhythm(_))
         });
@@ -168,12 +172,8 @@ impl Says {
 
     pub(super) fn alarm(self, alarm: &AlarmView) -> String {
         let origin = alarm.origin.as_ref().map(|origin| format!(" ({})", self.origin(origin)));
-        let term = if alarm.term().is_empty() {
-            String::new()
-        } else {
-            format!(" ({})", self.t("finding.asystole"))
-        };
-        self.condition(alarm) + &self.course(&alarm.course) + &term + &origin.unwrap_or_default()
+
+        self.condition(alarm) + &self.course(&alarm.course) + &origin.unwrap_or_default()
     }
 
     fn condition(self, alarm: &AlarmView) -> String {

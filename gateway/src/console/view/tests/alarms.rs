@@ -233,3 +233,16 @@ fn a_bed_says_why_its_rhythm_is_not_monitored() {
         assert_shows(&drawn(&mut ward, (80, 24), START), &[text]);
     }
 }
+
+#[test]
+fn the_banner_says_asystole_unless_it_has_turned_into_fibrillation() {
+    let mut ward = called();
+    assert_shows(&drawn(&mut ward, (120, 40), START), &["NO HEARTBEAT for 7 min (asystole)"]);
+    let alarms = &mut ward.calls.list.alarms;
+    alarms.push(AlarmView {
+        alarm: 99,
+        condition: "ventricular_fibrillation".parse().unwrap(),
+        ..alarms[0].clone()
+    });
+    assert!(!drawn(&mut ward, (120, 40), START).contains("asystole"));
+}
