@@ -202,6 +202,7 @@ test("who works here signs in with name and PIN, and takes an alarm with one pre
   await page.getByRole("dialog").getByRole("button", { name: "Withdraw", exact: true }).click();
   await page.getByRole("row", { name: /39\.6.* A MISTAKE, withdrawn by Ann/ }).waitFor();
   assert.ok(await page.locator(".card .table").evaluateAll((all) => all.every((one) => one.scrollWidth <= one.clientWidth)), "nothing is out of sight");
+  await page.locator(".needs li", { hasText: /TEMP 39\.6.*observation withdrawn/ }).getByRole("button", { name: "I take it" }).click();
   await fever.waitFor({ state: "detached" });
   patient.child.stdin.write("over\n");
   await page.context().close();
