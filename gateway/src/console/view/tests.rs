@@ -465,7 +465,7 @@ fn what_needs_somebody_is_read_whole_beside_long_names_and_rooms() {
     assert_shows(&drawn(&mut ward, (80, 24), START), &tight);
     let roomy = ["NO HEARTBEAT 104 s; battery 9 %", "NO HEARTBEAT 104 s; no data 10 min", alarm];
     assert_shows(&drawn(&mut ward, (140, 40), START), &roomy);
-    assert_shows(&drawn(&mut ward, (40, 12), START), &["NO HEARTBEAT +1", "re P001: NO HEARTBEAT"]);
+    assert_shows(&drawn(&mut ward, (40, 12), START), &["NO HEARTBEAT;+1", "re P001: NO HEARTBEAT"]);
 }
 
 #[test]

@@ -146,7 +146,7 @@ impl Says {
 
     /// The worst value or rhythm of an episode.
     pub(super) fn worst(self, alarm: &AlarmView) -> String {
-        if alarm.condition == Condition::NoHeartbeat {
+        if alarm.condition == Condition::NoHeartbeat && alarm.course.latched_by.is_none() {
             return format!(" ({})", self.t("finding.asystole"));
         }
         let worst = alarm.worst.filter(|_| {
