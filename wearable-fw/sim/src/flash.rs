@@ -8,7 +8,7 @@ use std::{
     fs::{File, OpenOptions},
     io,
     os::unix::fs::{FileExt, OpenOptionsExt},
-    path::Path,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -64,6 +64,8 @@ pub struct FileFlash {
     capacity: u32,
     durable: Durable,
     trouble: Trouble,
+    /// The file and size of a second chip behind this one.
+    second: Option<(PathBuf, u32)>,
 }
 
 /// The hand that makes trouble; it stays when the device is off.
@@ -105,7 +107,7 @@ impl FileFlash {
         }
         let file = Arc::new(file);
         let trouble = Trouble { file: Arc::clone(&file), capacity, power: Arc::default() };
-        Ok(Self { file, capacity, durable, trouble })
+        Ok(Self { file, capacity, durable, trouble, second: None })
     }
 
     /// The same flash with power again, after its device was dropped.
@@ -113,7 +115,23 @@ impl FileFlash {
     pub fn power_on(trouble: &Trouble, durable: Durable) -> Self {
         *trouble.power() = Power::default();
         let Trouble { file, capacity, .. } = trouble;
-        Self { file: Arc::clone(file), capacity: *capacity, durable, trouble: trouble.clone() }
+        Self { file: Arc::clone(file), capacity: *capacity, durable, trouble: trouble.clone(), second: None }
+    }
+
+    /// Adds a second chip behind this one, on the same power supply.
+    pub(crate) fn with_second(self, path: PathBuf, capacity: u32) -> io::Result<Self> {
+        Self::open(&path, capacity, self.durable)?;
+        Ok(Self { second: Some((path, capacity)), ..self })
+    }
+
+    /// The file and position of an address. The second chip is opened on demand, which saves a fleet many descriptors.
+    fn locate(&self, offset: u32) -> io::Result<(Arc<File>, u64)> {
+        Ok(match self.second.as_ref().zip(offset.checked_sub(self.capacity)) {
+            Some(((path, _), at)) => {
+                (Arc::new(OpenOptions::new().read(true).write(true).open(path)?), at.into())
+            }
+            None => (Arc::clone(&self.file), offset.into()),
+        })
     }
 
     /// The hand that makes trouble.
@@ -144,9 +162,10 @@ impl FileFlash {
     fn put(&self, offset: u32, complement: &[u8]) -> Result<(), FlashError> {
         let whole = complement.len();
         let done = self.allowed(whole)?;
-        self.file.write_all_at(complement.get(..done).unwrap_or_default(), offset.into())?;
+        let (file, at) = self.locate(offset)?;
+        file.write_all_at(complement.get(..done).unwrap_or_default(), at)?;
         if self.durable == Durable::Disk {
-            self.file.sync_data()?;
+            file.sync_data()?;
         }
         if done < whole { Err(FlashError::NoPower) } else { Ok(()) }
     }
@@ -197,13 +216,14 @@ impl ReadNorFlash for FileFlash {
             return Err(FlashError::NoPower);
         }
         check_read(self, offset, bytes.len()).map_err(FlashError::Address)?;
-        self.file.read_exact_at(bytes, offset.into())?;
+        let (file, at) = self.locate(offset)?;
+        file.read_exact_at(bytes, at)?;
         bytes.iter_mut().for_each(|byte| *byte = !*byte);
         Ok(())
     }
 
     fn capacity(&self) -> usize {
-        self.capacity as usize
+        (self.capacity + self.second.as_ref().map_or(0, |(_, capacity)| *capacity)) as usize
     }
 }
 

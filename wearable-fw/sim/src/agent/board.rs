@@ -4,7 +4,7 @@
 //! A device that a maker made (`wearable factory`) has the maker's key in its folder and images in its flash. Its
 //! bootloader decides as on every board; what the image says is then the version, and the program is the same.
 
-use std::{fs::File, io, ops::Range, time::Duration};
+use std::{io, time::Duration};
 
 use crypto::identity::VerifyingKey;
 use host::{SystemRng, datadir::DataDir, entropy::system_rng};
@@ -38,6 +38,8 @@ pub(super) type Wearable = Device<FileFlash, Label, SystemRng>;
 const CONFIG_PAGES: u32 = 4;
 /// A megabyte for an image, and the head in front of it.
 const SLOT_PAGES: u32 = 257;
+/// The file of the ECG strips. It is separate because earlier releases refuse a flash of another size.
+const STRIPS: &str = "strips";
 /// One for each ECG strip.
 const STRIP_PAGES: u32 = 64;
 /// The rate of the ECG front end.
@@ -84,19 +86,8 @@ impl FlashSize {
         }
     }
 
-    /// Behind the images.
-    const fn strips(self) -> Range<u32> {
-        let start = self.images().record[1].end;
-        start..start + STRIP_PAGES * PAGE
-    }
-
-    /// Opens the flash in a device's folder. That of an earlier release ends before the strips, and is extended.
-    fn open(self, dir: &DataDir) -> io::Result<FileFlash> {
-        let (path, strips) = (dir.path().join(FLASH), self.strips());
-        if path.metadata().is_ok_and(|file| file.len() == u64::from(strips.start)) {
-            File::options().write(true).open(&path)?.set_len(strips.end.into())?;
-        }
-        FileFlash::open(&path, strips.end, self.durable)
+    const fn capacity(self) -> u32 {
+        self.images().record[1].end
     }
 }
 
@@ -106,7 +97,7 @@ impl FlashSize {
 /// The file system's, or why the image is not taken.
 pub fn install_first(dir: &DataDir, maker: VerifyingKey, image: &[u8]) -> io::Result<Result<u32, Refusal>> {
     let size = FlashSize::default();
-    let mut flash = size.open(dir)?;
+    let mut flash = FileFlash::open(&dir.path().join(FLASH), size.capacity(), size.durable)?;
     Ok(update::factory(&mut flash, &size.images(), &Trust { maker, hardware: HARDWARE }, image))
 }
 
@@ -130,7 +121,7 @@ impl Board {
     /// The board of a data folder, with an identity from now on.
     pub(super) fn open(dir: DataDir, made: Made) -> Result<Self, DeviceError> {
         Identity::open(&dir)?;
-        let flash = made.size.open(&dir)?;
+        let flash = FileFlash::open(&dir.path().join(FLASH), made.size.capacity(), made.size.durable)?;
         Ok(Self { dir, made, trouble: flash.trouble() })
     }
 
@@ -164,7 +155,8 @@ impl Board {
     /// Switches power on: what is not on flash is gone.
     pub(super) fn boot(&self, switch: Switch, now: Monotonic) -> Result<(Wearable, BootReport), DeviceError> {
         let Identity { device, storage_key } = Identity::open(&self.dir)?;
-        let mut flash = FileFlash::power_on(&self.trouble, self.made.size.durable);
+        let mut flash = FileFlash::power_on(&self.trouble, self.made.size.durable)
+            .with_second(self.dir.path().join(STRIPS), STRIP_PAGES * PAGE)?;
         let (update, version) = self.start_image(&mut flash)?.unzip();
         let setup = Setup {
             id: device,
@@ -180,7 +172,12 @@ impl Board {
             refused_wait: self.made.refused_wait,
         };
         let (mut device, report) = Device::boot(flash, Label, system_rng(), setup, now)?;
-        device.keep_strips(&StripSetup { region: self.made.size.strips(), ecg_hz: ECG_HZ, seconds: 32 })?;
+        let start = self.made.size.capacity();
+        device.keep_strips(&StripSetup {
+            region: start..start + STRIP_PAGES * PAGE,
+            ecg_hz: ECG_HZ,
+            seconds: 32,
+        })?;
         Ok((device, report))
     }
 
