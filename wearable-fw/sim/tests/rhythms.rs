@@ -9,7 +9,7 @@ use wearable::{
     sampling::{Step, Wearer},
     scenario::{self, Scenario},
 };
-use wearable_core::{dsp::Reason, sensing::quantities};
+use wearable_core::sensing::quantities;
 
 fn play(ecg: Option<Recording>, scenario: &str, seed: u64, seconds: usize) -> Vec<Step> {
     let patient = Patient::new(ecg, Scenario::load(scenario).unwrap(), Some(seed));
@@ -84,7 +84,7 @@ fn an_ecg_alone_gets_no_pulse_that_contradicts_its_arrest() {
     let ecg = Recording::open(file.path(), &Hints::default()).ok();
 
     let plain = play(ecg.clone(), "normal", 1, 30);
-    assert!(plain[5..].iter().all(|step| step.readings().spo2 == Err(Reason::FingerOff)));
+    assert!(plain.iter().any(|step| step.readings().spo2.is_ok()));
 
     let steps = play(ecg, "desaturation", 1, 210);
     assert!(

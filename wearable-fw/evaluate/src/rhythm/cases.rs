@@ -24,6 +24,7 @@ const PULSE_INTERVAL: f64 = 0.75;
 pub(super) enum Group {
     Vf,
     VfWithoutFinger,
+    VfAsPlayed,
     Vt,
     Asystole,
     SyntheticArrest,
@@ -36,6 +37,7 @@ pub(super) enum Group {
     },
     /// An ECG with annotated beats and rhythms.
     Ordinary,
+    OrdinaryWithoutFinger,
 }
 
 /// Where the signals come from. All but the last have a recorded ECG.
@@ -45,6 +47,8 @@ pub(super) enum Source {
     PulseStops,
     PulseOfBeats,
     FingerOff,
+    /// The pulse that `--recording` adds to an ECG.
+    DefaultPulse,
     Synthetic(Body),
 }
 
@@ -95,7 +99,11 @@ pub(super) fn read(list: &Path) -> Result<Vec<Case>, Fault> {
         };
         let rhythm = rhythm.to_lowercase();
         if rhythm == "ordinary" {
-            cases.push(Case { name: name.into(), group: Group::Ordinary, source, onset: 0.0, end: 0.0 });
+            for (group, source) in
+                [(Group::Ordinary, source), (Group::OrdinaryWithoutFinger, Source::FingerOff)]
+            {
+                cases.push(Case { name: name.into(), group, source, onset: 0.0, end: 0.0 });
+            }
             continue;
         }
         let (onset, end, seconds) = (finite(line, onset)?, finite(line, end)?, finite(line, seconds)?);
@@ -121,7 +129,8 @@ pub(super) fn read(list: &Path) -> Result<Vec<Case>, Fault> {
         let case = Case { name: name.into(), group, source, onset, end };
         cases.push(case.clone());
         if group == Group::Vf {
-            cases.push(Case { group: Group::VfWithoutFinger, source: Source::FingerOff, ..case });
+            cases.push(Case { group: Group::VfWithoutFinger, source: Source::FingerOff, ..case.clone() });
+            cases.push(Case { group: Group::VfAsPlayed, source: Source::DefaultPulse, ..case });
         }
     }
     Ok(cases)
@@ -155,7 +164,8 @@ impl Case {
 
     pub(super) fn play(&self, folder: &Path) -> Result<Outcome, BadFile> {
         let header = folder.join(format!("{}.hea", self.name));
-        let is_annotated = self.group == Group::Ordinary || self.source == Source::PulseOfBeats;
+        let is_annotated = matches!(self.group, Group::Ordinary | Group::OrdinaryWithoutFinger)
+            || self.source == Source::PulseOfBeats;
         let reference = if is_annotated { Reference::read(&header)? } else { Reference::default() };
         let log = if let Source::Synthetic(act) = self.source {
             let acts = [(0, Body::Rhythm(Rhythm::Sinus(75))), (SYNTHETIC_ONSET, act)];
@@ -163,7 +173,12 @@ impl Case {
         } else {
             let record = Record::open(&header, &Hints { signal: Some("ecg".into()), rate_hz: None })?;
             let seconds = record.main.seconds();
-            bed::play(self.signals(record, &reference).map_err(|fault| fault.of(&header))?, &[], seconds)
+            let acts = (self.source == Source::FingerOff).then_some((0, Body::Finger(false)));
+            bed::play(
+                self.signals(record, &reference).map_err(|fault| fault.of(&header))?,
+                acts.as_slice(),
+                seconds,
+            )
         };
         let log = log.map_err(|error| Fault::Header(error.to_string()).of(&header))?;
         Ok(Outcome { case: self.clone(), log, reference })
@@ -183,7 +198,7 @@ impl Case {
                 Some(ecg.synthetic_pulse(&beats.take_while(|time| *time < self.onset).collect::<Vec<_>>())?)
             }
             Source::PulseOfBeats => Some(ecg.synthetic_pulse(&reference.beat_times())?),
-            Source::FingerOff | Source::Synthetic(_) => None,
+            Source::FingerOff | Source::DefaultPulse | Source::Synthetic(_) => None,
         };
         Ok([ecg].into_iter().chain(pulse).collect())
     }

@@ -38,7 +38,7 @@ enum Method {
     ArrestsHigh,
     FalseHigh,
     /// Alarms per hour of ordinary ECG.
-    Hourly(fn(&Outcome, &Raised) -> bool),
+    Hourly(Group, fn(&Outcome, &Raised) -> bool),
     /// Over episodes of at least so many seconds.
     AfSensitivity(f64),
     AfSpecificity,
@@ -50,38 +50,41 @@ enum Credit {
     Any,
     /// Only one that became high after the onset.
     New,
-    NamedVf,
+    Named,
 }
 
 /// Identifier, title, goal and method.
 #[rustfmt::skip]
 const MEASURES: &[(&str, &str, Option<Goal>, Method)] = {
-    use {Credit::{Any, NamedVf, New}, Method::{Hourly, Within}};
+    use {Credit::{Any, Named, New}, Method::{Hourly, Within}};
     const ALL: Option<Goal> = Some(AtLeast(100.0));
     &[
         ("rhythm.vf_10s", "VF: high in 10 s", Some(AtLeast(90.0)), Within(Group::Vf, Any, 10.0)),
         ("rhythm.vf_30s", "VF: high in 30 s", ALL, Within(Group::Vf, Any, 30.0)),
         ("rhythm.vf_new_10s", "VF: new high alarm in 10 s", None, Within(Group::Vf, New, 10.0)),
         ("rhythm.vf_new_delay", "VF: median delay of a new alarm", None, Method::MedianDelay(Group::Vf)),
-        ("rhythm.vf_named", "VF: named VF in 30 s", None, Within(Group::Vf, NamedVf, 30.0)),
+        ("rhythm.vf_named", "VF: named VF in 30 s", None, Within(Group::Vf, Named, 30.0)),
         ("rhythm.vf_ecg_10s", "VF, ECG only: high in 10 s", Some(AtLeast(90.0)), Within(Group::VfWithoutFinger, Any, 10.0)),
         ("rhythm.vf_ecg_30s", "VF, ECG only: high in 30 s", ALL, Within(Group::VfWithoutFinger, Any, 30.0)),
         ("rhythm.vf_ecg_new_10s", "VF, ECG only: new alarm in 10 s", None, Within(Group::VfWithoutFinger, New, 10.0)),
+        ("rhythm.vf_played_30s", "VF, as played: high in 30 s", ALL, Within(Group::VfAsPlayed, Any, 30.0)),
         ("rhythm.vt_15s", "Sustained VT: high in 15 s", Some(AtLeast(80.0)), Within(Group::Vt, Any, 15.0)),
         ("rhythm.vt_new_15s", "Sustained VT: new alarm in 15 s", None, Within(Group::Vt, New, 15.0)),
         ("rhythm.asystole_30s", "Asystole: high in 30 s", ALL, Within(Group::Asystole, Any, 30.0)),
         ("rhythm.asystole_new_30s", "Asystole: new alarm in 30 s", None, Within(Group::Asystole, New, 30.0)),
+        ("rhythm.asystole_named", "Asystole: named in 30 s", None, Within(Group::Asystole, Named, 30.0)),
         ("rhythm.synthetic_arrest", "Synthetic arrest: high in 10 s", ALL, Within(Group::SyntheticArrest, New, 10.0)),
         ("rhythm.synthetic_slow", "Synthetic rate < 30: high in 20 s", ALL, Within(Group::SyntheticSlow, New, 20.0)),
         ("rhythm.challenge_score", "Challenge: score, long records", Some(AtLeast(70.0)), Method::ChallengeScore { is_long: true }),
         ("rhythm.challenge_arrests", "Challenge: true asystole, VF high", ALL, Method::ArrestsHigh),
         ("rhythm.challenge_false_high", "Challenge: false ones high", Some(AtMost(10.0)), Method::FalseHigh),
         ("rhythm.challenge_short_score", "Challenge: score, short records", None, Method::ChallengeScore { is_long: false }),
-        ("rhythm.cardiac_alarms", "MIT-BIH: all cardiac alarms", None, Hourly(|_, raised| raised.condition.is_cardiac())),
-        ("rhythm.false_alarms", "MIT-BIH: false, medium or high", Some(AtMost(0.3)), Hourly(is_false_call)),
-        ("rhythm.false_high", "MIT-BIH: false, high", Some(AtMost(0.15)), Hourly(is_false_high)),
-        ("rhythm.false_low", "MIT-BIH: false, low (AF)", None, Hourly(is_false_low)),
-        ("rhythm.respiration_alarms", "MIT-BIH: respiration alarms", Some(AtMost(0.3)), Hourly(is_respiration)),
+        ("rhythm.cardiac_alarms", "MIT-BIH: all cardiac alarms", None, Hourly(Group::Ordinary, |_, raised| raised.condition.is_cardiac())),
+        ("rhythm.false_alarms", "MIT-BIH: false, medium or high", Some(AtMost(0.3)), Hourly(Group::Ordinary, is_false_call)),
+        ("rhythm.false_high", "MIT-BIH: false, high", Some(AtMost(0.15)), Hourly(Group::Ordinary, is_false_high)),
+        ("rhythm.false_ecg", "MIT-BIH, ECG only: false calls", None, Hourly(Group::OrdinaryWithoutFinger, is_false_call)),
+        ("rhythm.false_low", "MIT-BIH: false, low (AF)", None, Hourly(Group::Ordinary, is_false_low)),
+        ("rhythm.respiration_alarms", "MIT-BIH: respiration alarms", Some(AtMost(0.3)), Hourly(Group::Ordinary, is_respiration)),
         ("rhythm.af_sensitivity", "AF: sensitivity by duration", Some(AtLeast(90.0)), Method::AfSensitivity(0.0)),
         ("rhythm.af_sensitivity_30s", "AF: the same, episodes from 30 s", None, Method::AfSensitivity(30.0)),
         ("rhythm.af_specificity", "AF: specificity by duration", Some(AtLeast(90.0)), Method::AfSpecificity),
@@ -98,7 +101,7 @@ impl Measure {
         let (unit, decimals) = match method {
             Method::MedianDelay(_) => ("s", 1),
             Method::ChallengeScore { .. } => ("", 1),
-            Method::Hourly(_) => ("/h", 2),
+            Method::Hourly(..) => ("/h", 2),
             _ => ("%", 1),
         };
         Description { id, title, unit, decimals, goal, peer: None }
@@ -135,7 +138,7 @@ pub(super) fn rows(outcomes: &[Outcome]) -> Vec<Row> {
         }
         let value = match method {
             Method::MedianDelay(group) => median_delay(outcomes, group),
-            Method::Hourly(_) => (whole > 0).then(|| 3_600.0 * part as f64 / whole as f64),
+            Method::Hourly(..) => (whole > 0).then(|| 3_600.0 * part as f64 / whole as f64),
             _ => percent(part, whole),
         };
         let metric = Metric::Rhythm(Measure(index));
@@ -182,7 +185,7 @@ impl Method {
                 let high = alarm(Priority::High);
                 Share::of_case(high.is_some(), high)
             }
-            (Self::Hourly(counts), Group::Ordinary) => {
+            (Self::Hourly(group, counts), _) if group == case.group => {
                 let counted = log.alarms.iter().filter(|raised| counts(outcome, raised));
                 let counted: Vec<_> = counted
                     .map(|raised| format!("{} at {} s", String::from(raised.condition), raised.began_s))
@@ -211,8 +214,11 @@ fn delay(Outcome { case, log, .. }: &Outcome, credit: Credit) -> Option<f64> {
             && match credit {
                 Credit::Any => rings,
                 Credit::New => is_new,
-                Credit::NamedVf => {
-                    rings && raised.condition == Condition::Rhythm(Arrhythmia::VentricularFibrillation)
+                Credit::Named => {
+                    let vf = Condition::Rhythm(Arrhythmia::VentricularFibrillation);
+                    rings
+                        && raised.condition
+                            == if case.group == Group::Asystole { Condition::NoHeartbeat } else { vf }
                 }
             }
     };
@@ -298,8 +304,7 @@ mod tests {
     #[test]
     fn an_earlier_alarm_is_never_new_and_counts_only_if_it_keeps_ringing() {
         let delays = |alarms: &[(f64, f64)]| {
-            [Credit::Any, Credit::New, Credit::NamedVf]
-                .map(|credit| delay(&outcome(Group::Vf, alarms), credit))
+            [Credit::Any, Credit::New, Credit::Named].map(|credit| delay(&outcome(Group::Vf, alarms), credit))
         };
         assert_eq!(delays(&[(50.0, 90.0)]), [Some(0.0), None, None]);
         assert_eq!(delays(&[(50.0, 63.0), (80.0, 90.0)]), [Some(20.0), Some(20.0), None]);

@@ -25,7 +25,11 @@ impl Rhythms {
     /// Lists each record's findings and alarms.
     pub(crate) fn write_records(&self, out: &mut impl Write) -> io::Result<()> {
         for Outcome { case, log, .. } in &self.outcomes {
-            let finger = if case.source == Source::FingerOff { ", ECG only" } else { "" };
+            let finger = match case.source {
+                Source::FingerOff => ", ECG only",
+                Source::DefaultPulse => ", as played",
+                _ => "",
+            };
             let onset = if case.end > 0.0 { format!(", onset at {} s", case.onset) } else { String::new() };
             writeln!(out, "\n{}{finger}{onset}", case.name)?;
             write_list(out, changes(log).map(|(second, finding)| format!("{second} s {finding}")))?;

@@ -131,8 +131,6 @@ pub struct Replay {
     seed: u64,
     /// Replaces both recordings.
     synthetic: Option<Heart>,
-    /// The ECG came without a pulse wave. The shipped one would contradict an arrest in it, so the finger sensor is off.
-    lacks_pulse: bool,
 }
 
 impl Replay {
@@ -165,18 +163,17 @@ impl Replay {
             },
         );
         let (mean_amplitude, seed) = (recordings.ppg.mean(), options.seed);
-        let mut course = Course::new(random);
-        course.act(Body::Finger(!lacks_pulse), 0);
+        // The shipped pulse would contradict an arrest in another person's ECG.
+        let ppg = lacks_pulse.then(|| ecg.following_pulse()).flatten().unwrap_or(ppg);
         Ok(Self {
             ecg,
             ppg,
             second: 0,
-            course,
+            course: Course::new(random),
             breathing,
             mean_amplitude,
             seed,
             synthetic: None,
-            lacks_pulse,
         })
     }
 
@@ -185,11 +182,6 @@ impl Replay {
         match body {
             Body::Rhythm(rhythm) => self.synthetic = Some(Heart::new(rhythm, self.seed)),
             Body::Heart(_) => self.synthetic = None,
-            Body::Finger(_) | Body::Spo2(_) if self.lacks_pulse => {
-                let Some(pulse) = self.ecg.following_pulse() else { return };
-                (self.ppg, self.breathing, self.lacks_pulse) = (pulse, None, false);
-                self.course.act(Body::Finger(true), self.second);
-            }
             _ => {}
         }
         self.course.act(body, self.second);
