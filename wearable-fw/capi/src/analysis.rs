@@ -50,12 +50,9 @@ impl Analysis {
                 streams.push((stream, Monotonic(0)));
             }
         }
-        Some(Self {
-            monitor: Box::new(Monitor::new(rates, Calibration::V1).ok()?),
-            streams,
-            ecg_hz,
-            simulated,
-        })
+        let mut monitor = Box::new(Monitor::new(rates, Calibration::V1).ok()?);
+        monitor.set_electrodes(Electrodes::On);
+        Some(Self { monitor, streams, ecg_hz, simulated })
     }
 
     /// Takes interleaved samples. `None` if the device has no such signal, or the last sample is incomplete.
@@ -138,7 +135,9 @@ mod tests {
                 (Rhythm::of(&sample), sample.len(), sample.last()),
                 (Some(Ok(Rhythm::NO_FINDING)), 3, Some(&own))
             );
-            analysis.set_electrodes(are_on);
+            if !are_on {
+                analysis.set_electrodes(false);
+            }
             analysis.push(Stream::Ecg, &vec![0; 10 * count], Monotonic(30_000)).unwrap();
             assert_eq!(Rhythm::of(&analysis.sample(Vec::new(), Monotonic(30_000))), Some(expected));
         }
