@@ -106,6 +106,7 @@ impl Alarms {
         else {
             return;
         };
+        let began = std::cmp::min_by_key(alarm.began, began, |moment| moment.wall);
         (alarm.began, alarm.worst, alarm.is_late) = (began, alarm.condition.worse(alarm.worst, worst), true);
         self.changes.push(alarm.change(None, now));
         self.finish(summary, Step::Ended {}, now);

@@ -331,7 +331,8 @@ fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
             .filter(|onset| *onset > 0.0)
             .map(|onset| format!(", from {onset:.0} s before the alarm"))
             .unwrap_or_default();
-        let more = if later.is_empty() { String::new() } else { format!(", and {} more", later.len()) };
+        let more =
+            if later.is_empty() { String::new() } else { format!(" ({} more in --json)", later.len()) };
         said += &format!(
             "\nECG of {seconds:.0} s{simulated}{before}{more}: gateway alarm show {} --csv",
             alarm.alarm
@@ -344,22 +345,9 @@ fn ecg_table(ecg: Option<&EcgView>) -> Result<String, Stop> {
     let ecg = ecg.ok_or_else(|| Stop::new(Exit::Failed, "there is no ECG of this alarm"))?;
     let simulated = if ecg.simulated { ",SIMULATED" } else { "" };
     let mut table = format!("seconds,{}{simulated}\n", ecg.unit);
-    let mut end = 0.0;
-    for (index, part) in
-        std::iter::once(ecg).chain(&ecg.later).filter(|part| part.unit == ecg.unit).enumerate()
-    {
-        // A row without a value separates the episodes.
-        if index > 0 {
-            table += &format!("{end:.4},\n");
-            end += 1.0;
-        }
-        let start = part.onset_s.map_or(end, |onset| -onset);
-        for (n, sample) in (0_u32..).zip(&part.samples) {
-            let value =
-                sample.map_or_else(String::new, |sample| format!("{:.4}", f64::from(sample) * part.scale));
-            table += &format!("{:.4},{value}\n", start + f64::from(n) / part.rate_hz);
-            end = start + f64::from(n + 1) / part.rate_hz;
-        }
+    for (n, sample) in (0_u32..).zip(&ecg.samples) {
+        let value = sample.map_or_else(String::new, |sample| format!("{:.4}", f64::from(sample) * ecg.scale));
+        table += &format!("{:.4},{value}\n", f64::from(n) / ecg.rate_hz);
     }
     Ok(table)
 }

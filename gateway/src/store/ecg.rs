@@ -68,8 +68,8 @@ impl Ledger<'_> {
             let is_undated = alarm.latch == Some(Latch::Undated)
                 && alarm.device == Some(device)
                 && now.since(until) < BACKLOG;
-            if overlaps(began, began) {
-                // Other episodes may have arrived first, and must leave room for the onset.
+            if [began, alarm.raised()].into_iter().any(|time| overlaps(time, time)) {
+                // Other episodes may have arrived first, and must leave room for the onset and an escalation.
                 self.extend_ecg(alarm.number, &own, 2 * MOST_SAMPLES)?;
             } else if alarm.condition.is_cardiac()
                 && alarm.is_called()

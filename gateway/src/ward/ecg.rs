@@ -93,7 +93,7 @@ impl State {
         }
     }
 
-    /// Asks the device of somebody in danger for what can be seen of the heart.
+    /// Requests the live ECG from a connected device of the alarm's patient.
     fn ask_ecg(&mut self, alarm: &Alarm, now: Now) {
         let worn = alarm
             .patient
