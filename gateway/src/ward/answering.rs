@@ -209,6 +209,8 @@ impl Ward {
                 std::cmp::Reverse(alarm.urgency()),
                 !alarm.is_ongoing(),
                 can_wait,
+                // Asystole stays open during fibrillation, but not the reverse.
+                alarm.condition == Condition::NoHeartbeat,
                 !state.makes_call(alarm),
                 alarm.call.reminded().is_some(),
                 !alarm.condition.is_physiological(),

@@ -10,7 +10,7 @@ use crate::ward::{
     view::AlarmView,
 };
 
-/// Late or interrupted alarms are related only if they began within this many milliseconds.
+/// Alarms or calls that begin within this many milliseconds belong to one event.
 const ONE_EVENT_MS: u64 = 30_000;
 
 #[derive(PartialEq, Eq)]
@@ -68,10 +68,11 @@ impl State {
         self.of_same_patient(alarm).filter(|other| self.includes(alarm, other))
     }
 
-    /// Whether an alarm has a call of its own. A newer call never replaces an older one, which has escalated further.
+    /// Whether an alarm has a call of its own. The call of a later event never replaces it, because it has escalated further.
     pub(in crate::ward) fn makes_call(&self, alarm: &Alarm) -> bool {
-        let replaces =
-            |leader: &Alarm| leader.call.so_far().0 <= alarm.call.so_far().0 && self.includes(leader, alarm);
+        let replaces = |leader: &Alarm| {
+            leader.call.so_far().0.0 < alarm.call.so_far().0.0 + ONE_EVENT_MS && self.includes(leader, alarm)
+        };
         alarm.is_called() && !self.of_same_patient(alarm).any(replaces)
     }
 

@@ -351,7 +351,7 @@ async fn arrest_that_ends_just_before_the_reconnect_stays_urgent() {
 async fn worse_reading_calls_without_cancelling_the_earlier_call() {
     let mut scene = Scene::silent().await;
     scene.ward.state().brokered.insert(BODY);
-    for (reading, wait) in [(TEMP.measured(40, 0), 10), (SPO2.measured(70, 0), 5)] {
+    for (reading, wait) in [(TEMP.measured(40, 0), 100), (SPO2.measured(70, 0), 5)] {
         scene.send(0, &[reading]);
         scene.run(wait, &[]);
     }

@@ -177,5 +177,17 @@ async fn loss_of_pulse_rings_despite_an_unanswered_call_and_ends_no_other_findin
     scene.run(10, &finding(Rhythm::PULSE_LOST, 0));
     assert_eq!([&scene.call()["state"], &scene.call()["priority"]], ["on", "high"]);
     scene.run(1, &finding(Rhythm::PULSELESS, 0));
-    assert_eq!(scene.calls().len(), 2);
+    assert_eq!(scene.call()["condition"], "pulse_lost");
+}
+
+#[tokio::test]
+async fn present_rhythm_leads_when_an_arrest_changes() {
+    let mut scene = monitored().await;
+    for (rhythm, _, condition, _) in [FINDINGS[1], FINDINGS[0], FINDINGS[1]] {
+        scene.run(10, &finding(rhythm, 0));
+        assert_eq!(
+            [&scene.alarms()[0]["condition"], &scene.bed().await["needs"][0]["condition"]],
+            [condition; 2]
+        );
+    }
 }
