@@ -24,7 +24,7 @@ open_set! {
     PULSE_LOST = 5, "pulse lost";
     /// Five ventricular beats above 100 /min. [`KnownQuantity::RHYTHM_RATE`] has their rate.
     VENTRICULAR_TACHYCARDIA = 6, "ventricular tachycardia";
-    /// The pulse has been lost for 60 s.
+    /// The pulse has been lost for 60 s, or for 25 s without normal beats.
     PULSELESS = 7, "pulseless";
     /// Ventricular tachycardia for 10 s, or without a pulse.
     SUSTAINED_VT = 8, "sustained ventricular tachycardia";
