@@ -24,6 +24,8 @@ const LIMIT: i32 = 1_000_000;
 const FLAT: i32 = 50;
 /// Two flat seconds are a lost lead: one may be a pause between slow beats.
 const FLAT_SECONDS: u8 = 2;
+/// Electrodes that were off for this long may return in another place, or on another patient.
+const REAPPLIED_SECONDS: u16 = 60;
 /// A second of which more than one sample in this many is at the rail is clipped: wider than any QRS.
 const RAILED: u16 = 8;
 /// Fractions of ticks per second.
@@ -115,8 +117,10 @@ pub struct Ecg {
     rate_hz: u16,
     electrodes: Electrodes,
     level: Level,
-    /// The electrodes are off, or seem so: nothing learnt is of use.
-    lost: bool,
+    /// Samples for which the electrodes have been off, or seemed so.
+    lost: u16,
+    /// Whether they were off for [`REAPPLIED_SECONDS`] before this signal started.
+    is_reapplied: bool,
     /// Seconds since the electrodes last moved.
     calm_seconds: u8,
     /// Whether the electrodes were still in a second without a beat, since the last beat.
@@ -155,7 +159,8 @@ impl Ecg {
             rate_hz,
             electrodes: Electrodes::Unknown,
             level: Level::default(),
-            lost: false,
+            lost: 0,
+            is_reapplied: false,
             calm_seconds: 0,
             rested: false,
             was_rested: false,
@@ -184,7 +189,12 @@ impl Ecg {
 
     /// Forgets everything but the electrodes and whether the signal is flat.
     pub(super) fn relearn(&mut self) {
-        *self = Self { electrodes: self.electrodes, level: self.level.clone(), ..Self::start(self.rate_hz) };
+        *self = Self {
+            electrodes: self.electrodes,
+            level: self.level.clone(),
+            is_reapplied: self.lost / self.rate_hz >= REAPPLIED_SECONDS,
+            ..Self::start(self.rate_hz)
+        };
     }
 
     /// Admits peaks as small as P waves again, if there was no beat for long and the patient `has_pulse`.
@@ -201,10 +211,10 @@ impl Ecg {
         self.tick = None;
         self.level.push(sample, self.rate_hz);
         if self.is_lead_off() {
-            self.lost = true;
+            self.lost = self.lost.saturating_add(1);
             return None;
         }
-        if self.lost {
+        if self.lost > 0 {
             self.relearn();
         }
         if !self.signal.push(sample) {
@@ -231,6 +241,10 @@ impl Ecg {
         }
         self.tick = Some(Tick { microvolt: self.signal.smooth(), is_first: now == 1, interval: None });
         self.decide()
+    }
+
+    pub(super) const fn is_reapplied(&self) -> bool {
+        self.is_reapplied
     }
 
     /// The step that the newest sample completed.

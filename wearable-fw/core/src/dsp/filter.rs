@@ -1,4 +1,4 @@
-//! Building blocks: ring, moving average, rank of eight, biquad, resampler, logarithm.
+//! Building blocks: ring, moving average, rank of eight, biquad, resampler, square root, logarithm.
 //!
 //! Owns fixed-point arithmetic that neither ECG nor PPG should repeat. Knows no physiology. Callers bound their
 //! input (stated at each item) so that nothing here can overflow.
@@ -169,6 +169,20 @@ impl Resampler {
     }
 }
 
+/// Square root, rounded down, by Newton's method; 0 for a negative value. The standard `isqrt` takes 1 KB of flash.
+pub(super) const fn sqrt(value: i64) -> i64 {
+    if value <= 0 {
+        return 0;
+    }
+    let value = value.cast_unsigned();
+    let half = value.ilog2().div_ceil(2);
+    let mut root = ((1 << half) + (value >> half)) >> 1;
+    while root * root > value {
+        root = (root + value / root) >> 1;
+    }
+    root.cast_signed()
+}
+
 /// Natural logarithm in Q20, error below 2^-18; `ln(0)` counts as `ln(1)`.
 #[expect(clippy::cast_possible_truncation, reason = "22.2 (ln of 2^32) in Q20 fits in 25 bits")]
 pub(super) fn ln(value: u32) -> i32 {
@@ -188,6 +202,14 @@ pub(super) fn ln(value: u32) -> i32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_square_root_is_exact() {
+        let squares = (1..3_037_000_499_i64).step_by(99_991).flat_map(|root| [root * root - 1, root * root]);
+        for value in (-1..70_000).chain(squares).chain([i64::MAX]) {
+            assert_eq!(sqrt(value), value.max(0).isqrt(), "{value}");
+        }
+    }
 
     #[test]
     fn logarithm_matches_floating_point() {

@@ -118,13 +118,14 @@ impl Monitor {
     }
 
     /// One ECG sample in microvolt; any value is taken, beyond +-1 V counts as the rail. Returns the beat it settles.
+    #[inline(never)] // Saves flash.
     pub fn push_ecg(&mut self, microvolt: i32) -> Option<Beat> {
         if self.silences.end(Stream::Ecg) {
             self.ecg.relearn();
         }
         let beat = self.ecg.push(microvolt);
         if let Some(tick) = self.ecg.tick()
-            && self.analysis.push_ecg(tick)
+            && self.analysis.push_ecg(tick, &self.ecg)
         {
             if self.silences.is_silent(Stream::Ppg) {
                 self.analysis.lose_light(Reason::NoSignal);
@@ -188,6 +189,7 @@ impl Monitor {
 
     /// The readings that the samples so far support.
     #[must_use]
+    #[inline(never)] // Saves flash.
     pub fn readings(&self) -> Readings {
         let ecg = self.heard(Stream::Ecg);
         let light = self.heard(Stream::Ppg);

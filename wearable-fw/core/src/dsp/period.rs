@@ -12,7 +12,7 @@
 //! Where every beat has a second wave nearly as strong, a clear period tells which waves are beats; but only of a wearer
 //! who is known to be still, because a swinging arm has a clear period, too.
 
-use super::filter::sort;
+use super::filter::{sort, sqrt};
 use super::spectrum::{LENGTH, Span};
 
 /// Values of the window, 19.2 s at 12.5 Hz: oximeters average 8..20 s.
@@ -173,7 +173,7 @@ fn period(values: &[i32]) -> Option<(i32, i32)> {
 /// Correlation of the values with themselves `lag` earlier, per mille of the two parts' amplitudes.
 fn autocorrelation(values: &[i32], lag: usize) -> i32 {
     let (late, early) = (values.split_at(lag).1, values.split_at(values.len() - lag).0);
-    let scale = energy(late).isqrt() * energy(early).isqrt();
+    let scale = sqrt(energy(late)) * sqrt(energy(early));
     let product: i64 = late.iter().zip(early).map(|(late, early)| i64::from(*late) * i64::from(*early)).sum();
     i32::try_from(product * 1000 / scale.max(1)).unwrap_or(0)
 }
@@ -242,8 +242,7 @@ struct Wave {
 
 /// Maxima that rise by more than 0.4 rms and fall by as much after; `None` when there are too many.
 fn find_waves<'a>(values: &[i32], waves: &'a mut [Wave; MOST_WAVES]) -> Option<&'a [Wave]> {
-    let least =
-        i32::try_from((energy(values) * 4 / (25 * i64::try_from(values.len()).ok()?)).isqrt()).ok()?;
+    let least = i32::try_from(sqrt(energy(values) * 4 / (25 * i64::try_from(values.len()).ok()?))).ok()?;
     let mut found = 0;
     let mut lowest = i32::MAX;
     let mut top: Option<(i32, i32)> = None;

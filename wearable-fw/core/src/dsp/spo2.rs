@@ -34,7 +34,7 @@ pub mod calibration;
 
 pub use calibration::{Calibration, Point};
 
-use super::filter::sort;
+use super::filter::{sort, sqrt};
 use super::optics::{Light, RATE_HZ};
 use super::{Measurement, Method, PerfusionIndex, Quality, Reading, Reason, Saturation};
 
@@ -177,7 +177,7 @@ impl Slopes {
             return None;
         }
         let less = red - ((infrared * noise) >> 16);
-        let along = less + (less * less + ((4 * common * common) >> 16) * noise).isqrt();
+        let along = less + sqrt(less * less + ((4 * common * common) >> 16) * noise);
         Some(((along << 16) / (2 * common)).min(Self::LARGEST))
     }
 
@@ -192,7 +192,7 @@ impl Slopes {
             return None;
         }
         let unexplained = (all - explained).max(0) / ((explained >> 16) * count).max(1);
-        Some((ratio * unexplained.isqrt()) >> 8)
+        Some((ratio * sqrt(unexplained)) >> 8)
     }
 }
 
@@ -328,8 +328,8 @@ impl Contact {
         sort(variances);
         let at = |quarters| variances.get(found * quarters / 4).copied().unwrap_or(0).min(1 << 32);
         // 2 sqrt(2) rms, from Q16.
-        let hundredths = (8 * 100_000_000 * at(2)).isqrt() >> 16;
-        Ok((hundredths, Quality::clamped((10_000 * at(1) / at(3).max(1)).isqrt())))
+        let hundredths = sqrt(8 * 100_000_000 * at(2)) >> 16;
+        Ok((hundredths, Quality::clamped(sqrt(10_000 * at(1) / at(3).max(1)))))
     }
 
     /// The ratio of the window.
@@ -376,7 +376,7 @@ fn jackknife<'a>(whole: Slopes, parts: impl Iterator<Item = &'a Slopes>, noise: 
     let count = i64::try_from(found).ok()?.max(1);
     let mean = ratios.iter().sum::<i64>() / count;
     let squares: i64 = ratios.iter().map(|ratio| (ratio - mean).pow(2)).sum();
-    Some((squares * (count - 1) / count).isqrt())
+    Some(sqrt(squares * (count - 1) / count))
 }
 
 /// Streaming saturation and perfusion.

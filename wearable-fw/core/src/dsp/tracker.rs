@@ -15,6 +15,7 @@
     reason = "bins are counted by constants; beliefs add up to at most ONE and products are shifted back"
 )]
 
+use super::filter::sqrt;
 use super::spectrum::{BINS, FIRST, Spectrum, tenths};
 
 /// The sum of a belief.
@@ -186,7 +187,11 @@ fn share(part: u32, powers: &[u32; BINS]) -> i32 {
 
 /// Power of the difference of two amplitudes.
 const fn less(light: u32, movement: u32) -> u32 {
-    if light <= movement { 0 } else { light + movement - 2 * (light * movement).isqrt() }
+    if light <= movement {
+        0
+    } else {
+        light + movement - 2 * sqrt((light * movement) as i64).cast_unsigned() as u32
+    }
 }
 
 /// Powers relative to the greatest, Q16 (below 2^16).

@@ -6,6 +6,7 @@
 //! Knows no signal.
 #![expect(clippy::indexing_slicing, reason = "a block is one of ten")]
 
+use super::filter::sqrt;
 use super::{Measurement, Method, Quality, Reading, Reason};
 
 /// Intervals are in 1/16 of 10 ms.
@@ -98,7 +99,7 @@ impl Tachogram {
         }
         let spread = (total(|block| block.squares.into()) * count).saturating_sub(sum * sum);
         // 6.25 is 1/16 of 10 ms in 0.1 ms; its square is 625/16.
-        let root = |squares: u64| u16::try_from((squares * 625 / 16).isqrt()).unwrap_or(u16::MAX);
+        let root = |squares: u64| u16::try_from(sqrt((squares * 625 / 16).cast_signed())).unwrap_or(u16::MAX);
         let value = Variability {
             sdnn: root(spread / (count * count.saturating_sub(1)).max(1)),
             rmssd: root(total(|block| block.differences.into()) / total(|block| block.pairs.into()).max(1)),

@@ -283,3 +283,84 @@ fn irregular_beats_are_atrial_fibrillation() {
         });
     }
 }
+
+fn is_sustained(rhythm: Rhythm) -> bool {
+    matches!(rhythm, Rhythm::SustainedVt(_))
+}
+
+#[test]
+fn the_normal_complex_is_remembered_until_the_electrodes_are_off_for_a_minute() {
+    for mut patient in resting() {
+        patient.run(15, Ventricular(115.0), Follows);
+        patient.run(1, Heart::LeadOff, Off);
+        assert_from(18, &patient.run(40, Ventricular(115.0), Follows), is_sustained);
+        patient.monitor.interrupt(Stream::Ecg);
+        assert_from(18, &patient.run(40, Ventricular(115.0), Follows), is_sustained);
+        patient.run(65, Heart::LeadOff, Off);
+        assert_quiet(&patient.run(30, Ventricular(105.0), Follows));
+    }
+}
+
+#[test]
+fn a_slow_ventricular_rhythm_that_accelerates_is_ventricular_tachycardia() {
+    for mut patient in resting() {
+        assert_quiet(&patient.run(180, Ventricular(90.0), Follows));
+        assert_from(15, &patient.run(30, Ventricular(130.0), Follows), is_sustained);
+    }
+}
+
+#[test]
+fn clipping_or_reseating_the_sensor_does_not_end_a_lost_pulse() {
+    for (mut patient, finger) in resting().zip([Finger::Clipped, Off].repeat(2)) {
+        patient.run(65, Sinus(RESTING), Pulseless);
+        for (seconds, finger) in [(5, finger), (20, Pulseless)] {
+            assert_from(1, &patient.run(seconds, Sinus(RESTING), finger), |rhythm| {
+                rhythm == Rhythm::Pulseless
+            });
+        }
+        assert_quiet(&patient.run(70, Sinus(RESTING), finger)[62..]);
+        assert_quiet(&patient.clone().run(30, Sinus(RESTING), Follows));
+        assert_from(30, &patient.run(35, Sinus(RESTING), Pulseless), |rhythm| rhythm == Rhythm::PulseLost);
+    }
+}
+
+#[test]
+fn repeated_clipping_neither_hides_nor_imitates_a_lost_pulse() {
+    for (mut patient, (seconds, finger, expected)) in resting().zip([
+        (9, Pulseless, Rhythm::Pulseless),
+        (1, Follows, Rhythm::NoFinding),
+        (3, Follows, Rhythm::NoFinding),
+    ]) {
+        let mut readings = Vec::new();
+        while readings.len() < 90 {
+            patient.monitor.push_ppg(i32::MAX, i32::MAX);
+            readings.extend(patient.run(seconds, Sinus(RESTING), finger));
+        }
+        assert_eq!(worst(&readings), expected);
+    }
+}
+
+#[test]
+fn a_pulse_that_fades_slowly_is_lost_only_if_normal_beats_stop_too() {
+    for mut patient in resting().take(2) {
+        for _ in 0..330 {
+            patient.perfusion *= 0.985;
+            assert_quiet(&patient.run(1, Sinus(RESTING), Follows));
+        }
+        assert_eq!(worst(&patient.clone().run(45, Ventricular(55.0), Pulseless)), Rhythm::Pulseless);
+        patient.perfusion = 1.0;
+        patient.run(20, Sinus(RESTING), Follows);
+        assert_eq!(worst(&patient.run(30, Sinus(RESTING), Pulseless)), Rhythm::PulseLost);
+    }
+}
+
+#[test]
+fn a_steady_pulse_vetoes_fibrillation_after_ventricular_tachycardia_too() {
+    for mut patient in resting() {
+        patient.run(15, Ventricular(190.0), Off);
+        patient.run(6, Ventricular(190.0), Unchanged);
+        patient.run(3, Sinus(RESTING), Unchanged);
+        assert!(worst(&patient.run(10, Fibrillation(0.8), Unchanged)) < VF);
+        assert_from(7, &patient.run(10, Fibrillation(0.8), Pulseless), |rhythm| rhythm == VF);
+    }
+}

@@ -32,6 +32,8 @@ pub(crate) enum Finger {
     Noisy,
     /// No pulse, and regular movement at 110 /min.
     Shaken,
+    /// The light is beyond the range of the converter.
+    Clipped,
     Off,
 }
 
@@ -44,6 +46,8 @@ pub(crate) struct Patient {
     random: u64,
     /// Size and polarity of the QRS complex.
     pub(crate) gain: f64,
+    /// Size of the pulse, relative to a perfusion index of 2 %.
+    pub(crate) perfusion: f64,
     time: f64,
     /// The last two beats: seconds since each, and whether it was ventricular.
     beats: [(f64, bool); 2],
@@ -66,6 +70,7 @@ impl Patient {
             hz,
             random: seed,
             gain: 0.0,
+            perfusion: 1.0,
             time: 0.0,
             beats: [(9.0, false); 2],
             jitter: 0.0,
@@ -150,9 +155,13 @@ impl Patient {
             Finger::Noisy => 0.05 * self.noise(),
             _ => shaking / 2.0,
         };
-        let counts = if matches!(finger, Finger::Off) { 900.0 } else { 90_000.0 };
-        let [red, infrared] =
-            [0.009, 0.02].map(|depth| (counts * (1.0 - depth * blood) + 3.0 * self.noise()) as i32);
+        let counts = match finger {
+            Finger::Off => 900.0,
+            Finger::Clipped => 300_000.0,
+            _ => 90_000.0,
+        };
+        let [red, infrared] = [0.009, 0.02]
+            .map(|depth| (counts * (1.0 - depth * self.perfusion * blood) + 3.0 * self.noise()) as i32);
         self.monitor.push_acceleration([(500.0 * shaking) as i32, 0, 1000]);
         self.monitor.push_ppg(red, infrared);
     }

@@ -6,6 +6,7 @@
 #![expect(clippy::indexing_slicing, reason = "a slot is one of the three")]
 
 use super::signal::Signal;
+use crate::dsp::filter::sqrt;
 
 const LENGTH: u32 = 21;
 const SLOTS: usize = 3;
@@ -94,14 +95,14 @@ impl Shape {
     }
 
     fn likeness(&self, signal: &Signal, middle: u32, shift: i32) -> i32 {
-        let (mut both, mut own, mut other) = (0_i64, 0_u64, 0_u64);
+        let (mut both, mut own, mut other) = (0, 0, 0);
         for (&value, band) in self.values.iter().zip(window(signal, middle, shift)) {
             both += i64::from(band) * i64::from(value);
-            own += u64::from(value.unsigned_abs()).pow(2);
-            other += u64::from(band.unsigned_abs()).pow(2);
+            own += i64::from(value) * i64::from(value);
+            other += i64::from(band) * i64::from(band);
         }
-        let norm = (own.isqrt() * other.isqrt()).max(1);
-        i32::try_from(both * 127 / norm.cast_signed()).map_or(0, |likeness| likeness.clamp(-127, 127))
+        let norm = (sqrt(own) * sqrt(other)).max(1);
+        i32::try_from(both * 127 / norm).map_or(0, |likeness| likeness.clamp(-127, 127))
     }
 
     /// An eighth of the new beat: the mean of about the last eight.

@@ -17,7 +17,7 @@
 
 use core::ops::RangeInclusive;
 
-use super::super::filter::sort;
+use super::super::filter::{sort, sqrt};
 use super::super::{Quality, Rate};
 
 /// Samples per second of every trace: twice the fastest breathing (1 Hz) and room for the count.
@@ -99,7 +99,7 @@ impl Trace {
             energies[0] -= values[lag - 1] * values[lag - 1];
             energies[1] -= values[self.len - lag] * values[self.len - lag];
             if lag >= shortest - 1 {
-                let scale = (energies[0] as u64 * energies[1] as u64).isqrt() as i64;
+                let scale = sqrt(i64::from(energies[0]) * i64::from(energies[1]));
                 *slot = (i64::from(product(&values[lag..], values)) * 1000 / scale.max(1)) as i32;
             }
         }

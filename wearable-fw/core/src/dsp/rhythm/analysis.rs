@@ -75,10 +75,11 @@ impl Analysis {
     }
 
     /// Returns whether a second is complete, so that [`Self::step`] is due.
-    pub(in crate::dsp) fn push_ecg(&mut self, tick: Tick) -> bool {
+    pub(in crate::dsp) fn push_ecg(&mut self, tick: Tick, ecg: &Ecg) -> bool {
         if tick.is_first {
-            *self =
-                Self { pulses: self.pulses.clone(), circulation: self.circulation.clone(), ..Self::new() };
+            // Without the dominant complex, a VT in progress would be learnt as normal.
+            let complexes = if ecg.is_reapplied() { Complexes::default() } else { self.complexes };
+            *self = Self { complexes, pulses: self.pulses, circulation: self.circulation, ..Self::new() };
         }
         self.now = self.now.wrapping_add(1);
         self.trace.push(tick.microvolt);
@@ -110,7 +111,7 @@ impl Analysis {
     }
 
     pub(in crate::dsp) fn lose_light(&mut self, reason: Reason) {
-        self.pulses = Pulses::default();
+        (self.pulses, self.light_samples) = (Pulses::default(), 0);
         self.circulation.interrupt(reason);
     }
 

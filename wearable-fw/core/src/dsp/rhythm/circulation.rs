@@ -1,7 +1,7 @@
-//! Loss of pulse: a measurable pulse vanishes while the finger sensor stays on.
+//! Loss of pulse: a good pulse vanishes while the finger sensor stays on.
 
 use super::{HZ, Rhythm, pulses::Pulses};
-use crate::dsp::Reason;
+use crate::dsp::{Reason, optics::RATE_HZ};
 
 /// Ticks from the last pulse to the first second that counts as absent, so the count lags by one.
 const GAP: u32 = 2 * HZ;
@@ -12,25 +12,45 @@ const PULSELESS: u8 = 59;
 const RECOVERY: u8 = 6;
 /// Irregular waves below one part in this many of the usual pulse are noise.
 const NOISE_PART: u32 = 5;
+/// A pulse that was weak for this many seconds may vanish because the finger is cold.
+const FADED: u8 = 30;
+/// Unusable samples after which a finding is no longer reported, so that removing the sensor ends it.
+const EXPIRED: u32 = 60 * RATE_HZ;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Circulation {
     /// The running mean height of the pulse while its rate was measurable.
     usual_height: Option<u32>,
     absent_seconds: u8,
+    weak_seconds: u8,
+    /// Unusable samples since the last evaluated second.
+    unusable: u32,
     finding: Option<Rhythm>,
 }
 
 impl Circulation {
     /// Evaluates the last second. Without normal beats, a lost pulse is an arrest at once.
     pub(super) fn step(&mut self, pulses: &Pulses, has_normal_beats: bool) {
-        let height = pulses.height();
+        let (height, is_absent) = (pulses.height(), pulses.is_absent_for(GAP));
+        if height == 0 && !is_absent {
+            // The signal has only just returned.
+            return;
+        }
+        (self.finding, self.unusable) = (self.finding(), 0);
         if pulses.average.is_some() {
             self.usual_height = Some(self.usual_height.map_or(height, |usual| (15 * usual + height) / 16));
         }
         let Some(usual) = self.usual_height else { return };
         let is_noise = !pulses.is_steady() && height < usual / NOISE_PART;
-        self.absent_seconds = if is_noise || pulses.is_absent_for(GAP) {
+        let is_absent = is_absent || is_noise;
+        if !is_absent {
+            self.weak_seconds = if pulses.is_weak() {
+                (2 * FADED).min(self.weak_seconds + 1)
+            } else {
+                self.weak_seconds.saturating_sub(RECOVERY)
+            };
+        }
+        self.absent_seconds = if is_absent && (self.weak_seconds < FADED || !has_normal_beats) {
             PULSELESS.min(self.absent_seconds + 1)
         } else {
             self.absent_seconds.saturating_sub(RECOVERY)
@@ -48,16 +68,19 @@ impl Circulation {
         (self.absent_seconds, self.finding) = (self.absent_seconds.min(LOST * 2 / 3), None);
     }
 
-    /// Restarts the count. A pulse is still expected afterwards, unless the sensor left the finger.
+    /// One unusable sample, or one second without a signal. The count pauses. A pulse is still expected afterwards, unless the
+    /// sensor left the finger before there was a finding.
     pub(super) fn interrupt(&mut self, reason: Reason) {
-        *self = Self {
-            usual_height: self.usual_height.filter(|_| reason != Reason::FingerOff),
-            ..Self::default()
-        };
+        self.unusable = EXPIRED.min(self.unusable + if reason == Reason::NoSignal { RATE_HZ } else { 1 });
+        if reason == Reason::FingerOff && self.finding.is_none() {
+            *self = Self::default();
+        } else if self.unusable == EXPIRED {
+            self.absent_seconds = 0;
+        }
     }
 
-    pub(super) const fn finding(&self) -> Option<Rhythm> {
-        self.finding
+    pub(super) fn finding(&self) -> Option<Rhythm> {
+        self.finding.filter(|_| self.unusable < EXPIRED)
     }
 
     /// Whether a measurable pulse has been gone for `seconds`, at least 2.

@@ -25,6 +25,8 @@ const VERY_WIDE: u32 = 85;
 const FAST_MS: u32 = 460;
 /// The number of other beats that replace a well established dominant complex.
 const SUPPORT: u8 = 24;
+/// Only one ventricular beat in this many counts against it, because a slow ventricular rhythm may accelerate.
+const PATIENCE: u8 = 32;
 /// The support from which it counts.
 const ESTABLISHED: u8 = 4;
 
@@ -38,7 +40,7 @@ pub(super) enum Class {
     Other,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Shape {
     values: [i16; VALUES],
     /// Microvolts per tick.
@@ -47,10 +49,12 @@ struct Shape {
     width: u32,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Complexes {
     dominant: Shape,
     support: u8,
+    /// Counts ventricular beats, and wraps.
+    ventricular: u8,
     /// The running mean of the intervals.
     interval_ms: u32,
     last: Shape,
@@ -87,9 +91,10 @@ impl Complexes {
                 self.dominant.blend(&Shape::at(trace, aligned));
                 self.support = SUPPORT.min(self.support + 2);
             } else if self.support > 1 {
-                self.support -= 1;
+                self.ventricular = self.ventricular.wrapping_add(is_ventricular.into());
+                self.support -= u8::from(!is_ventricular || self.ventricular.is_multiple_of(PATIENCE));
             } else {
-                (self.dominant, self.support, self.interval_ms) = (shape.clone(), 1, interval_ms);
+                (self.dominant, self.support, self.interval_ms) = (shape, 1, interval_ms);
             }
         }
         self.last = shape;

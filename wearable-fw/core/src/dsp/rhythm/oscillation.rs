@@ -101,6 +101,7 @@ impl Oscillation {
             State::Fibrillation if self.monomorphic != u8::MAX => State::Fibrillation,
             _ if !is_oscillating => State::Fading,
             _ if is_tachycardia => State::Tachycardia,
+            State::Tachycardia | State::Fading if pulses.is_steady() => self.state,
             _ => State::Fibrillation,
         }
     }

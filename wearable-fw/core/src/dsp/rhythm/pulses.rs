@@ -10,6 +10,8 @@ use crate::dsp::{Rate, optics::RATE_HZ};
 const TICKS: u32 = HZ / RATE_HZ;
 /// The smallest upstroke, Q20: a perfusion index of 0.1 %.
 const FAINTEST: u32 = (1 << 20) / 1000;
+/// A pulse below this is weak.
+const WEAK: u32 = 3 * FAINTEST;
 /// Time constant, in samples, with which the threshold falls after a pulse.
 const DECAY: u32 = 96;
 /// The longest interval of a regular pulse, in ticks.
@@ -23,7 +25,7 @@ const UPSTROKE: u32 = 24;
 /// Ticks that reach back to before the onset of a ventricular rhythm.
 const UNCHANGED: u32 = 3 * HZ;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pulses {
     /// The published pulse rate at rest. It never vetoes a finding.
     pub(super) average: Option<Rate>,
@@ -92,6 +94,10 @@ impl Pulses {
 
     pub(super) const fn height(&self) -> u32 {
         self.height
+    }
+
+    pub(super) const fn is_weak(&self) -> bool {
+        self.height < WEAK
     }
 
     /// Whether anything like a pulse occurred in the last 3 s.
