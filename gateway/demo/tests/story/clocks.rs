@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::{
     copies::{start, versions},
     releases,
-    support::{Program, SetClock, Spot, Ward, ward::in_group},
+    support::{Program, SetClock, Spot, Ward, until, ward::in_group},
 };
 
 const HOUR: u64 = 3_600;
@@ -34,8 +34,12 @@ fn after_a_night_asleep_nothing_of_last_evening_is_current_and_everybody_is_reac
     clock.set(0, 8 * HOUR);
     let morning = bed(&ward);
     assert_eq!(morning["vitals_current"], false, "{morning:#}");
+    until(
+        "the old session has timed out",
+        || ward.ask(&["status"]),
+        |status| status["wearables_connected"] == 0,
+    );
     wearable.signal("CONT");
-    // In the old session or a new one.
     let (exit, report) = ward.alert(&["Good morning", "--wait", "60s"]);
     assert_eq!(exit, 0, "{report:#}");
     wearable.wait(&json!({"event": "session"}));
