@@ -364,3 +364,46 @@ fn a_steady_pulse_vetoes_fibrillation_after_ventricular_tachycardia_too() {
         assert_from(7, &patient.run(10, Fibrillation(0.8), Pulseless), |rhythm| rhythm == VF);
     }
 }
+
+#[test]
+fn an_irregular_pulse_vetoes_asystole_until_it_stops() {
+    for mut patient in resting() {
+        patient.run(10, Heart::Irregular, Follows);
+        patient.gain = 0.0;
+        assert_quiet(&patient.run(30, Heart::Irregular, Follows));
+        for finger in [Pulseless, Off] {
+            assert_from(4, &patient.clone().run(10, Flat, finger), |rhythm| rhythm == Rhythm::Asystole);
+        }
+    }
+}
+
+#[test]
+fn noise_does_not_restart_the_duration_of_ventricular_tachycardia_but_normal_beats_do() {
+    for mut patient in resting() {
+        patient.run(5, Ventricular(140.0), Off);
+        for (between, expected) in [(Heart::Noise, true), (Sinus(RESTING), false)] {
+            let mut patient = patient.clone();
+            patient.run(3, between, Off);
+            assert_eq!(
+                is_sustained(worst(&patient.run(5, Ventricular(140.0), Off))),
+                expected,
+                "{between:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn ventricular_tachycardia_may_alternate_between_two_shapes() {
+    for mut patient in resting() {
+        assert_from(15, &patient.run(30, Heart::Bidirectional(115.0), Off), is_sustained);
+    }
+}
+
+#[test]
+fn pacing_spikes_do_not_hide_fibrillation_once_the_pulse_has_stopped() {
+    for mut patient in resting() {
+        patient.is_paced = true;
+        assert_from(10, &patient.run(20, Fibrillation(0.17), Pulseless), |rhythm| rhythm == VF);
+    }
+}

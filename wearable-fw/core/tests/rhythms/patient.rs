@@ -9,6 +9,8 @@ use wearable_core::dsp::{Monitor, Readings, SampleRates, ecg::Electrodes, spo2::
 pub(crate) enum Heart {
     Sinus(f64),
     Ventricular(f64),
+    /// Ventricular beats of alternating polarity.
+    Bidirectional(f64),
     Irregular,
     Fibrillation(f64),
     Flutter,
@@ -48,9 +50,11 @@ pub(crate) struct Patient {
     pub(crate) gain: f64,
     /// Size of the pulse, relative to a perfusion index of 2 %.
     pub(crate) perfusion: f64,
+    /// Whether a pacemaker adds spikes without capturing the heart.
+    pub(crate) is_paced: bool,
     time: f64,
-    /// The last two beats: seconds since each, and whether it was ventricular.
-    beats: [(f64, bool); 2],
+    /// The last two beats: seconds since each, and its polarity if it was ventricular.
+    beats: [(f64, Option<f64>); 2],
     jitter: f64,
     phase: f64,
 }
@@ -71,8 +75,9 @@ impl Patient {
             random: seed,
             gain: 0.0,
             perfusion: 1.0,
+            is_paced: false,
             time: 0.0,
-            beats: [(9.0, false); 2],
+            beats: [(9.0, None); 2],
             jitter: 0.0,
             phase: 0.0,
         };
@@ -109,20 +114,25 @@ impl Patient {
         self.time += step;
         self.beats.iter_mut().for_each(|beat| beat.0 += step);
         let interval = match heart {
-            Heart::Sinus(rate) | Heart::Ventricular(rate) => 60.0 / rate,
+            Heart::Sinus(rate) | Heart::Ventricular(rate) | Heart::Bidirectional(rate) => 60.0 / rate,
             Heart::Irregular => 0.7 + 0.25 * self.jitter,
             _ => f64::INFINITY,
         };
         if self.beats[0].0 >= interval {
             let since = (self.beats[0].0 - interval).min(step);
-            self.beats = [(since, matches!(heart, Heart::Ventricular(_))), self.beats[0]];
+            let polarity = match heart {
+                Heart::Ventricular(_) => Some(1.0),
+                Heart::Bidirectional(_) => Some(-self.beats[0].1.unwrap_or(1.0)),
+                _ => None,
+            };
+            self.beats = [(since, polarity), self.beats[0]];
             self.jitter = self.noise();
         }
         let scale = interval.min(0.85).sqrt();
-        let complexes = self.beats.map(|(since, is_ventricular)| {
+        let complexes = self.beats.map(|(since, polarity)| {
             let t_wave = bell(since, 0.1 + 0.28 * scale, 0.07 * scale);
-            if is_ventricular {
-                0.5 * t_wave - 1.3 * bell(since, 0.1, 0.045)
+            if let Some(polarity) = polarity {
+                polarity * (0.5 * t_wave - 1.3 * bell(since, 0.1, 0.045))
             } else {
                 bell(since, 0.1, 0.015) + 0.25 * t_wave
             }
@@ -141,7 +151,8 @@ impl Patient {
             Heart::Noise => 3.0 * self.noise(),
             _ => 0.0,
         };
-        let millivolt = self.gain * (complexes[0] + complexes[1]) + other + 0.008 * self.noise();
+        let spike = if self.is_paced && self.time % 0.857 < step { 0.012 / step } else { 0.0 };
+        let millivolt = self.gain * (complexes[0] + complexes[1]) + other + spike + 0.008 * self.noise();
         self.monitor.push_ecg((1000.0 * millivolt) as i32);
     }
 

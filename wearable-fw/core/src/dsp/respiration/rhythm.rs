@@ -11,8 +11,7 @@
 )]
 #![expect(
     clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "samples are cut to 12 bits, so a sum of 192 products stays below 2^30 and energies are positive"
+    reason = "samples are cut to 12 bits, so a sum of 192 products stays below 2^30"
 )]
 
 use core::ops::RangeInclusive;

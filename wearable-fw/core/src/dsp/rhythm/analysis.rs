@@ -51,7 +51,7 @@ pub(in crate::dsp) struct Analysis {
     light_samples: u32,
     /// Seconds since the last normal beat.
     since_normal: u8,
-    /// Normal beats less other beats in this second.
+    /// Trusted normal beats less abnormal beats in this second.
     normal: i8,
 }
 
@@ -130,7 +130,8 @@ impl Analysis {
             if class == Class::Normal {
                 (is_recognised, self.since_normal) = (true, 0);
             }
-            self.normal += if is_recognised { 1 } else { -1 };
+            // A wave of fibrillation can resemble a wide dominant complex, but is rarely trusted.
+            self.normal += if is_recognised { is_trusted.into() } else { -1 };
             self.ventricular.push(tick, class, &self.pulses);
         }
         // A sudden rise in rate lowers the beat detector's confidence, but a normal complex is no artefact.
@@ -140,12 +141,12 @@ impl Analysis {
     /// Evaluates the last second.
     pub(in crate::dsp) fn step(&mut self, ecg: &Ecg) {
         self.standstill.step(ecg, &self.pulses);
-        let context = if core::mem::take(&mut self.normal) > 0 || self.pulses.regular().is_some() {
-            Context::Beats
-        } else if self.circulation.has_stopped_for(2) {
-            Context::PulseStopped
-        } else {
-            Context::Unknown
+        let has_beats = core::mem::take(&mut self.normal) > 0;
+        let context = match (has_beats, self.circulation.has_stopped_for(2)) {
+            _ if self.pulses.regular().is_some() => Context::Beats,
+            (true, false) => Context::Beats,
+            (false, true) => Context::PulseStopped,
+            _ => Context::Unknown,
         };
         self.since_normal = self.since_normal.saturating_add(1);
         // Fibrillation that turns into tachycardia stays urgent.

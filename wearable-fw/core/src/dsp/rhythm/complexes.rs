@@ -11,7 +11,7 @@ const SHIFT: u32 = 8;
 /// Likeness, in percent, of a normal beat to the dominant complex, and of a repeated one to its predecessor.
 const NORMAL: i32 = 80;
 const REPEATED: i32 = 85;
-/// From this likeness on, no shift is tried.
+/// From this likeness on, beats count as equal and no shift is tried.
 const ALIGNED: i32 = 95;
 /// Percentages of the dominant width: a ventricular beat has at least the first, a normal one less than the second.
 const WIDER: u32 = 115;
@@ -33,7 +33,7 @@ const ESTABLISHED: u8 = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Class {
     Normal,
-    /// `repeats` if it resembles the beat before it, which artefacts rarely do.
+    /// `repeats` if it resembles the beat before it, or equals the one before that (bidirectional VT), which artefacts rarely do.
     Ventricular {
         repeats: bool,
     },
@@ -58,6 +58,7 @@ pub(super) struct Complexes {
     /// The running mean of the intervals.
     interval_ms: u32,
     last: Shape,
+    before_last: Shape,
 }
 
 impl Complexes {
@@ -79,7 +80,9 @@ impl Complexes {
             shape.width >= VERY_WIDE && interval_ms < FAST_MS
         };
         let class = if is_ventricular {
-            Class::Ventricular { repeats: self.last.best_match(trace, age).0 >= REPEATED }
+            let repeats = self.last.best_match(trace, age).0 >= REPEATED
+                || self.before_last.best_match(trace, age).0 >= ALIGNED;
+            Class::Ventricular { repeats }
         } else if is_known && is_alike {
             Class::Normal
         } else {
@@ -97,7 +100,7 @@ impl Complexes {
                 (self.dominant, self.support, self.interval_ms) = (shape, 1, interval_ms);
             }
         }
-        self.last = shape;
+        (self.before_last, self.last) = (self.last, shape);
         class
     }
 

@@ -25,6 +25,8 @@ const LONGEST_CONFIRMED: u32 = 30;
 const SMALLEST: u32 = 50;
 /// A slope below one part in this many of the steepest is flat.
 const FLAT_PART: u32 = 8;
+/// Once the pulse has stopped, the steepest slope counts as at most this many times the mean: it may be a pacing spike.
+const SPIKE: u32 = 5;
 /// Muscle noise is never flat either, but faster: each tick by which the half period is below `NOISY` adds `NOISE`.
 const NOISY: u32 = 9;
 const NOISE: u32 = 8;
@@ -69,7 +71,7 @@ impl Oscillation {
     /// produce a pulse too.
     pub(super) fn step(&mut self, trace: &Trace, context: Context, pulses: &Pulses) {
         let is_new = matches!(self.state, State::Absent | State::Artefact);
-        let sum = organisation(trace, if is_new { LONGEST } else { LONGEST_CONFIRMED });
+        let sum = organisation(trace, if is_new { LONGEST } else { LONGEST_CONFIRMED }, context);
         let period = sum.filter(|sum| *sum < THRESHOLD).and_then(|_| period_ms(trace));
         let threshold = match context {
             Context::Unknown if period < Some(ORGANISED_MS) => THRESHOLD,
@@ -141,7 +143,7 @@ fn period_ms(trace: &Trace) -> Option<u32> {
 }
 
 /// Leakage plus flat time of the last second, in percent; `None` if it is too small, slow or fast for fibrillation.
-fn organisation(trace: &Trace, longest: u32) -> Option<i32> {
+fn organisation(trace: &Trace, longest: u32, context: Context) -> Option<i32> {
     let [mut area, mut path, mut peak, mut steepest] = [0; 4];
     for age in 0..HZ {
         let (size, slope) = (trace.at(age).unsigned_abs(), trace.slope(age));
@@ -151,6 +153,9 @@ fn organisation(trace: &Trace, longest: u32) -> Option<i32> {
     let half_period = (area * 22 / 7 + path / 2).checked_div(path)?;
     if peak < SMALLEST || !(SHORTEST..=longest).contains(&half_period) {
         return None;
+    }
+    if matches!(context, Context::PulseStopped) {
+        steepest = steepest.min(SPIKE * path / HZ);
     }
     let (mut leaked, mut flat) = (0, 0);
     for age in 0..HZ {

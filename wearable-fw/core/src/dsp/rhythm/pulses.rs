@@ -24,6 +24,9 @@ const SHORTEST: u32 = 150;
 const UPSTROKE: u32 = 24;
 /// Ticks that reach back to before the onset of a ventricular rhythm.
 const UNCHANGED: u32 = 3 * HZ;
+/// Intervals, in ticks, of an irregular pulse that still shows a circulation: 200 to 40 /min.
+const FASTEST_IRREGULAR: u32 = 30;
+const SLOWEST_IRREGULAR: u32 = 150;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pulses {
@@ -42,6 +45,8 @@ pub(super) struct Pulses {
     /// Successive pulses that were near those means, and the ticks that they span.
     similar: u8,
     steady: u32,
+    /// Ticks spanned by successive pulses of similar height at rest, regular or not.
+    unbroken: u32,
 }
 
 impl Pulses {
@@ -62,16 +67,19 @@ impl Pulses {
             let interval = core::mem::replace(&mut self.silence, age) - age;
             // Convulsions and chest compressions are regular too, so in movement a regular pulse can only continue.
             if is_moving && self.similar < REGULAR {
-                self.similar = 0;
+                (self.similar, self.unbroken) = (0, 0);
             }
             self.count(interval.min(2 * SLOWEST), height);
         }
     }
 
     fn count(&mut self, interval: u32, height: u32) {
+        let is_as_high = height.abs_diff(self.height) <= height.min(self.height);
+        let continues = is_as_high && (FASTEST_IRREGULAR..=SLOWEST_IRREGULAR).contains(&interval);
+        self.unbroken = if continues { self.unbroken.saturating_add(interval) } else { 0 };
         let is_similar = interval <= SLOWEST
             && interval.abs_diff(self.interval) <= (self.interval / 5).max(TICKS)
-            && height.abs_diff(self.height) <= height.min(self.height);
+            && is_as_high;
         if is_similar {
             (self.similar, self.steady) =
                 (self.similar.saturating_add(1), self.steady.saturating_add(interval));
@@ -86,6 +94,11 @@ impl Pulses {
     pub(super) fn regular(&self) -> Option<u32> {
         let is_overdue = self.silence > self.interval + (self.interval / 2).max(UPSTROKE);
         (self.similar >= REGULAR && self.steady >= SHORTEST && !is_overdue).then_some(self.interval)
+    }
+
+    /// Whether pulses of similar height, regular or not, have continued for more than `ticks`.
+    pub(super) const fn has_continued_for(&self, ticks: u32) -> bool {
+        self.unbroken > ticks && self.silence < SLOWEST_IRREGULAR
     }
 
     pub(super) fn is_steady(&self) -> bool {

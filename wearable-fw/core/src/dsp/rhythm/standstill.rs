@@ -36,11 +36,14 @@ impl Standstill {
 
     /// Compares the last second with the pulse.
     pub(super) fn step(&mut self, ecg: &Ecg, pulses: &Pulses) {
-        let [quiet, _] = self.quiet;
-        self.refuted = if !pulses.is_present() || quiet.max(ecg.silence()) < TRANSIT {
+        let silence = self.quiet[0].max(ecg.silence());
+        self.refuted = if !pulses.is_present() || silence < TRANSIT {
             0
         } else if pulses.regular().is_some() {
             PROOF
+        } else if pulses.has_continued_for(silence) {
+            // Noise is irregular too, so this pulse must date from before the last beat.
+            self.refuted.saturating_sub(HZ).max(2 * HZ)
         } else {
             self.refuted.saturating_sub(HZ)
         };

@@ -5,7 +5,7 @@ use super::{HZ, Rhythm, TICK_MS, complexes::Class, pulses::Pulses, rate_of};
 /// Abnormal beats that make a run.
 const BEATS: u32 = 5;
 
-/// How many of them must be ventricular, which allows for fusion beats, and how many must repeat their predecessor.
+/// How many of them must be ventricular, which allows for fusion beats, and how many must repeat an earlier one.
 const VENTRICULAR: u32 = 3;
 const REPEATS: u32 = 2;
 /// Ticks between two beats of a run. Anything closer is part of the same complex.
@@ -19,12 +19,14 @@ pub(super) const SLOWEST_MS: u32 = 600;
 pub(super) const SUSTAINED: u32 = 10 * HZ;
 /// Ticks from the last evidence to the end of an episode, including the beat detector's delay.
 const OVER: u32 = 5 * HZ;
+/// The same if no normal beat has followed: noise may hide the VT.
+const HIDDEN: u32 = 8 * HZ;
 
 #[derive(Clone, Copy, Debug)]
 struct Episode {
     /// Tick of the last evidence.
     latest: u32,
-    /// Ticks in VT, without the gaps between runs.
+    /// Ticks in VT, without gaps that contain a normal beat.
     duration: u32,
     interval_ms: u32,
 }
@@ -38,6 +40,8 @@ pub(super) struct Ventricular {
     /// One bit for each beat, with the newest in bit 0.
     wide: u8,
     repeated: u8,
+    /// Whether a normal beat has followed the last evidence.
+    is_interrupted: bool,
     episode: Option<Episode>,
 }
 
@@ -60,6 +64,7 @@ impl Ventricular {
             _ if tick.wrapping_sub(last) > FARTHEST => 1,
             _ => BEATS.min(self.length + 1),
         };
+        self.is_interrupted |= class == Class::Normal;
         self.wide = self.wide << 1 | u8::from(matches!(class, Class::Ventricular { .. }));
         self.repeated = self.repeated << 1 | u8::from(class == Class::Ventricular { repeats: true });
         if self.length < BEATS
@@ -78,9 +83,10 @@ impl Ventricular {
     pub(super) fn confirm(&mut self, tick: u32, span: u32, interval_ms: u32) {
         let episode = self.episode.get_or_insert(Episode { latest: tick, duration: span, interval_ms });
         if let Ok(later) = u32::try_from(tick.wrapping_sub(episode.latest).cast_signed()) {
+            let added = if core::mem::take(&mut self.is_interrupted) { later.min(span) } else { later };
             *episode = Episode {
                 latest: tick,
-                duration: (episode.duration + later.min(span)).clamp(span, SUSTAINED),
+                duration: (episode.duration + added).clamp(span, SUSTAINED),
                 interval_ms,
             };
         }
@@ -88,7 +94,8 @@ impl Ventricular {
 
     /// Evaluates the last second. A VT that goes on although the pulse has stopped counts as sustained.
     pub(super) fn step(&mut self, now: u32, is_pulseless: bool) {
-        self.episode.take_if(|episode| now.wrapping_sub(episode.latest) > OVER);
+        let limit = if self.is_interrupted { OVER } else { HIDDEN };
+        self.episode.take_if(|episode| now.wrapping_sub(episode.latest) > limit);
         if let Some(episode) = self.episode.as_mut().filter(|_| is_pulseless) {
             episode.duration = SUSTAINED;
         }
