@@ -123,7 +123,7 @@ impl Analysis {
         let tick = self.now.wrapping_sub(age);
         if self.ventricular.is_new(tick) && !self.oscillation.is_artefact() {
             let may_teach = is_trusted
-                && self.ventricular.finding().is_none()
+                && self.ventricular.finding(self.now).is_none()
                 && !self.circulation.has_stopped_for(STOPPED)
                 && !self.standstill.is_quiet_for(age + HZ / 2, &self.pulses);
             let class = self.complexes.classify(&self.trace, age, ms, may_teach);
@@ -178,7 +178,10 @@ impl Analysis {
             _ if self.standstill.is_asystole(ecg, &self.pulses) => return Ok(Rhythm::Asystole),
             _ => {}
         }
-        match (self.ventricular.finding().max(self.circulation.finding()).max(self.rates.finding()), state) {
+        match (
+            self.ventricular.finding(self.now).max(self.circulation.finding()).max(self.rates.finding()),
+            state,
+        ) {
             (Some(finding), _) => Ok(finding),
             (None, Err(reason)) => Err(reason),
             _ if self.oscillation.is_artefact() => Err(Reason::LowQuality),

@@ -19,7 +19,7 @@ pub(super) const SLOWEST_MS: u32 = 600;
 pub(super) const SUSTAINED: u32 = 10 * HZ;
 /// Ticks from the last evidence to the end of an episode, including the beat detector's delay.
 const OVER: u32 = 5 * HZ;
-/// The same if no normal beat has followed: noise may hide the VT.
+/// Without a normal beat, it can still resume until this many: noise may have hidden it.
 const HIDDEN: u32 = 8 * HZ;
 
 #[derive(Clone, Copy, Debug)]
@@ -101,8 +101,9 @@ impl Ventricular {
         }
     }
 
-    pub(super) fn finding(&self) -> Option<Rhythm> {
-        let Episode { duration, interval_ms, .. } = self.episode?;
+    pub(super) fn finding(&self, now: u32) -> Option<Rhythm> {
+        let Episode { duration, interval_ms, .. } =
+            self.episode.filter(|episode| now.wrapping_sub(episode.latest) <= OVER)?;
         let rate = rate_of(interval_ms);
         Some(if duration < SUSTAINED {
             Rhythm::VentricularTachycardia(rate)
