@@ -213,7 +213,9 @@ impl Monitor {
             spo2: light.and_then(|()| self.oximeter.saturation()).and_then(|spo2| circulation.and(Ok(spo2))),
             perfusion: light.and_then(|()| self.oximeter.perfusion()),
             respiration: match impedance {
-                Err(Reason::NoSignal) => light.and_then(|()| self.pulse_respiration.rate()),
+                Err(Reason::NoSignal) => light
+                    .and_then(|()| self.pulse_respiration.rate())
+                    .and_then(|rate| circulation.and(Ok(rate))),
                 reading => reading,
             },
             motion: match self.heard(Stream::Acceleration) {

@@ -8,6 +8,7 @@ mod analysis;
 mod circulation;
 mod complexes;
 mod oscillation;
+mod overload;
 mod pulses;
 mod rates;
 mod standstill;

@@ -53,7 +53,10 @@ fn assert_arrest(expected: Rhythm, readings: &[Readings]) {
     assert_from(10, readings, |rhythm| rhythm == expected);
     for second in readings.iter().filter(|second| second.rhythm == Ok(expected)) {
         assert_eq!(second.heart_rate, Err(Reason::NoBeat));
-        assert!(second.pulse_rate.is_err() && second.spo2.is_err(), "{second:?}");
+        assert!(
+            second.pulse_rate.is_err() && second.spo2.is_err() && second.respiration.is_err(),
+            "{second:?}"
+        );
     }
 }
 
@@ -132,6 +135,19 @@ fn a_pause_is_reported_when_it_is_over_unless_it_became_an_asystole() {
         assert!(!rhythms(&episode(&patient, 9, Flat, Follows)).contains(&Ok(Rhythm::Pause)));
         patient.run(5, Flat, Follows);
         assert_eq!(worst(&patient.run(8, Heart::Noise, Shaken)), Rhythm::Pause);
+    }
+}
+
+#[test]
+fn an_amplifier_overload_is_no_pause_unless_the_pulse_stops_and_hides_no_arrest() {
+    for mut patient in resting() {
+        patient.offset = 3.0_f64.copysign(patient.gain);
+        assert_quiet(&episode(&patient, 4, Flat, Off));
+        assert_eq!(worst(&episode(&patient, 5, Flat, Follows)), Rhythm::Pause);
+        assert_arrest(Rhythm::Asystole, &patient.clone().run(20, Flat, Off));
+        assert_arrest(VF, &patient.clone().run(20, Fibrillation(0.8), Off));
+        patient.run(5, Sinus(RESTING), Off);
+        assert_eq!(worst(&episode(&patient, 5, Flat, Off)), Rhythm::Pause);
     }
 }
 

@@ -5,6 +5,7 @@ use super::{
     circulation::Circulation,
     complexes::{Class, Complexes},
     oscillation::{Context, Oscillation},
+    overload::Overload,
     pulses::Pulses,
     rate_of,
     rates::Rates,
@@ -24,6 +25,9 @@ use crate::dsp::{
 const DECIDED: u32 = 176;
 /// The least ticks in which an oscillation is confirmed.
 const CONFIRMATION: u32 = 4 * HZ;
+/// Ticks without a beat, and seconds without a pulse, that an amplifier overload does not explain.
+const RECOVERY: u32 = 6 * HZ;
+const PAUSED: u8 = 3;
 
 /// Seconds without a pulse that make a ventricular tachycardia pulseless.
 const STOPPED: u8 = 4;
@@ -39,6 +43,7 @@ const SLOW: u16 = 500;
 #[derive(Clone, Debug)]
 pub(in crate::dsp) struct Analysis {
     trace: Trace,
+    overload: Overload,
     oscillation: Oscillation,
     standstill: Standstill,
     complexes: Complexes,
@@ -59,6 +64,7 @@ impl Analysis {
     pub(in crate::dsp) fn new() -> Self {
         Self {
             trace: Trace::new(),
+            overload: Overload::default(),
             oscillation: Oscillation::default(),
             standstill: Standstill::default(),
             complexes: Complexes::default(),
@@ -83,6 +89,7 @@ impl Analysis {
         }
         self.now = self.now.wrapping_add(1);
         self.trace.push(tick.microvolt);
+        self.overload.push(tick.microvolt, tick.is_first);
         self.standstill.push(self.trace.slope(0), self.complexes.usual_slope());
         if let Some(interval) = tick.interval {
             self.push_beat(interval);
@@ -115,6 +122,7 @@ impl Analysis {
         self.circulation.interrupt(reason);
     }
 
+    #[inline(never)] // Saves flash.
     fn push_beat(&mut self, Interval { ms, age, is_trusted, is_doubtful }: Interval) {
         let is_trusted = is_trusted && !self.oscillation.is_artefact();
         self.irregularity.push(ms, is_trusted);
@@ -136,6 +144,7 @@ impl Analysis {
         }
         // A sudden rise in rate lowers the beat detector's confidence, but a normal complex is no artefact.
         self.rates.push(ms, is_trusted || (is_recognised && ms < SLOWEST_MS), is_complete);
+        self.rates.is_overloaded = self.overload.is_recent();
     }
 
     /// Evaluates the last second.
@@ -155,6 +164,9 @@ impl Analysis {
         self.ventricular.step(self.now, self.circulation.has_stopped_for(STOPPED));
         let has_no_beat = self.standstill.has_no_beat(ecg, &self.pulses);
         let is_asystole = self.standstill.is_asystole(ecg, &self.pulses);
+        if ecg.silence() >= RECOVERY || self.circulation.has_stopped_for(PAUSED) {
+            self.rates.is_overloaded = false;
+        }
         self.rates.step(has_no_beat, is_asystole);
         if is_asystole || self.oscillation.is_fibrillation() {
             self.circulation.defer();

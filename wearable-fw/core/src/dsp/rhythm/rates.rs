@@ -30,13 +30,15 @@ pub(super) struct Rates {
     /// One bit for each beat, with the newest in bit 0.
     trusted: u16,
     gap: Gap,
+    /// Whether an amplifier overload explains the time since the last beat, which is then no pause.
+    pub(super) is_overloaded: bool,
     /// A finding and its remaining seconds.
     held: Option<(Rhythm, u32)>,
 }
 
 impl Rates {
     pub(super) const fn new() -> Self {
-        Self { intervals_ms: Ring::new(), trusted: 0, gap: Gap::Unnoticed, held: None }
+        Self { intervals_ms: Ring::new(), trusted: 0, gap: Gap::Unnoticed, is_overloaded: false, held: None }
     }
 
     /// A beat and the interval before it, which `is_complete` unless it may hide other beats.
@@ -74,7 +76,7 @@ impl Rates {
     }
 
     fn is_pause_new(&self) -> bool {
-        self.gap != Gap::Reported && self.trusted & 1 == 1
+        self.gap != Gap::Reported && !self.is_overloaded && self.trusted & 1 == 1
     }
 
     fn bradycardia_ms(&self) -> Option<u32> {
