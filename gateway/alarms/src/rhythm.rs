@@ -110,7 +110,9 @@ impl Arrhythmia {
         let Some((_, is_urgent)) =
             Self::of(rhythm).filter(|(found, _)| *found == self && self.counts(rate, limits))
         else {
-            return (!self.is_masked_by(rhythm)).then_some(Reading::NORMAL);
+            // The device has waited before ending VF. A second wait would hide a quick relapse.
+            let is_spot = self == Self::VentricularFibrillation;
+            return (!self.is_masked_by(rhythm)).then_some(Reading { is_spot, ..Reading::NORMAL });
         };
         let excess = rate.zip(limits.high).map(|(rate, high)| rate.below(high));
         let is_urgent = is_urgent || self == Self::Tachycardia && excess > Some(Level::whole(30));
@@ -203,6 +205,17 @@ impl Watch {
     /// Whether a device is analysing the ECG.
     pub(crate) fn is_analysed(&self, now: Monotonic) -> bool {
         self.devices.values().any(|worn| worn.analysis.is_running(now.into(), worn.limit))
+    }
+
+    /// Whether current samples can tell if an arrhythmia lasts: the ECG is analysed, and no other finding masks it.
+    #[must_use]
+    pub fn is_tracked(&self, kind: Arrhythmia, now: Monotonic) -> bool {
+        self.devices.values().any(|worn| {
+            worn.analysis
+                .courses
+                .iter()
+                .any(|(known, course)| *known == kind && course.is_measured(now.into(), worn.limit))
+        })
     }
 
     pub(crate) fn has_electrodes(&self) -> bool {

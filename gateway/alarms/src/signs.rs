@@ -166,7 +166,7 @@ impl Alarms {
                     self.tell_sign(patient, watch, sign, now);
                 }
                 (Condition::Rhythm(_), Some(watch)) if watch.is_analysed(now.mono) => {
-                    self.update_rhythms(patient, watch, now)
+                    self.update_rhythms(patient, watch, now);
                 }
                 _ if condition.is_arrest() => {}
                 _ if is_out_of_sight && condition.is_of_body() && !condition.is_said_by_patient() => {

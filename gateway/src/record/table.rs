@@ -145,7 +145,7 @@ impl<W: Write> Table<W> {
                 }
                 _ if *code == KnownQuantity::RHYTHM.code && rhythm.is_some() => {}
                 (_, Ok(measured)) if *code == KnownQuantity::RHYTHM_RATE.code && column.is_some() => {
-                    rate = Some(measured.value)
+                    rate = Some(measured.value);
                 }
                 // With its reason, or that it cannot be believed.
                 _ => notes.push(QuantityView::new(quantity).said()),

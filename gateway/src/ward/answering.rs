@@ -192,6 +192,13 @@ impl State {
             let text = format!("{} (last value, none now)", view.text);
             view.what = Some(std::mem::replace(&mut view.text, text));
         }
+        if let Condition::Rhythm(kind) = alarm.condition
+            && alarm.is_ongoing()
+            && !watch.is_some_and(|watch| watch.is_tracked(kind, now.mono))
+        {
+            let text = format!("{} (earlier finding)", view.text);
+            view.what = Some(std::mem::replace(&mut view.text, text));
+        }
         AlarmView { origin: self.origin_of(alarm), ..view }
     }
 }

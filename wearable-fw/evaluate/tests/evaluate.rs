@@ -434,7 +434,7 @@ fn rhythm_cases_are_scored_by_their_alarms_and_failures_are_named() {
             folder.join("cases.csv"),
             format!("record,rhythm,truth,onset_s,end_s,seconds,pulse\n{rows}"),
         )
-        .unwrap()
+        .unwrap();
     };
 
     list("db/arrest,asystole,1,50,90,90,stops\ndb/healthy,ordinary,,,,90,beats\n");

@@ -70,6 +70,8 @@ struct Entry {
     about: Option<String>,
     #[serde(skip)]
     owner: Option<String>,
+    #[serde(skip)]
+    patient: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,6 +121,14 @@ fn is_due(call: &Calling, reader: &Reader, is_quiet: bool) -> bool {
 impl Entry {
     fn call<'a>(&self, calls: &'a [Calling]) -> Option<&'a Calling> {
         calls.iter().find(|call| key(call) == self.alarm)
+    }
+
+    /// Whether another call continues this one, so that its message must not say "Over".
+    fn gives_way_to(&self, call: &Calling) -> bool {
+        call.included.contains(&self.alarm.0)
+            || call.alarm.patient == self.patient
+                && call.alarm.condition.is_arrest()
+                && call.alarm.is_ongoing()
     }
 
     /// The message as it should be, and what of that is worth an edit: a value that moves is not.
@@ -186,6 +196,7 @@ impl Told {
                         ticket,
                         about: None,
                         owner: None,
+                        patient: None,
                     });
                 }
             }
@@ -202,6 +213,7 @@ impl Told {
                 entry.simulated |= call.simulated;
                 entry.about = Some(words::about(&call.alarm, entry.simulated, reader));
                 entry.owner.clone_from(&call.alarm.owner);
+                entry.patient.clone_from(&call.alarm.patient);
             }
             if entry.ticket.is_empty() {
                 entry.ticket = drawn();
@@ -261,8 +273,7 @@ impl Told {
             let Some((message, shown)) = &entry.sent else { continue };
             let is_again =
                 self.entries.iter().skip(at).any(|later| later.alarm == entry.alarm && later.sent.is_some())
-                    || entry.call(calls).is_none()
-                        && calls.iter().any(|call| call.included.contains(&entry.alarm.0));
+                    || entry.call(calls).is_none() && calls.iter().any(|call| entry.gives_way_to(call));
             let (note, what) = match entry.call(calls).filter(|_| !is_again) {
                 Some(call) => match entry.note(call, reader) {
                     (_, shows) if shows == *shown => continue,

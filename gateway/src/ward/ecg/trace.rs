@@ -66,7 +66,7 @@ fn join(batches: &[Waveform], onset: Option<UnixMillis>, most: usize) -> Option<
         samples.resize(samples.len().max(end), None);
         for (at, sample) in samples.iter_mut().enumerate().take(end).skip(first) {
             let source = (at as f64 - from).max(0.0) / stretch;
-            let value = |index: usize| values.get(index).or(values.last()).copied().map(f64::from);
+            let value = |index: usize| values.get(index).or_else(|| values.last()).copied().map(f64::from);
             let (before, after) = (value(source as usize)?, value(source.ceil() as usize)?);
             *sample = Some(((before + (after - before) * source.fract()) * gain).round() as i32);
         }

@@ -86,7 +86,7 @@ impl State {
         let mut view = self.alarm_view(alarm, now);
         for other in included {
             view.what.get_or_insert_with(|| view.text.clone());
-            view.text.extend(["; ", self.alarm_view(other, now).plain_text()]);
+            view.text.extend(["; ", &self.alarm_view(other, now).text]);
         }
         view
     }

@@ -39,7 +39,7 @@ function unmonitor(alarm) {
   const name = alarm.condition.replace(/_lost$/, "");
   const sign = { spo2: "sp_o2", etco2: "end_tidal_co2", cannot_analyse_ecg: "heart_rate" }[name] ?? name;
   return request(t("unmonitor.sure", { sign: alarm.sign ?? "HR", who: place(alarm) }), [], t("unmonitor"),
-    () => ask("unmonitor", { patient: alarm.patient, sign }), t("unmonitor.hint"));
+    () => ask("unmonitor", { patient: alarm.patient, sign }), t("unmonitor.hint") + (sign === "heart_rate" ? ` ${t("unmonitor.rhythm")}` : ""));
 }
 
 /** A button for an alarm that may change under the finger: it waits until the new one was read. @param {string} label @param {(alarm: Alarm) => unknown} act */

@@ -172,6 +172,7 @@ function advice({ latch, state, condition, settling, text, what }) {
   if (settling) return "alarm.settling";
   // The gateway appends a doubt in parentheses.
   if (!text.startsWith(`${what} (`)) return "";
+  if (ARRHYTHMIAS.includes(condition)) return "alarm.earlier";
   return condition === "no_heartbeat" ? "alarm.beats" : "alarm.unmeasured";
 }
 

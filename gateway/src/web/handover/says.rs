@@ -227,6 +227,7 @@ impl Says {
             _ if need.state == State::Latched => format!("{text} ({})", self.t("over")),
             _ if need.course.settling => with("alarm.settling"),
             (_, Condition::NoHeartbeat) if has_doubt => with("alarm.beats"),
+            (_, Condition::Rhythm(_)) if has_doubt => with("alarm.earlier"),
             _ if has_doubt => with("alarm.unmeasured"),
             _ => text,
         };

@@ -337,3 +337,13 @@ fn alarm_that_joins_another_call_updates_it_and_is_not_reported_as_over() {
     let [update] = &notes[..] else { panic!("{notes:?}") };
     assert!(update.replaces.is_some() && update.title.starts_with("!!!"), "{update:?}");
 }
+
+#[test]
+fn nothing_is_reported_as_over_while_the_patient_is_in_arrest() {
+    let (mut told, ann) = (Told::default(), ann(true));
+    let [first, mut arrest] = [1, 2].map(|number| call(number, "high", &with("asked")));
+    arrest.alarm.condition = "no_heartbeat".parse().unwrap();
+    sent(&mut told, &[first], &ann, false);
+    let notes = sent(&mut told, &[arrest], &ann, false);
+    assert!(notes[1].title.starts_with("Earlier:"), "{notes:?}");
+}

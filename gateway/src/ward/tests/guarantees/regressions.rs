@@ -357,7 +357,7 @@ async fn worse_reading_calls_without_cancelling_the_earlier_call() {
     }
     assert_eq!(scene.ward.calls().unwrap().len(), 2);
     let accepted = scene.ward.take_alarm(2, &by(), Some("A")).await.unwrap();
-    assert!(accepted.text.ends_with("; TEMP 40 > 38.5"), "{accepted:?}");
+    assert!(accepted.text.ends_with("; TEMP 40 > 38.5 (last value, none now)"), "{accepted:?}");
     scene.assert_quiet();
     scene.ward.pass_alarm(2, &by(), Some("A")).await.unwrap();
     assert!(scene.alarms().iter().all(|alarm| alarm["owner"].is_null()));

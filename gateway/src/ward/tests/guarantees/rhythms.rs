@@ -106,9 +106,11 @@ async fn accepted_rhythm_calls_again_when_it_worsens_lasts_or_returns() {
         scene.accept("A");
         scene.restart().await;
     }
-    scene.run(15, &sinus());
+    scene.run(1, &sinus());
     scene.run(1, &fibrillation);
     assert_eq!(scene.call()["text"], "VENTRICULAR FIBRILLATION");
+    scene.run(15, &unreadable(Reason::LEAD_OFF));
+    assert_eq!(scene.call()["text"], "VENTRICULAR FIBRILLATION (earlier finding)");
 }
 
 #[tokio::test]
