@@ -302,8 +302,22 @@ impl Alarms {
         times: &Times,
         now: Now,
     ) {
+        self.escalate(None, on_duty, all, times, now);
+    }
+
+    /// [`Self::tick`], for `only` one patient if one is given.
+    pub fn escalate<'a>(
+        &mut self,
+        only: Option<&PatientId>,
+        on_duty: impl Fn(Option<&PatientId>) -> &'a [String],
+        all: &[String],
+        times: &Times,
+        now: Now,
+    ) {
         let mut is_unanswered = false;
-        for alarm in self.active.values_mut().filter(|alarm| alarm.is_called()) {
+        let alarms = self.active.range_mut(Key::live(only, Condition::FIRST)..).map(|(_, alarm)| alarm);
+        let alarms = alarms.take_while(|alarm| only.is_none() || alarm.patient.as_ref() == only);
+        for alarm in alarms.filter(|alarm| alarm.is_called()) {
             let standing = alarm.call.standing(on_duty(alarm.patient.as_ref()), all, times, now.mono);
             if alarm.told.as_ref() != Some(&standing) {
                 is_unanswered |= standing == Standing::Unanswered {};

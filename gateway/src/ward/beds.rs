@@ -188,7 +188,17 @@ impl Beds {
         known: KnownQuantity,
         now: Monotonic,
     ) -> Option<Reading<'_>> {
-        let reading = self.readings_of(patient, |code| *code == known.code, now).pop();
+        let mut samples = self.0.get(patient)?.values().flatten();
+        // Nearly every patient has one sample of one device, which needs no ranking.
+        let reading = if let (Some(from), None) = (samples.next(), samples.next()) {
+            from.sample
+                .quantities
+                .iter()
+                .find(|quantity| quantity.code == known.code)
+                .map(|quantity| Reading { from, quantity })
+        } else {
+            self.readings_of(patient, |code| *code == known.code, now).pop()
+        };
         reading.filter(|reading| reading.from.is_current(now))
     }
 

@@ -72,7 +72,9 @@ impl Ward {
             let dated = show(&mut state, device, patient, sample, now);
             state.judge(device, patient, sample, dated, now);
         }
-        self.tell_alarms(state);
+        if state.watching.alarms.has_news() {
+            self.publish_alarms(state, Some(patient), now);
+        }
     }
 
     /// Stores what a device has sent, in one commit; when this returns it is on the disk and may be acknowledged up to the

@@ -212,7 +212,7 @@ impl State {
     }
 
     /// Lets alarms go on to whom they go now, and takes down what has changed, for the disk and for whoever watches.
-    fn settle(&mut self, now: Now) -> Vec<Happening> {
+    fn settle(&mut self, only: Option<&PatientId>, now: Now) -> Vec<Happening> {
         let mut alarms = std::mem::take(&mut self.watching.alarms);
         if alarms.iter().any(Alarm::is_called) {
             let (all, ward, own) = (self.clinicians(), self.on_duty(None), self.duties_of_patients());
@@ -220,7 +220,7 @@ impl State {
                 let own = patient.and_then(|patient| own.get(patient));
                 own.unwrap_or(&ward).as_slice()
             };
-            alarms.tick(on_duty, &all, &self.watching.times, now);
+            alarms.escalate(only, on_duty, &all, &self.watching.times, now);
         }
         let changes = alarms.take_changes();
         self.watching.alarms = alarms;
@@ -249,18 +249,27 @@ impl Ward {
     /// Changes something about alarms, and tells what came of it.
     pub(super) fn with_alarms<T>(&self, change: impl FnOnce(&mut State, Now) -> T) -> T {
         let now = self.now();
-        let (done, happened, has_news) = {
-            let mut state = self.state();
-            let done = change(&mut state, now);
-            let happened = state.settle(now);
-            (done, happened, state.unnoted.has_alarms())
-        };
+        let mut state = self.state();
+        let done = change(&mut state, now);
+        self.publish_alarms(state, None, now);
+        done
+    }
+
+    /// Releases the ward and publishes the changes of alarms. `only` limits escalation to one patient, so that a sample's alarm
+    /// does not wait for all the others.
+    pub(super) fn publish_alarms(
+        &self,
+        mut state: MutexGuard<'_, State>,
+        only: Option<&PatientId>,
+        now: Now,
+    ) {
+        let (happened, has_news) = (state.settle(only, now), state.unnoted.has_alarms());
+        drop(state);
         // People first, then the disk.
         happened.into_iter().for_each(|happening| self.publish(happening));
         if has_news {
             self.wake_journal();
         }
-        done
     }
 
     /// Looks at every patient, and at the gateway itself.
@@ -332,10 +341,8 @@ impl Ward {
 
     /// Lets go of the ward, and tells what is new of alarms, if anything is.
     pub(super) fn tell_alarms(&self, state: MutexGuard<'_, State>) {
-        let has_news = state.watching.alarms.has_news();
-        drop(state);
-        if has_news {
-            self.with_alarms(|_, _| ());
+        if state.watching.alarms.has_news() {
+            self.publish_alarms(state, None, self.now());
         }
     }
 
