@@ -1,7 +1,7 @@
 //! Rhythm analysis: the most serious finding that the ECG and the pulse wave support.
 //!
 //! `trace` filters the ECG. `oscillation` and `standstill` read it without relying on beats; `complexes` classifies the beats
-//! of [`Ecg`], and `ventricular` and `rates` count them. `pulses` can contradict a finding, and `circulation` notices when
+//! of `ecg`, and `ventricular` and `rates` count them. `pulses` can contradict a finding, and `circulation` notices when
 //! they stop. `analysis` combines the results. Method and limits: docs/rhythms.md.
 
 mod analysis;
