@@ -344,7 +344,7 @@ impl AlarmView {
         said + &self.whence()
     }
 
-    /// Where it stands among those of its bed: first what calls somebody and nobody has taken. A cardiac arrest gives way to nothing.
+    /// Sort key within a bed: cardiac arrests and unaccepted medium or high alarms come first, by priority.
     pub(crate) fn place_at_bed(&self) -> impl Ord + use<> {
         let waits = self.owner.is_none() && self.priority > Priority::Low;
         let (is_arrest, is_rhythm) =
