@@ -1,5 +1,5 @@
 //! Asystole and "no pulse" in live data, from all of a patient's devices together. An ECG without beats counts as asystole
-//! unless a pulse contradicts it.
+//! if rhythm analysis confirms it, or if no pulse contradicts it.
 
 use std::time::Duration;
 
@@ -116,16 +116,19 @@ impl Asystole {
 }
 
 impl Watch {
-    /// The current reports that were taken at about the time of the newest ECG, or later.
+    /// The current reports that were taken at about the time of the newest ECG, or later. Other devices cannot contradict
+    /// confirmed asystole: they may count P waves, or send averages that lag behind.
     fn reports(&self, now: Monotonic) -> impl Iterator<Item = (DeviceId, Report)> {
         let current = self.devices.iter().filter_map(move |(id, worn)| {
             worn.report.filter(|(at, _)| At::from(now).since(*at) <= worn.limit).map(|report| (*id, report))
         });
         let newest = current.clone().filter_map(|(_, (at, report))| report.ecg.map(|_| at)).max();
         let newest = newest.unwrap_or_else(|| now.into());
-        current
+        let reports = current
             .filter(move |(_, (at, _))| newest.since(*at) <= SIMULTANEOUS)
-            .map(|(id, (_, report))| (id, report))
+            .map(|(id, (_, report))| (id, report));
+        let is_confirmed = reports.clone().any(|(_, report)| report.confirms_asystole());
+        reports.filter(move |(_, report)| !(is_confirmed && report.has_pulse))
     }
 
     fn shows(&self, ecg: Ecg, now: Monotonic) -> bool {
