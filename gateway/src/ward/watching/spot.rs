@@ -13,12 +13,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::ward::{
     State,
-    alarms::{Level, Sign, Watch},
+    alarms::{Finding, Level, Limits, Side, Sign, Watch},
     event::{QuantityView, rfc3339},
     view::{Reading, SpotView},
 };
 
-/// A cuff pressure counts for NEWS2 for this long. After that it counts as the last known value.
+/// A spot reading counts for NEWS2 and for new limits for this long. After that it counts as the last known value.
 const SCORED_FOR: Duration = Duration::from_secs(4 * 3_600);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -120,13 +120,48 @@ impl State {
         self.watching.monitoring.get(patient).into_iter().flat_map(|known| &known.spots.newest)
     }
 
-    /// The systolic pressure of a recent cuff reading, unless staff have typed a newer one.
-    pub(in crate::ward) fn cuff_pressure(&self, patient: &PatientId, now: UnixMillis) -> Option<Level> {
-        let (_, spot) = self.spots(patient).find(|(sign, _)| **sign == Sign::Systolic)?;
-        let typed = self.charts.get(patient).and_then(|chart| chart.found.get(&Sign::Systolic));
+    /// A device's recent spot reading and its value, unless staff have typed a newer one.
+    fn recent_spot(&self, patient: &PatientId, sign: Sign, now: UnixMillis) -> Option<(&Spot, Level)> {
+        let spot = self.watching.monitoring.get(patient)?.spots.newest.get(&sign)?;
+        let typed = self.charts.get(patient).and_then(|chart| chart.found.get(&sign));
         let counts =
             now.since(spot.taken) <= SCORED_FOR && typed.is_none_or(|typed| typed.at.wall <= spot.taken);
-        Sign::measured(&spot.quantity).filter(|_| counts).map(|(_, value)| value)
+        Sign::measured(&spot.quantity).filter(|_| counts).map(|(_, value)| (spot, value))
+    }
+
+    pub(in crate::ward) fn cuff_pressure(&self, patient: &PatientId, now: UnixMillis) -> Option<Level> {
+        self.recent_spot(patient, Sign::Systolic, now).map(|(_, value)| value)
+    }
+
+    /// Raises an alarm for each recent spot reading that new limits rate worse. The next reading may be hours away.
+    pub(super) fn reevaluate_spots(
+        &mut self,
+        patient: &PatientId,
+        before: &Limits,
+        after: &Limits,
+        now: Now,
+    ) {
+        for sign in Sign::ALL {
+            let Some((spot, value)) = self.recent_spot(patient, sign, now.wall) else { continue };
+            let rate = |limits: &Limits| {
+                let rule = limits.rule(sign)?;
+                Some((
+                    if value < rule.passed_by(value)? { Side::Low } else { Side::High },
+                    rule.priority(value)?,
+                ))
+            };
+            let Some((side, priority)) = rate(after) else { continue };
+            let is_cool_skin =
+                side == Side::Low && spot.quantity.code == KnownQuantity::SKIN_TEMPERATURE.code;
+            if is_cool_skin || rate(before).is_some_and(|known| known.0 == side && known.1 >= priority) {
+                continue;
+            }
+            let found = Finding { value: Some(value), device: Some(spot.device), ..Finding::of(priority) };
+            let watch =
+                self.watching.watches.entry(patient.clone()).or_insert_with(|| Watch::new(after.clone()));
+            watch.resume(sign, side, found, now.mono);
+            self.watching.alarms.tell_sign(patient, watch, sign, now);
+        }
     }
 
     /// Adds the spot readings that arrived out of order or before a restart.
