@@ -10,18 +10,18 @@ use std::{
     time::Duration,
 };
 
-use protocol::{time::UnixMillis, waveform::Waveform};
+use protocol::{id::DeviceId, time::UnixMillis, waveform::Waveform};
 use tokio::sync::Notify;
 
 use super::{
-    Ward,
+    State, Ward,
     event::SampleView,
     view::{EntryView, JournalProof, Row},
 };
 use crate::{
     happening::Happening,
     store::{
-        StoreError,
+        Ledger, StoreError,
         alarms::Episode,
         ecg::Source,
         journal::{Chain, Stream},
@@ -95,6 +95,34 @@ impl Unnoted {
     /// How many the next start will not find, should this one end now.
     pub(super) fn left(&self) -> usize {
         if self.is_stuck { self.waiting.len() } else { 0 }
+    }
+}
+
+impl State {
+    /// A write that adds the new alarms of a device's wearer to the transaction of its samples. A device never resends
+    /// acknowledged samples, so a crash between two transactions would lose the alarm of an episode that is over.
+    pub(super) fn new_alarms_write(
+        &self,
+        device: DeviceId,
+    ) -> impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + use<> {
+        let wears_it = |patient| self.worn_by(patient).iter().any(|worn| worn.device == device);
+        let newest = self.unnoted.alarms.values().rev().take(AT_ONCE);
+        let episodes: Vec<_> = newest
+            .filter(|episode| episode.alarm.condition.is_physiological())
+            .filter(|episode| episode.alarm.patient.as_ref().is_some_and(wears_it))
+            .cloned()
+            .collect();
+        let version = Arc::clone(&self.unnoted.version);
+        move |ledger| {
+            for episode in episodes {
+                // A stored row may be newer than this copy.
+                if ledger.alarm(episode.alarm.number)?.is_none() {
+                    ledger.keep_alarm(&episode)?;
+                    version.store(ledger.alarms_version()?, Ordering::SeqCst);
+                }
+            }
+            Ok(())
+        }
     }
 }
 

@@ -99,16 +99,17 @@ impl Ward {
         with_them: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<Option<Seq>, Fault> {
         let now = self.now();
-        let switched_on = {
+        let (switched_on, write_alarms) = {
             let mut state = self.state();
             let sender = state.device(device, now.mono);
             sender.late_from.get_or_insert(now.mono + SLOW);
-            sender.uptime.switched_on(now)
+            (sender.uptime.switched_on(now), state.new_alarms_write(device))
         };
         let written = Arc::clone(&batches);
         let appended = self.store.write_within(patience, move |ledger| {
             ledger.leave_reserve()?;
             with_them(ledger)?;
+            write_alarms(ledger)?;
             let append = |batch: &VitalsBatch| {
                 let appended = ledger.append_vitals(device, batch, switched_on, now.wall)?;
                 let remarks = if appended.is_new { remarks(device, &appended) } else { Vec::new() };
