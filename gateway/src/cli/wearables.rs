@@ -219,7 +219,7 @@ pub(super) async fn set_clock(common: &Common, wearable: Option<String>) -> Resu
 fn said_of_settings(set: &SettingsView, name: &str) -> String {
     let [sample, upload] = [set.sample_ms, set.upload_ms].map(interval);
     let when = if set.kept_live {
-        "it stays live while its patient's limits or NEWS2 require it"
+        "it stays live while its patient's alarms, limits or NEWS2 require it"
     } else if set.told {
         "it is being told"
     } else {

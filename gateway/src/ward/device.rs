@@ -4,6 +4,7 @@
 use protocol::{
     cadence::Cadence,
     firmware::Firmware,
+    rhythm::Rhythm,
     status::{Battery, DeviceStatus},
     time::{Monotonic, Now, UnixMillis},
     vitals::Sample,
@@ -40,6 +41,7 @@ pub(super) struct Device {
     pub(super) takes_clock: bool,
     /// Whether it was last sent live intervals because of its patient's limits.
     pub(super) kept_live: bool,
+    analyses_rhythm: bool,
     /// Whether its ECG, its oximeter and its thermometer have given a signal.
     pub(super) has_sensed: [bool; 3],
     pub(super) uptime: Uptime,
@@ -61,6 +63,7 @@ impl Device {
             heard: None,
             takes_clock: false,
             kept_live: false,
+            analyses_rhythm: false,
             has_sensed: [false; 3],
             uptime: Uptime::new(),
             late_from: None,
@@ -86,6 +89,7 @@ impl Device {
         self.heard = samples.last().map(|sample| (now, sample.simulated)).or(self.heard);
         self.uptime.hear(samples, is_live, now);
         if let Some(sample) = samples.last() {
+            self.analyses_rhythm = self.analyses_rhythm || Rhythm::of(&sample.quantities).is_some();
             self.strips.hear(sample);
         }
     }
@@ -105,6 +109,11 @@ impl Device {
     /// How often it measures and sends.
     pub(super) fn cadence(&self) -> Cadence {
         self.told.as_ref().map_or(self.expected, |told| told.status.cadence)
+    }
+
+    /// Whether it may hold abnormal values until its next upload. Only firmware with rhythm analysis is known not to.
+    pub(super) const fn may_delay_alarms(&self) -> bool {
+        self.heard.is_some() && !self.analyses_rhythm
     }
 
     /// How much charge it has, if it told.

@@ -11,6 +11,7 @@ use protocol::{
 use super::{
     State, Ward,
     alarms::{Limits, Profile, Range, Sign},
+    device::Device,
     news2::{Scale, Signs},
 };
 use crate::store::StoreError;
@@ -18,6 +19,9 @@ use crate::store::StoreError;
 /// Firmware sends at once from 4 NEWS2 points of its own. With this many from observations, a lower device score
 /// reaches the alarm threshold of 5.
 const HIDDEN_POINTS: u8 = 2;
+
+/// A shorter delay is within that of the alarms themselves.
+const NOTABLE_DELAY_MS: u64 = 5_000;
 
 /// Whether a value can be beyond these limits while it is within the defaults of every profile.
 fn is_narrower_than_default(limits: &Limits) -> bool {
@@ -35,15 +39,29 @@ fn is_narrower_than_default(limits: &Limits) -> bool {
 }
 
 impl State {
-    /// Whether this patient's limits or NEWS2 require live data from the wearable.
+    /// Whether this patient's limits, NEWS2 or alarms require live data from the wearable.
     pub(super) fn needs_live(&self, patient: &PatientId, device: DeviceId) -> bool {
         let observed = self
             .charts
             .get(patient)
             .map(|chart| chart.score_at(Signs::default(), Scale::One, UnixMillis(u64::MAX)).points);
+        let is_unwell = || self.watching.alarms.of(patient).any(|alarm| alarm.condition.is_physiological());
         (observed >= Some(HIDDEN_POINTS)
+            || self.devices.get(&device).is_some_and(Device::may_delay_alarms) && is_unwell()
             || self.people.get(patient).is_some_and(|person| is_narrower_than_default(&person.limits)))
             && !self.only_sends(device)
+    }
+
+    /// The longest time for which one of a patient's wearables may hold an abnormal value, in milliseconds.
+    pub(super) fn alarm_delay_ms(&self, patient: &PatientId) -> Option<u64> {
+        let worn = self.worn_by(patient).iter().filter(|worn| !self.only_sends(worn.device));
+        let devices =
+            worn.filter_map(|worn| self.devices.get(&worn.device)).filter(|device| device.may_delay_alarms());
+        let delay = devices
+            .filter(|device| device.firmware().is_some())
+            .map(|device| device.cadence().age_by_design())
+            .max()?;
+        delay.as_millis().try_into().ok().filter(|ms| *ms > NOTABLE_DELAY_MS)
     }
 
     fn worn_devices(&self) -> impl Iterator<Item = (&PatientId, DeviceId)> {

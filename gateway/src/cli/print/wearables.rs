@@ -214,7 +214,7 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
     let mark = if is_wide { "* " } else { "" };
     let set = set.map(|(sample, upload)| {
         let why = if wearable.kept_live {
-            "kept live, because of the patient's limits or NEWS2"
+            "kept live, because of the patient's alarms, limits or NEWS2"
         } else {
             "it did not tell yet that it does so"
         };

@@ -106,6 +106,9 @@ pub struct MonitoringView {
     /// The patient is a child, and still has an adult's default limits.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub adult_limits: bool,
+    /// A wearable with long intervals and older firmware can delay alarms by this many milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alarm_delay_ms: Option<u64>,
 }
 
 /// A single measurement, always shown with its age.

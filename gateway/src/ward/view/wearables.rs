@@ -33,7 +33,7 @@ pub struct WearableView {
     /// Whether a sensor of it that should give a signal gives none.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_dead_sensor: bool,
-    /// Whether it stays live whatever it is set to, because its patient's limits are narrow or their NEWS2 is raised.
+    /// Whether it stays live whatever it is set to, because of its patient's alarms, limits or NEWS2.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kept_live: bool,
     /// The suite of its session, or of its last one.
@@ -164,7 +164,7 @@ pub struct SettingsView {
     pub upload_ms: u32,
     /// Whether it is in session and was told; if not, it is told after its next login.
     pub told: bool,
-    /// Whether it stays live whatever it is set to, because its patient's limits are narrow or their NEWS2 is raised.
+    /// Whether it stays live whatever it is set to, because of its patient's alarms, limits or NEWS2.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kept_live: bool,
 }

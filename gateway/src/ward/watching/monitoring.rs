@@ -75,6 +75,7 @@ impl State {
             own_limits: Sign::ALL.into_iter().filter_map(own).collect(),
             not_monitored: known.into_iter().flat_map(|known| known.coverage.stopped()).collect(),
             adult_limits: limits.own.is_empty() && self.is_child(patient, now),
+            alarm_delay_ms: self.alarm_delay_ms(patient),
         }
     }
 

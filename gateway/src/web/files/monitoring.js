@@ -21,7 +21,7 @@ export function inWords(range) {
 }
 
 /** @param {Patient} bed @returns {Note[]} */
-function marks({ own_limits = [], not_monitored = [], adult_limits }) {
+function marks({ own_limits = [], not_monitored = [], adult_limits, alarm_delay_ms }) {
   // A large number has its own "NO ALARM".
   const limits = own_limits.filter(({ sign, risk }) => risk !== "off" || !SIGNS.some(({ limit }) => limit === sign));
   return [
@@ -29,6 +29,7 @@ function marks({ own_limits = [], not_monitored = [], adult_limits }) {
       ({ text: t(risk === "off" ? "mark.off" : risk ? "mark.risky" : "mark.own", { sign: label(sign), range: inWords(range) }), look: risk ? "reduced" : "" })),
     ...not_monitored.map((sign) => ({ text: t("mark.unmonitored", { sign: label(sign) }), look: "reduced" })),
     ...(adult_limits ? [{ text: t("mark.adult"), look: "reduced" }] : []),
+    ...(alarm_delay_ms ? [{ text: t("mark.delayed", { seconds: Math.round(alarm_delay_ms / 1000) }), look: "reduced" }] : []),
   ];
 }
 

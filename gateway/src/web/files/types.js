@@ -86,6 +86,7 @@
  * @property {{status: string, finding: string | null, rate: number | null}} [rhythm]
  * @property {string[]} [not_monitored]
  * @property {boolean} [adult_limits] a child has the default limits
+ * @property {number} [alarm_delay_ms]
  * @property {boolean} connected
  * @property {string | null} since when it connected, or was there last
  * @property {boolean} has_computer
