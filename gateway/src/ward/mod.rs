@@ -417,7 +417,7 @@ impl Ward {
                 _ = tick.tick() => self.tick(),
                 _ = second.tick() => {
                     self.state().change_shifts(self.now());
-                    self.watch_over();
+                    self.watch_over_in_slices().await;
                     self.hand_over_keys();
                 }
                 _ = own.tick() => self.tell_own_vitals(),

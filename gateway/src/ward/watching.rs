@@ -41,6 +41,8 @@ use crate::{
 pub(crate) const BATTERY_LOW: (u8, u8) = (20, 23);
 /// So long after it was given to a patient, a device without a login that never sent is missed.
 const EXPECTED: Duration = Duration::from_secs(300);
+/// A round yields about this often at most, so that a busy runtime cannot stretch it far.
+const SLICES: usize = 20;
 /// Closed alarms that are loaded at a start, so that a returning condition continues its episode.
 const RECENT: u32 = 1_000;
 
@@ -274,9 +276,26 @@ impl Ward {
 
     /// Looks at every patient, and at the gateway itself.
     pub(crate) fn watch_over(&self) {
-        let is_stuck = *self.store.health().borrow() != StoreHealth::Ok;
         let patients: Vec<PatientId> = self.state().people.keys().cloned().collect();
         patients.chunks(AT_ONCE).for_each(|some| self.look_after(some));
+        self.check_ward();
+    }
+
+    /// The same in slices, so that arriving samples do not wait for the whole round.
+    pub(super) async fn watch_over_in_slices(&self) {
+        let patients: Vec<PatientId> = self.state().people.keys().cloned().collect();
+        for (index, slice) in patients.chunks(AT_ONCE.max(patients.len() / SLICES)).enumerate() {
+            if index > 0 {
+                tokio::task::yield_now().await;
+            }
+            slice.chunks(AT_ONCE).for_each(|some| self.look_after(some));
+        }
+        self.check_ward();
+    }
+
+    /// Runs reminders and expiry, and checks the gateway's own storage and clock.
+    fn check_ward(&self) {
+        let is_stuck = *self.store.health().borrow() != StoreHealth::Ok;
         self.with_alarms(|state, now| {
             if state.is_off() {
                 return;
