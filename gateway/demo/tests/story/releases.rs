@@ -159,8 +159,7 @@ fn what_a_release_wrote_is_all_there_and_its_programs_go_on_without_a_new_pairin
 #[test]
 fn todays_verbs_list_and_revoke_at_a_released_gateway_that_still_runs() {
     for release in all() {
-        let instead = format!("shift; exec {} \"$@\"", release.join("gateway").display());
-        let ward = Ward::launched(Spot::new(), &["sh", "-c", &instead, "sh"], &[]);
+        let ward = released_gateway(&release);
         let _patient = ward.pair("P001", &[]);
         let _wearable = ward.pair_wearable("W1", "P001", &[]);
         for list in ["patients", "wearables"] {
@@ -169,5 +168,23 @@ fn todays_verbs_list_and_revoke_at_a_released_gateway_that_still_runs() {
         let said = ward.verb(&["revoke", "--wearable", "W1", "--lost"]).text();
         assert!(said.contains("is revoked"), "{said}");
         assert!(!release.ends_with(FIRST) || said.contains("erase it first"), "{said}");
+    }
+}
+
+fn released_gateway(release: &Path) -> Ward {
+    let instead = format!("shift; exec {} \"$@\"", release.join("gateway").display());
+    Ward::launched(Spot::new(), &["sh", "-c", &instead, "sh"], &[])
+}
+
+#[test]
+fn released_gateway_raises_a_high_alarm_for_a_new_wearables_fibrillation() {
+    for release in named("870ad3f") {
+        let ward = released_gateway(&release);
+        ward.ask(&["patient", "add", "Patient A"]);
+        let scenario = ward.spot.path().join("vf.toml");
+        let timeline = "[[timeline]]\nat = 12\ndo = 'heart vf'";
+        fs::write(&scenario, format!("format = 'vitalward-scenario 1'\ntitle = 'VF'\n{timeline}")).unwrap();
+        let _wearable = ward.pair_wearable("W1", "P001", &["--scenario", scenario.to_str().unwrap()]);
+        ward.gateway().wait(&json!({"event": "alarm", "condition": "no_heartbeat", "priority": "high"}));
     }
 }

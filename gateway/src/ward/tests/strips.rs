@@ -115,3 +115,17 @@ async fn a_strip_is_never_attached_to_the_alarm_of_another_wearer() {
     assert_eq!(ecg(&bed, former).await.unwrap().samples.len(), 3_000);
     assert!((2_000..2_500).contains(&ecg(&bed, present).await.unwrap().samples.len()));
 }
+
+#[tokio::test]
+async fn an_alarm_gets_the_strip_of_its_escalation() {
+    let mut bed = Bed::new().await;
+    for (seconds, spo2) in [(120, 87), (7, 70)] {
+        for _ in 0..seconds {
+            bed.wait(1);
+            bed.hear(BODY, &[(KnownQuantity::SPO2, Ok(spo2)), ANALYSED]).await;
+        }
+    }
+    let (alarm, strip) = (bed.ward.alarms()[0].alarm, strip(&bed, 30));
+    deliver(&mut bed, &strip).await;
+    assert_eq!(ecg(&bed, alarm).await.unwrap().samples.len(), 3_000);
+}

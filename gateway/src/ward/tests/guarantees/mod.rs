@@ -128,6 +128,14 @@ impl Scene {
         }
     }
 
+    fn upload_every(&self, seconds: u32) {
+        self.ward.take_status(
+            BODY,
+            &id("P001"),
+            &status(Cadence { sample_ms: 1_000, upload_ms: seconds * 1_000 }, None),
+        );
+    }
+
     fn disconnect(&mut self) {
         self.backlog = Some(Vec::new());
     }
@@ -144,6 +152,11 @@ impl Scene {
     async fn restart(&mut self) {
         self.ward.write_journal().await.unwrap();
         self.ward.save_monitoring().await.unwrap();
+        self.crash().await;
+    }
+
+    /// Restarts without the pending writes.
+    async fn crash(&mut self) {
         self.ward =
             Ward::new(Arc::clone(&self.ward.identity), self.ward.store.clone(), Clock::start_by(self.time));
         self.ward.take_over(&Left::default()).await.unwrap();

@@ -206,11 +206,7 @@ async fn danger_in_the_middle_of_an_upload_calls() {
         [(with(SPO2, 82), with(SPO2, 55)), (normal(), pulseless), (normal(), with(HR, 135))]
     {
         let mut scene = Scene::new().await;
-        scene.ward.take_status(
-            BODY,
-            &id("P001"),
-            &status(Cadence { sample_ms: 1_000, upload_ms: 60_000 }, None),
-        );
+        scene.upload_every(60);
         scene.run(10, &usual);
         scene.accept("A");
         scene.disconnect();
@@ -390,4 +386,16 @@ async fn oximeter_that_sent_a_series_is_a_spot_device_again_once_unmonitored() {
     scene.run(1, &[SPO2.measured(97, 0)]);
     scene.run(300, &[]);
     assert!(scene.alarms().is_empty(), "{:?}", scene.alarms());
+}
+
+#[tokio::test]
+async fn acknowledged_backlog_keeps_its_alarm_across_a_crash() {
+    let mut scene = Scene::new().await;
+    scene.disconnect();
+    scene.run(20, &arrest());
+    scene.run(20, &normal());
+    let batch = VitalsBatch { previous: [0; 32], samples: scene.reconnect(true) };
+    scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
+    scene.crash().await;
+    assert_eq!(scene.call()["condition"], "no_heartbeat");
 }

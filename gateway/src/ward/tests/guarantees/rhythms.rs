@@ -193,3 +193,52 @@ async fn present_rhythm_leads_when_an_arrest_changes() {
         );
     }
 }
+
+#[tokio::test]
+async fn another_devices_heart_rate_does_not_weaken_confirmed_asystole() {
+    let mut scene = monitored().await;
+    for _ in 0..30 {
+        let other = [scene.sample(0, &normal())];
+        scene.ward.show_vitals(DeviceId::from_bytes([1; 16]), &id("P001"), UnixMillis(0), &other, false);
+        scene.run(1, &finding(Rhythm::ASYSTOLE, 0));
+        let call = scene.call();
+        assert_eq!([&call["condition"], &call["priority"], &call["state"]], ["no_heartbeat", "high", "on"]);
+    }
+    scene.run(12, &sinus());
+    assert_eq!(scene.call()["state"], "latched");
+}
+
+#[tokio::test]
+async fn fibrillation_that_ended_within_a_delayed_upload_stays_urgent() {
+    let mut scene = monitored().await;
+    scene.upload_every(60);
+    scene.disconnect();
+    scene.run(10, &finding(Rhythm::VENTRICULAR_FIBRILLATION, 0));
+    scene.run(40, &sinus());
+    scene.reconnect(false);
+    assert_eq!([&scene.call()["state"], &scene.call()["priority"]], ["latched", "high"]);
+}
+
+#[tokio::test]
+async fn medium_call_does_not_absorb_a_latched_high_alarm() {
+    let mut scene = monitored().await;
+    scene.run(1, &finding(Rhythm::SUSTAINED_VT, 110));
+    scene.run(10, &sinus());
+    scene.run(1, &finding(Rhythm::PAUSE, 0));
+    assert_eq!(scene.calls().len(), 2, "{:?}", scene.alarms());
+}
+
+#[tokio::test]
+async fn device_that_may_delay_alarms_is_marked_and_kept_live_during_one() {
+    for (extra, delay) in [(vec![], json!(61_000)), (vec![Rhythm::NO_FINDING.quantity()], Value::Null)] {
+        let mut scene = Scene::silent().await;
+        let is_kept_live = |scene: &Scene| scene.ward.state().needs_live(&id("P001"), BODY);
+        scene.run(20, &[normal(), extra.clone()].concat());
+        assert!(scene.bed().await["alarm_delay_ms"].is_null());
+        scene.upload_every(60);
+        assert_eq!(scene.bed().await["alarm_delay_ms"], delay);
+        assert!(!is_kept_live(&scene));
+        scene.run(12, &[with(SPO2, 86), extra].concat());
+        assert_eq!(is_kept_live(&scene), !delay.is_null());
+    }
+}

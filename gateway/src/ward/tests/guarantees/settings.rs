@@ -1,4 +1,4 @@
-//! Reminder times, and signs that staff no longer monitor.
+//! Reminder times, changed limits, and signs that staff no longer monitor.
 
 use super::*;
 use crate::ward::alarms::{Reminders, Sign};
@@ -32,4 +32,21 @@ async fn unmonitored_sign_is_quiet_until_it_is_measured_again() {
     scene.run(5, &normal());
     scene.run(260, &off);
     assert_eq!(scene.call()["condition"], "spo2_lost");
+}
+
+#[tokio::test]
+async fn narrower_limits_apply_to_a_recent_spot_reading() {
+    for (age, restarts, calls) in [(600, false, 1), (600, true, 1), (5 * 3_600, false, 0)] {
+        let mut scene = Scene::silent().await;
+        scene.run(1, &cuff(100, 70));
+        scene.time.0.fetch_add(age, Ordering::Relaxed);
+        if restarts {
+            scene.restart().await;
+        }
+        scene.limit(serde_json::json!({"systolic": "110..160"})).await;
+        scene.run(30, &[]);
+        assert_eq!(scene.calls().iter().filter(|call| call["value"] == 100.0).count(), calls);
+        scene.run(1, &cuff(120, 80));
+        scene.assert_quiet();
+    }
 }
