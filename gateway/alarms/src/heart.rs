@@ -95,11 +95,13 @@ pub(crate) struct Asystole {
     since: Option<Moment>,
     /// When beats were first seen again.
     recovering: Option<Monotonic>,
+    /// Rhythm analysis reported it, so a plain heart rate does not end it.
+    is_confirmed: bool,
 }
 
 impl Asystole {
     pub(crate) const fn noticed(noticed: Moment) -> Self {
-        Self { noticed, since: None, recovering: None }
+        Self { noticed, since: None, recovering: None, is_confirmed: false }
     }
 
     fn duration(&self, now: Monotonic) -> Duration {
@@ -128,7 +130,11 @@ impl Watch {
             .filter(move |(_, (at, _))| newest.since(*at) <= SIMULTANEOUS)
             .map(|(id, (_, report))| (id, report));
         let is_confirmed = reports.clone().any(|(_, report)| report.confirms_asystole());
-        reports.filter(move |(_, report)| !(is_confirmed && report.has_pulse))
+        let was_confirmed = self.asystole.is_some_and(|asystole| asystole.is_confirmed);
+        reports.filter(move |(_, report)| {
+            let is_plain_rate = report.rhythm.is_none() && report.oximeter != Some(Ok(true));
+            !(report.has_pulse && (is_confirmed || was_confirmed && is_plain_rate))
+        })
     }
 
     fn shows(&self, ecg: Ecg, now: Monotonic) -> bool {
@@ -186,6 +192,7 @@ impl Alarms {
             return;
         }
         let asystole = watch.asystole.get_or_insert_with(|| Asystole::noticed(Moment::of(now)));
+        asystole.is_confirmed |= report.confirms_asystole();
         if is_new
             || report.confirms_asystole()
             || report.ecg.is_some() && age > asystole.noticed.elapsed(now.mono)

@@ -197,10 +197,12 @@ async fn present_rhythm_leads_when_an_arrest_changes() {
 #[tokio::test]
 async fn another_devices_heart_rate_does_not_weaken_confirmed_asystole() {
     let mut scene = monitored().await;
-    for _ in 0..30 {
-        let other = [scene.sample(0, &normal())];
+    let compressions = [HR, KnownQuantity::RHYTHM].map(|known| known.reading(Err(Reason::MOTION))).to_vec();
+    let phases = [(finding(Rhythm::ASYSTOLE, 0), normal()), (compressions, without(SPO2))];
+    for (own, other) in phases.iter().flat_map(|phase| [phase; 20]) {
+        let other = [scene.sample(0, other)];
         scene.ward.show_vitals(DeviceId::from_bytes([1; 16]), &id("P001"), UnixMillis(0), &other, false);
-        scene.run(1, &finding(Rhythm::ASYSTOLE, 0));
+        scene.run(1, own);
         let call = scene.call();
         assert_eq!([&call["condition"], &call["priority"], &call["state"]], ["no_heartbeat", "high", "on"]);
     }
