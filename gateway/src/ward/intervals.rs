@@ -45,7 +45,12 @@ impl State {
             .charts
             .get(patient)
             .map(|chart| chart.score_at(Signs::default(), Scale::One, UnixMillis(u64::MAX)).points);
-        let is_unwell = || self.watching.alarms.of(patient).any(|alarm| alarm.condition.is_physiological());
+        let is_unwell = || {
+            self.watching
+                .alarms
+                .of(patient)
+                .any(|alarm| alarm.condition.is_physiological() && alarm.is_called() && alarm.is_ongoing())
+        };
         (observed >= Some(HIDDEN_POINTS)
             || self.devices.get(&device).is_some_and(Device::may_delay_alarms) && is_unwell()
             || self.people.get(patient).is_some_and(|person| is_narrower_than_default(&person.limits)))
