@@ -235,6 +235,7 @@ impl Watch {
         if let Some(channel) = self.devices.entry(device).or_default().channels.get_mut(sign as usize) {
             let live = &mut channel.course.live;
             (live.alarm, live.abnormal) = (Some((side, found.priority)), Some((now.into(), found.value)));
+            live.is_isolated = false;
         }
     }
 

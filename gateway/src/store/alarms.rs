@@ -77,7 +77,7 @@ impl View<'_> {
     }
 
     /// Whether an alarm was written after that version.
-    pub(crate) fn alarm_is_newer(&self, number: u64, version: i64) -> Result<bool, StoreError> {
+    fn alarm_is_newer(&self, number: u64, version: i64) -> Result<bool, StoreError> {
         self.exists("SELECT 1 FROM alarms WHERE alarm = ?1 AND version > ?2", [integer(number), version])
     }
 
@@ -125,6 +125,15 @@ impl Ledger<'_> {
                 serde_json::to_string(alarm).map_err(damaged)?,
             ],
         )?;
+        Ok(())
+    }
+
+    /// Stores a copy that was taken at `version`, unless the alarm has been stored or its patient erased since then.
+    pub(crate) fn save_alarm_copy(&self, episode: &Episode, version: i64) -> Result<(), StoreError> {
+        let erasure = episode.alarm.patient.as_ref().map(|patient| self.erasure(patient));
+        if erasure.transpose()?.flatten().is_none() && !self.alarm_is_newer(episode.alarm.number, version)? {
+            self.keep_alarm(episode)?;
+        }
         Ok(())
     }
 

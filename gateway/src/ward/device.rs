@@ -41,6 +41,8 @@ pub(super) struct Device {
     pub(super) takes_clock: bool,
     /// Whether it was last sent live intervals because of its patient's limits.
     pub(super) kept_live: bool,
+    /// It sent an abnormal spot reading, which must be stored before the device is acknowledged.
+    pub(super) has_unsaved_spot: bool,
     analyses_rhythm: bool,
     /// Whether its ECG, its oximeter and its thermometer have given a signal.
     pub(super) has_sensed: [bool; 3],
@@ -63,6 +65,7 @@ impl Device {
             heard: None,
             takes_clock: false,
             kept_live: false,
+            has_unsaved_spot: false,
             analyses_rhythm: false,
             has_sensed: [false; 3],
             uptime: Uptime::new(),

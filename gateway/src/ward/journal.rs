@@ -99,27 +99,25 @@ impl Unnoted {
 }
 
 impl State {
-    /// A write that adds the new alarms of a device's wearer to the transaction of its samples. A device never resends
+    /// A write that adds the pending alarms of a device's wearer to the transaction of its samples. A device never resends
     /// acknowledged samples, so a crash between two transactions would lose the alarm of an episode that is over.
-    pub(super) fn new_alarms_write(
+    pub(super) fn pending_alarms_write(
         &self,
         device: DeviceId,
     ) -> impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + use<> {
         let wears_it = |patient| self.worn_by(patient).iter().any(|worn| worn.device == device);
         let newest = self.unnoted.alarms.values().rev().take(AT_ONCE);
         let episodes: Vec<_> = newest
-            .filter(|episode| episode.alarm.condition.is_physiological())
+            .filter(|episode| episode.ended.is_none() && episode.alarm.condition.is_physiological())
             .filter(|episode| episode.alarm.patient.as_ref().is_some_and(wears_it))
             .cloned()
             .collect();
         let version = Arc::clone(&self.unnoted.version);
+        let copied_at = version.load(Ordering::SeqCst);
         move |ledger| {
             for episode in episodes {
-                // A stored row may be newer than this copy.
-                if ledger.alarm(episode.alarm.number)?.is_none() {
-                    ledger.keep_alarm(&episode)?;
-                    version.store(ledger.alarms_version()?, Ordering::SeqCst);
-                }
+                ledger.save_alarm_copy(&episode, copied_at)?;
+                version.store(ledger.alarms_version()?, Ordering::SeqCst);
             }
             Ok(())
         }

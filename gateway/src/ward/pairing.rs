@@ -352,6 +352,7 @@ impl Ward {
         // What still counts of an observation depends on what the patient wears.
         self.paired().await?;
         self.learn_observed().await?;
+        self.state().lives = lives;
         // With whom they are depends on who is here.
         self.learn_alarms().await?;
         if let Some(since) = lives.replaced_since() {
@@ -359,7 +360,6 @@ impl Ward {
         }
         let at = self.now().wall;
         let mut state = self.state();
-        state.lives = lives;
         state.lost_alerts = left.unrecorded.alerts > 0;
         for client in clients.into_iter().filter(|client| left.revoked.contains(&client.key_id)) {
             let EnrolledClient { id: client, patient, key_id: key, .. } = client;

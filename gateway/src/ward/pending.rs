@@ -151,14 +151,7 @@ impl Ward {
             let keys = ledger.alert_keys()?;
             for item in items {
                 match item {
-                    Item::Alarm(episode) => {
-                        let erasure = episode.alarm.patient.as_ref().map(|patient| ledger.erasure(patient));
-                        if erasure.transpose()?.flatten().is_none()
-                            && !ledger.alarm_is_newer(episode.alarm.number, version)?
-                        {
-                            ledger.keep_alarm(&episode)?;
-                        }
-                    }
+                    Item::Alarm(episode) => ledger.save_alarm_copy(&episode, version)?,
                     Item::Alert { signed, recipients, without, by } => {
                         let alert = keys.iter().find_map(|key| {
                             UnverifiedAlert::decode(&signed).ok()?.verify(&key.verifying_key()).ok()

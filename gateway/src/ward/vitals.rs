@@ -99,12 +99,20 @@ impl Ward {
         with_them: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<Option<Seq>, Fault> {
         let now = self.now();
-        let (switched_on, write_alarms) = {
+        let (switched_on, has_unsaved_spot, write_alarms) = {
             let mut state = self.state();
             let sender = state.device(device, now.mono);
             sender.late_from.get_or_insert(now.mono + SLOW);
-            (sender.uptime.switched_on(now), state.new_alarms_write(device))
+            (
+                sender.uptime.switched_on(now),
+                std::mem::take(&mut sender.has_unsaved_spot),
+                state.pending_alarms_write(device),
+            )
         };
+        if has_unsaved_spot {
+            // A failed write is retried every second.
+            self.save_monitoring().await.ok();
+        }
         let written = Arc::clone(&batches);
         let appended = self.store.write_within(patience, move |ledger| {
             ledger.leave_reserve()?;

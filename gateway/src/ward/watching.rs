@@ -152,6 +152,9 @@ impl State {
         let Some(taken) = taken else { return };
         if monitoring.spots.add(device, self.brokered.contains(&device), sample, taken, watch) {
             unsaved.insert(patient.clone());
+            if let Some(device) = self.devices.get_mut(&device) {
+                device.has_unsaved_spot |= monitoring.spots.has_abnormal(watch.limits());
+            }
         }
         if let Some(at) = at.or_else(|| is_felt.then_some(now.mono)) {
             match felt.get_mut(patient) {
@@ -421,6 +424,8 @@ impl Ward {
             (times, reminders, monitoring);
         let departed = people.into_iter().flatten().filter(|person| person.discharged.is_some());
         state.watching.departed = departed.map(|person| (person.patient.clone(), person)).collect();
+        let open = alarms.iter().map(|alarm| Episode { alarm: alarm.clone(), ended: None });
+        let stored: Vec<Episode> = open.chain(recent.clone()).collect();
         let mut resumed = Alarms::resumed(alarms, last, now);
         for episode in recent.into_iter().rev().filter(|episode| episode.ended.is_some()) {
             // A patient's program repeats its call until it learns that staff accepted it.
@@ -458,6 +463,9 @@ impl Ward {
             }
         }
         state.watching.alarms = resumed;
+        if !state.is_off() {
+            state.resume_spots(&stored, now);
+        }
         Ok(())
     }
 }

@@ -70,9 +70,7 @@ impl State {
                     .get_mut(patient)
                     .into_iter()
                     .for_each(|watch| watch.limit(person.limits.clone()));
-                if person.on_standby(now.wall).is_none() {
-                    state.reevaluate_spots(patient, &before.limits, &person.limits, now);
-                }
+                state.reevaluate_spots(patient, &before.limits, now);
             });
         }
         if (&before.low_oxygen, &before.details.born) != (&person.low_oxygen, &person.details.born) {

@@ -11,11 +11,14 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::ward::{
-    State,
-    alarms::{Finding, Level, Limits, Side, Sign, Watch},
-    event::{QuantityView, rfc3339},
-    view::{Reading, SpotView},
+use crate::{
+    store::alarms::Episode,
+    ward::{
+        State,
+        alarms::{Condition, Finding, Level, Limits, Priority, Side, Sign, Watch},
+        event::{QuantityView, rfc3339},
+        view::{Reading, SpotView},
+    },
 };
 
 /// A spot reading counts for NEWS2 and for new limits for this long. After that it counts as the last known value.
@@ -28,6 +31,19 @@ struct Spot {
     taken: UnixMillis,
     simulated: bool,
     quantity: Quantity,
+}
+
+/// The limit that a reading is beyond, and the priority of its alarm.
+type Breach = (Side, Priority);
+
+impl Spot {
+    fn breach(&self, limits: &Limits) -> Option<Breach> {
+        let (sign, value) = Sign::measured(&self.quantity)?;
+        let rule = limits.rule(sign)?;
+        let side = if value < rule.passed_by(value)? { Side::Low } else { Side::High };
+        let is_cool_skin = side == Side::Low && self.quantity.code == KnownQuantity::SKIN_TEMPERATURE.code;
+        (!is_cool_skin).then_some((side, rule.priority(value)?))
+    }
 }
 
 /// The spot readings of one patient's devices.
@@ -100,6 +116,10 @@ impl Spots {
         true
     }
 
+    pub(super) fn has_abnormal(&self, limits: &Limits) -> bool {
+        self.newest.values().any(|spot| spot.breach(limits).is_some())
+    }
+
     pub(super) fn is_spot_device(&self, device: DeviceId) -> bool {
         self.devices.contains(&(device, true))
     }
@@ -133,34 +153,46 @@ impl State {
         self.recent_spot(patient, Sign::Systolic, now).map(|(_, value)| value)
     }
 
-    /// Raises an alarm for each recent spot reading that new limits rate worse. The next reading may be hours away.
-    pub(super) fn reevaluate_spots(
-        &mut self,
-        patient: &PatientId,
-        before: &Limits,
-        after: &Limits,
-        now: Now,
-    ) {
+    /// Raises an alarm for each recent, abnormal spot reading that `is_new`. The next reading may be hours away.
+    fn raise_spots(&mut self, patient: &PatientId, now: Now, is_new: impl Fn(Sign, &Spot, Breach) -> bool) {
+        let Some(person) = self.people.get(patient).filter(|person| person.on_standby(now.wall).is_none())
+        else {
+            return;
+        };
         for sign in Sign::ALL {
             let Some((spot, value)) = self.recent_spot(patient, sign, now.wall) else { continue };
-            let rate = |limits: &Limits| {
-                let rule = limits.rule(sign)?;
-                Some((
-                    if value < rule.passed_by(value)? { Side::Low } else { Side::High },
-                    rule.priority(value)?,
-                ))
-            };
-            let Some((side, priority)) = rate(after) else { continue };
-            let is_cool_skin =
-                side == Side::Low && spot.quantity.code == KnownQuantity::SKIN_TEMPERATURE.code;
-            if is_cool_skin || rate(before).is_some_and(|known| known.0 == side && known.1 >= priority) {
-                continue;
-            }
+            let breach = spot.breach(&person.limits).filter(|breach| is_new(sign, spot, *breach));
+            let Some((side, priority)) = breach else { continue };
             let found = Finding { value: Some(value), device: Some(spot.device), ..Finding::of(priority) };
-            let watch =
-                self.watching.watches.entry(patient.clone()).or_insert_with(|| Watch::new(after.clone()));
+            let watch = self
+                .watching
+                .watches
+                .entry(patient.clone())
+                .or_insert_with(|| Watch::new(person.limits.clone()));
             watch.resume(sign, side, found, now.mono);
             self.watching.alarms.tell_sign(patient, watch, sign, now);
+        }
+    }
+
+    /// Applies the patient's limits to the readings that the limits `before` rated better.
+    pub(super) fn reevaluate_spots(&mut self, patient: &PatientId, before: &Limits, now: Now) {
+        self.raise_spots(patient, now, |_, spot, (side, priority)| {
+            spot.breach(before).is_none_or(|known| known.0 != side || known.1 < priority)
+        });
+    }
+
+    /// Evaluates the readings whose delay a restart interrupted: none of the `stored` alarms covers them.
+    pub(super) fn resume_spots(&mut self, stored: &[Episode], now: Now) {
+        for patient in self.watching.monitoring.keys().cloned().collect::<Vec<_>>() {
+            self.raise_spots(&patient, now, |sign, spot, (side, priority)| {
+                let condition =
+                    if side == Side::Low { Condition::TooLow(sign) } else { Condition::TooHigh(sign) };
+                !stored.iter().any(|Episode { alarm, ended }| {
+                    (alarm.patient.as_ref(), alarm.condition) == (Some(&patient), condition)
+                        && alarm.priority >= priority
+                        && ended.is_none_or(|ended| ended >= spot.taken)
+                })
+            });
         }
     }
 

@@ -399,3 +399,21 @@ async fn acknowledged_backlog_keeps_its_alarm_across_a_crash() {
     scene.crash().await;
     assert_eq!(scene.call()["condition"], "no_heartbeat");
 }
+
+#[tokio::test]
+async fn spot_reading_calls_once_despite_a_crash_within_its_delay() {
+    let mut scene = Scene::silent().await;
+    scene.ward.state().brokered.insert(BODY);
+    let batch = VitalsBatch { previous: [0; 32], samples: vec![scene.sample(0, &[SPO2.measured(78, 0)])] };
+    scene.upload(&batch.samples);
+    scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
+    scene.crash().await;
+    scene.run(10, &[]);
+    assert_eq!([&scene.call()["condition"], &scene.call()["priority"]], ["spo2_low", "high"]);
+    scene.accept("A");
+    scene.standby(Some(5)).await;
+    scene.run(10, &[]);
+    scene.restart().await;
+    scene.run(10, &[]);
+    scene.assert_quiet();
+}
