@@ -148,16 +148,22 @@ fn start_device(bus: &'static Bus) -> &'static mut Board {
         refused_wait: REFUSED_WAIT,
     };
     let now = Monotonic(clock::millis());
-    let place = DEVICE.uninit();
-    let (device, mode, damaged) =
+    let mut found = None;
+    let device = DEVICE.init_with(|| {
         match Device::boot(Storage { card, eeprom }, Label, entropy::of_start(starts), setup, now) {
-            Ok((device, report)) => (place.write(device), report.mode, report.configuration_damaged),
+            Ok((device, report)) => {
+                found = Some((report.mode, report.configuration_damaged));
+                device
+            }
             Err(_) => give_up("the storage cannot be read, or its layout does not fit"),
-        };
+        }
+    });
     needed(device.keep_strips(&STRIPS), "the strips do not fit");
-    say!("start {starts}, device {}, state: {mode}", device.id());
-    if damaged {
-        say!("the configuration cannot be read: pair this device again");
+    if let Some((mode, damaged)) = found {
+        say!("start {starts}, device {}, state: {mode}", device.id());
+        if damaged {
+            say!("the configuration cannot be read: pair this device again");
+        }
     }
     match version {
         Some(version) => say!("image: version {version}"),

@@ -8,7 +8,6 @@
 mod chain;
 mod shapes;
 mod signal;
-mod spikes;
 #[cfg(test)]
 mod tests;
 

@@ -1,6 +1,6 @@
 //! What a restart finds on flash: where things were, what is left of an interrupted change, and what cannot be read.
 
-use alloc::vec::Vec;
+use alloc::collections::VecDeque;
 
 use protocol::id::Seq;
 
@@ -117,7 +117,7 @@ impl Uplink {
             written: Marks::default(),
             waiting: 0,
             formed: Seq(0),
-            in_flight: Vec::new(),
+            in_flight: VecDeque::new(),
             sent: 0,
             unreadable: Lost::default(),
         };
