@@ -146,8 +146,10 @@ impl fmt::Display for Utc {
         if seconds >= END {
             return f.write_str("an impossible time");
         }
+        #[expect(clippy::cast_possible_truncation, reason = "both fit, and 64-bit division costs flash")]
+        let (days, seconds) = ((seconds / 86_400) as u32, (seconds % 86_400) as u32);
         // Years begin in March here, so that a leap day is the last of its year; 1970-01-01 is day 719468 of them.
-        let days = seconds / 86_400 + 719_468;
+        let days = days + 719_468;
         let (era, day_of_era) = (days / 146_097, days % 146_097);
         let year_of_era =
             (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
@@ -155,8 +157,8 @@ impl fmt::Display for Utc {
         let march_month = (5 * day_of_year + 2) / 153;
         let day = day_of_year - (153 * march_month + 2) / 5 + 1;
         let month = if march_month < 10 { march_month + 3 } else { march_month - 9 };
-        let year = era * 400 + year_of_era + u64::from(month <= 2);
-        let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
+        let year = era * 400 + year_of_era + u32::from(month <= 2);
+        let (hour, minute, second) = (seconds / 3_600, seconds / 60 % 60, seconds % 60);
         write!(f, "{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02} UTC")
     }
 }

@@ -13,7 +13,7 @@
 //! A sample counts as lost when its number is neither acknowledged nor on flash. That is never written down as such but
 //! follows from the numbers, so no power cut can make it wrong.
 
-use alloc::{collections::VecDeque, vec::Vec};
+use alloc::vec::Vec;
 use core::ops::Range;
 
 use embedded_storage::nor_flash::NorFlashErrorKind;
@@ -124,7 +124,7 @@ pub struct Uplink {
     waiting: u64,
     /// The last number put into a batch.
     formed: Seq,
-    in_flight: VecDeque<InFlight>,
+    in_flight: Vec<InFlight>,
     /// How many of them were handed out on this connection.
     sent: usize,
     /// Samples whose number alone could be read.
@@ -392,7 +392,7 @@ impl Uplink {
             match self.in_flight.get_mut(self.sent) {
                 // Its last samples may be lost by now.
                 Some(batch) => *batch = sent,
-                None => self.in_flight.push_back(sent),
+                None => self.in_flight.push(sent),
             }
             self.sent += 1;
             self.formed = self.formed.max(last);

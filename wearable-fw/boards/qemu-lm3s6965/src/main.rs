@@ -148,22 +148,16 @@ fn start_device(bus: &'static Bus) -> &'static mut Board {
         refused_wait: REFUSED_WAIT,
     };
     let now = Monotonic(clock::millis());
-    let mut found = None;
-    let device = DEVICE.init_with(|| {
+    let place = DEVICE.uninit();
+    let (device, mode, damaged) =
         match Device::boot(Storage { card, eeprom }, Label, entropy::of_start(starts), setup, now) {
-            Ok((device, report)) => {
-                found = Some((report.mode, report.configuration_damaged));
-                device
-            }
+            Ok((device, report)) => (place.write(device), report.mode, report.configuration_damaged),
             Err(_) => give_up("the storage cannot be read, or its layout does not fit"),
-        }
-    });
+        };
     needed(device.keep_strips(&STRIPS), "the strips do not fit");
-    if let Some((mode, damaged)) = found {
-        say!("start {starts}, device {}, state: {mode}", device.id());
-        if damaged {
-            say!("the configuration cannot be read: pair this device again");
-        }
+    say!("start {starts}, device {}, state: {mode}", device.id());
+    if damaged {
+        say!("the configuration cannot be read: pair this device again");
     }
     match version {
         Some(version) => say!("image: version {version}"),

@@ -267,7 +267,11 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
                     self.outbox.push_back(bytes);
                 }
             }
-            State::Session(endpoint) => self.outbox.extend(core::iter::from_fn(|| endpoint.poll_transmit())),
+            State::Session(endpoint) => {
+                while let Some(bytes) = endpoint.poll_transmit() {
+                    self.outbox.push_back(bytes);
+                }
+            }
             State::Waiting(_) | State::Dialing => {}
         }
     }

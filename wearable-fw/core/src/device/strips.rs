@@ -28,6 +28,9 @@ use crate::{flash::Flash, proximity::Proximity, uplink::StoreError};
 
 /// The time from an onset to its second strip. Until then only a more serious finding saves another, which limits wear.
 const SEQUEL_AFTER: Duration = Duration::from_secs(15);
+/// Each finding that is not lethal saves at most this many episodes in each [`QUOTA_PERIOD`]: it can recur for months.
+const QUOTA: u8 = 6;
+const QUOTA_PERIOD: Duration = Duration::from_secs(3_600);
 /// The second strip overlaps the first.
 const SEQUEL_SAMPLES: usize = 1_600;
 /// Samples in a batch: this many always fit.
@@ -73,6 +76,9 @@ pub(super) struct Strips {
     /// The finding whose second strip is due at `sequel_due`.
     episode: Rhythm,
     sequel_due: Monotonic,
+    /// Onsets in the present period, for each finding that has a quota.
+    onsets: [u8; Rhythm::PULSELESS.0 as usize],
+    period_ends: Monotonic,
     transfer: Transfer,
     batch_due: Monotonic,
 }
@@ -85,6 +91,8 @@ impl Strips {
             history: History::default(),
             episode: Rhythm::NO_FINDING,
             sequel_due: Monotonic(0),
+            onsets: [0; _],
+            period_ends: Monotonic(0),
             transfer: Transfer::Unasked,
             batch_due: Monotonic(0),
         }
@@ -137,6 +145,17 @@ impl Strips {
             }
         }
         found
+    }
+
+    /// Counts an onset, and returns whether it is within its [`QUOTA`].
+    fn admit(&mut self, onset: Rhythm, now: Monotonic) -> bool {
+        if now >= self.period_ends {
+            (self.onsets, self.period_ends) = ([0; _], now + QUOTA_PERIOD);
+        }
+        self.onsets.get_mut(usize::from(onset.0)).is_none_or(|count| {
+            *count = count.saturating_add(1);
+            *count <= QUOTA
+        })
     }
 
     fn save<F: Flash>(&mut self, flash: &mut F, mut sample: Sample, is_onset: bool) -> Result<(), F::Error> {
@@ -275,7 +294,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     /// Saves a strip if one is due with this sample. `onset` is the finding that begins with it.
     pub(super) fn save_strip(&mut self, sample: Sample, onset: Rhythm, now: Monotonic) {
         let strips = &mut self.strips;
-        let is_onset = onset > strips.episode;
+        let is_onset = onset > strips.episode && strips.admit(onset, now);
         if is_onset {
             (strips.episode, strips.sequel_due) = (onset, now + SEQUEL_AFTER);
         } else if strips.episode == Rhythm::NO_FINDING || now < strips.sequel_due {

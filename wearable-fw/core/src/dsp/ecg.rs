@@ -8,6 +8,7 @@
 mod chain;
 mod shapes;
 mod signal;
+mod spikes;
 #[cfg(test)]
 mod tests;
 

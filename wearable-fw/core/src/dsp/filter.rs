@@ -39,43 +39,36 @@ impl<const N: usize> Ring<N> {
     }
 }
 
-/// Mean of the last `len <= N` values; the first value fills the window, so a constant has no transient.
+/// Mean of the last `N` values; the first value fills the window, so a constant has no transient.
 ///
-/// Input within +-2^30.
+/// The sum of `N + 1` inputs must fit in 31 bits.
 #[derive(Clone, Debug)]
 pub(super) struct Boxcar<const N: usize> {
     values: [i32; N],
-    len: usize,
     next: usize,
-    sum: i64,
+    sum: i32,
     primed: bool,
 }
 
 impl<const N: usize> Boxcar<N> {
-    /// A window of `milliseconds` at `rate_hz`, at least one sample and at most `N`.
-    pub(super) fn new(milliseconds: usize, rate_hz: u16) -> Self {
-        let len = (usize::from(rate_hz) * milliseconds / 1000).clamp(1, N);
-        Self { values: [0; N], len, next: 0, sum: 0, primed: false }
+    pub(super) const fn new() -> Self {
+        Self { values: [0; N], next: 0, sum: 0, primed: false }
     }
 
-    /// The mean, and the value that left the window.
-    #[expect(clippy::cast_possible_truncation, reason = "a mean of i32 is an i32")]
-    #[expect(clippy::cast_possible_wrap, reason = "len is at most N, a small constant")]
-    pub(super) fn push(&mut self, value: i32) -> (i32, i32) {
+    /// Returns the mean.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_possible_wrap, reason = "N is a small constant")]
+    pub(super) const fn push(&mut self, value: i32) -> i32 {
         if !self.primed {
-            self.primed = true;
-            self.values = [value; N];
-            self.sum = i64::from(value) * self.len as i64;
+            (self.primed, self.values, self.sum) = (true, [value; N], value * N as i32);
         }
-        let oldest = core::mem::replace(&mut self.values[self.next], value);
-        self.next = (self.next + 1) % self.len;
-        self.sum += i64::from(value) - i64::from(oldest);
-        ((self.sum / self.len as i64) as i32, oldest)
+        self.sum += value - core::mem::replace(&mut self.values[self.next], value);
+        self.next = (self.next + 1) % N;
+        self.sum / N as i32
     }
 
     /// The value half a window ago: the centre of the mean [`Boxcar::push`] just returned.
     pub(super) const fn middle(&self) -> i32 {
-        self.values[(self.next + self.len / 2) % self.len]
+        self.values[(self.next + N / 2) % N]
     }
 }
 
@@ -231,10 +224,9 @@ mod tests {
 
     #[test]
     fn boxcar_reports_mean_and_centre_without_a_start_transient() {
-        let mut boxcar = Boxcar::<8>::new(5, 1000);
-        assert_eq!(boxcar.push(10).0, 10);
-        let means: [i32; 5] =
-            core::array::from_fn(|step| boxcar.push(15 + 5 * i32::try_from(step).unwrap()).0);
+        let mut boxcar = Boxcar::<5>::new();
+        assert_eq!(boxcar.push(10), 10);
+        let means: [i32; 5] = core::array::from_fn(|step| boxcar.push(15 + 5 * i32::try_from(step).unwrap()));
         assert_eq!(means, [11, 13, 16, 20, 25]);
         assert_eq!(boxcar.middle(), 25);
     }

@@ -1,6 +1,6 @@
 //! What a restart finds on flash: where things were, what is left of an interrupted change, and what cannot be read.
 
-use alloc::collections::VecDeque;
+use alloc::vec::Vec;
 
 use protocol::id::Seq;
 
@@ -117,7 +117,7 @@ impl Uplink {
             written: Marks::default(),
             waiting: 0,
             formed: Seq(0),
-            in_flight: VecDeque::new(),
+            in_flight: Vec::new(),
             sent: 0,
             unreadable: Lost::default(),
         };

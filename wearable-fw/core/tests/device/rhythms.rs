@@ -187,6 +187,26 @@ fn lethal_findings_and_their_strips_outlive_lesser_ones_a_full_queue_and_a_reset
 }
 
 #[test]
+fn alternating_findings_save_six_episodes_an_hour_each_unless_lethal() {
+    let saves = |world: &mut World, rhythm| {
+        play(world, rhythm, 17);
+        let saved = fetch(world).is_some();
+        while fetch(world).is_some() {}
+        reconnect(world);
+        saved
+    };
+    let mut world = monitored(6);
+    for round in 0..8 {
+        for rhythm in [Rhythm::ATRIAL_FIBRILLATION, Rhythm::TACHYCARDIA, VF] {
+            assert_eq!(saves(&mut world, rhythm), round < 6 || rhythm == VF, "{rhythm} in round {round}");
+        }
+    }
+    assert!(saves(&mut world, Rhythm::PAUSE));
+    world.run(Duration::from_secs(3_600));
+    assert!(saves(&mut world, Rhythm::TACHYCARDIA));
+}
+
+#[test]
 fn thinning_keeps_a_finding_of_a_single_second() {
     let mut world = World::bound(2);
     world.set_network(false);

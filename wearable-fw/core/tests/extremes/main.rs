@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, clippy::cast_possible_truncation, reason = "test signals are small")]
 
 mod patient;
+mod respiration;
 
 use std::{f64::consts::TAU, ops::RangeInclusive};
 

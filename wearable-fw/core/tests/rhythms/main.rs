@@ -417,9 +417,24 @@ fn ventricular_tachycardia_may_alternate_between_two_shapes() {
 }
 
 #[test]
-fn pacing_spikes_do_not_hide_fibrillation_once_the_pulse_has_stopped() {
-    for mut patient in resting() {
+fn pacing_spikes_are_no_beats_and_hide_no_arrest() {
+    for mut patient in resting().chain(switched_on()) {
         patient.is_paced = true;
-        assert_from(10, &patient.run(20, Fibrillation(0.17), Pulseless), |rhythm| rhythm == VF);
+        for finger in [Pulseless, Off] {
+            assert_arrest(VF, &patient.clone().run(20, Fibrillation(0.17), finger));
+            assert_arrest(Rhythm::Asystole, &patient.clone().run(20, Flat, finger));
+        }
+        assert_quiet(&patient.run(30, Sinus(RESTING), Off));
+        assert!(matches!(worst(&patient.run(25, Sinus(30.0), Off)), Rhythm::Bradycardia(_)));
+    }
+}
+
+#[test]
+fn large_slow_waves_neither_hide_nor_imitate_fibrillation() {
+    for mut patient in resting() {
+        patient.sway = 2.0;
+        assert_arrest(VF, &patient.clone().run(20, Fibrillation(0.3), Off));
+        assert!(worst(&patient.clone().run(20, Flat, Off)) < VF);
+        assert_quiet(&patient.run(30, Sinus(RESTING), Off));
     }
 }

@@ -52,6 +52,8 @@ pub(crate) struct Patient {
     pub(crate) perfusion: f64,
     /// Whether a pacemaker adds spikes without capturing the heart.
     pub(crate) is_paced: bool,
+    /// The size of a movement artefact at 1 Hz, in millivolts.
+    pub(crate) sway: f64,
     /// A jump of the baseline in millivolts, which decays as an amplifier recovers.
     pub(crate) offset: f64,
     time: f64,
@@ -78,6 +80,7 @@ impl Patient {
             gain: 0.0,
             perfusion: 1.0,
             is_paced: false,
+            sway: 0.0,
             offset: 0.0,
             time: 0.0,
             beats: [(9.0, None); 2],
@@ -157,7 +160,8 @@ impl Patient {
         let spike = if self.is_paced && self.time % 0.857 < step { 0.012 / step } else { 0.0 };
         let millivolt = self.gain * (complexes[0] + complexes[1]) + other + spike + 0.008 * self.noise();
         self.offset *= 1.0 - step / 1.3;
-        self.monitor.push_ecg((1000.0 * (millivolt + self.offset)) as i32);
+        let baseline = self.offset + self.sway * (TAU * self.time).sin();
+        self.monitor.push_ecg((1000.0 * (millivolt + baseline)) as i32);
     }
 
     fn light(&mut self, finger: Finger) {

@@ -8,6 +8,7 @@
     reason = "positions are reduced modulo the length; none comes from outside"
 )]
 
+use super::spikes::Spikes;
 use crate::dsp::filter::Boxcar;
 
 /// Ticks per second.
@@ -63,9 +64,10 @@ impl Peak {
 #[derive(Clone, Debug)]
 pub(super) struct Signal {
     rate_hz: u32,
+    spikes: Spikes,
     /// Hundredths of the sample at hand that are already in `area`.
     filled: u32,
-    area: i64,
+    area: i32,
     low: Option<[i32; 2]>,
     /// The newest output of the low-pass.
     smooth: i32,
@@ -84,18 +86,18 @@ pub(super) struct Signal {
 
 impl Signal {
     pub(super) fn new(rate_hz: u16) -> Self {
-        let hz = u16::try_from(HZ).unwrap_or(u16::MAX);
         Self {
             rate_hz: rate_hz.into(),
+            spikes: Spikes::new(rate_hz),
             filled: 0,
             area: 0,
             low: None,
             smooth: 0,
-            mean: Boxcar::new(130, hz),
+            mean: Boxcar::new(),
             means: [0; 10],
             swing: 0,
             usual_swing: i32::MAX,
-            energy: Boxcar::new(80, hz),
+            energy: Boxcar::new(),
             energies: [0; 2 * ALONE as usize + 1],
             band: [0; HISTORY as usize],
             now: 0,
@@ -104,16 +106,16 @@ impl Signal {
 
     /// One sample within +-1 V. Whether it completes a tick.
     pub(super) fn push(&mut self, microvolt: i32) -> bool {
+        let microvolt = self.spikes.push(microvolt);
         let take = HZ.min(self.rate_hz - self.filled);
-        self.area += i64::from(microvolt) * i64::from(take);
+        self.area += microvolt * take.cast_signed();
         self.filled += take;
         if self.filled < self.rate_hz {
             return false;
         }
-        #[expect(clippy::cast_possible_truncation, reason = "a mean of samples within +-1 V")]
-        let sample = (self.area / i64::from(self.rate_hz)) as i32;
+        let sample = self.area / self.rate_hz.cast_signed();
         self.filled = HZ - take;
-        self.area = i64::from(microvolt) * i64::from(self.filled);
+        self.area = microvolt * self.filled.cast_signed();
         self.tick(sample);
         true
     }
@@ -123,11 +125,11 @@ impl Signal {
         let [before, middle] = self.low.unwrap_or([sample; 2]);
         self.low = Some([middle, sample]);
         self.smooth = (before + 2 * middle + sample) / 4;
-        let mean = self.mean.push(self.smooth).0;
+        let mean = self.mean.push(self.smooth);
         let band = (self.mean.middle() - mean).clamp(-BAND_LIMIT, BAND_LIMIT);
         let slope = (band - self.band(self.now.wrapping_sub(1))).abs();
         self.band[(self.now % HISTORY) as usize] = i16::try_from(band).unwrap_or(0);
-        let height = self.energy.push(2 * slope).0;
+        let height = self.energy.push(2 * slope);
         self.energies[self.now as usize % self.energies.len()] = u16::try_from(height).unwrap_or(u16::MAX);
         let position = self.now as usize % self.means.len();
         let earlier = core::mem::replace(&mut self.means[position], mean);
@@ -192,7 +194,7 @@ impl Signal {
     /// Samples between `place` and the newest sample.
     pub(super) const fn samples_since(&self, place: u32) -> u32 {
         let places = (self.now.wrapping_add(BAND_DELAY) << PLACE).wrapping_sub(place) + (1 << PLACE) / 2;
-        (((places * self.rate_hz) >> PLACE) + self.filled) / HZ
+        (((places * self.rate_hz) >> PLACE) + self.filled) / HZ + self.spikes.delay
     }
 
     /// The peak whose neighbourhood this tick completes.

@@ -5,7 +5,7 @@
 #![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
 
 use super::super::filter::Resampler;
-use super::rhythm::{RATE_HZ, Trace};
+use super::rhythm::{RATE_HZ, SHORTEST, Trace, vertex};
 
 const LENGTH: usize = 24 * RATE_HZ;
 /// In an irregular rhythm, changes are averaged over 1.5 s to suppress the scatter of the beats.
@@ -16,6 +16,9 @@ const CANDIDATES: usize = 6;
 const FASTEST: i32 = 1200;
 /// Half the width of a line, in tenths per minute.
 const RESOLUTION: i32 = 50;
+/// The search for a peak covers 6 to 108 /min in steps of 3.
+const LINE_SPACING: i32 = 30;
+const LINES: core::ops::Range<i32> = 1..37;
 /// Ordinary amplitude modulation (up to 25 %) has sidebands below this part of the pulse's power.
 const SIDEBAND_PART: i32 = 64;
 
@@ -47,7 +50,7 @@ impl Baseline {
         Self { resampler: Resampler::new(25, 4), values: [0; LENGTH], powers: [0; CANDIDATES + 1], seen: 0 }
     }
 
-    /// One sample at 25 Hz, averaged over 0.24 s so that the pulse's harmonics do not alias.
+    /// One sample at 25 Hz, averaged over 0.36 s so that little of the pulse aliases.
     #[expect(clippy::cast_possible_truncation, reason = "only the low bits are kept")]
     pub(super) fn push(&mut self, absorbance: i32) {
         if let Some([value, _]) = self.resampler.push([absorbance.unsigned_abs() >> 6, 0]) {
@@ -71,11 +74,40 @@ impl Baseline {
         })
     }
 
-    /// The likeliest origin of `seen`, over at most the newest `len` values. Rates are in tenths per minute.
-    #[expect(clippy::cast_possible_truncation, reason = "a power is below 2^39")]
-    pub(super) fn strongest(&mut self, seen: i32, pulse: i32, len: usize) -> Option<Line> {
+    fn trace(&self, len: usize) -> Option<Trace> {
         let values = &self.values[LENGTH.saturating_sub(len)..];
-        let trace = Trace::new(values.len(), &|at| values[at].wrapping_sub(values[0]).into())?;
+        Trace::new(values.len(), &|at| values[at].wrapping_sub(values[0]).into())
+    }
+
+    /// Rate and [`Line::lead`] of the strongest line apart from the pulse, whose `amplitude` is in Q20.
+    #[expect(clippy::cast_possible_truncation, reason = "the values have 16 bits")]
+    pub(super) fn peak(&self, amplitude: i32, is_pulse: impl Fn(i32) -> bool) -> Option<(i32, i32)> {
+        let trace = self.trace(SHORTEST)?;
+        let power = trace.power();
+        // The power of an ordinary sideband, 5 % of the amplitude, on the scale of the trace.
+        let mut rival = (amplitude / (3 * trace.deviation() as i32 + 1)).min(30_000).pow(2);
+        let (mut powers, mut best, mut best_rate) = ([0; 3], 0, 0);
+        for line in LINES {
+            powers = [powers[1], powers[2], equalised(&power, (line + 1) * LINE_SPACING) / 64];
+            let [before, top, after] = powers;
+            if top <= before || top < after {
+                continue;
+            }
+            let rate = (line - 1) * LINE_SPACING + vertex(1, &powers) * LINE_SPACING / 256;
+            if !is_pulse(rate) && !is_pulse(2 * FASTEST - rate) {
+                let sum = before + top + after;
+                rival = rival.max(sum.min(best));
+                if sum > best {
+                    (best, best_rate) = (sum, rate);
+                }
+            }
+        }
+        Some((best_rate, best * 10 / (rival + 1)))
+    }
+
+    /// The likeliest origin of `seen`, over at most the newest `len` values. Rates are in tenths per minute.
+    pub(super) fn strongest(&mut self, seen: i32, pulse: i32, len: usize) -> Option<Line> {
+        let trace = self.trace(len)?;
         if (core::mem::replace(&mut self.seen, seen) - seen).abs() > RESOLUTION {
             self.forget_lines();
         }
@@ -83,10 +115,7 @@ impl Baseline {
         let rates =
             [seen, pulse - seen, pulse + seen, 2 * pulse - seen, 2 * pulse + seen, 3 * pulse - seen, pulse];
         for (mean, tenths) in self.powers.iter_mut().zip(&rates) {
-            let rate = (tenths + 5) / 10;
-            // Approximates the inverse of what the two averages take from fast rates.
-            let gain = 8 + rate.clamp(0, 140).pow(3) / 50_000;
-            *mean += ((power(rate.unsigned_abs() as usize) >> 16) as i32 * gain - *mean) / 4;
+            *mean += (equalised(&power, *tenths) - *mean) / 4;
         }
         let powers = &self.powers;
         let (mut best, mut rival) = (0, 0);
@@ -108,4 +137,12 @@ impl Baseline {
             Line { rate: rates[best], lead: over(rival), over_seen: over(powers[0]) }
         })
     }
+}
+
+/// The power at a rate in tenths per minute, corrected for the attenuation of the two averages.
+#[expect(clippy::cast_possible_truncation, reason = "a power is below 2^38")]
+fn equalised(power: &impl Fn(usize) -> i64, tenths: i32) -> i32 {
+    let rate = (tenths + 5) / 10;
+    let gain = (32 + rate.clamp(0, 140).pow(3) / 17_500).pow(2) / 128;
+    (power(rate.unsigned_abs() as usize) >> 16) as i32 * gain
 }

@@ -8,8 +8,8 @@
 //! of the nine. Published when four of the nine agree (so at least two modulations do) and the spectra of the last
 //! 80 s have more power there than chance would put.
 //!
-//! The continuous `baseline` resolves aliases of fast breathing. In an irregular rhythm it also replaces the interval,
-//! and must confirm the rate.
+//! The continuous `baseline` measures fast breathing and resolves its aliases. In an irregular rhythm it also replaces
+//! the interval, and must confirm the rate.
 #![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
 
 use super::super::filter::{Ring, eighths, sort};
@@ -18,8 +18,10 @@ use super::super::{Measurement, Method, Quality, Rate, Reading, Reason};
 use super::baseline::{Baseline, Line, SPAN};
 use super::rhythm::{self, LONGEST, SHORTEST, Spectrum, Trace, UNCONFIRMED};
 
-/// A beat's rise is the steepest within 0.28 s either side: 214 beats per minute at most.
+/// A beat's rise is the steepest within 0.28 s either side, or 0.24 s at a [`RAPID`] pulse.
 const REACH: usize = 7;
+/// The interval of a pulse of 150 /min, 25 Hz samples in Q8.
+const RAPID: i32 = 10 * 256;
 /// Without a beat for 3 s there is no pulse and no rate.
 const NO_BEAT: i32 = 75;
 /// A gap of a quarter of the window is bridged; after a longer one the window starts anew.
@@ -30,14 +32,18 @@ const CLEAR: i32 = 10;
 const DOMINANT: i32 = 60;
 /// [`Line::over_seen`] that always rules out the seen rate.
 const STRONG: i32 = 75;
-/// Renewals for which a line must be dominant.
+/// The baseline alone measures breathing above this rate (tenths per minute), or above 3/8 of the pulse rate.
+const FAST: i32 = 350;
+/// A line this close to a harmonic of the pulse, in tenths per minute, is that harmonic.
+const PULSE_WIDTH: i32 = 35;
+/// Renewals for which a line must be dominant if only its aliases are compared with it.
 const LASTING: u8 = 6;
 /// Share of the power at the slowest rate, 1/10 000, that shows breathing too slow to count.
 const TOO_SLOW: i32 = 3500;
 /// Uneven timing alone moves baseline and amplitude. [`Window::excess`] up to which it explains them (more if
 /// the intervals scatter widely), and from which it cannot.
-const TIMING_ONLY: i64 = 18;
-const BEYOND_TIMING: i64 = 30;
+const TIMING_ONLY: i32 = 18;
+const BEYOND_TIMING: i32 = 30;
 /// Mean change between successive intervals, percent, above which a rhythm is irregular whatever the excess.
 const ARRHYTHMIC: i32 = 30;
 /// Breathing at rest, tenths per minute. Vasomotion and ectopic patterns imitate the rates on either side.
@@ -117,11 +123,11 @@ impl Beats {
 
     /// Examines the sample [`REACH`] ago: if a beat begins there, what the beat before it carried.
     #[expect(clippy::cast_possible_truncation, reason = "a mean of i32 is an i32")]
-    fn push(&mut self, absorbance: i32) -> Option<Modulations> {
+    fn push(&mut self, absorbance: i32, is_rapid: bool) -> Option<Modulations> {
         self.absorbances = [self.absorbances[1], self.absorbances[2], absorbance];
-        self.smooth.rotate_left(1);
+        self.smooth.copy_within(1.., 0);
         self.smooth[REACH + 1] = self.absorbances.iter().sum();
-        self.rises.rotate_left(1);
+        self.rises.copy_within(1.., 0);
         self.rises[2 * REACH] = self.smooth[REACH + 1] - self.smooth[REACH - 2];
 
         let smooth = self.smooth[1];
@@ -134,13 +140,15 @@ impl Beats {
             (self.beating, self.heights, self.since) = (false, Ring::new(), 0);
         }
 
-        let (before, [rise, after @ ..]) = self.rises.split_at(REACH) else { return None };
-        let steepest = before.iter().all(|other| other < rise) && after.iter().all(|other| other <= rise);
-        if !steepest || *rise <= 0 || *rise < eighths(&self.heights, 4) / 2 {
+        let [before, rise, after] = [self.rises[REACH - 1], self.rises[REACH], self.rises[REACH + 1]];
+        // A rapid pulse has no separate second wave to reject, but taller neighbours within reach.
+        let eased = usize::from(is_rapid);
+        let steepest =
+            (eased..2 * REACH + 1 - eased).all(|at| self.rises[at] < rise + i32::from(at >= REACH));
+        if !steepest || rise <= 0 || rise < eighths(&self.heights, 4) >> (1 + eased) {
             return None;
         }
-        self.heights.push(*rise);
-        let [before, after] = [before[REACH - 1], after[0]];
+        self.heights.push(rise);
         let fraction = (128 * i64::from(after - before) / i64::from(2 * rise - before - after)) as i32;
         // What `smooth` adds to the sum's integral up to `fraction` after it.
         let edge = i64::from(smooth) * i64::from(fraction - 128);
@@ -158,7 +166,7 @@ impl Beats {
 /// The middle of three values or, where it is the largest or the smallest, the vertex of the parabola through them.
 fn extreme(before: i32, middle: i32, after: i32) -> i32 {
     if (middle > before) == (middle > after) && 2 * middle != before + after {
-        let [slope, bend] = [after - before, 2 * middle - before - after].map(i64::from);
+        let [slope, bend] = [i64::from(after - before), i64::from(2 * middle - before - after)];
         middle + i32::try_from(slope * slope / (8 * bend)).unwrap_or(0)
     } else {
         middle
@@ -224,8 +232,10 @@ impl Window {
 
     /// A new reading when there is one.
     fn push(&mut self, absorbance: i32) -> Option<Reading<Rate>> {
-        let beat = self.beats.push(absorbance).filter(|beat| beat[1] >= FAINT / 2);
-        self.baseline.push((self.beats.smooth[REACH + 1] + self.beats.smooth[REACH - 2]) / 6);
+        let is_rapid = (1..RAPID).contains(&self.values[2]);
+        let beat = self.beats.push(absorbance, is_rapid).filter(|beat| beat[1] >= FAINT / 2);
+        let smooth = &self.beats.smooth;
+        self.baseline.push((smooth[REACH + 1] + smooth[REACH - 2] + smooth[REACH - 5]) / 9);
         self.since += 256;
         if self.since > BRIDGED * 256 {
             *self = Self { breathed: self.breathed, ..Self::new(absorbance) };
@@ -255,7 +265,7 @@ impl Window {
             usual(interval, &self.intervals, 3, last[2]),
         ];
         self.outliers += (if kept[2] == interval { 0 } else { 1000 } - self.outliers) / 16;
-        for (which, value) in [baseline, amplitude, interval].into_iter().enumerate() {
+        for (which, &value) in [baseline, amplitude, interval].iter().enumerate() {
             self.steps[which] += ((value - self.raw[which]).abs() * 4 - self.steps[which]) / 24;
             self.raw[which] = value;
         }
@@ -268,28 +278,40 @@ impl Window {
             return None;
         }
         self.fresh = 0;
-        let reading = self.rate();
+        let mut reading = self.rate();
         // Drop an artefact or a gap from the window as soon as enough signal follows it.
         let has_artefact = self.swing(self.len) > self.swing(SHORTEST) * if reading.is_ok() { 3 } else { 2 };
         if has_artefact || (reading.is_err() && (SHORTEST..self.len).contains(&self.unbroken)) {
             (self.len, self.spectra) = (SHORTEST, 0);
             self.baseline.forget_lines();
-            return Some(self.rate());
+            reading = self.rate();
         }
-        Some(reading)
+        Some(reading.map(|(tenths, quality)| Measurement {
+            value: rhythm::rate(tenths),
+            quality,
+            method: Method::PulseModulation,
+            calibration: 0,
+            delay_ms: self.delay_ms(),
+        }))
+    }
+
+    /// The age of the middle of the window.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "small and positive")]
+    fn delay_ms(&self) -> u32 {
+        let lag = (REACH as i32 + 3) * 256 + eighths(&self.intervals, 4) / 2 + SPACING - self.next_in;
+        self.len as u32 * 500 / rhythm::RATE_HZ as u32 + lag as u32 * 40 / 256
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "between two i32; cut to 16 bits")]
     fn interpolate(&mut self, from: Modulations, to: Modulations, distance: i32) {
         while self.next_in <= distance {
-            let part = |(from, to): (i32, i32)| {
-                from + (i64::from(to - from) * i64::from(self.next_in) / i64::from(distance)) as i32
-            };
-            let values = [0, 1, 2].map(|which| part((from[which], to[which])));
             self.changes.copy_within(1.., 0);
-            self.changes[LONGEST - 1] =
-                [0, 1, 2].map(|which| (values[which] - self.values[which]).clamp(-CUT, CUT) as i16);
-            self.values = values;
+            for which in 0..3 {
+                let part = i64::from(to[which] - from[which]) * i64::from(self.next_in) / i64::from(distance);
+                let value = from[which] + part as i32;
+                self.changes[LONGEST - 1][which] = (value - self.values[which]).clamp(-CUT, CUT) as i16;
+                self.values[which] = value;
+            }
             self.len = (self.len + 1).min(LONGEST);
             self.fresh += 1;
             self.unbroken = (self.unbroken + 1).min(LONGEST);
@@ -321,17 +343,19 @@ impl Window {
     }
 
     /// Relative change of baseline plus amplitude from beat to beat, over that of the interval, in tenths.
-    fn excess(&self, amplitude: i32, interval: i32) -> i64 {
-        i64::from(self.steps[0] + self.steps[1]) * i64::from(interval * 10)
-            / (i64::from(self.steps[2] + 1) * i64::from(amplitude))
+    fn excess(&self, amplitude: i32, interval: i32) -> i32 {
+        let excess = i64::from(self.steps[0] + self.steps[1]) * i64::from(interval * 10)
+            / (i64::from(self.steps[2] + 1) * i64::from(amplitude));
+        excess.try_into().unwrap_or(i32::MAX)
     }
 
+    /// The rate in tenths per minute, and its quality.
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
         reason = "lengths and times of a window: small and positive"
     )]
-    fn rate(&mut self) -> Reading<Rate> {
+    fn rate(&mut self) -> Result<(i32, Quality), Reason> {
         let amplitude = eighths(&self.amplitudes, 4);
         if amplitude < FAINT {
             return Err(Reason::LowPerfusion);
@@ -344,8 +368,8 @@ impl Window {
         let fastest = (60 * 25 * 256 / 2 / interval.max(1)).clamp(0, 60) as usize;
         let (excess, step) = (self.excess(amplitude, interval), self.steps[2] / 4);
         let scatter = step * 100 / interval.max(1);
-        let irregular = scatter > ARRHYTHMIC
-            || (excess < TIMING_ONLY.max((scatter * 3 / 2).into()) && step > 4 * LEAST_INTERVAL);
+        let irregular =
+            scatter > ARRHYTHMIC || (excess < TIMING_ONLY.max(scatter * 3 / 2) && step > 4 * LEAST_INTERVAL);
         let beyond_timing = !irregular && excess >= BEYOND_TIMING;
         let mut rates = [0; 9];
         let (mut count, mut modulated, mut too_slow) = (0, false, [false; 3]);
@@ -356,9 +380,10 @@ impl Window {
                 (amplitude / LEAST_PART, amplitude / MOST_PART)
             };
             let Some(trace) = &self.trace(which, irregular) else { continue };
-            modulated |= trace.deviation() >= i64::from(least);
-            *too_slow = self.breathed && trace.deviation() < i64::from(least);
-            if !(i64::from(least)..=i64::from(most)).contains(&trace.deviation()) {
+            let deviation = trace.deviation() as i32;
+            modulated |= deviation >= least;
+            *too_slow = self.breathed && deviation < least;
+            if !(least..=most).contains(&deviation) {
                 continue;
             }
             let spectrum = trace.spectrum(fastest);
@@ -368,27 +393,27 @@ impl Window {
                 spectrum.peak(),
                 trace.counted().map(|count| count.rate),
             ];
-            for rate in found.into_iter().flatten() {
-                rates[count] = rate;
+            for rate in found.iter().flatten() {
+                rates[count] = *rate;
                 count += 1;
             }
             self.spectra = (self.spectra + 1).min(MEMORY);
             self.evidence.approach(&spectrum, self.spectra);
         }
-        let lag = (REACH as i32 + 3) * 256 + interval / 2 + SPACING - self.next_in;
-        let delay_ms = self.len as u32 * 500 / rhythm::RATE_HZ as u32 + lag as u32 * 40 / 256;
-        let measured = |tenths, quality| {
-            Ok(Measurement {
-                value: rhythm::rate(tenths),
-                quality,
-                method: Method::PulseModulation,
-                calibration: 0,
-                delay_ms,
-            })
-        };
+        let pulse = 600 * 25 * 256 * 8 / self.intervals.iter().sum::<i32>().max(1);
+        let (peak, lead) =
+            self.baseline.peak(amplitude, |rate| self.is_pulse(rate, pulse)).unwrap_or_default();
+        // Sinus arrhythmia puts a strong sideband just below the pulse rate.
+        let is_sideband = (0..*RESTING.end()).contains(&(pulse - peak)) && excess < BEYOND_TIMING * 3 / 2;
+        if peak > (pulse * 3 / 8).min(FAST) && lead >= DOMINANT && !is_sideband {
+            self.fast = 2 * LASTING;
+            // Uneven and alternating beats have lines of their own.
+            let is_breathing = beyond_timing && (2 * peak - pulse).abs() > AGREEMENT;
+            return if is_breathing { Ok((peak, UNCONFIRMED)) } else { Err(Reason::LowQuality) };
+        }
         if self.breathed && !modulated {
             // A regular pulse that has lost all three modulations: apnoea.
-            return measured(0, UNCONFIRMED);
+            return Ok((0, UNCONFIRMED));
         }
         let rates = &mut rates[..count];
         sort(rates);
@@ -403,9 +428,8 @@ impl Window {
             // Baseline and amplitude have stopped moving, or move more slowly than can be counted.
             let too_slow = (too_slow[0] && too_slow[1]) || is_too_slow(&self.evidence);
             let credible = beyond_timing || (self.breathed && !irregular);
-            return if too_slow && credible { measured(0, UNCONFIRMED) } else { Err(Reason::LowQuality) };
+            return if too_slow && credible { Ok((0, UNCONFIRMED)) } else { Err(Reason::LowQuality) };
         }
-        let pulse = 600 * 25 * 256 * 8 / self.intervals.iter().sum::<i32>().max(1);
         let line = self.baseline.strongest(median, pulse, self.len).ok_or(Reason::LowQuality)?;
         let confirmed = line.rate == median && line.lead >= CLEAR && median * 100 <= pulse * TRIGEMINY;
         // Few beats to a breath repeat only after several breaths, which leaves no line at that slower rate.
@@ -422,11 +446,7 @@ impl Window {
             let dominant =
                 beyond_timing && line.lead >= DOMINANT && (2 * line.rate - pulse).abs() > AGREEMENT;
             self.fast = if dominant { (self.fast + 1).min(2 * LASTING) } else { self.fast / 2 };
-            return if self.fast >= LASTING {
-                measured(line.rate, UNCONFIRMED)
-            } else {
-                Err(Reason::LowQuality)
-            };
+            return if self.fast >= LASTING { Ok((line.rate, UNCONFIRMED)) } else { Err(Reason::LowQuality) };
         }
         // One renewal does not turn fast breathing into a normal rate.
         self.fast /= 2;
@@ -434,7 +454,20 @@ impl Window {
             return Err(Reason::LowQuality);
         }
         let peak = self.evidence.peak().filter(|peak| (peak - median).abs() <= AGREEMENT).unwrap_or(median);
-        measured(median.midpoint(peak), Quality::clamped(((votes as i32 * 100 / 9 + power / 100) / 2).into()))
+        Ok((median.midpoint(peak), Quality::clamped(((votes as i32 * 100 / 9 + power / 100) / 2).into())))
+    }
+
+    /// Whether a line of the baseline belongs to the pulse, at its present rate or one that it had for a quarter of
+    /// the window. Rates are in tenths per minute.
+    fn is_pulse(&self, rate: i32, pulse: i32) -> bool {
+        let is_harmonic = |pulse: i32| (rate + PULSE_WIDTH) % pulse.max(1) < 2 * PULSE_WIDTH;
+        let mut interval = self.values[2];
+        let earlier = self.changes[LONGEST - SHORTEST..].iter().rev().filter(|changes| {
+            interval -= i32::from(changes[2]);
+            is_harmonic(600 * 25 * 256 / interval.max(1))
+        });
+        // The averages remove a harmonic above 140 /min, and the stronger fundamental above 150.
+        rate < (pulse + 100).clamp(1400, 1500) && (is_harmonic(pulse) || earlier.count() > SHORTEST / 4)
     }
 
     const fn may_be_alias(&self, seen: i32, line: Line, beyond_timing: bool) -> bool {

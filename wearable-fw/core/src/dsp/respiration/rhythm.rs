@@ -172,7 +172,7 @@ impl Trace {
             let u = ((2 * at + 1) * 128 / half) as i32;
             let bell = (65_536 - u * u) >> 6;
             let windowed = |value: i32| (((value * bell) >> 10) * bell) >> 10;
-            let [after, before] = [half + at, half - 1 - at].map(|at| windowed(self.values[at]));
+            let [after, before] = [windowed(self.values[half + at]), windowed(self.values[half - 1 - at])];
             *part = (after + before, after - before);
         }
         move |rate| {
@@ -213,7 +213,7 @@ impl Spectrum {
 
     /// Moves by `part` of the way towards another spectrum.
     pub(super) fn approach(&mut self, other: &Self, part: i16) {
-        for (share, other) in self.shares.iter_mut().zip(other.shares) {
+        for (share, other) in self.shares.iter_mut().zip(&other.shares) {
             *share += (other - *share) / part;
         }
     }
@@ -237,16 +237,14 @@ impl Spectrum {
 
     /// What [`Spectrum::near`] is when the power is spread evenly up to `fastest`.
     pub(super) fn chance(tenths: i32, fastest: usize) -> i32 {
-        let mut even = Self::new();
-        let lines = BREATHS.take_while(|rate| *rate <= fastest);
-        let share = 10_000 / (lines.clone().count().max(1) as i16);
-        lines.for_each(|line| even.shares[line] = share);
-        even.near(tenths)
+        let (first, last) = (*BREATHS.start() as i32, fastest.min(*BREATHS.end()) as i32);
+        let near = ((tenths + 25) / 10).min(last) - ((tenths - 25 + 9) / 10).max(first) + 1;
+        near.max(0) * (10_000 / (last - first + 1).max(1))
     }
 }
 
 /// Position of the parabola's vertex through three values around a maximum, in 1/256.
-fn vertex(at: usize, values: &[i32]) -> i32 {
+pub(super) fn vertex(at: usize, values: &[i32]) -> i32 {
     let [before, top, after] = [values[at - 1], values[at], values[at + 1]];
     at as i32 * 256 + (128 * (after - before)).checked_div(2 * top - before - after).unwrap_or(0)
 }

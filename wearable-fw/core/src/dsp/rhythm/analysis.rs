@@ -4,7 +4,7 @@ use super::{
     HZ, Rhythm,
     circulation::Circulation,
     complexes::{Class, Complexes},
-    oscillation::{Context, Oscillation},
+    oscillation::{Context, FLUTTER_MS, Oscillation},
     overload::Overload,
     pulses::Pulses,
     rate_of,
@@ -138,8 +138,8 @@ impl Analysis {
             if class == Class::Normal {
                 (is_recognised, self.since_normal) = (true, 0);
             }
-            // A wave of fibrillation can resemble a wide dominant complex, but is rarely trusted.
-            self.normal += if is_recognised { is_trusted.into() } else { -1 };
+            // A wave of fibrillation can resemble a wide dominant complex, but is rarely trusted. Flutter can be both, but is faster.
+            self.normal += if is_recognised { (is_trusted && ms >= FLUTTER_MS).into() } else { -1 };
             self.ventricular.push(tick, class, &self.pulses);
         }
         // A sudden rise in rate lowers the beat detector's confidence, but a normal complex is no artefact.

@@ -21,11 +21,13 @@ const CONFIRMED: i32 = 4 * STEP;
 const SHORTEST: u32 = 5;
 const LONGEST: u32 = 22;
 const LONGEST_CONFIRMED: u32 = 30;
+/// The half period of typical fibrillation, 5 Hz.
+const TYPICAL: u32 = 10;
 /// Smaller peaks (microvolts) are asystole.
 const SMALLEST: u32 = 50;
 /// A slope below one part in this many of the steepest is flat.
 const FLAT_PART: u32 = 8;
-/// Once the pulse has stopped, the steepest slope counts as at most this many times the mean: it may be a pacing spike.
+/// Once the pulse has stopped, the steepest slope counts as at most this many times the mean: it may be an artefact.
 const SPIKE: u32 = 5;
 /// Muscle noise is never flat either, but faster: each tick by which the half period is below `NOISY` adds `NOISE`.
 const NOISY: u32 = 9;
@@ -33,7 +35,7 @@ const NOISE: u32 = 8;
 /// A trace that repeats with at least this period consists of beats.
 const ORGANISED_MS: u32 = 500;
 /// A monomorphic oscillation with a shorter period (200 /min) and no pulse is flutter.
-const FLUTTER_MS: u32 = 300;
+pub(super) const FLUTTER_MS: u32 = 300;
 
 /// What else is known about a second.
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +44,13 @@ pub(super) enum Context {
     Beats,
     Unknown,
     PulseStopped,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Band {
+    Whole,
+    /// Passes all of a wave at 5 Hz, and a tenth at 1 Hz.
+    Fast,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -71,7 +80,12 @@ impl Oscillation {
     /// produce a pulse too.
     pub(super) fn step(&mut self, trace: &Trace, context: Context, pulses: &Pulses) {
         let is_new = matches!(self.state, State::Absent | State::Artefact);
-        let sum = organisation(trace, if is_new { LONGEST } else { LONGEST_CONFIRMED }, context);
+        let mut sum =
+            organisation(trace, Band::Whole, if is_new { LONGEST } else { LONGEST_CONFIRMED }, context);
+        if sum.is_none() && !matches!(context, Context::Beats) && !pulses.is_present() {
+            // Large slow waves from movement may cover fibrillation.
+            sum = organisation(trace, Band::Fast, LONGEST, context);
+        }
         let period = sum.filter(|sum| *sum < THRESHOLD).and_then(|_| period_ms(trace));
         let threshold = match context {
             Context::Unknown if period < Some(ORGANISED_MS) => THRESHOLD,
@@ -143,10 +157,19 @@ fn period_ms(trace: &Trace) -> Option<u32> {
 }
 
 /// Leakage plus flat time of the last second, in percent; `None` if it is too small, slow or fast for fibrillation.
-fn organisation(trace: &Trace, longest: u32, context: Context) -> Option<i32> {
+#[expect(clippy::indexing_slicing, reason = "the values cover a second and the longest half period")]
+fn organisation(trace: &Trace, band: Band, longest: u32, context: Context) -> Option<i32> {
+    const SECOND: usize = HZ as usize;
+    let mut values = [0; SECOND + LONGEST_CONFIRMED as usize];
+    for (age, value) in (0..).zip(&mut values) {
+        *value = match band {
+            Band::Whole => trace.at(age),
+            Band::Fast => (2 * trace.at(age + TYPICAL) - trace.at(age) - trace.at(age + 2 * TYPICAL)) / 4,
+        };
+    }
     let [mut area, mut path, mut peak, mut steepest] = [0; 4];
-    for age in 0..HZ {
-        let (size, slope) = (trace.at(age).unsigned_abs(), trace.slope(age));
+    for age in 0..SECOND {
+        let (size, slope) = (values[age].unsigned_abs(), values[age].abs_diff(values[age + 1]));
         (area, path, peak, steepest) = (area + size, path + slope, size.max(peak), slope.max(steepest));
     }
     // For a sine, area over path is the half period over pi.
@@ -158,11 +181,11 @@ fn organisation(trace: &Trace, longest: u32, context: Context) -> Option<i32> {
         steepest = steepest.min(SPIKE * path / HZ);
     }
     let (mut leaked, mut flat) = (0, 0);
-    for age in 0..HZ {
-        let earlier = trace.at(age + half_period);
-        leaked += (trace.at(age) + earlier).unsigned_abs();
+    for age in 0..SECOND {
+        let earlier = values[age + half_period as usize];
+        leaked += (values[age] + earlier).unsigned_abs();
         area += earlier.unsigned_abs();
-        flat += u32::from(trace.slope(age) * FLAT_PART < steepest);
+        flat += u32::from(values[age].abs_diff(values[age + 1]) * FLAT_PART < steepest);
     }
     Some((100 * leaked / area + 100 * flat / HZ + NOISE * NOISY.saturating_sub(half_period)).cast_signed())
 }

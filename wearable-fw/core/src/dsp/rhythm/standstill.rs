@@ -15,6 +15,8 @@ const TALL_P_WAVE: u32 = 80;
 const TRANSIT: u32 = 3 * HZ;
 /// Ticks for which that proof holds while the pulse is present but irregular.
 const PROOF: u32 = 20 * HZ;
+/// Noise can hide beats if more than one tick in this many is half as steep as a QRS complex.
+const NOISY_PART: u32 = 5;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Standstill {
@@ -22,11 +24,15 @@ pub(super) struct Standstill {
     quiet: [u32; 2],
     /// Remaining ticks of the proof.
     refuted: u32,
+    /// Rises up to two seconds in such noise, and counts down otherwise.
+    noise: u32,
 }
 
 impl Standstill {
     /// One tick's slope. `usual` is that of the patient's QRS complex, which may be smaller than others' P waves.
     pub(super) fn push(&mut self, slope: u32, usual: Option<u32>) {
+        let is_steep = usual.is_some_and(|usual| slope > TALL_P_WAVE.max(usual / 2));
+        self.noise = (self.noise + NOISY_PART * u32::from(is_steep)).saturating_sub(1).min(2 * HZ);
         for (quiet, limit) in self.quiet.iter_mut().zip([P_WAVE, TALL_P_WAVE]) {
             let limit = usual.map_or(limit, |usual| limit.min(usual / 2));
             let hysteresis = if *quiet >= ASYSTOLE { limit / 2 } else { 0 };
@@ -60,10 +66,11 @@ impl Standstill {
             && (self.quiet[0] >= ticks || (self.quiet[1] >= ticks && pulses.is_absent_for(ticks)))
     }
 
-    /// Whether the beat detector finds nothing, and has not merely lost complexes that became smaller.
+    /// Whether the beat detector finds nothing, and has not merely lost complexes that became smaller or lie under noise.
     pub(super) fn has_no_beat(&self, ecg: &Ecg, pulses: &Pulses) -> bool {
         !self.is_refuted()
             && (self.quiet[1] >= TRANSIT || !pulses.is_present())
+            && (self.noise < HZ || pulses.is_absent_for(TRANSIT))
             && ecg.state() == Err(Reason::NoBeat)
     }
 

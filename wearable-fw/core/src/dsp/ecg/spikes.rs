@@ -1,0 +1,48 @@
+//! Removes pacing spikes, which would count as beats and hide an arrest.
+//!
+//! A spike leaves the trace and returns to it within 20 ms. The tip of an R wave does too, but lies between steep flanks.
+#![expect(clippy::indexing_slicing, reason = "positions are reduced modulo the length")]
+
+/// Holds 20 ms at 500 Hz and a sample on each side. A power of two saves divisions.
+const LENGTH: usize = 16;
+/// Microvolts; a smaller spike is harmless after the low-pass.
+const SMALLEST: u32 = 200;
+/// Time constant of the noise level, in samples.
+const NOISE_SAMPLES: u32 = 128;
+
+#[derive(Clone, Debug)]
+pub(super) struct Spikes {
+    samples: Option<[i32; LENGTH]>,
+    newest: usize,
+    /// The running mean of the flanks, scaled by [`NOISE_SAMPLES`]. In noise they can be flat by chance.
+    noise: u32,
+    /// Samples in 20 ms.
+    pub(super) delay: u32,
+}
+
+impl Spikes {
+    pub(super) fn new(rate_hz: u16) -> Self {
+        Self { samples: None, newest: 0, noise: 0, delay: (u32::from(rate_hz) + 25) / 50 }
+    }
+
+    /// Takes a sample within +-1 V, and returns the one from [`Self::delay`] samples ago.
+    pub(super) fn push(&mut self, microvolt: i32) -> i32 {
+        let samples = match &mut self.samples {
+            Some(samples) => samples,
+            empty => empty.insert([microvolt; LENGTH]),
+        };
+        self.newest = (self.newest + LENGTH - 1) % LENGTH;
+        let at = |age: u32| (self.newest + age as usize) % LENGTH;
+        samples[at(0)] = microvolt;
+        let (before, after) = (samples[at(self.delay + 1)], samples[at(1)]);
+        let flanks = before.abs_diff(samples[at(self.delay + 2)]) + after.abs_diff(microvolt);
+        let noise = self.noise / NOISE_SAMPLES;
+        self.noise = self.noise - noise + flanks;
+        let limit = SMALLEST + noise + 2 * before.abs_diff(after) + self.delay * flanks;
+        let between = 2..self.delay + 1;
+        if between.clone().any(|age| samples[at(age)].abs_diff(before) > limit) {
+            between.for_each(|age| samples[at(age)] = before);
+        }
+        samples[at(self.delay)]
+    }
+}
