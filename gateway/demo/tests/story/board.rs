@@ -183,7 +183,7 @@ impl Board {
         let numbers: Vec<usize> =
             memory.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse().ok()).collect();
         let [heap, arena, stack, _, statics] = numbers[..] else { panic!("{memory}") };
-        assert!(heap <= arena && arena <= 16 * 1024, "{memory}");
+        assert!(heap <= arena && arena <= 18 * 1024, "{memory}");
         assert!(statics + stack <= RAM_BUDGET, "{memory}");
     }
 }

@@ -75,7 +75,7 @@ const LAYOUT: Layout = Layout {
 };
 /// 32 strips at the end of the card.
 const STRIPS: StripSetup =
-    StripSetup { region: EEPROM - 0x20000..EEPROM, ecg_hz: signals::ECG_HZ, seconds: 16 };
+    StripSetup { region: EEPROM - 0x20000..EEPROM, ecg_hz: signals::ECG_HZ, seconds: 32 };
 /// A sample is 0.3 KB on the line and 2 KB while it is looked at; the arena is [`memory::ARENA_BYTES`].
 const LIMITS: Limits = Limits { in_flight: 2, samples_per_batch: 2, batch_bytes: 1_024 };
 /// In the order of its choice. Suite 4's key exchange alone takes 48 KB of stack (`src/bin/suite4.rs` measures it), which

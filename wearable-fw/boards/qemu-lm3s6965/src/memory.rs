@@ -11,7 +11,7 @@ use cortex_m_rt::STACK_PAINT_VALUE;
 use embedded_alloc::LlffHeap;
 
 /// All that is ever allocated; while the stack of suite 4 is measured, that has the memory.
-pub(crate) const ARENA_BYTES: usize = if cfg!(feature = "suite4") { 1_024 } else { 16 * 1_024 };
+pub(crate) const ARENA_BYTES: usize = if cfg!(feature = "suite4") { 1_024 } else { 18 * 1_024 };
 
 #[global_allocator]
 static ARENA: Arena = Arena { heap: LlffHeap::empty(), most: AtomicUsize::new(0) };
