@@ -400,9 +400,9 @@ impl Watch {
         self.channels(sign).any(|(_, _, channel)| channel.is_continuous(sign))
     }
 
-    /// Whether an oximeter or ECG is trying to measure a sign. Other signs are derived, and some patients never give them.
+    /// Whether a sensor is trying to measure a sign. Dangerous breathing can be unreadable from the first minute.
     pub(crate) fn has_sensor(&self, sign: Sign) -> bool {
-        matches!(sign, Sign::HeartRate | Sign::SpO2)
+        matches!(sign, Sign::HeartRate | Sign::SpO2 | Sign::Respiration)
             && self.channels(sign).any(|(_, _, channel)| channel.has_sensor)
     }
 

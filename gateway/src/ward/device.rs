@@ -4,6 +4,7 @@
 use protocol::{
     cadence::Cadence,
     firmware::Firmware,
+    id::BootId,
     rhythm::Rhythm,
     status::{Battery, DeviceStatus},
     time::{Monotonic, Now, UnixMillis},
@@ -43,7 +44,8 @@ pub(super) struct Device {
     pub(super) kept_live: bool,
     /// It sent an abnormal spot reading, which must be stored before the device is acknowledged.
     pub(super) has_unsaved_spot: bool,
-    analyses_rhythm: bool,
+    /// Its present run, if that has reported a rhythm. After a restart it may run older firmware.
+    rhythm_boot: Option<BootId>,
     /// Whether its ECG, its oximeter and its thermometer have given a signal.
     pub(super) has_sensed: [bool; 3],
     pub(super) uptime: Uptime,
@@ -66,7 +68,7 @@ impl Device {
             takes_clock: false,
             kept_live: false,
             has_unsaved_spot: false,
-            analyses_rhythm: false,
+            rhythm_boot: None,
             has_sensed: [false; 3],
             uptime: Uptime::new(),
             late_from: None,
@@ -92,7 +94,9 @@ impl Device {
         self.heard = samples.last().map(|sample| (now, sample.simulated)).or(self.heard);
         self.uptime.hear(samples, is_live, now);
         if let Some(sample) = samples.last() {
-            self.analyses_rhythm = self.analyses_rhythm || Rhythm::of(&sample.quantities).is_some();
+            if self.rhythm_boot != Some(sample.boot) {
+                self.rhythm_boot = Rhythm::of(&sample.quantities).map(|_| sample.boot);
+            }
             self.strips.hear(sample);
         }
     }
@@ -116,7 +120,7 @@ impl Device {
 
     /// Whether it may hold abnormal values until its next upload. Only firmware with rhythm analysis is known not to.
     pub(super) const fn may_delay_alarms(&self) -> bool {
-        self.heard.is_some() && !self.analyses_rhythm
+        self.heard.is_some() && self.rhythm_boot.is_none()
     }
 
     /// How much charge it has, if it told.

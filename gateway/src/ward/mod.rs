@@ -175,7 +175,7 @@ pub struct Ward {
     /// Places in the store's queue: the next emergency must not wait behind ten thousand receipts of the last.
     receipts: tokio::sync::Semaphore,
     pub(crate) second: crate::second::Second,
-    state: Mutex<State>,
+    state: Arc<Mutex<State>>,
 }
 
 /// All that the ward has in memory, under one lock.
@@ -315,7 +315,7 @@ impl Ward {
             seating: tokio::sync::Mutex::default(),
             receipts: tokio::sync::Semaphore::new(alerts::RECEIPTS_AT_ONCE),
             second: crate::second::Second::default(),
-            state: Mutex::new(state),
+            state: Arc::new(Mutex::new(state)),
         })
     }
 

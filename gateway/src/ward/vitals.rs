@@ -1,8 +1,13 @@
 //! Samples that come: shown at once, stored, then acknowledged and told. What was not stored as it came, or not for the present
 //! wearer, is in the journal, once for each batch.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
+use host::Clock;
 use protocol::{
     error::Fault,
     id::{ClientId, DeviceId, PatientId, Seq},
@@ -18,7 +23,7 @@ use super::{
 };
 use crate::{
     happening::Happening,
-    store::{Ledger, StoreError, vitals::Appended},
+    store::{Ledger, StoreError, alarms::Episode, vitals::Appended},
 };
 
 /// How long samples may wait for others to share their commit: it is most of what is written for them. Nobody misses the
@@ -39,6 +44,35 @@ fn show(
     let (cadence, dated) = (sender.cadence(), sender.date(newest, now));
     state.beds.update(patient, device, &help::without_call(newest), dated, cadence, now);
     dated
+}
+
+/// Evaluates the samples that only the store can assign to a patient: a previous wearer's, and those without a time. Returns these
+/// patients' alarms, to be stored in the same transaction. Evaluating a sample twice does no harm.
+fn evaluate_assigned(
+    state: &Mutex<State>,
+    device: DeviceId,
+    batch: &VitalsBatch,
+    appended: &Appended,
+    clock: Clock,
+) -> Vec<Episode> {
+    let lock = || state.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut patients = BTreeSet::new();
+    for sample in &batch.samples {
+        let former = appended.earlier_wearers.get(&sample.seq);
+        if former.is_none() && (sample.taken.wall.is_some() || !appended.stored.contains(&sample.seq)) {
+            continue;
+        }
+        let (mut state, now, patient) = (lock(), clock.now(), former.unwrap_or(&appended.patient));
+        if former.is_some() {
+            state.judge_former(device, patient, sample, now);
+        } else {
+            let dated = state.device(device, now.mono).date(sample, now);
+            state.judge(device, patient, sample, dated, now);
+        }
+        patients.extend(state.watching.alarms.has_news().then_some(patient));
+    }
+    let alarms = |patient| lock().watching.alarms.of(patient).cloned().collect::<Vec<_>>();
+    patients.into_iter().flat_map(alarms).map(|alarm| Episode { alarm, ended: None }).collect()
 }
 
 impl Ward {
@@ -109,11 +143,11 @@ impl Ward {
                 state.pending_alarms_write(device),
             )
         };
-        if has_unsaved_spot {
-            // A failed write is retried every second.
-            self.save_monitoring().await.ok();
+        if has_unsaved_spot && self.save_monitoring().await.is_err_and(|error| error.is_of_the_disk()) {
+            self.state().device(device, now.mono).has_unsaved_spot = true;
+            return Ok(None);
         }
-        let written = Arc::clone(&batches);
+        let (written, state, clock) = (Arc::clone(&batches), Arc::clone(&self.state), self.clock);
         let appended = self.store.write_within(patience, move |ledger| {
             ledger.leave_reserve()?;
             with_them(ledger)?;
@@ -122,6 +156,9 @@ impl Ward {
                 let appended = ledger.append_vitals(device, batch, switched_on, now.wall)?;
                 let remarks = if appended.is_new { remarks(device, &appended) } else { Vec::new() };
                 remarks.iter().try_for_each(|remark| ledger.note(remark, now.wall))?;
+                for episode in evaluate_assigned(&state, device, batch, &appended, clock) {
+                    ledger.save_alarm_copy(&episode, i64::MAX)?;
+                }
                 Ok(appended)
             };
             written.iter().map(append).collect::<Result<Vec<_>, _>>()
@@ -129,6 +166,7 @@ impl Ward {
         let appended = appended.await;
         let is_refused = appended.as_ref().is_err_and(StoreError::is_of_the_disk);
         self.state().device(device, now.mono).late_from = is_refused.then_some(now.mono);
+        self.tell_alarms(self.state());
         if is_refused {
             return Ok(None);
         }
@@ -162,26 +200,6 @@ impl Ward {
                 self.state().watching.gaps.insert(patient.clone(), now.mono);
             }
             self.publish(remark);
-        }
-        for (sample, patient) in batch
-            .samples
-            .iter()
-            .filter_map(|sample| Some((sample, appended.earlier_wearers.get(&sample.seq)?)))
-        {
-            let mut state = self.state();
-            state.judge_former(device, patient, sample, now);
-            self.tell_alarms(state);
-        }
-        // Only the store can tell whose a sample without a time is. Evaluating one twice does no harm.
-        for sample in batch
-            .samples
-            .iter()
-            .filter(|sample| sample.taken.wall.is_none() && appended.stored.contains(&sample.seq))
-        {
-            let mut state = self.state();
-            let dated = state.device(device, now.mono).date(sample, now);
-            state.judge(device, &appended.patient, sample, dated, now);
-            self.tell_alarms(state);
         }
         if let Some(newest) = batch.samples.iter().rfind(|sample| appended.stored.last() == Some(&sample.seq))
         {

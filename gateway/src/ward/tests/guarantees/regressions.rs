@@ -84,6 +84,9 @@ async fn arrest_in_samples_without_a_time_is_reported() {
     let samples = scene.backlog.take().unwrap().into_iter().map(undated).collect();
     scene.ward.take_vitals(BODY, Arc::new(vec![VitalsBatch { previous: [0; 32], samples }])).await.unwrap();
     assert_eq!(scene.call()["latch"], "undated");
+    scene.crash().await;
+    scene.run(1, &normal());
+    assert_eq!(scene.call()["latch"], "undated");
 }
 
 #[tokio::test]
@@ -416,4 +419,23 @@ async fn spot_reading_calls_once_despite_a_crash_within_its_delay() {
     scene.restart().await;
     scene.run(10, &[]);
     scene.assert_quiet();
+}
+
+#[tokio::test]
+async fn respiration_that_is_withheld_from_the_start_calls() {
+    let mut scene = Scene::silent().await;
+    scene.run(250, &failing(RESP, Reason::LOW_QUALITY));
+    assert_eq!([&scene.call()["condition"], &scene.call()["priority"]], ["respiration_lost", "medium"]);
+}
+
+#[tokio::test]
+async fn backlog_gives_an_ongoing_alarm_its_real_onset() {
+    let mut scene = Scene::new().await;
+    scene.disconnect();
+    scene.run(300, &with(SPO2, 70));
+    let backlog = scene.backlog.take().unwrap();
+    scene.run(10, &with(SPO2, 80));
+    scene.upload(&backlog);
+    let call = scene.call();
+    assert_eq!((call["worst"].as_f64(), call["for_ms"].as_u64()), (Some(70.0), Some(309_000)));
 }

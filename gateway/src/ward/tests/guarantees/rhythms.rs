@@ -244,3 +244,12 @@ async fn device_that_may_delay_alarms_is_marked_and_kept_live_during_one() {
         assert_eq!(is_kept_live(&scene), !delay.is_null());
     }
 }
+
+#[tokio::test]
+async fn rollback_to_firmware_without_rhythm_analysis_is_marked() {
+    let mut scene = monitored().await;
+    scene.upload_every(60);
+    let restarted = Sample { boot: BootId(2), ..scene.sample(0, &normal()) };
+    scene.upload(&[restarted]);
+    assert_eq!(scene.bed().await["alarm_delay_ms"], 61_000);
+}
