@@ -36,6 +36,7 @@ use crate::{
         legacy::{LegacyPort, settings::SOCKETS_EACH},
         limits::{Limits, raise_descriptor_limit},
         listener::Port,
+        station::simulated::simulate,
         tls,
     },
     second,
@@ -217,7 +218,8 @@ impl Gateway {
             tables.await?;
             // Before any port: the second machine may have taken over meanwhile.
             let (mut tasks, dead, since_then) = (JoinSet::new(), watch::Sender::new(None), ward.subscribe());
-            let second = Box::pin(second::keep(&ward, config)).await?;
+            let (primary, own) = (Arc::default(), (second::inherited(config), second::equipment(config)));
+            let second = Box::pin(second::keep(&ward, &primary, own)).await?;
             keep(&mut tasks, &dead, "the care of the second machine", second);
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
@@ -238,13 +240,14 @@ impl Gateway {
                 profile: config.profile,
             };
             let backup = Backup::open(Arc::clone(&ward), data_dir.path()).await?;
-            let api = Api::new(Arc::clone(&ward), facts.clone(), limits, Arc::clone(&backup));
+            let api = Api::new(Arc::clone(&ward), facts.clone(), limits, Arc::clone(&backup), primary)
+                .with_simulator(|by| Box::pin(simulate(by)));
             let api = Arc::new(api.with_old_peer(config.score.as_ref())?);
             let mut control = control::server::Server::bind(data_dir.path(), Arc::clone(&api))?;
             if config.announced {
                 control.announce(&config.id);
             }
-            let pages = Pages::open(config.web, &store, Arc::clone(&api)).await?;
+            let pages = Pages::open(config.web, Arc::clone(&api)).await?;
             let patients = Port { listener: patients, kind: ClientKind::Patient, tls: Some(tls) };
             let wearables = Port { listener: wearables, kind: ClientKind::Wearable, tls: None };
             let (closing, closed) = watch::channel(false);
@@ -461,7 +464,7 @@ impl Shown {
             profile: None,
         };
         let backup = Backup::open(Arc::clone(&ward), data_dir.path()).await?;
-        let api = Api::new(ward, facts, Limits::new(raise_descriptor_limit()), backup);
+        let api = Api::new(ward, facts, Limits::new(raise_descriptor_limit()), backup, Arc::default());
         let server = control::server::Server::bind(data_dir.path(), Arc::new(api))?;
         let mut control = JoinSet::new();
         control.spawn(server.serve());

@@ -267,9 +267,12 @@ impl Api {
             Who::Owner(person) => Some(By::owner(person, source)),
             Who::Member(name, pin) => {
                 let member = self.ward.member(name).filter(|member| pin_hash(member) == *pin)?;
-                Some(By::member(&member, via))
+                Some(By::authenticated(&member.name, member.role, via))
             }
-            Who::Token(hash) => self.ward.access(hash).map(|access| By::token(&access, via)),
+            Who::Token(hash) => self
+                .ward
+                .access(hash)
+                .map(|access| By::authenticated(&super::token_name(&access), access.role, via)),
         }
     }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::net::unix::UCred;
 
-use crate::store::staff::{Access, Member};
+use crate::store::staff::Access;
 
 /// What somebody is at this gateway. What they may do stands in one table, in `rights`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,19 +126,14 @@ impl By {
         Self::new(person, Role::Owner, via(caller))
     }
 
-    /// A member of the staff who has shown their PIN.
-    pub(super) fn member(Member { name, role, .. }: &Member, via: Via) -> Self {
-        Self::new(name.clone(), *role, via)
+    /// A staff member or an access token that has been authenticated.
+    pub(super) fn authenticated(name: &str, role: Role, via: Via) -> Self {
+        Self::new(name.to_owned(), role, via)
     }
 
     /// A process at the control socket at which this member of the staff is signed in.
-    pub(super) fn at_terminal(member: &Member, caller: &UCred) -> Self {
-        Self { is_at_terminal: true, ..Self::member(member, via(caller)) }
-    }
-
-    /// A program, or a screen on a wall, that has shown its token.
-    pub(super) fn token(access: &Access, via: Via) -> Self {
-        Self::new(token_name(access), access.role, via)
+    pub(super) fn at_terminal(name: &str, role: Role, caller: &UCred) -> Self {
+        Self { is_at_terminal: true, ..Self::authenticated(name, role, via(caller)) }
     }
 
     /// The owner of the data folder before a browser, under the name that they had at the control socket.

@@ -71,7 +71,8 @@ impl Api {
         let mut contacts = self.ward.contacts().into_iter();
         let contact =
             contacts.find(|contact| contact.kind == ChannelKind::Telegram && contact.address == address)?;
-        Some((By::member(&self.ward.member(&contact.member)?, Via::Chat(chat)), contact.names))
+        let member = self.ward.member(&contact.member)?;
+        Some((By::authenticated(&member.name, member.role, Via::Chat(chat)), contact.names))
     }
 
     /// A chat becomes that of the member whose code it has sent. `Ok(None)`: it is nobody's code.
@@ -84,7 +85,7 @@ impl Api {
         let Some(member) = self.ward.member(&name).filter(|member| member.added == code.member_since) else {
             return Ok(None);
         };
-        let by = By::member(&member, Via::Chat(chat));
+        let by = By::authenticated(&member.name, member.role, Via::Chat(chat));
         self.ward
             .add_contact(&name, (ChannelKind::Telegram, chat.to_string()), code.names, &by)
             .await

@@ -61,10 +61,10 @@ pub(crate) async fn page(
             notes,
             phone,
             limits,
-            observed,
+            observed: observed.map_err(|error| error.to_string()),
             is_observed_cut,
             since: since.max(admitted),
-            trend,
+            trend: trend.map_err(|error| error.to_string()),
             alarms,
             unread,
         });

@@ -142,7 +142,8 @@ impl Api {
     /// No PIN is looked at again, and nothing is refused: an emergency must not wait behind somebody's guessing, or fail with a lock.
     pub(crate) fn at_terminal(&self, caller: &UCred, name: &str) -> By {
         let member = self.ward.member(name).filter(|member| self.proved.has(via(caller), &member.name));
-        member.map_or_else(|| By::process(caller), |member| By::at_terminal(&member, caller))
+        member
+            .map_or_else(|| By::process(caller), |member| By::at_terminal(&member.name, member.role, caller))
     }
 
     /// Who asks. Without a login it is the owner of the data folder: nobody else is let in at the socket.
@@ -152,11 +153,13 @@ impl Api {
     pub async fn who(&self, caller: &UCred, login: Option<&Login>) -> Result<By, Stop> {
         match login {
             None => Ok(By::process(caller)),
-            Some(Login::Token { token }) => Ok(By::token(&self.access(token)?.0, via(caller))),
+            Some(Login::Token { token }) => self
+                .access(token)
+                .map(|(access, _)| By::authenticated(&super::token_name(&access), access.role, via(caller))),
             Some(Login::Pin { name, pin }) => {
                 let member = self.member(&By::process(caller), Source::User(caller.uid()), name, pin).await?;
                 self.proved.keep(via(caller), &member.name);
-                Ok(By::member(&member, via(caller)))
+                Ok(By::authenticated(&member.name, member.role, via(caller)))
             }
         }
     }

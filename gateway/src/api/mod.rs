@@ -24,6 +24,7 @@ mod rights;
 pub mod scorers;
 mod staff;
 mod viewer;
+mod web_settings;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -100,6 +101,8 @@ pub struct Api {
     facts: Facts,
     limits: Limits,
     backup: Arc<Backup>,
+    primary: Arc<second::Primary>,
+    simulator: Option<provisioning::Simulator>,
     pictures: Pictures,
     tries: tokio::sync::Mutex<Tries>,
     proved: Proved,
@@ -113,7 +116,13 @@ pub struct Api {
 }
 
 impl Api {
-    pub(crate) fn new(ward: Arc<Ward>, facts: Facts, limits: Limits, backup: Arc<Backup>) -> Self {
+    pub(crate) fn new(
+        ward: Arc<Ward>,
+        facts: Facts,
+        limits: Limits,
+        backup: Arc<Backup>,
+        primary: Arc<second::Primary>,
+    ) -> Self {
         let (pictures, tries) = (Pictures::new(), tokio::sync::Mutex::default());
         let station = Station::new(Arc::clone(&ward), facts.clone());
         Self {
@@ -124,6 +133,8 @@ impl Api {
             station,
             limits,
             backup,
+            primary,
+            simulator: None,
             pictures,
             tries,
             proved: Proved::default(),
@@ -627,9 +638,9 @@ impl Api {
             Request::ReplacedSince {} => value(&replaced_since.map(rfc3339)),
             Request::Second {} => value(&ward.second_view()),
             Request::AddSecond { address, code } => {
-                value(&Box::pin(second::add(ward, &address, &code, by)).await?)
+                value(&Box::pin(second::add(ward, &self.primary, &address, &code, by)).await?)
             }
-            Request::RemoveSecond {} => value(&Box::pin(second::remove(ward, by)).await?),
+            Request::RemoveSecond {} => value(&Box::pin(second::remove(ward, &self.primary, by)).await?),
             Request::RecoveryKey { new } => value(&self.backup.recovery_key(new, by).await.map_err(backup)?),
             Request::Handover { since_ms, german } => {
                 let sees = |patient: &str| self.shows(patient, Shown::Handover, by);

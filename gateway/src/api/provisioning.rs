@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{Api, By, maker_key, people, usage};
 use crate::{
     config::Profile,
-    net::station::{Target, simulated},
+    net::station::Target,
     ward::{
         provisioning::{Plan, ProvisionError},
         view::{JobView, ManifestView},
@@ -32,7 +32,14 @@ pub struct Assignment {
     pub network: Option<(String, String)>,
 }
 
+/// Provisions a SIMULATED wearable on a temporary gateway.
+pub(crate) type Simulator = fn(&By) -> host::Boxed<'_, anyhow::Result<JobView>>;
+
 impl Api {
+    pub(crate) fn with_simulator(self, simulator: Simulator) -> Self {
+        Self { simulator: Some(simulator), ..self }
+    }
+
     pub(super) async fn plan(&self, Assignment { patient, network }: Assignment) -> Result<Plan, Stop> {
         let patient = match patient {
             Some(typed) => Some(self.ward.patient_to_provision(&typed).await.map_err(provisioning)?),
@@ -78,12 +85,13 @@ impl Api {
     }
 
     pub(super) async fn simulate(&self, by: &By) -> Result<JobView, Stop> {
-        if self.facts.profile != Some(Profile::Development) {
+        let Some(simulate) = self.simulator.filter(|_| self.facts.profile == Some(Profile::Development))
+        else {
             let said =
                 "provisioning is simulated only by a gateway that was started with --profile development";
             return Err(Stop::new(Exit::Failed, said).coded("not_development"));
-        }
-        Box::pin(simulated::simulate(by)).await.map_err(|error| Stop::new(Exit::Failed, format!("{error:#}")))
+        };
+        simulate(by).await.map_err(|error| Stop::new(Exit::Failed, format!("{error:#}")))
     }
 }
 

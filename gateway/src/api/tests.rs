@@ -24,7 +24,7 @@ pub(crate) async fn api(folder: &Path) -> Api {
     };
     let ward = ward(folder);
     let backup = Backup::open(Arc::clone(&ward), folder).await.unwrap();
-    Api::new(ward, facts, Limits::new(100), backup)
+    Api::new(ward, facts, Limits::new(100), backup, Arc::default())
 }
 
 #[tokio::test]

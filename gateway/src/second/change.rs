@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 
 use super::{
     PORT,
-    first::dial,
+    first::{Primary, dial},
     message::{Ended, FromFirst},
     wire::{self, Met, Wire},
 };
@@ -56,13 +56,19 @@ fn refuse_if_replaced(ward: &Ward) -> Result<(), Stop> {
 }
 
 /// Makes the machine that shows this code the second, in the place of one that there is.
-pub(crate) async fn add(ward: &Ward, address: &str, code: &str, by: &By) -> Result<Option<SecondView>, Stop> {
+pub(crate) async fn add(
+    ward: &Ward,
+    primary: &Primary,
+    address: &str,
+    code: &str,
+    by: &By,
+) -> Result<Option<SecondView>, Stop> {
     let usage = |why: String| Stop::new(Exit::Usage, why);
     let address =
         parse_address(address).or_else(|why| parse_address(&format!("{address}:{PORT}")).or(Err(why)));
     let address = address.map_err(usage)?;
     let code = code.parse::<PairingCode>().map_err(crate::api::errors::no_code)?;
-    let _changing = ward.second.changing.lock().await;
+    let _changing = primary.changing.lock().await;
     refuse_if_replaced(ward)?;
     if let Some(second) =
         ward.second_view().filter(|it| it.state == SecondState::InStep && it.address != address)
@@ -82,7 +88,7 @@ pub(crate) async fn add(ward: &Ward, address: &str, code: &str, by: &By) -> Resu
         }
     };
     let step = SecondStep::Added { address: address.clone(), by: by.clone() };
-    if let Some(before) = replace(ward, Some(Arc::new(Partner { address, secret })), step).await? {
+    if let Some(before) = replace(ward, primary, Some(Arc::new(Partner { address, secret })), step).await? {
         // If it is the same machine, it knows that secret no more.
         dismiss(ward, &before).await;
     }
@@ -90,11 +96,11 @@ pub(crate) async fn add(ward: &Ward, address: &str, code: &str, by: &By) -> Resu
 }
 
 /// Goes on without a second machine; whether that has heard of it. Where there is none, the former first is answered no more.
-pub(crate) async fn remove(ward: &Ward, by: &By) -> Result<bool, Stop> {
-    let _changing = ward.second.changing.lock().await;
+pub(crate) async fn remove(ward: &Ward, primary: &Primary, by: &By) -> Result<bool, Stop> {
+    let _changing = primary.changing.lock().await;
     refuse_if_replaced(ward)?;
     if ward.second_view().is_some() {
-        let before = replace(ward, None, SecondStep::Removed { by: by.clone() }).await?;
+        let before = replace(ward, primary, None, SecondStep::Removed { by: by.clone() }).await?;
         return Ok(match before {
             Some(before) => dismiss(ward, &before).await,
             None => false,
@@ -107,17 +113,18 @@ pub(crate) async fn remove(ward: &Ward, by: &By) -> Result<bool, Stop> {
     if !forgotten.await.map_err(|error| Stop::new(Exit::Failed, error.to_string()))? {
         return Err(Stop::new(Exit::Failed, "this gateway has no second machine").coded("no_second"));
     }
-    ward.second.former_is_forgotten.notify_one();
+    primary.former_is_forgotten.notify_one();
     Ok(true)
 }
 
 /// Gives the one before. That is not fed while the row changes, in which it finds its own secret.
 async fn replace(
     ward: &Ward,
+    primary: &Primary,
     next: Option<Arc<Partner>>,
     step: SecondStep,
 ) -> Result<Option<Arc<Partner>>, Stop> {
-    let (before, _turn) = ward.second.hang_up().await;
+    let (before, _turn) = primary.hang_up(ward).await;
     let (happening, now) = (Happening::Second { step }, ward.now().wall);
     let (kept, noted) = (next.clone(), happening.clone());
     let written = ward.store().write(move |ledger| {
@@ -128,10 +135,10 @@ async fn replace(
         ledger.note(&noted, now)
     });
     if let Err(error) = written.await {
-        ward.second.want(before);
+        primary.want(ward, before);
         return Err(Stop::new(Exit::Failed, error.to_string()));
     }
-    ward.second.want(next);
+    primary.want(ward, next);
     ward.publish(happening);
     Ok(before)
 }

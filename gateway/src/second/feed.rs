@@ -183,7 +183,7 @@ impl<'a> Feed<'a> {
         drop(snapshot);
         self.wire.send(&FromFirst::Commit(Commit { size, time, is_waited_for, is_tidied, sweeps }), &[])?;
         self.wire.done()?;
-        self.ward.second.has_until(time);
+        self.ward.replica_status().confirm(time);
         mirror.confirm(commit);
         Ok(())
     }
@@ -214,7 +214,7 @@ impl<'a> Feed<'a> {
     fn has_sent(&mut self, bytes: usize) {
         if let Some(so_far) = &mut self.progress {
             so_far.done = so_far.all.min(so_far.done + bytes as u64);
-            self.ward.second.is_copying(*so_far);
+            self.ward.replica_status().copying = Some(*so_far);
         }
     }
 }

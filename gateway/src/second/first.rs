@@ -3,12 +3,11 @@
 use std::{
     io::ErrorKind,
     net::{Shutdown, TcpStream},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use host::Boxed;
-use protocol::time::UnixMillis;
 use tokio::{
     sync::{Notify, watch},
     task::spawn_blocking,
@@ -23,27 +22,22 @@ use super::{
     wire::{Met, Wire},
 };
 use crate::{
-    config::Config,
     happening::{Happening, SecondStep},
     store::{
         StoreError,
         mirror::{Mirror, Step},
         partners::{Partner, Role},
     },
-    ward::{
-        Ward,
-        event::rfc3339,
-        view::{SecondProgress, SecondState, SecondView},
-    },
+    ward::{Ward, replica::ReplicaStatus, view::SecondState},
 };
 
 const DIAL: Duration = Duration::from_secs(2);
 /// How soon a second that is not there is called again.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// What a ward knows of its second machine.
+/// The primary's control over its link to the replica. The link's status is reported to the ward.
 #[derive(Debug, Default)]
-pub(crate) struct Second {
+pub(crate) struct Primary {
     wanted: watch::Sender<Option<Arc<Partner>>>,
     /// Held while it is called.
     turn: tokio::sync::Mutex<()>,
@@ -52,95 +46,60 @@ pub(crate) struct Second {
     /// A call has shown whether it is still the second.
     asked: Notify,
     pub(super) former_is_forgotten: Notify,
-    seen: Mutex<Seen>,
 }
 
-#[derive(Debug, Default)]
-struct Seen {
-    whole_until: Option<UnixMillis>,
-    trouble: Option<String>,
-    copying: Option<SecondProgress>,
-    lacks: Vec<String>,
-    /// What the journal says: whether it is in step.
-    told: Option<bool>,
-}
-
-impl Second {
-    fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn is_copying(&self, so_far: SecondProgress) {
-        self.seen().copying = Some(so_far);
-    }
-
-    pub(super) fn has_until(&self, time: UnixMillis) {
-        let mut seen = self.seen();
-        (seen.whole_until, seen.copying, seen.trouble) = (Some(time), None, None);
-    }
-
-    /// This one is called from now on, and nothing is known of it yet.
-    pub(super) fn want(&self, second: Option<Arc<Partner>>) {
-        *self.seen() = Seen::default();
+impl Primary {
+    /// Connects to this replica from now on, and resets the status.
+    pub(super) fn want(&self, ward: &Ward, second: Option<Arc<Partner>>) {
+        let address = second.as_ref().map(|second| second.address.clone());
+        *ward.replica_status() = ReplicaStatus { address, ..ReplicaStatus::default() };
         self.wanted.send_replace(second);
     }
 
     /// Ends the calling; nobody calls until the guard is dropped and one is wanted again.
-    pub(super) async fn hang_up(&self) -> (Option<Arc<Partner>>, tokio::sync::MutexGuard<'_, ()>) {
+    pub(super) async fn hang_up(
+        &self,
+        ward: &Ward,
+    ) -> (Option<Arc<Partner>>, tokio::sync::MutexGuard<'_, ()>) {
+        ward.replica_status().address = None;
         (self.wanted.send_replace(None), self.turn.lock().await)
     }
 }
 
-impl Ward {
-    /// How its second machine stands, if it has one.
-    pub(crate) fn second_view(&self) -> Option<SecondView> {
-        let address = self.second.wanted.borrow().as_ref()?.address.clone();
-        let state = match self.store().mirror().step() {
-            Step::Together => SecondState::InStep,
-            Step::Alone | Step::Joining => SecondState::Behind,
-            Step::Held => SecondState::TakingOver,
-            Step::Refused => SecondState::Replaced,
-        };
-        let seen = self.second.seen();
-        Some(SecondView {
-            is_this_machine: false,
-            address,
-            state,
-            whole_until: seen.whole_until.map(rfc3339),
-            trouble: seen.trouble.clone(),
-            copying: seen.copying,
-            lacks: seen.lacks.clone(),
-            data_dir: None,
-        })
-    }
-
-    fn tell_of_second(&self, is_in_step: bool) {
-        let mut seen = self.second.seen();
-        if seen.told.replace(is_in_step) != Some(is_in_step) {
-            let reason = seen.trouble.clone().unwrap_or_else(|| "it did not answer in time".into());
-            drop(seen);
-            let step = if is_in_step { SecondStep::InStep {} } else { SecondStep::Behind { reason } };
-            self.happened(Happening::Second { step });
-        }
+/// Journals a change between in sync and lagging.
+fn report_sync(ward: &Ward, is_in_step: bool) {
+    let mut status = ward.replica_status();
+    if status.reported_in_sync.replace(is_in_step) != Some(is_in_step) {
+        let reason = status.trouble.clone().unwrap_or_else(|| "it did not answer in time".into());
+        drop(status);
+        let step = if is_in_step { SecondStep::InStep {} } else { SecondStep::Behind { reason } };
+        ward.happened(Happening::Second { step });
     }
 }
 
 /// What a gateway has to keep running. It has asked its second machine once when this returns, so that one which was replaced while it
 /// was off serves nobody.
-pub(crate) async fn keep(ward: &Arc<Ward>, config: &Config) -> Result<Boxed<'static, ()>, StoreError> {
+pub(crate) async fn keep(
+    ward: &Arc<Ward>,
+    primary: &Arc<Primary>,
+    own: (Inherited, Vec<Equipment>),
+) -> Result<Boxed<'static, ()>, StoreError> {
     let read = ward.store().read(|view| Ok((view.partner(Role::Second)?, view.partner(Role::Former)?)));
     let (second, former) = read.await?;
     let has_second = second.is_some();
-    ward.second.want(second.map(Arc::new));
-    let own = Arc::new((Inherited::of(config), Equipment::of(config)));
-    let keeping = Arc::clone(ward);
+    primary.want(ward, second.map(Arc::new));
+    let (own, ward, link) = (Arc::new(own), Arc::clone(ward), Arc::clone(primary));
     let mut kept: Boxed<'static, ()> = Box::pin(async move {
-        tokio::join!(keep_calling(&keeping, &own), keep_telling(&keeping), refuse_former(&keeping, former));
+        tokio::join!(
+            keep_calling(&ward, &link, &own),
+            keep_telling(&ward),
+            refuse_former(&ward, &link, former)
+        );
     });
     if has_second {
         tokio::select! {
             () = &mut kept => {}
-            () = ward.second.asked.notified() => {}
+            () = primary.asked.notified() => {}
         }
     }
     Ok(kept)
@@ -154,7 +113,7 @@ async fn keep_telling(ward: &Ward) {
             .second_view()
             .is_some_and(|second| matches!(second.state, SecondState::InStep | SecondState::Behind))
         {
-            ward.tell_of_second(is_in_step);
+            report_sync(ward, is_in_step);
         }
     }
 }
@@ -168,12 +127,12 @@ impl Drop for Calling<'_> {
     }
 }
 
-async fn keep_calling(ward: &Arc<Ward>, own: &Arc<(Inherited, Vec<Equipment>)>) {
-    let (second, mirror) = (&ward.second, ward.store().mirror());
-    let mut wanted = second.wanted.subscribe();
+async fn keep_calling(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc<(Inherited, Vec<Equipment>)>) {
+    let mirror = ward.store().mirror();
+    let mut wanted = primary.wanted.subscribe();
     loop {
         wanted.wait_for(Option::is_some).await.map(drop).ok();
-        let _turn = second.turn.lock().await;
+        let _turn = primary.turn.lock().await;
         let Some(partner) = wanted.borrow_and_update().clone() else { continue };
         let _calling = Calling(mirror);
         while !wanted.has_changed().unwrap_or(true) {
@@ -183,19 +142,20 @@ async fn keep_calling(ward: &Arc<Ward>, own: &Arc<(Inherited, Vec<Equipment>)>) 
                 if mirror.step() == Step::Refused {
                     mirror.go(Step::Alone);
                 }
-                let before = second.seen().whole_until;
-                let ended = Box::pin(call(ward, &partner, own, wanted.clone())).await;
+                let before = ward.replica_status().whole_until;
+                let ended = Box::pin(call(ward, primary, &partner, own, wanted.clone())).await;
                 if wanted.has_changed().unwrap_or(true) {
                     break;
                 }
                 // A connection that worked may have ended because this machine slept. What waits goes on waiting for the next call.
-                let has_worked = mirror.step() == Step::Together && second.seen().whole_until != before;
+                let has_worked =
+                    mirror.step() == Step::Together && ward.replica_status().whole_until != before;
                 if has_worked && matches!(ended, Ended::Trouble(_)) {
                     continue;
                 }
                 hear(ward, ended).await;
             }
-            second.asked.notify_one();
+            primary.asked.notify_one();
             timeout(AGAIN, wanted.clone().changed()).await.ok();
         }
     }
@@ -212,11 +172,11 @@ async fn hear(ward: &Ward, ended: Ended) {
         Ended::Trouble(trouble) => trouble,
     };
     {
-        let mut seen = ward.second.seen();
+        let mut seen = ward.replica_status();
         (seen.trouble, seen.copying) = (Some(trouble), None);
     }
     ward.store().mirror().go(Step::Alone);
-    ward.tell_of_second(false);
+    report_sync(ward, false);
 }
 
 /// Ends the thread that uses a socket.
@@ -237,6 +197,7 @@ pub(super) async fn dial(address: &str) -> std::io::Result<TcpStream> {
 /// One connection, until it ends or somebody changes what is `wanted`.
 async fn call(
     ward: &Arc<Ward>,
+    primary: &Arc<Primary>,
     partner: &Arc<Partner>,
     own: &Arc<(Inherited, Vec<Equipment>)>,
     mut wanted: watch::Receiver<Option<Arc<Partner>>>,
@@ -248,14 +209,15 @@ async fn call(
         };
     let hang_up = HangUp(same, Arc::clone(ward.store().mirror()));
     let (ward, partner, own) = (Arc::clone(ward), Arc::clone(partner), Arc::clone(own));
+    let primary = Arc::clone(primary);
     let mut feeding = spawn_blocking(move || {
         let Met { wire, .. } = Wire::call(socket, &ward.identity().doctor, partner.secret.expose(), false)?;
         let (settings, has) = (*own).clone();
         let hello = |schema| FromFirst::Hello { life: ward.own_life(), schema, settings, has };
         Ok(Feed::new(wire, &ward).run(hello, |has| {
-            let mut seen = ward.second.seen();
+            let mut seen = ward.replica_status();
             (seen.lacks, seen.trouble) = (Equipment::lacking(&own.1, has), None);
-            ward.second.asked.notify_one();
+            primary.asked.notify_one();
         }))
     });
     let ended = tokio::select! {

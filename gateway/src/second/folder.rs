@@ -3,7 +3,7 @@
 use std::{
     fs,
     io::{self, ErrorKind},
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::SocketAddr,
     path::Path,
     time::Duration,
 };
@@ -17,12 +17,7 @@ use protocol::time::UnixMillis;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::message::Equipment;
-use crate::{
-    app::DATABASE,
-    config::{Config, Profile},
-    keyfile,
-    store::retention::Keep,
-};
+use crate::{app::DATABASE, config::Profile};
 
 /// While it is there, the folder is a second machine's and no gateway runs on it.
 const FOLLOWS: &str = "follows.json";
@@ -44,16 +39,16 @@ pub(super) struct Follows {
 
 /// Settings of the first that mean the same on another machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Inherited {
+pub(crate) struct Inherited {
     /// For patients and wearables; `None`: for that machine alone.
-    listen: [Option<SocketAddr>; 2],
+    pub(crate) listen: [Option<SocketAddr>; 2],
     /// With the usual times, a second machine would delete what the clinic wanted to keep.
-    keep: [Duration; 2],
-    clock_tolerance: Duration,
-    code_lifetime: Duration,
-    require_post_quantum: bool,
-    mdns: bool,
-    profile: Option<Profile>,
+    pub(crate) keep: [Duration; 2],
+    pub(crate) clock_tolerance: Duration,
+    pub(crate) code_lifetime: Duration,
+    pub(crate) require_post_quantum: bool,
+    pub(crate) mdns: bool,
+    pub(crate) profile: Option<Profile>,
 }
 
 /// Whether a data folder is that of a second machine.
@@ -102,52 +97,12 @@ impl Follows {
 }
 
 impl Inherited {
-    pub(super) fn of(config: &Config) -> Self {
-        let elsewhere = |listen: SocketAddr| {
-            let any: IpAddr =
-                if listen.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-            (!listen.ip().is_loopback()).then(|| SocketAddr::new(any, listen.port()))
-        };
-        Self {
-            listen: [config.listen, config.wearable_listen].map(elsewhere),
-            keep: [config.keep.all, config.keep.some],
-            clock_tolerance: config.clock_tolerance,
-            code_lifetime: config.code_lifetime,
-            require_post_quantum: config.require_post_quantum,
-            mdns: config.mdns,
-            profile: config.profile,
-        }
+    pub(crate) fn load(folder: &Path) -> Result<Option<Self>, Stop> {
+        read(folder, INHERITED)
     }
 
     pub(super) fn keep(&self, folder: &Path) -> io::Result<()> {
         file::write_private(&folder.join(INHERITED), &serde_json::to_vec(self)?)
-    }
-}
-
-/// Puts the first machine's settings in the place of the defaults, in a folder that has followed one.
-pub(crate) fn inherit(config: &mut Config) -> Result<(), Stop> {
-    let Some(first) = read::<Inherited>(&config.data_dir, INHERITED)? else { return Ok(()) };
-    let ([patients, wearables], [all, some]) = (first.listen, first.keep);
-    config.listen = patients.unwrap_or(config.listen);
-    config.wearable_listen = wearables.unwrap_or(config.wearable_listen);
-    config.keep = Keep { all, some };
-    (config.clock_tolerance, config.code_lifetime) = (first.clock_tolerance, first.code_lifetime);
-    (config.require_post_quantum, config.mdns) = (first.require_post_quantum, first.mdns);
-    config.profile = first.profile;
-    Ok(())
-}
-
-impl Equipment {
-    pub(super) fn of(config: &Config) -> Vec<Self> {
-        let all = [
-            (Self::Channels, !config.channels.is_empty()),
-            (Self::Brokers, !config.mqtt.is_empty()),
-            (Self::OldDevices, config.legacy.listen.is_some()),
-            (Self::Metrics, config.metrics.listen.is_some()),
-            (Self::Scores, config.score.is_some()),
-            (Self::KeyProtection, keyfile::takes_secret(&config.data_dir)),
-        ];
-        all.into_iter().filter_map(|(one, is_there)| is_there.then_some(one)).collect()
     }
 }
 

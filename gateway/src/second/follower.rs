@@ -1,7 +1,7 @@
 //! The program of a second machine: it holds a gateway's folder, serves nobody, answers a few verbs, and ends when a person has it take over.
 
 use std::{
-    path::PathBuf,
+    path::{Path, PathBuf},
     pin::pin,
     sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -36,7 +36,6 @@ use super::{
 use crate::{
     api::By,
     app::DATABASE,
-    config::Config,
     happening::Happening,
     keyfile,
     store::{
@@ -57,9 +56,19 @@ const SILENT: Duration = Duration::from_secs(3);
 /// How often it is looked whether there is something to tell; and how long the last answer has to leave.
 const MOMENT: Duration = Duration::from_millis(200);
 
+/// The part of the configuration that a replica needs.
+#[derive(Clone, Copy)]
+pub(crate) struct ReplicaConfig<'a> {
+    pub(crate) id: &'a DoctorId,
+    pub(crate) data_dir: &'a Path,
+    pub(crate) secret: Option<&'a keyfile::Password>,
+    /// Called once the key file exists, because its protection counts.
+    pub(crate) equipment: &'a (dyn Fn() -> Vec<Equipment> + Sync),
+}
+
 /// A second machine that is ready to be called.
 #[derive(Debug)]
-pub struct Following {
+pub(crate) struct ReplicaServer {
     follower: Arc<Follower>,
     listener: TcpListener,
     control: ControlSocket,
@@ -143,26 +152,22 @@ pub(super) fn failed(error: impl std::fmt::Display) -> Stop {
     Stop::new(Exit::Failed, error.to_string())
 }
 
-impl Following {
+impl ReplicaServer {
     /// Opens the folder of a second machine. `None`: it had taken over, and was cut off before it said so.
     ///
     /// # Errors
     /// A [`Stop`] that says what to do.
-    pub fn start(config: &Config, clock: Clock) -> Boxed<'_, Result<Option<Self>, Stop>> {
+    pub(crate) fn start(config: ReplicaConfig<'_>, clock: Clock) -> Boxed<'_, Result<Option<Self>, Stop>> {
         Box::pin(async move {
-            // What would keep it from being the gateway is better found today.
-            crate::bridge::mqtt::settings::Brokers::of(&config.mqtt)?;
-            #[cfg(feature = "chat")]
-            crate::bridge::channels::Channels::of(&config.channels)?;
-            let data_dir = DataDir::open(&config.data_dir)?;
+            let data_dir = DataDir::open(config.data_dir)?;
             let (folder, database) = (data_dir.path(), data_dir.path().join(DATABASE));
             let mut follows = Follows::of(folder)?;
-            let key = keyfile::unlock(&data_dir, config.secret.as_ref())?.key;
+            let key = keyfile::unlock(&data_dir, config.secret)?.key;
             if !database.exists() {
                 data_dir.write(DATABASE, b"")?;
             }
             let partners = Replica::prepare(&database, &key).and_then(|()| {
-                Replica::open(&database, &key, &config.id)?
+                Replica::open(&database, &key, config.id)?
                     .tables(|ledger| Ok((ledger.partner(Role::Second)?, ledger.partner(Role::Former)?)))
             });
             let secret = match partners.map_err(|error| Stop::new(Exit::Configuration, error.to_string()))? {
@@ -185,7 +190,7 @@ impl Following {
             let follower = Arc::new(Follower {
                 doctor: config.id.clone(),
                 folder: folder.to_owned(),
-                has: Equipment::of(config),
+                has: (config.equipment)(),
                 clock,
                 key,
                 holding: Mutex::default(),
@@ -202,7 +207,7 @@ impl Following {
     ///
     /// # Errors
     /// If signals cannot be heard.
-    pub fn run(self, lines: &EventLines) -> Boxed<'_, Result<bool, Stop>> {
+    pub(crate) fn run(self, lines: &EventLines) -> Boxed<'_, Result<bool, Stop>> {
         Box::pin(async move {
             let Self { follower, listener, control, data_dir } = self;
             let mut signals = Signals::listen(false).map_err(failed)?;

@@ -66,7 +66,7 @@ pub(super) enum FromSecond {
 /// What is set up on a machine, and does not come with the database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Equipment {
+pub(crate) enum Equipment {
     Channels,
     Brokers,
     OldDevices,

@@ -22,18 +22,20 @@ mod follow;
 mod follower;
 mod message;
 mod replaced;
+mod setup;
 mod tls;
 mod verbs;
 mod wire;
 
 pub(crate) use self::{
     change::{add, remove},
-    first::{Second, keep},
-    folder::{begin_following, inherit},
+    first::{Primary, keep},
+    folder::begin_following,
     follower::TookOver,
     replaced::serve_wearables,
+    setup::{equipment, inherit, inherited},
 };
-pub use self::{folder::follows, follower::Following, wire::recoded};
+pub use self::{folder::follows, setup::Following, wire::recoded};
 
 /// Where a second machine listens unless somebody says otherwise.
 pub const PORT: u16 = 7302;

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::{net::TcpListener, runtime::Handle, sync::watch, time::sleep};
 
 use super::{
+    first::Primary,
     message::{FromFirst, FromSecond},
     wire::{self, Met, Wire},
 };
@@ -15,7 +16,7 @@ use crate::{
 };
 
 /// Tells the machine whose place this one took, whenever it calls, which life is lived here; and hears of a later one. Never returns.
-pub(super) async fn refuse_former(ward: &Arc<Ward>, former: Option<Partner>) {
+pub(super) async fn refuse_former(ward: &Arc<Ward>, primary: &Primary, former: Option<Partner>) {
     if let Some(Partner { address, secret }) = former {
         let (answering, runtime) = (Arc::clone(ward), Handle::current());
         let answer = move |socket| {
@@ -41,7 +42,7 @@ pub(super) async fn refuse_former(ward: &Arc<Ward>, former: Option<Partner>) {
         };
         tokio::select! {
             () = listening => {}
-            () = ward.second.former_is_forgotten.notified() => {}
+            () = primary.former_is_forgotten.notified() => {}
         }
     }
     std::future::pending::<()>().await;

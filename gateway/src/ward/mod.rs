@@ -73,6 +73,7 @@ pub(crate) mod provisioning;
 mod reach;
 mod refusals;
 pub mod rehearsal;
+pub(crate) mod replica;
 mod roster;
 mod rota;
 pub(crate) mod search;
@@ -174,7 +175,7 @@ pub struct Ward {
     seating: tokio::sync::Mutex<()>,
     /// Places in the store's queue: the next emergency must not wait behind ten thousand receipts of the last.
     receipts: tokio::sync::Semaphore,
-    pub(crate) second: crate::second::Second,
+    replica: Mutex<replica::ReplicaStatus>,
     state: Arc<Mutex<State>>,
 }
 
@@ -314,7 +315,7 @@ impl Ward {
             taking: tokio::sync::Mutex::default(),
             seating: tokio::sync::Mutex::default(),
             receipts: tokio::sync::Semaphore::new(alerts::RECEIPTS_AT_ONCE),
-            second: crate::second::Second::default(),
+            replica: Mutex::default(),
             state: Arc::new(Mutex::new(state)),
         })
     }

@@ -8,12 +8,11 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use protocol::time::{Readable, UnixMillis};
 
 use self::says::Says;
-use super::{chart, page::Files};
+use super::chart;
 use crate::{
     console,
     ward::{
         alarms::{Condition, Step},
-        pairing::PeopleError,
         view::{
             AlarmView, AlertReport, EpisodeView, LimitsView, ObservedView, PatientView, PersonView, StepView,
             TrendView,
@@ -42,13 +41,13 @@ pub(crate) struct Bed {
     pub(crate) phone: Option<String>,
     pub(crate) limits: Option<LimitsView>,
     /// The newest first.
-    pub(crate) observed: Result<Vec<ObservedView>, PeopleError>,
+    pub(crate) observed: Result<Vec<ObservedView>, String>,
     /// Whether the period may have more observations than these.
     pub(crate) is_observed_cut: bool,
     /// Since when they are looked at here.
     pub(crate) since: UnixMillis,
     /// How their vital signs went, or why nobody can say.
-    pub(crate) trend: Result<TrendView, PeopleError>,
+    pub(crate) trend: Result<TrendView, String>,
     pub(crate) alarms: Vec<EpisodeView>,
     pub(crate) unread: Vec<String>,
 }
@@ -70,10 +69,15 @@ pub(crate) enum Style {
     Within,
 }
 
+/// The translations and the stylesheet that printed pages share with the web interface.
+#[derive(Debug, rust_embed::Embed)]
+#[folder = "reports/files"]
+pub(crate) struct SharedFiles;
+
 impl Style {
     /// For the head of a page that is printed.
     pub(super) fn of_paper(self) -> Markup {
-        let css = Files::get("paper.css").map(|file| String::from_utf8_lossy(&file.data).into_owned());
+        let css = SharedFiles::get("paper.css").map(|file| String::from_utf8_lossy(&file.data).into_owned());
         html! {
             @if self == Self::Linked { link rel="stylesheet" href="/files/paper.css"; }
             @else { style { (PreEscaped(css.unwrap_or_default())) } }

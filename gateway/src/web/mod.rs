@@ -68,7 +68,7 @@ use crate::{
     api::{Api, Served},
     config::{WEB_PORT, WebListen},
     net::limits::{browsers, descriptor_limit, network_of},
-    store::{Store, identity::Certificates},
+    store::identity::Certificates,
 };
 
 /// How long a browser may take to say what it wants.
@@ -93,7 +93,6 @@ struct Ends {
 #[derive(Debug)]
 pub(crate) struct Pages {
     api: Arc<Api>,
-    store: Store,
     listener: TcpListener,
     /// Where it was told to listen.
     home: SocketAddr,
@@ -106,11 +105,7 @@ impl Pages {
     ///
     /// # Errors
     /// The store's; if this machine has no port at all.
-    pub(crate) async fn open(
-        listen: Option<WebListen>,
-        store: &Store,
-        api: Arc<Api>,
-    ) -> anyhow::Result<Option<Self>> {
+    pub(crate) async fn open(listen: Option<WebListen>, api: Arc<Api>) -> anyhow::Result<Option<Self>> {
         let wanted = match listen {
             Some(WebListen::Off) => return Ok(None),
             Some(WebListen::At(address)) => address,
@@ -124,15 +119,14 @@ impl Pages {
             }
         };
         let home = if is_there || listen.is_none() { listener.local_addr()? } else { wanted };
-        let on_network = store.read(|view| view.is_on_network()).await?;
+        let on_network = api.is_web_on_network().await?;
         let served = Served {
             listen: listener.local_addr().ok(),
             wants_network: on_network.unwrap_or_else(|| !home.ip().is_loopback()),
             ..Served::default()
         };
         api.served().send_replace(served);
-        let (store, connections) = (store.clone(), JoinSet::new());
-        let mut pages = Self { api, store, listener, home, certificates: None, connections };
+        let mut pages = Self { api, listener, home, certificates: None, connections: JoinSet::new() };
         pages.settle().await;
         Ok(Some(pages))
     }
@@ -187,7 +181,7 @@ impl Pages {
         // Nothing is shown at the start, and after a rotation.
         let is_shown = !self.api.served().borrow().authority.is_empty();
         if !is_shown {
-            self.certificates = self.store.read(|view| view.certificates()).await?;
+            self.certificates = self.api.web_certificates().await?;
         }
         let renewed = certificate::renewed(self.certificates.as_ref(), self.api.doctor(), &names, now)?;
         let is_same = self.certificates.as_ref().is_some_and(|before| before.page.der == renewed.page.der);
@@ -195,11 +189,8 @@ impl Pages {
             return Ok(None);
         }
         let acceptor = certificate::acceptor(&renewed)?;
-        if !is_same {
-            let kept = renewed.clone();
-            if let Err(error) = self.store.write(move |ledger| ledger.save_certificates(&kept)).await {
-                tracing::warn!(%error, "after a restart browsers will warn again: their certificate is not kept");
-            }
+        if !is_same && let Err(error) = self.api.save_web_certificates(renewed.clone()).await {
+            tracing::warn!(%error, "after a restart browsers will warn again: their certificate is not kept");
         }
         let authority = renewed.authority.der.clone();
         self.api.served().send_if_modified(|served| {

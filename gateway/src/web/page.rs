@@ -12,6 +12,7 @@ use rust_embed::Embed;
 use serde::Deserialize;
 
 use super::ask::{Refusal, Visitor};
+use super::handover::SharedFiles;
 use crate::api::Api;
 
 /// What the page is made of.
@@ -41,7 +42,9 @@ pub(super) async fn page() -> Html<String> {
 }
 
 pub(super) async fn file(Path(name): Path<String>, headers: HeaderMap) -> Response {
-    let Some(file) = Files::get(&name) else { return StatusCode::NOT_FOUND.into_response() };
+    let Some(file) = Files::get(&name).or_else(|| SharedFiles::get(&name)) else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
     let tag = format!("\"{}\"", hex::encode(file.metadata.sha256_hash()));
     let kind = match name.rsplit_once('.').map_or("", |(_, end)| end) {
         "js" => "text/javascript; charset=utf-8",

@@ -267,12 +267,12 @@ async fn the_network_is_let_in_also_after_a_restart_and_no_address_keeps_the_gat
     let folder = tempfile::tempdir().unwrap();
     let api = Arc::new(api(folder.path()).await);
     let doctor = "D001".parse().unwrap();
-    let store = Store::open(&folder.path().join("pages.db"), &Secret::new([1; 32]), &doctor).unwrap();
+    let store = api.ward.store();
     let identity = new_identity(&doctor).unwrap();
     store.write(move |ledger| ledger.save_identity(&identity)).await.unwrap();
     let open = async |address: &str| {
         let listen = Some(address.parse().unwrap());
-        Pages::open(listen, &store, Arc::clone(&api)).await.unwrap().unwrap()
+        Pages::open(listen, Arc::clone(&api)).await.unwrap().unwrap()
     };
     let is_here = || api.served().borrow().listen.unwrap().ip().is_loopback();
     let mut pages = open("127.0.0.1:0").await;
@@ -301,7 +301,8 @@ async fn the_network_is_let_in_also_after_a_restart_and_no_address_keeps_the_gat
 #[test]
 fn the_page_knows_the_six_errors_by_their_codes_which_are_their_first_words() {
     use Failure::{Certificate, CodeExpired, CodeInvalid, Configuration, ConnectionTest, Network};
-    let words: Value = serde_json::from_slice(&page::Files::get("words.json").unwrap().data).unwrap();
+    let words: Value =
+        serde_json::from_slice(&handover::SharedFiles::get("words.json").unwrap().data).unwrap();
     for failure in [CodeExpired, CodeInvalid, Configuration, ConnectionTest, Certificate, Network] {
         let said = failure.to_string();
         assert_eq!(said.split(':').next().unwrap().to_lowercase().replace(' ', "_"), failure.code());

@@ -12,13 +12,13 @@ use crate::{
         observing::Observation,
         view::{AlarmCourse, AlarmView, LimitsView, News2View, RhythmView, RuleView, per_minute},
     },
-    web::page::Files,
+    web::handover::SharedFiles,
     when,
 };
 
 /// What the pages say, by key: in English and in German.
 static WORDS: LazyLock<BTreeMap<String, [String; 2]>> = LazyLock::new(|| {
-    let words = Files::get("words.json").map(|file| file.data).unwrap_or_default();
+    let words = SharedFiles::get("words.json").map(|file| file.data).unwrap_or_default();
     serde_json::from_slice(&words).unwrap_or_default()
 });
 
