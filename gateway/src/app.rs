@@ -2,15 +2,40 @@
 
 use std::{
     net::SocketAddr,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
 use anyhow::Context as _;
+use gateway_api::Api;
+use gateway_ingest::{
+    context::Context,
+    legacy::{LegacyPort, settings::SOCKETS_EACH},
+    listener::Port,
+    tls,
+};
+use gateway_integrations::{
+    metrics::MetricsPort,
+    mqtt::{Bridge, Subscriber, settings::Brokers},
+};
+pub use gateway_model::settings::{DATABASE, Facts};
+use gateway_model::{
+    actor::By,
+    event::WardEvent,
+    journal::Happening,
+    limits::{Limits, raise_descriptor_limit},
+    storage::Unrecorded,
+};
+use gateway_replication::backup::Backup;
+use gateway_store::{
+    Store, keyfile,
+    unrecorded::{Left, Note},
+};
+use gateway_ward::{Ward, pending::Pending};
+use gateway_web::Pages;
 use host::{
     Boxed, Clock,
-    command_line::parse_address,
     datadir::{DataDir, advice},
     exit::{Exit, Stop},
     nearby,
@@ -22,32 +47,8 @@ use tokio::{
     task::JoinSet,
 };
 
-use crate::{
-    api::{Api, By},
-    backup::Backup,
-    bridge::mqtt::{Bridge, Subscriber, settings::Brokers},
-    config::{Config, Profile},
-    control,
-    happening::Happening,
-    keyfile,
-    metrics::MetricsPort,
-    net::{
-        connection::Context,
-        legacy::{LegacyPort, settings::SOCKETS_EACH},
-        limits::{Limits, raise_descriptor_limit},
-        listener::Port,
-        station::simulated::simulate,
-        tls,
-    },
-    second,
-    store::Store,
-    unrecorded::{Left, Note, Unrecorded},
-    ward::{Ward, event::WardEvent, pending::Pending},
-    web::Pages,
-};
+use crate::{config::Config, simulated_device::simulate};
 
-/// Name of the database in the data folder.
-pub const DATABASE: &str = "ward.db";
 /// How soon what cannot be recorded is noted.
 const NOTE_INTERVAL: Duration = Duration::from_millis(100);
 /// How long sessions may take to say goodbye.
@@ -93,52 +94,6 @@ impl Drop for Part {
     }
 }
 
-/// What is known of a gateway besides its ward.
-#[derive(Debug, Clone)]
-pub struct Facts {
-    /// The patients' port.
-    pub patients: SocketAddr,
-    /// The wearables' port.
-    pub wearables: SocketAddr,
-    /// The port for Prometheus.
-    pub metrics: Option<SocketAddr>,
-    /// Under which name or address others reach this machine, if it was said.
-    pub address: Option<String>,
-    pub data_dir: PathBuf,
-    /// What protects the database key, in words.
-    pub key_protection: &'static str,
-    /// What the last run could not record.
-    pub left_unrecorded: Unrecorded,
-    /// As [`Config::is_temporary`].
-    pub is_temporary: bool,
-    /// Whether it is a backup that somebody looks at: nothing may be changed.
-    pub is_only_shown: bool,
-    /// For how long a device's code is taken.
-    pub code_lifetime: Duration,
-    /// Whether multicast DNS may leave this machine.
-    pub mdns: bool,
-    /// What it is run for.
-    pub profile: Option<Profile>,
-}
-
-impl Facts {
-    /// Where a port is reached from other machines. A port that was said beside the name is the patients'.
-    pub(crate) fn reached_at(&self, listen: SocketAddr, is_patients: bool) -> Option<String> {
-        let own = nearby::reached_at(listen)?;
-        self.said_address(listen, is_patients).or_else(|| Some(own.to_string()))
-    }
-
-    /// The same as far as somebody said it.
-    pub(crate) fn said_address(&self, listen: SocketAddr, is_patients: bool) -> Option<String> {
-        let said = self.address.as_ref()?;
-        match parse_address(said) {
-            Err(_) => Some(format!("{said}:{}", listen.port())),
-            Ok(whole) if is_patients => Some(whole),
-            Ok(whole) => Some(format!("{}:{}", whole.rsplit_once(':')?.0, listen.port())),
-        }
-    }
-}
-
 impl Gateway {
     /// Starts a gateway. When this returns, clients can connect and verbs are answered.
     ///
@@ -148,14 +103,15 @@ impl Gateway {
         Box::pin(async move {
             let brokers = Brokers::of(&config.mqtt)?;
             #[cfg(feature = "central")]
-            let centre = config.central.as_ref().map(crate::bridge::central::Centre::of).transpose()?;
+            let centre =
+                config.central.as_ref().map(gateway_integrations::central::Centre::of).transpose()?;
             #[cfg(not(feature = "central"))]
             if config.central.is_some() {
                 let why = "this gateway was built without it; take the one of: cargo build --release";
-                return Err(crate::bridge::central_settings::CentralSettings::refusal(why).into());
+                return Err(gateway_integrations::central_settings::CentralSettings::refusal(why).into());
             }
             #[cfg(feature = "chat")]
-            let channels = crate::bridge::channels::Channels::of(&config.channels)?;
+            let channels = gateway_integrations::channels::Channels::of(&config.channels)?;
             #[cfg(not(feature = "chat"))]
             config.channels.refuse()?;
             let descriptors = raise_descriptor_limit().saturating_sub(config.metrics.sockets());
@@ -218,8 +174,11 @@ impl Gateway {
             tables.await?;
             // Before any port: the second machine may have taken over meanwhile.
             let (mut tasks, dead, since_then) = (JoinSet::new(), watch::Sender::new(None), ward.subscribe());
-            let (primary, own) = (Arc::default(), (second::inherited(config), second::equipment(config)));
-            let second = Box::pin(second::keep(&ward, &primary, own)).await?;
+            let (primary, own) = (
+                Arc::default(),
+                (crate::replication::inherited(config), crate::replication::equipment(config)),
+            );
+            let second = Box::pin(gateway_replication::keep(&ward, &primary, own)).await?;
             keep(&mut tasks, &dead, "the care of the second machine", second);
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
@@ -243,7 +202,7 @@ impl Gateway {
             let api = Api::new(Arc::clone(&ward), facts.clone(), limits, Arc::clone(&backup), primary)
                 .with_simulator(|by| Box::pin(simulate(by)));
             let api = Arc::new(api.with_old_peer(config.score.as_ref())?);
-            let mut control = control::server::Server::bind(data_dir.path(), Arc::clone(&api))?;
+            let mut control = gateway_api::socket::Server::bind(data_dir.path(), Arc::clone(&api))?;
             if config.announced {
                 control.announce(&config.id);
             }
@@ -277,7 +236,10 @@ impl Gateway {
                 data_dir,
             };
             gateway.keep("the patients' port", patients.serve(Arc::clone(&context), closed.clone()));
-            gateway.keep("the wearables' port", second::serve_wearables(wearables, context, closed));
+            gateway.keep(
+                "the wearables' port",
+                gateway_ingest::listener::serve_wearables(wearables, context, closed),
+            );
             if config.mdns && config.announced {
                 let announced =
                     keep_announced(Arc::clone(&gateway.ward), patients_address, wearables_address);
@@ -465,7 +427,7 @@ impl Shown {
         };
         let backup = Backup::open(Arc::clone(&ward), data_dir.path()).await?;
         let api = Api::new(ward, facts, Limits::new(raise_descriptor_limit()), backup, Arc::default());
-        let server = control::server::Server::bind(data_dir.path(), Arc::new(api))?;
+        let server = gateway_api::socket::Server::bind(data_dir.path(), Arc::new(api))?;
         let mut control = JoinSet::new();
         control.spawn(server.serve());
         Ok(Self { _control: control, _data_dir: data_dir })
@@ -542,11 +504,11 @@ async fn identity(
     config: &Config,
     left: Unrecorded,
     now: UnixMillis,
-) -> anyhow::Result<crate::store::identity::StoredIdentity> {
+) -> anyhow::Result<gateway_store::identity::StoredIdentity> {
     let stored = store.read(|view| view.identity()).await?;
     let is_new = stored.is_none();
     if is_new {
-        let fresh = tls::new_identity(&config.id)?;
+        let fresh = gateway_ward::identity::new_identity(&config.id)?;
         store.write(move |ledger| ledger.save_identity(&fresh)).await?;
     }
     let started = Happening::Started {

@@ -3,16 +3,18 @@
 
 use std::{
     fs::{File, OpenOptions},
-    io::{self, Read, Write},
+    io,
+    io::{Read, Write},
     os::unix::fs::OpenOptionsExt,
     path::Path,
     process::{Command, Stdio},
     time::Duration,
 };
 
+use gateway_store::keyfile::Password;
 use host::exit::{Exit, Stop};
 
-use crate::{cli::Start, keyfile::Password};
+use crate::cli::Start;
 
 /// In the data folder: what the gateway has to say to nobody.
 pub const LOG: &str = "gateway.log";

@@ -52,7 +52,8 @@ mod web;
 mod whom;
 
 use std::{
-    io::{self, IsTerminal, Write},
+    io,
+    io::{IsTerminal, Write},
     path::PathBuf,
     sync::{
         Arc, OnceLock,
@@ -61,9 +62,13 @@ use std::{
 };
 
 use clap::{Args, Parser};
+use gateway_console::client::{Client, Target};
+pub use gateway_console::pairing::pairing_line;
+use gateway_model::{control::Login, request::Request};
 use host::{
     exit::{Exit, Stop, written},
-    plain::{self, Form},
+    plain,
+    plain::Form,
 };
 use protocol::id::DoctorId;
 use serde::{Serialize, de::DeserializeOwned};
@@ -90,11 +95,6 @@ pub use self::{
     unlock::secret_of_start,
     verb::Verb,
     wearables::FirmwareVerb,
-};
-pub use crate::console::pairing::pairing_line;
-use crate::control::{
-    Login, Request,
-    client::{Client, Target},
 };
 
 /// The clinic's gateway: devices send it vitals, it raises alarms, and emergencies go out with proof of who received

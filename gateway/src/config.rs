@@ -4,40 +4,34 @@
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
-    str::FromStr,
     time::Duration,
 };
 
-use host::command_line::parse_address;
+use gateway_api::scorers::ScoreSettings;
+use gateway_ingest::legacy::settings::LegacySettings;
+pub use gateway_integrations::metrics::MetricsSettings;
+use gateway_integrations::{
+    central_settings::CentralSettings,
+    channel_settings::{ChannelSettings, MailSettings, NtfySettings, TelegramSettings, WebhookSettings},
+    mqtt::settings::MqttSettings,
+};
+pub use gateway_model::settings::{CLOCK_TOLERANCE, Profile, WEB_PORT, WebListen, parse_listen};
+use gateway_model::settings::{address, length};
+use gateway_store::retention::Keep;
 pub use host::command_line::parse_duration;
 use host::{
+    command_line::parse_address,
     exit::{Exit, Stop},
     file,
 };
 use protocol::id::DoctorId;
 use provision::device::{CODE_LIFETIME, parse_lifetime};
-use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
-
-pub use crate::metrics::MetricsSettings;
-use crate::{
-    api::scorers::ScoreSettings,
-    bridge::{
-        central_settings::CentralSettings,
-        channel_settings::{ChannelSettings, MailSettings, NtfySettings, TelegramSettings, WebhookSettings},
-        mqtt::settings::MqttSettings,
-    },
-    net::legacy::settings::LegacySettings,
-    store::retention::Keep,
-};
+use serde::{Deserialize, Serialize};
 
 /// Default port for patients.
 pub const PATIENTS_PORT: u16 = 7300;
 /// Default port for wearables.
 pub const WEARABLES_PORT: u16 = 7301;
-/// Default port for browsers.
-pub const WEB_PORT: u16 = 8443;
-/// Default for how far a client's clock may be off.
-pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
 
 /// Longest configuration file, in bytes.
 pub(crate) const MAX_FILE: usize = 64 * 1_024;
@@ -63,7 +57,7 @@ pub struct Config {
     /// A file with the passphrase, PIN or credential of the database key.
     pub secret_file: Option<PathBuf>,
     /// That secret, wherever the program got it.
-    pub secret: Option<crate::keyfile::Password>,
+    pub secret: Option<gateway_store::keyfile::Password>,
     /// How far a client's clock may be off.
     pub clock_tolerance: Duration,
     /// Whether patients whose TLS has no post-quantum key exchange and wearables without suite 4 are refused.
@@ -186,91 +180,6 @@ pub struct ConfigFile {
     pub webhook: Option<Vec<WebhookSettings>>,
 }
 
-/// What a gateway is run for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "snake_case")]
-pub enum Profile {
-    /// For patients: what is unfit for them is refused.
-    Production,
-    /// To try things: provisioning can be simulated, and plain payloads are taken.
-    Development,
-}
-
-/// Where browsers are served, if they are.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub enum WebListen {
-    /// Nowhere.
-    Off,
-    /// At this address; port 0 takes a free one.
-    At(SocketAddr),
-}
-
-impl FromStr for WebListen {
-    type Err = String;
-
-    fn from_str(typed: &str) -> Result<Self, String> {
-        if typed.trim().eq_ignore_ascii_case("off") {
-            return Ok(Self::Off);
-        }
-        parse_listen(typed, WEB_PORT).map(Self::At).map_err(|why| format!("{why}; off: for nobody"))
-    }
-}
-
-impl TryFrom<String> for WebListen {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
-    }
-}
-
-impl From<WebListen> for String {
-    fn from(listen: WebListen) -> Self {
-        match listen {
-            WebListen::Off => "off".into(),
-            WebListen::At(address) => address.to_string(),
-        }
-    }
-}
-
-pub(crate) fn address<'de, D: Deserializer<'de>, const PORT: u16>(
-    from: D,
-) -> Result<Option<SocketAddr>, D::Error> {
-    parse_listen(&String::deserialize(from)?, PORT).map(Some).map_err(D::Error::custom)
-}
-
-/// A number has no unit, and is refused like a text without one: with an example.
-pub(crate) fn length<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Typed {
-        Text(String),
-        Number(i64),
-    }
-    Ok(Some(match Typed::deserialize(from)? {
-        Typed::Text(text) => text,
-        Typed::Number(number) => number.to_string(),
-    }))
-}
-
-/// Where a port listens, as people type it: an address with a port or without, or `localhost`.
-///
-/// # Errors
-/// How it is written.
-pub fn parse_listen(text: &str, usual_port: u16) -> Result<SocketAddr, String> {
-    let typed = text.trim().replace("localhost", "127.0.0.1");
-    // `::1:7300` is an address, too, but nobody means that one.
-    let is_meant = |alone: &IpAddr| alone.is_ipv4() || alone.is_loopback() || alone.is_unspecified();
-    let alone = || typed.parse().ok().filter(is_meant).map(|alone| SocketAddr::new(alone, usual_port));
-    typed.parse().ok().or_else(alone).ok_or_else(|| {
-        format!(
-            "{text:?} is no address to listen on; write 127.0.0.1:{usual_port} for this machine alone, 0.0.0.0:{usual_port} for all \
-             networks, or [::1]:{usual_port}"
-        )
-    })
-}
-
 impl ConfigFile {
     /// Reads a file.
     ///
@@ -350,7 +259,11 @@ impl ConfigFile {
             config.mqtt.clone_from(mqtt);
         }
         config.central = self.central.clone().or_else(|| config.central.take());
-        config.channels.take_from(self);
+        let channels = &mut config.channels;
+        channels.telegram = self.telegram.clone().or_else(|| channels.telegram.take());
+        channels.ntfy = self.ntfy.clone().or_else(|| channels.ntfy.take());
+        channels.mail = self.mail.clone().or_else(|| channels.mail.take());
+        self.webhook.iter().for_each(|webhooks| channels.webhooks.clone_from(webhooks));
         Ok(())
     }
 }
@@ -371,6 +284,21 @@ pub fn parse_reached(text: &str) -> Result<String, String> {
     Err(format!(
         "{text:?} is no name or address of a machine; write clinic.example, 192.0.2.7 or 192.0.2.7:7300"
     ))
+}
+
+impl ConfigFile {
+    /// They lie beside the settings file at `path`.
+    pub(crate) fn find_channel_files(&mut self, path: &Path) {
+        let telegram =
+            self.telegram.iter_mut().flat_map(|one| one.ca.iter_mut().chain([&mut one.token_file]));
+        let ntfy = self.ntfy.iter_mut().flat_map(|one| one.ca.iter_mut().chain(&mut one.token_file));
+        let mail = self.mail.iter_mut().flat_map(|one| one.ca.iter_mut().chain(&mut one.password_file));
+        let webhooks =
+            self.webhook.iter_mut().flatten().flat_map(|one| one.ca.iter_mut().chain([&mut one.secret_file]));
+        for named in telegram.chain(ntfy).chain(mail).chain(webhooks) {
+            *named = path.with_file_name("").join(&named);
+        }
+    }
 }
 
 #[cfg(test)]

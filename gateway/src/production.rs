@@ -2,55 +2,14 @@
 
 use std::path::Path;
 
+use gateway_model::settings::Profile;
 use host::{
     exit::{Exit, Stop},
     file,
 };
-use protocol::{endpoint::gateway::Event, error::Fault};
 use toml::de::DeTable;
 
-use crate::config::{Config, MAX_FILE, Profile};
-
-/// Words of secrets that nobody has chosen.
-const DEFAULTS: [&str; 12] = [
-    "admin",
-    "change",
-    "default",
-    "example",
-    "hospital",
-    "mosquitto",
-    "passw",
-    "public",
-    "secret",
-    "test",
-    "vitalward",
-    "12345",
-];
-
-/// Somebody has paired the wearable, so its patient is real.
-pub(crate) const SIMULATED: Fault = Fault::PeerLimit(
-    "no SIMULATED samples under the profile production; revoke the device, or start with --profile development",
-);
-
-pub(crate) fn is_simulated(event: &Event) -> bool {
-    match event {
-        Event::Vitals(batch) => batch.samples.iter().any(|sample| sample.simulated),
-        Event::LiveSample(sample) => sample.simulated,
-        _ => false,
-    }
-}
-
-/// The key of a setting that is not fit for patients, and what to do.
-pub(crate) type Unfit = (&'static str, &'static str);
-
-/// Whether a password or secret is short, or from somebody's example.
-pub(crate) fn is_default_secret(secret: &str) -> bool {
-    let small = secret.to_lowercase();
-    let mut words = small.split(|c: char| !c.is_alphanumeric());
-    secret.chars().collect::<std::collections::BTreeSet<_>>().len() < 8
-        || secret.len() < 12
-        || words.any(|word| DEFAULTS.iter().any(|default| word.starts_with(default)))
-}
+use crate::config::{Config, MAX_FILE};
 
 /// Names all at once that is unfit in the settings file at `path`.
 pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {

@@ -1,12 +1,7 @@
 //! `gateway selftest`: the known answers of every primitive, one line for each suite as it is done, then what one
 //! operation of each costs on this machine. It needs no gateway and no data folder.
 
-use std::{
-    collections::BTreeMap,
-    hint::black_box,
-    io::{self, Write},
-    time::Duration,
-};
+use std::{collections::BTreeMap, hint::black_box, io, io::Write, time::Duration};
 
 use crypto::{
     AeadKey, Prk, Secret, elgamal, exchange, identity, mac,

@@ -2,29 +2,31 @@
 
 use std::{
     collections::VecDeque,
-    fs::{self, File},
-    io::{self, BufReader, BufWriter},
+    fs,
+    fs::File,
+    io,
+    io::{BufReader, BufWriter},
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
 
 use audit::{Head, tree::Frontier};
+use gateway_model::{
+    arguments::Filter, event::rfc3339, journal::Happening, request::Request, view::EntryView,
+};
+use gateway_reports::{
+    audit::{
+        Found, HeadView, PAGE, Page, file,
+        file::Export,
+        verify::{Judge, Verdict, Was},
+    },
+    proof::Fingerprint,
+};
+use gateway_store::audit::Place;
 use host::exit::{Exit, Stop};
 use protocol::time::UnixMillis;
 
-use super::{
-    Found, HeadView, PAGE, Page,
-    file::{self, Export},
-    judge::{Judge, Verdict, Was},
-    source::Source,
-};
-use crate::{
-    api::Request,
-    happening::Happening,
-    proof::Fingerprint,
-    store::audit::{Filter, Place},
-    ward::{event::rfc3339, view::EntryView},
-};
+use super::source::Source;
 
 /// Opens a file of the audit.
 ///

@@ -2,21 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
+use gateway_console::client::{Client, Target};
+use gateway_model::{request::Request, settings::DATABASE};
+use gateway_store::{Store, keyfile};
 use host::{
-    Clock,
-    datadir::{self, DataDir},
+    Clock, datadir,
+    datadir::DataDir,
     exit::{Exit, Stop},
 };
 use protocol::id::{DoctorId, GatewayId};
 use serde::de::DeserializeOwned;
-
-use crate::{
-    api::Request,
-    app::DATABASE,
-    control::client::{Client, Target},
-    keyfile,
-    store::{self, Store},
-};
 
 /// Who answers.
 #[derive(Debug)]
@@ -42,14 +37,15 @@ impl Source {
         if datadir::is_in_use(&folder) {
             return Ok(None);
         }
-        let failed =
-            |error: store::StoreError| Stop::new(Exit::Failed, format!("{}: {error}", folder.display()));
+        let failed = |error: gateway_store::StoreError| {
+            Stop::new(Exit::Failed, format!("{}: {error}", folder.display()))
+        };
         let data_dir = DataDir::open(&folder)?;
         let (key, database) =
             (keyfile::unlock(&data_dir, secret_of(&folder)?.as_ref())?.key, data_dir.path().join(DATABASE));
         let open = |doctor: &DoctorId| Store::open(&database, &key, doctor);
         let store = match open(&target.id.clone().map_or_else(any_doctor, Ok)?) {
-            Err(store::StoreError::OtherDoctor(found)) if target.id.is_none() => open(&found),
+            Err(gateway_store::StoreError::OtherDoctor(found)) if target.id.is_none() => open(&found),
             opened => opened,
         };
         let store = store.map_err(failed)?;
@@ -66,7 +62,8 @@ impl Source {
         match self {
             Self::Running(client) => client.ask(&request).await,
             Self::Stopped(store, gateway, _) => {
-                let answer = super::answer(request, store, *gateway, Clock::start().now().wall).await;
+                let answer =
+                    gateway_reports::audit::answer(request, store, *gateway, Clock::start().now().wall).await;
                 serde_json::from_value(answer.map_err(|error| failed(&error))?)
                     .map_err(|error| failed(&error))
             }

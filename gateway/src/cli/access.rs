@@ -1,18 +1,19 @@
 //! Verbs about who was given which patient, and what lists say of those who are somebody else's.
 
-use std::io::{self, Write};
+use std::{io, io::Write};
 
 use clap::Subcommand;
+use gateway_console::table::table;
+use gateway_model::{
+    request::Request,
+    text::patients,
+    time,
+    view::{AccessView, GrantView, MemberView, PersonView},
+};
 use host::{Clock, exit::Stop, plain};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{Common, json, line, print::table};
-use crate::{
-    control::Request,
-    sentence::patients,
-    ward::view::{AccessView, GrantView, MemberView, PersonView},
-    when,
-};
+use super::{Common, json, line};
 
 /// What can be done about who sees whom.
 #[derive(Debug, Subcommand)]
@@ -140,7 +141,7 @@ fn warnings(after: &AccessView, was_of_all: bool, staff: &[MemberView]) -> Vec<S
 fn holders(access: &AccessView) -> String {
     let now = Clock::start().now().wall;
     let said = |GrantView { name, emergency_until, .. }: &GrantView| match emergency_until {
-        Some(until) => format!("{name} (EMERGENCY, until {})", when::shortly(until, now)),
+        Some(until) => format!("{name} (EMERGENCY, until {})", time::shortly(until, now)),
         None => name.clone(),
     };
     match access.grants.as_slice() {
@@ -198,8 +199,9 @@ fn left_out(count: usize) -> String {
 
 #[cfg(test)]
 mod tests {
+    use gateway_model::actor::Role;
+
     use super::*;
-    use crate::api::Role;
 
     #[test]
     fn the_first_grant_and_one_that_leaves_no_reader_say_what_follows() {

@@ -24,7 +24,7 @@ pub(super) fn yes(help: &'static str) -> Arg {
 }
 
 pub(super) fn duration(name: &'static str, help: &'static str) -> Arg {
-    Arg::new(name).long(name).value_name("TIME").value_parser(crate::config::parse_duration).help(help)
+    Arg::new(name).long(name).value_name("TIME").value_parser(host::command_line::parse_duration).help(help)
 }
 
 impl FromArgMatches for Added {

@@ -2,32 +2,32 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use alarms::{
+    BACK, Condition, LONGEST_SILENCE, Level, LimitRisk, Priority, Profile, Range, Reminders, Sign, State,
+    Times,
+};
 use clap::{Args, Subcommand};
-use host::exit::{Exit, Stop};
+use gateway_api::MOST_ROWS;
+use gateway_console::table::table;
+use gateway_model::{
+    request::Request,
+    text::several,
+    time,
+    view::{AlarmView, EcgView, EpisodeView, LimitsView, RuleView, ShiftsView},
+};
+use host::{
+    command_line::parse_duration,
+    exit::{Exit, Stop},
+};
 use protocol::time::Readable;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    Common,
-    added::{self, Added},
+    Common, added,
+    added::Added,
     ask::{agreed, can_ask, confirm, warn},
     json, line,
-    print::{behind, table},
-};
-use crate::{
-    api::MOST_ROWS,
-    config::parse_duration,
-    console,
-    control::Request,
-    sentence::several,
-    ward::{
-        alarms::{
-            BACK, Condition, LONGEST_SILENCE, Level, LimitRisk, Priority, Profile, Range, Reminders, Sign,
-            State, Times,
-        },
-        view::{AlarmView, EcgView, EpisodeView, LimitsView, RuleView, ShiftsView},
-    },
-    when,
+    print::behind,
 };
 
 /// What can be done about an alarm.
@@ -173,7 +173,7 @@ pub(super) async fn list(common: &Common, past: Option<u32>, patient: Option<Str
 
 /// How often alarms called somebody, shift by shift.
 pub(super) async fn by_shift(common: &Common) -> Result<(), Stop> {
-    let said = |shifts: &ShiftsView| console::shifts::shifts(shifts).join("\n");
+    let said = |shifts: &ShiftsView| gateway_console::shifts::shifts(shifts).join("\n");
     common.print(&Request::Shifts {}, said).await.map(drop)
 }
 
@@ -194,7 +194,7 @@ fn alarms(alarms: &[AlarmView], is_past: bool) -> String {
             who,
             room,
             alarm.text.clone() + alarm.term(alarms) + &alarm.whence(),
-            when::exactly(&alarm.since),
+            time::exactly(&alarm.since),
             lasts,
             with.unwrap_or_else(|| "-".into()),
         ]
@@ -306,13 +306,13 @@ fn of(alarm: &AlarmView) -> String {
 
 fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
     let ended =
-        alarm.ended.as_deref().map_or_else(|| "not over".into(), |at| format!("ended {}", when::exactly(at)));
+        alarm.ended.as_deref().map_or_else(|| "not over".into(), |at| format!("ended {}", time::exactly(at)));
     let mut said = format!(
         "alarm {}, {}: {}\nbegan {}, {ended}, {}",
         alarm.alarm,
         priority(alarm.priority),
         of(alarm),
-        when::exactly(&alarm.since),
+        time::exactly(&alarm.since),
         Readable(Duration::from_millis(alarm.for_ms))
     );
     if let Some(worst) = alarm.worst {
@@ -320,8 +320,8 @@ fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
     }
     for step in history {
         said += &behind(
-            &format!("\n  {}  ", when::exactly(&step.time)),
-            &crate::sentence::alarm_step(&step.step),
+            &format!("\n  {}  ", time::exactly(&step.time)),
+            &gateway_model::text::alarm_step(&step.step),
         );
     }
     if let Some(EcgView { samples, rate_hz, simulated, onset_s, later, .. }) = ecg {
@@ -474,8 +474,9 @@ fn said_limits(view: &LimitsView) -> String {
 
 #[cfg(test)]
 mod tests {
+    use alarms::Limits;
+
     use super::*;
-    use crate::ward::alarms::Limits;
 
     #[test]
     fn limits_are_shown_with_their_delays() {

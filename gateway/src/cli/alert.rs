@@ -1,10 +1,13 @@
 //! The verbs that send something to patients, or call it off, and wait for receipts.
 
-use std::{
-    io::{self, Write},
-    time::Duration,
-};
+use std::{io, io::Write, time::Duration};
 
+use gateway_model::{
+    request::Request,
+    text::{called_off, is_longer_than_a_screen, patients, quoted},
+    view::{AlertReport, PersonView},
+};
+use gateway_ward::alerts::LONGEST_LIFE;
 use host::exit::{Exit, Stop};
 use protocol::time::Readable;
 
@@ -13,14 +16,6 @@ use super::{
     ask::{Called, agreed, can_ask, last_alerts, people},
     line,
     print::receipts,
-};
-use crate::{
-    control::Request,
-    sentence::{called_off, is_longer_than_a_screen, patients, quoted},
-    ward::{
-        alerts::LONGEST_LIFE,
-        view::{AlertReport, PersonView},
-    },
 };
 
 /// What to send.

@@ -4,6 +4,7 @@
 use std::{fs::OpenOptions, io::Write, os::unix::fs::OpenOptionsExt, path::Path, sync::Arc, time::Duration};
 
 use clap::ValueEnum;
+use gateway_model::{request::Request, view::Status};
 use host::{
     Clock,
     control::{Caller, ControlSocket, Desk},
@@ -20,7 +21,7 @@ use serde_json::{Value, json};
 use tokio::{net::unix::UCred, sync::broadcast, task::JoinHandle};
 
 use super::{Common, ask::agreed, json, line};
-use crate::{config::Config, control::Request, ward::view::Status};
+use crate::config::Config;
 
 /// Longer than the radio's program may take.
 const PATIENCE: Duration = Duration::from_secs(70);

@@ -2,20 +2,21 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::{self, IsTerminal, Write},
+    io,
+    io::{IsTerminal, Write},
     time::Duration,
 };
 
+use gateway_model::{
+    bed::alarm_warnings,
+    request::Request,
+    view::{AlarmView, AlertReport, PatientView, PersonView, WearableView},
+};
 use host::exit::{Exit, Stop};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::{Common, wearables::named};
-use crate::{
-    console::bed::alarm_warnings,
-    control::Request,
-    ward::view::{AlarmView, AlertReport, PatientView, PersonView, WearableView},
-};
 
 /// Asks whether to go on. Without a terminal, as over `ssh`, nobody can answer, and it takes `--yes`.
 pub(super) fn agreed(yes: bool, question: impl FnOnce() -> String) -> Result<(), Stop> {
@@ -103,7 +104,7 @@ pub(super) async fn those(common: &Common, label: &str, is: fn(&PersonView) -> b
     // A gateway of the first release knows no such patients, nor the request.
     let people: Vec<PersonView> = common.ask(&Request::People { all: false }).await.unwrap_or_default();
     let mut ids: Vec<&str> = people.iter().filter(|one| is(one)).map(|one| one.id.as_str()).collect();
-    ids.sort_by_cached_key(|id| crate::console::bed::pieces(id));
+    ids.sort_by_cached_key(|id| gateway_model::bed::pieces(id));
     if ids.is_empty() { String::new() } else { format!("\n{}", super::print::behind(label, &ids.join(", "))) }
 }
 

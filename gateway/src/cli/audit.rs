@@ -7,6 +7,16 @@ use std::{
 
 use audit::Head;
 use clap::Subcommand;
+use gateway_model::{
+    arguments::Filter, event::rfc3339, request::Request, text::several, time, view::EntryView,
+};
+use gateway_reports::{
+    audit::{
+        Found, HeadView,
+        verify::{Finding, Verdict, What},
+    },
+    proof::Fingerprint,
+};
 use host::{
     Clock,
     exit::{Exit, Stop},
@@ -20,19 +30,7 @@ use super::{
     moment::{Moment, parse_moment},
     print::behind,
 };
-use crate::{
-    audit::{
-        Found, HeadView, check,
-        judge::{Finding, Verdict, What},
-        source::Source,
-    },
-    control::Request,
-    proof::Fingerprint,
-    sentence::several,
-    store::audit::Filter,
-    ward::{event::rfc3339, view::EntryView},
-    when,
-};
+use crate::audit::{check, source::Source};
 
 /// Findings that are said one by one.
 const LISTED: usize = 50;
@@ -246,13 +244,14 @@ fn print_rows(
     let name = super::journal::names(devices);
     let said = |EntryView { n, time, happening }: &EntryView| {
         let said = happening.sentence(&name).1;
-        behind(&format!("{n:>7}  {}  ", when::exactly(time)), &harmless(&when::localised(&said, now)))
+        behind(&format!("{n:>7}  {}  ", time::exactly(time)), &harmless(&time::localised(&said, now)))
     };
     let more = before
         .filter(|before| *before > 1)
         .map(|_| "there may be older rows: add --last 1000, or --until TIME".to_owned());
     // An alert is one row for all to whom it went.
-    let has_receipt = |row: &EntryView| matches!(row.happening, crate::happening::Happening::Receipt { .. });
+    let has_receipt =
+        |row: &EntryView| matches!(row.happening, gateway_model::journal::Happening::Receipt { .. });
     let alerts = (filter.patient.is_some() && rows.iter().any(has_receipt))
         .then(|| "an alert's words, its kind and who sent it stand before its receipts in the list without --patient".to_owned());
     let overviews = filter.patient.as_ref().map(|patient| {
@@ -275,7 +274,7 @@ fn print_rows(
 /// Says what was searched: the time may be why, as well as a name.
 fn none_fits(filter: &Filter) -> String {
     let bound = |word: &str, ms: Option<u64>| {
-        ms.map_or_else(String::new, |ms| format!(" {word} {}", when::exactly(&rfc3339(UnixMillis(ms)))))
+        ms.map_or_else(String::new, |ms| format!(" {word} {}", time::exactly(&rfc3339(UnixMillis(ms)))))
     };
     let is_named = filter.patient.is_some() || filter.person.is_some();
     let hint =
@@ -345,7 +344,7 @@ fn verify_file(
     let mut said = String::new();
     if verdict.findings.is_empty() {
         let proved = if wanted.is_some() { "PROVED" } else { "PROVED if the key below is your gateway's" };
-        said += &format!("{what}: {proved}, as signed {}\n", when::exactly(&rfc3339(head.time)));
+        said += &format!("{what}: {proved}, as signed {}\n", time::exactly(&rfc3339(head.time)));
         for earlier in against {
             let other = check::other_key(&check::open(earlier)?, &export);
             said += &format!("it continues {}{other}\n", earlier.display());
@@ -360,7 +359,7 @@ fn verify_file(
 /// What is left after a restore is sound, and nothing in it shows how much is gone.
 pub(super) fn restored(restores: &[(u64, UnixMillis)]) -> impl Iterator<Item = String> {
     restores.iter().map(|(n, time)| {
-        let time = when::exactly(&rfc3339(*time));
+        let time = time::exactly(&rfc3339(*time));
         format!("RESTORED from a copy; that was done {time}, and row {n} says how old the copy was. Rows newer than the copy are lost, also of who read what; earlier exports have some, and `patient audit` those that a computer had fetched by then: at a login, or by that command")
     })
 }
@@ -411,7 +410,7 @@ fn tell(common: &Common, told: &Told<'_>, rest: &str) -> Result<Exit, Stop> {
     }
     let now = Clock::start().now().wall;
     let listed =
-        findings.iter().take(LISTED).map(|finding| behind("  ", &when::localised(&said(finding), now)));
+        findings.iter().take(LISTED).map(|finding| behind("  ", &time::localised(&said(finding), now)));
     let more = findings.len().checked_sub(LISTED + 1).map(|more| format!("  and {} more: --json", more + 1));
     let all: Vec<_> =
         heading.map(str::to_owned).into_iter().chain(listed).chain(more).chain([rest.to_owned()]).collect();

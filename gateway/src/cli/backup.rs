@@ -1,22 +1,19 @@
 //! The verbs about the backup: where it lies and how it stands, and the recovery key that opens it.
 
-use std::{
-    io::{self, Write},
-    path::Path,
-    time::Duration,
-};
+use std::{io, io::Write, path::Path, time::Duration};
 
+use gateway_console::client::Client;
+use gateway_model::{
+    request::Request,
+    text::bytes,
+    time,
+    view::{BackupView, RecoveryKeyView, Status},
+};
 use host::exit::{Exit, Stop};
 use protocol::time::Readable;
 use provision::qr;
 
 use super::{Common, line, progress, run::Settings};
-use crate::{
-    control::{Request, client::Client},
-    sentence::bytes,
-    ward::view::{BackupView, RecoveryKeyView, Status},
-    when,
-};
 
 /// How often whoever waits hears how far it is.
 const SOON: Duration = Duration::from_secs(1);
@@ -85,16 +82,16 @@ fn how_it_stands(view: &BackupView) -> String {
     };
     let age = view.age_ms.map(|age| Readable(Duration::from_millis(age)));
     let last = match (&view.last, age) {
-        (Some(last), Some(age)) => format!("{} ({age} ago)", when::exactly(last)),
+        (Some(last), Some(age)) => format!("{} ({age} ago)", time::exactly(last)),
         _ => "never".into(),
     };
     let old = view.lacks_samples_until.as_ref().map(|until| {
         format!(
             "\n            without the samples from before the upgrade (until {}), which follow by themselves",
-            when::exactly(until)
+            time::exactly(until)
         )
     });
-    let checked = view.checked.as_deref().map(when::exactly);
+    let checked = view.checked.as_deref().map(time::exactly);
     let checked = checked.unwrap_or_else(|| "not yet; it is done each night".into());
     let worries: String = view.worries().iter().map(|worry| format!("\nWARNING     {worry}")).collect();
     format!(

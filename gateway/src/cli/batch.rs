@@ -3,6 +3,13 @@
 
 use std::{collections::BTreeMap, fs, net::SocketAddr, path::Path, time::Duration};
 
+use gateway_console::client::Client;
+use gateway_model::{
+    arguments::Assignment,
+    request::Request,
+    text::several,
+    view::{DeviceView, JobView, PersonView, WearableView},
+};
 use host::{
     exit::{Exit, Stop},
     file,
@@ -18,12 +25,6 @@ use super::{
     ask::{agreed, people},
     json, line,
     provision::{Network, SPARE, warn_if_second},
-};
-use crate::{
-    api::Assignment,
-    control::{Request, client::Client},
-    sentence::several,
-    ward::view::{DeviceView, JobView, PersonView, WearableView},
 };
 
 /// Longest table, in bytes.

@@ -6,6 +6,9 @@ use std::{
 };
 
 use clap::{Args, Subcommand, value_parser};
+use gateway_console::table::table;
+use gateway_integrations::broker::{CLIENT, CONFIGURATION, Held, Outcome, PID, SERVER, SETTINGS, Setup};
+use gateway_model::text::shell_word;
 use hospital::Bed;
 use host::{
     Clock,
@@ -13,11 +16,7 @@ use host::{
 };
 use rustls::pki_types::ServerName;
 
-use super::{done, json, line, print::table};
-use crate::{
-    broker::{CLIENT, CONFIGURATION, Held, Outcome, PID, SERVER, SETTINGS, Setup},
-    sentence::shell_word,
-};
+use super::{done, json, line};
 
 /// What is done with the folder of a broker. No gateway has to run.
 #[derive(Debug, Clone, Subcommand)]

@@ -1,5 +1,10 @@
 //! What each verb asks of the gateway, and how the answer is told.
 
+use gateway_model::{
+    request::Request,
+    text, time,
+    view::{AlertReport, HoursKind, PatientView, PersonView, RefusalView, Status},
+};
 use host::{
     BoxedHere, Clock,
     exit::{Exit, Stop},
@@ -16,17 +21,12 @@ use super::{
     print::{alerts, patients, refusals, status},
     progress, proof, provision, rehearsal, restore,
     rotate::{protect_database_key, rotate_database_key},
-    second, service, staff, store,
-    vitals::{self, vitals},
+    second, service, staff, store, vitals,
+    vitals::vitals,
     waveform::waveform,
     wearables, web, whom,
 };
-use crate::{
-    control::Request,
-    selftest, sentence,
-    ward::view::{AlertReport, HoursKind, PatientView, PersonView, RefusalView, Status},
-    when,
-};
+use crate::selftest;
 
 impl Verb {
     /// Carries out every verb but `console`, which has a screen.
@@ -37,7 +37,7 @@ impl Verb {
         Box::pin(async move {
             let now = Clock::start().now().wall;
             // A gateway tells times in UTC.
-            let local = |stop: Stop| Stop::new(Stop::exit_of(&stop), when::localised(&stop.to_string(), now));
+            let local = |stop: Stop| Stop::new(Stop::exit_of(&stop), time::localised(&stop.to_string(), now));
             let ended = self.done().await;
             // An error is not written into the middle of it.
             progress("");
@@ -119,7 +119,7 @@ impl Verb {
                         "Disconnect all patients? No emergency reaches them until each presses r.".into()
                     })?;
                     let said = |ended: &usize| {
-                        format!("{} disconnected; each returns with a key", sentence::patients(*ended))
+                        format!("{} disconnected; each returns with a key", text::patients(*ended))
                     };
                     common.print(&Request::DisconnectAll {}, said).await.map(done)
                 }

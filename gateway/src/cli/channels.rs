@@ -1,20 +1,18 @@
 //! Verbs about where people are told of alarms, and when: `channel`, `rota`, `quiet`.
 
 use clap::{Args, Subcommand};
+use gateway_console::table::table;
+use gateway_model::{
+    request::Request,
+    text::short,
+    time,
+    view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView, Status},
+};
+use gateway_store::staff::key;
 use host::exit::{Exit, Stop};
 use provision::qr;
 
-use super::{
-    Common, json, line,
-    print::{behind, table},
-};
-use crate::{
-    control::Request,
-    sentence::short,
-    store::staff::key,
-    ward::view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView, Status},
-    when,
-};
+use super::{Common, json, line, print::behind};
 
 /// A topic with fewer letters is easily guessed.
 const GUESSED: usize = 16;
@@ -158,7 +156,7 @@ fn list(all: &[ChannelView]) -> String {
             (_, true) => "names",
             (_, false) => "initials",
         };
-        let confirmed = one.confirmed.as_deref().map_or_else(|| "-".into(), when::exactly);
+        let confirmed = one.confirmed.as_deref().map_or_else(|| "-".into(), time::exactly);
         [
             one.channel.clone(),
             one.said(),
@@ -203,7 +201,7 @@ fn timetables(all: &[HoursView], whose: Option<&str>, kind: HoursKind) -> String
         return format!("none are set. To begin: gateway {kind} {:?} {example}", whose.unwrap_or("NAME"));
     }
     let rows = all.iter().map(|one| {
-        let set = format!("{}, by {}", when::exactly(&one.changed), one.by);
+        let set = format!("{}, by {}", time::exactly(&one.changed), one.by);
         [one.who.clone(), one.hours.clone(), if one.now { "yes" } else { "no" }.into(), set]
     });
     table(["NAME", "HOURS", "NOW", "SET"], rows)

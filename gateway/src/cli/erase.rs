@@ -1,8 +1,19 @@
 //! `gateway erase`: says what would go, asks for the id, and says what is left and where.
 
-use std::io::{self, IsTerminal, Write};
+use std::{
+    io,
+    io::{IsTerminal, Write},
+};
 
 use clap::Args;
+use gateway_model::{
+    request::Request,
+    text::several,
+    time,
+    view::{BackupView, SecondState, SecondView},
+};
+use gateway_store::erasure::Amounts;
+use gateway_ward::erasure::ErasureView;
 use host::{
     exit::{Exit, Stop},
     text::harmless,
@@ -10,16 +21,6 @@ use host::{
 use protocol::id::PatientId;
 
 use super::{Common, json, line, print::behind};
-use crate::{
-    control::Request,
-    sentence::several,
-    store::erasure::Amounts,
-    ward::{
-        erasure::ErasureView,
-        view::{BackupView, SecondState, SecondView},
-    },
-    when,
-};
 
 /// What is typed.
 #[derive(Debug, Args)]
@@ -106,7 +107,7 @@ fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(
 }
 
 fn said(ErasureView { patient, erased, wiped, in_backup, .. }: &ErasureView, backup: &BackupView) -> String {
-    let time = erased.as_deref().map(when::exactly).unwrap_or_default();
+    let time = erased.as_deref().map(time::exactly).unwrap_or_default();
     let here = if *wiped {
         "only the journal's rows stay, and the id on past pairings and receipts"
     } else {

@@ -3,12 +3,23 @@
 use std::{
     collections::BTreeSet,
     fs::{DirBuilder, File},
-    io::{self, BufWriter, ErrorKind},
+    io,
+    io::{BufWriter, ErrorKind},
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
 
 use clap::{Args, ValueEnum};
+use gateway_console::client::Client;
+use gateway_model::{
+    request::Request,
+    text::{bytes, several},
+    view::PersonView,
+};
+use gateway_reports::{
+    fhir::Resources,
+    record::{Decimals, Entry, Lines, Paper, Part, Table, Writer},
+};
 use host::{
     exit::{Exit, Stop},
     signals::Signals,
@@ -20,13 +31,6 @@ use super::{
     Common, json, line,
     moment::{Moment, parse_moment},
     progress,
-};
-use crate::{
-    control::{Request, client::Client},
-    fhir::Resources,
-    record::{Decimals, Entry, Lines, Paper, Part, Table, Writer},
-    sentence::{bytes, several},
-    ward::view::PersonView,
 };
 
 /// Rows that Excel and Calc have.

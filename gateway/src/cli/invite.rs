@@ -1,24 +1,25 @@
 //! The verb that invites somebody at home: a code that works for longer, and all that they need to know, on a sheet if wanted.
 
 use std::{
-    fs::{self, OpenOptions},
+    fs,
+    fs::OpenOptions,
     io::{ErrorKind, Write},
     os::unix::fs::OpenOptionsExt,
     path::Path,
     time::Duration,
 };
 
+use gateway_model::{
+    request::Request,
+    time,
+    view::{OfferView, Status},
+};
+use gateway_reports::{handover::Style, invitation};
 use host::exit::{Exit, Stop};
 use protocol::id::PatientId;
 use serde::Serialize;
 
 use super::{Common, ask::Called, json, line};
-use crate::{
-    control::Request,
-    ward::view::{OfferView, Status},
-    web::{handover::Style, invitation},
-    when,
-};
 
 /// What is said of an invitation.
 #[derive(Debug, Serialize)]
@@ -72,7 +73,7 @@ pub(super) async fn invite(
     let offer = offered?;
     let invitation = invitation::line(&status, &offer)?;
     let name = Called::ask(common).await.of(&offer.patient);
-    let until = when::exactly(&offer.expires);
+    let until = time::exactly(&offer.expires);
     if let Some(mut file) = file {
         let page = invitation::sheet(&name, &status, &offer, &invitation, Style::Within);
         file.write_all(page.as_bytes()).map_err(|error| {

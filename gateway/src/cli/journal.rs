@@ -1,11 +1,14 @@
 //! What happened, for people; and both streams for other systems.
 
-use std::{
-    collections::BTreeMap,
-    io::{self, Write},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, io::Write, time::Duration};
 
+use gateway_model::{
+    arguments::Stream,
+    request::Request,
+    text, time,
+    view::{EntryView, JournalProof, PersonView, Row},
+};
+use gateway_reports::audit::HeadView;
 use host::{
     Clock,
     exit::{Exit, Stop, written},
@@ -14,14 +17,6 @@ use protocol::id::DeviceId;
 use rustix::fs::FileType;
 
 use super::{Common, ask::Called, print::behind};
-use crate::{
-    audit::HeadView,
-    control::Request,
-    sentence,
-    store::journal::Stream,
-    ward::view::{EntryView, JournalProof, PersonView, Row},
-    when,
-};
 
 /// Rows that are asked for at once.
 const PAGE: u32 = 500;
@@ -50,9 +45,9 @@ pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
     let called = Called::of_people(&people);
     let now = Clock::start().now().wall;
     let said = |entry: &EntryView| {
-        let said = when::localised(&entry.happening.sentence(&name).1, now);
-        let said = sentence::named(&said, |id| called.find(id));
-        behind(&format!("{:>7}  {}  ", entry.n, when::exactly(&entry.time)), &said) + "\n"
+        let said = time::localised(&entry.happening.sentence(&name).1, now);
+        let said = text::named(&said, |id| called.find(id));
+        behind(&format!("{:>7}  {}  ", entry.n, time::exactly(&entry.time)), &said) + "\n"
     };
     common.print(&request, |entries: &Vec<EntryView>| entries.iter().map(said).collect()).await?;
     Ok(())

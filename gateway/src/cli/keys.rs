@@ -7,8 +7,17 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
-use hospital::keyfile::{self, Keys};
+use gateway_console::table::table;
+use gateway_model::{
+    request::Request,
+    text::several,
+    time,
+    view::{KeyImportView, KeyView},
+};
+use gateway_ward::hospital::GRACE;
+use hospital::{keyfile, keyfile::Keys};
 use host::{
+    command_line::parse_duration,
     exit::{Exit, Stop},
     file,
 };
@@ -22,17 +31,6 @@ use super::{
     done, json,
     legacy::LegacyVerb,
     line, own_keys,
-    print::table,
-};
-use crate::{
-    config::parse_duration,
-    control::Request,
-    sentence::several,
-    ward::{
-        hospital::GRACE,
-        view::{KeyImportView, KeyView},
-    },
-    when,
 };
 
 /// What is done with keys. A device is called HOSPITAL_PATIENT, as in its topic.
@@ -253,7 +251,7 @@ fn of_devices(all: &[KeyView], called: &Called) -> String {
         let notes = [
             key.sample_key.then(|| "SAMPLE key".to_owned()),
             (key.uses_old_key && key.revoked_at.is_none()).then(|| "has not used its new key".into()),
-            key.grace_until.as_ref().map(|until| format!("old key until {}", when::exactly(until))),
+            key.grace_until.as_ref().map(|until| format!("old key until {}", time::exactly(until))),
         ];
         let dropped = key.dropped.iter().map(|(why, count)| format!("{count} dropped: {}", why.name()));
         [

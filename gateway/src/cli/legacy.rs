@@ -3,6 +3,13 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use gateway_console::table::table;
+use gateway_model::{
+    request::Request,
+    text::several,
+    time,
+    view::{ImportView, LegacyDeviceView, LegacyList},
+};
 use host::{
     exit::{Exit, Stop},
     file,
@@ -12,13 +19,6 @@ use super::{
     Common,
     ask::{Called, agreed},
     done,
-    print::table,
-};
-use crate::{
-    control::Request,
-    sentence::several,
-    ward::view::{ImportView, LegacyDeviceView, LegacyList},
-    when,
 };
 
 /// What is done with old devices.
@@ -128,7 +128,7 @@ fn list(LegacyList { status, devices }: &LegacyList, called: &Called) -> String 
         format!("nothing is kept of a device that is nobody's; give it to somebody: gateway legacy assign {name} PATIENT")
     }));
     lines.extend(status.refused.iter().map(|refusal| {
-        format!("{} refused {}: {}", when::exactly(&refusal.time), refusal.source, refusal.reason)
+        format!("{} refused {}: {}", time::exactly(&refusal.time), refusal.source, refusal.reason)
     }));
     lines.join("\n")
 }

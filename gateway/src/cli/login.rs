@@ -1,11 +1,16 @@
 //! Who asks with a verb, and what they type without it being seen.
 
-use std::io::{self, IsTerminal, Write};
+use std::{
+    io,
+    io::{IsTerminal, Write},
+};
 
 use crossterm::{
-    event::{self, Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers},
+    event,
+    event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers},
     terminal::{disable_raw_mode, enable_raw_mode},
 };
+use gateway_model::control::Login;
 use host::{
     exit::{Exit, Stop},
     file,
@@ -13,7 +18,6 @@ use host::{
 use zeroize::Zeroizing;
 
 use super::Common;
-use crate::control::Login;
 
 /// Holds the token of a program that asks.
 const TOKEN: &str = "VITALWARD_TOKEN";

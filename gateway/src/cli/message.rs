@@ -3,7 +3,20 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
-use host::exit::{Exit, Stop};
+use gateway_console::{
+    files::{Outgoing, message_id},
+    said,
+};
+use gateway_model::{
+    arguments::MESSAGE_LIFE,
+    request::Request,
+    view::{Computer, ConversationView, MessageState, MessageView},
+};
+use gateway_ward::alerts::MESSAGE_LIFE_TYPED;
+use host::{
+    command_line::parse_duration,
+    exit::{Exit, Stop},
+};
 use protocol::id::PatientId;
 
 use super::{
@@ -11,18 +24,6 @@ use super::{
     alert::{Asked, alert},
     ask::{Called, agreed, can_ask},
     json, line, progress,
-};
-use crate::{
-    config::parse_duration,
-    console::said,
-    control::{
-        Request,
-        files::{Outgoing, message_id},
-    },
-    ward::{
-        alerts::{MESSAGE_LIFE, MESSAGE_LIFE_TYPED},
-        view::{Computer, ConversationView, MessageState, MessageView},
-    },
 };
 
 /// What is sent, and to whom.
@@ -169,12 +170,10 @@ fn outcome(sent: &MessageView, whom: &str, computer: Option<Computer>) -> String
 #[cfg(test)]
 mod tests {
     use clap::Parser;
+    use gateway_model::fixtures::written;
 
     use super::*;
-    use crate::{
-        cli::{Cli, Verb},
-        console::fixtures::written,
-    };
+    use crate::cli::{Cli, Verb};
 
     fn reader(flags: &str) -> Result<Option<String>, String> {
         let line = format!("gateway message hello {flags}");

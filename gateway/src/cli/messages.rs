@@ -3,6 +3,11 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
+use gateway_console::{files, said};
+use gateway_model::{
+    request::Request,
+    view::{ConversationView, MessageView},
+};
 use host::{
     Clock,
     exit::{Exit, Stop},
@@ -10,11 +15,6 @@ use host::{
 use serde_json::json;
 
 use super::{Common, json, line, print};
-use crate::{
-    console::said,
-    control::{Request, files},
-    ward::view::{ConversationView, MessageView},
-};
 
 /// Whose conversation, and what of it.
 #[derive(Debug, Args)]

@@ -1,5 +1,6 @@
 //! A time as people type it: so long ago, or by the clock on their wall.
 
+use gateway_model::time;
 use host::{Clock, command_line::parse_duration};
 use jiff::{
     Timestamp, Zoned,
@@ -8,8 +9,6 @@ use jiff::{
     tz::TimeZone,
 };
 use protocol::time::UnixMillis;
-
-use crate::when;
 
 /// A time that was typed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,13 +49,13 @@ pub(super) fn parse_end(text: &str) -> Result<UnixMillis, String> {
 }
 
 fn moment(text: &str, now: &Zoned) -> Option<Moment> {
-    let here = |time: DateTime| when::occurrences(time, now.time_zone());
+    let here = |time: DateTime| time::occurrences(time, now.time_zone());
     let millis = |time: Timestamp| u64::try_from(time.as_millisecond()).ok().map(UnixMillis);
     let present = millis(now.timestamp())?;
     if let Some(time) = time_of_day(text) {
         let days = [now.date(), now.date().yesterday().ok()?].into_iter();
         let [at, end] = days.filter_map(|day| here(day.to_datetime(time))).find(|[at, _]| *at <= present)?;
-        return Some(Moment { at, next: when::next(time, now), end });
+        return Some(Moment { at, next: time::next(time, now), end });
     }
     if let Some(day) = if text == "yesterday" { now.date().yesterday().ok() } else { date(text) } {
         let begin = |day: Date| here(day.into()).map(|[first, _]| first);

@@ -3,10 +3,22 @@
 
 use std::{
     borrow::Cow,
-    io::{self, IsTerminal, Write},
+    io,
+    io::{IsTerminal, Write},
     path::Path,
 };
 
+use alarms::Priority;
+use gateway_console::{
+    observed::{Given, Typed, decimal},
+    table::table,
+};
+use gateway_model::{
+    news2::{Consciousness, Part, Risk, Scale, Score, Signs},
+    request::Request,
+    time,
+    view::{News2View, PartView},
+};
 use host::{
     exit::{Exit, Stop, written},
     file, plain,
@@ -14,23 +26,7 @@ use host::{
 };
 use serde::Serialize;
 
-use super::{
-    Common,
-    alarms::priority,
-    ask::alarms_of,
-    json, line,
-    print::{behind, table},
-};
-use crate::{
-    console::observed::{Given, Typed, decimal},
-    control::Request,
-    ward::{
-        alarms::Priority,
-        news2::{Consciousness, Part, Risk, Scale, Score, Signs},
-        view::{News2View, PartView},
-    },
-    when,
-};
+use super::{Common, alarms::priority, ask::alarms_of, json, line, print::behind};
 
 /// Longest table.
 const MAX_FILE: usize = 64 << 20;
@@ -138,7 +134,7 @@ fn whole(score: &News2View) -> String {
     let rows = score.parts.iter().map(|PartView { part, value, points, by, time }| {
         let from = match (value, by, time) {
             (None, ..) => "MISSING".into(),
-            (_, Some(by), Some(time)) => format!("{by}, {}", when::exactly(time)),
+            (_, Some(by), Some(time)) => format!("{by}, {}", time::exactly(time)),
             _ => "device".into(),
         };
         let points = points.map_or_else(|| "-".into(), |points| points.to_string());
@@ -149,7 +145,7 @@ fn whole(score: &News2View) -> String {
         said += &format!("\noxygen is judged by scale 2 (88 to 92 %), by order of {by}");
     }
     if score.missing.is_empty() {
-        let next = score.next.as_deref().map(when::exactly);
+        let next = score.next.as_deref().map(time::exactly);
         said += &next.map_or_else(String::new, |next| format!("\nobserve again by {next}"));
     } else {
         let flags: Vec<&str> = score.missing.iter().map(|part| flag(*part)).collect();
@@ -167,7 +163,7 @@ fn observations(score: &News2View) -> String {
                 (observed.total.map_or_else(|| "?".into(), |total| total.to_string()), what.to_string())
             }
         };
-        [observed.number.to_string(), when::exactly(&observed.time), total, what, observed.by.clone()]
+        [observed.number.to_string(), time::exactly(&observed.time), total, what, observed.by.clone()]
     });
     let head = ["NO.", "OBSERVED", "SCORE", "", "BY"];
     let table = match before.len() {
@@ -191,7 +187,7 @@ fn all(scores: &[News2View]) -> String {
     scores.sort_by_key(|score| std::cmp::Reverse((score.shown_risk, score.shown)));
     let rows = scores.into_iter().map(|score| {
         let name = score.name.as_ref().map_or_else(String::new, |name| format!("{name} "));
-        let next = score.next.as_deref().filter(|_| score.due.is_empty()).map(when::exactly);
+        let next = score.next.as_deref().filter(|_| score.due.is_empty()).map(time::exactly);
         [
             format!("{name}({})", score.patient),
             score.short(),

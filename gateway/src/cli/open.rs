@@ -1,11 +1,10 @@
 //! `gateway` in a terminal: shows the gateway that runs, or starts it first. It never ends with the window.
 
-use std::{
-    io::{self, Write},
-    path::Path,
-    time::Duration,
-};
+use std::{io, io::Write, path::Path, time::Duration};
 
+use gateway_console::client::{Client, NOT_YOURS, Target};
+use gateway_model::{request::Request, view::Status};
+use gateway_store::keyfile::Password;
 use host::{
     datadir,
     exit::{Exit, Stop},
@@ -20,16 +19,7 @@ use super::{
     service::service_of,
     unlock,
 };
-use crate::{
-    background, console,
-    control::{
-        Request,
-        client::{Client, NOT_YOURS, Target},
-    },
-    keyfile::Password,
-    second,
-    ward::view::Status,
-};
+use crate::background;
 
 /// Longest wait for a gateway that ends or starts: it says goodbye to everybody, and looks through its database.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
@@ -57,7 +47,7 @@ pub async fn open(form: Form, args: &RunArgs) -> Result<Exit, Stop> {
         Err(stop) if stop.code() == Some(NOT_YOURS) => return Err(stop),
         Err(_) => begin(&start, None, false).await?,
     }
-    if second::follows(&start.data_dir) {
+    if gateway_model::settings::follows(&start.data_dir) {
         return show(form, &target, None).await;
     }
     let status: Status = target.connect().await?.ask(&Request::Status {}).await?;
@@ -103,12 +93,12 @@ pub async fn show(form: Form, target: &Target, welcome: Option<String>) -> Resul
     {
         return super::second::show(false, &view);
     }
-    let closed = console::run(form, target, welcome).await?;
+    let closed = gateway_console::run(form, target, welcome).await?;
     let said = match closed {
-        console::Closed::View => {
+        gateway_console::Closed::View => {
             "The view is closed; the gateway goes on, as long as you are logged in. To see it again: gateway. To have it run always: gateway install"
         }
-        console::Closed::Gateway => {
+        gateway_console::Closed::Gateway => {
             "The gateway is stopped: nobody is watched over. To start it again: gateway"
         }
     };
@@ -191,7 +181,8 @@ pub(super) async fn begin(start: &Start, secret: Option<Password>, is_quiet: boo
     // What is wrong is said here, not in a log.
     let config = start.config()?;
     if !is_quiet {
-        let what = if second::follows(&start.data_dir) { "second machine" } else { "gateway" };
+        let what =
+            if gateway_model::settings::follows(&start.data_dir) { "second machine" } else { "gateway" };
         writeln!(io::stdout(), "Starting the {what} of {} ..", start.id).ok();
     }
     match service_of(start) {

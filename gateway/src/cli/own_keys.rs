@@ -2,18 +2,19 @@
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
+use gateway_console::table::table;
+use gateway_model::{
+    arguments::KeyName,
+    request::Request,
+    time,
+    view::{Holder, KeyState, OwnKeyView, RotationView},
+};
 use host::{
     Clock,
     exit::{Exit, Stop},
 };
 
-use super::{Common, ask::agreed, backup, done, json, line, print::table, rotate};
-use crate::{
-    control::Request,
-    store::keys::KeyName,
-    ward::view::{Holder, KeyState, OwnKeyView, RotationView},
-    when,
-};
+use super::{Common, ask::agreed, backup, done, json, line, rotate};
 
 const DATABASE: &str = "database";
 const RECOVERY: &str = "recovery";
@@ -128,7 +129,7 @@ pub(super) fn said(keys: &[OwnKeyView]) -> String {
         [
             key.name.clone(),
             state.into(),
-            key.made.as_ref().map_or_else(|| "first start".into(), |made| when::moment_of(made, now)),
+            key.made.as_ref().map_or_else(|| "first start".into(), |made| time::moment_of(made, now)),
             key.clients.map_or_else(|| "-".into(), |count| count.to_string()),
             key.note.clone().or_else(|| key.fingerprint.clone()).unwrap_or_default(),
         ]

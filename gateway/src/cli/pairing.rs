@@ -1,7 +1,18 @@
 //! The verb that invites: offers, the line to type on the other machine, and the network that a wearable is given.
 
-use std::io::{self, IsTerminal, Write};
+use std::{
+    io,
+    io::{IsTerminal, Write},
+};
 
+use gateway_console::{
+    client::Client,
+    pairing::{only_here, pairing_line},
+};
+use gateway_model::{
+    request::Request,
+    view::{OfferView, PersonView, Status},
+};
 use host::{
     exit::{Exit, Stop},
     file,
@@ -16,11 +27,6 @@ use super::{
     Common,
     ask::{Called, people},
     line,
-};
-use crate::{
-    console::pairing::{only_here, pairing_line},
-    control::{Request, client::Client},
-    ward::view::{OfferView, PersonView, Status},
 };
 
 pub(super) async fn pair(
@@ -79,7 +85,7 @@ pub(super) fn warn_of_other_wearables(people: &[PersonView], patient: &str, own:
             "{} wears {} already. {}",
             Called::of_people(people).of(&person.id),
             others.join(" and "),
-            crate::sentence::SAME_BODY,
+            gateway_model::text::SAME_BODY,
         );
         writeln!(io::stderr(), "{said}").ok();
     }

@@ -2,7 +2,17 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use alarms::Sign;
 use clap::{Args, Subcommand};
+use gateway_console::table::table;
+use gateway_model::{
+    bed::{Bed, still_open},
+    person::Details,
+    request::Request,
+    time,
+    view::{ClinicView, PatientView, PersonView, WearableView},
+};
+use gateway_ward::observing::is_child;
 use host::exit::{Exit, Stop};
 use protocol::time::UnixMillis;
 
@@ -11,19 +21,7 @@ use super::{
     ask::{agreed, last_alerts, open_alarms, people, warn},
     line,
     moment::parse_end,
-    print::table,
     standby,
-};
-use crate::{
-    console::bed::{Bed, still_open},
-    control::Request,
-    person::Details,
-    ward::{
-        alarms::Sign,
-        observing::is_child,
-        view::{ClinicView, PatientView, PersonView, WearableView},
-    },
-    when,
 };
 
 /// What can be done about a patient.
@@ -250,7 +248,7 @@ async fn consequences(common: &Common, person: &PersonView) -> Result<String, St
         }
     }
     if !worn().all(WearableView::only_sends) {
-        question += &format!(" {}", crate::sentence::NEXT_WEARER);
+        question += &format!(" {}", gateway_model::text::NEXT_WEARER);
     }
     Ok(question)
 }
@@ -264,9 +262,9 @@ async fn show(common: &Common, patient: &str) -> Result<(), Stop> {
         ("room", person.room.clone()),
         ("phone", person.phone.clone()),
         ("born", person.born.clone()),
-        ("admitted", Some(when::exactly(&person.admitted))),
-        ("standby until", person.standby_until.as_deref().map(when::exactly)),
-        ("discharged", person.discharged.as_deref().map(when::exactly)),
+        ("admitted", Some(time::exactly(&person.admitted))),
+        ("standby until", person.standby_until.as_deref().map(time::exactly)),
+        ("discharged", person.discharged.as_deref().map(time::exactly)),
         (
             "computer",
             Some(if person.has_computer { "yes" } else { "none: messages do not reach them" }.into()),
@@ -299,11 +297,11 @@ fn about(person: &PersonView) -> String {
     let room = in_room(person);
     let state = match (&person.discharged, &person.standby_until) {
         (Some(when), _) => {
-            format!(", discharged {}; any computer or wearable of theirs is revoked", when::exactly(when))
+            format!(", discharged {}; any computer or wearable of theirs is revoked", time::exactly(when))
         }
         (None, Some(until)) => {
-            let left = when::parsed(until).map(|end| when::remaining(end, host::Clock::start().now().wall));
-            format!(", on standby until {} (for {})", when::exactly(until), left.unwrap_or_default())
+            let left = time::parsed(until).map(|end| time::remaining(end, host::Clock::start().now().wall));
+            format!(", on standby until {} (for {})", time::exactly(until), left.unwrap_or_default())
         }
         (None, None) => String::new(),
     };
@@ -331,8 +329,8 @@ fn list(people: &[PersonView]) -> String {
     }
     let rows = people.iter().map(|person| {
         let state = match (&person.discharged, &person.standby_until) {
-            (Some(when), _) => format!("discharged {}", when::exactly(when)),
-            (None, Some(until)) => format!("standby until {}", when::exactly(until)),
+            (Some(when), _) => format!("discharged {}", time::exactly(when)),
+            (None, Some(until)) => format!("standby until {}", time::exactly(until)),
             (None, None) => "here".into(),
         };
         let devices = person.has_computer.then(|| "computer".to_owned());

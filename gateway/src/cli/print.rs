@@ -4,11 +4,17 @@
 mod messages;
 mod patients;
 mod receipts;
-mod vitals;
-mod wearables;
+pub(super) mod vitals;
+pub(super) mod wearables;
 
 use std::time::Duration;
 
+use gateway_console::table::table;
+use gateway_model::{
+    text::{bytes, several},
+    time,
+    view::{ImageView, LastDrillView, NotPaired, RefusalView, SecondState, Status},
+};
 use host::{
     Clock, plain,
     text::{columns, wrap},
@@ -21,13 +27,6 @@ pub(super) use self::{
     receipts::{alerts, receipts},
     vitals::{every_quantity, vitals},
     wearables::{interval, wearables},
-};
-pub(super) use crate::table::table;
-use crate::{
-    sentence::{bytes, several},
-    table::wide_table,
-    ward::view::{ImageView, LastDrillView, NotPaired, RefusalView, SecondState, Status},
-    when,
 };
 
 pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String {
@@ -50,7 +49,7 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
     let second = status
         .second
         .iter()
-        .map(|one| format!("\nsecond      {}: {}", one.address, when::localised(&one.said(), now)));
+        .map(|one| format!("\nsecond      {}: {}", one.address, time::localised(&one.said(), now)));
     let brokers = status.mqtt.iter().map(|broker| format!("\nMQTT        {}", broker.said()));
     let brokers = brokers.chain(status.central.iter().map(|one| format!("\ncentre      {}", one.said())));
     let servers = status.channels.iter().filter(|channel| channel.who.is_none());
@@ -64,7 +63,7 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
     let reach = status.reach.and_then(|reach| reach.said(Duration::ZERO).into_iter().next());
     let reach = reach.map_or_else(String::new, |reach| format!("\nemergencies {reach}"));
     let drill = status.last_drill.as_ref().map(|LastDrillView { time, recipients, reached }| {
-        format!("\nlast drill  {}: {reached} of {recipients} patients were reached", when::exactly(time))
+        format!("\nlast drill  {}: {reached} of {recipients} patients were reached", time::exactly(time))
     });
     let alert_key = Some(&status.alert_key).filter(|key| !key.is_empty());
     let alert_key = alert_key.map_or_else(String::new, |key| format!("\nalert key   {key}"));
@@ -118,7 +117,7 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
         taking_over.unwrap_or_default(),
         worries
             .iter()
-            .map(|worry| format!("\nWARNING     {}", when::localised(worry, now)))
+            .map(|worry| format!("\nWARNING     {}", time::localised(worry, now)))
             .collect::<String>(),
     );
     // Labels are as wide as these.
@@ -170,7 +169,7 @@ pub(super) fn firmware(images: &[ImageView], called: impl Fn(&str) -> String) ->
             image.version.to_string(),
             image.length.to_string(),
             judged.into(),
-            when::exactly(&image.published),
+            time::exactly(&image.published),
             match image.behind {
                 Some(newer) => format!("behind image {newer}"),
                 None if image.only.is_empty() => "all".into(),
@@ -192,10 +191,10 @@ pub(super) fn refusals(refusals: &[RefusalView], called: &dyn Fn(&str) -> String
     }
     let rows = refusals.iter().map(|r| {
         [
-            when::exactly(&r.time),
+            time::exactly(&r.time),
             r.source.clone(),
             called(&r.client),
-            crate::sentence::refusal(&r.reason).into(),
+            gateway_model::text::refusal(&r.reason).into(),
         ]
     });
     table(["TIME", "SOURCE", "CLIENT", "REASON"], rows)
@@ -211,11 +210,10 @@ pub(super) fn behind(label: &str, text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use gateway_model::fixtures::{hospital_bed, hospital_device, old_bed, old_device, old_sample};
+    use gateway_reports::record::samples::csv;
+
     use super::*;
-    use crate::{
-        console::fixtures::{hospital_bed, hospital_device, old_bed, old_device, old_sample},
-        record::samples::csv,
-    };
 
     #[test]
     fn every_list_says_what_came_over_an_insecure_link() {

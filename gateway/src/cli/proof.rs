@@ -1,12 +1,20 @@
 //! Verbs about what can be proved: who received an alert, and that one would arrive.
 
 use std::{
-    io::{self, Write},
+    io,
+    io::Write,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use clap::Subcommand;
+use gateway_model::{
+    request::Request,
+    text::short,
+    time,
+    view::{AlertKind, DrillView, Missing},
+};
+use gateway_reports::proof::{Fingerprint, MAX_FILE, Received, Verdict, Wrong, verify};
 use host::{
     Clock,
     exit::{Exit, Stop, written},
@@ -14,13 +22,6 @@ use host::{
 };
 
 use super::{Common, ask::Called, line};
-use crate::{
-    control::Request,
-    proof::{Fingerprint, MAX_FILE, Received, Verdict, Wrong, verify},
-    sentence::short,
-    ward::view::{AlertKind, DrillView, Missing},
-    when,
-};
 
 /// What can be done about alerts besides listing them.
 #[derive(Debug, Subcommand)]
@@ -112,7 +113,7 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
         AlertKind::Emergency => "EMERGENCY",
         AlertKind::Message => "announcement",
     };
-    said += &format!("{}  {kind}  {alert}\n", when::exactly(created));
+    said += &format!("{}  {kind}  {alert}\n", time::exactly(created));
     for line in text.lines() {
         said += &format!("  | {line}\n");
     }
@@ -123,7 +124,7 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
     };
     for Received { patient, stage, time } in verdict.received.iter().take(LISTED) {
         let how = if verdict.drill || stage != "acknowledged" { "reached" } else { "read" };
-        said += &format!("  {how}: {patient}  {}\n", when::exactly(time));
+        said += &format!("  {how}: {patient}  {}\n", time::exactly(time));
     }
     if let Some(more) = verdict.received.len().checked_sub(LISTED + 1) {
         said += &format!("  and {} more: --json\n", more + 1);
@@ -133,12 +134,12 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
     }
     let label = if verdict.drill { "not reached" } else { "not read" };
     for Missing { patient, reason } in &verdict.missing {
-        said += &format!("  {label}: {patient}  {}\n", when::localised(reason, now));
+        said += &format!("  {label}: {patient}  {}\n", time::localised(reason, now));
     }
     if verdict.wrong.is_empty() {
         let proved =
             if key_is_known { "PROVED by signatures" } else { "PROVED if the key below is your gateway's" };
-        said += &format!("  {proved}, as it stood {}\n", when::exactly(&verdict.exported));
+        said += &format!("  {proved}, as it stood {}\n", time::exactly(&verdict.exported));
     }
     said += &format!("  gateway's key {gateway_key}\n");
     if !key_is_known {
@@ -161,7 +162,7 @@ pub(super) async fn drill(common: &Common, wait: Duration) -> Result<Exit, Stop>
 
 fn drilled(view: &DrillView, called: &Called) -> String {
     let DrillView { drill, time, recipients, reached, .. } = view;
-    let mut said = format!("{}  drill  {drill}\n", when::exactly(time));
+    let mut said = format!("{}  drill  {drill}\n", time::exactly(time));
     said += &format!("  an emergency would reach {reached} of {recipients} now");
     if let (Some(p50), Some(last)) = (view.p50_ms, view.last_ms) {
         said += &format!(" (median {}, last {})", short(p50), short(last));
@@ -169,7 +170,7 @@ fn drilled(view: &DrillView, called: &Called) -> String {
     said.push('\n');
     let now = Clock::start().now().wall;
     for Missing { patient, reason } in &view.missing {
-        said += &format!("  NOT REACHED: {}  {}\n", called.of(patient), when::localised(reason, now));
+        said += &format!("  NOT REACHED: {}  {}\n", called.of(patient), time::localised(reason, now));
     }
     if !view.recorded {
         said += "  NOT RECORDED: the gateway's disk does not take it; nothing proves this drill later\n";

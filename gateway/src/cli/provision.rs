@@ -3,6 +3,14 @@
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
+use gateway_console::table::table;
+use gateway_model::{
+    arguments::Assignment,
+    request::Request,
+    text::{bytes, several},
+    time,
+    view::{CertificateView, DeviceView, JobView, ManifestView, PersonView, ResetView, WearableView},
+};
 use host::{
     exit::{Exit, Stop},
     file,
@@ -19,15 +27,8 @@ use super::{
     ask::{Called, agreed, can_ask, people, warn_of_wearers},
     batch, done, line,
     pairing::{network, warn_of_other_wearables},
-    print::{interval, table},
+    print::interval,
     wearables::read_public_key,
-};
-use crate::{
-    api::Assignment,
-    control::Request,
-    sentence::{bytes, several},
-    ward::view::{CertificateView, DeviceView, JobView, ManifestView, PersonView, ResetView, WearableView},
-    when,
 };
 
 /// What to do with stock: a device that is provisioned is somebody's, and is missed when it is off.
@@ -399,7 +400,7 @@ fn devices(all: &[DeviceView]) -> String {
         let connection = match (device.uptime_ms, &device.last_connected) {
             (Some(ms), _) => format!("up {}", Readable(Duration::from_secs((ms / 1_000).max(1)))),
             (None, Some(_)) if device.state == State::NotProvisioned => "revoked".into(),
-            (None, Some(last)) => format!("off since {}", when::exactly(last)),
+            (None, Some(last)) => format!("off since {}", time::exactly(last)),
             (None, None) => "never".into(),
         };
         let certificate = match (device.certificate_status, device.certificate_expires.as_deref().map(day)) {

@@ -2,7 +2,15 @@
 
 use std::time::Duration;
 
+use alarms::{Condition, Priority, Sign};
 use clap::Subcommand;
+use gateway_console::table::table;
+use gateway_model::{
+    request::Request,
+    text::several,
+    time,
+    view::{CountView, PersonView, RehearsalView, SpellView},
+};
 use host::exit::Stop;
 use protocol::time::Readable;
 
@@ -11,17 +19,7 @@ use super::{
     alarms::{TypedLimits, priority},
     json, line,
     moment::{Moment, parse_moment},
-    print::table,
     progress,
-};
-use crate::{
-    control::Request,
-    sentence::several,
-    ward::{
-        alarms::{Condition, Priority, Sign},
-        view::{CountView, PersonView, RehearsalView, SpellView},
-    },
-    when,
 };
 
 /// Patients that are asked for at once.
@@ -111,7 +109,7 @@ fn told(view: &RehearsalView, typed: &str) -> String {
     let who =
         view.name.as_ref().map_or_else(|| view.patient.clone(), |name| format!("{name} ({})", view.patient));
     let length =
-        when::parsed(&view.until).zip(when::parsed(&view.since)).map(|(until, since)| until.since(since));
+        time::parsed(&view.until).zip(time::parsed(&view.since)).map(|(until, since)| until.since(since));
     let length = Readable(length.unwrap_or_default());
     if view.measured_ms == 0 {
         return format!("{who}: no vitals of the last {length}");
@@ -162,5 +160,5 @@ fn one(spell: &SpellView) -> String {
     let lasts = spell.for_ms.map_or_else(|| "until now".into(), |ms| format!("for {}", time(ms)));
     let later = spell.later_ms.map_or_else(String::new, |ms| format!(", {} later", time(ms)));
     let condition: Condition = spell.condition;
-    format!("{}  {}{worst} {lasts}{later}", when::exactly(&spell.since), condition.said())
+    format!("{}  {}{worst} {lasts}{later}", time::exactly(&spell.since), condition.said())
 }

@@ -1,16 +1,25 @@
 //! The verb for the day on which the gateway's machine is gone.
 
 use std::{
-    fs::{self, DirBuilder},
-    io::{self, BufRead, ErrorKind, IsTerminal, Read, Write},
+    fs,
+    fs::DirBuilder,
+    io,
+    io::{BufRead, ErrorKind, IsTerminal, Read, Write},
     os::unix::fs::{DirBuilderExt, symlink},
     path::PathBuf,
 };
 
 use crypto::Secret;
+use gateway_model::{
+    bed::pieces,
+    text::{bytes, several},
+    time,
+};
+use gateway_replication::backup::restore::{Found, LetIn, Restored, draft_of, refuse_taken};
+use gateway_store::recovery::{NoRecoveryKey, RecoveryKey, WORDS};
 use host::{
-    Clock,
-    datadir::{self, DataDir},
+    Clock, datadir,
+    datadir::DataDir,
     entropy::system_rng,
     exit::{Exit, Stop},
     signals::Signals,
@@ -19,14 +28,7 @@ use tokio::task::JoinHandle;
 use zeroize::Zeroizing;
 
 use super::{line, print::behind, progress};
-use crate::{
-    app::Shown,
-    backup::restore::{Found, LetIn, Restored, draft_of, refuse_taken},
-    console::bed::pieces,
-    recovery::{NoRecoveryKey, RecoveryKey, WORDS},
-    sentence::{bytes, several},
-    when,
-};
+use crate::app::Shown;
 
 /// What was typed.
 pub(super) struct Typed {
@@ -150,7 +152,7 @@ fn clear_at_the_end(folder: PathBuf, with_screen: bool, exit: Exit) -> Result<Jo
 }
 
 fn summary(restored: &Restored) -> String {
-    let reaches = restored.reaches.as_deref().map(when::exactly);
+    let reaches = restored.reaches.as_deref().map(time::exactly);
     let of = |kind: &str| restored.let_in.iter().filter(|client| client.kind == kind).count();
     format!(
         "It is the gateway of {} as it was at {}: {}, {}, {}.",
@@ -171,7 +173,7 @@ fn on_screen(restored: &Restored, start: &str) -> String {
         );
     }
     if let Some(until) = &restored.lacks_samples_until {
-        let until = when::exactly(until);
+        let until = time::exactly(until);
         said +=
             &format!("\nVitals from before {until}, of the earlier version, were not in the backup yet.\n");
     }
@@ -208,8 +210,8 @@ fn let_in(client: &LetIn) -> String {
         (_, Some(name)) => format!("wearable {name}"),
         (_, None) => format!("wearable {}", client.id.chars().take(8).collect::<String>()),
     };
-    let seen = client.last_seen.as_deref().map(|time| format!(", last came or went {}", when::exactly(time)));
-    let paired = when::exactly(&client.paired);
+    let seen = client.last_seen.as_deref().map(|time| format!(", last came or went {}", time::exactly(time)));
+    let paired = time::exactly(&client.paired);
     format!("    {}'s {what}, paired {paired}{}\n", client.patient, seen.unwrap_or_default())
 }
 

@@ -1,6 +1,8 @@
 //! The verb that ends a computer's or a device's right to connect.
 
 use clap::Args;
+use gateway_console::client::is_unknown;
+use gateway_model::{request::Request, view::WearableView};
 use host::exit::{Exit, Stop};
 use protocol::{credential::ClientKind, id::PatientId};
 
@@ -9,10 +11,6 @@ use super::{
     ask::{Called, can_ask, device_names, not_declined, warn_of_wearers},
     wearables::named,
     whom,
-};
-use crate::{
-    control::{Request, client::is_unknown},
-    ward::view::WearableView,
 };
 
 /// What was typed.

@@ -1,29 +1,27 @@
 //! The verbs that give the database of a stopped gateway a new key, under the same protection or another.
 
 use std::{
-    io::{self, IsTerminal},
+    io,
+    io::IsTerminal,
     path::{Path, PathBuf},
 };
 
 use clap::{Args, Subcommand};
+use gateway_model::{arguments::KeyName, journal::Happening, settings::DATABASE};
+use gateway_store::{
+    Ledger, Store, keyfile,
+    keyfile::{Guard, Password, Protection, Token},
+    keys::KeyMaterial,
+};
 use host::{
-    Clock,
-    datadir::{self, DataDir},
+    Clock, datadir,
+    datadir::DataDir,
     exit::{Exit, Stop},
 };
 use protocol::id::DoctorId;
 use serde_json::json;
 
 use super::{line, login::unseen, unlock};
-use crate::{
-    app::DATABASE,
-    happening::Happening,
-    keyfile::{self, Guard, Password, Protection, Token},
-    store::{
-        Ledger, Store,
-        keys::{KeyMaterial, KeyName},
-    },
-};
 
 /// A gateway that does not run.
 #[derive(Debug, Clone, Args)]
@@ -181,7 +179,7 @@ async fn rotate(
         })?;
         // The journal of a second machine is the first's to write.
         let open = || Store::open(&folder.join(DATABASE), &key.key, &id).map_err(|error| failed(&error));
-        let store = (!crate::second::follows(&folder)).then(open).transpose()?;
+        let store = (!gateway_model::settings::follows(&folder)).then(open).transpose()?;
         Ok((data_dir, store, key.protection, is_chosen))
     });
     let (data_dir, store, protection, is_chosen) = rotated.await.map_err(|error| failed(&error))??;

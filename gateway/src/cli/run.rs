@@ -10,16 +10,17 @@ use std::{
 };
 
 use clap::{Args, builder::BoolishValueParser};
+use gateway_model::settings::{WebListen, parse_listen};
 use host::{
-    datadir::{self, DataDir},
+    command_line::parse_duration,
+    datadir,
+    datadir::DataDir,
     exit::{Exit, Stop},
 };
 use protocol::id::DoctorId;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{
-    Config, ConfigFile, PATIENTS_PORT, WEARABLES_PORT, WebListen, parse_duration, parse_listen, parse_reached,
-};
+use crate::config::{Config, ConfigFile, PATIENTS_PORT, WEARABLES_PORT, parse_reached};
 
 /// In the data folder: how the gateway was started last.
 const LAST_START: &str = "started.toml";
@@ -79,7 +80,7 @@ pub struct SettingArgs {
     pub code_lifetime: Option<Duration>,
     /// production refuses what is unfit for patients; development takes plain payloads and simulates provisioning [default: neither].
     #[arg(long, value_name = "production|development", hide_possible_values = true)]
-    pub profile: Option<crate::config::Profile>,
+    pub profile: Option<gateway_model::settings::Profile>,
     /// Be an appliance, whose button opens a hotspot, where a phone tells it its network; `--appliance=no` ends that.
     #[arg(long, value_name = "yes|no", num_args = 0..=1, require_equals = true, default_missing_value = "yes", hide_possible_values = true, value_parser = BoolishValueParser::new())]
     pub appliance: Option<bool>,
@@ -318,7 +319,7 @@ impl Start {
     /// A [`Stop`] for a settings file that is wrong or missing.
     pub fn config(&self) -> Result<Config, Stop> {
         let mut config = Config::new(self.id.clone(), self.data_dir.clone());
-        crate::second::inherit(&mut config)?;
+        crate::replication::inherit(&mut config)?;
         if let Some(path) = &self.settings.config {
             let read = ConfigFile::read(path).and_then(|file| file.apply(&mut config));
             read.map_err(|error| match self.is_changed || !self.data_dir.join(LAST_START).exists() {

@@ -3,10 +3,19 @@
 use std::{net::SocketAddr, path::Path, time::Duration};
 
 use clap::Subcommand;
+use gateway_console::client::{Client, Target};
+use gateway_model::{
+    request::Request,
+    settings::parse_listen,
+    time,
+    view::{SecondState, SecondView, Status},
+};
+use gateway_replication::TookOver;
 use host::{
     Clock,
     control::Caller,
-    datadir::{self, DataDir},
+    datadir,
+    datadir::DataDir,
     exit::{Exit, Stop},
     nearby,
 };
@@ -21,16 +30,6 @@ use super::{
     progress,
     run::{RunArgs, SettingArgs},
 };
-use crate::{
-    config::parse_listen,
-    control::{
-        Request,
-        client::{Client, Target},
-    },
-    second::{self, TookOver},
-    ward::view::{SecondState, SecondView, Status},
-    when,
-};
 
 const LOOK: Duration = Duration::from_millis(100);
 
@@ -43,7 +42,7 @@ pub enum SecondVerb {
         #[command(flatten)]
         common: Common,
         /// Where the gateway calls it [default: 0.0.0.0:7302].
-        #[arg(long, value_name = "ADDRESS", value_parser = |text: &str| parse_listen(text, second::PORT))]
+        #[arg(long, value_name = "ADDRESS", value_parser = |text: &str| parse_listen(text, gateway_replication::PORT))]
         on: Option<SocketAddr>,
         /// Only make its folder; a script starts it with `gateway --headless`, and then asks for the code.
         #[arg(long)]
@@ -75,7 +74,7 @@ pub enum SecondVerb {
 }
 
 fn say(text: &str) -> Result<(), Stop> {
-    line(&when::localised(text, Clock::start().now().wall))
+    line(&time::localised(text, Clock::start().now().wall))
 }
 
 pub(super) async fn second(verb: Option<SecondVerb>, common: Common) -> Result<Exit, Stop> {
@@ -121,7 +120,7 @@ pub(super) fn show(as_json: bool, view: &SecondView) -> Result<Exit, Stop> {
 }
 
 fn stands(view: &SecondView) -> String {
-    SecondView { whole_until: view.whole_until.as_deref().map(when::exactly), ..view.clone() }.said()
+    SecondView { whole_until: view.whole_until.as_deref().map(time::exactly), ..view.clone() }.said()
 }
 
 fn lacking(lacks: &[String]) -> String {
@@ -155,7 +154,7 @@ async fn follow(
     })?;
     let config = start.config()?;
     let is_running = datadir::is_in_use(&start.data_dir);
-    if is_running && !second::follows(&start.data_dir) {
+    if is_running && !gateway_model::settings::follows(&start.data_dir) {
         let said = "a gateway runs here; type this on the OTHER machine. If this one is an old copy, first: gateway stop";
         return Err(Stop::new(Exit::Unavailable, said));
     }
@@ -165,8 +164,11 @@ async fn follow(
     }
     if !is_running {
         let data_dir = DataDir::open(&start.data_dir)?;
-        if on.is_some() || !second::follows(&start.data_dir) {
-            second::begin_following(&data_dir, on.unwrap_or_else(|| ([0; 4], second::PORT).into()))?;
+        if on.is_some() || !gateway_model::settings::follows(&start.data_dir) {
+            gateway_replication::begin_following(
+                &data_dir,
+                on.unwrap_or_else(|| ([0; 4], gateway_replication::PORT).into()),
+            )?;
         }
         start.keep(&data_dir, config.listen, config.wearable_listen);
         drop(data_dir);
@@ -244,7 +246,11 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
         Err(stop) => {
             let args =
                 RunArgs { id: common.id.clone(), data_dir: common.data_dir.clone(), ..RunArgs::default() };
-            let start = args.start().ok().filter(|start| second::follows(&start.data_dir)).ok_or(stop)?;
+            let start = args
+                .start()
+                .ok()
+                .filter(|start| gateway_model::settings::follows(&start.data_dir))
+                .ok_or(stop)?;
             begin(&start, None, common.json).await?;
             Target { id: None, data_dir: Some(start.data_dir) }.connect().await?
         }
@@ -253,7 +259,7 @@ pub(super) async fn take_over(common: &Common, yes: bool) -> Result<(), Stop> {
         if let Some(since) = client.ask::<Status>(&Request::Status {}).await?.replaced_since {
             let question = format!(
                 "Another machine has been the gateway since {}. It would serve nobody any more, and what it took is MISSING here. Take its place?",
-                when::exactly(&since)
+                time::exactly(&since)
             );
             agreed(yes, || question)?;
         }
@@ -313,7 +319,7 @@ async fn running(folder: &Path) -> Result<Status, Stop> {
 }
 
 fn took_over(took: &TookOver, status: &Status) -> String {
-    let until = took.whole_until.as_deref().map_or_else(|| "a time that is not known".into(), when::exactly);
+    let until = took.whole_until.as_deref().map_or_else(|| "a time that is not known".into(), time::exactly);
     let later = if took.was_in_step {
         "The two were in step then. If the first went on alone after that, what it took is MISSING here."
     } else {
@@ -321,7 +327,7 @@ fn took_over(took: &TookOver, status: &Status) -> String {
     };
     let mut lacks = if took.lacks.is_empty() { String::new() } else { lacking(&took.lacks) };
     if took.lost_files > 0 {
-        let files = crate::sentence::several(took.lost_files, "file");
+        let files = gateway_model::text::several(took.lost_files, "file");
         lacks +=
             &format!("\nMISSING here: {files} of older vitals. The backup's folder `samples` may have them.");
     }

@@ -2,6 +2,8 @@
 
 use std::ffi::OsString;
 
+use gateway_console::client::Target;
+use gateway_model::{request::Request, view::Status};
 use host::{
     exit::{Exit, Stop},
     service::{Service, Unit},
@@ -16,10 +18,6 @@ use super::{
     open::{end, wait_for},
     run::{RunArgs, SettingArgs, Start},
     unlock,
-};
-use crate::{
-    control::{Request, client::Target},
-    ward::view::Status,
 };
 
 /// What goes to the log is what only the gateway's machine concerns: what happened is in the journal of the gateway.
@@ -75,7 +73,7 @@ pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) 
         };
         return json(&installed);
     }
-    let what = if crate::second::follows(&start.data_dir) { "second machine" } else { "gateway" };
+    let what = if gateway_model::settings::follows(&start.data_dir) { "second machine" } else { "gateway" };
     line(&format!(
         "The {what} of {} runs, and starts with this machine. To see it: gateway. To end it: gateway stop. Its log: {}",
         start.id,

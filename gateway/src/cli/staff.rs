@@ -3,8 +3,18 @@
 use std::{io, io::Write, time::Duration};
 
 use clap::{Subcommand, ValueEnum};
+use gateway_console::table::table;
+use gateway_model::{
+    actor::Role,
+    event::rfc3339,
+    pin::Pin,
+    request::Request,
+    time,
+    view::{DutyView, MemberView, TokenView},
+};
 use host::{
     Clock,
+    command_line::parse_duration,
     exit::{Exit, Stop},
 };
 
@@ -12,18 +22,6 @@ use super::{
     Common,
     ask::{agreed, can_ask},
     login::{secret, unseen},
-    print::table,
-};
-use crate::{
-    api::Role,
-    config::parse_duration,
-    control::Request,
-    pin::Pin,
-    ward::{
-        event::rfc3339,
-        view::{DutyView, MemberView, TokenView},
-    },
-    when,
 };
 
 /// What can be done about the staff.
@@ -198,7 +196,7 @@ fn list(staff: &[MemberView]) -> String {
     let rows = staff.iter().map(|member| {
         let duties = member.duties.iter().map(|duty| {
             let whose = duty.patient.as_deref().unwrap_or("the ward");
-            format!("{whose} since {}", when::exactly(&duty.since))
+            format!("{whose} since {}", time::exactly(&duty.since))
         });
         let duties = duties.collect::<Vec<_>>().join(", ");
         [member.name.clone(), member.role.to_string(), if duties.is_empty() { "-".into() } else { duties }]
@@ -238,7 +236,7 @@ pub(super) async fn token(verb: TokenVerb) -> Result<(), Stop> {
                 format!(
                     "{}\nnobody can see it again. It works until {}, {place}. To take it back: gateway token revoke {}",
                     created.token.as_deref().unwrap_or_default(),
-                    when::exactly(&created.expires),
+                    time::exactly(&created.expires),
                     created.number
                 )
             };
@@ -267,7 +265,7 @@ fn tokens_said(tokens: &[TokenView]) -> String {
         [
             token.number.to_string(),
             token.role.to_string(),
-            format!("{expired}{}", when::exactly(&token.expires)),
+            format!("{expired}{}", time::exactly(&token.expires)),
             token.by.clone(),
             token.label.clone().unwrap_or_else(|| "-".into()),
         ]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gateway_model::{request::Request, time, view::PersonView};
 use host::{Clock, exit::Stop};
 use protocol::time::UnixMillis;
 
@@ -11,7 +12,6 @@ use super::{
     ask::{can_ask, confirm, open_alarms, warn},
     patient::who,
 };
-use crate::{control::Request, ward::view::PersonView, when};
 
 /// A time of day that is farther away needs a confirmation.
 const LONG: Duration = Duration::from_secs(6 * 3_600);
@@ -27,7 +27,7 @@ pub(super) async fn request(
     let Some(until) = until else { return Ok(Request::Standby { patient, until_ms: None }) };
     let Added { yes, is_time_of_day, .. } = common.added;
     let now = Clock::start().now().wall;
-    let (end, exceeds) = (when::ahead(until, now), |limit| is_time_of_day && until.since(now) > limit);
+    let (end, exceeds) = (time::ahead(until, now), |limit| is_time_of_day && until.since(now) > limit);
     if exceeds(PASSED) && !yes && !can_ask() {
         warn(&format!(
             "standby NOT set: that time of day has passed, and the next is {end}. If you mean that, add --yes or give a date or duration."

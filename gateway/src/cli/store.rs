@@ -1,15 +1,15 @@
 //! The store's housekeeping on a command line.
 
+use gateway_model::{
+    request::Request,
+    text::{bytes, several},
+    time,
+    view::{Compacted, HoldView},
+};
 use host::exit::Stop;
 use protocol::id::PatientId;
 
 use super::{Common, json, line, progress};
-use crate::{
-    control::Request,
-    sentence::{bytes, several},
-    ward::view::{Compacted, HoldView},
-    when,
-};
 
 /// Asks for one part after another until all is done.
 pub(super) async fn compact(common: &Common) -> Result<(), Stop> {
@@ -41,7 +41,7 @@ pub(super) async fn hold(common: &Common, patient: Option<PatientId>, release: b
     };
     let said = |holds: &Vec<HoldView>| {
         let line = |hold: &HoldView| {
-            format!("all vitals of {} are kept since {}\n", hold.patient, when::exactly(&hold.since))
+            format!("all vitals of {} are kept since {}\n", hold.patient, time::exactly(&hold.since))
         };
         let holds: String = holds.iter().map(line).collect();
         if holds.is_empty() && released.is_empty() {

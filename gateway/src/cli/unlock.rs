@@ -1,17 +1,19 @@
 //! Gets the secret that opens the database key from whoever starts a gateway, or changes that key.
 
 use std::{
-    io::{self, IsTerminal, Write},
+    io,
+    io::{IsTerminal, Write},
     path::Path,
 };
 
+use gateway_store::{
+    keyfile,
+    keyfile::{Password, WRONG_SECRET},
+};
 use host::exit::{Exit, Stop};
 
 use super::login::unseen;
-use crate::{
-    config::Config,
-    keyfile::{self, Password, WRONG_SECRET},
-};
+use crate::config::Config;
 
 /// How often a person may type it.
 const TRIES: usize = 3;

@@ -3,6 +3,10 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Subcommand, builder::BoolishValueParser};
+use gateway_console::observed::Typed;
+use gateway_model::arguments::Stream;
+use gateway_ward::alerts::LIFE_TYPED;
+use host::command_line::parse_duration;
 use protocol::{id::PatientId, pairing::code::PairingCode, waveform::Signal};
 
 use super::{
@@ -23,9 +27,6 @@ use super::{
     waveform::{parse_seconds, parse_signal},
     wearables::FirmwareVerb,
     whom::{Which, Whose},
-};
-use crate::{
-    config::parse_duration, console::observed::Typed, store::journal::Stream, ward::alerts::LIFE_TYPED,
 };
 
 /// What can be asked of a running gateway, and of this program.

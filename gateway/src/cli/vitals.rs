@@ -1,8 +1,13 @@
 //! `gateway vitals`: asks for a patient's samples part by part and prints each as it comes, so that a million of them take no
 //! more memory than a screenful, here and in the gateway.
 
-use std::io::{self, BufWriter, ErrorKind, IsTerminal, Write};
+use std::{
+    io,
+    io::{BufWriter, ErrorKind, IsTerminal, Write},
+};
 
+use gateway_model::{arguments::PAGE, event::SampleView, request::Request, time, view::WearableView};
+use gateway_reports::record::samples::csv;
 use host::{
     exit::{Exit, Stop, written},
     plain,
@@ -10,12 +15,6 @@ use host::{
 use protocol::id::PatientId;
 
 use super::{Common, moment::Moment, print, progress, wearables::cadence_of};
-use crate::{
-    control::Request,
-    record::samples::csv,
-    ward::{event::SampleView, pairing::PAGE, view::WearableView},
-    when,
-};
 
 /// Parts between two words about how far it is.
 const PARTS_PER_REPORT: u32 = 20;
@@ -110,7 +109,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
 }
 
 fn came_late(sample: &SampleView, upload_ms: u32) -> bool {
-    let times = when::parsed(&sample.received).zip(sample.taken_ms());
+    let times = time::parsed(&sample.received).zip(sample.taken_ms());
     times.is_some_and(|(received, taken)| received.0.saturating_sub(taken) > u64::from(upload_ms) + LATE_MS)
 }
 
@@ -130,10 +129,10 @@ fn write_json(out: &mut impl Write, samples: &[SampleView], is_first: bool) -> i
 
 #[cfg(test)]
 mod tests {
+    use gateway_model::{event::rfc3339, fixtures::old_sample};
     use protocol::time::UnixMillis;
 
     use super::*;
-    use crate::{console::fixtures::old_sample, ward::event::rfc3339};
 
     #[test]
     fn a_sample_is_late_if_it_came_long_after_its_upload_was_due() {

@@ -1,11 +1,14 @@
 //! The verb `waveform`: a signal of a wearable as it comes, and what is missing of it.
 
-use std::{
-    fmt::Write as _,
-    io::{self, Write},
-    time::Duration,
-};
+use std::{fmt::Write as _, io, io::Write, time::Duration};
 
+use gateway_model::{
+    event::WardEvent,
+    journal::Happening,
+    request::Request,
+    time,
+    view::{WaveformAsked, WearableView},
+};
 use host::{
     exit::{Exit, Stop},
     signals::Signals,
@@ -14,15 +17,6 @@ use protocol::waveform::{MAX_SECONDS, Signal};
 use serde_json::{Value, json};
 
 use super::{Common, line, wearables::named};
-use crate::{
-    control::Request,
-    happening::Happening,
-    ward::{
-        event::WardEvent,
-        view::{WaveformAsked, WearableView},
-    },
-    when,
-};
 
 /// How long after a signal's last second its last samples are waited for.
 const LATE: Duration = Duration::from_secs(5);
@@ -207,7 +201,7 @@ fn batch(event: &WardEvent, is_first: bool, csv: bool) -> String {
     let low = samples.iter().min().map(value).unwrap_or_default();
     let high = samples.iter().max().map(value).unwrap_or_default();
     let last = first + samples.len() as u64 - 1;
-    let time = time.as_deref().map_or_else(|| "time uncertain".into(), when::exactly);
+    let time = time.as_deref().map_or_else(|| "time uncertain".into(), time::exactly);
     format!(
         "{time}{simulated} {signal} {first} to {last}: {} to {} {unit}{origin}",
         trimmed(low),

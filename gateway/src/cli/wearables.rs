@@ -7,6 +7,13 @@ use std::{
 };
 
 use clap::{Subcommand, builder::NonEmptyStringValueParser};
+use gateway_model::{
+    bed::pieces,
+    request::Request,
+    text::several,
+    time,
+    view::{ClockSet, ImageView, PatientView, SettingsView, WearableView},
+};
 use host::{
     Clock,
     exit::{Exit, Stop},
@@ -23,13 +30,6 @@ use super::{
     ask::{agreed, device_names, those},
     line,
     print::{firmware, interval},
-};
-use crate::{
-    console::bed::pieces,
-    control::Request,
-    sentence::several,
-    ward::view::{ClockSet, ImageView, PatientView, SettingsView, WearableView},
-    when,
 };
 
 /// Longest file of the maker's public key, and of a signed image, in bytes.
@@ -208,7 +208,7 @@ pub(super) async fn set_clock(common: &Common, wearable: Option<String>) -> Resu
     let called = device_names(common).await;
     let said = |set: &Vec<ClockSet>| {
         let said = |set: &ClockSet| {
-            format!("wearable {} is told that it is {}", called(&set.wearable), when::exactly(&set.time))
+            format!("wearable {} is told that it is {}", called(&set.wearable), time::exactly(&set.time))
         };
         let none = "no wearable that is connected and can be told is without a time; see: gateway wearables";
         if set.is_empty() { none.into() } else { set.iter().map(said).collect::<Vec<_>>().join("\n") }

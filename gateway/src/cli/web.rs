@@ -9,10 +9,10 @@ use std::{
     process::{Command, Stdio},
 };
 
+use gateway_model::{request::Request, view::PagesView};
 use host::exit::{Exit, Stop};
 
 use super::{Common, answered, json, line};
-use crate::{control::Request, ward::view::PagesView};
 
 pub(super) async fn web(common: &Common, network: Option<bool>) -> Result<(), Stop> {
     let pages: PagesView = common.ask(&Request::Web { link: true, network }).await?;

@@ -2,14 +2,14 @@
 //! is changed.
 
 use clap::Args;
+use gateway_model::{
+    request::Request,
+    view::{PersonView, WearableView},
+};
 use host::exit::{Exit, Stop};
 use protocol::{credential::ClientKind, id::PatientId};
 
 use super::Common;
-use crate::{
-    control::Request,
-    ward::view::{PersonView, WearableView},
-};
 
 /// A patient.
 #[derive(Debug, Args)]

@@ -99,7 +99,7 @@ async fn no_statement_of_the_store_walks_through_the_past() {
     folder.open().close().await;
     let db = folder.by_hand();
     let mut planned = 0;
-    for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/store")).unwrap() {
+    for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("store/src")).unwrap() {
         let path = file.unwrap().path();
         // The backup asks for all that came since, which has no other end; its own test sees to it that this is little.
         // An erasure is rare, and about all of a patient's past.

@@ -49,8 +49,8 @@ const READING: Duration = Duration::from_secs(4);
 
 /// The look is that of a gateway's own pages.
 const FILES: [(&str, &str, &str); 4] = [
-    ("/files/style.css", "text/css", include_str!("../../../src/web/files/style.css")),
-    ("/files/icon.svg", "image/svg+xml", include_str!("../../../src/web/files/icon.svg")),
+    ("/files/style.css", "text/css", include_str!("../../../web/files/style.css")),
+    ("/files/icon.svg", "image/svg+xml", include_str!("../../../web/files/icon.svg")),
     ("/files/region.css", "text/css", include_str!("region.css")),
     ("/files/region.js", "text/javascript", include_str!("region.js")),
 ];

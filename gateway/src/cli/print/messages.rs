@@ -1,14 +1,14 @@
 //! Conversations: who waits, and the messages of one.
 
+use gateway_console::{said, table::table};
+use gateway_model::{
+    time,
+    view::{Computer, ConversationView},
+};
 use host::{plain, text::wrap};
 use protocol::time::UnixMillis;
 
-use super::{behind, table};
-use crate::{
-    console::said,
-    ward::view::{Computer, ConversationView},
-    when,
-};
+use super::behind;
 
 const INDENT: &str = "   ";
 
@@ -23,7 +23,7 @@ pub(in crate::cli) fn conversations(all: &[ConversationView], now: UnixMillis) -
         return "no messages yet; to write one: gateway message \"TEXT\" --to P001".into();
     };
     let time =
-        |time: &Option<String>| time.as_ref().map_or_else(|| "-".into(), |at| when::moment_of(at, now));
+        |time: &Option<String>| time.as_ref().map_or_else(|| "-".into(), |at| time::moment_of(at, now));
     let rows = all.iter().map(|one| {
         let computer = match one.computer {
             Computer::Connected => "connected",
@@ -63,7 +63,7 @@ pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, 
     );
     if let Some(since) = &one.question_since {
         lines.extend([
-            format!("{id} waits for an answer since {}.", when::moment_of(since, now)),
+            format!("{id} waits for an answer since {}.", time::moment_of(since, now)),
             format!("To answer: gateway message \"TEXT\" --to {id}"),
             format!("If it needs none: gateway messages {id} --done"),
         ]);
@@ -73,8 +73,9 @@ pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, 
 
 #[cfg(test)]
 mod tests {
+    use gateway_model::{fixtures, fixtures::written};
+
     use super::*;
-    use crate::console::fixtures::{self, written};
 
     #[test]
     fn the_list_says_who_waits_and_a_conversation_what_to_type_next() {

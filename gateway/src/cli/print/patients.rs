@@ -2,26 +2,18 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use alarms::Priority;
+use gateway_console::table::{table, wide_table};
+use gateway_model::{
+    bed::{Bed, ONLY_TEMPERATURE, Sign, Word, hospital::ABOUT_ANOMALY, pieces},
+    text::how_far,
+    time,
+    view::{PatientView, Reading, Without},
+};
 use host::Clock;
 use protocol::{time::Readable, vitals::KnownQuantity};
 
-use super::{
-    table,
-    vitals::{is_all_skin, label, with_quality},
-    wide_table,
-};
-use crate::{
-    console::{
-        bed::{Bed, ONLY_TEMPERATURE, Sign, Word, pieces},
-        hospital::ABOUT_ANOMALY,
-    },
-    ward::{
-        alarms::Priority,
-        clocks::how_far,
-        view::{PatientView, Reading, Without},
-    },
-    when,
-};
+use super::vitals::{is_all_skin, label, with_quality};
 
 /// What a line about a patient has room for.
 const SIGNS: [KnownQuantity; 9] = [
@@ -164,7 +156,7 @@ fn computer(patient: &PatientView) -> &'static str {
 /// With all that there is about their computers, and the quality of each value.
 fn wide(patients: &[PatientView]) -> String {
     let rows = patients.iter().map(|patient| {
-        let since = patient.since.as_deref().map_or_else(|| "never".into(), when::exactly);
+        let since = patient.since.as_deref().map_or_else(|| "never".into(), time::exactly);
         let clock = patient.clock_ahead_ms.map(|ahead| format!(", clock {}", how_far(ahead)));
         let question = if patient.question_since.is_some() { ", question waits" } else { "" };
         let state = format!("{}{}{question}", computer(patient), clock.unwrap_or_default());
@@ -201,10 +193,10 @@ fn newest_vitals(patient: &PatientView) -> String {
 
 #[cfg(test)]
 mod tests {
+    use gateway_model::event::{MeasurementView, QuantityView, ReadingView, SampleView};
     use protocol::reading::Reason;
 
     use super::*;
-    use crate::ward::event::{MeasurementView, QuantityView, ReadingView, SampleView};
 
     fn quantity(known: KnownQuantity, reading: Result<(f64, Option<u8>), Reason>) -> QuantityView {
         let reading = match reading {
@@ -225,7 +217,7 @@ mod tests {
     #[test]
     fn a_question_is_shown_before_it_is_an_alarm() {
         let question_since = Some("2026-11-20T14:03:22Z".into());
-        let beds = [PatientView { question_since, ..crate::console::fixtures::patient("P001") }];
+        let beds = [PatientView { question_since, ..gateway_model::fixtures::patient("P001") }];
         let said = patients(&beds, false);
         assert!(
             said.contains("P001: question waits for") && said.contains("gateway messages P001"),
@@ -274,7 +266,7 @@ mod tests {
             last_vitals: Some(sample),
             vitals_age_ms: Some(400),
             vitals_current: true,
-            ..crate::console::fixtures::patient("P001")
+            ..gateway_model::fixtures::patient("P001")
         };
         assert_eq!(
             newest_vitals(&patient),
@@ -294,7 +286,7 @@ mod tests {
     #[test]
     fn a_switched_off_alarm_is_listed() {
         let no_alarm = vec![alarms::Sign::SpO2];
-        let beds = [PatientView { no_alarm, ..crate::console::fixtures::patient("P001") }];
+        let beds = [PatientView { no_alarm, ..gateway_model::fixtures::patient("P001") }];
         for is_wide in [false, true] {
             assert!(patients(&beds, is_wide).contains("SpO2 ALARM OFF"));
         }
@@ -303,7 +295,7 @@ mod tests {
     #[test]
     fn lists_of_patients_and_samples_name_the_rhythm() {
         use crate::cli::print::vitals::{every_quantity, vitals};
-        let beds = [crate::console::fixtures::fibrillating()];
+        let beds = [gateway_model::fixtures::fibrillating()];
         let samples = beds[0].last_vitals.as_slice();
         for text in [
             patients(&beds, false),

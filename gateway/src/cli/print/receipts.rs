@@ -1,16 +1,13 @@
 //! Emergencies and announcements, and who has read them.
 
+use gateway_model::{
+    text::{own_clock, short},
+    time,
+    view::{AlertKind, AlertReport, Missing},
+};
 use host::Clock;
 
-use crate::{
-    cli::ask::Called,
-    sentence::short,
-    ward::{
-        clocks::own_clock,
-        view::{AlertKind, AlertReport, Missing},
-    },
-    when,
-};
+use crate::cli::ask::Called;
 
 /// So many of those who have read it are named: they must not push out those who have not.
 const NAMED: usize = 30;
@@ -30,7 +27,7 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
         (None, AlertKind::Emergency) => "EMERGENCY",
         (None, AlertKind::Message) => "announcement",
     };
-    let mut text = format!("{}  {kind}  {}\n", when::exactly(&report.created), report.alert);
+    let mut text = format!("{}  {kind}  {}\n", time::exactly(&report.created), report.alert);
     for line in report.text.lines() {
         text += &format!("  | {line}\n");
     }
@@ -64,7 +61,7 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
     let unread = if report.unread.is_empty() { &report.missing } else { &report.unread };
     // Nobody must be told of what was called off.
     for Missing { patient, reason } in unread.iter().filter(|_| report.cancelled_by.is_none()) {
-        text += &format!("  not read: {}  {}\n", called.of(patient), when::localised(reason, now));
+        text += &format!("  not read: {}  {}\n", called.of(patient), time::localised(reason, now));
     }
     for patient in &report.no_computer {
         text += &format!("  NO COMPUTER: {}; tell them yourself\n", called.of(patient));

@@ -1,19 +1,16 @@
 //! A patient's samples: as a table of the four numbers that everybody knows, with every quantity, or for a spreadsheet.
 
-use host::{plain, text::begin};
-use protocol::{rhythm::Rhythm, vitals::KnownQuantity};
-
-use crate::{
-    console::{
-        bed::{Number, Sign},
+use gateway_model::{
+    bed::{
+        Number, Sign,
         hospital::{anomaly, pressure},
     },
-    ward::{
-        event::{QuantityView, SampleView},
-        view::per_minute,
-    },
-    when,
+    event::{QuantityView, SampleView},
+    time,
+    view::per_minute,
 };
+use host::{plain, text::begin};
+use protocol::{rhythm::Rhythm, vitals::KnownQuantity};
 
 /// Columns before the notes.
 const NUMBERS: usize = 19 + 4 * 6 + 2;
@@ -77,7 +74,7 @@ pub(in crate::cli) fn vitals(samples: &[SampleView], says_skin: &mut Option<bool
 }
 
 fn time(sample: &SampleView) -> String {
-    sample.taken().map_or_else(|| "time uncertain".into(), when::exactly)
+    sample.taken().map_or_else(|| "time uncertain".into(), time::exactly)
 }
 
 /// Every quantity of a part of a patient's samples, as rows below one head, which the first part brings; `number_width` is kept from part to part.

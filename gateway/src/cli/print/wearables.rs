@@ -2,22 +2,21 @@
 
 use std::time::Duration;
 
+use alarms::Condition;
+use gateway_console::table::{table, wide_table};
+use gateway_model::{
+    bed::pieces,
+    time,
+    view::{PatientView, StatusView, UpdateView, WearableView},
+};
+use gateway_ward::{BATTERY_LOW, OFFER_AGAIN};
 use protocol::{
     image::Refusal,
     time::{Readable, UnixMillis},
 };
 
-use super::{behind, table, wide_table};
-use crate::{
-    cli::ask::Called,
-    console::bed::pieces,
-    ward::{
-        BATTERY_LOW, OFFER_AGAIN,
-        alarms::Condition,
-        view::{PatientView, StatusView, UpdateView, WearableView},
-    },
-    when,
-};
+use super::behind;
+use crate::cli::ask::Called;
 
 /// The wearables by patient. `patients`: what is known of their beds.
 pub(in crate::cli) fn wearables(
@@ -139,7 +138,7 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
             wearable.id.chars().take(8).collect(),
             wearable.patient.clone(),
             state(wearable).into(),
-            wearable.since.as_deref().map_or_else(|| "never".into(), |since| when::moment_of(since, now)),
+            wearable.since.as_deref().map_or_else(|| "never".into(), |since| time::moment_of(since, now)),
             of(&|told| does(told, wearable.set)),
             of(&battery),
             of(&link),
@@ -257,9 +256,12 @@ fn update(UpdateView { state, version, received, length, .. }: &UpdateView) -> S
 
 #[cfg(test)]
 mod tests {
+    use gateway_model::{
+        fixtures::{patient as bed, quantity},
+        view::Reading,
+    };
+
     use super::*;
-    use crate::console::fixtures::{patient as bed, quantity};
-    use crate::ward::view::Reading;
 
     fn reading(device: &str, age_ms: u64) -> Reading {
         Reading {
@@ -321,7 +323,7 @@ mod tests {
             simulated: false,
             origin: None,
         };
-        let now = when::parsed("2026-11-21T23:00:00Z").unwrap();
+        let now = time::parsed("2026-11-21T23:00:00Z").unwrap();
         let bed = PatientView {
             name: Some("Jörg Müßig".into()),
             readings: vec![reading(&wearable.id, 3_000)],
@@ -331,7 +333,7 @@ mod tests {
             let said = wearables(std::slice::from_ref(wearable), std::slice::from_ref(&bed), now, is_wide);
             said.lines().map(str::to_owned).collect::<Vec<_>>()
         };
-        let since = when::moment_of("2026-11-21T20:15:00.123Z", now);
+        let since = time::moment_of("2026-11-21T20:15:00.123Z", now);
         let row = format!(
             "W001    07070707  P001     OVERDUE  {since}  1 s/60 s*  100 % up  -61/12     59/7       12  v2 refused  13 s  2 NO"
         );
@@ -379,7 +381,7 @@ mod tests {
 
     #[test]
     fn a_device_that_sends_beside_another_has_last_data() {
-        let second = WearableView { data_age_ms: Some(3_000), ..crate::console::fixtures::old_device() };
+        let second = WearableView { data_age_ms: Some(3_000), ..gateway_model::fixtures::old_device() };
         let bed = PatientView { readings: vec![reading("another", 1_000)], ..bed("P001") };
         assert!(short(&[&second], &[bed]).contains("3.0 s ago"));
     }

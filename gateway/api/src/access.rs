@@ -1,0 +1,202 @@
+//! Who may read whom: one matrix, beside the table of `rights`. Every request about a patient, every list and every stream of events
+//! goes by it.
+
+use gateway_model::{
+    actor::{By, Role},
+    journal::{AccessStep, Happening},
+    permission::Right,
+    request::Request,
+    view::{AccessView, AlertReport},
+};
+use gateway_ward::access::Tie;
+use host::exit::{Exit, Stop};
+use protocol::id::PatientId;
+use serde_json::Value;
+
+use crate::{Api, staff::staff, value};
+
+/// What somebody may have of a patient, as far as their role has the right to it at all.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct May {
+    /// Name, vitals, alarms, observations and all else about the bed.
+    bed: bool,
+    pub(crate) conversation: bool,
+    /// To say who else may.
+    give: bool,
+}
+
+impl May {
+    /// The matrix. `is_member`: it is a person with a PIN, whom the journal can name.
+    const fn of(role: Role, is_member: bool, tie: Tie) -> Self {
+        let is_theirs = matches!(tie, Tie::Ward | Tie::Given);
+        let (bed, conversation, give) = match role {
+            Role::Owner => return Self { bed: true, conversation: true, give: true },
+            Role::Doctor => {
+                (!matches!(tie, Tie::None), is_theirs || matches!(tie, Tie::Emergency), is_theirs)
+            }
+            Role::Nurse => (!matches!(tie, Tie::None), is_theirs || matches!(tie, Tie::Emergency), false),
+            Role::Technician => (is_theirs, false, false),
+            Role::Administrator => (is_theirs, false, true),
+            Role::Scorer | Role::Stranger => (false, false, false),
+        };
+        Self { bed, conversation: conversation && is_member, give: give && is_member }
+    }
+}
+
+impl Api {
+    pub(crate) fn may(&self, by: &By, patient: &PatientId) -> May {
+        May::of(by.role(), by.is_member(), self.ward.tie(by, patient))
+    }
+
+    /// An alarm shows the bed so that somebody comes, not so that they take years of it along.
+    pub(crate) fn may_copy(&self, by: &By, patient: &PatientId) -> bool {
+        self.may(by, patient).bed && (by.role() == Role::Owner || self.ward.tie(by, patient) != Tie::Alarm)
+    }
+
+    /// Whether nothing need be left out for somebody.
+    pub(crate) fn sees_all(&self, by: &By) -> bool {
+        by.role() == Role::Owner || !self.ward.is_divided()
+    }
+
+    /// Whether somebody may see the bed of the patient of this id.
+    pub(crate) fn sees(&self, by: &By, patient: &str) -> bool {
+        self.sees_all(by) || patient.parse().is_ok_and(|patient| self.may(by, &patient).bed)
+    }
+
+    /// The same for what happened. It goes by the field's name, so that it also holds for what is added later.
+    pub(crate) fn sees_happening(&self, by: &By, happening: &Happening) -> bool {
+        if let Happening::Access { patient, step: AccessStep::Emergency { .. }, .. } = happening {
+            // Its reason is part of the conversation, and a matter for who gives access.
+            let may = self.may(by, patient);
+            return may.conversation || may.bed && may.give;
+        }
+        let is_seen =
+            |told: Value| told.get("patient").and_then(|id| id.as_str()).is_none_or(|id| self.sees(by, id));
+        self.sees_all(by) || serde_json::to_value(happening).is_ok_and(is_seen)
+    }
+
+    /// Who lacks an alert is everybody's matter; who has read it is not.
+    pub fn seen_report(&self, by: &By, mut report: AlertReport) -> AlertReport {
+        report.read.retain(|patient| self.sees(by, patient));
+        report
+    }
+
+    /// What somebody may see of a list.
+    pub(crate) fn seen<T>(&self, by: &By, mut all: Vec<T>, whose: fn(&T) -> Option<&str>) -> Vec<T> {
+        all.retain(|one| whose(one).is_none_or(|patient| self.sees(by, patient)));
+        all
+    }
+
+    pub(crate) fn must_see(&self, by: &By, patient: &str) -> Result<(), Stop> {
+        if self.sees(by, patient) { Ok(()) } else { Err(no_access(by, patient)) }
+    }
+
+    /// For what is signed as a whole, so that nobody can be left out of it.
+    pub(crate) fn must_see_all(&self, by: &By) -> Result<(), Stop> {
+        if self.sees_all(by) {
+            return Ok(());
+        }
+        let said = format!(
+            "not done: this may name patients who were not given to {by}. Ask for it on the gateway's machine, without --as"
+        );
+        Err(Stop::new(Exit::Failed, said).coded("no_access"))
+    }
+
+    /// Looks into the matrix for a request about a patient.
+    pub(crate) fn allow_for(&self, patient: &PatientId, request: &Request, by: &By) -> Result<(), Stop> {
+        let (may, right) = (self.may(by, patient), request.right());
+        let is_allowed = match right {
+            Right::Consult if matches!(request, Request::EmergencyAccess { .. }) => by.is_member(),
+            Right::Consult => may.conversation,
+            Right::Give => may.give,
+            Right::See if matches!(request, Request::Fhir { .. }) => self.may_copy(by, patient),
+            Right::See
+            | Right::Alarms
+            | Right::Observe
+            | Right::Limits
+            | Right::Order
+            | Right::Admit
+            | Right::Unwatch => may.bed,
+            Right::Record => self.may_copy(by, patient),
+            Right::Pair => self.may_pair(by, patient.as_str()),
+            Right::Alert
+            | Right::Duty
+            | Right::Phone
+            | Right::Equip
+            | Right::Keys
+            | Right::Erase
+            | Right::Forget
+            | Right::Maintain
+            | Right::Staff
+            | Right::Export
+            | Right::Backup
+            | Right::Open => true,
+        };
+        if is_allowed {
+            return Ok(());
+        }
+        if right == Right::Alarms && !by.is_member() {
+            let said = "this patient was given to somebody: show with your PIN who you are";
+            return Err(Stop::new(Exit::Failed, said).coded("pin_needed"));
+        }
+        if matches!(right, Right::Consult | Right::Give) && !by.is_member() {
+            let said =
+                format!("not done: this needs the name and PIN of a member of the staff, and {by} is none");
+            return Err(Stop::new(Exit::Failed, said).coded("not_allowed"));
+        }
+        Err(no_access(by, patient.as_str()))
+    }
+
+    /// Who looks after devices needs no more of a patient than the id. A code makes its holder the patient.
+    pub(crate) fn may_pair(&self, by: &By, patient: &str) -> bool {
+        !by.role().is_clinical() || self.sees(by, patient)
+    }
+
+    /// Whom to ask for a patient is no secret among the staff; what the patient is called is.
+    pub(crate) fn told(&self, by: &By, access: AccessView) -> AccessView {
+        AccessView { name: access.name.filter(|_| self.sees(by, &access.patient)), ..access }
+    }
+
+    /// Somebody is given a patient or has them no more; without anybody, the patient is the whole ward's.
+    pub(crate) async fn give(
+        &self,
+        patient: &str,
+        whom: Option<(&str, bool)>,
+        by: &By,
+    ) -> Result<Value, Stop> {
+        let patient = self.named(patient).await?;
+        let is_sharing = by.role() == Role::Doctor && self.ward.tie(by, &patient) == Tie::Ward;
+        let access = match whom {
+            // A doctor who shares a patient of the ward does not lock themselves out by that.
+            Some((name, true)) if is_sharing => {
+                self.ward.grant(name, &patient, true, by).await.map_err(staff)?;
+                self.ward.grant(&by.to_string(), &patient, true, by).await
+            }
+            Some((name, is_given)) => self.ward.grant(name, &patient, is_given, by).await,
+            None => self.ward.open_access(&patient, by).await,
+        };
+        value(&self.told(by, access.map_err(staff)?))
+    }
+
+    /// Journals that somebody asked in vain for a conversation or a record, or to give access.
+    pub(crate) async fn note_refusal(&self, request: &Request, by: &By) {
+        if let Some(typed) = request.patient().filter(|_| {
+            matches!(request.right(), Right::Consult | Right::Give | Right::Record | Right::Forget)
+        }) && let Ok(patient) = self.named(typed).await
+        {
+            let verb = value(request).ok().and_then(|asked| Some(asked.get("verb")?.as_str()?.to_owned()));
+            let step = AccessStep::Refused { verb: verb.unwrap_or_default() };
+            self.ward.happened(Happening::Access { patient, step, by: by.clone() });
+        }
+    }
+}
+
+fn no_access(by: &By, patient: &str) -> Stop {
+    let mut said = format!(
+        "not done: {by} was not given {patient}. `gateway access list` says who was; a doctor among them, or an administrator, can give access"
+    );
+    if by.is_member() && by.role().is_clinical() {
+        said += &format!(". If it cannot wait: gateway access emergency {patient} --reason \"WHY\"");
+    }
+    Stop::new(Exit::Failed, said).coded("no_access")
+}

@@ -1,0 +1,83 @@
+//! Which requests read a patient's data, so that the journal says who did; and the requests of `gateway audit`.
+
+use gateway_model::{actor::By, errors::usage, journal::Shown, request::Request};
+use gateway_reports::audit;
+use gateway_ward::audit::ArchiveError;
+use host::exit::{Exit, Stop};
+use serde_json::Value;
+
+use crate::{Api, errors::store};
+
+impl Api {
+    /// Journals what [`Request::shows`] said, once it was answered.
+    pub(crate) async fn has_shown(&self, shown: Option<(Shown, Option<String>)>, by: &By) {
+        match shown {
+            Some((what, Some(typed))) => {
+                let patient = self.ward.named(&typed).await.ok();
+                self.shows(patient.as_ref().map_or(&typed, |patient| patient.as_str()), what, by);
+            }
+            Some((what, None)) => self.ward.was_read(None, what, by),
+            None => {}
+        }
+    }
+
+    /// Whether somebody may see the patient of this id; if so, the journal says that they were shown this.
+    pub fn shows(&self, patient: &str, what: Shown, by: &By) -> bool {
+        let sees = self.sees(by, patient);
+        if sees && let Ok(patient) = patient.parse() {
+            self.ward.was_read(Some(patient), what, by);
+        }
+        sees
+    }
+
+    /// Somebody begins to watch the ward.
+    pub fn is_watched_by(&self, by: &By) {
+        self.ward.was_read(None, Shown::Ward, by);
+    }
+
+    pub(crate) async fn audit(&self, request: Request, by: &By) -> Result<Value, Stop> {
+        let ward = &self.ward;
+        let Request::AuditArchive { last, root, even_unread } = request else {
+            return audit::answer(request, ward.store(), ward.identity().gateway, ward.now().wall)
+                .await
+                .map_err(store);
+        };
+        let mut hash = [0; 32];
+        hex::decode_to_slice(root, &mut hash).map_err(|_| usage("a root has 64 hexadecimal digits"))?;
+        ward.archive(last, hash, even_unread, by).await.map(|()| Value::Null).map_err(|error| {
+            let code = match error {
+                ArchiveError::Store(error) => return store(error),
+                ArchiveError::Another => "another_journal",
+                ArchiveError::Unread(_) => "unread",
+            };
+            Stop::new(Exit::Failed, format!("no row was removed: {error}")).coded(code)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway_model::{actor::Role, needs::OVERVIEW_MS};
+    use protocol::time::UnixMillis;
+
+    use super::*;
+
+    #[test]
+    fn only_the_last_hour_on_the_owners_screen_of_the_ward_is_no_reading_of_a_patient() {
+        let shown = |overview, now, by: &By| {
+            let trend = Request::Trend {
+                patient: "P001".into(),
+                since_ms: 0,
+                until_ms: 60_000,
+                step_ms: 60_000,
+                overview,
+            };
+            trend.shows(by, UnixMillis(now)).unwrap().0
+        };
+        let (owner, nurse) = (By::program("a test"), By::screen(Role::Nurse, [127, 0, 0, 1].into()));
+        assert_eq!(shown(true, OVERVIEW_MS, &owner), Shown::Ward);
+        assert_eq!(shown(false, OVERVIEW_MS, &owner), Shown::Vitals);
+        assert_eq!(shown(true, OVERVIEW_MS + 1, &owner), Shown::Vitals);
+        assert_eq!(shown(true, OVERVIEW_MS, &nurse), Shown::Vitals);
+    }
+}

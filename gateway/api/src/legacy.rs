@@ -1,0 +1,32 @@
+//! Requests about old devices.
+
+use std::collections::BTreeMap;
+
+use gateway_model::{actor::By, view::ImportView};
+use gateway_ward::{errors::people, legacy::LegacyError};
+use host::exit::{Exit, Stop};
+use protocol::id::DeviceId;
+use zeroize::Zeroizing;
+
+use crate::Api;
+
+impl Api {
+    /// Whether this is the UUID of an old device.
+    pub fn is_old_device(&self, id: &str) -> bool {
+        id.parse::<DeviceId>().is_ok_and(|id| self.ward.watch_legacy().borrow().contains_key(&id))
+    }
+
+    pub(crate) async fn import_legacy(&self, file: String, by: &By) -> Result<ImportView, LegacyError> {
+        let keys = pico::key::parse_file(&Zeroizing::new(file))?;
+        self.ward.import_legacy(keys, BTreeMap::new(), by).await
+    }
+}
+
+pub(crate) fn legacy(error: LegacyError) -> Stop {
+    let (exit, code) = match error {
+        LegacyError::People(error) => return people(error),
+        LegacyError::Keys(_) | LegacyError::SameKey(..) => (Exit::Usage, "usage"),
+        LegacyError::Unknown(_) => (Exit::Failed, "unknown"),
+    };
+    Stop::new(exit, error.to_string()).coded(code)
+}

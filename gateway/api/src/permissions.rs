@@ -1,0 +1,124 @@
+//! Who may do what: one table. What it does not allow is not allowed, and a new right or role does not compile before it stands here.
+
+use gateway_model::{
+    actor::{By, Role},
+    permission::Whose,
+    request::Request,
+};
+use gateway_ward::errors::people;
+use host::exit::{Exit, Stop};
+use protocol::credential::ClientKind;
+
+use crate::Api;
+
+impl Api {
+    /// Looks into the table whether they may; the owner may do everything.
+    ///
+    /// # Errors
+    /// A [`Stop`] coded `not_allowed` that says who may; `no_access` if the patient is somebody else's.
+    pub(crate) async fn allow(&self, request: &Request, by: &By) -> Result<(), Stop> {
+        let (role, right) = (by.role(), request.right());
+        if role == Role::Owner {
+            return Ok(());
+        }
+        if !role.may(right, Whose::Own) {
+            let who = Role::OF_STAFF.iter().filter(|role| role.may(right, Whose::Own));
+            let who = who.map(ToString::to_string).collect::<Vec<_>>().join(" or ");
+            let said = format!("not done: {by} has the role {role}, and this may only be done by: {who}");
+            return Err(Stop::new(Exit::Failed, said).coded("not_allowed"));
+        }
+        let patient = match (request, request.patient()) {
+            (Request::Revoke { kind, name, .. }, _) => match kind.parse() {
+                Ok(kind) => self.ward.owner_of(kind, name).await,
+                Err(_) => None,
+            },
+            (Request::Waveform { name, .. }, _) => self.ward.owner_of(ClientKind::Wearable, name).await,
+            (Request::TakeAlarm { alarm, .. } | Request::PassAlarm { alarm, .. }, _) => {
+                self.ward.whose_alarm(*alarm)
+            }
+            (_, Some(patient)) => Some(self.ward.named(patient).await.map_err(people)?),
+            _ => None,
+        };
+        patient.iter().try_for_each(|patient| self.allow_for(patient, request, by))?;
+        if role.may(right, Whose::Other) || self.ward.is_on_duty(&by.to_string(), patient.as_ref()) {
+            return Ok(());
+        }
+        let whose = patient.as_ref().map_or_else(|| "the ward".into(), ToString::to_string);
+        let flag = patient.map_or_else(String::new, |patient| format!(" --patient {patient}"));
+        let next = if by.is_member() {
+            format!(
+                "A doctor, an administrator, a nurse on duty, or whoever runs the gateway, at its computer, can change that: gateway duty {:?} on{flag}",
+                by.to_string()
+            )
+        } else {
+            "That needs a nurse's name and PIN, or the role doctor".into()
+        };
+        let said = format!("not done: {by} is not on duty for {whose}. {next}");
+        Err(Stop::new(Exit::Failed, said).coded("not_allowed"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway_model::permission::Right::{
+        Admit, Alarms, Alert, Backup, Consult, Duty, Equip, Erase, Export, Forget, Give, Keys, Limits,
+        Maintain, Observe, Open, Order, Pair, Phone, Record, See, Staff, Unwatch,
+    };
+
+    use super::*;
+
+    /// `+`: for every patient, `o`: for their own, `-`: not at all.
+    const TABLE: &str = "
+                 owner doctor nurse technician administrator
+        See        +     +      +       +            +
+        Alert      +     +      +       -            -
+        Consult    +     +      +       -            -
+        Give       +     +      -       -            +
+        Alarms     +     +      +       -            -
+        Observe    +     +      +       -            -
+        Limits     +     +      o       -            -
+        Order      +     +      -       -            -
+        Admit      +     +      +       -            -
+        Unwatch    +     +      o       -            -
+        Duty       +     +      o       -            +
+        Pair       +     +      o       +            +
+        Equip      +     -      -       +            -
+        Keys       +     -      -       +            +
+        Erase      +     -      -       -            +
+        Maintain   +     +      -       +            +
+        Staff      +     -      -       -            +
+        Export     +     -      -       -            +
+        Backup     +     -      -       -            +
+        Open       +     -      -       -            -
+        Record     +     +      o       -            +
+        Forget     +     -      -       -            +
+        Phone      +     +      +       +            +";
+
+    #[test]
+    fn everybody_may_do_what_the_table_says_and_nothing_else() {
+        let rights = [
+            See, Alert, Consult, Give, Alarms, Observe, Limits, Order, Admit, Unwatch, Duty, Pair, Equip,
+            Keys, Erase, Maintain, Staff, Export, Backup, Open, Record, Forget, Phone,
+        ];
+        let roles = [Role::Owner, Role::Doctor, Role::Nurse, Role::Technician, Role::Administrator];
+        let mut lines = TABLE.lines().skip(1);
+        assert_eq!(
+            lines.next().unwrap().split_whitespace().collect::<Vec<_>>(),
+            roles.map(|role| role.to_string())
+        );
+        for right in rights {
+            let line: Vec<&str> = lines.next().unwrap().split_whitespace().collect();
+            assert_eq!(line[0], format!("{right:?}"));
+            for (role, said) in roles.iter().zip(&line[1..]) {
+                let may = [Whose::Own, Whose::Other].map(|whose| role.may(right, whose));
+                let means = match *said {
+                    "+" => [true, true],
+                    "o" => [true, false],
+                    _ => [false, false],
+                };
+                assert_eq!(may, means, "{role}: {right:?}");
+            }
+        }
+        assert_eq!(lines.next(), None);
+    }
+}

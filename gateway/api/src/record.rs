@@ -1,0 +1,166 @@
+//! A patient's record: exports that are under way, and erasing it.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use gateway_model::{actor::By, errors::usage};
+use gateway_reports::record::Part;
+use gateway_store::StoreError;
+use gateway_ward::{
+    erasure::ErasureView,
+    errors::people,
+    export::{Export, Wanted},
+    pairing::PeopleError,
+};
+use host::exit::{Exit, Stop};
+use protocol::time::UnixMillis;
+
+use crate::Api;
+
+/// Exports that are remembered; one that was given up goes when others come.
+const EXPORTS: usize = 32;
+/// How long an erasure waits to say that the backup has lost the record, too.
+const BACKUP: Duration = Duration::from_secs(20);
+
+/// Where each export is. Only the gateway knows, so that nobody gets a part of one that the journal does not have.
+#[derive(Debug, Default)]
+pub(crate) struct Exports(Mutex<UnderWay>);
+
+#[derive(Debug, Default)]
+struct UnderWay {
+    last: u64,
+    all: BTreeMap<u64, (By, Export)>,
+}
+
+impl Exports {
+    fn lock(&self) -> MutexGuard<'_, UnderWay> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Names in a part how the next is asked for.
+    fn go_on(&self, export: Export, by: &By, mut part: Part) -> Part {
+        if !export.is_over() {
+            let UnderWay { last, all } = &mut *self.lock();
+            *last += 1;
+            all.insert(*last, (by.clone(), export));
+            part.export = Some(*last);
+            if all.len() > EXPORTS {
+                all.pop_first();
+            }
+        }
+        part
+    }
+}
+
+/// Who only reads does not expect to need the disk.
+fn not_begun(error: PeopleError) -> Stop {
+    match &error {
+        PeopleError::Store(cause @ (StoreError::Full | StoreError::Reserved)) => {
+            let said = format!("not done: the journal must note an export before it begins, and {cause}");
+            Stop::new(Exit::Failed, said).coded(error.code())
+        }
+        _ => people(error),
+    }
+}
+
+impl Api {
+    pub(crate) async fn export(
+        &self,
+        patient: &str,
+        [since, until]: [Option<u64>; 2],
+        files: bool,
+        by: &By,
+    ) -> Result<Part, Stop> {
+        let patient = self.named(patient).await?;
+        let span = UnixMillis(since.unwrap_or(0))..UnixMillis(until.unwrap_or(u64::MAX));
+        if span.is_empty() {
+            return Err(usage("--until is a time before --since"));
+        }
+        let conversation = self.may(by, &patient).conversation;
+        let wanted = Wanted { patient, span, conversation, files };
+        let (export, part) = self.ward.export(wanted, by).await.map_err(not_begun)?;
+        Ok(self.exports.go_on(export, by, part))
+    }
+
+    pub(crate) async fn export_more(&self, patient: &str, number: u64, by: &By) -> Result<Part, Stop> {
+        let patient = self.named(patient).await?;
+        let may_read = self.may(by, &patient).conversation;
+        let is_theirs = |_: &u64, (whose, Export { wanted, .. }): &mut (By, Export)| {
+            whose.is_person_of(by) && wanted.patient == patient && (may_read || !wanted.conversation)
+        };
+        let found = self.exports.lock().all.extract_if(number..=number, is_theirs).next();
+        let Some((_, (_, mut export))) = found else {
+            return Err(Stop::new(Exit::Failed, "this export cannot go on; begin it again").coded("unknown"));
+        };
+        let part = self.ward.export_more(&mut export).await.map_err(|error| people(error.into()))?;
+        Ok(self.exports.go_on(export, by, part))
+    }
+
+    pub(crate) async fn erase(&self, patient: &str, confirmed: bool, by: &By) -> Result<ErasureView, Stop> {
+        let patient = self.named(patient).await?;
+        if !confirmed {
+            let view = self.ward.erasure(&patient).await?;
+            return Ok(ErasureView { name: view.name.filter(|_| self.sees(by, patient.as_str())), ..view });
+        }
+        let amounts = self.ward.erase(&patient, by).await?;
+        self.backup.learn_erased().await;
+        if let Ok(copy) = self.backup.ask() {
+            self.backup.wait(copy, BACKUP).await;
+        }
+        Ok(ErasureView { amounts, ..self.ward.erasure(&patient).await? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::help::Help;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::fixtures::api;
+
+    async fn ask(api: &Api, who: &str, request: Value) -> Result<Value, String> {
+        let done = api.carry_out(serde_json::from_value(request).unwrap(), &By::program(who)).await;
+        done.map_err(|stop| stop.code().unwrap_or_default().to_owned())
+    }
+
+    #[tokio::test]
+    async fn a_part_is_given_once_to_who_began_the_export_and_not_after_an_erasure() {
+        let folder = tempfile::tempdir().unwrap();
+        let api = api(folder.path()).await;
+        for name in ["Ann", "Bob"] {
+            ask(&api, "a", json!({"verb": "admit", "person": {"name": name}})).await.unwrap();
+        }
+        let more = |patient, part: &Value| json!({"verb": "export_more", "patient": patient, "export": part["export"]});
+        let first =
+            ask(&api, "a", json!({"verb": "export", "patient": "P001", "files": true})).await.unwrap();
+        assert_eq!(ask(&api, "b", more("P001", &first)).await, Err("unknown".into()));
+        assert_eq!(ask(&api, "a", more("P002", &first)).await, Err("unknown".into()));
+        let second = ask(&api, "a", more("P001", &first)).await.unwrap();
+        assert_eq!(ask(&api, "a", more("P001", &first)).await, Err("unknown".into()));
+        ask(&api, "a", json!({"verb": "discharge", "patient": "P001"})).await.unwrap();
+        ask(&api, "a", json!({"verb": "erase", "patient": "P001", "confirmed": true})).await.unwrap();
+        assert_eq!(ask(&api, "a", more("P001", &second)).await, Err("erased".into()));
+    }
+
+    #[tokio::test]
+    async fn a_call_is_seen_to_before_a_discharge_or_an_erasure_and_its_number_is_not_given_again() {
+        let folder = tempfile::tempdir().unwrap();
+        let api = api(folder.path()).await;
+        ask(&api, "a", json!({"verb": "admit", "person": {"name": "Ann"}})).await.unwrap();
+        api.ward.take_help(&"P001".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
+        let discharge = ask(&api, "a", json!({"verb": "discharge", "patient": "P001"}));
+        assert_eq!(discharge.await, Err("alarm_open".into()));
+        // As if the call had come in the middle of it.
+        api.ward.discharge(&"P001".parse().unwrap(), &By::program("a test")).await.unwrap();
+        let erase = || ask(&api, "a", json!({"verb": "erase", "patient": "P001", "confirmed": true}));
+        assert_eq!(erase().await, Err("alarm_open".into()));
+        ask(&api, "a", json!({"verb": "take_alarm", "alarm": 1})).await.unwrap();
+        assert_eq!(erase().await.unwrap()["alarms"], 1);
+        let left = api.ward.store().read(|view| Ok((view.alarm(1)?, view.active_alarms()?.1))).await;
+        assert_eq!(left, Ok((None, 1)));
+    }
+}

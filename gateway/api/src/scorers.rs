@@ -1,0 +1,99 @@
+//! Who may have values scored: a program with a scorer's token, and the old peer that the settings name.
+
+use std::{path::PathBuf, time::Duration};
+
+use crypto::sha256;
+use gateway_model::settings::{Unfit, is_default_secret};
+use host::{
+    entropy::system_rng,
+    exit::{Exit, Stop},
+    file,
+};
+use jsonwebtoken::DecodingKey;
+use rand_core::Rng;
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use crate::{
+    Api,
+    jwt::{Keys, OldPeer, Refused, Signer},
+};
+
+/// Bytes of a secret: as many as its hash has (RFC 7518, section 3.2).
+const SHORTEST: usize = 32;
+const LONGEST: usize = 4_096;
+
+/// `[score]`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ScoreSettings {
+    /// Has the secret with which an old peer signs its tokens.
+    pub hs256_secret_file: PathBuf,
+}
+
+impl ScoreSettings {
+    fn secret(&self) -> Result<Zeroizing<String>, Stop> {
+        let text = file::read_text(&self.hs256_secret_file, LONGEST).map(Zeroizing::new);
+        let text = text.map_err(|error| self.wrong(&error.to_string()))?;
+        Ok(Zeroizing::new(text.trim_end_matches('\n').to_owned()))
+    }
+
+    fn wrong(&self, why: &str) -> Stop {
+        let path = self.hs256_secret_file.display();
+        let said =
+            format!("hs256_secret_file {path}: {why}; put the old peer's secret there, or delete [score]");
+        Stop::new(Exit::Configuration, said)
+    }
+
+    /// What the profile `production` refuses of it.
+    pub fn unfit(&self) -> Option<Unfit> {
+        let secret = self.secret().ok()?;
+        (secret.len() < SHORTEST || is_default_secret(&secret)).then_some((
+            "hs256_secret_file",
+            "the secret is short, or from an example; give the peer and this file 32 random characters or more",
+        ))
+    }
+}
+
+/// Under another label than the staff's tokens, so that it signs nobody in.
+fn hash(token: &str) -> [u8; 32] {
+    sha256("token of a scorer", &[token.as_bytes()])
+}
+
+impl Api {
+    /// Takes HS256 too, if the settings say so.
+    pub fn with_old_peer(mut self, settings: Option<&ScoreSettings>) -> Result<Self, Stop> {
+        if let Some(settings) = settings {
+            let key = DecodingKey::from_secret(settings.secret()?.as_bytes());
+            self.old_peer = Some(OldPeer(key.map_err(|_| settings.wrong("it is empty"))?));
+        }
+        Ok(self)
+    }
+
+    /// A new token, and what is kept of it.
+    pub(crate) fn new_scorer(&self, valid: Duration) -> Result<(String, [u8; 32]), Stop> {
+        let (mut id, now) = ([0; 16], self.now().wall.0 / 1_000);
+        system_rng().fill_bytes(&mut id);
+        let token = Keys::new(self.ward.keyring().alert_key(), None).issue(
+            &hex::encode(id),
+            now,
+            now.saturating_add(valid.as_secs()),
+        );
+        let token = token.ok_or_else(|| Stop::new(Exit::Failed, "no token could be signed; try again"))?;
+        let hash = hash(&token);
+        Ok((token, hash))
+    }
+
+    /// Whether who shows this may have values scored.
+    pub fn admit_scorer(&self, token: Option<&str>) -> Result<(), Refused> {
+        let token = token.ok_or(Refused::Missing)?;
+        let (keyring, now) = (self.ward.keyring(), self.now().wall.0 / 1_000);
+        // An earlier key will do: its thief can make no token that was given out.
+        let mut verdicts =
+            keyring.alert_keys().map(|key| Keys::new(key, self.old_peer.as_ref()).verify(token, now));
+        match verdicts.find(|verdict| *verdict != Err(Refused::Foreign)).ok_or(Refused::Foreign)?? {
+            Signer::Gateway => self.ward.access(&hash(token)).map(drop).ok_or(Refused::Revoked),
+            Signer::OldPeer => Ok(()),
+        }
+    }
+}

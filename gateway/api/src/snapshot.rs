@@ -1,0 +1,259 @@
+//! How everything stands, told to screens: soon when something happened, else once a second. Nobody who draws it has to ask.
+
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use gateway_model::{
+    event::{Beds, Latest, Picture, WardEvent},
+    journal::Happening,
+    view::{PatientView, Status},
+};
+use gateway_ward::{
+    elapsed_ms,
+    snapshot::{AT_ONCE, Paired},
+};
+use protocol::{id::PatientId, time::Monotonic};
+use serde::Serialize;
+use tokio::{
+    sync::{Notify, broadcast, broadcast::error::RecvError},
+    task::JoinSet,
+    time::{Instant, MissedTickBehavior},
+};
+
+use crate::Api;
+
+/// Events that a slow screen may lag behind.
+const EVENTS: usize = 1_024;
+/// New values that a slow screen may lag behind.
+const VALUES: usize = 16;
+/// How soon new values are shown where they are shown at once.
+const AT_ONCE_EVERY: Duration = Duration::from_millis(100);
+/// How soon a change is shown.
+const SOON: Duration = Duration::from_millis(250);
+/// How often values are.
+const OFTEN: Duration = Duration::from_secs(1);
+/// How soon after a part of a large ward's beds the next one follows, if all screens have taken it. An alarm has only one to wait for.
+const NEXT_PART: Duration = Duration::from_millis(5);
+/// Longest wait for a screen that takes nothing.
+const PATIENCE: Duration = Duration::from_millis(25);
+
+/// Beds with new values.
+#[derive(Debug, Clone, Serialize)]
+pub struct Values {
+    /// When they were so, by the clock of [`Status::uptime_ms`].
+    pub uptime_ms: u64,
+    pub patients: Vec<PatientView>,
+}
+
+/// To all screens.
+#[derive(Debug)]
+pub(crate) struct Pictures {
+    to: broadcast::Sender<WardEvent>,
+    /// Beds with new values, for screens that show them at once.
+    values: broadcast::Sender<Latest<Values>>,
+    newcomer: Notify,
+}
+
+impl Pictures {
+    pub(crate) fn new() -> Self {
+        Self {
+            to: broadcast::channel(EVENTS).0,
+            values: broadcast::channel(VALUES).0,
+            newcomer: Notify::new(),
+        }
+    }
+}
+
+impl Api {
+    /// What happens from now on.
+    pub(crate) fn watch_events(&self) -> broadcast::Receiver<WardEvent> {
+        self.ward.subscribe()
+    }
+
+    /// What happens from now on, and how everything stands.
+    pub fn watch_picture(&self) -> broadcast::Receiver<WardEvent> {
+        let events = self.pictures.to.subscribe();
+        self.pictures.newcomer.notify_one();
+        events
+    }
+
+    /// The beds to which new values came, as they come. Who lags behind hears of them in the next picture.
+    pub fn watch_values(&self) -> broadcast::Receiver<Latest<Values>> {
+        self.pictures.values.subscribe()
+    }
+
+    /// Keeps the screens up to date; never returns while the ward lives.
+    pub async fn keep_pictures(&self) {
+        let mut happenings = self.ward.happenings();
+        let mut tick = tokio::time::interval(SOON);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // Who is paired is read beside: a list that takes long must not blank the screens.
+        let (mut paired, mut reading) = (None::<Paired>, JoinSet::new());
+        let (mut is_old, mut last) = (true, None::<Instant>);
+        let mut has_alarms = false;
+        // The beds that a picture has told, and those that it has yet to tell.
+        let (mut told, mut rest) = (0, None::<VecDeque<PatientId>>);
+        let (mut next_part, mut sent) = (tokio::time::interval(NEXT_PART), Instant::now());
+        next_part.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut values = tokio::time::interval(AT_ONCE_EVERY);
+        values.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // Only the newest is kept alive.
+        let (mut parts, mut _newest, mut _values) = (Vec::new(), None::<Arc<Picture>>, None::<Arc<Values>>);
+        loop {
+            tokio::select! {
+                happened = happenings.recv() => {
+                    is_old = true;
+                    // Nobody watching is no fault.
+                    match happened {
+                        Ok(happened) => {
+                            has_alarms |= matches!(happened, Happening::Alarm { .. } | Happening::Silenced { .. });
+                            self.pictures.to.send(happened.into()).ok();
+                            // Whoever has to come is told at once; of many alarms at once there is one list.
+                            if has_alarms && happenings.is_empty() {
+                                has_alarms = false;
+                                self.pictures.to.send(WardEvent::Alarms(self.ward.alarm_list())).ok();
+                            }
+                        }
+                        Err(RecvError::Lagged(count)) => drop(self.pictures.to.send(WardEvent::LinesLost { count })),
+                        Err(RecvError::Closed) => return,
+                    }
+                    continue;
+                }
+                Some(read) = reading.join_next() => {
+                    paired = read.ok().flatten().or(paired);
+                    last = None;
+                }
+                () = self.pictures.newcomer.notified() => last = None,
+                _ = values.tick() => {
+                    let fresh = self.ward.fresh_beds(self.pictures.values.receiver_count() > 0);
+                    _values = paired.as_ref().filter(|_| !fresh.is_empty()).map(|paired| {
+                        let uptime_ms = elapsed_ms(self.ward.now().mono, Monotonic(0));
+                        let values = Arc::new(Values { uptime_ms, patients: self.ward.beds_of(paired, &fresh, false) });
+                        self.pictures.values.send(Latest::passing(&values)).ok();
+                        values
+                    });
+                    continue;
+                }
+                _ = tick.tick() => {}
+                _ = next_part.tick(), if rest.is_some() => {}
+            }
+            if self.pictures.to.receiver_count() == 0 {
+                rest = None;
+                continue;
+            }
+            if is_old && reading.is_empty() {
+                let ward = Arc::clone(&self.ward);
+                reading.spawn(async move { ward.paired().await.ok() });
+                is_old = false;
+            }
+            let Some(paired) = &paired else { continue };
+            if rest.is_none() && last.is_none_or(|last| last.elapsed() >= OFTEN) {
+                (told, rest, last) = (0, Some(self.ward.all_beds(paired).into()), Some(Instant::now()));
+                parts.clear();
+            }
+            let Some(beds) = &mut rest else { continue };
+            if !self.pictures.to.is_empty() && sent.elapsed() < PATIENCE {
+                continue;
+            }
+            sent = Instant::now();
+            let some: Vec<PatientId> = beds.drain(..beds.len().min(AT_ONCE)).collect();
+            let (before, patients) = (told, self.ward.beds_of(paired, &some, false));
+            told += patients.len();
+            if !beds.is_empty() {
+                let part = Arc::new(Beds { before, patients });
+                self.pictures.to.send(WardEvent::Beds(Latest::passing(&part))).ok();
+                parts.push(part);
+                continue;
+            }
+            let picture = Arc::new(Picture {
+                status: self.status(paired),
+                patients,
+                before,
+                wearables: self.ward.wearables_of(paired),
+                calls: self.ward.alarm_list(),
+            });
+            self.pictures.to.send(WardEvent::Picture(Latest::passing(&picture))).ok();
+            (_newest, rest) = (Some(picture), None);
+        }
+    }
+
+    /// The gateway as a whole.
+    pub(crate) fn status(&self, paired: &Paired) -> Status {
+        let mut status = self.ward.status_of(paired);
+        status.patients_listen = self.facts.patients.to_string();
+        status.wearables_listen = self.facts.wearables.to_string();
+        status.patients_address = self.facts.reached_at(self.facts.patients, true);
+        status.wearables_address = self.facts.reached_at(self.facts.wearables, false);
+        status.web = self.served().borrow().url();
+        status.metrics = self.facts.metrics.map(|address| address.to_string());
+        status.pid = std::process::id();
+        status.data_dir = self.facts.data_dir.display().to_string();
+        status.key_protection = self.facts.key_protection.into();
+        let left = self.facts.left_unrecorded;
+        status.left_unrecorded = (!left.is_nothing()).then_some(left);
+        let backup = self.backup.view();
+        (status.last_backup, status.backup) =
+            (backup.last.clone(), (!self.facts.is_temporary).then_some(backup));
+        status.load.count(&self.limits);
+        status.web_trouble.clone_from(&self.served().borrow().trouble);
+        status.worries = status.all_worries();
+        status
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway_model::{actor::By, event::Parts, person::Details};
+
+    use super::*;
+    use crate::fixtures::api;
+
+    #[tokio::test]
+    async fn screens_go_on_while_a_list_takes_long() {
+        let folder = tempfile::tempdir().unwrap();
+        let api = Arc::new(api(folder.path()).await);
+        let ward = Arc::clone(&api.ward);
+        let keeping = Arc::clone(&api);
+        let keeping = tokio::spawn(async move { keeping.keep_pictures().await });
+        let mut events = api.watch_picture();
+        let mut pictures = async || while !matches!(events.recv().await, Ok(WardEvent::Picture(_))) {};
+        pictures().await;
+        let held = ward.hold_lists().await;
+        ward.publish(Happening::MoreRefused { count: 1 });
+        for _ in 0..2 {
+            pictures().await;
+        }
+        drop(held);
+        keeping.abort();
+    }
+
+    #[tokio::test]
+    async fn a_picture_of_a_large_ward_comes_in_parts_and_is_whole_or_none() {
+        let folder = tempfile::tempdir().unwrap();
+        let api = Arc::new(api(folder.path()).await);
+        let count = 2 * AT_ONCE + 1;
+        for _ in 0..count {
+            let details = Details { name: Some("A".into()), ..Details::default() };
+            api.ward.admit_person(None, details, &By::program("a test")).await.unwrap();
+        }
+        let keeping = Arc::clone(&api);
+        let keeping = tokio::spawn(async move { keeping.keep_pictures().await });
+        let mut events = api.watch_picture();
+        let (mut whole, mut torn, mut parts) = (Parts::default(), Parts::default(), 0);
+        let picture = loop {
+            // As it travels, unless it is over.
+            let Ok(line) = serde_json::to_string(&events.recv().await.unwrap()) else { continue };
+            let event = || WardEvent::of_line(&line).unwrap();
+            let is_second = matches!(event(), WardEvent::Beds(part) if part.get().unwrap().before == AT_ONCE);
+            parts += usize::from(is_second);
+            if !is_second {
+                assert!(!matches!(torn.join(event()), Some(WardEvent::Picture(_))), "beds are missing");
+            }
+            if let Some(WardEvent::Picture(picture)) = whole.join(event()) {
+                break picture.take().unwrap();
+            }
+        };
+        let beds: Vec<&str> = picture.patients.iter().map(|bed| bed.id.as_str()).collect();
+        assert!(parts > 0 && beds.len() == count && beds.is_sorted(), "{parts} {beds:?}");
+        keeping.abort();
+    }
+}

@@ -1,0 +1,126 @@
+//! The gateway's end of the control socket.
+
+use std::{path::Path, sync::Arc};
+
+use gateway_model::{actor::By, control::Asked, event::WardEvent, request::Request};
+use host::{
+    control::{ControlSocket, Desk, Filter},
+    exit::Stop,
+};
+use protocol::id::DoctorId;
+use serde_json::Value;
+use tokio::{net::unix::UCred, sync::broadcast};
+
+use crate::{Api, Viewer};
+
+/// The bound socket and who answers there.
+#[derive(Debug)]
+pub struct Server {
+    socket: ControlSocket,
+    api: Arc<Api>,
+}
+
+impl Server {
+    /// Binds the socket of a data folder whose lock the caller holds.
+    ///
+    /// # Errors
+    /// A [`Stop`] naming the path.
+    pub fn bind(data_dir: &Path, api: Arc<Api>) -> Result<Self, Stop> {
+        Ok(Self { socket: ControlSocket::bind(data_dir)?, api })
+    }
+
+    /// Lets verbs find the gateway wherever its folder is. Without that they find it by `--data-dir`.
+    pub fn announce(&mut self, doctor: &DoctorId) {
+        if let Err(error) = self.socket.announce("gateway", doctor.as_str()) {
+            tracing::warn!("verbs find this gateway by its folder only: {error}");
+        }
+    }
+
+    /// Answers until this future is dropped.
+    pub async fn serve(self) {
+        self.socket.serve(self.api).await;
+    }
+}
+
+async fn who(api: &Api, asked: &Asked, caller: &UCred) -> Result<By, Stop> {
+    match (&asked.login, &asked.signed_in) {
+        (None, Some(name)) => Ok(api.at_terminal(caller, name)),
+        (login, _) => api.who(caller, login.as_ref()).await,
+    }
+}
+
+impl Desk for Api {
+    type Request = Asked;
+    type Event = WardEvent;
+    const PROGRAM: &'static str = "gateway";
+
+    fn watches(asked: &Asked) -> bool {
+        matches!(asked.request, Request::Watch { .. })
+    }
+
+    async fn may_watch(&self, asked: &Asked, caller: &UCred) -> Result<Filter<'_, WardEvent>, Stop> {
+        let by = who(self, asked, caller).await?;
+        self.is_watched_by(&by);
+        let mut viewer = Viewer::new(by);
+        Ok(Box::new(move |event| viewer.event(self, event)))
+    }
+
+    fn subscribe(&self, asked: &Asked) -> broadcast::Receiver<WardEvent> {
+        match asked.request {
+            Request::Watch { picture: true, .. } => self.watch_picture(),
+            _ => self.watch_events(),
+        }
+    }
+
+    fn tells(asked: &Asked, event: &WardEvent) -> bool {
+        match (&asked.request, event) {
+            (Request::Watch { signals_of: Some(wanted), .. }, event) => {
+                matches!(event, WardEvent::Waveform { device, .. } if device == wanted)
+            }
+            // A screen that was opened before an update notices that it is told nothing, but not that beds are missing.
+            (Request::Watch { parts: false, .. }, WardEvent::Picture(picture)) => {
+                picture.get().is_some_and(|picture| picture.before == 0)
+            }
+            _ => true,
+        }
+    }
+
+    async fn carry_out(&self, asked: Asked, caller: &UCred) -> Result<Value, Stop> {
+        let by = who(self, &asked, caller).await?;
+        self.carry_out(asked.request, &by).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway_model::{
+        event::{Latest, Picture},
+        fixtures,
+    };
+
+    use super::*;
+
+    #[test]
+    fn who_watches_the_signals_of_a_device_is_told_nothing_else() {
+        let signal = fixtures::ecg;
+        let told = |signals_of: Option<&str>, event| {
+            let request =
+                Request::Watch { picture: false, parts: false, signals_of: signals_of.map(str::to_owned) };
+            Api::tells(&Asked { login: None, signed_in: None, request }, &event)
+        };
+        assert!(told(Some("a"), signal("a")));
+        assert!(!told(Some("a"), signal("b")) && !told(Some("a"), WardEvent::LinesLost { count: 1 }));
+        assert!(told(None, signal("b")) && told(None, WardEvent::LinesLost { count: 1 }));
+    }
+
+    #[test]
+    fn a_screen_from_before_pictures_came_in_parts_is_shown_no_part() {
+        let told = |parts, before| {
+            let WardEvent::Picture(picture) = fixtures::picture(Vec::new(), Vec::new()) else { panic!() };
+            let picture = Latest::Taken(Arc::new(Picture { before, ..picture.take().unwrap() }));
+            let request = Request::Watch { picture: true, parts, signals_of: None };
+            Api::tells(&Asked { login: None, signed_in: None, request }, &WardEvent::Picture(picture))
+        };
+        assert!(told(true, 25) && told(false, 0) && !told(false, 25));
+    }
+}

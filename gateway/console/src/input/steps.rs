@@ -1,0 +1,444 @@
+//! The steps that lead to a wish: choosing by letters, choosing patients, and typing.
+
+use std::collections::BTreeSet;
+
+use alarms::Condition;
+use crossterm::event::{KeyCode, KeyEvent};
+use gateway_model::{
+    bed::Sign,
+    news2::Part,
+    person::Details,
+    text,
+    text::Tone,
+    time,
+    view::{PartView, PatientView},
+};
+use protocol::{
+    pairing::code::{InvalidCode, PairingCode},
+    time::Now,
+};
+
+use super::{Act, answer, asked, legacy, open, question, talk};
+use crate::{
+    ask::Ask,
+    field::Field,
+    observed,
+    screen::{About, Form, Line, Menu, Picker, Purpose, Question, Screen},
+    state::State,
+};
+
+/// Characters of a code with its dashes.
+const CODE: usize = 11;
+
+/// A key while a step is taken. What stays is put back.
+pub(super) fn within(state: &mut State, step: Screen, key: KeyEvent, now: Now) -> Act {
+    if key.code == KeyCode::Esc {
+        let is_typed = match &step {
+            Screen::Write { field, .. } => !field.text().is_empty(),
+            Screen::Form(form) => form.lines.iter().any(|line| line.field.text() != line.was),
+            _ => false,
+        };
+        if is_typed {
+            state.screens.extend([step, Screen::ask(Question::Forget)]);
+        }
+        return Act::Nothing;
+    }
+    match step {
+        Screen::Menu(menu) => decide(state, menu, key, now),
+        Screen::Pick(picker) => choose(state, picker, key, now),
+        Screen::OldDevices { devices, chosen } => legacy::choose(state, devices, chosen, key, now),
+        Screen::Form(form) => fill(state, form, key, now),
+        Screen::Write { draft, field } if key.code == KeyCode::Tab => {
+            state.screens.extend([Screen::Write { draft, field }, Screen::Menu(Menu::Whom)]);
+            Act::Nothing
+        }
+        Screen::Write { mut draft, mut field } => {
+            let has_readers = !state.meant(&draft).is_empty();
+            let is_done = key.code == KeyCode::Enter && !field.text().is_empty() && has_readers;
+            if key.code == KeyCode::Enter && !has_readers {
+                state.say(Tone::Warning, question::NOBODY, now);
+            } else if key.code == KeyCode::Enter && !is_done {
+                state.say(Tone::Plain, "Type what patients will read, or Esc to leave.", now);
+            } else if key.code != KeyCode::Enter && !field.press(key) && matches!(key.code, KeyCode::Char(_))
+            {
+                state.say(Tone::Warning, "The text is as long as it can be.", now);
+            }
+            field.text().clone_into(&mut draft.text);
+            let question = is_done.then(|| Screen::ask(Question::Send(draft.clone())));
+            state.screens.push(Screen::Write { draft, field });
+            state.screens.extend(question);
+            Act::Nothing
+        }
+        Screen::Until { patient, mut field } => {
+            if key.code != KeyCode::Enter {
+                field.press(key);
+            } else if let Some(until) = time::until(field.text(), now.wall) {
+                let question = Question::Standby { patient: patient.clone(), until };
+                state.screens.extend([Screen::Until { patient, field }, Screen::ask(question)]);
+                return Act::Nothing;
+            } else if let Ok(number) = field.text().parse::<u32>() {
+                let said = format!(
+                    "{number} may be a time or how long: type 14:30, or {number} h, or {number} min."
+                );
+                state.say(Tone::Plain, said, now);
+            } else {
+                state.say(Tone::Plain, "Type a time such as 14:30, or how long: 2 h, 30 min.", now);
+            }
+            state.screens.push(Screen::Until { patient, field });
+            Act::Nothing
+        }
+        Screen::Prompt { patient, what, field } => talk::prompted(state, patient, what, field, key, now),
+        Screen::Code { patient, field } => type_code(state, patient, field, key, now),
+        Screen::Who { ask, names, chosen } => answer::choose(state, ask, names, chosen, key, now),
+        Screen::Pin { ask, name, field } => answer::type_pin(state, ask, name, field, key, now),
+        other => {
+            state.screens.push(other);
+            Act::Nothing
+        }
+    }
+}
+
+/// What can be chosen in a menu: its letter, and what it means.
+pub(crate) fn choices(menu: &Menu, state: &State) -> Vec<(char, String)> {
+    match menu {
+        Menu::Whom => {
+            let said = |patient: &PatientView| format!("{}, the chosen bed", state.names.get(&patient.id));
+            let chosen = state.chosen().map(|patient| ('c', said(patient)));
+            let all = ('a', format!("all {}", text::patients(state.patients.len())));
+            [Some(all), chosen, Some(('s', "several, from a list".into()))].into_iter().flatten().collect()
+        }
+        Menu::Talk => talk::choices(state),
+        Menu::New => {
+            let open = state
+                .offered
+                .last()
+                .map(|offered| ('o', format!("show the open code {}", offered.offer.code)));
+            let new = [('p', "a new patient"), ('c', "a computer or device for a patient who is here")];
+            let old =
+                state.nobodys().first().map(|_| ('g', "an old device that sends, and is nobody's".into()));
+            new.into_iter().map(|(key, said)| (key, said.to_owned())).chain(old).chain(open).collect()
+        }
+        Menu::Connect { .. } => vec![
+            ('c', "their computer: it shows messages and says when they are read".into()),
+            ('d', "a device that is worn: it sends heart rate, oxygen, temperature".into()),
+        ],
+    }
+}
+
+fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> Act {
+    let choices = choices(&menu, state);
+    let letter = match key.code {
+        KeyCode::Char(letter) => letter.to_ascii_lowercase(),
+        _ => ' ',
+    };
+    if !choices.iter().any(|(choice, _)| *choice == letter) {
+        let letters: Vec<String> = choices.iter().map(|(choice, _)| choice.to_string()).collect();
+        state.screens.push(Screen::Menu(menu));
+        state.say(Tone::Plain, format!("Press {}, or Esc to go back.", letters.join(" or ")), now);
+        return Act::Nothing;
+    }
+    // Esc leads back here from all but what is done at once.
+    state.screens.push(Screen::Menu(menu.clone()));
+    match (menu, letter) {
+        (Menu::Talk, _) => {
+            state.screens.pop();
+            return talk::decide(state, letter, now);
+        }
+        (Menu::Whom, 'a') => address(state, None),
+        (Menu::Whom, 'c') => {
+            let chosen = state.chosen().map(|patient| vec![patient.id.clone()]);
+            address(state, chosen);
+        }
+        (Menu::Whom, _) => state.screens.push(pick(state, Purpose::Write)),
+        (Menu::New, 'p') => state.screens.push(Screen::Form(form(About::Newcomer, Details::default()))),
+        (Menu::New, 'g') => legacy::open(state, now),
+        (Menu::New, 'o') => {
+            if let Some(code) = state.offered.last().map(|offered| offered.offer.code.clone()) {
+                state.over(Screen::Offered { code });
+            }
+        }
+        (Menu::New, _) if state.patients.is_empty() => {
+            state.say(Tone::Plain, "There is no patient here: press p to admit one.", now);
+        }
+        (Menu::New, _) => state.screens.push(pick(state, Purpose::Connect)),
+        (Menu::Connect { patient }, 'c') => {
+            if state.patient(&patient).is_some_and(|patient| patient.has_computer) {
+                state.screens.push(Screen::ask(Question::Replace { patient }));
+                return Act::Nothing;
+            }
+            return asked(state, Ask::Pair { kind: "patient", patient, replace: false, code: None }, now);
+        }
+        // No choice by letters comes between: who sees a code on the device types it at once.
+        (Menu::Connect { patient }, _) => {
+            state.screens.push(Screen::Code { patient, field: Field::new(CODE) });
+        }
+    }
+    Act::Nothing
+}
+
+/// Goes back to the text that is being written, which is for these now.
+fn address(state: &mut State, whom: Option<Vec<String>>) {
+    while let Some(screen) = state.screens.last_mut() {
+        if let Screen::Write { draft, .. } = screen {
+            draft.to = whom;
+            return;
+        }
+        state.screens.pop();
+    }
+}
+
+/// A list of patients to choose from; it begins at the one that is open or chosen.
+pub(super) fn pick(state: &State, purpose: Purpose) -> Screen {
+    let chosen = state.chosen().or_else(|| state.patients.first()).map(|patient| patient.id.clone());
+    Screen::Pick(Picker { purpose, field: Field::new(64), chosen, marked: BTreeSet::new() })
+}
+
+/// Patients whose name, room or id has all these words in it, whatever their case.
+pub(crate) fn matching<'a>(state: &'a State, words: &str) -> Vec<&'a PatientView> {
+    let words: Vec<String> = words.split_whitespace().map(str::to_lowercase).collect();
+    let is_it = |patient: &&PatientView| {
+        let room = patient.room.as_deref().unwrap_or_default();
+        let known = format!("{} {} {room}", patient.id, text::bare(patient)).to_lowercase();
+        words.iter().all(|word| known.contains(word))
+    };
+    state.patients.iter().filter(is_it).collect()
+}
+
+fn choose(state: &mut State, mut picker: Picker, key: KeyEvent, now: Now) -> Act {
+    let ids = |found: Vec<&PatientView>| found.iter().map(|patient| patient.id.clone()).collect::<Vec<_>>();
+    let found = ids(matching(state, picker.field.text()));
+    let at = found.iter().position(|patient| Some(patient) == picker.chosen.as_ref());
+    match (key.code, picker.purpose.clone(), picker.chosen.clone().filter(|_| at.is_some())) {
+        (KeyCode::Enter, Purpose::Find, Some(patient)) => {
+            open(state, &patient);
+            return Act::Nothing;
+        }
+        (KeyCode::Enter, Purpose::Connect, Some(patient)) => {
+            state.screens.extend([Screen::Pick(picker), Screen::Menu(Menu::Connect { patient })]);
+            return Act::Nothing;
+        }
+        (KeyCode::Enter, Purpose::Give { device }, Some(patient)) => {
+            state.screens.extend([Screen::Pick(picker), Screen::ask(Question::Give { device, patient })]);
+            return Act::Nothing;
+        }
+        (KeyCode::Enter, Purpose::Write, _) if !picker.marked.is_empty() => {
+            address(state, Some(picker.marked.into_iter().collect()));
+            return Act::Nothing;
+        }
+        (KeyCode::Enter, Purpose::Write, _) => {
+            state.say(Tone::Plain, "Space marks whom you mean; then Enter.", now);
+        }
+        (KeyCode::Enter, _, None) if found.is_empty() => {
+            state.say(Tone::Plain, "Nobody here has this name, room or id.", now);
+        }
+        (KeyCode::Enter, Purpose::Give { .. }, None) => {
+            state.say(Tone::Plain, "Type the name of who wears it, or choose with Up and Down.", now);
+        }
+        (KeyCode::Enter, _, None) => {
+            picker.chosen = found.first().cloned();
+            state.say(Tone::Plain, "Whom you chose is not here any more; choose again.", now);
+        }
+        (KeyCode::Char(' '), Purpose::Write, Some(patient)) => {
+            if !picker.marked.remove(&patient) {
+                picker.marked.insert(patient);
+            }
+        }
+        (KeyCode::Up | KeyCode::Down | KeyCode::PageUp | KeyCode::PageDown, ..) => {
+            let to = super::moved(at, found.len(), key.code, super::PAGE);
+            picker.chosen = to.and_then(|to| found.get(to).cloned());
+        }
+        _ => {
+            if picker.field.press(key) {
+                picker.chosen = ids(matching(state, picker.field.text())).into_iter().next();
+            }
+        }
+    }
+    state.screens.push(Screen::Pick(picker));
+    Act::Nothing
+}
+
+/// What the clinic knows of a patient, to be changed.
+pub(super) fn edit(state: &State, patient: &str) -> Screen {
+    let person = state.people.iter().find(|person| person.id == patient);
+    let details = person.map(|person| Details {
+        name: person.name.clone(),
+        room: person.room.clone(),
+        phone: person.phone.clone(),
+        born: person.born.clone(),
+        notes: person.notes.clone(),
+    });
+    let bed = state.patient(patient);
+    // Without what the clinic knows, name and room are on the ward's screen.
+    let details = details.unwrap_or_else(|| Details {
+        name: bed.and_then(|bed| bed.name.clone()),
+        room: bed.and_then(|bed| bed.room.clone()),
+        ..Details::default()
+    });
+    Screen::Form(form(About::Patient(patient.to_owned()), details))
+}
+
+/// What somebody observes at a bed; of what devices measure only what they do not say now, unless a bad value that somebody
+/// observed stands: only another observation ends that.
+pub(super) fn observe(state: &State, patient: &str, now: Now) -> Screen {
+    let bed = state.patient(patient).map(|patient| state.bed(patient, now));
+    let is_by_hand = |bed: &PatientView| {
+        let is_of_device =
+            |part: &PartView| matches!(part.part, Part::Respiration | Part::SpO2 | Part::Pulse);
+        bed.needs.iter().any(|need| matches!(need.condition, Condition::Observed(_)))
+            || bed
+                .news2
+                .iter()
+                .flat_map(|score| &score.parts)
+                .any(|part| part.by.is_some() && is_of_device(part))
+    };
+    let bed = bed.filter(|bed| !is_by_hand(bed.patient));
+    let is_measured = |sign| bed.as_ref().is_some_and(|bed| bed.number(sign).value.is_some());
+    let signs = [None, None, None, None, Some(Sign::Respiration), Some(Sign::Oxygen), Some(Sign::Heart)];
+    let lines = OBSERVED.into_iter().zip(signs).filter(|(_, sign)| !sign.is_some_and(is_measured));
+    let lines = lines.map(|(label, _)| Line { label, field: Field::new(24), was: String::new() });
+    Screen::Form(Form { about: About::Observed(patient.to_owned()), lines: lines.collect(), at: 0 })
+}
+
+/// The lines in which observations are typed, in the order of [`observed::typed`].
+const OBSERVED: [&str; 7] = [
+    "Blood pressure (120/80)",
+    "Awake (A, C, V, P, U)",
+    "On oxygen (yes, no)",
+    "Temperature",
+    "Breaths in a minute",
+    "SpO2 %",
+    "Pulse in a minute",
+];
+
+/// A new patient is entered in three lines; the rest can wait.
+fn form(about: About, Details { name, room, phone, born, notes }: Details) -> Form {
+    let line = |label, limit, was: Option<String>| {
+        let was = was.unwrap_or_default();
+        Line { label, field: Field::with(limit, &was), was }
+    };
+    let mut lines = vec![line("Name", 128, name), line("Room", 32, room), line("Phone", 64, phone)];
+    if about != About::Newcomer {
+        lines.extend([line("Born (1950-02-01)", 10, born), line("Notes", 1_024, notes)]);
+    }
+    Form { about, lines, at: 0 }
+}
+
+fn fill(state: &mut State, mut form: Form, key: KeyEvent, now: Now) -> Act {
+    let last = form.lines.len().saturating_sub(1);
+    match key.code {
+        // A mistake is said in its line, not after the last.
+        KeyCode::Enter
+            if matches!(form.about, About::Observed(_))
+                && (form.at == last || form.lines.get(form.at).is_some_and(is_wrong)) =>
+        {
+            return observed(state, form, now);
+        }
+        KeyCode::Enter if form.at == last => {
+            // What was not touched stays as it is, also if somebody else has changed it since.
+            let mut typed = form.lines.iter().map(|line| {
+                let text = line.field.text();
+                (text != line.was).then(|| text.to_owned())
+            });
+            let mut next = || typed.next().flatten();
+            let person = Details { name: next(), room: next(), phone: next(), born: next(), notes: next() };
+            let is_new = form.about == About::Newcomer;
+            if is_new && is_here(state, &person) {
+                state.screens.extend([Screen::Form(form), Screen::ask(Question::Again { person })]);
+                return Act::Nothing;
+            }
+            if person.name.is_some() || !is_new && person != Details::default() {
+                let ask = match form.about.clone() {
+                    About::Newcomer => Ask::Admit(person),
+                    About::Patient(patient) | About::Observed(patient) => Ask::Edit { patient, person },
+                };
+                state.screens.push(Screen::Form(form));
+                return asked(state, ask, now);
+            }
+            if !is_new {
+                state.say(Tone::Plain, "Nothing was changed.", now);
+                return Act::Nothing;
+            }
+            form.at = 0;
+            state.say(Tone::Plain, "Type at least a name, or Esc to leave.", now);
+        }
+        KeyCode::Enter | KeyCode::Down | KeyCode::Tab => form.at = (form.at + 1).min(last),
+        KeyCode::Up | KeyCode::BackTab => form.at = form.at.saturating_sub(1),
+        _ => {
+            if let Some(line) = form.lines.get_mut(form.at) {
+                line.field.press(key);
+            }
+        }
+    }
+    state.screens.push(Screen::Form(form));
+    Act::Nothing
+}
+
+/// Whether a line of an observation cannot be understood, or be true.
+fn is_wrong(line: &Line) -> bool {
+    let text = line.field.text().trim();
+    let alone = OBSERVED.map(|label| if label == line.label { text.to_owned() } else { String::new() });
+    !text.is_empty() && observed::typed(&alone).is_err()
+}
+
+/// What was typed goes to the gateway if it can be understood.
+fn observed(state: &mut State, mut form: Form, now: Now) -> Act {
+    let About::Observed(patient) = form.about.clone() else { return Act::Nothing };
+    let text = |label: &str| {
+        let line = form.lines.iter().find(|line| line.label == label);
+        line.map_or_else(String::new, |line| line.field.text().trim().to_owned())
+    };
+    let typed = OBSERVED.map(text);
+    // The cursor goes where the fault is.
+    let wrong = form.lines.iter().position(is_wrong);
+    form.at = wrong.unwrap_or(form.at);
+    state.screens.push(Screen::Form(form));
+    if typed.iter().all(String::is_empty) {
+        state.say(Tone::Plain, "Type what you observed, or Esc to leave; what you did not stays empty.", now);
+    } else if let Err(why) = observed::typed(&typed) {
+        state.say(Tone::Warning, format!("{}.", text::begin(&why)), now);
+    } else {
+        return asked(state, Ask::Observe { patient, typed }, now);
+    }
+    Act::Nothing
+}
+
+/// Whether there is a patient with this name in this room.
+fn is_here(state: &State, person: &Details) -> bool {
+    let same = |a: &Option<String>, b: &Option<String>| {
+        let [a, b] = [a, b].map(|text| text.as_deref().unwrap_or_default().trim().to_lowercase());
+        a == b
+    };
+    let is_it = |bed: &PatientView| same(&bed.name, &person.name) && same(&bed.room, &person.room);
+    person.name.is_some() && state.patients.iter().any(is_it)
+}
+
+fn type_code(state: &mut State, patient: String, mut field: Field, key: KeyEvent, now: Now) -> Act {
+    match key.code {
+        KeyCode::Enter if field.text().is_empty() => {
+            return asked(state, Ask::Pair { kind: "wearable", patient, replace: false, code: None }, now);
+        }
+        KeyCode::Enter => match field.text().parse::<PairingCode>() {
+            Ok(code) => {
+                let code = Some(code.to_string());
+                let ask = Ask::Pair { kind: "wearable", patient: patient.clone(), replace: false, code };
+                state.screens.push(Screen::Code { patient, field });
+                return asked(state, ask, now);
+            }
+            Err(error) => {
+                let what = if error == InvalidCode::Other { "This is no code: " } else { "" };
+                state.say(Tone::Plain, format!("{what}{error}."), now);
+            }
+        },
+        KeyCode::Char(character) if key.modifiers.is_empty() || character.is_ascii_uppercase() => {
+            if character.is_ascii_alphanumeric() {
+                if matches!(field.text().len(), 3 | 7) {
+                    field.press(KeyCode::Char('-').into());
+                }
+                field.press(KeyCode::Char(character.to_ascii_uppercase()).into());
+            }
+        }
+        _ => _ = field.press(key),
+    }
+    state.screens.push(Screen::Code { patient, field });
+    Act::Nothing
+}

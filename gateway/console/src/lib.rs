@@ -1,0 +1,334 @@
+//! The doctor's console. It always talks to a running gateway over the control socket, also to the one of its own
+//! process: there is one way to see and to ask. What is shown is `state`, how it looks `view`, what a key means `input`; this
+//! file only carries events, answers, keys and time between them. `plain` says in sentences what the screen would show.
+
+mod ask;
+mod bell;
+mod calls;
+pub mod client;
+mod desk;
+mod events;
+mod field;
+pub mod files;
+#[cfg(test)]
+mod fixtures;
+mod input;
+mod link;
+mod lists;
+mod messages;
+mod names;
+pub mod observed;
+pub mod pairing;
+mod plain;
+pub mod said;
+mod screen;
+pub mod shifts;
+mod signals;
+mod state;
+pub mod table;
+mod talk;
+#[cfg(test)]
+mod tests;
+mod trends;
+mod view;
+mod waves;
+mod wishes;
+
+use std::{io, time::Duration};
+
+use alarms::Priority;
+use gateway_model::{event::WardEvent, journal::Happening, text::Tone};
+use host::{
+    BoxedHere, Clock,
+    exit::{Exit, Stop},
+    plain::{Form, is_terminal},
+    signals::Signals,
+    sound::Speaker,
+    terminal::{Input, Page, keys},
+};
+use protocol::{
+    alert,
+    time::{Monotonic, Now},
+};
+use tokio::{
+    sync::mpsc::Receiver,
+    time::{MissedTickBehavior, timeout},
+};
+
+use self::{
+    ask::{Answer, Ask},
+    client::Target,
+    input::Act,
+    link::Link,
+    lists::Asking,
+    plain::Plain,
+    state::State,
+    view::{Drawn, Palette},
+};
+
+/// A start without its folder makes another gateway, which no computer and no device knows.
+const IF_LOST: &str = "If its disk or folder is lost, FIRST: gateway restore DIR";
+
+/// How often it is looked whether something is due.
+const TICK: Duration = Duration::from_millis(50);
+/// How soon a key is seen after the last drawing. Not each is drawn: a terminal may type in a whole text that somebody has pasted.
+const TYPING: Duration = Duration::from_millis(25);
+/// How soon a gateway that is gone is looked for again.
+const AGAIN: Duration = Duration::from_secs(1);
+/// How often ages are counted on.
+const REDRAW: Duration = Duration::from_millis(500);
+
+/// How a console ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Closed {
+    /// The view alone; the gateway goes on.
+    View,
+    /// The gateway, as the person wanted it.
+    Gateway,
+}
+
+/// How the person is told, and answers.
+enum Face {
+    Screen { page: Page, keys: Receiver<Input>, palette: Palette, typed: Option<Monotonic> },
+    Plain(Plain),
+}
+
+/// From the person.
+enum Typed {
+    Input(Input),
+    Line(String),
+}
+
+impl Face {
+    fn open(form: Form) -> io::Result<Self> {
+        if form == Form::Plain {
+            return Ok(Self::Plain(Plain::open()));
+        }
+        Ok(Self::Screen {
+            page: Page::open()?,
+            keys: keys(),
+            palette: Palette::of_environment(),
+            typed: None,
+        })
+    }
+
+    async fn next(&mut self) -> Option<Typed> {
+        match self {
+            Self::Screen { keys, .. } => keys.recv().await.map(Typed::Input),
+            Self::Plain(plain) => plain.next().await.map(Typed::Line),
+        }
+    }
+
+    fn take(&mut self, typed: Option<Typed>, state: &mut State, now: Now) -> io::Result<Act> {
+        match (typed, self) {
+            (Some(Typed::Input(input)), Self::Screen { typed, .. }) => {
+                let before = typed.replace(now.mono);
+                match input {
+                    Input::Key(key) if input::is_pasted(state, key, before, now.mono) => {}
+                    Input::Key(key) => return Ok(input::press(state, key, now)),
+                    Input::Pasted(text) => input::paste(state, &text, now),
+                    Input::Resized => {}
+                }
+                Ok(Act::Nothing)
+            }
+            (Some(Typed::Line(line)), Self::Plain(plain)) => plain.take(state, &line, now),
+            // The terminal is gone.
+            _ => Ok(Act::Close),
+        }
+    }
+
+    /// Draws how everything stands, or says what is new.
+    fn show(&mut self, state: &mut State, now: Now) -> io::Result<()> {
+        match self {
+            Self::Plain(plain) => plain.tell(state, now)?,
+            Self::Screen { page, palette, .. } => {
+                let size = page.size()?;
+                state.fit(size.width, size.height);
+                let mut seen = Drawn::default();
+                page.draw(|frame| seen = view::draw(frame, state, *palette, now))?;
+                state.clamp(seen.last);
+                state.seen = seen.beds;
+                if let Some(fault) = page.fault() {
+                    state.say(Tone::Severe, format!("internal fault: {fault}"), now);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Another gateway, or the same one after a restart, is told from its beginning.
+    const fn begin_again(&mut self) {
+        if let Self::Plain(plain) = self {
+            plain.begin_again();
+        }
+    }
+
+    /// Whether nobody is there who could close it.
+    const fn is_alone(&self) -> bool {
+        matches!(self, Self::Plain(plain) if plain.is_alone())
+    }
+}
+
+/// Shows the console, or says what it would show, until the person or a signal closes it. `welcome` is said first.
+///
+/// # Errors
+/// A [`Stop`]: nobody answers, the gateway went away, the terminal cannot be used.
+pub fn run(form: Form, target: &Target, welcome: Option<String>) -> BoxedHere<'_, Result<Closed, Stop>> {
+    run_with(form, target, welcome, Vec::new())
+}
+
+/// Like [`run`], with sentences that stay below the beds.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_with(
+    form: Form,
+    target: &Target,
+    welcome: Option<String>,
+    about: Vec<String>,
+) -> BoxedHere<'_, Result<Closed, Stop>> {
+    Box::pin(async move {
+        let clock = Clock::start();
+        let mut link = Link::open(target).await?;
+        let mut signals = Signals::listen(is_terminal()).map_err(|error| broken(&error))?;
+        let mut face = Face::open(form).map_err(|error| broken(&error))?;
+        let mut state = State::new(clock.now());
+        state.about = about;
+        if let Some(welcome) = welcome {
+            state.say(Tone::Good, welcome, clock.now());
+        }
+        let mut tick = tokio::time::interval(TICK);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut lists = Asking::default();
+        lists.want(Some(lists::FIRST));
+        let speaker = Speaker::open();
+        let (mut drawn, mut is_stale, mut is_pressed) = (None::<Monotonic>, true, false);
+        // An alarm waits for no drawing that comes by itself.
+        let mut is_urgent = false;
+        // Trends are asked for one after the other: each takes the gateway's disk for a moment.
+        let mut awaits_trend = false;
+        link.ask(Ask::Past);
+        link.ask(Ask::People);
+        // When it was tried last to reach a gateway that is gone.
+        let mut tried = clock.now().mono;
+        loop {
+            let now = clock.now();
+            let act = tokio::select! {
+                biased;
+                typed = face.next() => {
+                    (is_stale, is_pressed) = (true, true);
+                    face.take(typed, &mut state, now).map_err(|error| broken(&error))?
+                }
+                () = signals.next() => Act::Close,
+                _ = tick.tick() => Act::Nothing,
+                Some((ask, answer)) = link.answers.recv() => {
+                    awaits_trend &= !matches!(answer, Answer::Trend { .. });
+                    lists.answered(&answer);
+                    lists.want(state.answered(&ask, answer, now));
+                    is_stale = true;
+                    Act::Nothing
+                }
+                Some(samples) = link.signals.recv() => {
+                    state.see_signal(samples, now);
+                    is_stale = true;
+                    Act::Nothing
+                }
+                event = link.events.next(), if state.gone.is_none() => {
+                    match event {
+                        Some(event) => {
+                            if let WardEvent::Happened(Happening::Patient { .. }) = event {
+                                link.ask(Ask::People);
+                            }
+                            is_urgent |= matches!(event, WardEvent::Alarms(_));
+                            lists.want(state.see(event, now));
+                        }
+                        None => state.lose(now),
+                    }
+                    is_stale = true;
+                    Act::Nothing
+                }
+            };
+            match act {
+                Act::Nothing => {}
+                Act::Close => {
+                    link.close().await;
+                    return if state.gone.is_some() { Err(went_away()) } else { Ok(Closed::View) };
+                }
+                Act::Refresh => lists.want(Some(0)),
+                Act::Ask(ask) => wish(&mut link, &mut state, &ask, now),
+            }
+            if state.gone.is_some() && state.ends_gateway {
+                return Ok(Closed::Gateway);
+            }
+            // Who may have to send a message once more reads that first.
+            if let Some(gone) = state.gone
+                && now.mono.since(tried.max(gone)) >= AGAIN
+                && state.unsent().next().is_none()
+            {
+                tried = now.mono;
+                if let Ok(Ok(again)) = timeout(AGAIN, link.again()).await {
+                    (link, state, lists, awaits_trend) = (again, State::new(now), Asking::default(), false);
+                    face.begin_again();
+                    state.say(Tone::Good, "The gateway is back.", now);
+                    lists.want(Some(lists::FIRST));
+                    link.ask(Ask::Past);
+                    link.ask(Ask::People);
+                }
+            }
+            state.tick(now);
+            link.sign(state.desk.name());
+            if let Some(ask) = state.wanted_in_talk() {
+                wish(&mut link, &mut state, &ask, now);
+            }
+            if let Some(ask) = lists.next(&state, now)
+                && !link.ask(ask)
+            {
+                lists.failed();
+            }
+            if let Some(status) = &state.status {
+                link.stay_with(&status.data_dir);
+            }
+            link.look_at(state.all_looked_at());
+            let since = drawn.map_or(REDRAW, |drawn| now.mono.since(drawn));
+            let soon = if is_pressed { TYPING } else { TICK };
+            if since >= REDRAW || is_urgent || (is_stale && since >= soon) {
+                face.show(&mut state, now).map_err(|error| broken(&error))?;
+                if let Some(priority) = state.bell.rings(now.mono) {
+                    speaker.play(urgency(priority));
+                }
+                if let Some(ask) = state.wanted(awaits_trend, now) {
+                    awaits_trend = link.ask(ask);
+                }
+                if state.gone.is_some() && face.is_alone() {
+                    return Err(went_away());
+                }
+                (drawn, is_stale, is_pressed, is_urgent) = (Some(now.mono), false, false, false);
+            }
+        }
+    })
+}
+
+/// Asks as who is at the screen, where that matters.
+fn wish(link: &mut Link, state: &mut State, ask: &Ask, now: Now) {
+    if !link.ask_as(state.desk.login(ask).cloned(), ask.clone()) {
+        let said = "The gateway does not answer; nothing was done.";
+        state.answered(ask, Answer::Refused(said.into()), now);
+    }
+}
+
+/// A sound for a priority.
+const fn urgency(priority: Priority) -> alert::Priority {
+    match priority {
+        Priority::High => alert::Priority::High,
+        Priority::Medium => alert::Priority::Medium,
+        Priority::Low => alert::Priority::Low,
+    }
+}
+
+fn went_away() -> Stop {
+    Stop::new(Exit::Unavailable, "the gateway went away")
+}
+
+fn broken(error: &io::Error) -> Stop {
+    Stop::new(Exit::Failed, format!("the terminal cannot be used: {error}; --headless needs none"))
+}

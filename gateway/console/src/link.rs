@@ -1,0 +1,281 @@
+//! The console's connections to the gateway: one on which events come, one for what only fills the screen, one for each wish of a person,
+//! and while a bed is open one for its signals. None waits for another, and none holds up the screen: an emergency goes out also while the
+//! gateway is slow to answer all else.
+
+use std::{path::PathBuf, time::Duration};
+
+use gateway_model::{control::Login, event::WardEvent};
+use host::{
+    control::{ANSWER_LIMIT, answered_within},
+    exit::{Exit, Stop},
+};
+use tokio::{
+    sync::{mpsc, watch},
+    task::{JoinHandle, JoinSet},
+    time::timeout,
+};
+
+use crate::{
+    ask::{Answer, Ask, carry_out},
+    client::{Client, Target, Watch},
+    signals::{Look, SIGNALS, watch_signals},
+};
+
+/// Questions that may wait; a person asks one at a time.
+const QUEUE: usize = 16;
+/// Longest wait for a gateway that is told that nobody looks any more.
+const GOODBYE: Duration = Duration::from_secs(1);
+
+/// All connections.
+#[derive(Debug)]
+pub(crate) struct Link {
+    target: Target,
+    /// The gateway's folder, once it has said so.
+    folder: Option<PathBuf>,
+    wishes: JoinSet<()>,
+    /// Who is signed in at the screen.
+    signed_in: Option<String>,
+    readings: mpsc::Sender<(Option<String>, Ask)>,
+    replies: mpsc::Sender<(Ask, Answer)>,
+    pub(crate) answers: mpsc::Receiver<(Ask, Answer)>,
+    pub(crate) events: Watch,
+    /// Signals of the device that is looked at.
+    pub(crate) signals: mpsc::Receiver<WardEvent>,
+    looked_at: [watch::Sender<Option<Look>>; 2],
+    reader: JoinHandle<()>,
+    watchers: JoinSet<()>,
+}
+
+impl Link {
+    /// Connects.
+    ///
+    /// # Errors
+    /// A [`Stop`] that says how to start a gateway.
+    pub(crate) async fn open(target: &Target) -> Result<Self, Stop> {
+        let broken =
+            |error: std::io::Error| Stop::new(Exit::Unavailable, format!("the gateway went away: {error}"));
+        let events = target.connect().await?.watch(true).await.map_err(broken)?;
+        let (replies, answers) = mpsc::channel(QUEUE);
+        let (readings, questions) = mpsc::channel(QUEUE);
+        let reader = tokio::spawn(read(target.connect().await?, questions, replies.clone()));
+        let (samples, signals) = mpsc::channel(QUEUE);
+        let mut watchers = JoinSet::new();
+        let looked_at = SIGNALS.map(|signals| {
+            let (looked_at, devices) = watch::channel(None);
+            watchers.spawn(watch_signals(target.clone(), signals, devices, samples.clone()));
+            looked_at
+        });
+        Ok(Self {
+            target: target.clone(),
+            folder: None,
+            signed_in: None,
+            wishes: JoinSet::new(),
+            readings,
+            replies,
+            answers,
+            events,
+            signals,
+            looked_at,
+            reader,
+            watchers,
+        })
+    }
+
+    /// Connects again to the same gateway, if it is back.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub(crate) async fn again(&self) -> Result<Self, Stop> {
+        match &self.folder {
+            Some(folder) => Self::open(&Target { id: None, data_dir: Some(folder.clone()) }).await,
+            None => Self::open(&self.target).await,
+        }
+    }
+
+    /// Takes note of where the gateway is: another one that is started later on this machine must not be taken for it.
+    pub(crate) fn stay_with(&mut self, folder: &str) {
+        self.folder.get_or_insert_with(|| folder.into());
+    }
+
+    /// From now on all is asked in this name, or in the screen's own.
+    pub(crate) fn sign(&mut self, name: Option<&str>) {
+        self.signed_in = name.map(str::to_owned);
+    }
+
+    /// Asks; false if the gateway has not answered so much that nothing more is taken. A message always is.
+    pub(crate) fn ask(&mut self, ask: Ask) -> bool {
+        self.ask_as(None, ask)
+    }
+
+    /// The same for somebody who shows who they are.
+    pub(crate) fn ask_as(&mut self, login: Option<Login>, ask: Ask) -> bool {
+        let signed_in = self.signed_in.clone();
+        if ask.is_reading() {
+            return self.readings.try_send((signed_in, ask)).is_ok();
+        }
+        while self.wishes.try_join_next().is_some() {}
+        if self.wishes.len() >= QUEUE && ask.text().is_none() {
+            return false;
+        }
+        let (target, folder, replies) = (self.target.clone(), self.folder.clone(), self.replies.clone());
+        self.wishes.spawn(async move {
+            let answer = wish(&target, folder, login, signed_in, ask.clone()).await;
+            replies.send((ask, answer)).await.ok();
+        });
+        true
+    }
+
+    /// From now on signals of this wearable and this old device come, or none.
+    pub(crate) fn look_at(&self, devices: [Option<&str>; 2]) {
+        for (looked_at, device) in self.looked_at.iter().zip(devices) {
+            looked_at.send_if_modified(|looked_at| {
+                let look =
+                    device.map(|device| Look { device: device.to_owned(), by: self.signed_in.clone() });
+                let is_other = *looked_at != look;
+                *looked_at = look;
+                is_other
+            });
+        }
+    }
+
+    /// Lets a message go out that was sent at the last moment, and a device that is looked at know that nobody does any more.
+    pub(crate) async fn close(mut self) {
+        timeout(GOODBYE, async { while self.wishes.join_next().await.is_some() {} }).await.ok();
+        self.look_at([None, None]);
+        // They end when nobody can look at anything any more.
+        self.looked_at = SIGNALS.map(|_| watch::channel(None).0);
+        timeout(GOODBYE, async { while self.watchers.join_next().await.is_some() {} }).await.ok();
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        self.reader.abort();
+    }
+}
+
+/// Asks on a connection of its own. How long a message waits, the person sees and decides; all else is given up after a while.
+async fn wish(
+    target: &Target,
+    folder: Option<PathBuf>,
+    login: Option<Login>,
+    signed_in: Option<String>,
+    ask: Ask,
+) -> Answer {
+    let is_message = ask.text().is_some();
+    let takes_long = is_message || matches!(ask, Ask::Talk { .. });
+    let done = async {
+        let known = match folder {
+            Some(folder) => Client::connect(&folder).await.ok(),
+            None => None,
+        };
+        let client = match known {
+            Some(client) => client,
+            None => target.connect().await?,
+        };
+        carry_out(&mut client.logged_in(login).signed_in(signed_in), ask).await
+    };
+    let done = if takes_long { done.await } else { answered_within("gateway", ANSWER_LIMIT, done).await };
+    // Whether the gateway is gone, its events tell.
+    done.unwrap_or_else(|stop| match (Stop::exit_of(&stop), stop.code()) {
+        (Exit::Unavailable, _) if is_message => {
+            Answer::Refused(format!("{stop}. It may have been sent all the same: l tells."))
+        }
+        (_, Some("pin_needed")) => {
+            Answer::Unproven("Somebody else is asked now, so this needs the PIN.".into())
+        }
+        (_, Some("wrong_pin" | "locked" | "no_such_staff")) => Answer::Unproven(stop.to_string()),
+        (_, Some("not_allowed")) => {
+            Answer::Refused(format!("{stop}. To be somebody else, press u until it asks who you are."))
+        }
+        (_, Some("over")) => Answer::Refused("This alarm is over; nothing more to do.".into()),
+        _ => Answer::Refused(stop.to_string()),
+    })
+}
+
+async fn read(
+    mut client: Client,
+    mut questions: mpsc::Receiver<(Option<String>, Ask)>,
+    replies: mpsc::Sender<(Ask, Answer)>,
+) {
+    while let Some((signed_in, ask)) = questions.recv().await {
+        client = client.signed_in(signed_in);
+        let failed = |stop: Stop, ask| match (Stop::exit_of(&stop), ask) {
+            (Exit::Unavailable, _) => Answer::Gone,
+            (_, Ask::Trend { patient, span, .. }) => Answer::Trend { patient, span, trend: None },
+            (_, Ask::People) => Answer::People(Vec::new()),
+            _ => Answer::NotListed(stop.to_string()),
+        };
+        let answer = carry_out(&mut client, ask.clone()).await;
+        let answer = answer.unwrap_or_else(|stop| failed(stop, ask.clone()));
+        if replies.send((ask, answer)).await.is_err() {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+
+    use super::*;
+    use crate::screen::Draft;
+
+    const UNKNOWN: &str =
+        "{\"refused\":{\"exit\":2,\"message\":\"no request: unknown field `signed_in`\"}}\n";
+
+    /// A link to a gateway that hears everything, does not know `signed_in`, and answers nothing else.
+    async fn link(folder: &std::path::Path) -> (Link, mpsc::Receiver<String>, JoinHandle<()>) {
+        let listener = tokio::net::UnixListener::bind(folder.join("control.sock")).unwrap();
+        let (heard, lines) = mpsc::channel::<String>(QUEUE);
+        let serving = tokio::spawn(async move {
+            let mut callers = JoinSet::new();
+            while let Ok((stream, _)) = listener.accept().await {
+                let heard = heard.clone();
+                callers.spawn(async move {
+                    let (reader, mut writer) = stream.into_split();
+                    let mut lines = BufReader::new(reader).lines();
+                    while let Ok(Some(line)) = lines.next_line().await {
+                        if line.contains("signed_in") {
+                            writer.write_all(UNKNOWN.as_bytes()).await.ok();
+                        }
+                        heard.send(line).await.ok();
+                    }
+                });
+            }
+        });
+        let target = Target { id: None, data_dir: Some(folder.to_owned()) };
+        (Link::open(&target).await.unwrap(), lines, serving)
+    }
+
+    #[tokio::test]
+    async fn all_is_asked_in_the_name_of_who_is_signed_in_and_of_an_older_gateway_without_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let (mut link, mut lines, serving) = link(folder.path()).await;
+        let mut next = async || lines.recv().await.unwrap();
+        assert!(next().await.contains("watch"));
+        link.sign(Some("Ann"));
+        let fire = Draft { is_emergency: true, to: None, text: "Fire".into() };
+        for (ask, verb) in [(Ask::Send(fire), "alert"), (Ask::People, "people")] {
+            assert!(link.ask(ask));
+            let (first, again) = (next().await, next().await);
+            assert!(first.contains(r#""signed_in":"Ann""#) && first.contains(verb), "{first}");
+            assert!(!again.contains("Ann") && again.contains(verb), "{again}");
+        }
+        link.look_at([Some("a device"), None]);
+        assert!(next().await.contains("Ann"));
+        serving.abort();
+    }
+
+    #[tokio::test]
+    async fn an_emergency_waits_behind_no_other_wish() {
+        let folder = tempfile::tempdir().unwrap();
+        let (mut link, mut lines, serving) = link(folder.path()).await;
+        let message = |text: &str| Draft { is_emergency: false, to: None, text: text.into() };
+        assert!(link.ask(Ask::Standby { patient: "P001".into(), until: None }));
+        assert!(link.ask(Ask::Send(message("Tea"))));
+        assert!(link.ask(Ask::Send(Draft { is_emergency: true, ..message("Fire") })));
+        while !lines.recv().await.unwrap().contains("Fire") {}
+        serving.abort();
+    }
+}

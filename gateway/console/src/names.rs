@@ -1,0 +1,125 @@
+//! What people are called on this screen: a name where there is one, with id and room only where two have the same. Whatever was
+//! entered as a name stays text: nothing in it moves the screen.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    mem,
+};
+
+use gateway_model::{text, text::bare, view::PatientView};
+use host::text::harmless;
+
+/// Patients' names, by id.
+#[derive(Debug, Default)]
+pub(crate) struct Names {
+    here: HashMap<String, String>,
+    /// Of those who have left since: what happened to them is still told.
+    former: HashMap<String, String>,
+}
+
+impl Names {
+    pub(crate) fn of(patients: &[PatientView]) -> Self {
+        let mut namesakes: BTreeMap<String, usize> = BTreeMap::new();
+        for patient in patients {
+            *namesakes.entry(bare(patient).to_lowercase()).or_default() += 1;
+        }
+        let said = |patient: &PatientView| {
+            let name = bare(patient);
+            let is_alone = namesakes.get(&name.to_lowercase()).is_none_or(|count| *count < 2);
+            match room(patient) {
+                _ if is_alone => name,
+                Some(room) => format!("{name} ({}, {room})", patient.id),
+                None => format!("{name} ({})", patient.id),
+            }
+        };
+        let here = patients.iter().map(|patient| (patient.id.clone(), said(patient))).collect();
+        Self { here, former: HashMap::new() }
+    }
+
+    /// Takes in who is here now.
+    pub(crate) fn learn(&mut self, patients: &[PatientView]) {
+        let before = mem::replace(&mut self.here, Self::of(patients).here);
+        for (id, name) in before.into_iter().filter(|(id, _)| !self.here.contains_key(id)) {
+            // Somebody with the same name may come.
+            let name = if name.contains(&id) { name } else { format!("{name} ({id})") };
+            self.former.insert(id, name);
+        }
+    }
+
+    /// Of somebody who was erased.
+    pub(crate) fn forget(&mut self, id: &str) {
+        self.former.remove(id);
+    }
+
+    /// Whether somebody is a patient now.
+    pub(crate) fn is_here(&self, id: &str) -> bool {
+        self.here.contains_key(id)
+    }
+
+    /// What the patient of an id is called.
+    pub(crate) fn get<'a>(&'a self, id: &'a str) -> &'a str {
+        self.find(id).unwrap_or(id)
+    }
+
+    fn find(&self, id: &str) -> Option<&str> {
+        self.here.get(id).or_else(|| self.former.get(id)).map(String::as_str)
+    }
+
+    /// A sentence with names in the place of ids, as `name` says them.
+    pub(crate) fn in_sentence(&self, sentence: &str, name: impl Fn(&str) -> String) -> String {
+        text::named(sentence, |id| self.find(id).map(|_| name(id)))
+    }
+
+    /// The same, but a command at its end keeps its ids: it is to be typed.
+    pub(crate) fn in_prose(&self, said: &str) -> String {
+        let command = [": gateway ", "; gateway "].iter().filter_map(|begins| said.find(begins)).min();
+        let (prose, command) = said.split_at(command.unwrap_or(said.len()));
+        self.in_sentence(prose, |id| self.get(id).into()) + command
+    }
+}
+
+/// Where somebody lies: `room 12`, or as it was entered where that is a name.
+pub(crate) fn room(patient: &PatientView) -> Option<String> {
+    room_label(patient.room.as_deref()?)
+}
+
+pub(crate) fn room_label(room: &str) -> Option<String> {
+    let room = harmless(room).trim().to_owned();
+    let is_number = room.starts_with(|c: char| c.is_ascii_digit()) || !room.contains(' ');
+    let said = if is_number { format!("room {room}") } else { room.clone() };
+    Some(said).filter(|_| !room.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway_model::fixtures::named;
+
+    use super::*;
+
+    #[test]
+    fn a_name_stands_alone_unless_two_have_it() {
+        let names = Names::of(&[
+            named("P001", "Anna Berg", ""),
+            named("P002", " anna berg", "12"),
+            named("P003", "Ben\u{1b}[31m\u{202e} Carr", ""),
+            named("P004", "", ""),
+        ]);
+        assert_eq!(
+            ["P001", "P002", "P003", "P004", "P9"].map(|id| names.get(id)),
+            ["Anna Berg (P001)", "anna berg (P002, room 12)", "Ben [31m Carr", "P004", "P9"]
+        );
+    }
+
+    #[test]
+    fn sentences_have_names_but_what_somebody_wrote_stays() {
+        let names = Names::of(&[named("P001", "Anna Berg", "")]);
+        assert_eq!(
+            names.in_sentence("P001's device, of P001. Not P0011: \"P001, come\"", |id| names.get(id).into()),
+            "Anna Berg's device, of Anna Berg. Not P0011: \"P001, come\""
+        );
+        assert_eq!(
+            names.in_prose("P001 has called; to see it: gateway alarms P001"),
+            "Anna Berg has called; to see it: gateway alarms P001"
+        );
+    }
+}

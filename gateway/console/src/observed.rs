@@ -1,0 +1,138 @@
+//! What a person observes at a bed, as it is typed: on the screen, or behind `gateway observe`.
+
+use std::str::FromStr;
+
+use clap::Args;
+use gateway_model::{news2::Consciousness, observation::Observation};
+use host::table::number;
+
+/// What was observed, as it is typed.
+#[derive(Debug, Args)]
+pub struct Typed {
+    /// Blood pressure, such as 120/80.
+    #[arg(long, value_name = "UPPER/LOWER")]
+    bp: Option<Pressure>,
+    /// A alert, C newly confused, V answers to a voice, P to pain, U to nothing.
+    #[arg(long, value_name = "A|C|V|P|U")]
+    acvpu: Option<Consciousness>,
+    /// Whether oxygen is given: yes, no, or how many litres a minute.
+    #[arg(long, value_name = "yes|no")]
+    oxygen: Option<Given>,
+    /// Temperature of the body in °C.
+    #[arg(long, value_name = "°C")]
+    temp: Option<Number>,
+    /// Breaths per minute, counted.
+    #[arg(long, alias = "rr", value_name = "N")]
+    resp: Option<Number>,
+    /// Oxygen in the blood in percent, where no device measures it.
+    #[arg(long, value_name = "%")]
+    spo2: Option<Number>,
+    /// Heart rate or pulse, the same.
+    #[arg(long, alias = "pulse", value_name = "N")]
+    hr: Option<Number>,
+}
+
+/// A number as people write decimals.
+#[derive(Debug, Clone, Copy)]
+struct Number(f64);
+
+impl FromStr for Number {
+    type Err = &'static str;
+    fn from_str(typed: &str) -> Result<Self, Self::Err> {
+        decimal(typed.trim()).map(Self).ok_or("this is no number")
+    }
+}
+
+pub fn decimal(typed: &str) -> Option<f64> {
+    number(typed).or_else(|| number(&typed.replacen(',', ".", 1)))
+}
+
+/// The upper blood pressure, and the lower one if it was measured.
+#[derive(Debug, Clone, Copy)]
+struct Pressure(f64, Option<f64>);
+
+impl FromStr for Pressure {
+    type Err = &'static str;
+    fn from_str(typed: &str) -> Result<Self, Self::Err> {
+        const FORM: &str = "a blood pressure looks like 120/80";
+        let (upper, lower) =
+            typed.split_once('/').map_or((typed, None), |(upper, lower)| (upper, Some(lower)));
+        let lower = lower.map(|lower| decimal(lower.trim()).ok_or(FORM)).transpose()?;
+        Ok(Self(decimal(upper.trim()).ok_or(FORM)?, lower))
+    }
+}
+
+/// Whether oxygen is given.
+#[derive(Debug, Clone, Copy)]
+pub struct Given(pub bool);
+
+impl FromStr for Given {
+    type Err = &'static str;
+    fn from_str(typed: &str) -> Result<Self, Self::Err> {
+        let typed = typed.trim().to_lowercase();
+        let litres = typed.trim_end_matches("/min").trim_end_matches('l').trim();
+        match typed.as_str() {
+            "yes" | "y" | "true" | "on" | "oxygen" => Ok(Self(true)),
+            "no" | "n" | "false" | "off" | "air" => Ok(Self(false)),
+            _ => decimal(litres).map(|litres| Self(litres > 0.0)).ok_or("type yes or no, or litres a minute"),
+        }
+    }
+}
+
+/// What is typed on the screen: blood pressure, how awake, whether on oxygen, temperature, breaths, SpO2, pulse. An empty line was not
+/// observed.
+///
+/// # Errors
+/// What cannot be understood, in a sentence.
+pub(crate) fn typed([bp, acvpu, oxygen, temp, resp, spo2, hr]: &[String; 7]) -> Result<Observation, String> {
+    fn of<T: FromStr<Err: ToString>>(text: &str) -> Result<Option<T>, String> {
+        let text = Some(text.trim()).filter(|text| !text.is_empty());
+        text.map(|text| text.parse().map_err(|error: T::Err| error.to_string())).transpose()
+    }
+    let typed = Typed {
+        bp: of(bp)?,
+        acvpu: of(acvpu)?,
+        oxygen: of(oxygen)?,
+        temp: of(temp)?,
+        resp: of(resp)?,
+        spo2: of(spo2)?,
+        hr: of(hr)?,
+    };
+    let observation = typed.observation();
+    observation.signs().map_err(|why| why.to_string())?;
+    Ok(observation)
+}
+
+impl Typed {
+    pub fn observation(&self) -> Observation {
+        let number = |typed: Option<Number>| typed.map(|Number(number)| number);
+        Observation {
+            respiration: number(self.resp),
+            spo2: number(self.spo2),
+            oxygen: self.oxygen.map(|Given(given)| given),
+            systolic: self.bp.map(|Pressure(upper, _)| upper),
+            diastolic: self.bp.and_then(|Pressure(_, lower)| lower),
+            pulse: number(self.hr),
+            consciousness: self.acvpu,
+            temperature: number(self.temp),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_people_type_is_understood() {
+        for (typed, given) in
+            [("yes", true), ("No", false), ("2", true), ("2 l/min", true), ("0", false), ("air", false)]
+        {
+            assert_eq!(typed.parse::<Given>().unwrap().0, given, "{typed}");
+        }
+        let Pressure(upper, lower) = "120 / 80".parse().unwrap();
+        assert_eq!((upper, lower), (120.0, Some(80.0)));
+        assert!("120/".parse::<Pressure>().is_err() && "high".parse::<Pressure>().is_err());
+        assert_eq!("38,5".parse::<Number>().unwrap().0, 38.5);
+    }
+}

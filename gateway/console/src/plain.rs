@@ -1,0 +1,352 @@
+//! The ward in sentences: what happens, what begins and ends to need somebody, and how every bed is when somebody presses Enter. In the
+//! words of the screen.
+
+mod alarms;
+mod talk;
+
+use std::{io, time::Duration};
+
+use ::alarms::Step;
+use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
+use gateway_model::{
+    bed::{Bed, Number, ONLY_TEMPERATURE, Rank, Sign, Word, hospital::ABOUT_ANOMALY},
+    journal::Happening,
+    text,
+    view::PatientView,
+};
+use host::plain::{Lines, Teller, print};
+use protocol::time::{Monotonic, Now, Readable};
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+
+use crate::{
+    events::Entry,
+    field::Field,
+    input,
+    input::{Act, placed, wording},
+    screen::Screen,
+    state::State,
+};
+
+const KEYS: &str = "Press Enter to hear how every bed is. Typed with Enter, a takes the most urgent alarm, r passes it on, s silences \
+                    all for 2 minutes, u signs in or out, c and a name opens the conversation with a patient, b and a name \
+                    gives their alarm back, and q leaves.";
+
+/// How long a sentence waits for the names in it.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// What was said, and who types.
+pub(crate) struct Plain {
+    lines: Lines,
+    teller: Teller,
+    /// Happenings that were told, and since when others wait for names.
+    told: usize,
+    waits: Option<Monotonic>,
+    alarms: alarms::Announcer,
+    /// The announced outage of the gateway, and since when.
+    outage: Option<(&'static str, Monotonic)>,
+    /// What the last line led to is said.
+    answers: bool,
+    /// Whether something was asked that waits for a line.
+    asks: bool,
+    has_begun: bool,
+    /// Whether it was said that a conversation is open.
+    talks: bool,
+}
+
+impl Plain {
+    pub(crate) fn open() -> Self {
+        Self {
+            lines: Lines::typed(),
+            teller: Teller::default(),
+            told: 0,
+            waits: None,
+            alarms: alarms::Announcer::default(),
+            outage: None,
+            answers: true,
+            asks: false,
+            has_begun: false,
+            talks: false,
+        }
+    }
+
+    pub(crate) async fn next(&mut self) -> Option<String> {
+        self.lines.next().await
+    }
+
+    pub(crate) const fn begin_again(&mut self) {
+        (self.told, self.waits, self.answers) = (0, None, true);
+    }
+
+    pub(crate) const fn is_alone(&self) -> bool {
+        self.lines.are_over()
+    }
+
+    /// Says what is new.
+    pub(crate) fn tell(&mut self, state: &mut State, now: Now) -> io::Result<()> {
+        if let Some(notice) = state.notice.take().filter(|_| self.answers) {
+            print(&notice.text)?;
+        }
+        // The gateway may still have to say what came of it.
+        self.answers &= !state.wishes.said(now.mono).is_empty();
+        let talks = state.talk().is_some_and(|open| open.shown.is_some());
+        if talks {
+            talk::news(state, !self.talks, now).iter().try_for_each(|line| print(line))?;
+        } else if self.talks {
+            print("The conversation is closed.")?;
+            self.asks = false;
+        }
+        self.talks = talks;
+        self.ask(state, now)?;
+        if !self.has_begun && state.status.is_some() {
+            self.has_begun = true;
+            // Nothing is drawn, so no past is asked for, and the worst beds come first.
+            state.fit(0, 0);
+            self.tell_beds(state, now)?;
+            print(KEYS)?;
+        }
+        self.tell_log(state, now)?;
+        self.tell_troubles(state, now)
+    }
+
+    /// Asks what somebody has to answer before anything happens.
+    fn ask(&mut self, state: &State, now: Now) -> io::Result<()> {
+        let lines = match state.screens.last() {
+            Some(Screen::Ask { question, .. }) => {
+                let (what, consequences) = wording(question, state, now);
+                consequences.into_iter().chain([what]).collect()
+            }
+            Some(Screen::Who { ask, names, chosen }) => {
+                let person =
+                    |(at, name): (usize, &String)| format!("{}: {name}, {}", at + 1, state.calls.about(name));
+                let hint = match chosen.and_then(|at| names.get(at)) {
+                    Some(name) => format!("Type a number or a name. Enter alone means {name}, n nobody."),
+                    None => "Type a number or a name. Enter alone means nobody.".into(),
+                };
+                let people = names.iter().enumerate().map(person);
+                [state.who_wants(ask)].into_iter().chain(people).chain([hint]).collect()
+            }
+            Some(Screen::Pin { name, .. }) => {
+                vec![format!("Type the PIN of {name}; it is not shown. Enter alone leaves.")]
+            }
+            Some(Screen::Prompt { patient, what, field }) => {
+                let (title, hint) = what.wording(state.names.get(patient));
+                let usual = Some(field.text()).filter(|usual| !usual.is_empty());
+                let usual = usual.map_or_else(String::new, |usual| format!("Enter alone means {usual}; "));
+                vec![title, hint.into(), format!("{usual}q leaves.")]
+            }
+            _ => Vec::new(),
+        };
+        show_typing(!matches!(state.screens.last(), Some(Screen::Pin { .. })));
+        // What is asked does not change with the time in it.
+        let asks = !lines.is_empty();
+        if asks && !self.asks {
+            lines.iter().try_for_each(|line| print(line))?;
+        }
+        self.asks = asks;
+        Ok(())
+    }
+
+    fn tell_log(&mut self, state: &State, now: Now) -> io::Result<()> {
+        if state.log.pushed() == self.told {
+            return Ok(());
+        }
+        // Who has just been admitted has a name only in the next picture.
+        let since = *self.waits.get_or_insert(now.mono);
+        if !state.is_pictured_since(since) && now.mono.since(since) < PATIENCE {
+            return Ok(());
+        }
+        let name = |id: &str| state.names.get(id).to_owned();
+        for entry in state.log.since(self.told).filter(|entry| !is_told_as_need(entry)) {
+            self.teller.say(entry.at, &entry.said(state, name).1)?;
+        }
+        (self.told, self.waits) = (state.log.pushed(), None);
+        Ok(())
+    }
+
+    fn tell_troubles(&mut self, state: &State, now: Now) -> io::Result<()> {
+        let deaf = match (state.gone, state.silence(now.mono)) {
+            (Some(_), _) => Some("the gateway is not there any more. NOBODY is watched over from here"),
+            (None, Some(_)) => Some("the gateway does not answer. What it said before may be old"),
+            (None, None) => None,
+        };
+        if let Some((said, since)) = self.outage.take_if(|(said, _)| Some(*said) != deaf) {
+            self.teller.say(now.wall, &format!("OVER after {}: {said}", Readable(now.mono.since(since))))?;
+        }
+        if let Some(said) = deaf.filter(|_| self.outage.is_none()) {
+            self.outage = Some((said, now.mono));
+            self.teller.say(now.wall, &format!("ALARM: {said}"))?;
+            if state.gone.is_some() {
+                print(&way_back(state))?;
+            }
+        }
+        self.alarms.news(state, now.mono).iter().try_for_each(|line| self.teller.say(now.wall, line))
+    }
+
+    /// How every bed is, and who has not read an emergency.
+    fn tell_beds(&mut self, state: &State, now: Now) -> io::Result<()> {
+        let is_low = |patient: &&PatientView| state.bed(patient, now).rank() == Rank::Low;
+        let all = text::patients(state.patients.len());
+        let alarms = state.calls.count().map_or_else(String::new, |count| format!(", {count}"));
+        let look = match state.patients.iter().filter(is_low).count() {
+            0 => String::new(),
+            count => format!(", {count} to look at"),
+        };
+        self.teller.say(now.wall, &format!("{all}{alarms}{look}"))?;
+        for patient in state.order() {
+            let bed = state.bed(patient, now);
+            let simulated =
+                if state.is_partly_simulated() && bed.is_simulated() { " (SIMULATED)" } else { "" };
+            print(&format!("{}{simulated}: {}.", placed(state, patient), said_of(&bed, now)))?;
+        }
+        let has_no_bed = |id: &str| state.patient(id).is_none();
+        for alarm in
+            state.calls.list.alarms.iter().filter(|alarm| alarm.patient.as_deref().is_some_and(has_no_bed))
+        {
+            print(&format!("{}: {}.", state.whereto(alarm).1, Word::of(alarm, state.age(now)).whole()))?;
+        }
+        let beds = || state.patients.iter().map(|patient| state.bed(patient, now));
+        if beds().any(|bed| bed.is_of_hospital()) {
+            print(&format!("The anomaly score says {ABOUT_ANOMALY}"))?;
+        }
+        if let Some(bed) = beds().find(Bed::wants_name) {
+            print(&format!("To name a bed: gateway patient edit {} --name NAME", bed.patient.id))?;
+        }
+        if state.is_simulated() && !state.is_partly_simulated() {
+            print("All of these numbers are SIMULATED.")?;
+        }
+        for name in state.nobodys() {
+            print(&format!(
+                "Device {name} sends, and is nobody's. To give it to a patient: gateway legacy assign {name} PATIENT"
+            ))?;
+        }
+        for message in state.in_order(now).into_iter().filter(|message| state.is_open(message, now.wall)) {
+            print(&format!("{}: {}.", state.title(message), state.progress(message, now.wall)))?;
+        }
+        Ok(())
+    }
+
+    /// What a line means.
+    pub(crate) fn take(&mut self, state: &mut State, line: &str, now: Now) -> io::Result<Act> {
+        let press =
+            |state: &mut State, code| input::press(state, KeyEvent::new(code, KeyModifiers::NONE), now);
+        (self.answers, self.asks) = (true, false);
+        let is_asked = matches!(state.screens.last(), Some(Screen::Ask { .. }));
+        let act = match line.to_lowercase().as_str() {
+            _ if state.gone.is_some() => press(state, KeyCode::Enter),
+            typed if let Some(Screen::Who { names, chosen, .. }) = state.screens.last_mut() => {
+                let number = typed.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
+                let at = number.or_else(|| names.iter().position(|name| name.to_lowercase() == typed));
+                *chosen = at
+                    .or_else(|| chosen.filter(|_| matches!(typed, "" | "a" | "b" | "r" | "u")))
+                    .filter(|at| *at < names.len());
+                let is_chosen = chosen.is_some();
+                if !is_chosen {
+                    print("Nothing was done.")?;
+                }
+                press(state, if is_chosen { KeyCode::Enter } else { KeyCode::Esc })
+            }
+            _ if let Some(Screen::Pin { field, .. }) = state.screens.last_mut() => {
+                *field = Field::with(line.len(), line);
+                press(state, if line.is_empty() { KeyCode::Esc } else { KeyCode::Enter })
+            }
+            "y" | "yes" if is_asked => press(state, KeyCode::Char('y')),
+            _ if is_asked => press(state, KeyCode::Char('n')),
+            _ if matches!(state.screens.last(), Some(Screen::Talk(_) | Screen::Prompt { .. })) => {
+                talk::take(state, line, now)
+            }
+            typed if typed == "c" || typed.starts_with("c ") => {
+                talk::at_bed(state, 'c', typed.trim_start_matches('c').trim(), now)
+            }
+            typed if typed == "b" || typed.starts_with("b ") => {
+                talk::at_bed(state, 'b', typed.trim_start_matches('b').trim(), now)
+            }
+            "q" | "quit" => press(state, KeyCode::Char('q')),
+            "a" => press(state, KeyCode::Char('a')),
+            "r" => press(state, KeyCode::Char('r')),
+            "s" => press(state, KeyCode::Char('s')),
+            "u" => press(state, KeyCode::Char('u')),
+            line => {
+                state.bell.quiet(now.mono);
+                if line.is_empty() {
+                    self.tell_beds(state, now)?;
+                } else {
+                    print(&format!("{KEYS} For all else there are commands: gateway --help lists them."))?;
+                }
+                Act::Nothing
+            }
+        };
+        Ok(act)
+    }
+}
+
+impl Drop for Plain {
+    fn drop(&mut self) {
+        show_typing(true);
+    }
+}
+
+/// What to do about a gateway that is gone.
+fn way_back(state: &State) -> String {
+    let command = state.status.as_ref().map_or_else(|| "gateway".into(), |status| status.start_command());
+    let second = state.status.as_ref().and_then(|status| status.second.as_ref()?.way_out());
+    let second = second.map_or_else(String::new, |way_out| format!(". {way_out}"));
+    format!("Start it again with: {command}{second}. {}", crate::IF_LOST)
+}
+
+/// Whether the terminal shows what is typed.
+fn show_typing(is_shown: bool) {
+    let input = io::stdin();
+    // A pipe shows nothing.
+    if let Ok(mut terminal) = tcgetattr(&input)
+        && terminal.local_modes.contains(LocalModes::ECHO) != is_shown
+    {
+        terminal.local_modes.set(LocalModes::ECHO, is_shown);
+        tcsetattr(&input, OptionalActions::Now, &terminal).ok();
+    }
+}
+
+/// An alarm is told when the gateway says so of the bed, with how long it lasted.
+fn is_told_as_need(entry: &Entry) -> bool {
+    matches!(entry.what, Happening::Alarm { step: Step::Began {} | Step::Ended {}, .. })
+}
+
+/// `heart rate 72, SpO2 98, 2 s ago. Finger sensor off for 3 min`.
+fn said_of(bed: &Bed<'_>, now: Now) -> String {
+    let number = |sign: Sign| {
+        let number = bed.number(sign);
+        let name = match number {
+            Number { is_pulse: true, .. } => "pulse",
+            Number { is_skin: true, .. } => "skin temperature",
+            _ => sign.quantity(),
+        };
+        let doubt = match number {
+            Number { is_plausible: false, .. } => " (doubtful)",
+            Number { is_beyond: true, .. } => " (beyond its limit)",
+            _ => "",
+        };
+        let origin = bed.origin().filter(|_| number.is_insecure);
+        let origin = origin.map_or_else(String::new, |origin| format!(" ({origin})"));
+        Some(format!("{name} {}{origin}{doubt}", number.value?))
+    };
+    let mut numbers: Vec<String> = Sign::ALL.into_iter().filter_map(number).collect();
+    numbers.extend(bed.pressure().value.map(|both| format!("blood pressure {both}")));
+    numbers.extend(bed.anomaly().map(|score| format!("anomaly score {score}")));
+    if !numbers.is_empty() {
+        numbers.extend(bed.age().map(|age| format!("{} ago", Readable(age))));
+    }
+    numbers.extend(bed.patient.news2.iter().map(|score| {
+        let doubt = if score.total.is_none() { " by what is known" } else { "" };
+        format!("NEWS2 {}{doubt}", score.shown)
+    }));
+    let only = (bed.has_only_temperature() && bed.origin().is_some()).then(|| text::begin(ONLY_TEMPERATURE));
+    let words = Some(bed.words(now.wall))
+        .filter(|words| !words.is_empty() || only.is_some())
+        .unwrap_or_else(|| bed.gaps());
+    // Screen readers skip punctuation.
+    let notes = bed.notes().into_iter().map(|note| note.replace('!', " (beyond its limit)"));
+    let words =
+        words.iter().map(Word::whole).chain(notes).chain(bed.rhythm_note()).collect::<Vec<_>>().join("; ");
+    let parts =
+        [numbers.join(", "), words, only.unwrap_or_default()].into_iter().filter(|part| !part.is_empty());
+    parts.chain(bed.wants_name().then(|| "No name yet".into())).collect::<Vec<_>>().join(". ")
+}

@@ -1,0 +1,129 @@
+//! A conversation in sentences: each message is said once, and a line is a message unless it is one letter that means something.
+
+use crossterm::event::KeyCode;
+use gateway_model::{text, text::Tone};
+use protocol::{consult::MAX_TEXT, time::Now};
+
+use crate::{
+    field::Field,
+    input,
+    input::{Act, choices, matching},
+    said,
+    screen::{Menu, Screen},
+    state::State,
+};
+
+/// What was not said yet of the open conversation; `is_first`: nothing was.
+pub(super) fn news(state: &mut State, is_first: bool, now: Now) -> Vec<String> {
+    let Some(patient) = state.talk().map(|talk| talk.patient.clone()) else { return Vec::new() };
+    let name = state.names.get(&patient).to_owned();
+    let (mut lines, width) = (Vec::new(), host::plain::width().unwrap_or(usize::MAX));
+    if is_first {
+        lines.push(format!("Conversation with {name}; {}.", said::computer(state.computer(&patient))));
+    }
+    if let Some(talk) = state.talk_mut() {
+        for message in talk.shown.iter().flat_map(|shown| &shown.messages) {
+            let heading = said::heading(message, &name, now.wall);
+            let file = message.attachment.as_ref().filter(|file| said::is_here(file)).map(said::file);
+            let stands = format!("{:?} {} {file:?}", message.state, message.waits);
+            match talk.told.insert(message.number, stands.clone()) {
+                None => lines.extend([heading].into_iter().chain(said::body(message, width))),
+                Some(told) if told != stands => lines.extend([heading].into_iter().chain(file)),
+                Some(_) => {}
+            }
+        }
+    }
+    lines.extend(is_first.then(|| keys(state)));
+    lines
+}
+
+fn keys(state: &State) -> String {
+    let shown = state.talk().and_then(|talk| talk.shown.as_ref()).filter(|shown| shown.before.is_some());
+    let unread = shown.and_then(said::unread_before).map_or_else(String::new, |unread| format!(", {unread}"));
+    let earlier = shown.map(|_| ('b', format!("messages before these{unread}")));
+    let all = choices(&Menu::Talk, state).into_iter().filter(|(key, _)| *key != 'e').chain(earlier);
+    let all: Vec<String> = all.map(|(key, said)| format!("{key}: {said}")).collect();
+    format!("Type a message, or one letter. {}; q: close the conversation.", all.join("; "))
+}
+
+/// Presses a key at the bed of the patient whom these words mean.
+pub(super) fn at_bed(state: &mut State, key: char, words: &str, now: Now) -> Act {
+    let mut found = matching(state, words);
+    if let Some(exact) = found.iter().copied().find(|patient| patient.id.eq_ignore_ascii_case(words)) {
+        found = vec![exact];
+    }
+    let [patient] = found.as_slice() else {
+        let said = format!(
+            "That may be {}. Type {key} and the name or id of one: {key} P001",
+            text::patients(found.len())
+        );
+        state.say(Tone::Plain, said, now);
+        return Act::Nothing;
+    };
+    state.choose(&patient.id.clone());
+    input::press(state, KeyCode::Char(key).into(), now)
+}
+
+/// What a line means in it.
+pub(super) fn take(state: &mut State, line: &str, now: Now) -> Act {
+    let press = |state: &mut State, code: KeyCode| input::press(state, code.into(), now);
+    state.desk.press(now.mono);
+    if let Some(Screen::Prompt { field, .. }) = state.screens.last_mut() {
+        if !line.is_empty() {
+            *field = Field::with(line.len(), line);
+        }
+        let leaves = line.eq_ignore_ascii_case("q");
+        return press(state, if leaves { KeyCode::Esc } else { KeyCode::Enter });
+    }
+    let letter = line.to_lowercase().parse::<char>().ok();
+    let is_choice = choices(&Menu::Talk, state).iter().any(|(key, _)| Some(*key) == letter && *key != 'e');
+    let keys = keys(state);
+    let Some(talk) = state.talk_mut() else { return Act::Nothing };
+    match letter {
+        Some('q') => drop(state.screens.pop()),
+        Some('b') if talk.earlier().is_some() => talk.wants_earlier = true,
+        Some(letter) if is_choice => {
+            press(state, KeyCode::Tab);
+            return press(state, KeyCode::Char(letter));
+        }
+        Some(_) => state.say(Tone::Plain, keys, now),
+        None if line.is_empty() && talk.file.is_none() => state.say(Tone::Plain, keys, now),
+        None => {
+            talk.field = Field::with(MAX_TEXT, line);
+            return press(state, KeyCode::Enter);
+        }
+    }
+    Act::Nothing
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway_model::fixtures::{START, written};
+
+    use super::*;
+    use crate::{
+        ask::Ask,
+        fixtures::{give, keys as pressed, ward},
+        talk::Deed,
+    };
+
+    #[test]
+    fn a_conversation_is_said_once_and_a_line_is_sent_after_a_yes() {
+        let mut state = ward();
+        assert_eq!(at_bed(&mut state, 'c', "p009", START), Act::Nothing);
+        let Act::Ask(ask) = at_bed(&mut state, 'c', "p001", START) else { panic!("{:?}", state.screens) };
+        give(&mut state, &ask, vec![written(5, None, "It hurts")]);
+        let said = news(&mut state, true, START).join("\n");
+        assert!(said.contains("| It hurts") && said.contains("n: what they wrote"), "{said}");
+        assert!(news(&mut state, false, START).is_empty());
+        assert_eq!(take(&mut state, "Come in", START), Act::Nothing);
+        let sent = pressed(&mut state, "y");
+        assert!(
+            matches!(sent, Act::Ask(Ask::Talk { deed: Deed::Write { text, .. }, .. }) if text == "Come in")
+        );
+        take(&mut state, "b", START);
+        assert!(matches!(state.wanted_in_talk(), Some(Ask::Talk { deed: Deed::Earlier(5), .. })));
+        take(&mut state, "q", START);
+        assert!(state.talk().is_none());
+    }
+}

@@ -1,0 +1,65 @@
+//! How often alarms called somebody: shift by shift, bed by bed, and for what.
+
+use std::time::Duration;
+
+use gateway_model::{
+    time,
+    view::{CallsView, ShiftsView},
+};
+use host::{plain::local, text::begin};
+use protocol::time::Readable;
+
+use crate::table::wide_table;
+
+/// Columns of a bed's name.
+const NAME: usize = 22;
+/// Conditions that are named.
+const NAMED: usize = 8;
+
+/// The lines of three tables, for 76 columns.
+pub fn shifts(view: &ShiftsView) -> Vec<String> {
+    let number = |count: u64| f64::from(u32::try_from(count).unwrap_or(u32::MAX));
+    let after = |calls: &CallsView| {
+        calls.taken_after_ms.map_or_else(|| "-".into(), |ms| Readable(Duration::from_millis(ms)).to_string())
+    };
+    let counts =
+        |calls: &CallsView| [calls.alarms, calls.urgent, calls.unanswered].map(|count| count.to_string());
+    let hour = |since: &str| time::parsed(since).and_then(local).map(|local| local.hour());
+    let shifts = view.shifts.iter().map(|shift| {
+        let since = time::parsed(&shift.since).and_then(local);
+        let since =
+            since.map_or_else(|| shift.since.clone(), |since| since.strftime("%a %-d %b %H:%M").to_string());
+        let [alarms, urgent, unanswered] = counts(&shift.calls);
+        let a_bed = format!("{:.1}", number(shift.calls.alarms) / number(view.beds.len() as u64).max(1.0));
+        [since, alarms, a_bed, urgent, unanswered, after(&shift.calls)]
+    });
+    let beds = view.beds.iter().map(|bed| {
+        let name = bed.name.as_deref().unwrap_or(&bed.patient);
+        let [alarms, urgent, unanswered] = counts(&bed.calls);
+        let by_hour = [6, 14, 22].map(|first| {
+            let shifts = view.shifts.iter().zip(&bed.shifts);
+            let counted =
+                shifts.filter(|(shift, _)| hour(&shift.since) == Some(first)).map(|(_, count)| count);
+            counted.sum::<u64>().to_string()
+        });
+        let [early, late, night] = by_hour;
+        [begin(name, NAME), alarms, early, late, night, urgent, unanswered, after(&bed.calls)]
+    });
+    let mut said = wide_table(["SHIFT", "ALARMS", "A BED", "URGENT", "UNANSWERED", "TAKEN AFTER"], shifts);
+    if !view.beds.is_empty() {
+        said += "\n";
+        said += &wide_table(
+            ["BED", "ALARMS", "6-14", "14-22", "22-6", "URGENT", "UNANSWERED", "TAKEN AFTER"],
+            beds,
+        );
+    }
+    if !view.conditions.is_empty() {
+        let most = view.conditions.iter().take(NAMED);
+        said += "\n";
+        said += &wide_table(
+            ["WHAT CALLED MOST", "ALARMS"],
+            most.map(|called| [called.condition.said(), called.alarms.to_string()]),
+        );
+    }
+    said.trim_end().lines().map(str::to_owned).collect()
+}

@@ -1,0 +1,274 @@
+//! What the gateway answers, taken in: lists, and what came of somebody's wishes.
+
+use std::{collections::HashSet, time::Duration};
+
+use gateway_model::{arguments::MESSAGE_LIFE, news2::Risk, text, text::Tone, time, view::EntryView};
+use host::text::harmless;
+use protocol::{
+    credential::ClientKind,
+    time::{Now, Readable},
+};
+
+use super::State;
+use crate::{
+    ask::{Answer, Ask, Lists},
+    events,
+    events::Entry,
+    lists,
+    screen::{Menu, Offered, Question, Screen},
+    talk::Talked,
+};
+
+/// Messages that are kept: more than anybody sends in a day.
+const MESSAGES: usize = 800;
+
+impl State {
+    /// Takes the answer to something in; as [`Self::see`].
+    pub(crate) fn answered(&mut self, ask: &Ask, answer: Answer, now: Now) -> Option<usize> {
+        let typed = self.wishes.end(ask);
+        let is_done = !matches!(answer, Answer::Refused(_) | Answer::Unproven(_));
+        let who = self.desk.answered(ask, is_done);
+        if let Ask::Talk { patient, deed } = ask {
+            self.hear_in_talk(patient, deed, &answer, now);
+        }
+        match (&answer, typed, ask.name().map(str::to_owned).or(who)) {
+            // After a PIN it would be read, and shown to nobody.
+            (Answer::Unproven(_), ..) if matches!(ask, Ask::Talk { deed, .. } if deed.is_by_itself()) => {
+                self.desk.leave();
+            }
+            (Answer::Unproven(why), _, Some(name)) => {
+                self.desk.leave();
+                self.refused.push((Screen::pin(ask.clone().by(None), name), why.clone()));
+            }
+            (Answer::Refused(why), Some(typed), _) => self.refused.push((typed, why.clone())),
+            _ => {}
+        }
+        self.hear(answer, now)
+    }
+
+    /// Opens what an answer leads to; if somebody is busy, it is only said.
+    fn lead_to(&mut self, screen: Screen, said: String, now: Now) {
+        if self.is_busy() {
+            self.say(Tone::Good, said, now);
+        } else {
+            self.notice = None;
+            self.screens.push(screen);
+        }
+    }
+
+    /// Says why the gateway did not do something; it knows patients by id, and people here by name.
+    fn refuse(&mut self, why: &str, now: Now) {
+        let said = self.names.in_prose(&time::localised(why, now.wall));
+        self.say(Tone::Warning, said, now);
+    }
+
+    /// Nobody types it all again: what the gateway refused comes back, as soon as nothing else is typed.
+    pub(super) fn give_back(&mut self, now: Now) {
+        if !self.is_busy()
+            && let Some((typed, why)) = self.refused.pop()
+        {
+            self.screens.push(typed);
+            self.refuse(&why, now);
+        }
+    }
+
+    /// Takes an answer in; as [`Self::see`].
+    pub(crate) fn hear(&mut self, answer: Answer, now: Now) -> Option<usize> {
+        self.heard = now.mono;
+        match answer {
+            Answer::Listed(lists) => return self.listed(lists, now),
+            Answer::NotListed(why) => self.trouble = Some(time::localised(&why, now.wall)),
+            Answer::People(people) => self.people = people,
+            Answer::Shifts(shifts) => self.shifts = Some(shifts),
+            Answer::Past(entries) => {
+                let entry =
+                    |entry: EntryView| Some(Entry { at: time::parsed(&entry.time)?, what: entry.happening });
+                self.log.begin_with(entries.into_iter().filter_map(entry));
+            }
+            Answer::Trend { patient, span, trend } => self.trends.take(patient, span, trend, now),
+            Answer::Sent(report) => {
+                let said = format!("Sent; l shows who has not read it: {}", text::quoted(&report.text));
+                self.lead_to(Screen::Receipts { message: report.alert.clone(), first: 0 }, said, now);
+                self.messages.retain(|message| message.alert != report.alert);
+                self.messages.insert(0, *report);
+            }
+            Answer::Disconnected(0) => self.say(Tone::Plain, "No computer was connected.", now),
+            Answer::Disconnected(count) => {
+                let said =
+                    format!("{count} disconnected. They get no messages until somebody there presses r.");
+                self.say(Tone::Good, said, now);
+            }
+            Answer::Offered { offer, is_shown_here } => {
+                let left =
+                    time::parsed(&offer.expires).map_or(Duration::ZERO, |expires| expires.since(now.wall));
+                let said = format!("The code {} is open; n, then o shows it.", offer.code);
+                self.lead_to(Screen::Offered { code: offer.code.clone() }, said, now);
+                let expires = now.mono + left;
+                self.offered.push(Offered { offer, is_shown_here, since: now.mono, expires });
+            }
+            Answer::OfferCancelled { code } => {
+                self.forget(&code);
+                self.say(Tone::Plain, format!("The code {code} no longer works."), now);
+            }
+            Answer::Given { device, patient } => {
+                let said = format!("{} wears {device} now.", self.names.get(&patient));
+                self.say(Tone::Good, said, now);
+            }
+            Answer::TakenOff => self.say(Tone::Good, "The device is nobody's now.", now),
+            Answer::Admitted(person) => {
+                let name = person.name.clone().unwrap_or_else(|| person.id.clone());
+                let said = format!("{name} is admitted as {}.", person.id);
+                if !self.is_busy() {
+                    self.chosen = Some(person.id.clone());
+                }
+                self.lead_to(Screen::Menu(Menu::Connect { patient: person.id }), said.clone(), now);
+                self.say(Tone::Good, said, now);
+            }
+            Answer::Changed(person) => {
+                let name = person.name.clone().unwrap_or_else(|| person.id.clone());
+                let said = match (&person.discharged, &person.standby_until) {
+                    (Some(_), _) => format!("{name} is discharged."),
+                    (None, Some(until)) => {
+                        let end = time::parsed(until).map(|end| time::ahead(end, now.wall));
+                        format!("{name} is on standby until {}.", end.unwrap_or_default())
+                    }
+                    (None, None) => format!("{name}: changed."),
+                };
+                if person.discharged.is_some() {
+                    let is_theirs = |screen: &Screen| matches!(screen, Screen::Bed { patient, .. } if *patient == person.id);
+                    self.screens.retain(|screen| !is_theirs(screen));
+                }
+                self.people.retain(|known| known.id != person.id);
+                self.people.push(person);
+                self.say(Tone::Good, said, now);
+            }
+            Answer::Observed(score) => {
+                let name = self.names.get(&score.patient);
+                let (tone, said) = match score.total {
+                    _ if score.child => (Tone::Plain, format!("{name}: recorded. Children get no score.")),
+                    Some(total) if score.risk > Risk::Low => {
+                        (Tone::Warning, format!("{name}: NEWS2 {total}. {}.", text::begin(&score.response)))
+                    }
+                    Some(total) => (Tone::Good, format!("{name}: NEWS2 {total}, as it should be.")),
+                    None => {
+                        let missing: Vec<&str> = score.missing.iter().map(|part| part.said()).collect();
+                        (
+                            Tone::Plain,
+                            format!("{name}: written down. NEWS2 still needs: {}.", missing.join(", ")),
+                        )
+                    }
+                };
+                self.say(tone, said + " A mistake? z withdraws it.", now);
+            }
+            Answer::LastObserved { patient, last } => {
+                let said =
+                    format!("{}, {}: {}", time::shortly(&last.time, now.wall), last.by, last.observation);
+                let question =
+                    Question::WithdrawObservation { patient, number: last.number, said: harmless(&said) };
+                self.lead_to(
+                    Screen::ask(question),
+                    "Nothing was withdrawn; z in the bed asks again.".into(),
+                    now,
+                );
+            }
+            Answer::Withdrawn => self.say(Tone::Good, "The observation is withdrawn.", now),
+            Answer::Taken(alarm) => {
+                let (room, name) = self.whereto(&alarm);
+                // Nothing that is measured ends it, so it stays on the screen after somebody was there.
+                let stays = alarm.condition == alarms::Condition::Help && alarm.state == alarms::State::Ack;
+                let what = if stays {
+                    "until the patient ends the call, 15 min at most".into()
+                } else {
+                    harmless(&alarm.text)
+                };
+                let name = name + &harmless(&alarm.telephone());
+                let place: Vec<String> = room.into_iter().chain([name, what]).collect();
+                let who = alarm.owner.as_deref().map_or_else(|| "taken".into(), text::owner);
+                self.say(Tone::Good, format!("{}: {}.", text::begin(&who), place.join(", ")), now);
+            }
+            Answer::Passed(alarm) => {
+                let with = self.with(&alarm).unwrap_or_else(|| "nobody has it now".into());
+                self.say(Tone::Plain, format!("Passed on: {with}."), now);
+            }
+            Answer::Silent(time) if time.is_zero() => self.say(Tone::Plain, "Alarms sound again.", now),
+            Answer::Silent(time) => {
+                let said =
+                    format!("No sound for {}. A new urgent alarm sounds all the same.", Readable(time));
+                self.say(Tone::Plain, said, now);
+            }
+            Answer::SignedIn => {
+                let name = self.desk.name().unwrap_or_default();
+                let said = format!("{name} is signed in here, until u or 5 minutes without a key.");
+                self.say(Tone::Good, said, now);
+            }
+            Answer::Talked(Talked::Done(said)) => self.say(Tone::Good, said, now),
+            Answer::Stopping | Answer::Talked(_) => {}
+            Answer::Refused(why) | Answer::Unproven(why) => {
+                self.ends_gateway = false;
+                self.refuse(&why, now);
+                self.give_back(now);
+            }
+            Answer::Gone => self.lose(now),
+        }
+        None
+    }
+
+    fn listed(&mut self, Lists { messages, offers, refusals, asked }: Lists, now: Now) -> Option<usize> {
+        self.trouble = None;
+        if let Some(refusals) = refusals {
+            self.refusals = refusals;
+        }
+        // One that is not listed was used, guessed wrong too often, or taken back; unless it is newer than the list.
+        self.offered.retain_mut(|offered| {
+            let listed = offers.iter().find(|offer| offer.code == offered.offer.code);
+            if let Some(listed) = listed {
+                offered.offer.tries_left = listed.tries_left;
+            }
+            listed.is_some() || offered.since > asked
+        });
+        // They must reach back to what is known, or for as long as a message matters.
+        let is_recent = |time| now.wall.since(time) < MESSAGE_LIFE;
+        let is_gap = messages.len() >= lists::NEW
+            && messages.last().is_some_and(|last| {
+                self.message(&last.alert).is_none() && time::parsed(&last.created).is_some_and(is_recent)
+            });
+        let further = (messages.len() * 4).min(MESSAGES);
+        let further = Some(further).filter(|further| is_gap && *further > messages.len());
+        let listed: HashSet<&str> = messages.iter().map(|message| message.alert.as_str()).collect();
+        self.messages.retain(|message| !listed.contains(message.alert.as_str()));
+        self.messages.splice(0..0, messages);
+        self.messages.sort_by(|a, b| b.created.cmp(&a.created));
+        self.messages.truncate(MESSAGES);
+        further
+    }
+
+    pub(super) fn enrolled(&mut self, kind: ClientKind, patient: &str, now: Now) {
+        let is_it =
+            |offered: &Offered| offered.offer.kind == kind.to_string() && offered.offer.patient == patient;
+        if let Some(code) = self.offered.iter().find(|offered| is_it(offered)).map(|o| o.offer.code.clone()) {
+            self.forget(&code);
+        }
+        // The list may have known first that the code was used.
+        let offered = &self.offered;
+        let works = |code: &str| offered.iter().any(|offered| offered.offer.code == code);
+        self.screens.retain(|screen| !matches!(screen, Screen::Offered { code } if !works(code)));
+        let other = match kind {
+            ClientKind::Patient if self.wearables_of(patient).next().is_none() => {
+                " For a device, too: n, then c."
+            }
+            ClientKind::Wearable if self.patient(patient).is_some_and(|bed| !bed.has_computer) => {
+                " For a computer, too: n, then c."
+            }
+            _ => "",
+        };
+        let said =
+            format!("The {} of {} is connected now.{other}", events::thing(kind), self.names.get(patient));
+        self.say(Tone::Good, said, now);
+    }
+
+    /// A code that no longer works, on the screen neither.
+    pub(super) fn forget(&mut self, code: &str) {
+        self.offered.retain(|offered| offered.offer.code != code);
+        self.screens.retain(|screen| !matches!(screen, Screen::Offered { code: shown } if shown == code));
+    }
+}

@@ -1,0 +1,267 @@
+//! Alarms: which one keys are about, who takes it, and who is at the screen.
+
+use ::alarms::{LONGEST_SILENCE, Standing};
+use gateway_model::{
+    actor::Role,
+    fixtures::calls,
+    view::{AlarmList, AlarmView},
+};
+
+use super::*;
+
+/// Three beds: in room 2 no pulse is found (alarm 1), in room 10 the finger sensor is off (2), in room 12 the heart has stopped (3).
+fn called(staff: &[(&str, Role)], on_duty: &[&str]) -> State {
+    let mut state = three();
+    let needs = [Condition::NoPulse, Condition::FingerOff, Condition::NoHeartbeat];
+    for (bed, condition) in state.patients.iter_mut().zip(needs) {
+        bed.needs = vec![need(condition, condition.said().as_str())];
+    }
+    let mut list = calls(&state.patients);
+    list.staff = staff.iter().map(|(name, role)| ((*name).to_owned(), *role)).collect();
+    list.on_duty = on_duty.iter().map(|name| (*name).to_owned()).collect();
+    if let Some(first) = on_duty.first() {
+        list.alarms[0].call = Some(Standing::Asked { who: (*first).to_owned() });
+    }
+    tell(&mut state, list);
+    state
+}
+
+/// The gateway tells which alarms there are, and somebody has had time to read that.
+fn tell(state: &mut State, list: AlarmList) {
+    state.see(WardEvent::Alarms(list), START);
+    state.read_line(protocol::time::Monotonic(0));
+}
+
+fn staffed() -> State {
+    called(&[("Ann", Role::Nurse), ("Ben", Role::Nurse), ("Cleo", Role::Technician)], &["Ben"])
+}
+
+fn take(alarm: u64, name: Option<&str>) -> Act {
+    Act::Ask(Ask::Take { alarm, name: name.map(str::to_owned) })
+}
+
+fn taken(mut list: AlarmList, alarm: u64) -> AlarmList {
+    let by = || "Ann".to_owned();
+    for one in list.alarms.iter_mut().filter(|one| one.alarm == alarm) {
+        (one.owner, one.call) = (Some(by()), Some(Standing::Taken { by: by() }));
+    }
+    list
+}
+
+#[test]
+fn the_line_has_the_most_urgent_alarm_that_nobody_has_taken_and_in_a_bed_its_own() {
+    let mut state = called(&[], &[]);
+    let line = |state: &State| state.in_line().map(|alarm| alarm.alarm);
+    assert_eq!(line(&state), Some(3));
+    keys(&mut state, "/cem\n");
+    assert_eq!(line(&state), Some(2));
+    key(&mut state, KeyCode::Esc);
+    let list = taken(state.calls.list.clone(), 3);
+    tell(&mut state, list);
+    assert_eq!(line(&state), Some(1));
+    let list = taken(taken(state.calls.list.clone(), 1), 2);
+    tell(&mut state, list);
+    assert_eq!((line(&state), state.calls.untaken().count()), (Some(3), 0));
+    assert_eq!(keys(&mut state, "a"), Act::Nothing);
+    assert_eq!(notice(&state), "Ann has it. To help, go there.");
+}
+
+#[test]
+fn beds_follow_at_once_when_an_alarm_begins_or_ends() {
+    let mut state = three();
+    let heart = AlarmView { for_ms: 0, ..need(Condition::NoHeartbeat, "NO HEARTBEAT") };
+    let battery = need(Condition::Battery, "battery 9 %");
+    let bed = PatientView { needs: vec![battery, heart], ..patient("P001") };
+    state.see(WardEvent::Alarms(calls(&[bed])), after(1));
+    let words = |state: &State| -> Vec<String> {
+        let bed = state.bed(state.patient("P001").unwrap(), after(1));
+        bed.words(START.wall).iter().map(gateway_model::bed::Word::short).collect()
+    };
+    assert_eq!(words(&state), ["NO HEARTBEAT 1 s", "battery 9 %"]);
+    assert_eq!(state.bell.rings(after(1).mono).map(|priority| priority as u8), Some(2), "high");
+    state.see(WardEvent::Alarms(AlarmList::default()), after(1));
+    assert_eq!(words(&state), ["no device, not watched"]);
+}
+
+#[test]
+fn in_a_clinic_without_staff_one_key_takes_an_alarm_passes_it_on_or_silences_all() {
+    let mut state = called(&[("Cleo", Role::Technician)], &[]);
+    assert_eq!(keys(&mut state, "a"), take(3, None));
+    assert_eq!(keys(&mut state, "r"), Act::Nothing);
+    assert!(notice(&state).contains("gateway staff add"), "there is nobody to pass it on to");
+    assert_eq!(keys(&mut state, "s"), Act::Ask(Ask::Silence(LONGEST_SILENCE)));
+    let silent = AlarmList { silent_ms: Some(114_000), sound: None, ..state.calls.list.clone() };
+    tell(&mut state, silent);
+    assert_eq!(keys(&mut state, "s"), Act::Ask(Ask::Silence(Duration::ZERO)), "again: there is sound");
+    assert_eq!(keys(&mut three(), "a"), Act::Nothing);
+}
+
+#[test]
+fn a_key_that_was_meant_for_the_alarm_before_takes_nothing() {
+    let mut state = called(&[], &[]);
+    let list = state.calls.list.clone();
+    tell(&mut state, AlarmList { alarms: list.alarms[1..].to_vec(), ..list.clone() });
+    let press = |state: &mut State, letter, ms| {
+        let now = START.mono + Duration::from_millis(ms);
+        input::press(state, KeyCode::Char(letter).into(), protocol::time::Now { mono: now, ..START })
+    };
+    state.see(WardEvent::Alarms(list), START);
+    for (letter, ms) in [('a', 0), ('a', 1_499), ('s', 1_499), ('r', 1_499)] {
+        assert_eq!(press(&mut state, letter, ms), Act::Nothing);
+        assert!(notice(&state).contains("Another alarm came into the line"), "{}", notice(&state));
+        state.tick(START);
+    }
+    assert_eq!(press(&mut state, 'a', 1_500), take(3, None));
+}
+
+#[test]
+fn two_keys_take_an_alarm_for_who_is_asked_and_others_type_their_pin() {
+    for again in ["a", "\n", "1"] {
+        assert_eq!(keys(&mut staffed(), &format!("a{again}")), take(3, Some("Ben")), "{again:?}");
+    }
+    let mut state = staffed();
+    keys(&mut state, "a");
+    key(&mut state, KeyCode::Down);
+    assert_eq!(keys(&mut state, "\n4071"), Act::Nothing);
+    assert!(matches!(state.screens.last(), Some(Screen::Pin { name, .. }) if name == "Ann"), "no technician");
+    let asked = key(&mut state, KeyCode::Enter);
+    assert_eq!(asked, take(3, None));
+    let Act::Ask(ask) = asked else { unreachable!() };
+    assert!(state.desk.login(&ask).is_some() && state.desk.name().is_none(), "the gateway has not said yes");
+    let alarm = AlarmView { owner: Some("Ann".into()), ..state.calls.list.alarms[0].clone() };
+    state.answered(&ask, Answer::Taken(Box::new(alarm)), START);
+    assert_eq!(
+        (notice(&state), state.desk.name()),
+        ("Ann has it: room 12, Anna Berg, NO HEARTBEAT.", Some("Ann"))
+    );
+    assert_eq!(keys(&mut state, "a"), take(3, None), "who is signed in is not asked again");
+    for (on_duty, here) in [("Ann", Some("Ann")), ("Ben", None)] {
+        let list = AlarmList { on_duty: vec![on_duty.into()], ..state.calls.list.clone() };
+        tell(&mut state, list);
+        assert_eq!(state.desk.name(), here, "who goes off duty is signed out");
+    }
+}
+
+#[test]
+fn where_nobody_is_on_duty_a_second_key_names_nobody() {
+    let mut state = called(&[("Ann", Role::Nurse)], &[]);
+    assert_eq!(keys(&mut state, "aa"), Act::Nothing);
+    key(&mut state, KeyCode::Down);
+    assert_eq!(keys(&mut state, "a"), take(3, Some("Ann")), "everybody is asked");
+}
+
+#[test]
+fn a_wrong_pin_is_asked_for_again_and_signs_nobody_in() {
+    let mut state = staffed();
+    let Act::Ask(ask) = keys(&mut state, "a21111\n") else { panic!("{:?}", state.screens) };
+    state.answered(&ask, Answer::Unproven("this is not the PIN of Ann".into()), START);
+    assert!(
+        matches!(state.screens.last(), Some(Screen::Pin { name, field, .. }) if name == "Ann" && field.text().is_empty())
+    );
+    assert_eq!((notice(&state), state.desk.name()), ("this is not the PIN of Ann", None));
+    // Whom the gateway has stopped asking since.
+    let mut state = staffed();
+    let Act::Ask(ask) = keys(&mut state, "aa") else { panic!("{:?}", state.screens) };
+    state.answered(&ask, Answer::Unproven("the PIN".into()), START);
+    assert_eq!(keys(&mut state, "4071\n"), take(3, None));
+}
+
+#[test]
+fn what_can_harm_is_done_by_somebody_whom_the_gateway_knows() {
+    let mut state = staffed();
+    assert_eq!(keys(&mut state, "4y"), Act::Nothing);
+    assert!(
+        !state.ends_gateway
+            && matches!(state.screens.last(), Some(Screen::Who { names, .. }) if names.len() == 3)
+    );
+    assert_eq!(keys(&mut state, "34071\n"), Act::Ask(Ask::Stop), "a technician");
+    assert!(state.ends_gateway && state.desk.login(&Ask::Stop).is_some());
+    for steps in ["3y", "\ndy", "\nt2 h\ny"] {
+        let mut state = staffed();
+        assert_eq!(keys(&mut state, steps), Act::Nothing);
+        assert!(matches!(state.screens.last(), Some(Screen::Who { .. })), "{steps}");
+    }
+    assert!(
+        matches!(keys(&mut staffed(), "eFire\ny"), Act::Ask(Ask::Send(_))),
+        "an emergency waits for no PIN"
+    );
+}
+
+#[test]
+fn a_pin_that_nobody_asked_for_presses_no_keys() {
+    let mut state = staffed();
+    assert_eq!(keys(&mut state, "a1"), take(3, Some("Ben")));
+    for (digit, second) in "482913".chars().zip((2..).step_by(2)) {
+        assert_eq!(input::press(&mut state, KeyCode::Char(digit).into(), after(second)), Act::Nothing);
+        assert!(state.screens.is_empty() && notice(&state).contains("needs no PIN"), "{digit}");
+    }
+    input::press(&mut state, KeyCode::Char('1').into(), after(16));
+    assert!(matches!(state.screens[..], [Screen::Computers { .. }]));
+}
+
+#[test]
+fn who_is_signed_in_is_signed_out_after_five_minutes_without_a_key() {
+    let mut state = staffed();
+    let Act::Ask(ask) = keys(&mut state, "u24071\n") else { panic!("{:?}", state.screens) };
+    state.answered(&ask, Answer::SignedIn, START);
+    assert_eq!(state.desk.name(), Some("Ann"));
+    state.tick(after(299));
+    assert_eq!(state.desk.name(), Some("Ann"));
+    input::press(&mut state, KeyCode::Down.into(), after(299));
+    state.tick(after(598));
+    assert_eq!(state.desk.name(), Some("Ann"));
+    state.tick(after(599));
+    assert_eq!((state.desk.name(), state.patients.len()), (None, 3));
+}
+
+#[test]
+fn a_taken_alarm_is_given_back_at_its_bed_while_another_one_has_the_line() {
+    let mut state = staffed();
+    let list = taken(state.calls.list.clone(), 3);
+    tell(&mut state, list);
+    assert_eq!(keys(&mut state, "b"), Act::Nothing);
+    assert_eq!(notice(&state), "Nobody has taken an alarm of the chosen bed.");
+    key(&mut state, KeyCode::End);
+    for steps in ["bb", "\nb\n"] {
+        assert_eq!(keys(&mut state, steps), Act::Ask(Ask::Pass { alarm: 3, name: Some("Ann".into()) }));
+        assert_eq!(state.in_line().map(|alarm| alarm.alarm), Some(1));
+    }
+}
+
+#[test]
+fn a_bed_is_looked_at_when_it_is_opened_and_again_when_somebody_signs_in_before_it() {
+    let mut state = staffed();
+    let is_overview = |state: &mut State| {
+        let Ask::Trend { patient, span, overview, .. } = state.wanted(false, START)? else { panic!() };
+        state.trends.take(patient, span, None, START);
+        Some(overview)
+    };
+    assert_eq!([is_overview(&mut state), is_overview(&mut state)], [Some(true), None], "it is only chosen");
+    keys(&mut state, "\n");
+    assert_eq!([is_overview(&mut state), is_overview(&mut state)], [Some(false), None]);
+    let Act::Ask(ask) = keys(&mut state, "u24071\n") else { panic!("{:?}", state.screens) };
+    state.answered(&ask, Answer::SignedIn, START);
+    assert!(
+        matches!(state.wanted(true, START), Some(Ask::Trend { overview: false, .. })),
+        "it waits for no other answer"
+    );
+}
+
+#[test]
+fn what_is_over_is_said_to_be_the_alarm() {
+    use ::alarms::{Priority, Step};
+    let mut state = three();
+    let (patient, condition) = ("P001".parse().ok(), Condition::ComputerLost);
+    let over =
+        Happening::Alarm { alarm: 1, patient, condition, priority: Priority::Low, step: Step::Ended {} };
+    state.see(WardEvent::Happened(over), START);
+    assert_eq!(happened(&state), ["Anna Berg: the alarm \"computer off\" is over"]);
+}
+
+#[test]
+fn a_number_beyond_its_limit_has_a_mark_without_an_alarm() {
+    let mut state = ward();
+    state.patients[0].beyond = vec![::alarms::Sign::SpO2];
+    assert_eq!(shown(&state, 0), ["72", "98!", "14", "36.8"]);
+    assert_eq!(shown(&state, 13), ["--"; 4]);
+}

@@ -1,0 +1,213 @@
+//! Messages and emergencies: for whom they are, who has read them, and what calls them off.
+
+use super::*;
+
+#[test]
+fn a_message_says_how_many_have_read_it_and_names_who_has_not() {
+    let state = three();
+    let mut message = AlertReport { no_computer: vec!["P003".into()], ..report(2, &["P002"]) };
+    assert_eq!(state.progress(&message, START.wall), "read by 1 of 3; tell 1 yourself");
+    let since = format!("not connected since {}", time::clock(START.wall));
+    let unread = state.unread(&message, START.wall).map(|(patient, why)| (patient.id.as_str(), why));
+    assert_eq!(unread.collect::<Vec<_>>(), [("P002", since), ("P003", "no computer".into())]);
+    assert!(state.is_open(&message, START.wall) && !state.is_open(&message, after(86_400).wall));
+    message.cancelled_by = Some("alert-2".into());
+    assert!(!state.is_open(&message, START.wall));
+    assert_eq!(state.progress(&message, START.wall), "1 of 3 has read it", "nobody is sent to tell them");
+}
+
+#[test]
+fn a_message_goes_to_all_the_chosen_bed_or_several() {
+    let sent = |steps: &str| {
+        let mut state = three();
+        match keys(&mut state, steps) {
+            Act::Ask(Ask::Send(Draft { is_emergency, to, text })) => (is_emergency, to, text),
+            Act::Ask(Ask::Talk { patient, deed: Deed::Write { text, .. } }) => {
+                (false, Some(vec![patient]), format!("confidential: {text}"))
+            }
+            other => panic!("{other:?}, {:?}", state.screens),
+        }
+    };
+    let to = |ids: &[&str]| Some(ids.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>());
+    assert_eq!(sent("m Tea\ta at 4 \ny"), (false, None, "Tea at 4".into()));
+    assert_eq!(sent("e\tcFire\ny"), (true, to(&["P002"]), "Fire".into()));
+    assert_eq!(sent("m\tsanna \nTea\ny"), (false, to(&["P001"]), "confidential: Tea".into()));
+    assert_eq!(sent("2Fire\ny"), (true, None, "Fire".into()));
+    assert_eq!(sent("eFire\ny"), (true, None, "Fire".into()), "an emergency is for all");
+    assert_eq!(
+        sent("mTea\ny"),
+        (false, to(&["P002"]), "confidential: Tea".into()),
+        "a message for the chosen bed"
+    );
+    assert_eq!(sent("\neFire\ny"), (true, None, "Fire".into()), "also from a bed");
+    assert_eq!(
+        sent("\nmTea\ny"),
+        (false, to(&["P002"]), "confidential: Tea".into()),
+        "from a bed, for that one"
+    );
+}
+
+#[test]
+fn before_a_message_goes_the_question_names_who_will_not_get_it() {
+    let mut state = three();
+    let off = PatientView { connected: false, ..named("P002", "Ben Carr", "2") };
+    let patients = state.patients.iter().cloned().map(|bed| if bed.id == "P002" { off.clone() } else { bed });
+    state.see(picture(patients.collect(), Vec::new()), START);
+    keys(&mut state, "eFire\n");
+    let (title, text) = question(&state);
+    assert_eq!(title, "Send this EMERGENCY to all 3 patients? y/N");
+    for part in ["1 of 3 get", "Computer off", "Ben Carr (since", "tell them yourself: Cem Ak"] {
+        assert!(text.contains(part), "{part} in {text}");
+    }
+    assert!(!text.contains("longer than"));
+    keys(&mut state, &format!("n{}\n", " and out".repeat(130)));
+    assert!(question(&state).1.contains("longer than a patient's screen"), "the text was kept, and grew");
+}
+
+#[test]
+fn a_call_off_shows_what_it_calls_off_and_happens_once() {
+    let mut state = three();
+    state.messages = vec![report(2, &["P002"])];
+    keys(&mut state, "lc");
+    assert!(question(&state).1.contains("Leave the building"));
+    let told = "Called off: \"Leave the building\"".to_owned();
+    assert!(question(&state).1.contains(&told));
+    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::CallOff { message: "alert-1".into(), told, life: LIFE }));
+    state.messages[0].cancelled_by = Some("alert-2".into());
+    keys(&mut state, "lc");
+    assert_eq!(notice(&state), "It was called off already.");
+}
+
+#[test]
+fn a_message_can_be_put_away_and_an_unread_emergency_only_after_a_yes() {
+    let mut state = three();
+    state.messages = vec![AlertReport { kind: AlertKind::Message, ..report(2, &["P002"]) }];
+    assert_eq!(state.open_messages(START).count(), 1);
+    keys(&mut state, "h");
+    assert_eq!((state.open_messages(START).count(), state.messages.len()), (0, 1));
+    for (steps, left) in [("hn", 1), ("lhn\u{1b}", 1), ("hy", 0)] {
+        state.put_away.clear();
+        state.screens.clear();
+        state.messages = vec![report(2, &["P002"])];
+        keys(&mut state, steps);
+        assert_eq!(state.open_messages(START).count(), left, "{steps}");
+    }
+    state.put_away.clear();
+    keys(&mut state, "h");
+    assert!(question(&state).1.contains("Not yet: Ben Carr (room 2)"), "{:?}", question(&state));
+}
+
+/// The messages of a list, by id.
+fn listed(ids: &[&str]) -> Answer {
+    let message = |id: &&str| AlertReport { alert: (*id).into(), text: (*id).into(), ..report(2, &["P002"]) };
+    Answer::Listed(lists(ids.iter().map(message).collect(), START))
+}
+
+#[test]
+fn a_new_message_does_not_shift_what_is_called_off() {
+    let mut state = three();
+    state.hear(listed(&["fire"]), START);
+    keys(&mut state, "l");
+    state.hear(listed(&["ice", "fire"]), START);
+    keys(&mut state, "c");
+    assert!(matches!(keys(&mut state, "y"), Act::Ask(Ask::CallOff { message, .. }) if message == "fire"));
+    key(&mut state, KeyCode::Up);
+    assert!(matches!(keys(&mut state, "cy"), Act::Ask(Ask::CallOff { message, .. }) if message == "ice"));
+}
+
+#[test]
+fn a_message_to_several_goes_to_those_who_are_still_here() {
+    let mut state = three();
+    keys(&mut state, "e\ts ");
+    key(&mut state, KeyCode::Down);
+    keys(&mut state, " \nFire");
+    let left = |state: &State, id: &str| -> Vec<PatientView> {
+        state.patients.iter().filter(|bed| bed.id != id).cloned().collect()
+    };
+    let patients = left(&state, "P002");
+    state.see(picture(patients, Vec::new()), START);
+    key(&mut state, KeyCode::Enter);
+    let (title, text) = question(&state);
+    assert_eq!(title, "Send this EMERGENCY to Cem Ak? y/N");
+    assert!(text.contains("left out: Ben Carr (P002)"), "{text}");
+    let to = Some(vec!["P003".to_owned()]);
+    let fire = Draft { is_emergency: true, to, text: "Fire".into() };
+    assert_eq!(key(&mut state, KeyCode::Char('y')), Act::Ask(Ask::Send(fire)));
+    keys(&mut state, "/cem\nmTea\n");
+    let patients = left(&state, "P003");
+    state.see(picture(patients, Vec::new()), START);
+    assert_eq!(key(&mut state, KeyCode::Char('y')), Act::Nothing);
+    assert!(notice(&state).starts_with("Not sent"), "{}", notice(&state));
+}
+
+#[test]
+fn a_message_to_who_has_left_is_not_open_any_more() {
+    let mut state = three();
+    state.messages = vec![AlertReport { acknowledged: 0, ..report(1, &["P002"]) }];
+    assert_eq!(state.open_messages(START).count(), 1);
+    let patients: Vec<PatientView> = state.patients.iter().filter(|bed| bed.id != "P002").cloned().collect();
+    state.see(picture(patients, Vec::new()), START);
+    assert_eq!(state.open_messages(START).count(), 0);
+}
+
+#[test]
+fn who_has_not_heard_that_an_emergency_is_over_is_listed() {
+    let mut state = three();
+    let fire = AlertReport { cancelled_by: Some("over".into()), ..report(2, &["P002"]) };
+    let over = AlertReport { alert: "over".into(), cancels: Some("alert-1".into()), ..report(2, &["P002"]) };
+    state.messages = vec![over, fire];
+    let open: Vec<String> = state.open_messages(START).map(|message| state.title(message)).collect();
+    assert_eq!(open, ["call-off of \"Leave the building\""]);
+    state.messages[1].kind = AlertKind::Message;
+    assert_eq!(state.open_messages(START).count(), 0, "nobody runs from an appointment");
+}
+
+#[test]
+fn an_unread_emergency_comes_before_fifty_newer_messages() {
+    let mut state = three();
+    let sent = |n: u64| AlertReport {
+        alert: format!("m{n}"),
+        created: rfc3339(UnixMillis(START.wall.0 - n * 60_000)),
+        kind: if n == 55 { AlertKind::Emergency } else { AlertKind::Message },
+        ..report(2, &["P002"])
+    };
+    let further = state.hear(Answer::Listed(lists((0..50).map(sent).collect(), START)), START);
+    assert_eq!(further, Some(200), "they do not reach back a day");
+    assert_eq!(state.hear(Answer::Listed(lists((0..60).map(sent).collect(), START)), START), Some(240));
+    assert_eq!(state.hear(Answer::Listed(lists((0..60).map(sent).collect(), START)), START), None);
+    assert_eq!(state.in_order(START)[0].alert, "m55");
+    // A list of the newest few takes nothing away.
+    state.hear(Answer::Listed(lists((0..2).map(sent).collect(), START)), START);
+    assert_eq!((state.in_order(START)[0].alert.as_str(), state.messages.len()), ("m55", 60));
+}
+
+#[test]
+fn a_question_names_for_whom_a_message_is_and_namesakes_by_room() {
+    let patients =
+        vec![named("P001", "Anna Berg", "12"), named("P002", "Anna Berg", "2"), named("P003", "Cem Ak", "3")];
+    let mut state = state(picture(patients, Vec::new()));
+    keys(&mut state, "m\ts ");
+    key(&mut state, KeyCode::Down);
+    keys(&mut state, " \nTea\n");
+    assert_eq!(question(&state).0, "Send this message to Anna Berg (P002, room 2) and Cem Ak? y/N");
+    state.see(picture(Vec::new(), Vec::new()), START);
+    assert_eq!(question(&state).0, "There is nobody left to send this to");
+}
+
+#[test]
+fn a_message_matters_for_a_week_and_an_emergency_for_a_day() {
+    assert_eq!([life(true), life(false)], [LIFE, MESSAGE_LIFE]);
+    let mut state = three();
+    let off = PatientView { connected: false, ..named("P002", "Ben Carr", "2") };
+    state.see(picture(vec![off], Vec::new()), START);
+    for (steps, said) in
+        [("m\taTea\n", "within 7 days"), ("mTea\n", "when they are back"), ("eFire\n", "within 24 h")]
+    {
+        state.screens.clear();
+        keys(&mut state, steps);
+        assert!(question(&state).1.contains(said), "{:?}", question(&state));
+    }
+    state.messages = vec![AlertReport { kind: AlertKind::Message, ..report(1, &["P002"]) }];
+    state.screens.clear();
+    assert!(matches!(keys(&mut state, "lcy"), Act::Ask(Ask::CallOff { life: MESSAGE_LIFE, .. })));
+}

@@ -1,0 +1,516 @@
+//! State and keys without a terminal.
+
+mod alarms;
+mod messages;
+mod people;
+mod talk;
+
+use std::time::Duration;
+
+use ::alarms::Condition;
+use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
+use gateway_model::{
+    arguments::{LIFE, MESSAGE_LIFE},
+    bed::{Rank, Sign},
+    event::{NO_BEAT, Picture, QuantityView, WardEvent, rfc3339},
+    fixtures::{
+        START, WORN, after, ecg, measured, named, need, no_reading, offer, patient, picture, quantity,
+        report, sample, wearable,
+    },
+    journal::{Client, Happening, Heart, Step},
+    person::Details,
+    text::Tone,
+    time,
+    view::{AlertKind, AlertReport, EntryView, PatientView, PersonView, WearableView, Without},
+};
+use protocol::{
+    alert::Stage,
+    credential::ClientKind,
+    id::{AlertId, ClientId},
+    reading::Reason,
+    time::UnixMillis,
+};
+
+use super::{
+    ask::{Answer, Ask, Lists},
+    fixtures::{hear, key, keys, lists, state, ward},
+    input,
+    input::Act,
+    messages::life,
+    screen::{Draft, Menu, Question, Screen, Span},
+    state::State,
+    talk::Deed,
+};
+
+fn notice(state: &State) -> &str {
+    state.notice.as_ref().map_or("", |notice| &notice.text)
+}
+
+fn shown(state: &State, seconds: u64) -> [String; 4] {
+    let bed = state.bed(&state.patients[0], after(seconds));
+    Sign::ALL.map(|sign| bed.number(sign).short().trim().to_owned())
+}
+
+/// What is said to have happened, newest first.
+fn happened(state: &State) -> Vec<String> {
+    state.log.newest_first().map(|entry| entry.said(state, |id| state.names.get(id).into()).1).collect()
+}
+
+fn order(state: &State) -> Vec<&str> {
+    state.patients.iter().map(|patient| patient.id.as_str()).collect()
+}
+
+/// Three with names, rooms and computers; P003 has none.
+fn three() -> State {
+    let alone = PatientView { connected: false, has_computer: false, ..named("P003", "Cem Ak", "10") };
+    let patients = vec![named("P001", "Anna Berg", "12"), named("P002", "Ben Carr", "2"), alone];
+    state(picture(patients, vec![wearable("P001")]))
+}
+
+fn question(state: &State) -> (String, String) {
+    let Some(Screen::Ask { question, .. }) = state.screens.last() else { panic!("{:?}", state.screens) };
+    let (title, lines) = input::wording(question, state, START);
+    (title, lines.join("\n"))
+}
+
+#[test]
+fn numbers_are_shown_until_their_age_limit_and_not_longer() {
+    let state = ward();
+    assert_eq!(shown(&state, 12), ["72", "98", "14", "36.8"]);
+    assert_eq!(shown(&state, 13), ["--"; 4]);
+    let bed = state.bed(&state.patients[0], after(13));
+    assert_eq!((bed.rank(), bed.words(START.wall)[0].whole()), (Rank::Low, "no data for 13 s".into()));
+}
+
+#[test]
+fn a_line_is_read_as_it_was_written() {
+    let written = picture(vec![measured(patient("P001"), sample(1, START))], Vec::new());
+    let patients = |event: &WardEvent| match event {
+        WardEvent::Picture(picture) => picture.get().unwrap().patients.clone(),
+        other => panic!("{other:?}"),
+    };
+    let line = serde_json::to_string(&written).unwrap();
+    assert_eq!(patients(&WardEvent::of_line(&line).unwrap()), patients(&written));
+    assert!(serde_json::from_str::<Picture>(&line).is_ok() && line.starts_with(r#"{"event":"picture","#));
+}
+
+#[test]
+fn the_pulse_stands_in_for_a_heart_rate_but_not_for_a_heart_that_does_not_beat() {
+    let heart = |heart: Option<Reason>, pulse: QuantityView| {
+        let mut state = ward();
+        let mut newer = sample(2, START);
+        newer.quantities = heart.map(|reason| no_reading("heart rate", reason)).into_iter().collect();
+        newer.quantities.push(pulse);
+        hear(&mut state, "P001", newer, START);
+        let number = state.bed(&state.patients[0], START).number(Sign::Heart);
+        (number.short(), number.why_not)
+    };
+    let pulse = || quantity("pulse rate", "70", "/min");
+    assert_eq!(heart(None, pulse()), ("70*".into(), None));
+    assert_eq!(heart(Some(Reason::LEAD_OFF), pulse()), ("70*".into(), None));
+    assert_eq!(heart(Some(Reason::NO_BEAT), pulse()), ("-- ".into(), Some(NO_BEAT.into())));
+}
+
+#[test]
+fn the_skins_temperature_of_a_wearable_is_the_beds_as_that_of_earlier_ones_was() {
+    for name in ["skin temperature", "body temperature"] {
+        let mut state = ward();
+        let mut newer = sample(2, START);
+        newer.quantities = vec![quantity(name, "36.83", "Cel")];
+        hear(&mut state, "P001", newer, START);
+        let number = state.bed(&state.patients[0], START).number(Sign::Temperature);
+        assert_eq!(number.short(), "36.8 ", "{name}");
+    }
+}
+
+#[test]
+fn beds_stand_by_room_and_name_and_nothing_that_happens_moves_them() {
+    let mut state = three();
+    assert_eq!(order(&state), ["P002", "P003", "P001"], "room 2 before 10 before 12");
+    let alarm = PatientView {
+        needs: vec![need(Condition::NoHeartbeat, "NO HEARTBEAT")],
+        without: Some(Without::Lost),
+        ..named("P001", "Anna Berg", "12")
+    };
+    let patients = vec![
+        alarm,
+        named("P002", "Ben Carr", "2"),
+        named("P003", "Cem Ak", "10"),
+        patient("P010"),
+        patient("P9"),
+    ];
+    state.see(picture(patients, Vec::new()), START);
+    assert_eq!(order(&state), ["P002", "P003", "P001", "P9", "P010"]);
+    state.fit(40, 12);
+    assert_eq!(state.order()[0].id, "P001", "where few fit, the worst comes first");
+}
+
+#[test]
+fn what_happened_is_said_with_names_and_starts_before_the_console() {
+    let mut state = three();
+    let client = Client { id: ClientId::Wearable(WORN), patient: "P001".parse().unwrap() };
+    let lost = Happening::Disconnected { client, reason: "link lost".into(), on_purpose: false };
+    let beats = Happening::Heartbeat { patient: "P002".parse().unwrap(), heart: Heart::Stopped };
+    let refused = Happening::Refused { source: "10.0.0.9:1".into(), client: None, reason: "unknown".into() };
+    state.see(WardEvent::Happened(refused), START);
+    state.see(WardEvent::Happened(lost.clone()), START);
+    let entry = |n, happening| EntryView { n, time: rfc3339(START.wall), happening };
+    state.hear(Answer::Past(vec![entry(2, lost), entry(1, beats)]), START);
+    assert_eq!(happened(&state), ["Anna Berg: device W001 off", "Ben Carr: HEARTBEAT GONE"]);
+}
+
+#[test]
+fn escape_goes_back_step_by_step_and_on_the_ward_does_nothing() {
+    let mut state = three();
+    keys(&mut state, "\nm\t");
+    assert_eq!(state.screens.len(), 3, "a bed, the text, to whom");
+    for left in [2, 1, 0, 0, 0] {
+        assert_eq!(key(&mut state, KeyCode::Esc), Act::Nothing);
+        assert_eq!(state.screens.len(), left);
+    }
+    assert_eq!(notice(&state), "");
+}
+
+#[test]
+fn closing_the_view_ends_nothing_and_ending_the_gateway_needs_a_yes() {
+    let mut state = three();
+    let control_c = KeyEvent::new(KeyCode::Char('c'), KeyModifiers::CONTROL);
+    assert_eq!(input::press(&mut state, control_c, START), Act::Close);
+    assert_eq!(keys(&mut state, "q"), Act::Close);
+    assert_eq!(keys(&mut state, "4"), Act::Nothing);
+    let (title, text) = question(&state);
+    assert_eq!(title, "Stop monitoring 2 patients? y/N");
+    assert!(text.contains("nobody is watched over"));
+    assert_eq!(key(&mut state, KeyCode::Enter), Act::Nothing);
+    assert_eq!(notice(&state), "Monitoring goes on.");
+    assert_eq!(keys(&mut state, "4y"), Act::Ask(Ask::Stop));
+    assert!(state.ends_gateway);
+    state.hear(Answer::Refused("not allowed".into()), START);
+    assert!(!state.ends_gateway, "if it ends now, nobody here wanted that");
+}
+
+#[test]
+fn a_key_that_makes_an_alarm_quiet_does_not_close_the_view_as_well() {
+    let mut state = three();
+    state.tick(after(6));
+    assert!(state.bell.rings(after(6).mono).is_some(), "the gateway is silent");
+    let q = KeyEvent::new(KeyCode::Char('q'), KeyModifiers::NONE);
+    assert_eq!(input::press(&mut state, q, after(7)), Act::Nothing);
+    assert!(notice(&state).contains("q once more"));
+    assert_eq!(input::press(&mut state, q, after(8)), Act::Close);
+}
+
+#[test]
+fn disconnecting_all_needs_a_yes() {
+    let mut state = three();
+    assert_eq!(keys(&mut state, "3n"), Act::Nothing);
+    keys(&mut state, "3");
+    assert!(question(&state).1.contains("NO emergencies"));
+    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::DisconnectAll));
+}
+
+#[test]
+fn a_patient_is_found_by_name_room_or_id_in_any_case() {
+    for typed in ["ANNA", "12", "p001", "berg 12"] {
+        let mut state = three();
+        keys(&mut state, &format!("/{typed}\n"));
+        assert_eq!(state.open_bed(), Some(("P001", Span::Hour)), "{typed}");
+    }
+}
+
+#[test]
+fn in_a_bed_arrows_change_the_time_and_the_patient() {
+    let mut state = three();
+    keys(&mut state, "\n");
+    assert_eq!(state.open_bed(), Some(("P002", Span::Hour)));
+    key(&mut state, KeyCode::Left);
+    key(&mut state, KeyCode::Left);
+    key(&mut state, KeyCode::Down);
+    assert_eq!(state.open_bed(), Some(("P003", Span::Days)));
+    key(&mut state, KeyCode::Esc);
+    assert_eq!(state.chosen().unwrap().id, "P003");
+}
+
+#[test]
+fn a_device_is_asked_for_its_signals_only_while_its_bed_is_open() {
+    let mut state = ward();
+    assert_eq!(state.looked_at(), None);
+    keys(&mut state, "\n");
+    assert_eq!(state.looked_at(), Some(WORN.to_string().as_str()));
+    key(&mut state, KeyCode::Esc);
+    assert_eq!(state.looked_at(), None);
+}
+
+#[test]
+fn pasted_text_presses_no_keys() {
+    let mut state = three();
+    input::paste(&mut state, "2 y", START);
+    assert!(state.screens.is_empty());
+    keys(&mut state, "2");
+    input::paste(&mut state, "Fire\ny\n", START);
+    assert!(matches!(state.screens.last(), Some(Screen::Write { field, .. }) if field.text() == "Fire y"));
+}
+
+#[test]
+fn the_next_line_of_a_text_that_a_terminal_types_in_answers_no_question() {
+    let mut state = three();
+    let is_pasted = |state: &State, ms| {
+        input::is_pasted(
+            state,
+            KeyCode::Char('a').into(),
+            Some(START.mono),
+            START.mono + Duration::from_millis(ms),
+        )
+    };
+    keys(&mut state, "eFire");
+    assert!(!is_pasted(&state, 0), "it is typed");
+    keys(&mut state, "\n");
+    assert!(is_pasted(&state, 1) && !is_pasted(&state, 50));
+    state.screens.clear();
+    assert!(is_pasted(&state, 1), "it takes no alarm, either");
+}
+
+#[test]
+fn refusals_of_the_gateway_are_shown_as_they_are() {
+    let mut state = ward();
+    let said = format!("P001 is paired since {}.", rfc3339(START.wall));
+    state.hear(Answer::Refused(said), START);
+    assert_eq!(notice(&state), format!("P001 is paired since {}.", time::clock(START.wall)));
+    assert_eq!(state.notice.as_ref().unwrap().tone, Tone::Warning);
+    let lists = Lists { refusals: Some(Vec::new()), ..lists(Vec::new(), START) };
+    state.trouble = Some("disk".into());
+    state.hear(Answer::Listed(lists), START);
+    assert_eq!(state.trouble, None);
+}
+
+#[test]
+fn a_gateway_that_goes_away_or_does_not_answer_is_noticed() {
+    let mut attached = state(picture(vec![patient("P001")], Vec::new()));
+    assert_eq!(attached.silence(after(5).mono), None);
+    assert_eq!(attached.silence(after(6).mono), Some(Duration::from_secs(6)));
+    let rings = |state: &mut State, second| {
+        state.tick(after(second));
+        state.bell.rings(after(second).mono).is_some()
+    };
+    assert!(!rings(&mut attached, 5));
+    assert!(rings(&mut attached, 6), "nobody would hear of an alarm");
+    assert!(!rings(&mut attached, 7));
+    attached.see(WardEvent::Happened(Happening::Stopping { by: None }), after(8));
+    assert!(attached.gone.is_some() && rings(&mut attached, 8), "at once");
+}
+
+#[test]
+fn whoever_writes_a_message_still_hears_the_next_alarm() {
+    let mut state = three();
+    keys(&mut state, "m");
+    state.tick(after(6));
+    assert!(state.bell.rings(after(6).mono).is_some(), "the gateway is silent");
+    input::press(&mut state, KeyEvent::new(KeyCode::Char('F'), KeyModifiers::NONE), after(7));
+    assert!(state.bell.rings(after(16).mono).is_some());
+}
+
+#[test]
+fn a_letter_that_was_being_typed_does_not_close_the_page_that_says_the_gateway_is_gone() {
+    let mut state = three();
+    keys(&mut state, "eFire on fl");
+    state.hear(Answer::Gone, START);
+    let mut press =
+        |code, seconds| input::press(&mut state, KeyEvent::new(code, KeyModifiers::NONE), after(seconds));
+    assert_eq!(press(KeyCode::Char('o'), 5), Act::Nothing);
+    assert_eq!(press(KeyCode::Enter, 0), Act::Nothing, "nobody has read it yet");
+    for code in [KeyCode::Char('q'), KeyCode::Esc, KeyCode::Enter] {
+        assert_eq!(press(code, 1), Act::Close);
+    }
+}
+
+#[test]
+fn control_c_asks_once_however_often_it_is_pressed() {
+    let mut state = three();
+    keys(&mut state, "mFire");
+    for _ in 0..5 {
+        input::press(&mut state, KeyEvent::new(KeyCode::Char('c'), KeyModifiers::CONTROL), START);
+    }
+    keys(&mut state, "n");
+    assert!(matches!(state.screens.as_slice(), [Screen::Write { .. }]), "{:?}", state.screens);
+}
+
+#[test]
+fn a_signal_that_was_on_its_way_is_not_drawn_under_the_next_name() {
+    let other = WearableView { id: "other".into(), ..wearable("P002") };
+    let patients = vec![named("P001", "Anna Berg", "1"), named("P002", "Ben Carr", "2")];
+    let mut state = state(picture(patients, vec![wearable("P001"), other]));
+    keys(&mut state, "\n");
+    state.see_signal(ecg(&WORN.to_string()), START);
+    assert!(!state.waves.ecg.samples.is_empty());
+    key(&mut state, KeyCode::Down);
+    state.see_signal(ecg(&WORN.to_string()), START);
+    assert!(state.waves.ecg.samples.is_empty(), "it is Anna Berg's");
+    state.see_signal(ecg("other"), START);
+    assert!(!state.waves.ecg.samples.is_empty());
+}
+
+#[test]
+fn a_question_lies_over_what_was_typed() {
+    let mut state = three();
+    keys(&mut state, "mFire");
+    key(&mut state, KeyCode::Esc);
+    assert!(matches!(state.screens.last(), Some(Screen::Ask { question: Question::Forget, .. })));
+    keys(&mut state, "n");
+    assert!(matches!(state.screens.last(), Some(Screen::Write { field, .. }) if field.text() == "Fire"));
+}
+
+#[test]
+fn an_answer_opens_nothing_over_what_is_typed() {
+    let mut state = three();
+    keys(&mut state, "mI");
+    let answers = [
+        Answer::Sent(Box::new(report(2, &["P002"]))),
+        Answer::Offered { offer: offer("patient"), is_shown_here: true },
+        Answer::Admitted(PersonView { id: "P004".into(), ..PersonView::default() }),
+    ];
+    for answer in answers {
+        state.hear(answer, START);
+        assert!(matches!(state.screens.as_slice(), [Screen::Write { .. }]), "{:?}", state.screens);
+        assert!(!notice(&state).is_empty());
+    }
+    keys(&mut state, "cy roads");
+    assert!(matches!(state.screens.last(), Some(Screen::Write { field, .. }) if field.text() == "Icy roads"));
+}
+
+#[test]
+fn what_was_refused_comes_back_when_nothing_else_is_typed() {
+    let mut state = three();
+    let Act::Ask(fire) = keys(&mut state, "eFire\ny") else { panic!("{:?}", state.screens) };
+    keys(&mut state, "mTea");
+    state.answered(&fire, Answer::Refused("no".into()), START);
+    assert!(matches!(state.screens.last(), Some(Screen::Write { field, .. }) if field.text() == "Tea"));
+    key(&mut state, KeyCode::Esc);
+    keys(&mut state, "y");
+    state.tick(START);
+    assert!(matches!(state.screens.last(), Some(Screen::Write { field, .. }) if field.text() == "Fire"));
+}
+
+#[test]
+fn every_earlier_heart_stop_is_told_and_what_came_live_only_once() {
+    let mut state = three();
+    let beat = |heart| Happening::Heartbeat { patient: "P001".parse().unwrap(), heart };
+    let past = |n, minutes: u64, heart| EntryView {
+        n,
+        time: rfc3339(UnixMillis(START.wall.0 - minutes * 60_000)),
+        happening: beat(heart),
+    };
+    state.see(WardEvent::Happened(beat(Heart::Stopped)), after(1));
+    let stops = [past(5, 0, Heart::Stopped), past(4, 10, Heart::Beats), past(3, 12, Heart::Stopped)];
+    let earlier = [past(2, 100, Heart::Beats), past(1, 102, Heart::Stopped)];
+    state.hear(Answer::Past(stops.into_iter().chain(earlier).collect()), after(1));
+    let (gone, beats) = ("Anna Berg: HEARTBEAT GONE", "Anna Berg: the heart beats again");
+    assert_eq!(happened(&state), [gone, beats, gone, beats, gone]);
+}
+
+#[test]
+fn a_heart_stop_is_not_pushed_out_by_what_nobody_looks_for() {
+    let mut state = three();
+    let heart = Heart::Stopped;
+    state.see(WardEvent::Happened(Happening::Heartbeat { patient: "P001".parse().unwrap(), heart }), START);
+    for n in 0..600 {
+        let (alert, patient) = (AlertId::from_bytes([1; 16]), format!("P{n:03}").parse().unwrap());
+        let stage = if n % 2 == 0 { Stage::Decrypted } else { Stage::Acknowledged };
+        let receipt = Happening::Receipt { alert, patient, stage, after_ms: 3 };
+        state.see(WardEvent::Happened(receipt), after(1));
+    }
+    assert_eq!(happened(&state).last().unwrap(), "Anna Berg: HEARTBEAT GONE");
+}
+
+#[test]
+fn a_new_patient_does_not_shift_who_is_chosen_in_a_list() {
+    let mut state = three();
+    keys(&mut state, "/");
+    let first = [named("P000", "Ada", "1")];
+    let patients = first.into_iter().chain(state.patients.clone()).collect();
+    state.see(picture(patients, Vec::new()), START);
+    key(&mut state, KeyCode::Enter);
+    assert_eq!(state.open_bed(), Some(("P002", Span::Hour)));
+}
+
+#[test]
+fn an_alarm_or_a_newcomer_does_not_move_the_chosen_bed() {
+    let mut state = three();
+    assert_eq!(state.chosen().unwrap().id, "P002");
+    state.fit(50, 12);
+    let mut patients = state.patients.clone();
+    patients[2].needs = vec![need(Condition::NoHeartbeat, "NO HEARTBEAT")];
+    patients.push(named("P000", "Ada", "1"));
+    state.see(picture(patients, Vec::new()), START);
+    assert_eq!(state.chosen().unwrap().id, "P002");
+}
+
+#[test]
+fn nobody_is_written_to_in_the_bed_of_who_has_left() {
+    let mut state = three();
+    keys(&mut state, "\n");
+    let patients: Vec<PatientView> = state.patients.iter().filter(|bed| bed.id != "P002").cloned().collect();
+    state.see(picture(patients, Vec::new()), START);
+    assert_eq!(notice(&state), "Ben Carr (P002) is not here any more.");
+    for letter in ["m", "d", "i", "t"] {
+        keys(&mut state, letter);
+        assert_eq!(state.screens.len(), 1, "{letter}");
+    }
+    key(&mut state, KeyCode::Esc);
+    assert_eq!(state.chosen().unwrap().id, "P003", "the neighbour");
+}
+
+#[test]
+fn the_name_of_who_was_erased_leaves_a_screen_that_is_open() {
+    let mut state = three();
+    let patients: Vec<PatientView> = state.patients.iter().filter(|bed| bed.id != "P002").cloned().collect();
+    state.see(picture(patients, Vec::new()), START);
+    assert_eq!(state.names.get("P002"), "Ben Carr (P002)");
+    let erased = Happening::PatientErased {
+        patient: "P002".parse().unwrap(),
+        by: gateway_model::actor::By::program("a test"),
+    };
+    state.see(erased.into(), START);
+    assert_eq!(state.names.get("P002"), "P002");
+}
+
+/// As `three`, with a heart that has stopped in room 12.
+fn alarmed() -> State {
+    let mut state = three();
+    let mut patients = state.patients.clone();
+    patients[2].needs = vec![need(Condition::NoHeartbeat, "NO HEARTBEAT")];
+    state.see(picture(patients, vec![wearable("P001")]), START);
+    state
+}
+
+#[test]
+fn tab_leads_from_an_opened_bed_to_the_next_that_needs_somebody() {
+    let mut state = alarmed();
+    keys(&mut state, "\n\t");
+    assert_eq!(state.open_bed(), Some(("P001", Span::Hour)));
+    let mut calm = three();
+    keys(&mut calm, "\n\t");
+    assert_eq!((calm.open_bed().unwrap().0, notice(&calm)), ("P002", "Nobody needs you at the moment."));
+}
+
+#[test]
+fn typed_text_goes_only_by_a_yes_or_a_second_escape() {
+    let mut state = three();
+    let is_there = |state: &State| matches!(state.screens.last(), Some(Screen::Write { field, .. }) if field.text() == "Fire");
+    keys(&mut state, "eFire\n");
+    for code in [KeyCode::Down, KeyCode::PageDown, KeyCode::Up] {
+        key(&mut state, code);
+        assert!(question(&state).0.starts_with("Send"), "who reads on has not answered");
+    }
+    key(&mut state, KeyCode::Esc);
+    assert!(is_there(&state), "{:?}", state.screens);
+    key(&mut state, KeyCode::Esc);
+    assert_eq!(question(&state).0, "Throw away what you typed? y/N");
+    key(&mut state, KeyCode::Enter);
+    assert!(is_there(&state), "{:?}", state.screens);
+    key(&mut state, KeyCode::Esc);
+    key(&mut state, KeyCode::Esc);
+    assert!(state.screens.is_empty());
+    keys(&mut state, "npDora");
+    key(&mut state, KeyCode::Esc);
+    assert_eq!(question(&state).0, "Throw away what you typed? y/N", "a form, too");
+}

@@ -1,0 +1,216 @@
+//! Conversations: who may open one, when its messages are asked for, and when it is forgotten.
+
+use gateway_model::{
+    actor::{By, Role},
+    control::Login,
+    fixtures::written,
+    journal::{AccessStep, ConsultationStep},
+    view::{AttachmentView, MessageView},
+};
+use protocol::consult::FileKind;
+
+use super::*;
+use crate::{
+    fixtures::{give, open_talk},
+    talk::{Prompt, Talked},
+};
+
+fn staffed() -> State {
+    let mut state = three();
+    state.calls.list.staff = [("Doctor A".into(), Role::Doctor), ("Nurse A".into(), Role::Nurse)].into();
+    state
+}
+
+fn asked(act: Act) -> Ask {
+    let Act::Ask(ask) = act else { panic!("{act:?}") };
+    ask
+}
+
+fn deed(act: Act) -> Deed {
+    let Ask::Talk { deed, .. } = asked(act) else { panic!() };
+    deed
+}
+
+/// Doctor A has opened the conversation with P002.
+fn read_by_doctor() -> State {
+    let mut state = staffed();
+    let ask = asked(keys(&mut state, "c1407193\n"));
+    give(&mut state, &ask, vec![written(1, None, "It hurts")]);
+    state
+}
+
+fn happen(state: &mut State, patient: &str, step: ConsultationStep, is_by_staff: bool) {
+    let (patient, by) = (patient.parse().unwrap(), is_by_staff.then(|| By::program("another screen")));
+    state.see(WardEvent::Happened(Happening::Consultation { patient, step, by }), START);
+}
+
+fn texts(state: &State) -> Vec<&str> {
+    state.talk().unwrap().messages().iter().filter_map(|message| message.text.as_deref()).collect()
+}
+
+#[test]
+fn where_there_is_staff_it_is_asked_for_with_the_pin_of_who_reads() {
+    let mut state = staffed();
+    assert_eq!(keys(&mut state, "c1"), Act::Nothing);
+    let ask = asked(keys(&mut state, "407193\n"));
+    assert!(matches!(state.desk.login(&ask), Some(Login::Pin { name, .. }) if name == "Doctor A"));
+    state.answered(&ask, Answer::Unproven("wrong PIN".into()), START);
+    assert!(matches!(state.screens.as_slice(), [Screen::Pin { .. }]), "{:?}", state.screens);
+    let mut state = staffed();
+    assert_eq!(keys(&mut state, "mTea\ny"), Act::Nothing, "nor does anybody write without a name");
+    assert!(matches!(deed(keys(&mut state, "1407193\n")), Deed::Write { text, .. } if text == "Tea"));
+}
+
+#[test]
+fn it_is_forgotten_when_the_desk_locks_or_nobody_is_there() {
+    let mut alone = three();
+    open_talk(&mut alone, vec![written(1, None, "It hurts")]);
+    for mut state in [read_by_doctor(), alone] {
+        keys(&mut state, "Secret\n");
+        state.tick(after(299));
+        assert_eq!(texts(&state), ["It hurts"]);
+        state.tick(after(300));
+        let all = format!("{state:?}");
+        assert!(state.screens.is_empty() && !all.contains("Secret"), "{:?}", state.screens);
+    }
+    let mut state = read_by_doctor();
+    state.desk.leave();
+    state.tick(START);
+    assert!(state.talk().is_none());
+}
+
+#[test]
+fn it_closes_when_the_patient_is_taken_from_who_reads() {
+    let mut state = read_by_doctor();
+    let step = AccessStep::Revoked { who: "Doctor A".into() };
+    let revoked = Happening::Access { patient: "P002".parse().unwrap(), step, by: By::program("a verb") };
+    state.see(WardEvent::Happened(revoked), START);
+    assert!(state.talk().is_none() && notice(&state).contains("not your patient"));
+}
+
+#[test]
+fn messages_are_asked_for_again_only_for_news_in_the_open_conversation() {
+    let mut state = three();
+    happen(&mut state, "P002", ConsultationStep::Written { message: 1 }, false);
+    assert_eq!(state.wanted_in_talk(), None, "nobody has opened it");
+    let mut state = read_by_doctor();
+    happen(&mut state, "P001", ConsultationStep::Written { message: 1 }, false);
+    happen(&mut state, "P002", ConsultationStep::Read { first: Some(1), last: 1 }, true);
+    happen(&mut state, "P002", ConsultationStep::FileOpened { message: 1 }, true);
+    assert_eq!(state.wanted_in_talk(), None);
+    happen(&mut state, "P002", ConsultationStep::Read { first: None, last: 1 }, false);
+    let ask = state.wanted_in_talk().unwrap();
+    assert!(state.desk.login(&ask).is_some());
+    happen(&mut state, "P002", ConsultationStep::Written { message: 2 }, false);
+    assert_eq!(state.wanted_in_talk(), None, "one at a time");
+    give(&mut state, &ask, Vec::new());
+    let ask = state.wanted_in_talk().unwrap();
+    state.answered(&ask, Answer::Refused("no".into()), START);
+    assert_eq!(state.wanted_in_talk(), None, "a refusal is not asked for again and again");
+}
+
+#[test]
+fn earlier_messages_come_by_pages_and_new_ones_stay_unread_meanwhile() {
+    let mut state = three();
+    open_talk(&mut state, vec![written(10_000, None, "last")]);
+    key(&mut state, KeyCode::PageUp);
+    state.clamp(4);
+    let ask = state.wanted_in_talk().unwrap();
+    assert_eq!(deed(Act::Ask(ask.clone())), Deed::Earlier(10_000));
+    give(&mut state, &ask, vec![written(9_999, None, "earlier")]);
+    assert_eq!(texts(&state), ["earlier", "last"]);
+    happen(&mut state, "P002", ConsultationStep::Withdrawn { message: 9_999 }, false);
+    assert_eq!((state.wanted_in_talk(), texts(&state)), (None, vec!["last"]));
+    key(&mut state, KeyCode::End);
+    assert_eq!(state.wanted_in_talk().map(Act::Ask).map(deed), Some(Deed::Latest));
+}
+
+#[test]
+fn a_late_answer_opens_nothing() {
+    let mut state = three();
+    let late = asked(keys(&mut state, "c"));
+    keys(&mut state, "\u{1b}");
+    input::press(&mut state, KeyCode::Char('c').into(), after(1));
+    give(&mut state, &late, vec![written(1, None, "It hurts")]);
+    assert!(texts(&state).is_empty());
+}
+
+#[test]
+fn who_has_no_access_is_offered_it_for_an_emergency_with_a_reason() {
+    let mut state = staffed();
+    let ask = asked(keys(&mut state, "c1407193\n"));
+    state.answered(&ask, Answer::Talked(Talked::NoAccess), START);
+    assert!(matches!(state.screens.as_slice(), [Screen::Prompt { what: Prompt::Reason, .. }]));
+    assert_eq!(keys(&mut state, "\nFell\n"), Act::Nothing);
+    assert_eq!(question(&state).0, "Take EMERGENCY ACCESS to Ben Carr? y/N");
+    let ask = asked(keys(&mut state, "y"));
+    state.answered(&ask, Answer::Refused("say more".into()), START);
+    let ask = asked(keys(&mut state, " at home\ny"));
+    assert_eq!(
+        deed(Act::Ask(ask.clone())),
+        Deed::Open { at: START.mono, reason: Some("Fell at home".into()) }
+    );
+    give(&mut state, &ask, vec![written(1, None, "It hurts")]);
+    assert_eq!(texts(&state), ["It hurts"]);
+}
+
+#[test]
+fn text_and_file_go_after_a_yes_and_come_back_if_they_are_refused() {
+    let mut state = read_by_doctor();
+    assert_eq!(keys(&mut state, "as planned\tfplan.pdf\n\n"), Act::Nothing);
+    let ask = asked(keys(&mut state, "y"));
+    let (file, reader) = (Some("plan.pdf".into()), Some("Doctor A".into()));
+    let write = Deed::Write { text: "as planned".into(), file, reader };
+    assert_eq!(deed(Act::Ask(ask.clone())), write);
+    assert_eq!(state.talk().unwrap().field.text(), "");
+    assert_eq!(state.wishes.said(START.mono), ["NOT SENT YET: the file for P002 is on its way."]);
+    state.answered(&ask, Answer::Refused("no such file".into()), START);
+    assert_eq!(state.writing(), Some(write));
+}
+
+#[test]
+fn a_file_is_saved_an_own_message_withdrawn_and_a_question_settled() {
+    let file = AttachmentView { name: "wound.png".into(), kind: FileKind::Png, size: 9, received: Some(9) };
+    let theirs = MessageView { attachment: Some(file), ..written(1, None, "It hurts") };
+    let mut state = three();
+    open_talk(
+        &mut state,
+        vec![theirs, written(2, Some(""), "Mine"), written(3, Some("Doctor A"), "Not mine")],
+    );
+    assert_eq!(deed(keys(&mut state, "\tv\n\n")), Deed::Save { message: 1, to: "wound.png".into() });
+    assert_eq!(deed(keys(&mut state, "\tx\ny")), Deed::Withdraw(2));
+    assert_eq!(deed(keys(&mut state, "\tny")), Deed::NeedsNoAnswer);
+    assert!(matches!(state.screens.as_slice(), [Screen::Talk(_)]));
+}
+
+#[test]
+fn an_alarm_is_taken_without_losing_what_is_typed_and_never_by_a_letter_of_it() {
+    let mut state = three();
+    state.patients[1].needs = vec![need(Condition::NoHeartbeat, "NO HEARTBEAT")];
+    let list = gateway_model::fixtures::calls(&state.patients);
+    state.see(WardEvent::Alarms(list), START);
+    state.read_line(protocol::time::Monotonic(0));
+    assert!(matches!(deed(keys(&mut state, "c")), Deed::Open { .. }));
+    assert_eq!(keys(&mut state, "a"), Act::Nothing, "also before the messages are there");
+    assert!(matches!(keys(&mut state, "\ta"), Act::Ask(Ask::Take { .. })));
+    assert!(matches!(state.screens.as_slice(), [Screen::Talk(talk)] if talk.field.text() == "a"));
+}
+
+#[test]
+fn a_patient_who_writes_much_pushes_no_stopped_heart_out_of_what_happened() {
+    let mut state = three();
+    let stopped = Happening::Heartbeat { patient: "P001".parse().unwrap(), heart: Heart::Stopped };
+    state.see(WardEvent::Happened(stopped), START);
+    for message in 1..300 {
+        happen(&mut state, "P002", ConsultationStep::Written { message }, false);
+    }
+    assert!(happened(&state).last().unwrap().contains("HEARTBEAT GONE"));
+}
+
+#[test]
+fn tab_leads_to_a_question_when_nothing_else_needs_somebody() {
+    let mut state = three();
+    state.patients[2].question_since = Some(rfc3339(START.wall));
+    key(&mut state, KeyCode::Tab);
+    assert_eq!(state.chosen().map(|bed| bed.id.as_str()), Some("P001"));
+}

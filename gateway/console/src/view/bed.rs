@@ -1,0 +1,276 @@
+//! An opened bed: numbers that are read from the door, signals as they come, the past, and all that is known of the patient.
+
+use gateway_model::{
+    bed::{Bed, ONLY_TEMPERATURE, Sign, Word, hospital::ABOUT_ANOMALY},
+    event::rfc3339,
+    news2::Part,
+    text, time,
+    view::{News2View, PatientView, WearableView},
+};
+use host::text::columns;
+use protocol::time::{Now, UnixMillis};
+use ratatui::{
+    Frame,
+    layout::{Constraint, Layout, Rect},
+    style::Style,
+    text::{Line, Span},
+    widgets::Paragraph,
+};
+
+use super::{
+    below::{draw_happened, past, past_signs, titled},
+    chart,
+    fit::{Row, cut, pad, shorten},
+    glyphs, legacy,
+    palette::{Palette, strong},
+    ward::fitting,
+};
+use crate::{screen, state::State};
+
+/// Lines of what needs somebody and of the large numbers.
+pub(super) const NUMBERS: u16 = 5;
+/// Lines that what happened has at least: its title, and the newest.
+const HAPPENED: u16 = 2;
+
+/// Draws a patient's own screen.
+pub(super) fn draw(
+    frame: &mut Frame<'_>,
+    area: Rect,
+    state: &State,
+    (patient, span): (&str, screen::Span),
+    palette: Palette,
+    now: Now,
+) {
+    let Some(view) = state.patient(patient) else {
+        let said = "  This patient is not here any more; Esc goes back.";
+        return frame.render_widget(Line::styled(said, strong()), area);
+    };
+    let bed = state.bed(view, now);
+    let spare = area.height.saturating_sub(20);
+    let height = if spare >= 10 { 2 } else { 1 };
+    let further = further(&bed, area.width.into());
+    let more = u16::try_from(further.len()).unwrap_or(u16::MAX).min(area.height.saturating_sub(NUMBERS));
+    let worn = || state.wearables_of(patient);
+    let has_no_signals = worn().all(|wearable| wearable.brokered);
+    let (ecg, pulse) =
+        if area.height < 16 || has_no_signals { (0, 0) } else { (4 + spare / 4, 2 + spare / 6) };
+    // Lines that the past does not need are the signal's.
+    let lines = u16::try_from(past_signs(state, patient, span).len()).unwrap_or(4) * height;
+    let ecg = if ecg > 0 { ecg + 4 * height - lines } else { 0 };
+    let width = if state.is_wide { area.width / 2 - 1 } else { area.width };
+    let mut known = details(state, view, now, usize::from(width));
+    // How to reach somebody matters more than the last of the four lines of the past.
+    let needed = u16::try_from(known.len()).unwrap_or(u16::MAX).min(4) + HAPPENED;
+    let left = area.height.saturating_sub(NUMBERS + more + ecg + pulse + 1 + lines);
+    let is_tight = !state.is_wide && needed > left;
+    let trend = 1 + if is_tight { lines.min(3) } else { lines };
+    let ecg = if is_tight && needed > left + 1 { ecg.saturating_sub(1) } else { ecg };
+    let trend = trend.min(area.height.saturating_sub(NUMBERS + more + ecg + pulse));
+    let [words, numbers, more, ecg, pulse, trend, rest] = Layout::vertical([
+        Constraint::Length(1),
+        Constraint::Length(NUMBERS - 1),
+        Constraint::Length(more),
+        Constraint::Length(ecg),
+        Constraint::Length(pulse),
+        Constraint::Length(trend),
+        Constraint::Fill(1),
+    ])
+    .areas(area);
+    draw_words(frame, words, &bed, palette, now);
+    draw_numbers(frame, numbers, &bed, palette);
+    frame.render_widget(Paragraph::new(further), more);
+    draw_signals(frame, [ecg, pulse], state, &bed, palette);
+    let length = u64::try_from(span.length().as_millis()).unwrap_or(u64::MAX);
+    let begin = rfc3339(UnixMillis(now.wall.0.saturating_sub(length)));
+    let begin = time::shortly(&begin, now.wall);
+    let block = titled(&format!("{}, from {begin}", span.label()), palette)
+        .title(Line::from(" Left longer, Right shorter ").right_aligned());
+    let inner = block.inner(trend);
+    frame.render_widget(block, trend);
+    frame.render_widget(
+        Paragraph::new(past(state, patient, span, inner, usize::from(height), palette)),
+        inner,
+    );
+    let columns = if state.is_wide {
+        Layout::horizontal([Constraint::Fill(1), Constraint::Fill(1)]).spacing(2).split(rest)
+    } else {
+        shorten(&mut known, usize::from(rest.height.saturating_sub(HAPPENED)), "i: all", usize::from(width));
+        let lines = u16::try_from(known.len()).unwrap_or(u16::MAX);
+        Layout::vertical([Constraint::Length(lines), Constraint::Fill(1)]).split(rest)
+    };
+    if let [beside, happened] = columns.as_ref() {
+        frame.render_widget(Paragraph::new(known), *beside);
+        draw_happened(frame, *happened, state, Some(patient), palette, now);
+    }
+}
+
+/// The rhythm, the notes on monitoring and the values that have no large number, none parted from its name or unit; then the anomaly score.
+fn further(bed: &Bed<'_>, width: usize) -> Vec<Line<'static>> {
+    let mut lines: Vec<Line<'_>> = Vec::new();
+    let rhythm = bed.rhythm().map(|rhythm| rhythm.to_string());
+    for value in rhythm.into_iter().chain(bed.notes()).chain(bed.further()) {
+        let value = Span::raw(format!("  {value} "));
+        match lines.last_mut().filter(|line| line.width() + value.width() <= width) {
+            Some(line) => line.push_span(value),
+            None => lines.push(value.into()),
+        }
+    }
+    if bed.is_of_hospital() {
+        let score = bed.anomaly().map_or_else(
+            || "no score: it needs all eleven values".into(),
+            |score| format!("{score}: {ABOUT_ANOMALY}"),
+        );
+        lines.extend(said("anomaly", &score, width));
+    }
+    lines
+}
+
+/// ECG and pulse; an old device has their place, or half of it beside another wearable.
+fn draw_signals(
+    frame: &mut Frame<'_>,
+    [ecg, pulse]: [Rect; 2],
+    state: &State,
+    bed: &Bed<'_>,
+    palette: Palette,
+) {
+    let mut width = ecg.width;
+    if let Some(old) = state.old_device() {
+        let is_alone = state.wearables_of(&bed.patient.id).all(WearableView::only_sends);
+        width = if is_alone { 0 } else { width / 2 };
+        let area = Rect::new(ecg.x + width, ecg.y, ecg.width - width, ecg.height + pulse.height);
+        legacy::sent(frame, area, state, (bed, old), palette);
+        width = width.saturating_sub(1);
+    }
+    if width > 0 {
+        chart::wave(frame, Rect { width, ..ecg }, "ECG", &state.waves.ecg, palette);
+        chart::wave(frame, Rect { width, ..pulse }, "pulse", &state.waves.pulse, palette);
+    }
+}
+
+fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palette, now: Now) {
+    let style = bed.priority().map_or_else(Style::new, |priority| palette.priority(priority));
+    let (all, width) = (bed.words(now.wall), usize::from(area.width).saturating_sub(2));
+    let words = all.iter().map(Word::whole).collect::<Vec<_>>().join("; ");
+    let words = if columns(&words) <= width { words } else { fitting(&all, width) };
+    let words = match bed.origin().filter(|_| words.is_empty() && bed.has_only_temperature()) {
+        // There is no room for the signal, whose title says it.
+        Some(origin) if usize::from(area.width) < ONLY_TEMPERATURE.len() + 3 => {
+            format!("only TEMP; {origin}")
+        }
+        Some(_) => text::begin(ONLY_TEMPERATURE) + ".",
+        None if words.is_empty() && bed.wants_name() => "No name yet: press i.".into(),
+        None => words,
+    };
+    frame.render_widget(Line::styled(format!("  {}", cut(&words, width)), style), area);
+}
+
+fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palette) {
+    let columns = Layout::horizontal([Constraint::Fill(1); 4]).split(area);
+    for (sign, area) in Sign::ALL.into_iter().zip(columns.iter()) {
+        let number = bed.number(sign);
+        let label = match (number.is_pulse, number.is_plausible) {
+            (_, false) => format!("{} doubtful", sign.label()),
+            _ if number.is_insecure => {
+                let mark = if area.width >= 20 { " insecure link" } else { "~" };
+                let unit =
+                    if (20..23).contains(&area.width) { String::new() } else { format!(" {}", sign.unit()) };
+                format!("{}{unit}{mark}", sign.label())
+            }
+            (true, true) => "pulse /min".into(),
+            (false, true) if number.is_skin => format!("SKIN {}", sign.unit()),
+            (false, true) => format!("{} {}", sign.label(), sign.unit()),
+        };
+        let shown = number.value.as_deref().unwrap_or("--");
+        let (mark, above, large) = if number.is_beyond {
+            ("! ", palette.warning(), palette.warning().patch(strong()))
+        } else {
+            ("", palette.faint(), strong())
+        };
+        let mut lines = vec![Line::styled(format!("  {mark}{label}"), above)];
+        if let (None, Some(why)) = (&number.value, &number.why_not) {
+            lines.extend([
+                Line::styled("  --", strong()),
+                Line::styled(format!("  {why}"), palette.warning()),
+            ]);
+        } else if number.value.is_none() && bed.has_only_temperature() {
+            let said = if area.width >= 14 { "  not measured" } else { "  none" };
+            lines.extend([Line::default(), Line::raw(said)]);
+        } else {
+            lines
+                .extend(glyphs::number(shown).into_iter().map(|row| Line::styled(format!("  {row}"), large)));
+        }
+        frame.render_widget(Paragraph::new(lines), *area);
+    }
+}
+
+/// All that is known of a patient, in words: first how to reach whoever asks for them.
+fn details(state: &State, patient: &PatientView, now: Now, width: usize) -> Vec<Line<'static>> {
+    let score = patient.news2.iter().flat_map(|score| said("NEWS2", &scored(score, now), width));
+    let Some(person) = state.people.iter().find(|person| person.id == patient.id) else {
+        return score.chain(equipment(state, patient, now, width)).collect();
+    };
+    let first = match (&person.phone, &person.born) {
+        (Some(phone), Some(born)) => Some(("phone", format!("{phone}, born {born}"))),
+        (Some(phone), None) => Some(("phone", phone.clone())),
+        (None, born) => born.clone().map(|born| ("born", born)),
+    };
+    let first = first.into_iter().flat_map(|(label, text)| said(label, &text, width));
+    let notes = person.notes.iter().flat_map(|notes| said("notes", notes, width));
+    score.chain(first).chain(equipment(state, patient, now, width)).chain(notes).collect()
+}
+
+/// `7↑: urgent: call a doctor now; observe again by 15:30`.
+fn scored(score: &News2View, now: Now) -> String {
+    let again = match &score.next {
+        _ if !score.due.is_empty() => "observe again NOW (o)".into(),
+        Some(next) => format!("observe again by {}", time::moment_of(next, now.wall)),
+        None => "press o to observe".into(),
+    };
+    let missing: Vec<&str> = score.missing.iter().map(|part| part.said()).collect();
+    let missing =
+        if missing.is_empty() { String::new() } else { format!("; still needs {}", missing.join(", ")) };
+    let why = score.parts.iter().filter_map(|part| {
+        let value = part.value.as_ref()?.split(", ").next()?;
+        let name = Some(part.part.said()).filter(|_| part.part != Part::Oxygen);
+        Some(name.into_iter().chain([value]).collect::<Vec<_>>().join(" "))
+    });
+    let why = why.collect::<Vec<_>>().join(", ");
+    let why = if why.is_empty() { why } else { format!("; points for {why}") };
+    let scale = if score.scale == 2 { "; oxygen by scale 2" } else { "" };
+    format!("{}: {}; {again}{missing}{why}{scale}", score.short().trim_end(), score.response)
+}
+
+/// How it stands with a patient's devices and computer. Nothing that whoever walks past the ward's screen should not read.
+pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: usize) -> Vec<Line<'static>> {
+    let since = |since: &Option<String>| {
+        since.as_ref().map_or_else(String::new, |since| format!(" since {}", time::shortly(since, now.wall)))
+    };
+    let mut lines = Vec::new();
+    for wearable in state.wearables_of(&patient.id) {
+        let name = state.device_name(&wearable.id);
+        let status = wearable.status.as_ref();
+        let charging =
+            if status.and_then(|status| status.charging) == Some(true) { ", charging" } else { "" };
+        let battery = status.and_then(|status| status.battery);
+        let battery = battery.map_or_else(String::new, |percent| format!(", battery {percent} %{charging}"));
+        let origin = wearable.origin.as_ref().map_or_else(String::new, |origin| format!(", {origin}"));
+        let is_on = if wearable.connected { "on" } else { "OFF" };
+        lines.extend(said(
+            "device",
+            &format!("{name} {is_on}{}{battery}{origin}", since(&wearable.since)),
+            width,
+        ));
+    }
+    let computer = match (patient.connected, patient.has_computer) {
+        (true, _) => format!("on{}", since(&patient.since)),
+        (false, true) if patient.away => format!("signed out{}: gets no messages now", since(&patient.since)),
+        (false, true) => format!("OFF{}: gets no messages now", since(&patient.since)),
+        (false, false) => "none: gets no messages".into(),
+    };
+    lines.extend(said("computer", &computer, width));
+    lines
+}
+
+fn said(label: &str, text: &str, width: usize) -> Vec<Line<'static>> {
+    Row::after(vec![Span::styled(format!("  {} ", pad(label, 8)), strong())], text, Style::new()).lines(width)
+}

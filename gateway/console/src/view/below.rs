@@ -1,0 +1,324 @@
+//! Below the beds: the past hour of the chosen one, messages and who has not read them, what happened, and what is wrong with the gateway.
+
+use std::time::Duration;
+
+use gateway_model::{
+    bed::{Bed, Sign},
+    storage::StoreHealth,
+    time,
+    view::{LegacyStatus, PatientView},
+};
+use host::text::{columns, wrap};
+use protocol::time::Now;
+use ratatui::{
+    Frame,
+    layout::{Constraint, Layout, Rect},
+    style::Style,
+    text::{Line, Span},
+    widgets::{Block, Borders, Paragraph},
+};
+
+use super::{
+    bed::equipment,
+    chart,
+    fit::{Row, called, cut, pad, shorten},
+    palette::{Palette, strong},
+};
+use crate::{
+    names, screen,
+    state::State,
+    trends::{middles, points, usual},
+};
+
+/// Lines that what is wrong may take.
+const WORRIES: usize = 3;
+/// From so many lines on, something that happened may take two.
+const TALL: u16 = 14;
+
+/// Draws all that there is room for.
+pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette, now: Now) {
+    let width = usize::from(area.width);
+    let about =
+        state.about.iter().flat_map(|said| Row::after(vec![Span::raw(" ")], said, strong()).lines(width));
+    let worries: Vec<Line<'_>> = worries(state, palette, width, now).into_iter().chain(about).collect();
+    let [above, area] =
+        Layout::vertical([Constraint::Length(rows(worries.len())), Constraint::Fill(1)]).areas(area);
+    frame.render_widget(Paragraph::new(worries), above);
+    let (left, right) = if state.is_wide {
+        let [left, right] =
+            Layout::horizontal([Constraint::Fill(1), Constraint::Fill(1)]).spacing(2).areas(area);
+        (left, right)
+    } else {
+        let lines = if area.height >= 14 { 5 } else { 3 };
+        let lines = if area.height >= 5 { lines } else { 0 };
+        let [above, below] = Layout::vertical([Constraint::Length(lines), Constraint::Fill(1)]).areas(area);
+        (above, below)
+    };
+    draw_chosen(frame, left, state, palette, now);
+    let said = said(state, palette, now, right);
+    // What happened has two lines at least, or none: a title alone says nothing.
+    let needed = if said.is_empty() { 0 } else { rows(said.len()) + 1 };
+    let height = if needed + 2 > right.height && right.height < 8 {
+        right.height
+    } else {
+        needed.min(right.height.saturating_sub(3))
+    };
+    let [above, below] = Layout::vertical([Constraint::Length(height), Constraint::Fill(1)]).areas(right);
+    frame.render_widget(Paragraph::new(said).block(titled("Messages", palette)), above);
+    if below.height > 1 {
+        draw_happened(frame, below, state, None, palette, now);
+    }
+}
+
+fn rows(count: usize) -> u16 {
+    u16::try_from(count).unwrap_or(u16::MAX)
+}
+
+/// A line with a title in it.
+pub(super) fn titled(title: &str, palette: Palette) -> Block<'static> {
+    let title =
+        Line::from(vec![Span::styled("── ", palette.faint()), Span::styled(format!("{title} "), strong())]);
+    Block::new().borders(Borders::TOP).border_style(palette.faint()).title(title)
+}
+
+/// What is wrong with the gateway itself. It takes its lines from what is below the beds: they stay where they are.
+fn worries(state: &State, palette: Palette, width: usize, now: Now) -> Vec<Line<'static>> {
+    /// For so long after a start the screen says what the last run could not record. `gateway status` always does.
+    const LOSS_SHOWN_MS: u64 = 3_600_000;
+    let Some(status) = &state.status else { return Vec::new() };
+    let mut status = status.clone();
+    status.left_unrecorded = status.left_unrecorded.filter(|_| status.uptime_ms < LOSS_SHOWN_MS);
+    let is_severe = status.storage != StoreHealth::Ok || status.replaced_since.is_some();
+    let style = if is_severe { palette.severe() } else { palette.warning() };
+    let old = status.legacy.as_mut().map(for_nurses).unwrap_or_default();
+    let mut said: Vec<_> =
+        status.all_worries().iter().map(|worry| time::localised(worry, now.wall)).collect();
+    let at = if is_severe { said.len() } else { 0 };
+    said.splice(at..at, old);
+    said.extend(state.trouble.as_ref().map(|trouble| format!("messages may be old: {trouble}")));
+    let worry = |worry| Row::after(vec![Span::styled(" ! ", style)], worry, style).lines(width);
+    let mut lines: Vec<Line<'_>> = said.into_iter().flat_map(worry).collect();
+    shorten(&mut lines, WORRIES, "all: gateway status", width);
+    lines
+}
+
+/// Takes out what would be said with addresses and commands, and says it with the keys of this screen.
+fn for_nurses(legacy: &mut LegacyStatus) -> Vec<String> {
+    let waiting = match std::mem::take(&mut legacy.waiting).as_slice() {
+        [] => None,
+        [name] => Some(format!("device {name} sends, and is nobody's: g gives it to a patient")),
+        all => Some(format!("{} devices send, and are nobody's: g gives them to patients", all.len())),
+    };
+    let is_refused = !std::mem::take(&mut legacy.refused).is_empty();
+    let refused = is_refused.then(|| "an old device was refused: tell a technician; f says why".into());
+    waiting.into_iter().chain(refused).collect()
+}
+
+fn draw_chosen(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette, now: Now) {
+    let Some(patient) = state.chosen() else { return };
+    const OPENS: &str = " Enter opens ";
+    // The line around it, and what follows the name.
+    let room = usize::from(area.width).saturating_sub(OPENS.len() + 16);
+    let title = format!("{}, last hour", called(state.names.get(&patient.id), room));
+    let block = titled(&title, palette).title(Line::from(OPENS).right_aligned());
+    let inner = block.inner(area);
+    frame.render_widget(block, area);
+    let mut lines = Vec::new();
+    let mut height = 1;
+    if state.is_wide {
+        lines = equipment(state, patient, now, usize::from(inner.width));
+        let room = usize::from(inner.height).saturating_sub(lines.len() + 1);
+        height = (room / Sign::ALL.len()).clamp(1, 3);
+        lines.push(Line::default());
+    }
+    lines.extend(past(state, &patient.id, screen::Span::Hour, inner, height, palette));
+    frame.render_widget(Paragraph::new(lines), inner);
+}
+
+/// The signs whose past is drawn. Where only the temperature is watched it is the first, and of the others only what was measured.
+pub(super) fn past_signs(state: &State, patient: &str, span: screen::Span) -> Vec<Sign> {
+    if !state.patient(patient).is_some_and(|bed| Bed::new(bed, Duration::ZERO).has_only_temperature()) {
+        return Sign::ALL.into();
+    }
+    let trend = state.trends.get(patient, span);
+    let was_measured = |sign: &Sign| trend.is_some_and(|trend| !points(trend, sign.quantity()).is_empty());
+    let others = [Sign::Heart, Sign::Oxygen, Sign::Respiration].into_iter().filter(was_measured);
+    [Sign::Temperature].into_iter().chain(others).collect()
+}
+
+/// The signs over a time, with what is usual; `height`: lines for each.
+pub(super) fn past(
+    state: &State,
+    patient: &str,
+    span: screen::Span,
+    area: Rect,
+    height: usize,
+    palette: Palette,
+) -> Vec<Line<'static>> {
+    const USUAL: usize = 20;
+    let Some(trend) = state.trends.get(patient, span) else {
+        return vec![Line::styled("  not known yet", palette.faint())];
+    };
+    let width = usize::from(area.width).saturating_sub(7 + USUAL);
+    let mut lines = Vec::new();
+    for sign in past_signs(state, patient, span) {
+        let points = points(trend, sign.quantity());
+        let middles = middles(points);
+        let said = |value: f32| sign.said(value.into());
+        // The last point still grows: two screens would have it differently.
+        let whole = middles.split_last().map_or(&[][..], |(_, whole)| whole);
+        // Not "usual": that would make a fall look like the patient's normal.
+        let word = if usual(whole).is_some() { "mostly" } else { "so far" };
+        let usual = usual(whole).or_else(|| usual(&middles)).map(|(low, high)| (said(low), said(high)));
+        let is_insecure =
+            trend.signs.iter().any(|drawn| drawn.name == sign.quantity() && drawn.origin.is_some());
+        let mark = if is_insecure { "~" } else { "" };
+        let usual = match usual {
+            None => "not measured".into(),
+            Some((low, high)) if low == high => format!("{word} {low}{mark}"),
+            Some((low, high)) => format!("{word} {low} to {high}{mark}"),
+        };
+        let is_skin =
+            state.patient(patient).is_some_and(|bed| Bed::new(bed, Duration::ZERO).number(sign).is_skin);
+        let label = if is_skin { "SKIN" } else { sign.label() };
+        let bars = match height {
+            1 => vec![chart::bars(&middles, sign, width)],
+            height => chart::ranges(points, sign, width, height),
+        };
+        for (row, bar) in bars.into_iter().enumerate() {
+            let is_last = row + 1 == height;
+            let label = if is_last { label } else { "" };
+            let usual = if is_last { usual.as_str() } else { "" };
+            lines.push(Line::from(format!("  {} {bar} {usual}", pad(label, 4))));
+        }
+    }
+    lines
+}
+
+/// Messages that somebody should still read with who has not, emergencies first; then the last others.
+fn said(state: &State, palette: Palette, now: Now, area: Rect) -> Vec<Line<'static>> {
+    let width = usize::from(area.width);
+    // What is cut off below would not say that there are more.
+    let most = if area.height > 3 { 2 } else { 1 };
+    let mut lines = Vec::new();
+    let shown = state.in_order(now).into_iter().filter(|message| !state.put_away.contains(&message.alert));
+    let shown: Vec<_> = shown.take(8).collect();
+    // A few are read whole; of many each has a line.
+    let has_room = shown.len() * 5 <= usize::from(area.height);
+    for message in shown {
+        let is_open = state.is_open(message, now.wall);
+        let progress = state.progress(message, now.wall);
+        let room = width.saturating_sub(progress.len() + 10);
+        let time = time::parsed(&message.created)
+            .map_or_else(String::new, |time| time::shortly(&message.created, now.wall.max(time)));
+        let style = if is_open { strong() } else { Style::new() };
+        let (mut before, mut title) = (format!("  {} ", pad(&time, 6)), state.title(message));
+        if has_room && columns(&title) > room {
+            let rows = wrap(&title, width.saturating_sub(before.len()).max(1));
+            let mut rows = rows.into_iter();
+            let first = rows.next().unwrap_or_default();
+            title = rows.collect::<Vec<_>>().join(" ");
+            let below = " ".repeat(before.len());
+            lines.push(Line::from(vec![Span::raw(before), Span::styled(first, style)]));
+            before = below;
+        }
+        lines.push(Line::from(vec![
+            Span::raw(before),
+            Span::styled(pad(&title, room), style),
+            Span::raw(format!(" {progress}")),
+        ]));
+        if is_open {
+            let said = not_yet(state, state.unread(message, now.wall), width);
+            let before = vec![Span::styled("         not yet: ", palette.warning())];
+            let mut unread = Row::after(before, said, palette.warning()).lines(width);
+            shorten(&mut unread, most, "l: all", width);
+            lines.extend(unread);
+        }
+    }
+    lines
+}
+
+/// Who has not read it, where and why, as many as two lines hold and one more: of three hundred nobody is looked at in vain.
+fn not_yet<'a>(
+    state: &State,
+    unread: impl Iterator<Item = (&'a PatientView, String)>,
+    width: usize,
+) -> String {
+    let mut said = String::new();
+    for (patient, why) in unread {
+        if said.chars().count() > 2 * width {
+            break;
+        }
+        let comma = if said.is_empty() { "" } else { ", " };
+        let place = names::room(patient).map_or_else(String::new, |room| format!("{room}; "));
+        said += &format!("{comma}{} ({place}{why})", state.names.get(&patient.id));
+    }
+    said
+}
+
+/// The last events, newest first; of one patient, or of all.
+pub(super) fn draw_happened(
+    frame: &mut Frame<'_>,
+    area: Rect,
+    state: &State,
+    patient: Option<&str>,
+    palette: Palette,
+    now: Now,
+) {
+    let width = usize::from(area.width);
+    let is_about = |id: &str| patient.is_none_or(|patient| patient == id);
+    let entries = state.log.newest_first().filter(|entry| match entry.patient() {
+        // Who has read what, the messages say; twelve lines of it would hide the rest.
+        Some(_) if patient.is_none() && entry.is_receipt() => false,
+        Some(id) => is_about(id.as_str()),
+        None => patient.is_none(),
+    });
+    let lines = entries.take(usize::from(area.height)).flat_map(|entry| {
+        let time = format!("{:<8}", time::moment(entry.at, now.wall));
+        let room = width.saturating_sub(4 + time.len());
+        let name = |id: &str| state.names.get(id).to_owned();
+        let (tone, mut text) = entry.said(state, name);
+        if columns(&text) > room {
+            // However long a name is, what happened must be read.
+            text = entry.said(state, |id| short(&name(id), id, (room / 3).max(12))).1;
+        }
+        let before = Span::raw(format!("  {time}  "));
+        if area.height < TALL {
+            return vec![Line::from(vec![before, Span::styled(cut(&text, room), palette.tone(tone))])];
+        }
+        let mut lines = Row::after(vec![before], text, palette.tone(tone)).lines(width);
+        shorten(&mut lines, 2, "", width);
+        lines
+    });
+    let mut lines: Vec<Line<'_>> = lines.collect();
+    if lines.is_empty() {
+        lines.push(Line::styled("  nothing yet", palette.faint()));
+    }
+    frame.render_widget(Paragraph::new(lines).block(titled("What happened", palette)), area);
+}
+
+/// A name cut to `width` columns; one that has its id behind it keeps that.
+fn short(name: &str, id: &str, width: usize) -> String {
+    match name.split_once(" (") {
+        Some((bare, _)) if columns(name) > width => {
+            format!("{} {id}", cut(bare, width.saturating_sub(id.len() + 1)))
+        }
+        _ => called(name, width),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::ward;
+
+    #[test]
+    fn of_those_who_have_not_read_it_only_as_many_are_named_as_two_lines_hold() {
+        let state = ward();
+        // It would never end otherwise.
+        let said =
+            not_yet(&state, std::iter::repeat_with(|| (&state.patients[0], "computer off".into())), 80);
+        assert!((160..200).contains(&said.len()), "{said}");
+        assert!(said.starts_with("P001 (computer off), P001"));
+    }
+}

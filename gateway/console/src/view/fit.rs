@@ -1,0 +1,182 @@
+//! Makes text fit: cut with a mark, or in rows below one another. What a text may do to a terminal, and where its words part,
+//! `host::text` knows.
+
+use host::text::{columns, harmless, wrap};
+use ratatui::{
+    style::Style,
+    text::{Line, Span},
+};
+
+use super::palette::{marked, strong};
+use crate::field::Field;
+
+/// Stands where the cursor is while a typed text is wrapped; nobody types it.
+const CURSOR: char = '\u{e000}';
+
+/// A text cut to `width` columns, with a mark where it was cut: columns of a table are too narrow to end at a word.
+pub(super) fn cut(text: &str, width: usize) -> String {
+    let text = harmless(text);
+    if columns(&text) <= width {
+        return text;
+    }
+    let mark = if width > 0 { "…" } else { "" };
+    let span = Span::raw(text);
+    let cells = span.styled_graphemes(Style::new()).map(|cell| cell.symbol);
+    fitting(cells, width.saturating_sub(1)).concat() + mark
+}
+
+/// A name, cut. An id in its place keeps the numbers that tell it from others: `hospital_2_patient_12` becomes `h_2_p_12`.
+pub(super) fn called(name: &str, width: usize) -> String {
+    if columns(name) <= width
+        || name.contains(' ')
+        || !name.contains('_')
+        || !name.ends_with(char::is_numeric)
+    {
+        return cut(name, width);
+    }
+    let words = name
+        .split('_')
+        .map(|word| word.get(..1).filter(|_| !word.contains(char::is_numeric)).unwrap_or(word));
+    ends(&words.collect::<Vec<_>>().join("_"), width)
+}
+
+/// Both ends of a text, with a mark where it was cut: `Intensive 12` and `Intensive 13` part at the end, `3 window` and `4 window` before.
+pub(super) fn ends(text: &str, width: usize) -> String {
+    let text = harmless(text);
+    if columns(&text) <= width {
+        return text;
+    }
+    let mark = if width > 0 { "…" } else { "" };
+    let span = Span::raw(text);
+    let cells: Vec<&str> = span.styled_graphemes(Style::new()).map(|cell| cell.symbol).collect();
+    let room = width.saturating_sub(1);
+    let begin = fitting(cells.iter().copied(), room / 2).concat();
+    let mut end = fitting(cells.iter().rev().copied(), room - room / 2);
+    end.reverse();
+    begin + mark + &end.concat()
+}
+
+/// As many of the first as fit. Of a long text the rest is not looked at.
+fn fitting<'a>(cells: impl Iterator<Item = &'a str>, mut room: usize) -> Vec<&'a str> {
+    let fits = |symbol: &&str| {
+        let needed = columns(symbol);
+        let fits = needed <= room;
+        room = room.saturating_sub(needed);
+        fits
+    };
+    cells.take_while(fits).collect()
+}
+
+/// A text cut or filled up to exactly `width` columns.
+pub(super) fn pad(text: &str, width: usize) -> String {
+    let text = cut(text, width);
+    let room = width.saturating_sub(columns(&text));
+    text + &" ".repeat(room)
+}
+
+/// A text with what stands before it. Where it takes several lines, they all begin below its first word.
+#[derive(Debug, Default, Clone)]
+pub(super) struct Row {
+    before: Vec<Span<'static>>,
+    text: String,
+    style: Style,
+}
+
+impl Row {
+    pub(super) fn new(text: impl Into<String>, style: Style) -> Self {
+        Self::after(Vec::new(), text, style)
+    }
+
+    pub(super) fn after(before: Vec<Span<'static>>, text: impl Into<String>, style: Style) -> Self {
+        Self { before, text: text.into(), style }
+    }
+
+    /// What is being typed, with the cursor if it is typed here.
+    pub(super) fn typed(label: String, field: &Field, is_active: bool) -> Self {
+        let (before, after) = field.around_cursor();
+        let cursor = if is_active { CURSOR.to_string() } else { String::new() };
+        Self::after(vec![Span::raw(label)], format!("{before}{cursor}{after}"), strong())
+    }
+
+    fn indent(&self) -> usize {
+        self.before.iter().map(Span::width).sum()
+    }
+
+    pub(super) fn width(&self) -> usize {
+        self.indent() + columns(&self.text)
+    }
+
+    pub(super) fn lines(&self, width: usize) -> Vec<Line<'static>> {
+        // Beside a long beginning there would be one word on each line.
+        let is_below = self.indent() > width / 2 && self.width() > width;
+        let indent = if is_below { 2 } else { self.indent() };
+        let mut rows =
+            wrap(&self.text, width.saturating_sub(indent)).into_iter().map(|row| self.styled(&row));
+        let first = if is_below { None } else { rows.next() };
+        let first: Vec<Span<'_>> = self.before.iter().cloned().chain(first.into_iter().flatten()).collect();
+        let below = rows.map(|row| {
+            let spans = std::iter::once(Span::raw(" ".repeat(indent))).chain(row);
+            Line::from(spans.collect::<Vec<_>>())
+        });
+        std::iter::once(Line::from(first)).chain(below).collect()
+    }
+
+    fn styled(&self, row: &str) -> Vec<Span<'static>> {
+        let Some((before, after)) = row.split_once(CURSOR) else {
+            return vec![Span::styled(row.to_owned(), self.style)];
+        };
+        let mut rest = after.chars();
+        let under = rest.next().unwrap_or(' ');
+        vec![
+            Span::styled(before.to_owned(), self.style),
+            Span::styled(under.to_string(), marked()),
+            Span::styled(rest.collect::<String>(), self.style),
+        ]
+    }
+}
+
+/// Leaves the first `most` lines; the last of them says that there are more, and where.
+pub(super) fn shorten(lines: &mut Vec<Line<'static>>, most: usize, whereto: &str, width: usize) {
+    if lines.len() > most {
+        lines.truncate(most);
+        if let Some(last) = lines.last_mut() {
+            let style = last.spans.last().map_or_else(Style::new, |span| span.style);
+            let kept = cut(&last.to_string(), width.saturating_sub(columns(whereto) + 2));
+            *last = Line::styled(format!("{}… {whereto}", kept.trim_end_matches('…')), style);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_cut_says_so_and_keeps_accents_with_their_letters() {
+        assert_eq!(
+            [cut("abc", 3), cut("abcd", 3), cut("漢字漢", 5), cut("abc", 0)],
+            ["abc", "ab…", "漢字…", ""]
+        );
+        assert_eq!(cut("e\u{301}e\u{301}e\u{301}", 2), "e\u{301}…");
+        assert_eq!([pad("漢字漢", 4), pad("a", 2)], ["漢… ", "a "]);
+        assert_eq!(
+            [ends("Intensive 12", 6), ends("3 window", 7), ends("12", 5)],
+            ["In… 12", "3 w…dow", "12"]
+        );
+    }
+
+    #[test]
+    fn a_long_text_goes_on_below_itself() {
+        let said = |row: &Row, width| row.lines(width).iter().map(Line::to_string).collect::<Vec<_>>();
+        let row = Row::after(vec!["ab  ".into()], "one two", Style::new());
+        assert_eq!(said(&row, 20), ["ab  one two"]);
+        assert_eq!(said(&row, 8), ["ab  one", "    two"]);
+        assert_eq!(said(&row, 7), ["ab  ", "  one", "  two"], "there is no room beside it");
+        assert_eq!(said(&Row::default(), 7), [""]);
+        let typed = Row::typed("to: ".into(), &Field::with(9, "Fire"), true).lines(9);
+        assert_eq!(typed[0].to_string(), "to: Fire ", "the cursor has a place");
+        let mut lines = row.lines(8);
+        shorten(&mut lines, 1, "l: all", 12);
+        assert_eq!(lines[0].to_string(), "ab … l: all");
+    }
+}

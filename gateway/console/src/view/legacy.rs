@@ -1,0 +1,75 @@
+//! Old devices: what one sends, on an opened bed, and the list in which they are given and taken back.
+
+use gateway_model::{bed::Bed, view::WearableView};
+use protocol::vitals::KnownQuantity;
+use ratatui::{
+    Frame,
+    layout::{Constraint, Layout, Rect},
+    style::Style,
+    text::Span,
+    widgets::Paragraph,
+};
+
+use super::{
+    below::titled,
+    chart,
+    fit::{Row, pad},
+    palette::{Palette, marked},
+    window::{Room, dialog},
+};
+use crate::{screen::OldDevice, state::State};
+
+/// The pulse signal as it comes, and below it the values that have no large number.
+pub(super) fn sent(
+    frame: &mut Frame<'_>,
+    area: Rect,
+    state: &State,
+    (bed, device): (&Bed<'_>, &WearableView),
+    palette: Palette,
+) {
+    let origin = bed.origin().or(device.origin.as_deref()).unwrap_or_default();
+    let block = titled(&format!("pulse signal, {origin}"), palette);
+    let inner = block.inner(area);
+    frame.render_widget(block, area);
+    let value = |known: KnownQuantity| {
+        let mut own = bed.current().filter(|reading| reading.device == device.id);
+        Some(own.find(|reading| reading.quantity.name == known.name)?.quantity.measured()?.value)
+    };
+    let axes = [KnownQuantity::ACCELERATION_X, KnownQuantity::ACCELERATION_Y, KnownQuantity::ACCELERATION_Z];
+    let [x, y, z] = axes.map(value);
+    let values = [
+        value(KnownQuantity::RAW_PULSE).map(|volts| format!("signal {volts:.2} V")),
+        x.zip(y).zip(z).map(|((x, y), z)| format!("x {x:+.2} y {y:+.2} z {z:+.2} g")),
+        value(KnownQuantity::MCU_TEMPERATURE).map(|degrees| format!("MCU {degrees:.1} °C")),
+        value(KnownQuantity::IMU_TEMPERATURE).map(|degrees| format!("IMU {degrees:.1} °C")),
+    ];
+    let values = values.into_iter().flatten().collect::<Vec<_>>().join(", ");
+    let values = Row::after(vec![Span::raw("  ")], values, Style::new()).lines(inner.width.into());
+    let lines = u16::try_from(values.len()).unwrap_or(u16::MAX);
+    let [wave, below] = Layout::vertical([Constraint::Fill(1), Constraint::Length(lines)]).areas(inner);
+    chart::wave(frame, wave, "", &state.waves.old, palette);
+    frame.render_widget(Paragraph::new(values), below);
+}
+
+/// Whose each is.
+pub(super) fn list(
+    frame: &mut Frame<'_>,
+    room: Room,
+    state: &State,
+    devices: &[OldDevice],
+    chosen: usize,
+) -> usize {
+    let most = room.lines().saturating_sub(3).clamp(1, 16);
+    let widest = devices.iter().map(|device| device.name.len()).max().unwrap_or_default();
+    let rows = devices.iter().enumerate().skip(chosen / most * most).take(most).map(|(at, device)| {
+        let whose = device.patient.as_ref().map_or("sends, and is nobody's", |id| state.names.get(id));
+        let style = if at == chosen { marked() } else { Style::new() };
+        Row::after(
+            vec![Span::styled(format!("{}  {}", pad(&device.name, widest), pad(whose, 28)), style)],
+            "",
+            style,
+        )
+    });
+    let title = format!("Old devices: {} of {}", chosen + 1, devices.len());
+    dialog(frame, room, &title, &rows.collect::<Vec<_>>(), 0)
+}

@@ -1,0 +1,123 @@
+//! The line at the top that is always there: the alarm that somebody has to take, and with which keys.
+
+use alarms::Priority;
+use gateway_model::{bed::Word, text, view::AlarmView};
+use host::text::{columns, harmless};
+use protocol::time::{Now, Readable};
+use ratatui::{
+    Frame,
+    layout::Rect,
+    style::Style,
+    text::{Line, Span},
+};
+
+use super::{
+    fit::{called, cut, ends},
+    palette::{Palette, mark, strong},
+};
+use crate::{screen::Screen, state::State};
+
+/// The keys that are about the alarm in the line, if nobody has taken it.
+pub(super) fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
+    if state.in_line().is_none_or(|alarm| alarm.owner.is_some()) {
+        return Vec::new();
+    }
+    let sound = if state.calls.silence(now.mono).is_some() { "sound" } else { "silence" };
+    if matches!(state.screens.last(), Some(Screen::Talk(_))) {
+        // Letters are text there.
+        return vec![("Tab a", "take it"), ("Tab s", sound)];
+    }
+    vec![("a", "take it"), ("r", "pass on"), ("s", sound)]
+}
+
+/// Columns that where and who should have.
+const WHO: usize = 18;
+
+/// Draws it; whether it had room for the keys.
+pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, state: &State, palette: Palette, now: Now) -> bool {
+    let width = usize::from(area.width);
+    if let Some(silence) = state.silence(now.mono) {
+        let said = format!(" THE GATEWAY HAS NOT ANSWERED FOR {}: what you see is old", Readable(silence));
+        frame.render_widget(Line::raw(cut(&said, width)).style(palette.severe_banner()), area);
+        return false;
+    }
+    let silence = state.calls.silence(now.mono).map(|left| {
+        let left = left.as_secs() + u64::from(left.subsec_millis() > 0);
+        format!(" silent {}:{:02} ", left / 60, left % 60)
+    });
+    let silence = silence.unwrap_or_default();
+    let alarm = state.in_line();
+    let is_taken = alarm.is_none_or(|alarm| alarm.owner.is_some());
+    let ground = match alarm {
+        Some(alarm) if !is_taken => palette.ground(alarm.priority),
+        Some(alarm) if alarm.priority == Priority::High => palette.priority(Priority::High),
+        _ => Style::new(),
+    };
+    let elsewhere = elsewhere(state, alarm);
+    let room = width.saturating_sub(columns(&silence) + columns(&elsewhere));
+    let said = alarm.map_or_else(String::new, |alarm| said(state, alarm, room, now));
+    let keys: String =
+        keys(state, now).iter().map(|(key, meaning)| format!("  {key} {meaning}")).collect::<String>() + " ";
+    let has_keys = !is_taken && columns(&said) + columns(&keys) <= room;
+    frame.render_widget(Line::raw(said).style(ground), area);
+    let worst = state.calls.untaken().next().map_or(Priority::Low, |alarm| alarm.priority);
+    let mut right = vec![Span::styled(elsewhere, palette.ground(worst))];
+    right.extend(has_keys.then(|| Span::raw(keys)));
+    right.push(Span::styled(silence, strong()));
+    frame.render_widget(Line::from(right).right_aligned(), area);
+    has_keys
+}
+
+/// What comes before the opened bed's own alarm.
+fn elsewhere(state: &State, shown: Option<&AlarmView>) -> String {
+    let worse =
+        state.calls.untaken().next().filter(|alarm| shown.is_none_or(|shown| shown.patient != alarm.patient));
+    worse.map_or_else(String::new, |alarm| {
+        let (room, name) = state.whereto(alarm);
+        format!(" {} {} (Tab) ", mark(alarm.priority), called(&room.unwrap_or(name), WHO))
+    })
+}
+
+/// Where to run and why, with whom it is, and how many more there are; the less room, the fewer words. Names are cut first.
+fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
+    let is_taken = alarm.owner.is_some();
+    let word = Word::of_call(alarm, state.age(now));
+    let with = state.with(alarm);
+    let others = state.calls.urgent().filter(|other| other.alarm != alarm.alarm).count();
+    let [long, short] = match others {
+        0 => [String::new(), String::new()],
+        count => [format!(", and {count} more"), format!("; +{count}")],
+    };
+    let before = match &with {
+        Some(with) if is_taken => format!(" {}: ", text::begin(with)),
+        _ => format!(" {} ", mark(alarm.priority)),
+    };
+    let with = with.filter(|_| !is_taken).map_or_else(String::new, |with| format!(", {with}"));
+    let (room, name) = state.whereto(alarm);
+    let who = room.as_ref().map_or_else(|| name.clone(), |room| format!("{room}, {name}"));
+    let whence = &word.whence;
+    let phone = harmless(&alarm.telephone());
+    let term = if state.is_wide { alarm.term(&state.calls.list.alarms) } else { "" };
+    let ways = [
+        format!(": {}{term}{whence}{phone}{with}{}{long}", word.with(" for"), word.ends),
+        format!(": {}{whence}{phone}{with}{long}", word.with(" for")),
+        format!(": {}{whence}{with}{long}", word.with(" for")),
+        format!(": {}{whence}{with}{short}", word.with("")),
+        format!(": {}{whence}{with}{short}", word.text),
+        format!(": {}{with}{short}", word.text),
+        format!(": {}{short}", word.with("")),
+        format!(": {}{short}", word.text),
+    ];
+    let left = |what: &String| width.saturating_sub(columns(&before) + columns(what));
+    let what = ways.iter().find(|what| left(what) >= columns(&who).min(WHO)).unwrap_or(&ways[7]);
+    // A long text must not push out whose alarm it is.
+    let left = left(what).max(WHO.min(width / 4));
+    let who = match room {
+        _ if columns(&who) <= left => who,
+        // Two letters of a name tell nobody anything.
+        Some(room) if columns(&room) + 5 > left => ends(&room, left),
+        Some(room) => format!("{room}, {}", called(&name, left - columns(&room) - 2)),
+        None => called(&name, left),
+    };
+    cut(&format!("{before}{who}{what}"), width)
+}

@@ -1,0 +1,231 @@
+//! Lists over the ward: messages and who has read one, patients' computers, what was refused, and all keys.
+
+use gateway_model::{
+    text, time,
+    view::{AlertReport, PatientView, RefusalView},
+};
+use protocol::time::Now;
+use ratatui::{
+    Frame,
+    style::Style,
+    text::{Line, Span},
+};
+
+use super::{
+    fit::{Row, cut, ends, pad},
+    palette::{Palette, marked, strong},
+    window::{Room, list},
+};
+use crate::{names, shifts, state::State};
+
+/// Every key, on one page: two columns that stand side by side where there is room.
+const KEYS: [&[(&str, &str)]; 2] = [
+    &[
+        ("", "Everywhere"),
+        ("m", "message to patients"),
+        ("e", "EMERGENCY to all"),
+        ("n", "new patient or device"),
+        ("g", "give an old device"),
+        ("/", "find a patient"),
+        ("l", "messages: who has read"),
+        ("f", "what was refused"),
+        ("w", "alarms of the last 7 days"),
+        ("h", "put a message away"),
+        ("x", "take a code back"),
+        ("u", "sign in or out"),
+        ("q", "close this view"),
+        ("Esc", "go back"),
+        ("", "On the ward"),
+        ("Up Down", "choose a bed"),
+        ("Tab", "the next that needs you"),
+        ("Enter", "open the bed"),
+    ],
+    &[
+        ("", "The alarm in the line at the top"),
+        ("a, r", "take it, pass it on"),
+        ("s", "silence, or sound again"),
+        ("", "In a bed"),
+        ("c", "conversation (ward, too)"),
+        ("b", "give a taken alarm back"),
+        ("Up Down", "the next bed"),
+        ("Left Right", "hour, 8 hours, 3 days"),
+        ("o, z", "observe; withdraw that"),
+        ("t", "standby: nobody watches"),
+        ("i", "name, room, phone, notes"),
+        ("d", "discharge"),
+        ("", "Other keys"),
+        ("1", "patients' computers"),
+        ("3", "disconnect all"),
+        ("4", "stop the gateway"),
+        ("", "Limits, handover: browser, or type"),
+        ("", " gateway limits, gateway handover"),
+    ],
+];
+
+/// Columns of names in a list.
+const NAME: usize = 28;
+
+fn plain(text: impl Into<String>) -> Row {
+    Row::new(text, Style::new())
+}
+
+/// Every key.
+pub(super) fn help(frame: &mut Frame<'_>, room: Room, first: usize) -> usize {
+    /// Columns of the first half.
+    const HALF: usize = 38;
+    let row = |(key, said): &(&str, &str)| match *key {
+        "" => Row::new(*said, strong()),
+        key => Row::after(vec![Span::styled(format!(" {key:<12}"), strong())], *said, Style::new()),
+    };
+    let [left, right] = KEYS;
+    let rows: Vec<Row> = if usize::from(room.whole.width) < 2 * HALF + 4 {
+        left.iter().chain(right).map(row).collect()
+    } else {
+        let spans = |key| row(key).lines(HALF).into_iter().flat_map(|line| line.spans);
+        let both = left.iter().enumerate().map(|(at, key)| {
+            let mut both: Line<'static> = spans(key).collect();
+            both.push_span(" ".repeat(HALF.saturating_sub(both.width())));
+            both.spans.extend(right.get(at).into_iter().flat_map(spans));
+            Row::after(both.spans, "", Style::new())
+        });
+        both.collect()
+    };
+    // Who asks for the keys wants all of them, and no bed.
+    list(frame, Room { free: room.whole, ..room }, "Keys", &rows, first)
+}
+
+/// Patients' computers.
+pub(super) fn computers(frame: &mut Frame<'_>, room: Room, state: &State, first: usize, now: Now) -> usize {
+    if state.patients.is_empty() {
+        let said = plain("There is no patient here: press n to admit one.");
+        return list(frame, room, "Patients' computers", &[said], 0);
+    }
+    let id = state.patients.iter().map(|patient| patient.id.len()).max().unwrap_or_default();
+    let row = |patient: &PatientView| {
+        let since = patient.since.as_deref();
+        let since =
+            since.map(|since| format!(" since {}", time::shortly(since, now.wall))).unwrap_or_default();
+        let said = match (patient.connected, patient.has_computer) {
+            (true, _) => format!("on{since}"),
+            (false, true) => format!("OFF{since}"),
+            (false, false) => "none".into(),
+        };
+        let name = format!("{}  ", pad(state.names.get(&patient.id), NAME));
+        let id = format!("{}  ", pad(&patient.id, id));
+        Row::after(vec![Span::styled(name, strong()), Span::raw(id)], said, Style::new())
+    };
+    let on = state.patients.iter().filter(|patient| patient.connected).count();
+    let title = format!("Patients' computers: {on} of {} on", state.patients.len());
+    list(frame, room, &title, &state.patients.iter().map(row).collect::<Vec<_>>(), first)
+}
+
+/// What was refused.
+pub(super) fn refusals(frame: &mut Frame<'_>, room: Room, state: &State, first: usize, now: Now) -> usize {
+    let row = |refusal: &RefusalView| {
+        let client = if refusal.client.is_empty() { "somebody" } else { state.names.get(&refusal.client) };
+        let before = vec![
+            Span::raw(format!("{}  ", time::moment_of(&refusal.time, now.wall))),
+            Span::styled(format!("{}  ", cut(client, NAME)), strong()),
+        ];
+        let said =
+            format!("from {}: {}", refusal.source, time::localised(text::refusal(&refusal.reason), now.wall));
+        Row::after(before, said, Style::new())
+    };
+    let mut rows: Vec<Row> = state.refusals.iter().map(row).collect();
+    if rows.is_empty() {
+        rows.push(plain("Nothing was refused since the gateway started."));
+    }
+    list(frame, room, "Refused, the newest first", &rows, first)
+}
+
+/// How often alarms called somebody in the last days.
+pub(super) fn shifts(frame: &mut Frame<'_>, room: Room, state: &State, first: usize) -> usize {
+    let rows: Vec<Row> = match &state.shifts {
+        Some(view) => shifts::shifts(view).into_iter().map(plain).collect(),
+        None => vec![plain("The gateway counts; a moment.")],
+    };
+    list(frame, room, "Alarms that called somebody, by shift", &rows, first)
+}
+
+/// All messages.
+pub(super) fn messages(
+    frame: &mut Frame<'_>,
+    room: Room,
+    state: &State,
+    chosen: Option<&str>,
+    palette: Palette,
+    now: Now,
+) -> usize {
+    if state.messages.is_empty() {
+        let said = plain("No message was sent yet; press m to write one.");
+        return list(frame, room, "Messages", &[said], 0);
+    }
+    let order = state.in_order(now);
+    let at = order.iter().position(|report| Some(report.alert.as_str()) == chosen);
+    let width = usize::from(room.whole.width.saturating_sub(4));
+    let first = (at.unwrap_or_default() + 1).saturating_sub(room.lines().max(1));
+    let row = |report: &&AlertReport| {
+        let is_chosen = Some(report.alert.as_str()) == chosen;
+        let progress = state.progress(report, now.wall);
+        let title = pad(&state.title(report), width.saturating_sub(progress.len() + 10));
+        let style = if state.is_open(report, now.wall) { palette.warning() } else { Style::new() };
+        let before = vec![
+            Span::raw(if is_chosen { "> " } else { "  " }),
+            Span::raw(pad(&time::shortly(&report.created, now.wall), 6)),
+            Span::styled(title, if is_chosen { marked() } else { Style::new() }),
+            Span::raw(" "),
+            Span::styled(progress, style),
+        ];
+        Row::after(before, "", Style::new())
+    };
+    let rows: Vec<Row> = order.iter().skip(first).take(room.lines().max(1)).map(row).collect();
+    let at = at.map_or_else(String::new, |at| format!("{} of ", at + 1));
+    list(frame, room, &format!("Messages: {at}{}", order.len()), &rows, 0)
+}
+
+/// Who has not read a message, with what somebody needs to tell them; then who has, and the message.
+pub(super) fn receipts(
+    frame: &mut Frame<'_>,
+    room: Room,
+    state: &State,
+    report: &AlertReport,
+    first: usize,
+    palette: Palette,
+    now: Now,
+) -> usize {
+    let mut rows = vec![Row::new(state.progress(report, now.wall), strong())];
+    let unread: Vec<(&PatientView, String)> = state.unread(report, now.wall).collect();
+    let places: Vec<String> =
+        unread.iter().map(|(patient, _)| names::room(patient).unwrap_or_default()).collect();
+    let widest = |texts: &mut dyn Iterator<Item = &str>, most: usize| {
+        texts.map(host::text::columns).max().unwrap_or_default().min(most)
+    };
+    // Why, and the telephone, have their place beside them.
+    let width = usize::from(room.whole.width);
+    let place = widest(&mut places.iter().map(String::as_str), width / 7);
+    let name = widest(&mut unread.iter().map(|(patient, _)| state.names.get(&patient.id)), width / 4);
+    rows.extend((!unread.is_empty()).then(|| plain("Not yet:")));
+    rows.extend(unread.iter().zip(&places).map(|((patient, why), at)| {
+        let person = state.people.iter().find(|person| person.id == patient.id);
+        let phone = person.and_then(|person| person.phone.as_ref());
+        let phone = phone.map_or_else(String::new, |phone| format!("; phone {phone}"));
+        let before = vec![
+            Span::raw(format!("  {}  ", pad(&ends(at, place), place))),
+            Span::styled(
+                format!("{}  ", pad(state.names.get(&patient.id), name)),
+                palette.warning().patch(strong()),
+            ),
+        ];
+        Row::after(before, format!("{why}{phone}"), Style::new())
+    }));
+    let read: Vec<&str> = report.read.iter().map(|id| state.names.get(id)).collect();
+    rows.extend((!read.is_empty()).then(|| plain(format!("Read by: {}", read.join(", ")))));
+    let [sent, until] = [&report.created, &report.expires].map(|time| time::moment_of(time, now.wall));
+    rows.extend([
+        Row::default(),
+        plain(format!("Sent {sent}; who comes back later gets it until {until}.")),
+        plain(text::quoted(&report.text)),
+    ]);
+    let title = cut(&state.title(report), usize::from(room.whole.width.saturating_sub(4)));
+    list(frame, room, &title, &rows, first)
+}

@@ -1,0 +1,255 @@
+//! Alarms on the screen.
+
+use gateway_model::event::QuantityView;
+use protocol::vitals::KnownQuantity;
+
+use super::*;
+use crate::view::ward;
+
+/// Twelve beds: a heart that has stopped, a fast one, and a finger sensor that is off; Ben is asked.
+fn called() -> State {
+    use ::alarms::{Sign, Standing};
+    let mut beds = beds(12);
+    let asked = Some(Standing::Asked { who: "Ben".into() });
+    let found = [
+        (2, Condition::NoHeartbeat, "NO HEARTBEAT"),
+        (6, Condition::TooHigh(Sign::HeartRate), "HR 132 > 120"),
+        (8, Condition::FingerOff, "finger sensor off"),
+    ];
+    for bed in &mut beds.patients {
+        bed.needs.clear();
+    }
+    for (at, condition, text) in found {
+        beds.patients[at].needs = vec![AlarmView { call: asked.clone(), ..need(condition, text) }];
+    }
+    let mut list = gateway_model::fixtures::calls(&beds.patients);
+    list.staff = [
+        ("Ann".into(), gateway_model::actor::Role::Nurse),
+        ("Ben".into(), gateway_model::actor::Role::Doctor),
+    ]
+    .into();
+    list.on_duty = vec!["Ben".into()];
+    beds.see(WardEvent::Alarms(list), START);
+    beds.read_line(protocol::time::Monotonic(0));
+    beds
+}
+
+#[test]
+fn of_three_alarms_at_once_everything_that_matters_is_read_at_any_size() {
+    let mut ward = called();
+    let beds =
+        ["!!! Name 3", "!!  Name 7", "NO HEARTBEAT", "HR 132 > 120", "!   Name 9", "finger sensor off"];
+    for size in [(60, 16), (80, 24), (120, 40)] {
+        let screen = drawn(&mut ward, size, START);
+        assert_shows(
+            &screen,
+            &[" !!! room 3, Name 3: NO HEARTBEAT", ", asking Ben", "2 ALARMS", "1 to look at"],
+        );
+        assert_shows(&screen, &["a take it  r pass on  s silence", "On duty: Ben"]);
+        let beds = if size.1 > 16 { &beds[..] } else { &beds[..4] };
+        assert_shows(&screen, beds);
+    }
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT for 7 min, asking Ben, and 1 more"]);
+    assert_shows(&drawn(&mut ward, (40, 12), START), &["!!! room 3, Name 3: NO HEARTBEAT"]);
+    keys(&mut ward, "a");
+    let asked = ["Who takes it: room 3, Name 3, NO HEARTBEAT?", "1   Ben", "doctor, on duty", "2   Ann"];
+    assert_shows(&drawn(&mut ward, (80, 24), START), &asked);
+    keys(&mut ward, "24071");
+    let screen = drawn(&mut ward, (80, 24), START);
+    assert!(screen.contains("PIN of Ann") && screen.contains("****") && !screen.contains("4071"), "{screen}");
+}
+
+#[test]
+fn an_alarm_that_somebody_has_taken_stays_without_its_ground_and_says_who() {
+    let mut ward = called();
+    let grounds = |ward: &mut State| {
+        let buffer = buffer(ward, (120, 40), Palette::Colours, START);
+        [Color::Red, Color::Yellow].map(|colour| buffer.content().iter().any(|cell| cell.bg == colour))
+    };
+    assert_eq!(grounds(&mut ward), [true, true]);
+    let mut list = ward.calls.list.clone();
+    for alarm in &mut list.alarms {
+        alarm.owner = Some("Ann".into());
+        alarm.call = Some(::alarms::Standing::Taken { by: "Ann".into() });
+    }
+    let silent = gateway_model::view::AlarmList { silent_ms: Some(114_000), ..list };
+    ward.see(WardEvent::Alarms(silent), START);
+    assert_eq!(grounds(&mut ward), [false, false]);
+    let said = ["Ann has it: room 3, Name 3: NO HEARTBEAT for 7 min", "silent 1:54"];
+    assert_shows(&drawn(&mut ward, (80, 24), START), &said);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["!!! Name 3", "NO HEARTBEAT 7 min (Ann has it)"]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["1 ALARM"]);
+}
+
+#[test]
+fn in_a_bed_with_a_lesser_alarm_a_worse_one_elsewhere_is_still_seen() {
+    let mut ward = called();
+    keys(&mut ward, "/name 7\n");
+    let screen = drawn(&mut ward, (80, 24), START);
+    let line = screen.lines().nth(1).unwrap();
+    assert_shows(line, &["!! room 7, Name 7: HR 132 > 120", "!!! room 3 (Tab)"]);
+
+    ward.calls.list.alarms[1].priority = Priority::High;
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["!!! room 7, Name 7", "!!! room 3 (Tab)"]);
+}
+
+#[test]
+fn w_shows_how_often_alarms_called_somebody_and_how_soon_somebody_came() {
+    let mut ward = ward();
+    assert_eq!(keys(&mut ward, "w"), Act::Ask(Ask::Shifts));
+    let calls = CallsView { alarms: 12, urgent: 3, unanswered: 1, taken_after_ms: Some(34_000) };
+    let shifts = ShiftsView {
+        total: calls,
+        shifts: vec![ShiftView { since: rfc3339(START.wall), calls }],
+        beds: vec![BedCallsView {
+            patient: "P001".into(),
+            name: Some("Anna Berg".into()),
+            calls,
+            shifts: vec![12],
+        }],
+        conditions: vec![ConditionCallsView { condition: Condition::NoPulse, alarms: 7 }],
+    };
+    ward.hear(Answer::Shifts(shifts), START);
+    let screen = drawn(&mut ward, (80, 24), START);
+    assert_shows(&screen, &["SHIFT", "12.0", "TAKEN AFTER", "34 s", "Anna Berg", "no pulse found"]);
+    keys(&mut ward, "\u{1b}");
+    assert!(!drawn(&mut ward, (80, 24), START).contains("SHIFT"));
+}
+
+#[test]
+fn an_alarm_that_calls_somebody_is_never_hidden_behind_a_bare_count() {
+    use ::alarms::Sign;
+    let grave = |sign, text| AlarmView { priority: Priority::High, ..need(Condition::TooLow(sign), text) };
+    let mut ward = beds(2);
+    ward.patients[0].name = Some("Maximiliana Theodora".into());
+    ward.patients[0].needs = vec![
+        grave(Sign::HeartRate, "HR 35 < 50"),
+        grave(Sign::SpO2, "SpO2 80 < 90"),
+        grave(Sign::Respiration, "RESP 6 < 10"),
+    ];
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["HR low; SpO2 low; RESP low"]);
+    ward.patients[0].needs.insert(0, need(Condition::NoHeartbeat, "NO HEARTBEAT"));
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT; HR low; SpO2 low;+1!!!"]);
+    let coloured = buffer(&mut ward, (80, 24), Palette::Colours, START);
+    let is_oxygen = |cells: &&[ratatui::buffer::Cell]| cells.iter().map(|cell| cell.symbol()).eq(["9", "8"]);
+    assert_eq!(coloured.content().windows(2).find(is_oxygen).unwrap()[0].fg, Color::Red);
+}
+
+#[test]
+fn a_call_for_help_that_somebody_has_says_how_it_ends_and_how_it_is_given_back() {
+    let (state, owner) = (::alarms::State::Ack, Some("Ann".into()));
+    let help =
+        AlarmView { state, owner, priority: Priority::High, ..need(Condition::Help, "CALLS FOR HELP") };
+    let mut ward = crate::fixtures::state(picture(
+        vec![PatientView { needs: vec![help], ..patient("P001") }],
+        Vec::new(),
+    ));
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["ends by itself within 15 min", "b give back"]);
+    keys(&mut ward, "\n");
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["(Ann has it), ends by itself within 15 min"]);
+}
+
+#[test]
+fn a_low_alarm_never_takes_the_banner_from_an_accepted_high_one() {
+    let mut ward = called();
+    ward.calls.list.alarms[0].owner = Some("Ann".into());
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["2 ALARMS", "Name 7: HR 132", "1 more"]);
+    ward.calls.list.alarms.remove(1);
+    for typed in ["", "/name 9\n"] {
+        keys(&mut ward, typed);
+        assert_shows(&drawn(&mut ward, (80, 24), START), &["1 ALARM", "Name 3: NO HEARTBEAT"]);
+    }
+}
+
+#[test]
+fn a_discharged_patients_alarm_shows_name_and_time_and_can_be_accepted() {
+    let mut alarm =
+        need(Condition::NoHeartbeat, "NO HEARTBEAT, discharged by the night nurse: check the patient");
+    (alarm.patient, alarm.name) = (Some("P009".into()), Some("Patient Z".into()));
+    (alarm.state, alarm.since) = (::alarms::State::Latched, rfc3339(START.wall));
+    alarm.course.latch = Some(::alarms::Latch::Discharge);
+    let mut ward = state(picture(Vec::new(), Vec::new()));
+    ward.calls.list.alarms = vec![alarm];
+    ward.read_line(protocol::time::Monotonic(0));
+    let banner = format!("Patient Z: at {} NO HEARTBEAT, discharged", time::clock(START.wall));
+    assert_shows(&drawn(&mut ward, (80, 24), START), &[&banner]);
+    assert_eq!(keys(&mut ward, "a"), Act::Ask(Ask::Take { alarm: 1, name: None }));
+}
+
+#[test]
+fn reduced_monitoring_and_spot_readings_are_shown_on_the_bed() {
+    use serde_json::json;
+    let spot = |sign, value| json!({ "sign": sign, "value": value, "time": "", "age_ms": 300_000, "beyond": true, "simulated": false });
+    let monitoring = json!({
+        "spot": [spot("systolic", 60), spot("diastolic", 30)],
+        "own_limits": [{ "sign": "sp_o2", "range": "58..", "risk": "hides_danger" }, { "sign": "heart_rate", "range": "45..130" }],
+        "not_monitored": ["respiration"],
+    });
+    let mut bed = measured(named("P001", "Patient A", "1"), sample(1, START));
+    bed.monitoring = serde_json::from_value(monitoring).unwrap();
+    bed.readings[2].quantity = QuantityView::new(&KnownQuantity::SYSTOLIC.measured(60, 0));
+    bed.readings[2].current = false;
+    let mut ward = state(picture(vec![bed], Vec::new()));
+    assert_shows(&drawn(&mut ward, (40, 12), START), &["#Patient A"]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["SpO2 RISKY limits 58..", "36.8   60/30!"]);
+    keys(&mut ward, "\n");
+    let notes =
+        ["SpO2 RISKY limits 58..", "RESP NOT MONITORED", "BP 60/30! (6 min ago)", "HR limits 45..130"];
+    assert_shows(&drawn(&mut ward, (80, 24), after(60)), &notes);
+}
+
+#[test]
+fn an_extreme_value_is_marked_as_beyond_its_limit() {
+    let mut bed = measured(patient("P001"), sample(1, START));
+    bed.readings[0].quantity = QuantityView::new(&KnownQuantity::HEART_RATE.measured(28, 0));
+    bed.beyond = vec![::alarms::Sign::HeartRate];
+    assert_shows(&drawn(&mut state(picture(vec![bed], Vec::new())), (80, 24), START), &["28!"]);
+}
+
+#[test]
+fn a_count_of_hidden_alarms_does_not_read_as_a_score() {
+    let score = AlarmView {
+        value: Some(9.0),
+        priority: Priority::High,
+        ..need(Condition::Score, "NEWS2 9: critical care NOW")
+    };
+    let words = [score, need(Condition::NoPulse, "no pulse found")]
+        .map(|alarm| gateway_model::bed::Word::of(&alarm, std::time::Duration::ZERO));
+    assert_eq!(ward::fitting(&words, 20), "NEWS2 9; 1 more!!");
+}
+
+#[test]
+fn fibrillation_replaces_the_heart_rate_until_it_is_stale() {
+    let mut ward = state(picture(vec![gateway_model::fixtures::fibrillating()], Vec::new()));
+    for typed in ["", "\n"] {
+        keys(&mut ward, typed);
+        assert_shows(&drawn(&mut ward, (80, 24), START), &["  VF ", "rhythm: ventricular fibrillation"]);
+        let later = drawn(&mut ward, (80, 24), after(13));
+        assert!(!later.contains("VF") && !later.contains("fibrillation"), "{later}");
+    }
+}
+
+#[test]
+fn a_bed_says_why_its_rhythm_is_not_monitored() {
+    for (quantity, text) in [
+        (KnownQuantity::HEART_RATE.measured(72, 0), "no rhythm analysis"),
+        (KnownQuantity::RHYTHM.reading(Err(Reason::NO_SIGNAL)), "ECG OFF"),
+        (KnownQuantity::RHYTHM.reading(Err(Reason::MOTION)), "cannot analyse ECG"),
+    ] {
+        let mut ward = state(picture(vec![gateway_model::fixtures::analysed(&[quantity])], Vec::new()));
+        assert_shows(&drawn(&mut ward, (80, 24), START), &[text]);
+    }
+}
+
+#[test]
+fn the_banner_says_asystole_unless_it_has_turned_into_fibrillation() {
+    let mut ward = called();
+    assert_shows(&drawn(&mut ward, (120, 40), START), &["NO HEARTBEAT for 7 min (asystole)"]);
+    let alarms = &mut ward.calls.list.alarms;
+    alarms.push(AlarmView {
+        alarm: 99,
+        condition: "ventricular_fibrillation".parse().unwrap(),
+        ..alarms[0].clone()
+    });
+    assert!(!drawn(&mut ward, (120, 40), START).contains("asystole"));
+}

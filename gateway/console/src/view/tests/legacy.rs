@@ -1,0 +1,90 @@
+//! Old devices on the ward's screen.
+
+use ::alarms::Sign;
+use gateway_model::{
+    actor::Role,
+    fixtures::{OLD, old_bed, old_device},
+    view::LegacyStatus,
+};
+
+use super::*;
+
+/// One patient wears an old device, one nothing, and `box2` is nobody's.
+fn old_ward(needs: Vec<AlarmView>) -> State {
+    let beds = vec![PatientView { needs, ..old_bed() }, named("P002", "Name B", "2")];
+    let mut state = state(picture(beds, vec![old_device()]));
+    let (listen, waiting) = (Some("127.0.0.1:9998".into()), vec!["box2".into()]);
+    state.status.as_mut().unwrap().legacy = Some(LegacyStatus { listen, waiting, ..LegacyStatus::default() });
+    state
+}
+
+fn pulse() -> WardEvent {
+    let mut wave = ecg(OLD);
+    if let WardEvent::Waveform { signal, rate_hz, scale, samples, .. } = &mut wave {
+        (*signal, *rate_hz, *scale) = ("pulse".into(), 19.3, 0.001);
+        *samples = (0..108).map(|n| if n % 36 == 18 { 3_000 } else { 2_000 }).collect();
+    }
+    wave
+}
+
+#[test]
+fn a_bed_with_an_old_device_says_what_is_measured_and_how_it_came() {
+    let mut state = old_ward(Vec::new());
+    assert_shows(
+        &drawn(&mut state, (80, 24), START),
+        &["36.6~", "only TEMP  insecure link", "~ insecure link"],
+    );
+    keys(&mut state, "\n");
+    assert_eq!((state.looked_at(), state.old_device().unwrap().id.as_str()), (None, OLD));
+    state.see_signal(pulse(), START);
+    let screen = drawn(&mut state, (80, 24), START);
+    let values = "signal 2.01 V, x -0.25 y +0.10 z +0.98 g, MCU 27.0 °C, IMU 26.5 °C";
+    assert_shows(&screen, &["Only the temperature is watched", "not measured", values]);
+    let peaks = screen.lines().nth(row(&screen, "pulse signal, insecure link") + 1).unwrap();
+    assert_eq!(peaks.split_whitespace().count(), 3, "{screen}");
+    assert!(!screen.contains("ECG") && !has_red(&mut state, START), "{screen}");
+    assert_shows(&drawn(&mut state, (40, 12), START), &["insecure link"]);
+    assert!(!drawn(&mut state, (80, 24), after(13)).contains("MCU"), "what is old is not shown");
+}
+
+#[test]
+fn an_alarm_says_that_its_value_came_over_an_insecure_link() {
+    let fever = need(Condition::TooHigh(Sign::Temperature), "TEMP 39.5 > 38.5");
+    let mut state = old_ward(vec![AlarmView { origin: old_device().origin, ..fever }]);
+    assert_shows(
+        &drawn(&mut state, (80, 24), START),
+        &["(insecure link)", "TEMP 39.5 > 38.5  insecure link"],
+    );
+    assert_shows(&drawn(&mut state, (40, 12), START), &["room 1"]);
+}
+
+#[test]
+fn who_wears_both_kinds_has_the_signals_of_both() {
+    let mut bed = old_bed();
+    bed.readings.extend(measured(patient("P001"), sample(1, START)).readings.into_iter().take(3));
+    let mut state = state(picture(vec![bed], vec![old_device(), wearable("P001")]));
+    keys(&mut state, "\n");
+    state.see_signal(pulse(), START);
+    state.see_signal(ecg(&WORN.to_string()), START);
+    assert!(!state.waves.old.samples.is_empty() && !state.waves.ecg.samples.is_empty());
+    let screen = drawn(&mut state, (80, 24), START);
+    assert_shows(&screen, &["ECG", "pulse signal, insecure link"]);
+    assert!(!screen.contains("Only the temperature"), "{screen}");
+}
+
+#[test]
+fn an_old_device_is_given_only_to_somebody_who_was_chosen_and_is_taken_back() {
+    let mut state = old_ward(Vec::new());
+    assert_shows(&drawn(&mut state, (80, 24), START), &["box2 sends, and is nobody's", "g gives"]);
+    assert_eq!(keys(&mut state, "g\n\n\n"), Act::Nothing);
+    assert_shows(&drawn(&mut state, (80, 24), START), &["Who wears box2?"]);
+    keys(&mut state, "p002\n");
+    assert_shows(&drawn(&mut state, (80, 24), START), &["Give box2 to Name B (room 2)? y/N"]);
+    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::Give { device: "box2".into(), patient: "P002".into() }));
+    keys(&mut state, "g");
+    key(&mut state, crossterm::event::KeyCode::Down);
+    assert_eq!(keys(&mut state, "\ny"), Act::Ask(Ask::TakeOff { device: OLD.into() }));
+    state.calls.list.staff.insert("Nurse A".into(), Role::Nurse);
+    assert_eq!(keys(&mut state, "g\np002\ny"), Act::Nothing);
+    assert!(matches!(state.screens.last(), Some(Screen::Who { .. })));
+}

@@ -1,0 +1,415 @@
+//! The beds, one line each: how bad at the left edge, what is to be done at the right one.
+
+use std::{collections::HashMap, ops::Range, time::Duration};
+
+use alarms::Priority;
+use gateway_model::{
+    bed::{Bed, Rank, Sign, Word},
+    view::{PatientView, Without},
+};
+use host::text::columns;
+use protocol::{time::Now, vitals::KnownQuantity};
+use ratatui::{
+    Frame,
+    layout::{Alignment, Rect},
+    style::Style,
+    text::{Line, Span},
+    widgets::{Paragraph, Wrap},
+};
+
+use super::{
+    chart,
+    fit::{called, cut, ends, pad},
+    palette::{Palette, mark, marked, strong},
+};
+use crate::{
+    screen,
+    state::State,
+    trends::{middles, points},
+};
+
+/// Columns of the heart rate of the last hour.
+const TREND: usize = 20;
+/// Columns of a number, with its mark.
+const SIGN: usize = 5;
+/// Columns of an age: `12min`.
+const AGE: usize = 6;
+/// These explain marks, where there is room and where there is little.
+const PULSE: [&str; 2] = ["  * pulse", " *pulse"];
+const INSECURE: [&str; 2] = ["  ~ insecure link", " ~insecure"];
+const SKIN: [&str; 2] = ["  ^ skin", " ^skin"];
+const SPOT: [&str; 2] = ["  @ spot reading", " @spot"];
+/// Stands above the words.
+const NEEDS: &str = "WHAT NEEDS YOU";
+/// Columns that words have before names and rooms do: `NO HEARTBEAT; battery 9 %`; up to the second number if some bed needs them for
+/// what is most urgent there.
+const WORDS: (usize, usize) = (26, 34);
+/// Columns of a blood pressure, with its mark.
+const PRESSURE: usize = 8;
+/// Columns that words and names keep beside blood pressure and anomaly score: `TEMP 39.5 > 38.5;+1`, `patient_12`.
+const BESIDE: (usize, usize) = (20, 10);
+
+/// Which columns there are, and how wide.
+struct Columns {
+    name: usize,
+    room: usize,
+    signs: &'static [Sign],
+    has_age: bool,
+    has_trend: bool,
+    /// Whether somebody observes what the early warning score needs.
+    has_score: bool,
+    has_pressure: bool,
+    has_anomaly: bool,
+    /// Whether simulated numbers stand beside real ones.
+    is_mixed: bool,
+    /// Whether values come over an insecure link.
+    has_insecure: bool,
+    /// Whether temperatures of the skin are measured, and whether those of the body are.
+    has_skin: bool,
+    has_body: bool,
+}
+
+impl Columns {
+    /// `name`: how wide the widest is.
+    fn new(width: u16, state: &State, name: usize) -> Self {
+        let is_narrow = width < 60;
+        let beds = || state.patients.iter().map(|patient| Bed::new(patient, Duration::ZERO));
+        let mut found = Self {
+            name: 0,
+            room: 0,
+            signs: if is_narrow { &[Sign::Heart, Sign::Oxygen] } else { &Sign::ALL },
+            has_age: !is_narrow,
+            has_trend: state.is_wide,
+            has_score: !is_narrow && state.patients.iter().any(|patient| patient.news2.is_some()),
+            has_pressure: false,
+            has_anomaly: false,
+            is_mixed: state.is_partly_simulated(),
+            has_insecure: !is_narrow
+                && (state.wearables.iter().any(|wearable| wearable.origin.is_some())
+                    || beds().any(|bed| bed.origin().is_some())),
+            has_skin: !is_narrow && beds().any(|bed| bed.has(KnownQuantity::SKIN_TEMPERATURE)),
+            has_body: beds().any(|bed| bed.has(KnownQuantity::BODY_TEMPERATURE)),
+        };
+        let has_rooms = state.patients.iter().any(|patient| patient.room.is_some());
+        let free = usize::from(width).saturating_sub(BESIDE.0 + BESIDE.1 + if has_rooms { 5 } else { 0 });
+        found.has_pressure =
+            !is_narrow && found.used() + PRESSURE <= free && beds().any(|bed| bed.has_pressure());
+        found.has_anomaly =
+            !is_narrow && found.used() + SIGN <= free && beds().any(|bed| bed.is_of_hospital());
+        let least = if found.has_pressure || found.has_anomaly { BESIDE } else { (WORDS.0, 9) };
+        // How long something has been so must move no column.
+        let first = state.patients.iter().filter_map(|patient| patient.needs.first());
+        let words = first.map(|need| columns(&need.text)).max().unwrap_or_default().clamp(least.0, WORDS.1);
+        let words = if found.has_insecure { words.max(NEEDS.len() + INSECURE[0].len()) } else { words };
+        let left = usize::from(width).saturating_sub(found.used() + words);
+        let rooms = state.patients.iter().filter_map(|patient| patient.room.as_deref());
+        let room = rooms.map(columns).max().filter(|_| !is_narrow);
+        found.room = room.map_or(0, |room| room.clamp(4, (left / 3).max(4)));
+        let room = if found.room > 0 { found.room + 1 } else { 0 };
+        found.name = name.clamp(7, left.saturating_sub(room).max(least.1));
+        found
+    }
+
+    /// Columns before the words.
+    const fn used(&self) -> usize {
+        let room = if self.room > 0 { self.room + 1 } else { 0 };
+        let age = if self.has_age { AGE } else { 0 };
+        let trend = if self.has_trend { TREND + 10 } else { 0 };
+        let score = if self.has_score { SIGN } else { 0 };
+        let pressure = if self.has_pressure { PRESSURE } else { 0 };
+        let anomaly = if self.has_anomaly { SIGN } else { 0 };
+        5 + self.name + 1 + room + self.signs.len() * SIGN + pressure + score + age + anomaly + trend
+    }
+}
+
+/// What stands for each bed: its name, cut where it is long; where two would look the same, with the id.
+fn labels(beds: &[&PatientView], width: usize) -> Vec<String> {
+    let shown: Vec<String> =
+        beds.iter().map(|patient| called(&gateway_model::text::bare(patient), width)).collect();
+    let mut count: HashMap<String, usize> = HashMap::new();
+    for name in &shown {
+        *count.entry(name.to_lowercase()).or_default() += 1;
+    }
+    let label = |(name, patient): (&String, &&PatientView)| {
+        if count.get(&name.to_lowercase()).is_some_and(|count| *count > 1) {
+            let room = width.saturating_sub(patient.id.len() + 1);
+            format!("{} {}", cut(&gateway_model::text::bare(patient), room), patient.id)
+        } else {
+            name.clone()
+        }
+    };
+    shown.iter().zip(beds).map(label).collect()
+}
+
+/// Draws the beds; which of them there was room for.
+pub(super) fn draw(
+    frame: &mut Frame<'_>,
+    area: Rect,
+    state: &State,
+    palette: Palette,
+    now: Now,
+) -> Range<usize> {
+    let order = state.order();
+    if order.is_empty() {
+        draw_empty(frame, area, state);
+        return 0..0;
+    }
+    // Namesakes have their ids behind them, and need the room.
+    let name = order.iter().map(|patient| columns(state.names.get(&patient.id))).max().unwrap_or_default();
+    let columns = Columns::new(area.width, state, name.min((usize::from(area.width) / 5).max(12)));
+    let names = labels(&order, columns.name);
+    let titles = u16::from(!state.is_small);
+    let room = usize::from(area.height.saturating_sub(titles));
+    // Where not all fit, one line says which are shown, and they are turned over like pages: a bed has its place on its page.
+    let rows = if order.len() > room { room.saturating_sub(1) } else { room }.max(1);
+    let chosen = state.chosen().map(|patient| patient.id.as_str());
+    let at = order.iter().position(|patient| Some(patient.id.as_str()) == chosen);
+    let at = at.filter(|_| state.is_led || !state.is_small).unwrap_or_default();
+    // The last page is full, too.
+    let first = (at / rows * rows).min(order.len().saturating_sub(rows));
+    let seen = first..(first + rows).min(order.len());
+    let mut lines = Vec::new();
+    let (mut has_pulse, mut has_spot) = (false, false);
+    for (patient, name) in order.iter().zip(&names).skip(first).take(rows) {
+        let bed = state.bed(patient, now);
+        has_pulse |= bed.number(Sign::Heart).is_pulse;
+        has_spot |= columns.has_pressure && bed.pressure_cell().ends_with('@');
+        let is_chosen = Some(patient.id.as_str()) == chosen;
+        lines.push(line(&bed, name, is_chosen, &columns, state, palette, now, area.width));
+    }
+    if !state.is_small {
+        lines.insert(0, title(&columns, has_pulse, has_spot, area.width).style(palette.faint()));
+    }
+    if order.len() > room {
+        lines.push(elsewhere(state, &order, &seen, palette, now, area.width));
+    }
+    frame.render_widget(Paragraph::new(lines), area);
+    seen
+}
+
+fn draw_empty(frame: &mut Frame<'_>, area: Rect, state: &State) {
+    let lines = if state.status.is_none() {
+        vec![Line::from("Asking the gateway ...")]
+    } else {
+        vec![Line::styled("There is no patient here.", strong()), Line::from("Press n to admit one.")]
+    };
+    frame.render_widget(Paragraph::new(lines).alignment(Alignment::Center).wrap(Wrap { trim: true }), area);
+}
+
+fn title(columns: &Columns, has_pulse: bool, has_spot: bool, width: u16) -> Line<'static> {
+    let mut said = format!("     {} ", pad("PATIENT", columns.name));
+    if columns.room > 0 {
+        said += &format!("{} ", pad("ROOM", columns.room));
+    }
+    for sign in columns.signs {
+        let is_skin = *sign == Sign::Temperature && columns.has_skin && !columns.has_body;
+        said += &format!("{:>width$} ", if is_skin { "SKIN" } else { sign.label() }, width = SIGN - 1);
+    }
+    if columns.has_pressure {
+        said += "     BP ";
+    }
+    if columns.has_score {
+        said += "NEWS2";
+    }
+    if columns.has_age {
+        said += "  AGE ";
+    }
+    if columns.has_anomaly {
+        said += "ANOM ";
+    }
+    if columns.has_trend {
+        said += &format!("{} BATTERY  ", pad("HR, LAST HOUR", TREND));
+    }
+    said += NEEDS;
+    let room = usize::from(width).saturating_sub(said.len());
+    let marks = [
+        (has_pulse, PULSE),
+        (columns.has_insecure, INSECURE),
+        (has_spot, SPOT),
+        (columns.has_skin && columns.has_body, SKIN),
+    ];
+    let (long, short): (Vec<_>, Vec<_>) =
+        marks.into_iter().filter(|(is_used, _)| *is_used).map(|(_, [long, short])| (long, short)).unzip();
+    let first = |count| [&long, &short].map(|all| all.iter().take(count).copied().collect::<String>());
+    let explained = (1..=long.len()).rev().flat_map(first).find(|way| way.len() <= room).unwrap_or_default();
+    Line::from(format!("{said}{explained:>room$}"))
+}
+
+#[expect(clippy::too_many_arguments, reason = "one line of one table; a struct would only carry them here")]
+fn line(
+    bed: &Bed<'_>,
+    name: &str,
+    is_chosen: bool,
+    columns: &Columns,
+    state: &State,
+    palette: Palette,
+    now: Now,
+    width: u16,
+) -> Line<'static> {
+    let priority = bed.priority();
+    let asks = bed.patient.question_since.as_ref().map(|_| Priority::Low);
+    let style = priority.or(asks).map_or_else(Style::new, |priority| palette.priority(priority));
+    // What somebody has taken calls nobody else.
+    let ground = match bed.rank() {
+        Rank::High => palette.ground(Priority::High),
+        Rank::Medium => palette.ground(Priority::Medium),
+        Rank::Taken | Rank::Low | Rank::Fine => style,
+    };
+    let mark = priority.map_or("", mark);
+    let pointer = if is_chosen { ">" } else { " " };
+    let chosen = if is_chosen { strong().patch(marked()) } else { strong() };
+    let mut spans = vec![
+        Span::raw(pointer),
+        Span::styled(mark, ground),
+        Span::raw(" ".repeat(3 - mark.len())),
+        Span::styled(bed.limits_mark(), palette.warning()),
+        Span::styled(pad(name, columns.name), chosen),
+        Span::raw(" "),
+    ];
+    let mut rest = String::new();
+    if columns.room > 0 {
+        let room = ends(bed.patient.room.as_deref().unwrap_or_default(), columns.room);
+        rest += &format!("{} ", pad(&room, columns.room));
+    }
+    spans.push(Span::raw(std::mem::take(&mut rest)));
+    for sign in columns.signs {
+        let number = bed.number(*sign);
+        let short = match &number.value {
+            Some(value) if number.is_skin && number.is_plausible && !number.is_beyond && columns.has_body => {
+                format!("{value}^")
+            }
+            _ => number.short(),
+        };
+        let calm = if number.is_beyond { palette.warning() } else { Style::new() };
+        let style = bed.alarm_of(*sign).map_or(calm, |priority| palette.priority(priority));
+        spans.push(Span::styled(format!("{short:>SIGN$}"), style));
+    }
+    if columns.has_pressure {
+        rest += &format!("{:>PRESSURE$}", bed.pressure_cell());
+    }
+    if columns.has_score {
+        let score = bed.patient.news2.as_ref().map_or_else(|| "-- ".into(), |score| score.short());
+        rest += &format!("{score:>width$}", width = SIGN);
+    }
+    if columns.has_age {
+        rest += &format!("{:>5} ", bed.age().map_or_else(String::new, short));
+    }
+    if columns.has_anomaly {
+        rest += &format!("{:>4} ", bed.anomaly().as_deref().unwrap_or("--"));
+    }
+    if columns.has_trend {
+        let trend = state.trends.get(&bed.patient.id, screen::Span::Hour);
+        let points = trend.map_or(&[][..], |trend| points(trend, Sign::Heart.quantity()));
+        let battery = state.wearables_of(&bed.patient.id).filter(|wearable| wearable.connected);
+        let battery = battery.filter_map(|wearable| wearable.status.as_ref()?.battery).min();
+        let battery = battery.map_or_else(String::new, |percent| format!("{percent} %"));
+        rest += &format!("{} {battery:>7}  ", chart::bars(&middles(points), Sign::Heart, TREND));
+    }
+    spans.push(Span::raw(rest));
+    let used: usize = spans.iter().map(Span::width).sum();
+    let (mut words, mut style) = (bed.words(now.wall), style);
+    let mut notes: Vec<Word> = bed.notes().iter().map(|note| Word::new(note, None)).collect();
+    let mut rhythm = bed.rhythm_note().map(|note| Word::new(&note, None));
+    if priority.or(asks).is_none() && bed.patient.without == Some(Without::SpotOnly) {
+        // The readings say more than "spot readings only".
+        words.splice(..0, notes.drain(..));
+    } else if words.is_empty() {
+        style = if notes.is_empty() && rhythm.is_none() { palette.faint() } else { style };
+        let at = notes.len();
+        words = notes.drain(..).chain(bed.gaps()).collect();
+        // "only TEMP" says more; any other gap says less.
+        let at = if bed.has_only_temperature() { words.len() } else { at };
+        words.splice(at..at, rhythm.take());
+        let nameless = if is_chosen { "no name yet: press i" } else { "no name yet" };
+        words.extend(bed.wants_name().then(|| Word::new(nameless, None)));
+    }
+    notes.extend(rhythm);
+    let room = usize::from(width).saturating_sub(used);
+    // What stands behind the words never hides what needs somebody.
+    let first = words.first().map_or(0, |word| host::text::columns(&word.text));
+    let first = first.max(host::text::columns(&tersely(words.iter().filter(|word| word.calls.is_some()))));
+    let simulated = (columns.is_mixed && bed.is_simulated()).then_some("SIMULATED");
+    let mut behind = String::new();
+    for said in simulated.into_iter().chain(bed.origin()) {
+        if first + behind.len() + 2 + said.len() <= room {
+            behind += &format!("  {said}");
+        }
+    }
+    let words = Span::styled(fitting(&words, room - behind.len()), style);
+    let left = room.saturating_sub(behind.len() + words.width() + 2);
+    spans.push(words);
+    // A spot reading is never cut off from its age.
+    if notes.first().is_some_and(|note| note.text.len() + ";+9".len() <= left) {
+        spans.push(Span::raw(format!("; {}", fitting(&notes, left))));
+    }
+    spans.push(Span::raw(behind));
+    Line::from(spans)
+}
+
+fn tersely<'a>(words: impl Iterator<Item = &'a Word>) -> String {
+    words.map(|word| word.terse.as_str()).collect::<Vec<_>>().join("; ")
+}
+
+/// As much as fits, the most urgent first: for how long it has been so goes before a word does, and the last words before the first. What
+/// calls somebody loses its values before any of it goes, and then leaves its mark: `2 more!!!`, or `+2!!!`.
+pub(super) fn fitting(words: &[Word], width: usize) -> String {
+    let hidden = |count: usize| words.iter().skip(count).filter_map(|word| word.calls).max().map_or("", mark);
+    let more = |count: usize| match words.len().saturating_sub(count) {
+        0 => [String::new(), String::new()],
+        more => [format!("; {more} more{}", hidden(count)), format!(";+{more}{}", hidden(count))],
+    };
+    let said = |count: usize, lasting: usize| {
+        let word = |(at, word): (usize, &Word)| if at < lasting { word.short() } else { word.brief() };
+        words.iter().enumerate().take(count).map(word).collect::<Vec<_>>().join("; ")
+    };
+    let terse = |count: usize| tersely(words.iter().take(count));
+    let calling = words.iter().filter(|word| word.calls.is_some()).count();
+    let ways = (1..=words.len()).rev().flat_map(|count| {
+        let last = (calling > 1 && count <= calling).then(|| terse(count));
+        let texts = [count, 1, 0].map(|lasting| said(count, lasting)).into_iter().chain(last);
+        texts.flat_map(move |text| more(count).map(|more| text.clone() + &more))
+    });
+    let first = || {
+        let more = if words.len() > 1 { format!(";+{}", words.len() - 1) } else { String::new() };
+        cut(&words.first().map_or_else(String::new, Word::least), width.saturating_sub(more.len())) + &more
+    };
+    ways.into_iter().find(|said| columns(said) <= width).unwrap_or_else(first)
+}
+
+/// Which beds are shown, and who of the others has an alarm.
+fn elsewhere(
+    state: &State,
+    order: &[&PatientView],
+    seen: &Range<usize>,
+    palette: Palette,
+    now: Now,
+    width: u16,
+) -> Line<'static> {
+    let hidden = order.iter().enumerate().filter(|(at, _)| !seen.contains(at)).map(|(_, patient)| patient);
+    let hidden: Vec<&&PatientView> = hidden.collect();
+    let of = |rank| hidden.iter().filter(move |patient| state.bed(patient, now).rank() == rank);
+    let alarms = of(Rank::High).chain(of(Rank::Medium));
+    let alarms: Vec<&str> = alarms.map(|patient| state.names.get(&patient.id)).collect();
+    let mut spans = vec![Span::raw(format!(" {} to {} of {}  ", seen.start + 1, seen.end, order.len()))];
+    if !alarms.is_empty() {
+        let room = usize::from(width).saturating_sub(45);
+        let said = format!(" ALARM out of sight (Tab): {} ", cut(&alarms.join(", "), room));
+        let worst = if of(Rank::High).next().is_some() { Priority::High } else { Priority::Medium };
+        spans.push(Span::styled(said, palette.ground(worst)));
+    }
+    match of(Rank::Low).count() {
+        0 => {}
+        count => spans.push(Span::styled(format!("  {count} to look at"), palette.priority(Priority::Low))),
+    }
+    Line::from(spans)
+}
+
+/// `14 s`, `12min`: the column has no room for that blank.
+fn short(age: Duration) -> String {
+    match age.as_secs() {
+        seconds @ 0..100 => format!("{seconds} s"),
+        seconds @ 100..6_000 => format!("{}min", seconds / 60),
+        seconds @ 6_000..172_800 => format!("{} h", seconds / 3_600),
+        seconds => format!("{} d", seconds / 86_400),
+    }
+}

@@ -1,0 +1,141 @@
+//! What a client is told: what the ward has queued for it, and what came of its own requests.
+
+use std::time::Duration;
+
+use gateway_ward::{Admitted, End, Outbound, SessionEnd};
+use host::entropy::system_rng;
+use protocol::{
+    consult::Reply,
+    endpoint::gateway::Next,
+    error::{Fault, Refusal},
+    message::{FromGateway, Instruction},
+    time::Now,
+};
+use rand_core::Rng;
+
+use super::{Connection, Done};
+use crate::login::{Entry, Refused};
+
+/// Least time between two tries to store what the disk did not take. Up to as much is added, so that one whose samples the disk never
+/// takes does not meet the same others in one transaction again and again.
+const DISK_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Connection {
+    pub(super) fn take_outbound(&mut self, outbound: Outbound) {
+        let now = self.context.ward.now();
+        if matches!(outbound, Outbound::Direct(_) | Outbound::Broadcast(_)) {
+            self.endpoint.tell_time(now);
+        }
+        let said = match outbound {
+            Outbound::GroupKey(key) => self.endpoint.say(&FromGateway::GroupKey(&key), now),
+            Outbound::Instruction(instruction) => {
+                if let Instruction::Offer(_) = instruction {
+                    self.offered = None;
+                }
+                self.instruct(&instruction)
+            }
+            Outbound::Names(names) => self.endpoint.say(&FromGateway::Names(&names), now),
+            // A heartbeat is left out where something else was said, and the client needs the time beside it.
+            Outbound::OwnVitals(vitals) => self
+                .endpoint
+                .say(&FromGateway::Heartbeat(now.wall), now)
+                .and_then(|()| self.endpoint.say(&FromGateway::OwnVitals(&vitals), now)),
+            Outbound::HelpState(state) => self.endpoint.say(&FromGateway::HelpState(&state), now),
+            Outbound::News => self.endpoint.say(&FromGateway::Consult(&Reply::News), now),
+            Outbound::Keys(keys) => self.endpoint.say(&FromGateway::Keys(&keys), now),
+            Outbound::Direct(alert) => {
+                self.admitted.as_ref().map_or(Ok(()), |Admitted { gateway, .. }| {
+                    self.endpoint.say(&FromGateway::DirectMsg(&alert.signed_by(&gateway.alerts)), now)
+                })
+            }
+            Outbound::Broadcast(frame) | Outbound::Probe(frame) => {
+                // Records before it must leave before it.
+                self.collect();
+                self.outgoing.extend_from_slice(&frame);
+                Ok(())
+            }
+        };
+        if let Err(fault) = said {
+            self.endpoint.refuse(fault, now);
+        }
+    }
+
+    pub(super) fn end_by_ward(&mut self, end: End) {
+        let now = self.context.ward.now();
+        match end {
+            End::Farewell(farewell) => {
+                self.endpoint.disconnect(farewell, now);
+                self.end = Some(SessionEnd::ByWard(farewell));
+            }
+            End::NotReading => self.endpoint.refuse(Fault::PeerNotReading, now),
+        }
+    }
+
+    pub(super) fn take_outcome(&mut self, outcome: Result<Done, Refused>) {
+        let now = self.context.ward.now();
+        self.logs_in = false;
+        let said = match outcome {
+            Ok(Done::Noted | Done::Audit(None)) => Ok(()),
+            Ok(Done::Stored(seq)) => self.endpoint.say(&FromGateway::VitalsAck(seq), now),
+            Ok(Done::NotStored(device, batches)) => {
+                let more = Duration::from_millis((system_rng().next_u32() % 1_000).into());
+                self.store_vitals(device, batches, DISK_INTERVAL + more);
+                Ok(())
+            }
+            Ok(Done::Instruct(instruction)) => self.instruct(&instruction),
+            Ok(Done::Consult(reply)) => self.endpoint.say(&FromGateway::Consult(&reply), now),
+            Ok(Done::Audit(Some(body))) => self.endpoint.say(&FromGateway::Audit(&body), now),
+            Ok(Done::Step(next, frame)) => {
+                self.endpoint.proceed(next, frame, now);
+                Ok(())
+            }
+            Ok(Done::Answered(key, next, frame)) => {
+                self.arrival.login_key = Some(key);
+                self.endpoint.proceed(next, frame, now);
+                Ok(())
+            }
+            Ok(Done::Offered(offer, next, frame)) => {
+                self.offer = Some(offer);
+                self.endpoint.proceed(next, frame, now);
+                Ok(())
+            }
+            Ok(Done::Admitted(entry)) => self.enter(*entry, now),
+            Err(Refused { fault, client }) => {
+                self.claimed = client.or_else(|| self.claimed.take());
+                Err(fault)
+            }
+        };
+        if let Err(fault) = said {
+            // The client may go on with a full login, so no end of the connection tells of it.
+            if fault.refusal() == Some(Refusal::Token) {
+                self.note_refusal(&fault);
+            }
+            self.endpoint.refuse(fault, now);
+        }
+    }
+
+    fn enter(
+        &mut self,
+        Entry { admitted, welcome, frame, instruction, notice }: Entry,
+        now: Now,
+    ) -> Result<(), Fault> {
+        let (life, client) = (self.context.ward.life(&admitted.gateway.alerts), admitted.client.clone());
+        self.admitted = Some(admitted);
+        self.endpoint.proceed(Next::Session(welcome.session), frame, now);
+        self.endpoint.welcome(welcome.token, welcome.token_expires, now)?;
+        self.endpoint.say(&FromGateway::Life(life), now)?;
+        notice.map_or(Ok(()), |why| self.endpoint.say(&FromGateway::Notice(why), now))?;
+        self.context.limits.known(&mut self.place, &client);
+        instruction.map_or(Ok(()), |instruction| self.instruct(&instruction))
+    }
+
+    /// Firmware is offered once in a session, however often the device tells about itself.
+    fn instruct(&mut self, instruction: &Instruction) -> Result<(), Fault> {
+        if let Instruction::Offer(offer) = instruction
+            && self.offered.replace(offer.image) == Some(offer.image)
+        {
+            return Ok(());
+        }
+        self.endpoint.say(&FromGateway::Instruction(instruction), self.context.ward.now())
+    }
+}

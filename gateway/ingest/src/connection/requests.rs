@@ -1,0 +1,209 @@
+//! What a client has sent: shown at once where no disk is needed, else given to the ward, one after the other.
+
+use std::{sync::Arc, time::Duration};
+
+use crypto::identity::VerifyingKey;
+use gateway_ward::{Admitted, SessionEnd};
+use protocol::{
+    credential::GatewayIdentity,
+    endpoint::gateway::{Event, Work},
+    error::Fault,
+    id::{ClientId, DeviceId},
+    message::Instruction,
+    vitals::{Sample, VitalsBatch},
+};
+
+use super::{Connection, Done};
+use crate::{login, login::Refused};
+
+impl Connection {
+    /// Begins what comes next, unless the ward is still at something.
+    pub(super) fn go_on(&mut self) {
+        while let Some(event) = self.endpoint.poll_event() {
+            if self.context.ward.is_production() && gateway_model::settings::is_simulated(&event) {
+                self.endpoint.refuse(gateway_model::settings::SIMULATED, self.context.ward.now());
+                continue;
+            }
+            match &event {
+                Event::Disconnected(farewell) => self.end = Some(SessionEnd::ByClient(*farewell)),
+                Event::Closed(fault) if self.end.is_none() => {
+                    self.end = Some(SessionEnd::Lost(fault.to_string()));
+                }
+                Event::Vitals(batch) => self.show(&batch.samples, false),
+                Event::LiveSample(sample) => {
+                    self.show(std::slice::from_ref(sample), true);
+                    continue;
+                }
+                Event::Status(status) => {
+                    if let Some(Admitted { client: ClientId::Wearable(device), patient, .. }) = &self.admitted
+                    {
+                        self.context.ward.take_status(*device, patient, status);
+                    }
+                }
+                Event::FirmwareStatus(status) => {
+                    if let Some(Admitted { client: ClientId::Wearable(device), .. }) = &self.admitted {
+                        self.context.ward.take_firmware_status(*device, *status);
+                    }
+                    continue;
+                }
+                Event::NoReceipt(alert, why) => {
+                    if let Some(Admitted { client: ClientId::Patient(patient), .. }) = &self.admitted {
+                        self.context.ward.take_no_receipt(*alert, patient, *why);
+                    }
+                    continue;
+                }
+                Event::Help(help) => {
+                    if let Some(Admitted { client: ClientId::Patient(patient), .. }) = &self.admitted {
+                        self.context.ward.take_help(patient, *help);
+                    }
+                    continue;
+                }
+                // A signal that was asked for waits for no disk; any other is refused in its turn.
+                Event::Waveform(waveform) => {
+                    if let Some(Admitted { client: ClientId::Wearable(device), .. }) = &self.admitted
+                        && self.context.ward.take_waveform(*device, waveform).is_ok()
+                    {
+                        continue;
+                    }
+                }
+                _ => {}
+            }
+            // What a wearable says again, while the disk holds up its samples, is answered once.
+            self.events.retain(|waiting| !is_said_again(waiting, &event));
+            self.events.push_back(event);
+        }
+        while self.task.is_none()
+            && let Some(event) = self.events.pop_front()
+        {
+            self.begin(event);
+        }
+        if self.events.is_empty() {
+            // Room for four events is 3 KiB, and most sessions have none most of the time.
+            self.events.shrink_to_fit();
+        }
+    }
+
+    fn show(&self, samples: &[Sample], is_live: bool) {
+        if let Some(Admitted { client: ClientId::Wearable(device), patient, paired, .. }) = &self.admitted {
+            self.context.ward.show_vitals(*device, patient, *paired, samples, is_live);
+        }
+    }
+
+    fn begin(&mut self, event: Event) {
+        let ward = Arc::clone(&self.context.ward);
+        let (client, patient) = match &self.admitted {
+            Some(admitted) => (Some(&admitted.client), Some(admitted.patient.clone())),
+            None => (None, None),
+        };
+        match (event, client, patient) {
+            (Event::Work(work), ..) if !self.endpoint.is_closed() => self.log_in(work),
+            (Event::Vitals(batch), Some(ClientId::Wearable(device)), _) => {
+                let (device, mut batches) = (*device, vec![batch]);
+                // All that waits shares one commit and one acknowledgement.
+                while let Some(Event::Vitals(_)) = self.events.front()
+                    && let Some(Event::Vitals(batch)) = self.events.pop_front()
+                {
+                    batches.push(batch);
+                }
+                self.store_vitals(device, Arc::new(batches), Duration::ZERO);
+            }
+            (Event::Status(status), Some(ClientId::Wearable(device)), _) => {
+                let device = *device;
+                self.start(async move {
+                    let offer = ward.firmware_offer(device, status.firmware).await?;
+                    Ok(offer.map_or(Done::Noted, |offer| Done::Instruct(Instruction::Offer(offer))))
+                });
+            }
+            (Event::Waveform(waveform), Some(ClientId::Wearable(device)), _) => {
+                // What nobody asked for is dropped, and told of once in a session.
+                if let Err(fault) = ward.take_waveform(*device, &waveform)
+                    && !std::mem::replace(&mut self.dropped, true)
+                {
+                    self.note_refusal(&fault);
+                }
+            }
+            (Event::FirmwareRequest(request), Some(ClientId::Wearable(device)), _) => {
+                let device = *device;
+                self.start(async move { Ok(Done::Instruct(ward.firmware_piece(device, request).await?)) });
+            }
+            (Event::Receipt(receipt), Some(ClientId::Patient(_)), Some(patient)) => {
+                let keys = self.keys();
+                self.start(async move {
+                    let (key, gateway) = keys?;
+                    ward.take_receipt(patient, key, &gateway.alerts.verifying_key(), receipt).await?;
+                    Ok(Done::Noted)
+                });
+            }
+            (Event::Consult(request), Some(ClientId::Patient(_)), Some(patient)) => {
+                let keys = self.keys();
+                self.start(async move {
+                    let (key, gateway) = keys?;
+                    Ok(Done::Consult(Box::pin(ward.consult(patient, key, gateway, request)).await?))
+                });
+            }
+            (Event::Audit(body), Some(ClientId::Patient(_)), Some(patient)) => {
+                let keys = self.keys();
+                self.start(
+                    async move { Ok(Done::Audit(ward.prove(patient, &keys?.1.alerts, &body).await?)) },
+                );
+            }
+            (Event::Provision(body), Some(client), _) => {
+                let client = client.clone();
+                self.start(async move {
+                    if let Err(error) = ward.take_answer(&client, &body).await {
+                        tracing::warn!(%client, %error, "its certificate is not renewed");
+                    }
+                    Ok(Done::Noted)
+                });
+            }
+            (Event::Life(life), Some(_), _) => {
+                self.start(async move {
+                    ward.hear_life(&life).await?;
+                    Ok(Done::Noted)
+                });
+            }
+            (Event::Closed(fault), ..) if !matches!(fault, Fault::PeerSilent(_)) => self.note_refusal(&fault),
+            // The endpoint passes on only what such a client may say.
+            _ => {}
+        }
+    }
+
+    /// The receipt key of the patient's computer, and the keys by which that knows the gateway.
+    fn keys(&self) -> Result<(VerifyingKey, Arc<GatewayIdentity>), Fault> {
+        let keys = |admitted: &Admitted| Some((admitted.receipt_key.clone()?, Arc::clone(&admitted.gateway)));
+        self.admitted.as_ref().and_then(keys).ok_or(Fault::DeniedProof("no receipt key"))
+    }
+
+    /// What the disk does not take is tried again until it does, while the session lasts: nothing of it is acknowledged before.
+    pub(super) fn store_vitals(&mut self, device: DeviceId, batches: Arc<Vec<VitalsBatch>>, after: Duration) {
+        let ward = Arc::clone(&self.context.ward);
+        self.start(async move {
+            if !after.is_zero() {
+                tokio::time::sleep(after).await;
+            }
+            let stored = ward.take_vitals(device, Arc::clone(&batches)).await?;
+            Ok(stored.map_or(Done::NotStored(device, batches), Done::Stored))
+        });
+    }
+
+    fn start(&mut self, work: impl Future<Output = Result<Done, Refused>> + Send + 'static) {
+        self.task = Some(Box::pin(work));
+    }
+
+    fn log_in(&mut self, work: Work) {
+        if let Work::Proof(proof) = &work {
+            self.claimed = Some(proof.client().clone());
+        }
+        self.logs_in = true;
+        let (context, offer) = (Arc::clone(&self.context), self.offer.take());
+        self.start(login::step(work, context, self.source, self.arrival.clone(), offer));
+    }
+}
+
+fn is_said_again(before: &Event, now: &Event) -> bool {
+    match (before, now) {
+        (Event::Status(_), Event::Status(_)) => true,
+        (Event::FirmwareRequest(before), Event::FirmwareRequest(now)) => before == now,
+        _ => false,
+    }
+}

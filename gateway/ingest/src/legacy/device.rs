@@ -1,0 +1,303 @@
+//! The task of one old device: reads its connection, one at a time, shows what comes, and hands it on to be stored. A connection lasts
+//! whatever becomes of its records and its patient, since the old simulator does not dial again.
+
+use std::{
+    future::pending,
+    net::SocketAddr,
+    num::NonZeroU32,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use gateway_ward::{
+    End, Outbound, SessionEnd, Ward,
+    legacy::{Counts, Known, LegacySession, Refusal},
+    senders::Orders,
+};
+use governor::{Quota, RateLimiter};
+use pico::{Decoder, Encoding, Replays, record::BadRecord};
+use protocol::{
+    id::{DeviceId, Seq, WearableName},
+    message::{Farewell, Instruction},
+    reading::Method,
+    time::Monotonic,
+    vitals::{MAX_SAMPLES, Sample, SampleTime},
+};
+use tokio::{
+    io::AsyncReadExt,
+    sync::{Semaphore, mpsc, watch},
+    time::{Instant, timeout_at},
+};
+
+use super::{
+    Identified, saving,
+    saving::{AT_ONCE, Received, Unsaved, WAITING},
+    wave::Wave,
+};
+
+/// For so long records are gathered before they are shown and judged.
+const TURN: Duration = Duration::from_millis(200);
+/// And for so long before they are stored: each batch costs the disk a row.
+const BATCH_MS: u64 = 1_000;
+/// Bytes that are read in a turn: a hundred times what a box sends, and four times while the disk is behind.
+const MOST: usize = 100 << 10;
+const LEAST: usize = 4 << 10;
+/// A connection without a good record for so long gives way to a new one: the box has started again.
+const GIVES_WAY: Duration = Duration::from_secs(2);
+/// A new connection is refused if the old one goes on for so long beside it.
+const BESIDE: Duration = Duration::from_secs(5);
+/// A connection without a good record for so long is over.
+const SILENCE: Duration = Duration::from_secs(600);
+/// Connections of one device: each stays in the journal for good, and one recorded block is enough to make them.
+const CONNECTIONS: Quota = Quota::per_minute(NonZeroU32::new(6).expect("6 is not zero"))
+    .allow_burst(NonZeroU32::new(300).expect("300 is not zero"));
+
+struct Device {
+    ward: Arc<Ward>,
+    id: DeviceId,
+    name: WearableName,
+    known: watch::Receiver<Known>,
+    connections: mpsc::Receiver<Identified>,
+    /// A connection that waits for the present one to end, and since when.
+    second: Option<(Identified, Monotonic)>,
+    /// When the last good record came.
+    heard: Monotonic,
+    replays: Replays,
+    counts: Counts,
+    session: Option<Session>,
+    /// The number of the next sample, where the store may not know it.
+    next: Option<Seq>,
+    /// The last session, if the device was taken from its patient.
+    revoked: Option<Weak<LegacySession>>,
+    saving: mpsc::Sender<Unsaved>,
+}
+
+struct Session {
+    admitted: Arc<LegacySession>,
+    orders: Orders,
+    wave: Wave,
+    unsaved: Vec<Received>,
+    /// How many of these are shown.
+    shown: usize,
+}
+
+/// Serves the connections of a device as they come; each takes one of the `free` places.
+pub(super) async fn serve(
+    ward: Arc<Ward>,
+    id: DeviceId,
+    name: WearableName,
+    free: Arc<Semaphore>,
+    connections: mpsc::Receiver<Identified>,
+) {
+    let (saving, unsaved) = mpsc::channel(WAITING);
+    let device = Device {
+        ward: Arc::clone(&ward),
+        id,
+        name,
+        known: ward.watch_legacy(),
+        connections,
+        second: None,
+        heard: Monotonic(0),
+        replays: Replays::default(),
+        counts: Counts::default(),
+        session: None,
+        next: None,
+        revoked: None,
+        saving,
+    };
+    tokio::join!(Box::pin(device.run(&free)), saving::save(&ward, unsaved));
+}
+
+impl Device {
+    async fn run(mut self, free: &Semaphore) {
+        let pace = RateLimiter::direct(CONNECTIONS);
+        loop {
+            pace.until_ready().await;
+            let next = match self.second.take() {
+                Some((second, _)) => Some(second),
+                None => self.connections.recv().await,
+            };
+            let Some(connection) = next else { return };
+            let Ok(_place) = free.try_acquire() else {
+                self.ward.refuse_legacy(
+                    connection.ends.0,
+                    Some(self.id),
+                    Refusal::TooMany(self.name.clone()),
+                );
+                continue;
+            };
+            let end = self.read(connection).await;
+            self.ward.hear_legacy(self.id, &self.name, None, self.counts);
+            self.end_session(end);
+        }
+    }
+
+    /// Reads a connection to its end, turn by turn.
+    async fn read(&mut self, Identified { mut stream, ends, key, first }: Identified) -> SessionEnd {
+        let (mut decoder, mut buffer) = (Decoder::new(key.clone()), vec![0; LEAST]);
+        self.replays.connect();
+        self.heard = self.ward.now().mono;
+        self.take(&mut decoder, &first);
+        self.ward.hear_legacy(self.id, &self.name, Some(ends.0), self.counts);
+        self.known.mark_changed();
+        loop {
+            if self.known.has_changed().unwrap_or_default() {
+                if self.known.borrow_and_update().get(&self.id).and_then(|known| known.key.as_ref())
+                    != Some(&key)
+                {
+                    return SessionEnd::Lost("its key was changed".into());
+                }
+                self.begin_session(ends).await;
+            }
+            let mut left = if WAITING - self.saving.capacity() < AT_ONCE { MOST } else { LEAST };
+            let turn = Instant::now() + TURN;
+            let reading = async {
+                while left > 0 {
+                    match stream.read(&mut buffer).await {
+                        Ok(0) => return "the device hung up".to_owned(),
+                        Ok(count) => {
+                            left = left.saturating_sub(count);
+                            self.take(&mut decoder, buffer.get(..count).unwrap_or_default());
+                        }
+                        Err(error) => return error.to_string(),
+                    }
+                }
+                pending().await
+            };
+            let lost = timeout_at(turn, reading).await.ok();
+            self.ward.hear_legacy(self.id, &self.name, Some(ends.0), self.counts);
+            if let Some(end) = self.tend_session() {
+                self.end_session(end);
+                self.known.mark_changed();
+            }
+            if let Some(why) = lost.or_else(|| self.gives_way(ends.0).map(Into::into)) {
+                if decoder.is_within_record() {
+                    self.refuse(BadRecord::CutOff);
+                }
+                return SessionEnd::Lost(why);
+            }
+        }
+    }
+
+    fn take(&mut self, decoder: &mut Decoder, bytes: &[u8]) {
+        let now = self.ward.now();
+        for decoded in decoder.read(bytes) {
+            let Ok((record, encoding)) = decoded.map_err(|why| self.refuse(why)) else { continue };
+            if encoding == Encoding::Simulator && self.ward.is_production() {
+                self.refuse(BadRecord::Simulated);
+                continue;
+            }
+            let is_replayed = self.replays.hear(&record, encoding);
+            self.heard = now.mono;
+            self.counts.records += 1;
+            self.counts.replayed += u64::from(is_replayed);
+            if let Some(session) = &mut self.session {
+                let seq = self.next.unwrap_or(session.admitted.connection.first);
+                self.next = Some(Seq(seq.0 + 1));
+                let at = SampleTime { since_boot_ms: now.mono.0, wall: Some(now.wall) };
+                session.unsaved.push(Received { seq, at, record, encoding, is_replayed });
+            }
+        }
+    }
+
+    const fn refuse(&mut self, why: BadRecord) {
+        self.counts.refused += 1;
+        self.counts.last_refusal = Some(why);
+    }
+
+    /// Why the connection from `source` is over though it looks open, if it is. While it sends, no other takes its place.
+    fn gives_way(&mut self, source: SocketAddr) -> Option<&'static str> {
+        let now = self.ward.now().mono;
+        if self.second.is_none() {
+            self.second = self.connections.try_recv().ok().map(|second| (second, now));
+        }
+        if let Some((second, _)) = self.second.take_if(|(_, since)| self.heard.since(*since) >= BESIDE) {
+            self.ward.refuse_legacy(second.ends.0, Some(self.id), Refusal::Second(self.name.clone(), source));
+        }
+        match now.since(self.heard) {
+            silent if silent >= GIVES_WAY && self.second.is_some() => Some("the device connected anew"),
+            silent => (silent >= SILENCE).then_some("the device fell silent"),
+        }
+    }
+
+    async fn begin_session(&mut self, ends: (SocketAddr, SocketAddr)) {
+        if self.session.is_some() {
+            return;
+        }
+        // The store does not take what came last before a revocation. The next patient shall not be told that it is missing.
+        if self.revoked.as_ref().is_some_and(|last| last.strong_count() == 0) {
+            self.next = None;
+        }
+        match self.ward.admit_legacy(self.id, &self.name, ends, self.next).await {
+            Ok(Some((admitted, orders))) => {
+                let wave = Wave::new(admitted.connection.boot);
+                self.session = Some(Session {
+                    admitted: Arc::new(admitted),
+                    orders,
+                    wave,
+                    unsaved: Vec::new(),
+                    shown: 0,
+                });
+                self.revoked = None;
+            }
+            Ok(None) => {}
+            // Again in the next turn.
+            Err(_) => self.known.mark_changed(),
+        }
+    }
+
+    /// Shows what came in this turn, and hands on what is due; why the ward has ended the session, if it has.
+    fn tend_session(&mut self) -> Option<SessionEnd> {
+        let (session, now) = (self.session.as_mut()?, self.ward.now().mono);
+        match session.orders.end.get().copied() {
+            Some(End::Farewell(farewell)) => return Some(SessionEnd::ByWard(farewell)),
+            Some(End::NotReading) => {
+                return Some(SessionEnd::Lost("it was asked for too much at once".into()));
+            }
+            None => {}
+        }
+        while let Ok(order) = session.orders.queue.try_recv() {
+            if let Outbound::Instruction(Instruction::Waveform(request)) = *order
+                && let Some(none) = session.wave.ask(request, now)
+            {
+                self.ward.tell_waveform(self.id, &none, Some(Method::INSECURE_LINK));
+            }
+        }
+        let admitted = &session.admitted;
+        for new in session.unsaved.get(session.shown..).unwrap_or_default().chunks(MAX_SAMPLES) {
+            let samples: Vec<Sample> =
+                new.iter().map(|received| received.sample(admitted.connection.boot)).collect();
+            self.ward.show_vitals(self.id, admitted.seated.patient(), admitted.seated.worn, &samples, true);
+            if let Some(piece) = session.wave.hear(new, now) {
+                self.ward.tell_waveform(self.id, &piece, samples.last().and_then(Sample::insecure_origin));
+            }
+        }
+        let is_due =
+            session.unsaved.first().is_some_and(|oldest| now.0 - oldest.at.since_boot_ms >= BATCH_MS);
+        if is_due || session.unsaved.len() >= MAX_SAMPLES {
+            session.save(&self.saving);
+        }
+        session.shown = session.unsaved.len();
+        None
+    }
+
+    fn end_session(&mut self, end: SessionEnd) {
+        let Some(mut session) = self.session.take() else { return };
+        session.save(&self.saving);
+        if matches!(end, SessionEnd::ByWard(Farewell::Revoked)) {
+            self.revoked = Some(Arc::downgrade(&session.admitted));
+        }
+        // It waits for the disk, and the next connection does not.
+        let ward = Arc::clone(&self.ward);
+        tokio::spawn(async move { ward.leave(&session.admitted.seated.leaving(), &end).await });
+    }
+}
+
+impl Session {
+    fn save(&mut self, saving: &mpsc::Sender<Unsaved>) {
+        if !self.unsaved.is_empty() {
+            // Without room they are lost, and the store tells the gap in their numbers.
+            saving.try_send((Arc::clone(&self.admitted), std::mem::take(&mut self.unsaved))).ok();
+        }
+    }
+}

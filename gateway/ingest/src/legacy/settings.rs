@@ -1,0 +1,122 @@
+//! `[legacy]` of the settings file, and what the first start takes from it into the database.
+
+use std::{collections::BTreeMap, net::SocketAddr, num::NonZeroU16, path::PathBuf};
+
+use gateway_model::{actor::By, view::LegacyDeviceView};
+use gateway_ward::Ward;
+use host::{
+    exit::{Exit, Stop},
+    file,
+};
+use pico::{Key, key};
+use protocol::id::{PatientId, WearableName};
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+const MAX_CONNECTIONS: usize = 1_000;
+/// Sockets for each device: its connection, two more with its key that wait, and one of somebody who has not said yet who they are.
+pub const SOCKETS_EACH: usize = 4;
+
+/// `[legacy]`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct LegacySettings {
+    /// `listen = "192.168.1.20:9998"`; without it there is no such port.
+    #[serde(deserialize_with = "gateway_model::settings::address::<_, { pico::PORT }>")]
+    pub listen: Option<SocketAddr>,
+    /// `keys = "DEVICES_KEYS.txt"`, beside the settings file.
+    pub keys: Option<PathBuf>,
+    /// `allow_sample_keys = false`.
+    pub allow_sample_keys: bool,
+    /// `max_connections = 1000`.
+    pub max_connections: Option<NonZeroU16>,
+    /// `patients = { iot_med_dev_01 = "P001" }`.
+    pub patients: BTreeMap<WearableName, PatientId>,
+}
+
+impl LegacySettings {
+    /// Devices that may be connected at once, if the process may have so many sockets: half of them stay for everybody else.
+    pub fn places(&self, descriptors: usize) -> usize {
+        let wanted =
+            self.listen.map_or(0, |_| self.max_connections.map_or(MAX_CONNECTIONS, |most| most.get().into()));
+        let possible = descriptors / 2 / SOCKETS_EACH;
+        if possible < wanted {
+            tracing::warn!(
+                "only {possible} old devices can be connected at once; raise `ulimit -n` for more"
+            );
+        }
+        wanted.min(possible)
+    }
+
+    /// Takes keys and patients if the database never had any. Later it only tells where they differ: who was discharged since, or
+    /// whose key was removed, must not come back with a restart.
+    pub(super) async fn import(&self, ward: &Ward) -> Result<(), Stop> {
+        if !ward.watch_legacy().borrow().is_empty() {
+            self.tell_differences(ward).await;
+            return Ok(());
+        }
+        let keys = self.read_keys()?;
+        let mut patients = BTreeMap::new();
+        for (name, patient) in &self.patients {
+            if !keys.contains_key(name) {
+                return Err(wrong(format_args!(
+                    "patients names {name}, but the file of `keys` has no such id"
+                )));
+            }
+            // Ids do not differ by capitals alone.
+            let alike = patients
+                .values()
+                .find(|known: &&PatientId| known.as_str().eq_ignore_ascii_case(patient.as_str()));
+            let patient = ward.named(alike.unwrap_or(patient).as_str()).await.map_err(wrong)?;
+            patients.insert(name.clone(), patient);
+        }
+        let imported =
+            ward.import_legacy(keys, patients, &By::program("the settings file")).await.map_err(wrong)?;
+        if !imported.sample_keys.is_empty() {
+            let names = imported.sample_keys.join(", ");
+            tracing::warn!(
+                "sample keys, which everybody knows, are refused without allow_sample_keys = true: {names}"
+            );
+        }
+        Ok(())
+    }
+
+    fn read_keys(&self) -> Result<BTreeMap<WearableName, Key>, Stop> {
+        let Some(path) = &self.keys else { return Ok(BTreeMap::new()) };
+        let of_file = |why: String| wrong(format_args!("keys: {}: {why}", path.display()));
+        let text = file::read_text(path, key::MAX_FILE).map_err(|error| of_file(error.to_string()))?;
+        key::parse_file(&Zeroizing::new(text)).map_err(|error| of_file(error.to_string()))
+    }
+
+    async fn tell_differences(&self, ward: &Ward) {
+        // The file may be gone, and is best so.
+        let mut keys = self.read_keys().unwrap_or_default();
+        for known in ward.watch_legacy().borrow().values() {
+            if known.key.is_none() || keys.get(&known.name) == known.key.as_ref() {
+                keys.remove(&known.name);
+            }
+        }
+        if let Some((name, path)) = keys.keys().next().zip(self.keys.as_ref()) {
+            let path = path.display();
+            tracing::warn!(
+                "[legacy] keys counts at the first start only, and differs now ({name}); to take it: gateway legacy import {path}"
+            );
+        }
+        for LegacyDeviceView { name, patient, .. } in
+            ward.legacy_devices().await.into_iter().flat_map(|list| list.devices)
+        {
+            let wanted = name.parse().ok().and_then(|name| self.patients.get(&name));
+            if let Some(wanted) = wanted
+                .filter(|wanted| patient.is_none_or(|patient| !patient.eq_ignore_ascii_case(wanted.as_str())))
+            {
+                tracing::warn!(
+                    "[legacy] patients counts at the first start only, and {name} is not {wanted}'s; see: gateway legacy list"
+                );
+            }
+        }
+    }
+}
+
+fn wrong(why: impl std::fmt::Display) -> Stop {
+    Stop::new(Exit::Configuration, format!("[legacy] {why}"))
+}

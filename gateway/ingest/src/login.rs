@@ -1,0 +1,166 @@
+//! The steps of a login, a resumption and a pairing: what the endpoint hands out, carried out with the ward. Each step consumes
+//! the last; nothing here speaks to the socket.
+
+use std::{net::IpAddr, sync::Arc};
+
+use crypto::identity::VerifyingKey;
+use gateway_store::{clients::Standing, offers::Offer};
+use gateway_ward::{Admitted, Arrival, Welcome};
+use host::entropy::system_rng;
+use protocol::{
+    endpoint::gateway::{Next, Work},
+    error::{Fault, Refusal},
+    handshake::Established,
+    id::ClientId,
+    message::Instruction,
+    opcode::Opcode,
+    time::UnixMillis,
+};
+
+use crate::{connection::Done, context::Context};
+
+/// Why something was refused, and who the client is as far as that came out.
+#[derive(Debug)]
+pub(crate) struct Refused {
+    pub(crate) fault: Fault,
+    pub(crate) client: Option<ClientId>,
+}
+
+impl From<Fault> for Refused {
+    fn from(fault: Fault) -> Self {
+        Self { fault, client: None }
+    }
+}
+
+/// A client that is in, and what it is told first.
+pub(crate) struct Entry {
+    pub(crate) admitted: Admitted,
+    pub(crate) welcome: Welcome,
+    /// The answer to its login.
+    pub(crate) frame: Vec<u8>,
+    pub(crate) instruction: Option<Instruction>,
+    /// What it does not get, and why.
+    pub(crate) notice: Option<Refusal>,
+}
+
+/// Carries out one step; `offer` is the one whose code the client is proving.
+pub(crate) async fn step(
+    work: Work,
+    context: Arc<Context>,
+    source: IpAddr,
+    arrival: Arrival,
+    offer: Option<Offer>,
+) -> Result<Done, Refused> {
+    let ward = &context.ward;
+    if let Some(since) = ward.replaced_since() {
+        return Err(refusal_by_old_copy(&work, since).into());
+    }
+    match work {
+        Work::Login(login) if !context.takes(login.suite()) => Err(Fault::DeniedNotPostQuantum.into()),
+        Work::Login(login) => {
+            if context.replays().contains(&login.fingerprint()) {
+                return Err(Fault::DeniedReplay.into());
+            }
+            let asked_for = ward.keyring().served_logins().find(|keys| login.is_for(&keys.key)).cloned();
+            let (keys, ward) = (asked_for.ok_or(Fault::DeniedOtherGateway)?, Arc::clone(ward));
+            let number = keys.n;
+            let answer = move || login.answer(&keys.key, ward.now(), &mut system_rng());
+            let answered = context.limits.full_login(answer).await;
+            let (state, frame) = answered.ok_or(Fault::DeniedBusy)??;
+            Ok(Done::Answered(number, Next::Proof(state), frame))
+        }
+        Work::Proof(proof) => {
+            let fingerprint = proof.fingerprint();
+            let enrolled = ward.enrolled(proof.client(), proof.key()).await?;
+            let is_new = enrolled.as_ref().is_some_and(|enrolled| enrolled.standing == Standing::Pending);
+            let (now, keys) = (ward.now(), Arc::clone(ward));
+            let verify = move || {
+                let pinned = match enrolled.map(|enrolled| enrolled.pinned()) {
+                    Some(pinned) => Some(pinned.map_err(|_| Fault::LocalStorage)?),
+                    None => {
+                        // Somebody who is not enrolled costs the same: reading an Ed25519 key, which either kind of client has one of.
+                        VerifyingKey::from_bytes(&keys.identity().alerts.verifying_key().to_bytes())
+                            .map_err(|_| Fault::DeniedKey)?;
+                        None
+                    }
+                };
+                proof.verify(pinned.as_ref(), now)
+            };
+            let verified = context.limits.full_login(verify).await;
+            let (established, frame) = verified.ok_or(Fault::DeniedBusy)??;
+            if !context.replays().insert(fingerprint, now.mono) {
+                return Err(Fault::DeniedReplay.into());
+            }
+            if !is_new {
+                ward.refuse_copy(&established.client, arrival.connected).await?;
+            }
+            Ok(admit(&context, established, Arrival { is_first: is_new, ..arrival }, frame).await?)
+        }
+        Work::Resume(resumption) => {
+            let token = resumption.token_hash();
+            let record = ward.token(token).await?;
+            let verified = resumption.verify(record)?;
+            let client = Some(verified.client().clone());
+            let resumed = async {
+                // Its full login will be told why.
+                if !context.takes(verified.suite()) {
+                    return Err(Fault::DeniedToken);
+                }
+                let (established, frame) = verified.answer(ward.now(), &mut system_rng())?;
+                admit(&context, established, Arrival { token: Some(token), ..arrival }, frame).await
+            };
+            resumed.await.map_err(|fault| Refused { fault, client })
+        }
+        Work::Pair(pairing) => {
+            context.limits.code(source).await;
+            let offer = ward.spend_guess(pairing.selector()).await?;
+            if offer.kind != pairing.kind() {
+                return Err(Fault::DeniedCodeForAnother.into());
+            }
+            let (state, frame) = pairing.answer(&offer.code.password, offer.tries_left, &mut system_rng())?;
+            Ok(Done::Offered(offer, Next::Enrol(state), frame))
+        }
+        Work::Enrol(enrolment) => {
+            let offer = offer.ok_or(Fault::DeniedCodeUnknown)?;
+            let (client, keys) = ward.enrol(&enrolment, &offer, &arrival).await?;
+            let frame = enrolment.grant(client, &keys, offer.network, &mut system_rng())?;
+            Ok(Done::Step(Next::Login, frame))
+        }
+    }
+}
+
+/// This gateway is an old copy. Who would not understand that is told to come back later, and so finds the right one.
+fn refusal_by_old_copy(work: &Work, since: UnixMillis) -> Fault {
+    match work {
+        Work::Login(login) if login.abilities().takes(Opcode::Life) => Fault::DeniedOldCopy { since },
+        // The full login that follows says what the client understands.
+        Work::Resume(_) => Fault::DeniedToken,
+        _ => Fault::DeniedBusy,
+    }
+}
+
+async fn admit(
+    context: &Context,
+    established: Established,
+    arrival: Arrival,
+    frame: Vec<u8>,
+) -> Result<Done, Fault> {
+    let notice = context.ward.judge_clock(&established, context.clock_tolerance)?;
+    let (client, shown) = (established.client.clone(), arrival.certificate.as_deref().cloned());
+    let is_provisioned = context.ward.require_certificate(&client, established.key, shown.as_ref()).await?;
+    let (admitted, welcome) = context.ward.admit(established, arrival).await?;
+    if is_provisioned {
+        // The login does not wait for the disk because of this.
+        let ward = Arc::clone(&context.ward);
+        tokio::spawn(async move {
+            if let Err(error) = ward.look_at_certificate(&client, shown).await {
+                tracing::warn!(%client, %error, "its certificate is not renewed");
+            }
+        });
+    }
+    let instruction = match &admitted.client {
+        ClientId::Wearable(device) => context.ward.standing_instruction(*device).await?,
+        ClientId::Patient(_) => None,
+    };
+    Ok(Done::Admitted(Box::new(Entry { admitted, welcome, frame, instruction, notice })))
+}

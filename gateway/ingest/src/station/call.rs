@@ -1,0 +1,226 @@
+//! A job from its code to the device's login: find the device, call it, have the ward decide, push, and wait. Up to three attempts.
+
+use std::{net::SocketAddr, time::Duration};
+
+use gateway_model::{
+    journal::{Happening, ProvisioningStep as Done, Step},
+    view::JobView,
+};
+use gateway_ward::{
+    elapsed_ms,
+    provisioning::{Accepted, ProvisionError},
+};
+use host::nearby;
+use protocol::credential::ClientKind;
+use provision::{
+    ATTEMPTS,
+    configuration::server_url,
+    failure::Failure,
+    state::{Input, State},
+    station,
+    station::Applicant,
+};
+
+use super::{SharedJob, Station, Target};
+
+/// Between the beginnings of two attempts.
+const PACE: Duration = Duration::from_millis(500);
+
+impl Station {
+    /// Leaves the job provisioned, failed or cancelled. `is_new`: its start is not in the journal yet.
+    pub(super) async fn carry_out(
+        &self,
+        job: &SharedJob,
+        target: Target,
+        is_new: bool,
+    ) -> Result<JobView, ProvisionError> {
+        let began = self.ward.now().mono;
+        let error = match self.use_code(job, &target, is_new).await {
+            Ok(()) => {
+                job.change(|job| {
+                    (job.last.took_ms, job.last.target) =
+                        (Some(elapsed_ms(self.ward.now().mono, began)), None);
+                    job.go_on(Input::Pass)
+                })?;
+                return Ok(job.read(|job| self.view_of(job)));
+            }
+            Err(error) => error,
+        };
+        let has_failed = job.read(|job| job.machine.state().is_under_way());
+        // A device that was told to apply its configuration may still come with it, after a power cut.
+        if job.read(|job| job.machine.state() != State::Validating)
+            && let Err(error) = self.withdraw(job).await
+        {
+            tracing::warn!(%error, "a pending binding stays until its offer ends");
+        }
+        if matches!(error, ProvisionError::Failed(Failure::CodeInvalid)) {
+            let person = job.read(|job| job.by.to_string());
+            self.desk().wrong.push((person, self.ward.now().mono));
+        }
+        if has_failed && self.note(job, Done::ProvisioningFailed, Some(&error)).await.is_err() {
+            self.ward.happened(job.read(|job| job.happening(Done::ProvisioningFailed, Some(&error))));
+        }
+        job.change(|job| {
+            job.last.error = Some(error.to_string());
+            match (&error, &mut job.last.target) {
+                // Another try would cost the device another guess.
+                (ProvisionError::Failed(Failure::CodeExpired | Failure::CodeInvalid), target) => {
+                    *target = None;
+                }
+                // By the time that the cause is mended it shows another QR code; its key stays pinned.
+                (_, Some(target)) => target.shown.is_fresh = false,
+                (_, None) => {}
+            }
+            job.go_on(Input::Fail)
+        })?;
+        Err(error)
+    }
+
+    /// A code is in one hand at a time, and in none after it has worked.
+    async fn use_code(&self, job: &SharedJob, target: &Target, is_new: bool) -> Result<(), ProvisionError> {
+        if is_new {
+            self.note(job, Done::ProvisioningModeEntered, None).await?;
+        }
+        self.note(job, Done::PairingCodeGenerated, None).await?;
+        let code = target.shown.code;
+        {
+            let mut desk = self.desk();
+            if desk.used.iter().any(|(used, _)| *used == code) {
+                return Err(Failure::CodeInvalid.into());
+            }
+            desk.used.push((code, self.ward.now().mono));
+        }
+        self.attempts(job, target).await.inspect_err(|_| self.desk().used.retain(|(used, _)| *used != code))
+    }
+
+    async fn attempts(&self, job: &SharedJob, target: &Target) -> Result<(), ProvisionError> {
+        let mut wrong = Vec::new();
+        let mut address = match target.address {
+            Some(address) => address,
+            None => {
+                let asks = self.facts.mdns && nearby::is_allowed();
+                let missing = if asks { ProvisionError::NotFound } else { ProvisionError::NotSought };
+                self.find(target, &wrong).await.ok_or(missing)?
+            }
+        };
+        let mut pace = tokio::time::interval(PACE);
+        loop {
+            pace.tick().await;
+            let failure = match self.attempt(job, target, address).await {
+                Err(ProvisionError::Failed(failure)) => failure,
+                outcome => return outcome,
+            };
+            // The connection test has its three attempts at the device.
+            let is_last = job.read(|job| job.last.attempts == ATTEMPTS || !job.machine.allows(Input::Miss));
+            let is_over =
+                target.shown.claims.as_ref().is_some_and(|claims| claims.expires <= self.ward.now().wall);
+            match failure {
+                // A device stops listening when its code ends. Its clock may be wrong, so it was called all the same.
+                Failure::Network if is_last && is_over => return Err(Failure::CodeExpired.into()),
+                Failure::Network | Failure::Configuration | Failure::Certificate if !is_last => {}
+                // Two devices' codes may begin alike.
+                Failure::CodeInvalid if !is_last && target.address.is_none() => {
+                    wrong.push(address);
+                    address = self.find(target, &wrong).await.ok_or(failure)?;
+                }
+                _ => return Err(failure.into()),
+            }
+            job.change(|job| {
+                job.last.attempts += 1;
+                job.go_on(Input::Miss).and_then(|()| job.go_on(Input::Call))
+            })?;
+        }
+    }
+
+    async fn find(&self, target: &Target, wrong: &[SocketAddr]) -> Option<SocketAddr> {
+        let is_alone = self.facts.patients.ip().is_loopback() && self.facts.wearables.ip().is_loopback();
+        nearby::find_device(target.shown.code.selector, wrong, is_alone || !self.facts.mdns).await
+    }
+
+    async fn attempt(
+        &self,
+        job: &SharedJob,
+        target: &Target,
+        address: SocketAddr,
+    ) -> Result<(), ProvisionError> {
+        let mut changes = job.0.subscribe();
+        let applicant = tokio::select! {
+            biased;
+            _ = changes.wait_for(|job| job.machine.state() != State::Pairing) => return Err(ProvisionError::Cancelled),
+            called = station::call(address, &target.shown) => called?,
+        };
+        job.0.send_modify(|job| {
+            job.last.device_id = applicant.identity.device_id();
+            job.last.name = Some(applicant.identity.serial.to_string());
+        });
+        let (applicant, accepted) = match self.server_url_for(&applicant, target, address) {
+            Ok(url) => {
+                self.ward.accept(applicant, target.shown.code, job.read(|job| job.plan.clone()), url).await?
+            }
+            Err(error) => (applicant, Err(error)),
+        };
+        let Accepted { client, login, patient, grant, configuration } = match accepted {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                applicant.refuse().await;
+                return Err(error);
+            }
+        };
+        job.change(|job| {
+            (job.last.device_id, job.last.patient) = (client.to_string(), Some(patient));
+            job.last.configuration = Some(configuration.clone());
+            job.last.granted = Some((client.clone(), login));
+            job.go_on(Input::Accept)
+        })?;
+        self.note(job, Done::PairingCodeValidated, None).await?;
+        let configured = applicant.configure(&grant, configuration).await?;
+        self.note(job, Done::ConfigurationReceived, None).await?;
+        job.change(|job| job.go_on(Input::Apply))?;
+
+        let mut is_enrolled = false;
+        let in_session = self.ward.next_happening(|happening| {
+            is_enrolled |= matches!(happening, Happening::Pairing { step: Step::Enrolled { key, .. }, .. } if *key == Some(login));
+            is_enrolled && matches!(happening, Happening::Session { client: came, .. } if came.id == client)
+        });
+        let failure = tokio::select! {
+            biased;
+            () = in_session => return Ok(()),
+            failure = configured.apply() => failure,
+        };
+        if failure == Failure::ConnectionTest {
+            self.note(job, Done::ConfigurationApplied, None).await?;
+            self.note(job, Done::ConnectionTested, Some(&failure.into())).await?;
+        }
+        Err(failure.into())
+    }
+
+    /// Where a device is to log in, if it is the one that was meant and its code is young enough for this gateway.
+    fn server_url_for(
+        &self,
+        applicant: &Applicant,
+        target: &Target,
+        at: SocketAddr,
+    ) -> Result<String, ProvisionError> {
+        if applicant.age >= self.facts.code_lifetime {
+            return Err(Failure::CodeExpired.into());
+        }
+        let found = applicant.identity.serial.to_string();
+        if let Some(wanted) = target.serial.clone().filter(|wanted| !wanted.eq_ignore_ascii_case(&found)) {
+            return Err(ProvisionError::OtherDevice { found, wanted });
+        }
+        let (kind, own) = (applicant.enrolment.login().kind(), applicant.own_address);
+        let listen = if kind == ClientKind::Patient { self.facts.patients } else { self.facts.wearables };
+        let reached = if listen.ip().is_unspecified() && (own.is_ipv4() || listen.is_ipv6()) {
+            Some(SocketAddr::new(own, listen.port()))
+        } else if listen.ip().is_loopback() && (at.ip().is_loopback() || at.ip() == own) {
+            Some(listen)
+        } else {
+            nearby::reached_at(listen)
+        };
+        let address = self
+            .facts
+            .said_address(listen, kind == ClientKind::Patient)
+            .or_else(|| Some(reached?.to_string()));
+        Ok(server_url(kind, &address.ok_or(ProvisionError::OnlyHere)?))
+    }
+}

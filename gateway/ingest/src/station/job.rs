@@ -1,0 +1,151 @@
+//! One person's provisioning of one device: how far it is, what it allows, and what the journal is told of it. A value.
+
+use std::net::SocketAddr;
+
+use crypto::{Secret, purpose::MacKey};
+use gateway_model::{
+    actor::By,
+    journal::{Happening, Provisioning, ProvisioningStep},
+    view::{JobView, Offered},
+};
+use gateway_ward::provisioning::{Plan, ProvisionError};
+use protocol::{
+    id::{ClientId, KeyId, PatientId},
+    time::Monotonic,
+};
+use provision::{
+    configuration::SignedConfiguration,
+    state::{Input, Machine, State},
+    station::Shown,
+};
+use rand_core::CryptoRng;
+
+/// The device that is to be called.
+#[derive(Debug, Clone)]
+pub struct Target {
+    pub shown: Shown,
+    /// `None`: the network is asked.
+    pub address: Option<SocketAddr>,
+    /// The only serial that is taken.
+    pub serial: Option<String>,
+}
+
+#[derive(Debug)]
+pub(super) struct Job {
+    pub(super) machine: Machine,
+    pub(super) plan: Plan,
+    pub(super) by: By,
+    /// The first moment at which no code is taken.
+    pub(super) until: Monotonic,
+    /// It was begun together with one code, and takes no other: that may be the next bed's.
+    pub(super) is_single: bool,
+    /// What is known of the last code and its device.
+    pub(super) last: Last,
+    /// Codes are hashed under it for the journal.
+    key: Secret<MacKey>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Last {
+    pub(super) target: Option<Target>,
+    pub(super) attempts: u8,
+    pub(super) device_id: String,
+    pub(super) name: Option<String>,
+    pub(super) patient: Option<PatientId>,
+    pub(super) configuration: Option<SignedConfiguration>,
+    /// The pending binding.
+    pub(super) granted: Option<(ClientId, KeyId)>,
+    pub(super) error: Option<String>,
+    pub(super) took_ms: Option<u64>,
+}
+
+impl Job {
+    /// At rest.
+    pub(super) fn new(plan: Plan, by: By, until: Monotonic, rng: &mut impl CryptoRng) -> Self {
+        let machine = Machine::at_rest(plan.replaces.is_some());
+        Self { machine, plan, by, until, is_single: false, last: Last::default(), key: Secret::generate(rng) }
+    }
+
+    pub(super) fn takes_code(&self, now: Monotonic) -> bool {
+        now < self.until && self.machine.allows(Input::Call)
+    }
+
+    pub(super) fn takes_any_code(&self, now: Monotonic) -> bool {
+        self.takes_code(now) && !self.is_single
+    }
+
+    /// Whether it names a patient who has not got the device.
+    pub(super) const fn owes_patient(&self) -> bool {
+        self.plan.patient.is_some() && self.machine.allows(Input::Call)
+    }
+
+    /// Its device has logged in, after the job had given up on it.
+    pub(super) fn pass(&mut self) {
+        self.machine = Machine::at_rest(true);
+        self.last.target = None;
+    }
+
+    /// A code was scanned or typed.
+    pub(super) fn call(&mut self, target: Target, now: Monotonic) -> Result<(), ProvisionError> {
+        let is_other = self.last.attempts > 0
+            && self.last.target.as_ref().is_none_or(|last| last.shown.code != target.shown.code);
+        let is_taken = if is_other { self.takes_any_code(now) } else { self.takes_code(now) };
+        if !is_taken && !self.machine.state().is_under_way() {
+            return Err(ProvisionError::NotStarted);
+        }
+        self.machine.take(Input::Call)?;
+        let device_id = target.shown.claims.as_ref().map(|claims| claims.identity.device_id());
+        self.last = Last {
+            target: Some(target),
+            attempts: 1,
+            device_id: device_id.unwrap_or_default(),
+            ..Last::default()
+        };
+        Ok(())
+    }
+
+    /// The next step of a call. Only a person who has cancelled it can be in its way.
+    pub(super) fn go_on(&mut self, input: Input) -> Result<(), ProvisionError> {
+        self.machine.take(input).map_err(|_| ProvisionError::Cancelled)
+    }
+
+    pub(super) fn happening(&self, step: ProvisioningStep, error: Option<&ProvisionError>) -> Happening {
+        let hash = |target: &Target| {
+            crypto::mac(&self.key, "journal code", &[target.shown.code.to_string().as_bytes()])
+        };
+        Happening::Provisioning(Provisioning {
+            step,
+            device: self.last.device_id.clone(),
+            code_hash: self.last.target.as_ref().map(hash).map(hex::encode),
+            configuration_hash: self.last.configuration.as_ref().map(SignedConfiguration::hash),
+            error: error.map(ToString::to_string),
+            by: Some(self.by.clone()),
+        })
+    }
+
+    pub(super) fn view(&self, now: Monotonic, can_simulate: bool) -> JobView {
+        let (machine, last, takes_code) = (self.machine, &self.last, self.takes_code(now));
+        let actions = [
+            (Offered::Start, machine.allows(Input::Start)),
+            (Offered::Scan, self.takes_any_code(now)),
+            (Offered::Enter, self.takes_any_code(now)),
+            (Offered::Retry, takes_code && last.target.is_some()),
+            (Offered::Cancel, machine.allows(Input::Cancel)),
+            (Offered::Simulate, can_simulate && machine.allows(Input::Start)),
+        ];
+        JobView {
+            state: machine.state(),
+            patient: last.patient.as_ref().or(self.plan.patient.as_ref()).map(ToString::to_string),
+            device: last.name.clone(),
+            remaining_s: if takes_code { self.until.0.saturating_sub(now.0).div_ceil(1_000) } else { 0 },
+            attempts: last.attempts,
+            error: last.error.clone().filter(|_| machine.state() == State::Error),
+            took_ms: last.took_ms,
+            configuration: last.took_ms.and(last.configuration.as_ref()).map(SignedConfiguration::to_json),
+            actions: actions
+                .into_iter()
+                .filter_map(|(action, is_allowed)| is_allowed.then_some(action))
+                .collect(),
+        }
+    }
+}

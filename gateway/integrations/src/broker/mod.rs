@@ -1,0 +1,262 @@
+//! A folder from which mosquitto serves a hospital's devices. What was asked for is kept as a [`Plan`]; every verb changes that, and then
+//! makes the files agree with it. It needs no gateway, and starts or signals no broker.
+
+mod authority;
+mod folder;
+mod texts;
+
+use std::{
+    collections::BTreeMap,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, bail, ensure};
+use hospital::Bed;
+use host::entropy::system_rng;
+use jiff::Timestamp;
+use protocol::{id::WearableName, time::UnixMillis};
+use rand_core::Rng;
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use self::{
+    authority::{Authority, Serial, Subject},
+    folder::{Folder, Reader},
+};
+
+const PLAN: &str = "broker.json";
+pub const CONFIGURATION: &str = "mosquitto.conf";
+pub const SETTINGS: &str = "gateway.toml";
+pub const PID: &str = "data/mosquitto.pid";
+/// The certificates of the broker, and of a gateway on another machine. No device is called so: their ids have an underscore.
+pub const SERVER: &str = "server";
+pub const CLIENT: &str = "client";
+
+/// What was asked for so far.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Plan {
+    /// On loopback.
+    pub port: u16,
+    pub network: Option<SocketAddr>,
+    /// Further names of this machine.
+    pub names: Vec<String>,
+    /// With the topic that each may write.
+    pub devices: BTreeMap<WearableName, String>,
+    /// All that each was ever given: a renewal leaves the one before good.
+    issued: BTreeMap<String, Vec<Serial>>,
+    revoked: Vec<Serial>,
+}
+
+/// How a folder stands after a verb.
+#[derive(Debug, Serialize)]
+pub struct Outcome {
+    pub(crate) folder: PathBuf,
+    pub broker: String,
+    pub network: Option<SocketAddr>,
+    /// Whom mosquitto becomes when root starts it.
+    pub user: Option<String>,
+    /// Whether a broker that runs has other settings.
+    pub needs_restart: bool,
+    pub certificates: Vec<Held>,
+}
+
+/// A certificate in the folder.
+#[derive(Debug, Serialize)]
+pub struct Held {
+    pub name: String,
+    pub file: String,
+    pub expires: String,
+    pub is_new: bool,
+}
+
+/// A folder that is being changed. Its files stay as they are until [`Self::write`].
+#[derive(Debug)]
+pub struct Setup {
+    pub plan: Plan,
+    folder: Folder,
+    url_before: String,
+    renewed: Vec<String>,
+    withdrawn: Vec<String>,
+}
+
+impl Plan {
+    fn url(&self) -> String {
+        format!("mqtts://127.0.0.1:{}", self.port)
+    }
+
+    fn holders(&self) -> Vec<String> {
+        let devices = self.devices.keys().map(WearableName::as_str);
+        [SERVER, CLIENT].into_iter().chain(devices).map(Into::into).collect()
+    }
+
+    fn subject(&self, holder: &str) -> Subject {
+        match holder {
+            SERVER => {
+                let address = self.network.map(|network| network.ip()).filter(|ip| !ip.is_unspecified());
+                let own = ["localhost", "127.0.0.1", "::1"].map(String::from).into_iter();
+                let hosts = own.chain(address.map(|ip| ip.to_string())).chain(self.names.clone());
+                Subject { name: "Vitalward broker".into(), hosts: hosts.collect() }
+            }
+            CLIENT => Subject { name: "gateway".into(), hosts: Vec::new() },
+            device => Subject { name: device.into(), hosts: Vec::new() },
+        }
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        for (device, topic) in &self.devices {
+            let is_its = Bed::of(topic.as_bytes()).is_some_and(|bed| bed.device == *device);
+            ensure!(is_its, "{PLAN} has a wrong topic for {device}; give it one: gateway broker allow");
+        }
+        let Some(network) = self.network else { return Ok(()) };
+        let is_all = network.ip().is_unspecified();
+        ensure!(
+            network != ([127, 0, 0, 1], self.port).into() && !(is_all && network.port() == self.port),
+            "--network {network} would take the port of loopback; name this machine's address in the network, or another port"
+        );
+        ensure!(
+            !is_all || !self.names.is_empty(),
+            "--network {network} does not say what devices call this machine; add --name HOST"
+        );
+        Ok(())
+    }
+}
+
+/// The certificate and the key of a holder.
+fn files_of(holder: &str) -> [String; 2] {
+    let folder = if [SERVER, CLIENT].contains(&holder) { "certs" } else { "devices" };
+    ["crt", "key"].map(|kind| format!("{folder}/{holder}.{kind}"))
+}
+
+impl Setup {
+    /// Of a folder that is set up already.
+    pub fn open(path: &Path) -> anyhow::Result<Self> {
+        ensure!(path.join(PLAN).exists(), "no broker is set up there; first: gateway broker setup DIR");
+        Self::begin(path)
+    }
+
+    /// Of one that may be new.
+    pub fn begin(path: &Path) -> anyhow::Result<Self> {
+        let folder = Folder::open(path)?;
+        let plan = if let Some(text) = folder.read(PLAN)? {
+            serde_json::from_str(&text)
+                .with_context(|| format!("{PLAN} is damaged; mend it, or set up another folder"))?
+        } else {
+            let own = [CONFIGURATION, SETTINGS, "acl", "passwords", "certs", "data", "devices", ".gitignore"];
+            if let Some(name) = own.iter().find(|name| folder.path.join(name).exists()) {
+                bail!("its {name} was not made by this command, and is left alone; name a new folder");
+            }
+            let (names, devices, issued, revoked) = Default::default();
+            Plan { port: 8883, network: None, names, devices, issued, revoked }
+        };
+        Ok(Self { url_before: plan.url(), plan, folder, renewed: Vec::new(), withdrawn: Vec::new() })
+    }
+
+    /// Gives a further certificate for the same key.
+    pub fn renew(&mut self, holder: String) -> anyhow::Result<()> {
+        self.knows(&holder)?;
+        self.renewed.push(holder);
+        Ok(())
+    }
+
+    /// Ends all certificates that a holder ever had, and its key.
+    pub fn revoke(&mut self, holder: String) -> anyhow::Result<()> {
+        ensure!(
+            holder != SERVER,
+            "devices read no list of revocations; for a stolen key set up a new folder"
+        );
+        self.knows(&holder)?;
+        self.plan.devices.retain(|device, _| device.as_str() != holder);
+        self.plan.revoked.extend(self.plan.issued.remove(&holder).unwrap_or_default());
+        self.withdrawn.push(holder);
+        Ok(())
+    }
+
+    fn knows(&self, holder: &String) -> anyhow::Result<()> {
+        let is_known = self.plan.holders().contains(holder);
+        ensure!(is_known, "{holder:?} has no certificate here; `gateway broker setup DIR` lists who has");
+        Ok(())
+    }
+
+    /// Makes the files agree with the plan. What is cut short is finished by the next time.
+    pub fn write(mut self, now: UnixMillis) -> anyhow::Result<Outcome> {
+        self.plan.check()?;
+        for file in self.withdrawn.iter().flat_map(|holder| files_of(holder)) {
+            self.folder.remove(&file)?;
+        }
+        self.keep_plan()?;
+        self.folder.prepare()?;
+        let certificates = self.certify(now)?;
+        self.write_passwords()?;
+        let Self { plan, folder, url_before, .. } = self;
+        let rewrite = |name, text: String, reader| {
+            let before = folder.read(name)?;
+            let text = texts::with_own_lines(&text, before.as_ref().map(|text| text.as_str()));
+            folder.write(name, &text, reader).map(|()| before.is_some_and(|before| *before != text))
+        };
+        rewrite("acl", texts::access_list(&plan), Reader::Broker)?;
+        let needs_restart = rewrite(CONFIGURATION, texts::configuration(&plan, &folder), Reader::Anybody)?;
+        let broker = plan.url();
+        let settings = folder.read(SETTINGS)?.map_or_else(
+            || texts::settings(&broker),
+            |kept| kept.replace(&format!("{url_before:?}"), &format!("{broker:?}")),
+        );
+        folder.write(SETTINGS, &settings, Reader::Owner)?;
+        let Folder { path: folder, user, .. } = folder;
+        Ok(Outcome { folder, broker, network: plan.network, user, needs_restart, certificates })
+    }
+
+    fn keep_plan(&self) -> anyhow::Result<()> {
+        self.folder.write(PLAN, &serde_json::to_string_pretty(&self.plan)?, Reader::Owner)
+    }
+
+    fn certify(&mut self, now: UnixMillis) -> anyhow::Result<Vec<Held>> {
+        let authority = Authority::of(&self.folder, now)?;
+        let (mut all, mut unwritten) = (Vec::new(), Vec::new());
+        for name in self.plan.holders() {
+            let ([file, key], subject) = (files_of(&name), self.plan.subject(&name));
+            let reader = if name == SERVER { Reader::Broker } else { Reader::Owner };
+            let key = authority::key(&self.folder, &key, reader)?;
+            let kept = self.folder.read(&file)?.filter(|_| !self.renewed.contains(&name));
+            let kept = kept.and_then(|pem| authority.good_until(&pem, &subject, &key));
+            let until = if let Some(until) = kept {
+                until
+            } else {
+                let (pem, serial, until) = authority.issue(&subject, &key)?;
+                self.plan.issued.entry(name.clone()).or_default().push(serial);
+                unwritten.push((file.clone(), pem));
+                until
+            };
+            let expires = Timestamp::from_second(until)?.to_string();
+            all.push(Held { name, file, expires, is_new: kept.is_none() });
+        }
+        // First, so that there is no certificate that cannot be revoked.
+        self.keep_plan()?;
+        unwritten.push(("certs/revoked.crl".into(), authority.revocations(&self.plan.revoked)?));
+        for (file, pem) in unwritten {
+            self.folder.write(&file, &pem, Reader::Anybody)?;
+        }
+        Ok(all)
+    }
+
+    /// Users that somebody added with `mosquitto_passwd` stay.
+    fn write_passwords(&self) -> anyhow::Result<()> {
+        let kept = self.folder.read("passwords")?.unwrap_or_default();
+        let mut lines: Vec<String> = kept.lines().map(Into::into).collect();
+        for user in ["gateway", "simulator"] {
+            let file = format!("{user}.password");
+            let password = self.folder.read(&file)?.filter(|password| !password.trim().is_empty());
+            let password = password.unwrap_or_else(|| Zeroizing::new(hex::encode(random::<24>())));
+            self.folder.write(&file, &password, Reader::Owner)?;
+            lines.retain(|line| line.split(':').next() != Some(user));
+            lines.push(texts::password_line(user, password.trim_end_matches('\n'), random()));
+        }
+        self.folder.write("passwords", &(lines.join("\n") + "\n"), Reader::Broker)
+    }
+}
+
+fn random<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    system_rng().fill_bytes(&mut bytes);
+    bytes
+}

@@ -1,0 +1,113 @@
+//! What is read from the store at once, and the batches that it makes.
+
+use std::collections::VecDeque;
+
+use gateway_model::{
+    arguments::Stream,
+    journal::{Entry, Happening},
+};
+use gateway_store::{StoreError, View, vitals::StoredSample};
+use region::{Batch, Both, MOST_ROWS, MOST_SAMPLES, MOST_TEXT, Record, Row};
+use serde_json::Value;
+
+/// Samples that are read at once, about a kilobyte each. A file of 100 000 is opened anew for each page, and other lists wait.
+const SAMPLES: u32 = 20_000;
+const ROWS: u32 = 2_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Page {
+    samples: VecDeque<StoredSample>,
+    rows: VecDeque<Entry>,
+    /// The cursors after all of it; not every number has a record.
+    end: Both,
+    /// About how many samples of its stretch retention has taken, and up to which cursor.
+    pruned: (u64, u64),
+    /// Whether the store had more.
+    pub(super) has_more: bool,
+}
+
+impl Page {
+    /// Nothing, at this place.
+    pub(super) fn empty(at: Both) -> Self {
+        Self { end: at, ..Self::default() }
+    }
+
+    pub(super) fn read(view: &View<'_>, after: Both) -> Result<Self, StoreError> {
+        let (samples, rows) =
+            (view.outbox_after(after.samples, SAMPLES)?, view.journal_after(after.journal, ROWS)?);
+        let last_sample = samples.get(SAMPLES as usize - 1).map(|last| last.cursor);
+        let last_row = rows.get(ROWS as usize - 1).map(|last| last.n);
+        let end = Both {
+            samples: last_sample.map_or_else(|| view.end_of(Stream::Samples), Ok)?,
+            journal: last_row.map_or_else(|| view.end_of(Stream::Journal), Ok)?,
+        };
+        let until = view.pruned_until()?.clamp(after.samples.min(end.samples), end.samples);
+        let numbers = view.waiting_after(after.samples)?.saturating_sub(view.waiting_after(until)?);
+        let left = samples.iter().take_while(|stored| stored.cursor <= until).count() as u64;
+        Ok(Self {
+            samples: samples.into(),
+            rows: rows.into(),
+            end: end.each(after, u64::max),
+            pruned: (numbers.saturating_sub(left), until),
+            has_more: last_sample.or(last_row).is_some(),
+        })
+    }
+
+    /// Whether all of it lies before these cursors.
+    pub(super) const fn is_done(&self, sent: Both) -> bool {
+        !self.end.passes(sent)
+    }
+
+    /// Moves its next records into an empty batch.
+    pub(super) fn fill(&mut self, batch: &mut Batch) {
+        let samples = self.samples.drain(..self.samples.len().min(MOST_SAMPLES));
+        batch.samples.extend(samples.map(
+            |StoredSample { cursor, patient, device, received, dated, sample }| Record {
+                cursor,
+                patient,
+                device,
+                received,
+                dated,
+                sample,
+            },
+        ));
+        let rows = self.rows.drain(..self.rows.len().min(MOST_ROWS));
+        batch.rows.extend(rows.map(|Entry { n, time, happening }| Row {
+            n,
+            time,
+            happening: told(&happening),
+        }));
+        batch.until = Both {
+            samples: self.samples.front().map_or(self.end.samples, |next| next.cursor - 1),
+            journal: self.rows.front().map_or(self.end.journal, |next| next.n - 1),
+        };
+        let numbers = batch.until.each(batch.after, u64::saturating_sub);
+        let (pruned, until) = &mut self.pruned;
+        let unused = numbers.samples.saturating_sub(batch.samples.len() as u64);
+        batch.gone = Both {
+            samples: if batch.after.samples < *until { unused.min(*pruned) } else { 0 },
+            // Each of its numbers had a row.
+            journal: numbers.journal.saturating_sub(batch.rows.len() as u64),
+        };
+        *pruned -= batch.gone.samples;
+    }
+}
+
+/// Without what people have typed: an alert may well call a patient by name.
+fn told(happening: &Happening) -> String {
+    let Ok(Value::Object(mut fields)) = serde_json::to_value(happening) else { return "{}".into() };
+    let typed = match happening {
+        Happening::Alert { .. } => "text",
+        Happening::Access { .. } => "reason",
+        Happening::Audited { .. } => "detail",
+        _ => "",
+    };
+    fields.remove(typed);
+    let whole = Value::Object(fields.clone()).to_string();
+    if whole.len() <= MOST_TEXT {
+        return whole;
+    }
+    fields.retain(|key, _| ["event", "patient"].contains(&key.as_str()));
+    fields.insert("shortened".into(), true.into());
+    Value::Object(fields).to_string()
+}

@@ -1,0 +1,54 @@
+//! How far the stream has acknowledged, and where cursors are kept: under a reader whose name has the life, since a cursor means nothing in
+//! another.
+
+use gateway_model::arguments::Stream;
+use gateway_store::{Ledger, StoreError, View};
+use host::entropy::system_rng;
+use rand_core::Rng;
+use region::{Both, Name};
+
+/// `gateway follow` takes no name with a tab.
+const READERS: &str = "central\t";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Place {
+    pub(super) life: u64,
+    /// The life whose cursors it found, if that was another, and these.
+    pub(super) parent: Option<(u64, Both)>,
+    pub(super) round: u32,
+    pub(super) sent: Both,
+}
+
+impl Place {
+    /// Under a new name it begins with the first record that there is.
+    pub(super) fn find(view: &View<'_>, name: &Name) -> Result<Self, StoreError> {
+        let begin = format!("{READERS}{name}\t");
+        let known = view.readers_named(&begin)?;
+        let kept = known.iter().filter_map(|reader| reader.strip_prefix(&begin)?.parse::<u64>().ok()).max();
+        let life = view.lives()?.own.0;
+        let reader = reader(name, kept.unwrap_or(life));
+        let cursor = |stream| Ok::<_, StoreError>(view.reader(&reader, stream)?.min(view.end_of(stream)?));
+        let sent = Both { samples: cursor(Stream::Samples)?, journal: cursor(Stream::Journal)? };
+        let parent = kept.filter(|kept| *kept != life).map(|kept| (kept, sent));
+        Ok(Self { life, parent, round: system_rng().next_u32(), sent })
+    }
+
+    pub(super) fn keep(&self, ledger: &Ledger<'_>, name: &Name) -> Result<(), StoreError> {
+        let own = reader(name, self.life);
+        for other in ledger.readers_named(READERS)?.iter().filter(|other| **other != own) {
+            ledger.forget_reader(other)?;
+        }
+        ledger.advance(&own, Stream::Samples, self.sent.samples)?;
+        ledger.advance(&own, Stream::Journal, self.sent.journal)
+    }
+
+    /// The centre has no more than this.
+    pub(super) fn go_back(&mut self, has: Both) {
+        self.sent = self.sent.each(has, u64::min);
+        self.round = self.round.wrapping_add(1);
+    }
+}
+
+fn reader(name: &Name, life: u64) -> String {
+    format!("{READERS}{name}\t{life}")
+}

@@ -1,0 +1,114 @@
+//! `[telegram]`, `[ntfy]`, `[mail]` and `[[webhook]]` of the settings file. Their files lie beside it. A build without the feature `chat`
+//! reads them, too, to say that it cannot follow them.
+
+use std::path::PathBuf;
+
+use gateway_model::settings::Unfit;
+use serde::{Deserialize, Serialize};
+
+/// `[telegram]`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TelegramSettings {
+    pub token_file: PathBuf,
+    pub(crate) api: Option<Url>,
+    pub ca: Option<PathBuf>,
+    #[serde(default)]
+    pub(crate) allow_plain: bool,
+}
+
+/// `[ntfy]`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NtfySettings {
+    pub(crate) server: Url,
+    pub token_file: Option<PathBuf>,
+    pub ca: Option<PathBuf>,
+    #[serde(default)]
+    pub(crate) allow_plain: bool,
+}
+
+/// `[mail]`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MailSettings {
+    pub(crate) server: Url,
+    pub(crate) from: String,
+    pub(crate) user: Option<String>,
+    pub password_file: Option<PathBuf>,
+    pub ca: Option<PathBuf>,
+    #[serde(default)]
+    pub(crate) allow_plain: bool,
+}
+
+/// `[[webhook]]`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WebhookSettings {
+    pub(crate) name: String,
+    pub(crate) url: Url,
+    pub secret_file: PathBuf,
+    pub(crate) events: Vec<String>,
+    pub ca: Option<PathBuf>,
+    #[serde(default)]
+    pub(crate) allow_plain: bool,
+}
+
+/// As it was typed.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct Url(pub(crate) String);
+
+// By hand: its path may be a secret.
+impl std::fmt::Debug for Url {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Url(..)")
+    }
+}
+
+/// All of them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ChannelSettings {
+    pub telegram: Option<TelegramSettings>,
+    pub ntfy: Option<NtfySettings>,
+    pub mail: Option<MailSettings>,
+    pub webhooks: Vec<WebhookSettings>,
+}
+
+impl ChannelSettings {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    #[cfg(not(feature = "chat"))]
+    pub fn refuse(&self) -> Result<(), host::exit::Stop> {
+        let said = "this program was built without Telegram, ntfy, mail and webhooks; take them out of the settings file, or build it with --features chat";
+        if self.is_empty() {
+            Ok(())
+        } else {
+            Err(host::exit::Stop::new(host::exit::Exit::Configuration, said))
+        }
+    }
+
+    /// What is not fit for patients: in which table, and in which of several.
+    pub fn unfit(&self) -> Vec<(&'static str, usize, Unfit)> {
+        let plain = ("allow_plain", "the network can read alarms and secrets; use TLS, and delete this line");
+        let open = (
+            "server",
+            "without token_file, who learns a topic reads its alarms; use a server that asks for a token",
+        );
+        let ntfy = self.ntfy.as_ref();
+        let all = [
+            ("telegram", 0, plain, self.telegram.as_ref().is_some_and(|telegram| telegram.allow_plain)),
+            ("ntfy", 0, plain, ntfy.is_some_and(|ntfy| ntfy.allow_plain)),
+            ("ntfy", 0, open, ntfy.is_some_and(|ntfy| ntfy.token_file.is_none())),
+            ("mail", 0, plain, self.mail.as_ref().is_some_and(|mail| mail.allow_plain)),
+        ];
+        let webhooks =
+            self.webhooks.iter().enumerate().map(|(at, webhook)| ("webhook", at, plain, webhook.allow_plain));
+        all.into_iter()
+            .chain(webhooks)
+            .filter_map(|(table, at, unfit, is_so)| is_so.then_some((table, at, unfit)))
+            .collect()
+    }
+}

@@ -1,0 +1,332 @@
+//! What people send to the bot: buttons, commands, codes. All that they do goes through the door, in the name of the chat's member.
+
+use std::{sync::Arc, time::Duration};
+
+use gateway_api::{Api, channels::is_code};
+use gateway_model::{
+    actor::By,
+    journal::{Happening, Shown},
+    request::Request,
+    time,
+    view::{AlarmView, ChannelKind, EntryView, PatientView},
+};
+use gateway_ward::channels::called;
+use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, RateLimiter};
+use host::exit::Stop;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep, sleep_until},
+};
+
+use super::{
+    Pagers,
+    telegram::{BLOCKED, Bot, UPDATES, quota},
+    told::{PASS, TAKE, may_pass},
+    wire::{Note, Trouble, pause},
+    words,
+    words::Reader,
+};
+
+/// A press has no time. After so long without a poll, nobody knows whether who pressed is still on the way.
+const STALE: Duration = Duration::from_secs(60);
+/// Between two polls that brought nothing, at least.
+const BREATH: Duration = Duration::from_millis(250);
+/// Answers on their way at once; more are not given.
+const REPLIES: usize = 64;
+const LOG_LINES: u32 = 15;
+
+struct Chats {
+    api: Arc<Api>,
+    bot: Arc<Bot>,
+    pagers: Arc<Pagers>,
+    replies: JoinSet<()>,
+    /// Commands of a member: their answers share the chat's one message a second with alarms.
+    commands: DefaultKeyedRateLimiter<i64>,
+    /// All that an unknown chat sends, and so its tries of a code.
+    tries: DefaultKeyedRateLimiter<i64>,
+    /// Of all unknown chats together: answers, and rows of the journal.
+    refusals_said: DefaultDirectRateLimiter,
+    refusals_noted: DefaultDirectRateLimiter,
+    unnoted: u64,
+}
+
+/// Never returns.
+pub(super) async fn listen(api: Arc<Api>, bot: Arc<Bot>, pagers: Arc<Pagers>) {
+    let seconds = Duration::from_secs;
+    let (ward, channel) = (Arc::clone(&api.ward), ChannelKind::Telegram.to_string());
+    let mut chats = Chats {
+        api,
+        bot,
+        pagers,
+        replies: JoinSet::new(),
+        commands: RateLimiter::keyed(quota(5, seconds(3))),
+        tries: RateLimiter::keyed(quota(5, seconds(180))),
+        refusals_said: RateLimiter::direct(quota(10, seconds(1))),
+        refusals_noted: RateLimiter::direct(quota(10, seconds(300))),
+        unnoted: 0,
+    };
+    let (mut offset, mut failures, mut heard, mut waits) = (None, 0_u32, ward.now().mono, false);
+    loop {
+        let began = Instant::now();
+        let updates = match chats.poll(offset, waits).await {
+            Ok(updates) => updates,
+            Err(Trouble { why, wait, is_shared }) => {
+                // A second poller shows only while a poll waits: one that comes back at once would hide it.
+                (failures, waits) = (failures.saturating_add(1), is_shared);
+                ward.channel_stands(&channel, Some(why));
+                sleep(wait.max(pause(failures, 4))).await;
+                continue;
+            }
+        };
+        ward.channel_stands(&channel, None);
+        let now = ward.now().mono;
+        if now.since(heard) > STALE {
+            chats.pagers.all().iter().for_each(|(pager, _)| pager.told().void_buttons());
+        }
+        // Only to confirm: after a quiet week Telegram numbers anew, and an old offset would hide all that comes.
+        let last = updates.iter().filter_map(|update| update.get("update_id")?.as_i64()).max();
+        (offset, failures, heard, waits) = (last.map(|last| last.saturating_add(1)), 0, now, true);
+        for update in &updates {
+            chats.hear(update).await;
+        }
+        chats.tidy();
+        if offset.is_none() {
+            sleep_until(began + BREATH).await;
+        }
+    }
+}
+
+fn text<'a>(of: &'a Value, path: &str) -> &'a str {
+    of.pointer(path).and_then(Value::as_str).unwrap_or_default()
+}
+
+impl Chats {
+    async fn poll(&self, offset: Option<i64>, waits: bool) -> Result<Vec<Value>, Trouble> {
+        if self.api.ward.replaced_since().is_some() {
+            return Err(Trouble::new("this gateway is an old copy, and leaves the bot to the other"));
+        }
+        if self.api.chats.bot_name.get().is_none() {
+            self.api.chats.bot_name.set(self.bot.name().await?).ok();
+        }
+        self.bot.updates(offset, waits).await
+    }
+
+    async fn hear(&mut self, update: &Value) {
+        let mut kinds = UPDATES.into_iter();
+        let Some((kind, what)) = kinds.find_map(|kind| Some((kind, update.get(kind)?))) else { return };
+        let place = what.get("chat").or_else(|| what.pointer("/message/chat")).unwrap_or(&Value::Null);
+        let (chat, from) =
+            (place.get("id").and_then(Value::as_i64), what.pointer("/from/id").and_then(Value::as_i64));
+        let Some(chat) = chat.or(from) else { return };
+        // In a group anybody could read and press.
+        let is_private = text(place, "/type") == "private" && from == Some(chat);
+        let member = self.api.in_chat(chat).filter(|_| is_private);
+        let reader = |by: &By, names| Reader {
+            name: by.to_string(),
+            names,
+            kind: ChannelKind::Telegram,
+            now: self.api.ward.now().wall,
+        };
+        let member = member.map(|(by, names)| (reader(&by, names), by));
+        let (command, rest) =
+            text(what, "/text").trim().split_once(' ').unwrap_or_else(|| (text(what, "/text").trim(), ""));
+        let command = command.split('@').next().unwrap_or_default().to_lowercase();
+        match (kind, member) {
+            ("callback_query", member) => {
+                let (said, is_bad) = match member {
+                    Some((reader, by)) => self.press(chat, text(what, "/data"), &reader, &by).await,
+                    None if self.refuse(chat, "it pressed a button, and is not signed in") => {
+                        ("Nothing was done: this chat is not signed in.".into(), true)
+                    }
+                    None => return,
+                };
+                let (bot, query) = (Arc::clone(&self.bot), text(what, "/id").chars().take(64).collect());
+                self.later(async move { bot.answer(query, &said, is_bad).await });
+            }
+            ("my_chat_member", Some((reader, _))) => {
+                let trouble = (text(what, "/new_chat_member/status") == "kicked").then(|| BLOCKED.into());
+                self.api.ward.channel_stands(&called(&reader.name, ChannelKind::Telegram), trouble);
+            }
+            ("message", member) if is_private && command == "/start" && !rest.is_empty() => {
+                self.sign_in(chat, rest, member.map(|(_, by)| by)).await;
+            }
+            ("message", None) if is_private && is_code(text(what, "/text")) => {
+                self.sign_in(chat, text(what, "/text"), None).await;
+            }
+            (_, Some(_)) if self.commands.check_key(&chat).is_err() => {}
+            ("edited_message", Some(_)) => {
+                self.say(chat, "An edit does nothing. Send it as a new message.".into());
+            }
+            (_, Some((reader, by))) => {
+                let (api, bot, rest) = (Arc::clone(&self.api), Arc::clone(&self.bot), rest.trim().to_owned());
+                self.later(async move {
+                    let said = answer(&api, &command, &rest, &reader, &by).await;
+                    let text = said.unwrap_or_else(|stop| format!("That did not work: {stop}"));
+                    bot.send(chat, &Note { text, ..Note::default() }).await.ok();
+                });
+            }
+            (_, None) => {
+                let why = if is_private { "it is not signed in" } else { "it is a group" };
+                if self.refuse(chat, why)
+                    && is_private
+                    && kind == "message"
+                    && self.tries.check_key(&chat).is_ok()
+                {
+                    self.say(
+                        chat,
+                        "This chat is not signed in. If you work here, ask for a code and send: /start CODE"
+                            .into(),
+                    );
+                }
+            }
+        }
+    }
+
+    async fn sign_in(&mut self, chat: i64, code: &str, before: Option<By>) {
+        if self.tries.check_key(&chat).is_err() {
+            self.refuse(chat, "too many tries");
+            return;
+        }
+        let said = match (self.api.sign_in(chat, code).await, before) {
+            (Ok(Some(by)), _) => format!("This chat is signed in as {by}.\n{}", words::HELP),
+            (Err(_), _) => {
+                "Not signed in: the gateway's disk takes nothing. Ask for a new code later.".into()
+            }
+            (Ok(None), Some(by)) => {
+                format!("This code is wrong, used or too old. This chat stays signed in as {by}.")
+            }
+            (Ok(None), None) if self.refuse(chat, "a wrong code") => {
+                "This code is wrong, used or too old. Ask for a new one.".into()
+            }
+            (Ok(None), None) => return,
+        };
+        self.say(chat, said);
+    }
+
+    /// Does what a button says, if it is one of now. Gives how the alarm stands then, and whether nothing was done.
+    async fn press(&self, chat: i64, data: &str, reader: &Reader, by: &By) -> (String, bool) {
+        let read = || match data.splitn(4, ':').collect::<Vec<_>>()[..] {
+            [what @ (TAKE | PASS), alarm, began, ticket] => {
+                Some((what, alarm.parse().ok()?, began.parse().ok()?, ticket))
+            }
+            _ => None,
+        };
+        let Some((what, alarm, began, ticket)) = read() else {
+            return ("Nothing was done: this is no button of the gateway.".into(), true);
+        };
+        let calls = self.api.ward.calls().unwrap_or_default();
+        let call = calls.iter().find(|call| (call.alarm.alarm, call.began.0) == (alarm, began));
+        let Some(call) = call.filter(|_| by.role().is_clinical()) else {
+            return ("This alarm is over.".into(), true);
+        };
+        let with = reader.with(&call.alarm);
+        if what == TAKE && call.alarm.owner.is_some() || what == PASS && !may_pass(call, &reader.name) {
+            return (format!("{with}."), call.alarm.owner.as_ref() != Some(&reader.name));
+        }
+        let is_theirs = |pager: &super::pager::Pager| {
+            pager.contact.kind == ChannelKind::Telegram && pager.contact.address == chat.to_string()
+        };
+        if !self
+            .pagers
+            .all()
+            .iter()
+            .any(|(pager, _)| is_theirs(pager) && pager.told().spend((alarm, began), ticket))
+        {
+            return (format!("Nothing was done: this button is old. {with}. Press again."), true);
+        }
+        let request = if what == TAKE {
+            Request::TakeAlarm { alarm, name: None }
+        } else {
+            Request::PassAlarm { alarm, name: None }
+        };
+        match ask::<AlarmView>(&self.api, request, by).await {
+            Ok(now) if what == TAKE => (format!("{}.", reader.with(&now)), false),
+            Ok(now) => (format!("Passed on. {}.", reader.with(&now)), false),
+            Err(stop) if stop.code() == Some("over") => ("This alarm is over.".into(), true),
+            Err(stop) => (format!("Nothing was done: {stop}"), true),
+        }
+    }
+
+    /// Notes or counts it. Whether it is worth an answer.
+    fn refuse(&mut self, chat: i64, why: &str) -> bool {
+        if self.unnoted == 0 && self.refusals_noted.check().is_ok() {
+            self.api.ward.happened(Happening::Refused {
+                source: format!("Telegram chat {chat}"),
+                client: None,
+                reason: why.into(),
+            });
+        } else {
+            self.unnoted += 1;
+        }
+        self.refusals_said.check().is_ok()
+    }
+
+    fn say(&mut self, chat: i64, text: String) {
+        let bot = Arc::clone(&self.bot);
+        self.later(async move { drop(bot.send(chat, &Note { text, ..Note::default() }).await) });
+    }
+
+    /// No button waits for the answer to somebody else.
+    fn later(&mut self, reply: impl Future<Output = ()> + Send + 'static) {
+        while self.replies.try_join_next().is_some() {}
+        if self.replies.len() < REPLIES {
+            self.replies.spawn(reply);
+        }
+    }
+
+    fn tidy(&mut self) {
+        self.commands.retain_recent();
+        self.tries.retain_recent();
+        if self.unnoted > 0 && self.refusals_noted.check().is_ok() {
+            self.api.ward.happened(Happening::MoreRefused { count: std::mem::take(&mut self.unnoted) });
+        }
+    }
+}
+
+async fn ask<T: DeserializeOwned>(api: &Api, request: Request, by: &By) -> Result<T, Stop> {
+    let answer = api.carry_out(request, by).await?;
+    serde_json::from_value(answer).map_err(|error| Stop::new(host::exit::Exit::Failed, error.to_string()))
+}
+
+async fn answer(api: &Api, command: &str, rest: &str, reader: &Reader, by: &By) -> Result<String, Stop> {
+    let beds = || ask::<Vec<PatientView>>(api, Request::Patients {}, by);
+    let alarms = |past| ask::<Vec<AlarmView>>(api, Request::Alarms { past, patient: None }, by);
+    Ok(match command {
+        "/status" => words::status(
+            &ask(api, Request::Status {}, by).await?,
+            &alarms(None).await?,
+            &beds().await?,
+            api.ward.is_on_duty(&reader.name, None),
+            reader,
+        ),
+        "/bed" => {
+            let mut beds = beds().await?;
+            beds.retain(|bed| !words::is_meant(bed, rest, reader) || api.shows(&bed.id, Shown::Vitals, by));
+            words::beds(&beds, rest, reader)
+        }
+        "/log" => match ask::<Vec<EntryView>>(api, Request::Journal { last: LOG_LINES }, by).await {
+            Ok(rows) => rows.iter().map(|row| journal_line(row, reader)).collect::<Vec<_>>().join("\n"),
+            // The journal is for administrators.
+            Err(_) => words::log(&alarms(Some(LOG_LINES)).await?, &beds().await?, reader),
+        },
+        "/help" | "/start" => format!("This chat is signed in as {by}.\n{}", words::HELP),
+        _ => format!(
+            "Nothing was done: nobody reads this chat. An alarm is taken with its button.\n{}",
+            words::HELP
+        ),
+    })
+}
+
+fn journal_line(EntryView { time, happening, .. }: &EntryView, reader: &Reader) -> String {
+    // What people typed may have a name in it.
+    let said = match happening {
+        Happening::Alert { .. } if !reader.names => "an alert was sent".into(),
+        Happening::Access { patient, by, .. } if !reader.names => {
+            format!("access to {patient}, by {by}: see gateway journal")
+        }
+        _ => happening.sentence(|device| format!("{:.8}", device.to_string())).1,
+    };
+    format!("{} {said}", time::shortly(time, reader.now))
+}

@@ -1,0 +1,138 @@
+//! A mail server, by SMTP. A mail cannot be changed, so what became of an alarm is an answer to it.
+
+use std::{sync::Arc, time::Duration};
+
+use lettre::{
+    Message, SmtpTransport, Transport,
+    message::{Mailbox, header::ContentType},
+    transport::{
+        smtp,
+        smtp::{
+            authentication::Credentials,
+            client::{Certificate, CertificateStore, Tls, TlsParameters},
+        },
+    },
+};
+use tokio::{
+    sync::{Semaphore, oneshot},
+    time::timeout,
+};
+use zeroize::Zeroizing;
+
+use super::wire::{Note, PATIENCE, Place, Sent, Trouble, authorities, quote, secret};
+use crate::channel_settings::MailSettings;
+
+/// Connections at once; each has a thread.
+const AT_ONCE: usize = 4;
+/// For a whole mail; each step has [`PATIENCE`]. A mail that is given up on its way still arrives, and would with every try.
+const IN_ALL: Duration = Duration::from_secs(120);
+
+pub(super) struct Mail {
+    pub(super) shown: String,
+    transport: SmtpTransport,
+    from: Mailbox,
+    password: Zeroizing<String>,
+    threads: Arc<Semaphore>,
+}
+
+impl Mail {
+    pub(super) fn of(
+        MailSettings { server, from, user, password_file, ca, allow_plain }: &MailSettings,
+    ) -> Result<Self, String> {
+        let place = Place::of(
+            "server",
+            &server.0,
+            &[("smtp+starttls", 587), ("smtps", 465), ("smtp", 25)],
+            *allow_plain,
+        )?;
+        let parameters = || {
+            // lettre takes the process's; whoever was first put the same there.
+            rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
+            let mut tls = TlsParameters::builder(place.host.clone());
+            if let Some(ca) = ca {
+                let own =
+                    authorities(Some(ca))?.into_iter().flat_map(|der| Certificate::from_der(der.to_vec()));
+                tls = own.fold(tls.certificate_store(CertificateStore::None), |tls, one| {
+                    tls.add_root_certificate(one)
+                });
+            }
+            tls.build_rustls().map_err(|error| format!("server or ca: {error}"))
+        };
+        let tls = match &*place.scheme {
+            "smtp" => Tls::None,
+            "smtps" => Tls::Wrapper(parameters()?),
+            _ => Tls::Required(parameters()?),
+        };
+        let mut transport =
+            SmtpTransport::builder_dangerous(&place.host).port(place.port).tls(tls).timeout(Some(PATIENCE));
+        let password = password_file.as_ref().map(|path| secret("password_file", path)).transpose()?;
+        match (user, &password) {
+            (Some(user), Some(password)) => {
+                transport = transport.credentials(Credentials::new(user.clone(), password.to_string()));
+            }
+            (None, None) => {}
+            _ => return Err("user and password_file go together; name both, or neither".into()),
+        }
+        Ok(Self {
+            shown: format!("{}://{}", place.scheme, place.authority),
+            transport: transport.build(),
+            from: from.parse().map_err(|_| "from: write one mailbox, such as ward@clinic.example")?,
+            password: password.unwrap_or_default(),
+            threads: Arc::new(Semaphore::new(AT_ONCE)),
+        })
+    }
+
+    pub(super) async fn send(&self, to: &str, note: &Note) -> Result<Sent, Trouble> {
+        let unfit = || Trouble::new("this is no mailbox; say it again with: gateway channel add");
+        let mail = Message::builder()
+            .from(self.from.clone())
+            .to(to.parse().map_err(|_| unfit())?)
+            .subject(&note.title);
+        let id = |id: &str| format!("<{id}@{}>", self.from.email.domain());
+        let own = Some(id(&super::told::drawn()));
+        let mail = match note.thread.as_deref().map(id) {
+            Some(first) if note.replaces.is_some() => {
+                mail.message_id(own).in_reply_to(first.clone()).references(first)
+            }
+            first => mail.message_id(first.or(own)),
+        };
+        let mail =
+            mail.header(ContentType::TEXT_PLAIN).body(format!("{}\n", note.text)).map_err(|_| unfit())?;
+        let said = self.with_server(move |server| server.send(&mail)).await?;
+        let words = quote(said.first_line().unwrap_or_default(), &[&self.password]);
+        Ok(Sent { message: 0, answer: format!("the mail server says {} {words}", said.code()) })
+    }
+
+    pub(super) async fn probe(&self) -> Result<String, Trouble> {
+        match self.with_server(SmtpTransport::test_connection).await? {
+            true => Ok("the mail server lets the gateway in".into()),
+            false => Err(Trouble::silence(&self.shown)),
+        }
+    }
+
+    /// On a thread that nobody waits for, not even a gateway that ends.
+    async fn with_server<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&SmtpTransport) -> Result<T, smtp::Error> + Send + 'static,
+    ) -> Result<T, Trouble> {
+        let done = async {
+            let place = Arc::clone(&self.threads).acquire_owned().await.ok()?;
+            let ((tell, told), transport) = (oneshot::channel(), self.transport.clone());
+            let thread = std::thread::Builder::new().name("mail".into()).spawn(move || {
+                tell.send(job(&transport)).ok();
+                drop(place);
+            });
+            thread.ok()?;
+            told.await.ok()
+        };
+        timeout(IN_ALL, done).await.ok().flatten().ok_or_else(|| Trouble::silence(&self.shown))?.map_err(
+            |error| {
+                let error = quote(&error.to_string(), &[&self.password]);
+                Trouble::new(format!(
+                    "{}: {error}; check the network, [mail] in the settings, and the mailbox",
+                    self.shown
+                ))
+            },
+        )
+    }
+}

@@ -1,0 +1,72 @@
+//! An ntfy server: <https://docs.ntfy.sh/publish/>. All goes in a JSON body, so that no text is ever a header.
+
+use alarms::Priority;
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+use super::{
+    http::Server,
+    wire::{Note, PATIENCE, Sent, Trouble, quote, secret},
+};
+use crate::channel_settings::NtfySettings;
+
+pub(super) struct Ntfy {
+    pub(super) server: Server,
+    token: Option<Zeroizing<String>>,
+}
+
+impl Ntfy {
+    pub(super) fn of(
+        NtfySettings { server, token_file, ca, allow_plain }: &NtfySettings,
+    ) -> Result<Self, String> {
+        let token = token_file.as_ref().map(|path| secret("token_file", path)).transpose()?;
+        Ok(Self { server: Server::of("server", &server.0, ca.as_deref(), *allow_plain)?, token })
+    }
+
+    pub(super) async fn send(&self, topic: &str, note: &Note) -> Result<Sent, Trouble> {
+        let priority = match note.rings {
+            Some(Priority::High) => 5,
+            Some(Priority::Medium) => 4,
+            Some(Priority::Low) => 3,
+            None => 2,
+        };
+        // A server that knows sequences puts it in the place of the one before.
+        let sequence = note.thread.as_deref().unwrap_or_default();
+        let body = json!({"topic": topic, "title": note.title, "message": note.text, "priority": priority, "sequence_id": sequence});
+        let id = self.ask("/", Some(body), "id", topic).await?;
+        Ok(Sent { message: 0, answer: format!("ntfy has it as message {id}") })
+    }
+
+    pub(super) async fn probe(&self) -> Result<String, Trouble> {
+        match &*self.ask("/v1/health", None, "healthy", "").await? {
+            "true" => {
+                Ok("ntfy is up; whether it takes messages shows a test of somebody who has a topic".into())
+            }
+            _ => Err(Trouble::new("ntfy says that it is not healthy; look at its log")),
+        }
+    }
+
+    /// The field of the answer that confirms.
+    async fn ask(
+        &self,
+        path: &str,
+        body: Option<Value>,
+        field: &str,
+        topic: &str,
+    ) -> Result<String, Trouble> {
+        let token = self.token.as_ref().map_or("", |token| token);
+        let bearer = Zeroizing::new(format!("Bearer {token}"));
+        let headers = Vec::from_iter(self.token.as_ref().map(|_| ("authorization", bearer.as_str())));
+        let answer =
+            self.server.ask(path, &headers, body.map(|body| body.to_string().into()), PATIENCE).await?;
+        let said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        let text = |field| {
+            let found: &Value = said.get(field)?;
+            Some(quote(&found.as_str().map_or_else(|| found.to_string(), str::to_owned), &[token, topic]))
+        };
+        text(field).filter(|_| answer.status.is_success()).ok_or_else(|| {
+            let error = text("error").unwrap_or_else(|| "that is not ntfy's way".into());
+            answer.trouble(&format!("{error}; check server and token_file in the settings"))
+        })
+    }
+}

@@ -1,0 +1,149 @@
+//! Brings one person what is due on one channel, and tells the ward how that went. It reads the alarms from memory, and writes what
+//! it has told beside: no disk holds an alarm up.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use gateway_store::channels::Contact;
+use gateway_ward::{
+    Ward,
+    channels::{Calling, called},
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+
+use super::{
+    Channel,
+    told::{Excuse, Told, What, json_of},
+    wire::{Trouble, pause},
+    words::Reader,
+};
+
+/// Longest pause between two tries, in seconds: of an alarm, and of all else.
+const LONGEST_PAUSES: (u64, u64) = (4, 30);
+
+pub(super) struct Pager {
+    pub(super) contact: Contact,
+    name: String,
+    /// Who is no nurse or doctor has a chat for its commands alone.
+    is_clinical: bool,
+    channel: Channel,
+    told: Mutex<Told>,
+}
+
+impl Pager {
+    /// `None`: the settings have no server for it.
+    pub(super) fn new(ward: &Ward, servers: &[Channel], contact: Contact, told: &str) -> Option<Self> {
+        let (member, channel) =
+            (ward.member(&contact.member)?, servers.iter().find(|server| server.place().0 == contact.kind)?);
+        // What cannot be read is told again.
+        let told = Mutex::new(serde_json::from_str(told).unwrap_or_default());
+        Some(Self {
+            contact,
+            name: member.name,
+            is_clinical: member.role.is_clinical(),
+            channel: channel.clone(),
+            told,
+        })
+    }
+
+    pub(super) fn told(&self) -> MutexGuard<'_, Told> {
+        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Never returns. `calls` changes with every alarm, and once a second.
+    pub(super) async fn run(
+        self: Arc<Self>,
+        ward: Arc<Ward>,
+        calls: watch::Receiver<Option<Arc<[Calling]>>>,
+    ) {
+        let remembered = watch::Sender::new(json_of(&*self.told()));
+        tokio::join!(
+            self.keep_books(&ward, remembered.subscribe()),
+            self.keep_telling(&ward, calls, &remembered)
+        );
+    }
+
+    async fn keep_telling(
+        &self,
+        ward: &Ward,
+        mut news: watch::Receiver<Option<Arc<[Calling]>>>,
+        remembered: &watch::Sender<String>,
+    ) {
+        let Contact { member, kind, address, names, .. } = &self.contact;
+        // Failures in a row, when the last was, and what it was.
+        let mut failed: Option<(u32, Instant, Trouble)> = None;
+        loop {
+            let calls = news.borrow_and_update().clone().filter(|_| self.is_clinical);
+            let Some(calls) = calls else {
+                news.changed().await.ok();
+                continue;
+            };
+            let reader = Reader { name: self.name.clone(), names: *names, kind: *kind, now: ward.now().wall };
+            let is_quiet = ward.has_quiet_hours_now(member);
+            let excuse = |excuse, why: &str| {
+                let alarms = self.told().excuse(excuse, &calls, &reader, is_quiet);
+                alarms
+                    .into_iter()
+                    .for_each(|alarm| ward.note_told(alarm, &self.name, *kind, Some(why.into())));
+            };
+            self.told().look(&calls, &reader);
+            excuse(Excuse::Quiet, "quiet hours, and not on duty");
+            let mut due = self.told().next(&calls, &reader, is_quiet);
+            if let Some((failures, at, trouble)) = &failed {
+                let pause = match due.as_ref().map(|due| &due.what) {
+                    Some(What::Ring { is_new: true, .. }) => Duration::ZERO,
+                    Some(What::Ring { .. }) => pause(*failures, LONGEST_PAUSES.0),
+                    _ => pause(*failures, LONGEST_PAUSES.1),
+                };
+                if at.elapsed() < pause.max(trouble.wait) {
+                    excuse(Excuse::Down, &trouble.why);
+                    due = None;
+                }
+            }
+            let kept = json_of(&*self.told());
+            remembered.send_if_modified(|before| std::mem::replace(before, kept) != *before);
+            let Some(due) = due else {
+                news.changed().await.ok();
+                continue;
+            };
+            let sent = self.channel.send(address, &due.note).await;
+            ward.channel_stands(
+                &called(&self.name, *kind),
+                sent.as_ref().err().map(|trouble| trouble.why.clone()),
+            );
+            match sent {
+                Ok(sent) => {
+                    if let What::Ring { alarm, is_repeat: false, .. } = due.what {
+                        ward.note_told(alarm, &self.name, *kind, None);
+                    }
+                    self.told().confirm(due, sent.message);
+                    failed = None;
+                }
+                Err(trouble) => {
+                    excuse(Excuse::Down, &trouble.why);
+                    failed = Some((
+                        failed.map_or(1, |(failures, ..)| failures.saturating_add(1)),
+                        Instant::now(),
+                        trouble,
+                    ));
+                }
+            }
+        }
+    }
+
+    async fn keep_books(&self, ward: &Ward, mut remembered: watch::Receiver<String>) {
+        while remembered.changed().await.is_ok() {
+            let (contact, told) = (self.contact.clone(), remembered.borrow_and_update().clone());
+            // The store tells people of its disk.
+            if ward.store().write(move |ledger| ledger.keep_told(&contact, &told)).await.is_err() {
+                remembered.mark_changed();
+                sleep(Duration::from_secs(1)).await;
+            }
+        }
+    }
+}

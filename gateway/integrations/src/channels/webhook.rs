@@ -1,0 +1,202 @@
+//! Rows of the journal to another program: each that it asked for, in order, at least once, signed as
+//! <https://www.standardwebhooks.com> says. The journal is the only queue.
+
+use std::{sync::OnceLock, time::Duration};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use gateway_model::{
+    arguments::Stream,
+    event::rfc3339,
+    journal::{Entry, Happening},
+    view::EntryView,
+};
+use gateway_store::StoreError;
+use gateway_ward::Ward;
+use hmac::{Hmac, KeyInit, Mac};
+use host::Clock;
+use protocol::time::UnixMillis;
+use serde_json::{Value, json};
+use sha2::Sha256;
+use tokio::{sync::watch, time::sleep};
+use zeroize::Zeroizing;
+
+use super::{
+    http::Server,
+    told::drawn,
+    wire::{Note, PATIENCE, Sent, Trouble, pause, secret},
+};
+use crate::channel_settings::WebhookSettings;
+
+/// Rows that are read at once.
+const PAGE: u32 = 200;
+/// How often at most the cursor is written, and the disk tried again. What was confirmed since comes again after a restart.
+const SOON: Duration = Duration::from_secs(1);
+/// Between two tries of a row at most, in seconds.
+const LONGEST_PAUSE: u64 = 30;
+
+pub(super) struct Webhook {
+    name: String,
+    pub(super) server: Server,
+    key: Hmac<Sha256>,
+    events: Vec<String>,
+    clock: Clock,
+    /// The row after which this start begins.
+    joined: OnceLock<u64>,
+}
+
+impl Webhook {
+    pub(super) fn of(
+        WebhookSettings { name, url, secret_file, events, ca, allow_plain }: &WebhookSettings,
+    ) -> Result<Self, String> {
+        if !(1..=32).contains(&name.len())
+            || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+        {
+            return Err("a name has up to 32 letters, digits, - and _".into());
+        }
+        let is_unknown = |event: &&String| {
+            let read = serde_json::from_value::<Happening>(json!({ "event": event }));
+            *event != "*" && read.is_err_and(|error| error.to_string().starts_with("unknown variant"))
+        };
+        let unknown = events.iter().find(is_unknown).map(|event| format!("there is no {event:?}; "));
+        if events.is_empty() || unknown.is_some() {
+            return Err(format!(
+                "events: {}name them as `event` of gateway journal --json does, such as [\"alarm\"], or [\"*\"] for all",
+                unknown.unwrap_or_default()
+            ));
+        }
+        Ok(Self {
+            name: name.clone(),
+            server: Server::of("url", &url.0, ca.as_deref(), *allow_plain)?,
+            key: key(&secret("secret_file", secret_file)?)
+                .ok_or("secret_file must have 24 random bytes or more in base64; make it with: echo whsec_$(head -c 32 /dev/urandom | base64)")?,
+            events: events.clone(),
+            clock: Clock::start(),
+            joined: OnceLock::new(),
+        })
+    }
+
+    pub(super) fn called(&self) -> String {
+        format!("webhook {}", self.name)
+    }
+
+    /// `gateway follow` takes no name with a tab.
+    fn reader(&self) -> String {
+        format!("webhook\t{}", self.name)
+    }
+
+    pub(super) async fn join(&self, ward: &Ward) -> Result<(), StoreError> {
+        let reader = self.reader();
+        self.joined.set(ward.store().write(move |ledger| ledger.join(&reader, Stream::Journal)).await?).ok();
+        Ok(())
+    }
+
+    /// Something that is no row.
+    pub(super) async fn send(&self, note: &Note) -> Result<Sent, Trouble> {
+        let body =
+            json!({"type": "test", "timestamp": rfc3339(self.clock.now().wall), "data": {"text": note.text}});
+        self.post(&format!("test_{}", drawn()), &body.to_string()).await
+    }
+
+    async fn post(&self, id: &str, body: &str) -> Result<Sent, Trouble> {
+        let now = (self.clock.now().wall.0 / 1_000).to_string();
+        let signature = signature(&self.key, id, &now, body);
+        let headers = [("webhook-id", id), ("webhook-timestamp", &now), ("webhook-signature", &signature)];
+        let answer = self.server.ask("", &headers, Some(body.into()), PATIENCE).await?;
+        if !answer.status.is_success() {
+            return Err(answer.trouble("look at its log; nothing is skipped, it is tried again"));
+        }
+        Ok(Sent { message: 0, answer: format!("it answers {}", answer.status) })
+    }
+
+    /// Never returns.
+    pub(super) async fn follow(&self, ward: &Ward) {
+        let done = watch::Sender::new(self.joined.get().copied().unwrap_or_default());
+        tokio::join!(self.keep_books(ward, &done), self.keep_posting(ward, &done));
+    }
+
+    async fn keep_posting(&self, ward: &Ward, done: &watch::Sender<u64>) {
+        let mut commits = ward.store().commits();
+        loop {
+            commits.mark_unchanged();
+            let after = *done.borrow();
+            let rows = ward.store().list(move |view| view.journal_after(after, PAGE)).await;
+            let Some(rows) = rows.ok().filter(|_| ward.replaced_since().is_none()) else {
+                sleep(SOON).await;
+                continue;
+            };
+            if rows.is_empty() {
+                commits.changed().await.ok();
+            }
+            for row in rows {
+                let n = row.n;
+                self.deliver(ward, row).await;
+                done.send_replace(n);
+            }
+        }
+    }
+
+    /// Returns when it has the row, or does not want it.
+    async fn deliver(&self, ward: &Ward, row: Entry) {
+        // A gateway that was restored gives numbers again, at other times.
+        let (n, UnixMillis(at)) = (row.n, row.time);
+        let id = format!("{}_{n}_{at}", ward.identity().gateway);
+        let data = json!(EntryView::new(row));
+        let event = data.get("event").and_then(Value::as_str).unwrap_or_default();
+        if !self.events.iter().any(|wanted| wanted == event || wanted == "*") {
+            return;
+        }
+        let body = json!({"type": event, "timestamp": rfc3339(UnixMillis(at)), "data": data}).to_string();
+        let mut failures = 0_u32;
+        while let Err(Trouble { why, wait, .. }) = self.post(&id, &body).await {
+            failures = failures.saturating_add(1);
+            ward.channel_stands(&self.called(), Some(why));
+            sleep(wait.max(pause(failures, LONGEST_PAUSE))).await;
+        }
+        ward.channel_stands(&self.called(), None);
+    }
+
+    /// Beside the posting, which so never waits for a commit.
+    async fn keep_books(&self, ward: &Ward, done: &watch::Sender<u64>) {
+        let mut kept = *done.borrow();
+        loop {
+            let (reader, cursor) = (self.reader(), *done.borrow());
+            if let Ok(end) = ward.store().read(|view| view.end_of(Stream::Journal)).await {
+                ward.channel_is_behind(&self.called(), end.saturating_sub(cursor));
+            }
+            if cursor != kept
+                && ward
+                    .store()
+                    .write(move |ledger| ledger.advance(&reader, Stream::Journal, cursor))
+                    .await
+                    .is_ok()
+            {
+                kept = cursor;
+            }
+            sleep(SOON).await;
+        }
+    }
+}
+
+fn key(secret: &str) -> Option<Hmac<Sha256>> {
+    let bytes = Zeroizing::new(STANDARD.decode(secret.trim().trim_start_matches("whsec_")).ok()?);
+    Hmac::new_from_slice(&bytes).ok().filter(|_| bytes.len() >= 24)
+}
+
+fn signature(key: &Hmac<Sha256>, id: &str, seconds: &str, body: &str) -> String {
+    let mac = key.clone().chain_update(format!("{id}.{seconds}.{body}")).finalize();
+    format!("v1,{}", STANDARD.encode(mac.into_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_signature_is_that_of_the_example_of_standard_webhooks() {
+        let example = key("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
+        let signed =
+            signature(&example, "msg_p5jXN8AQM9LWM0D4loKWxJek", "1614265330", r#"{"test": 2432232314}"#);
+        assert_eq!(signed, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
+        assert!(key("whsec_c2hvcnQ=").is_none() && key("no base64").is_none());
+    }
+}

@@ -1,0 +1,247 @@
+//! What phones say. Of a patient that is room and initials, unless the reader chose names.
+
+use std::time::Duration;
+
+use alarms::{Priority, Standing};
+use gateway_model::{
+    text::{begin, several},
+    time,
+    view::{AlarmView, ChannelKind, PatientView, Reading, Status},
+};
+use gateway_ward::channels::Calling;
+use host::text::harmless;
+use protocol::{
+    time::{Readable, UnixMillis},
+    vitals::KnownQuantity,
+};
+
+use super::wire::Note;
+
+pub(super) const HELP: &str = "/status  alarms, and how the gateway is
+/bed  all beds; /bed 12: that room or id
+/log  what happened last
+An alarm that asks you comes with two buttons. Not a medical device.";
+
+/// What `/bed` shows: nothing that a device says of itself.
+const SIGNS: &[KnownQuantity] = &[
+    KnownQuantity::HEART_RATE,
+    KnownQuantity::RHYTHM,
+    KnownQuantity::PULSE_RATE,
+    KnownQuantity::SPO2,
+    KnownQuantity::RESPIRATION,
+    KnownQuantity::BODY_TEMPERATURE,
+    KnownQuantity::SKIN_TEMPERATURE,
+    KnownQuantity::SYSTOLIC,
+    KnownQuantity::DIASTOLIC,
+    KnownQuantity::ETCO2,
+    KnownQuantity::MEAN_PRESSURE,
+];
+
+/// Who reads, where and when.
+#[derive(Debug)]
+pub(super) struct Reader {
+    pub(super) name: String,
+    pub(super) names: bool,
+    pub(super) kind: ChannelKind,
+    pub(super) now: UnixMillis,
+}
+
+impl Reader {
+    pub(super) fn has_buttons(&self) -> bool {
+        self.kind == ChannelKind::Telegram
+    }
+
+    /// `room 12, J.M.`; without a room, the id.
+    fn patient(&self, id: &str, room: Option<&str>, name: Option<&str>) -> String {
+        let initial =
+            |word: &str| Some(format!("{}.", word.chars().find(|c| c.is_alphanumeric())?.to_uppercase()));
+        let name = name.map(|name| {
+            if self.names {
+                name.into()
+            } else {
+                name.split_whitespace().filter_map(initial).collect::<String>()
+            }
+        });
+        let place = room.map_or_else(|| id.into(), |room| format!("room {room}"));
+        harmless(&name.into_iter().fold(place, |place, name| format!("{place}, {name}")))
+    }
+
+    fn of_bed(&self, bed: &PatientView) -> String {
+        self.patient(&bed.id, bed.room.as_deref(), bed.name.as_deref())
+    }
+
+    /// Whose alarm, and what of.
+    fn told_of(&self, alarm: &AlarmView) -> String {
+        let whose =
+            alarm.patient.as_ref().map(|id| self.patient(id, alarm.room.as_deref(), alarm.name.as_deref()));
+        format!("{}: {}{}", whose.as_deref().unwrap_or("the gateway"), harmless(&alarm.text), alarm.whence())
+    }
+
+    /// With whom it is.
+    pub(super) fn with(&self, alarm: &AlarmView) -> String {
+        match &alarm.call {
+            Some(Standing::Taken { by }) if *by == self.name => "You have it".into(),
+            Some(Standing::Asked { who }) if *who == self.name => "You are asked".into(),
+            _ => begin(&alarm.with().unwrap_or_default()),
+        }
+    }
+
+    fn line(&self, alarm: &AlarmView) -> String {
+        let with = alarm.call.as_ref().map(|_| format!(". {}", self.with(alarm))).unwrap_or_default();
+        format!("{} {}{with}", mark(alarm.priority), self.told_of(alarm))
+    }
+}
+
+const fn mark(priority: Priority) -> &'static str {
+    match priority {
+        Priority::High => "!!!",
+        Priority::Medium => "!!",
+        Priority::Low => "!",
+    }
+}
+
+const fn simulated(is_so: bool) -> &'static str {
+    if is_so { " (SIMULATED)" } else { "" }
+}
+
+pub(super) fn about(alarm: &AlarmView, is_simulated: bool, reader: &Reader) -> String {
+    reader.told_of(alarm) + simulated(is_simulated)
+}
+
+pub(super) fn alarm(call: &Calling, is_simulated: bool, reader: &Reader) -> Note {
+    let (alarm, with) = (&call.alarm, reader.with(&call.alarm));
+    let head = match &alarm.owner {
+        Some(_) => format!("{with}:"),
+        None if call.is_unanswered() => format!("{} {with}:", mark(alarm.priority)),
+        None => mark(alarm.priority).into(),
+    };
+    let with =
+        if alarm.owner.is_some() || call.is_unanswered() { String::new() } else { format!("{with}. ") };
+    let how =
+        if reader.has_buttons() || alarm.owner.is_some() { "" } else { " Take it at a screen of the ward." };
+    // A number says who somebody is as well as a name does.
+    let phone = if reader.names { harmless(&alarm.telephone()) } else { String::new() };
+    let since = time::moment_of(&alarm.since, reader.now);
+    let text = format!("{with}Alarm {}, since {since}{phone}.{how}", alarm.alarm);
+    Note { title: format!("{head} {}", about(alarm, is_simulated, reader)), text, ..Note::default() }
+}
+
+/// A message whose alarm is over, or has rung again.
+pub(super) fn closed(number: u64, about: Option<&str>, owner: Option<&str>, is_again: bool) -> Note {
+    let about = about.map_or_else(|| format!("alarm {number}"), str::to_owned);
+    let (title, text) = match owner {
+        _ if is_again => {
+            (format!("Earlier: {about}"), format!("A newer message says how alarm {number} stands."))
+        }
+        Some(owner) => (format!("Over: {about}"), format!("{owner} had alarm {number}.")),
+        None => (format!("Over: {about}"), format!("Alarm {number} needs nobody any more.")),
+    };
+    Note { title, text, ..Note::default() }
+}
+
+pub(super) fn missed(count: u64, standing: usize) -> Note {
+    Note {
+        title: format!("{} asked for you and did not reach you here", several(count, "alarm")),
+        text: format!("That is over, or somebody has it. On the ward now: {}.", several(standing, "alarm")),
+        ..Note::default()
+    }
+}
+
+pub(super) fn test() -> Note {
+    let text = "This is a test of the gateway, and no alarm. Nothing is to be done.".into();
+    Note { title: "Test".into(), text, rings: Some(Priority::Low), ..Note::default() }
+}
+
+/// ` (SIMULATED)` if that is so of this patient.
+fn mark_of(patient: Option<&str>, beds: &[PatientView]) -> &'static str {
+    simulated(
+        beds.iter()
+            .any(|bed| Some(&*bed.id) == patient && bed.readings.iter().any(|reading| reading.simulated)),
+    )
+}
+
+pub(super) fn status(
+    status: &Status,
+    alarms: &[AlarmView],
+    beds: &[PatientView],
+    is_on_duty: bool,
+    reader: &Reader,
+) -> String {
+    let head = format!(
+        "{}: {}, {} of {} devices connected. You are {} duty for the ward.",
+        time::clock(reader.now),
+        several(alarms.len(), "alarm"),
+        status.wearables_connected,
+        status.wearables_paired,
+        if is_on_duty { "on" } else { "not on" }
+    );
+    let alarms = alarms.iter().map(|alarm| reader.line(alarm) + mark_of(alarm.patient.as_deref(), beds));
+    // The gravest is the first. The others are for who looks after the gateway, and would push the alarms off a phone's screen.
+    let worry =
+        status.worries.first().map(|worry| format!("WARNING: {}", time::localised(worry, reader.now)));
+    let more = status.worries.len().checked_sub(1).filter(|more| *more > 0);
+    let more = more.map(|more| format!("The ward's screen has {more} more."));
+    [head].into_iter().chain(alarms).chain(worry).chain(more).collect::<Vec<_>>().join("\n")
+}
+
+/// Whether somebody means this bed: by its id, its room, or where they see names, a word of that.
+pub(super) fn is_meant(bed: &PatientView, wanted: &str, reader: &Reader) -> bool {
+    let names =
+        bed.name.iter().filter(|_| reader.names).flat_map(|name| name.split(' ').chain([name.as_str()]));
+    let mut all = [bed.id.as_str()].into_iter().chain(bed.room.as_deref()).chain(names);
+    !wanted.is_empty() && all.any(|own| own.to_lowercase() == wanted.to_lowercase())
+}
+
+/// All beds in a line each, or those of a room or an id with their values.
+pub(super) fn beds(beds: &[PatientView], wanted: &str, reader: &Reader) -> String {
+    let head = |bed: &PatientView| reader.of_bed(bed) + mark_of(Some(&bed.id), std::slice::from_ref(bed));
+    let without =
+        |bed: &PatientView| bed.without.map(|why| why.sentence(bed.vitals_age_ms.map(Duration::from_millis)));
+    let brief = |bed: &PatientView| {
+        let need = bed.needs.first().map(|alarm| format!("{} {}", mark(alarm.priority), alarm.text));
+        format!("{}: {}", head(bed), need.or_else(|| without(bed)).unwrap_or_else(|| "no alarm".into()))
+    };
+    let whole = |bed: &PatientView| {
+        let needs = bed
+            .needs
+            .iter()
+            .map(|alarm| format!("{} {}  {}", mark(alarm.priority), alarm.text, reader.with(alarm)));
+        let value = |Reading { quantity, age_ms, current, origin, .. }: &Reading| {
+            let said = if *current { quantity.said() } else { format!("{} --", quantity.name) };
+            let origin = origin.as_ref().map(|origin| format!(", {origin}")).unwrap_or_default();
+            format!("{said} ({} old{origin})", Readable(Duration::from_millis(*age_ms)))
+        };
+        let signs =
+            SIGNS.iter().filter_map(|sign| bed.readings.iter().find(|one| one.quantity.name == sign.name));
+        let lines = [head(bed)].into_iter().chain(needs).chain(without(bed)).chain(signs.map(value));
+        lines.map(|line| harmless(line.trim_end())).collect::<Vec<_>>().join("\n")
+    };
+    let said: Vec<String> = if wanted.is_empty() {
+        beds.iter().map(brief).collect()
+    } else {
+        beds.iter().filter(|bed| is_meant(bed, wanted, reader)).map(whole).collect()
+    };
+    if said.is_empty() {
+        return "There is no such bed that you may see. /bed lists them.".into();
+    }
+    format!("At {}\n{}", time::clock(reader.now), said.join("\n"))
+}
+
+/// The last alarms, the newest first.
+pub(super) fn log(alarms: &[AlarmView], beds: &[PatientView], reader: &Reader) -> String {
+    let line = |alarm: &AlarmView| {
+        let owner = alarm.owner.as_ref().map(|owner| format!(", taken by {owner}")).unwrap_or_default();
+        let over = if alarm.ended.is_some() { ", over" } else { "" };
+        let (since, mark) =
+            (time::shortly(&alarm.since, reader.now), mark_of(alarm.patient.as_deref(), beds));
+        // Its own text is for the moment, and may ask somebody to look.
+        let worst = alarm.worst.map(|worst| format!(" ({worst})")).unwrap_or_default();
+        let alarm = AlarmView { text: alarm.condition.said() + &worst, ..alarm.clone() };
+        format!("{since} {}{mark}{owner}{over}", reader.told_of(&alarm))
+    };
+    if alarms.is_empty() {
+        "There was no alarm yet.".into()
+    } else {
+        alarms.iter().map(line).collect::<Vec<_>>().join("\n")
+    }
+}

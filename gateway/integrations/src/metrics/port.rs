@@ -1,0 +1,169 @@
+//! The port for `/metrics` and `/health`: plain HTTP, one request for each connection, and who may ask.
+
+use std::{
+    convert::Infallible,
+    net::{IpAddr, SocketAddr},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use axum::{
+    http::{HeaderValue, Method, StatusCode, header, request::Parts, uri::Authority},
+    response::{IntoResponse, Response},
+};
+use gateway_ward::Ward;
+use host::exit::{Exit, Stop};
+use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use sha2::{Digest, Sha256};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    task::{AbortHandle, JoinSet},
+    time::{sleep, timeout},
+};
+
+use super::{MetricsSettings, scrape::Scraper};
+
+/// Connections at once.
+pub(super) const CONNECTIONS: usize = 16;
+/// How long a client may take to ask, and for everything.
+const ASKING: Duration = Duration::from_secs(5);
+const IN_ALL: Duration = Duration::from_secs(30);
+/// Longest request, in bytes.
+const LARGEST: usize = 16 << 10;
+
+#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+pub struct MetricsPort {
+    pub address: SocketAddr,
+    listener: TcpListener,
+    desk: Arc<Desk>,
+}
+
+/// What all connections share.
+struct Desk {
+    /// Its hash: how long a comparison of hashes takes says nothing of the token.
+    token: Option<[u8; 32]>,
+    scraper: Scraper,
+}
+
+impl MetricsPort {
+    /// Listens, if the settings say where.
+    pub async fn open(settings: &MetricsSettings, ward: &Arc<Ward>) -> Result<Option<Self>, Stop> {
+        let Some(listen) = settings.listen else { return Ok(None) };
+        let token =
+            settings.token().map_err(|why| Stop::new(Exit::Configuration, format!("[metrics] {why}")))?;
+        let refused = |error: std::io::Error| {
+            Stop::new(
+                Exit::Unavailable,
+                format!("cannot listen on {listen}: {error}; choose another [metrics] listen"),
+            )
+        };
+        let listener = TcpListener::bind(listen).await.map_err(refused)?;
+        let desk = Desk { token: token.map(|token| hash(&token)), scraper: Scraper::new(Arc::clone(ward)) };
+        Ok(Some(Self { address: listener.local_addr().map_err(refused)?, listener, desk: Arc::new(desk) }))
+    }
+
+    /// Serves until this is dropped.
+    pub async fn serve(self) {
+        let (mut tasks, mut open) = (JoinSet::new(), Vec::<(AbortHandle, Arc<AtomicBool>)>::new());
+        loop {
+            let stream = match self.listener.accept().await {
+                Ok((stream, _)) => stream,
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept a client of the metrics");
+                    sleep(Duration::from_secs(1)).await;
+                    continue;
+                }
+            };
+            while tasks.try_join_next().is_some() {}
+            open.retain(|(task, _)| !task.is_finished());
+            if open.len() >= CONNECTIONS {
+                // Those who only sit there cannot keep Prometheus out: the oldest gives way.
+                let Some(idle) = open.iter().position(|(_, is_let_in)| !is_let_in.load(Ordering::Relaxed))
+                else {
+                    continue;
+                };
+                open.remove(idle).0.abort();
+                tasks.join_next().await;
+            }
+            let is_let_in = Arc::default();
+            open.push((tasks.spawn(Arc::clone(&self.desk).serve(stream, Arc::clone(&is_let_in))), is_let_in));
+        }
+    }
+}
+
+impl Desk {
+    async fn serve(self: Arc<Self>, stream: TcpStream, is_let_in: Arc<AtomicBool>) {
+        let service = service_fn(move |request: Request<Incoming>| {
+            let (desk, (request, _)) = (Arc::clone(&self), request.into_parts());
+            let refusal = desk.refusal(&request);
+            is_let_in.store(refusal.is_none(), Ordering::Relaxed);
+            async move {
+                let mut response = match refusal {
+                    Some(refusal) => refusal,
+                    None => desk.answer(request.uri.path()).await,
+                };
+                let headers =
+                    [(header::CACHE_CONTROL, "no-store"), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
+                response
+                    .headers_mut()
+                    .extend(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
+                Ok::<_, Infallible>(response)
+            }
+        });
+        let mut http = http1::Builder::new();
+        http.timer(TokioTimer::new())
+            .header_read_timeout(ASKING)
+            .max_buf_size(LARGEST)
+            .keep_alive(false)
+            .half_close(true);
+        timeout(IN_ALL, http.serve_connection(TokioIo::new(stream), service)).await.ok();
+    }
+
+    fn refusal(&self, request: &Parts) -> Option<Response> {
+        let text = |name| request.headers.get::<header::HeaderName>(name)?.to_str().ok();
+        let shown = text(header::AUTHORIZATION).and_then(|value| value.split_once(' '));
+        let shown = shown.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+        Some(if self.token.is_some() && self.token != shown.map(|(_, token)| hash(token.trim())) {
+            let said = "show the token of [metrics] token_file: Authorization: Bearer TOKEN\n";
+            (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], said).into_response()
+        } else if self.token.is_none() && !text(header::HOST).is_some_and(is_loopback) {
+            // A page whose name was made to mean this machine.
+            let said = "ask for localhost or 127.0.0.1; other names need [metrics] token_file\n";
+            (StatusCode::MISDIRECTED_REQUEST, said).into_response()
+        } else if request.method != Method::GET {
+            (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "GET")], "ask with GET\n").into_response()
+        } else if !["/metrics", "/health"].contains(&request.uri.path()) {
+            (StatusCode::NOT_FOUND, "here are /metrics and /health\n").into_response()
+        } else {
+            return None;
+        })
+    }
+
+    async fn answer(&self, path: &str) -> Response {
+        let Some(scrape) = self.scraper.scrape().await else {
+            return (StatusCode::INTERNAL_SERVER_ERROR, "the gateway's log says why\n").into_response();
+        };
+        if path == "/metrics" {
+            return ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], scrape.metrics)
+                .into_response();
+        }
+        let status = if scrape.is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+        (status, [(header::CONTENT_TYPE, "application/json")], scrape.health).into_response()
+    }
+}
+
+fn hash(token: &str) -> [u8; 32] {
+    Sha256::digest(token).into()
+}
+
+fn is_loopback(host: &str) -> bool {
+    host.parse::<Authority>().is_ok_and(|authority| {
+        let name = authority.host().trim_matches(['[', ']']);
+        name.eq_ignore_ascii_case("localhost")
+            || name.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
+    })
+}

@@ -1,0 +1,144 @@
+//! One look at everything, and how often one is taken.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use gateway_model::storage::StoreHealth;
+use gateway_ward::{Ward, statistics::Census};
+use serde_json::json;
+use tokio::{
+    sync::Mutex,
+    task::spawn_blocking,
+    time::{Instant, sleep_until},
+};
+
+use super::{
+    beds, devices,
+    devices::Places,
+    text::{Family, Labels},
+};
+
+/// However many ask, scrapes take no more than one in so many parts of the time.
+const SHARE: u32 = 4;
+
+#[derive(Debug, Clone)]
+pub(super) struct Scrape {
+    pub(super) metrics: Bytes,
+    pub(super) health: Bytes,
+    pub(super) is_healthy: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Scraper {
+    ward: Arc<Ward>,
+    kept: Arc<Mutex<Kept>>,
+}
+
+#[derive(Debug, Default)]
+struct Kept {
+    places: Places,
+    /// With when it began, and when the next one may.
+    last: Option<(Scrape, Instant, Instant)>,
+}
+
+impl Scraper {
+    pub(super) fn new(ward: Arc<Ward>) -> Self {
+        Self { ward, kept: Arc::default() }
+    }
+
+    /// One that began after this call; those who wait together share it. `None` if it panicked.
+    pub(super) async fn scrape(&self) -> Option<Scrape> {
+        let (asked, ward) = (Instant::now(), Arc::clone(&self.ward));
+        let mut kept = Arc::clone(&self.kept).lock_owned().await;
+        match kept.last.clone() {
+            Some((scrape, began, _)) if began > asked => return Some(scrape),
+            Some((.., next)) => sleep_until(next).await,
+            None => {}
+        }
+        // The lock goes with the work, which goes on if its client hangs up.
+        let work = move || {
+            let began = Instant::now();
+            let scrape = take(&ward, &mut kept.places);
+            kept.last = Some((scrape.clone(), began, began + began.elapsed() * SHARE));
+            scrape
+        };
+        spawn_blocking(work).await.ok()
+    }
+}
+
+fn take(ward: &Ward, places: &mut Places) -> Scrape {
+    let mut page = Vec::new();
+    devices::collect(ward, places, &mut page);
+    let active = beds::collect(ward, places, &mut page);
+    let census = ward.census();
+    collect(&census, &mut page);
+    let latencies = ward.hospital().latencies.clone();
+    let metrics: String = page.into_iter().map(|family| family.lines).chain([latencies.text()]).collect();
+
+    let causes: Vec<_> =
+        faults(&census).into_iter().filter_map(|(cause, is_so)| is_so.then_some(cause)).collect();
+    let health = json!({
+        "status": if causes.is_empty() { "healthy" } else { "unhealthy" },
+        "causes": causes,
+        "mqtt_connected": !census.brokers.is_empty() && census.brokers.iter().all(|broker| broker.connected),
+        "crypto_available": true,
+        "active_patients": active,
+    });
+    Scrape { metrics: metrics.into(), health: format!("{health}\n").into(), is_healthy: causes.is_empty() }
+}
+
+/// What keeps a gateway from its work. Neither a patient's state nor a stranger's message is among it.
+fn faults(census: &Census) -> [(&'static str, bool); 4] {
+    [
+        ("broker_disconnected", census.brokers.iter().any(|broker| !broker.connected)),
+        ("storage_full", census.storage == StoreHealth::Full),
+        ("storage_failing", census.storage == StoreHealth::Failing),
+        ("replaced", census.is_replaced),
+    ]
+}
+
+fn collect(census: &Census, page: &mut Vec<Family>) {
+    let mut fault = Family::new("vitalward_fault", "1: /health fails for this cause.");
+    for (cause, is_so) in faults(census) {
+        fault.add(&Labels::new("cause", cause), u8::from(is_so));
+    }
+    let mut brokers = Family::new("vitalward_broker_connected", "1: messages pass.");
+    for broker in &census.brokers {
+        brokers.add(
+            &Labels::new("broker", &broker.broker).and("topics", &broker.topics),
+            u8::from(broker.connected),
+        );
+    }
+    page.extend([
+        fault,
+        brokers,
+        Family::single(
+            "vitalward_alarms_unanswered",
+            "Alarms for which everybody was asked in vain.",
+            census.unanswered,
+        ),
+        Family::single("vitalward_samples_stored_total", "Samples of all devices.", census.samples_stored),
+        Family::single("vitalward_storage_bytes", "What the store takes on the disk.", census.store_bytes),
+    ]);
+    page.extend(census.second_is_in_step.map(|is_so| {
+        Family::single(
+            "vitalward_second_in_step",
+            "1: the second machine has all that was acknowledged.",
+            u8::from(is_so),
+        )
+    }));
+    // No fault: a clinic works without its centre.
+    page.extend(census.central.iter().flat_map(|central| {
+        [
+            Family::single("vitalward_central_connected", "1: records pass.", u8::from(central.connected)),
+            Family::single("vitalward_central_behind_samples", "What the centre lacks.", central.behind),
+        ]
+    }));
+    page.extend(census.days_left.map(|days| {
+        Family::single(
+            "vitalward_storage_left_seconds",
+            "Until the disk is full.",
+            days.saturating_mul(86_400),
+        )
+    }));
+}

@@ -1,0 +1,73 @@
+//! `[metrics]` of the settings file.
+
+use std::{net::SocketAddr, path::PathBuf};
+
+use gateway_model::settings::{Unfit, is_default_secret};
+use host::file;
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use super::port::CONNECTIONS;
+
+const USUAL_PORT: u16 = 8000;
+/// Lengths of a token, in bytes.
+const MIN_TOKEN: usize = 16;
+const MAX_TOKEN: usize = 1_024;
+
+/// `[metrics]`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MetricsSettings {
+    /// Where `/metrics` and `/health` are served; `None`: nowhere.
+    #[serde(default, deserialize_with = "gateway_model::settings::address::<_, USUAL_PORT>")]
+    pub listen: Option<SocketAddr>,
+    /// Has the bearer token that every request must show.
+    pub token_file: Option<PathBuf>,
+}
+
+impl MetricsSettings {
+    /// How many sockets the port may need.
+    pub fn sockets(&self) -> usize {
+        self.listen.map_or(0, |_| CONNECTIONS + 2)
+    }
+
+    fn is_on_network(&self) -> bool {
+        self.listen.is_some_and(|listen| !listen.ip().to_canonical().is_loopback())
+    }
+
+    /// `None`: none is needed.
+    pub(super) fn token(&self) -> Result<Option<Zeroizing<String>>, String> {
+        let Some(path) = &self.token_file else {
+            let open = "listen: the whole network would read vitals; write 127.0.0.1, or set token_file";
+            return if self.is_on_network() { Err(open.into()) } else { Ok(None) };
+        };
+        let wrong = |why: String| {
+            format!(
+                "token_file: {}: {why}; to make one: (umask 077; openssl rand -hex 32 > FILE)",
+                path.display()
+            )
+        };
+        let text =
+            Zeroizing::new(file::read_text(path, MAX_TOKEN).map_err(|error| wrong(error.to_string()))?);
+        let token = text.trim();
+        if token.len() < MIN_TOKEN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(wrong(format!("it must have one word of {MIN_TOKEN} ASCII characters or more")));
+        }
+        Ok(Some(Zeroizing::new(token.into())))
+    }
+
+    /// What the profile `production` refuses of it.
+    pub fn unfit(&self) -> impl Iterator<Item = Unfit> {
+        let all = [
+            self.is_on_network().then_some((
+                "listen",
+                "vitals would cross the network without TLS; write 127.0.0.1, and run Prometheus or a TLS proxy on this machine",
+            )),
+            self.token().ok().flatten().is_some_and(|token| is_default_secret(&token)).then_some((
+                "token_file",
+                "the token is easy to guess, or from an example; put into the file: openssl rand -hex 32",
+            )),
+        ];
+        all.into_iter().flatten()
+    }
+}

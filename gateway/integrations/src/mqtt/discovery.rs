@@ -1,0 +1,147 @@
+//! Home Assistant's MQTT discovery: a bed is a device, with a sensor for each quantity and one that says whether it has an alarm.
+
+use std::collections::BTreeMap;
+
+use gateway_model::{
+    event::readable,
+    view::{PatientView, Reading},
+};
+use mqtt::{Delivery, Link};
+use protocol::id::DoctorId;
+use serde_json::{Value, json};
+
+use super::tree::{KEYS, RHYTHM, VALID_SECONDS};
+
+const ALARM: &str = "alarm";
+
+#[derive(Debug)]
+pub(super) struct Discovery {
+    doctor: DoctorId,
+    /// What the broker has been told in this connection, by topic: name and unit, for nothing else changes.
+    told: BTreeMap<String, (String, Option<String>)>,
+}
+
+impl Discovery {
+    pub(super) fn new(doctor: &DoctorId) -> Self {
+        Self { doctor: doctor.clone(), told: BTreeMap::new() }
+    }
+
+    pub(super) fn forget(&mut self) {
+        self.told.clear();
+    }
+
+    /// Discovery allows no dots, and two beds must never become one.
+    fn node(&self, patient: &str) -> String {
+        let escaped = |id: &str| id.replace('-', "--").replace('_', "-u").replace('.', "-d");
+        format!("vitalward_{}_{}", escaped(self.doctor.as_str()), escaped(patient))
+    }
+
+    /// Tells what is new of a bed's entities; `status` and `state` are the topics that they listen to.
+    pub(super) fn announce(&mut self, link: &mut Link, bed: &PatientView, status: &str, state: &str) {
+        let node = self.node(&bed.id);
+        let sensors = bed.readings.iter().filter_map(|reading| {
+            let name = marked(&reading.quantity.name, std::slice::from_ref(reading));
+            Some((KEYS.get(&reading.quantity.code)?.as_str(), (name, unit(&reading.quantity.unit))))
+        });
+        for (key, looks) in sensors.chain([(ALARM, (marked(ALARM, &bed.readings), None))]) {
+            let topic = topic(&node, key);
+            if self.told.get(&topic) == Some(&looks) {
+                continue;
+            }
+            let (name, unit) = &looks;
+            let mut config = BTreeMap::from([
+                ("name", json!(name)),
+                ("unique_id", json!(format!("{node}_{key}"))),
+                ("device", json!({"identifiers": [node], "name": format!("{} {}", self.doctor, bed.id)})),
+                ("origin", json!({"name": "Vitalward", "sw_version": env!("CARGO_PKG_VERSION")})),
+                ("state_topic", json!(state)),
+                ("availability_topic", json!(status)),
+                ("expire_after", json!(VALID_SECONDS)),
+            ]);
+            let own = if key == ALARM { alarm(state) } else { sensor(key, unit.as_deref()) };
+            config.extend(own.into_iter().filter(|(_, value)| !value.is_null()));
+            link.publish(topic.clone(), json!(config).to_string(), Delivery::Retained);
+            self.told.insert(topic, looks);
+        }
+    }
+
+    /// Removes every entity that a bed can have: an earlier run may have announced any.
+    pub(super) fn withdraw(&mut self, link: &mut Link, patient: &str) {
+        let node = self.node(patient);
+        for topic in KEYS.values().map(String::as_str).chain([ALARM]).map(|key| topic(&node, key)) {
+            self.told.remove(&topic);
+            link.publish(topic, "", Delivery::Retained);
+        }
+    }
+}
+
+fn topic(node: &str, key: &str) -> String {
+    let component = if key == ALARM { "binary_sensor" } else { "sensor" };
+    format!("homeassistant/{component}/{node}/{key}/config")
+}
+
+fn sensor(key: &str, unit: Option<&str>) -> [(&'static str, Value); 4] {
+    // Without a value it renders `None`, which makes the sensor unknown.
+    let template = match key {
+        RHYTHM => "{{ (value_json.rhythm or {}).get('finding') }}".into(),
+        _ => ["{{ value_json.readings.get('", key, "', {}).get('value') }}"].concat(),
+    };
+    [
+        ("value_template", json!(template)),
+        ("unit_of_measurement", json!(unit)),
+        ("device_class", json!((unit == Some("°C")).then_some("temperature"))),
+        ("state_class", json!((key != RHYTHM).then_some("measurement"))),
+    ]
+}
+
+fn alarm(state: &str) -> [(&'static str, Value); 4] {
+    [
+        ("value_template", json!("{{ 'ON' if value_json.alarms else 'OFF' }}")),
+        ("device_class", json!("problem")),
+        ("json_attributes_topic", json!(state)),
+        (
+            "json_attributes_template",
+            json!("{{ {'alarms': value_json.alarms, 'without': value_json.without} | tojson }}"),
+        ),
+    ]
+}
+
+/// A name is the one thing that every card shows beside a value.
+fn marked(name: &str, readings: &[Reading]) -> String {
+    let origin = readings.iter().find_map(|reading| reading.origin.as_deref());
+    let simulated = readings.iter().any(|reading| reading.simulated).then_some("SIMULATED");
+    let marks: Vec<&str> = simulated.into_iter().chain(origin).collect();
+    if marks.is_empty() { name.to_owned() } else { format!("{name} ({})", marks.join(", ")) }
+}
+
+/// A UCUM unit as people write it.
+fn unit(ucum: &str) -> Option<String> {
+    match ucum {
+        "[g]" => Some("g".into()),
+        _ if ucum == "1" || ucum.starts_with('{') => None,
+        _ => Some(readable(ucum).into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::vitals::KnownQuantity;
+
+    use super::*;
+
+    #[test]
+    fn no_sensor_has_a_unit_that_only_machines_read() {
+        let mut all = KnownQuantity::ALL.iter().filter_map(|known| unit(known.unit));
+        assert_eq!(all.find(|unit| unit.contains(['[', '{', '*'])), None);
+        assert_eq!(unit(KnownQuantity::SYSTOLIC.unit).unwrap(), "mmHg");
+        assert_eq!(unit(KnownQuantity::ANOMALY_SCORE.unit), None);
+    }
+
+    #[test]
+    fn the_rhythm_is_a_text_sensor() {
+        let config = BTreeMap::from(sensor(RHYTHM, None));
+        assert!(
+            config["state_class"].is_null() && config["value_template"].to_string().contains("'finding'")
+        );
+    }
+}

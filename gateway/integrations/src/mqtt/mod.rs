@@ -1,0 +1,185 @@
+//! The bridge to an MQTT broker. The store is its only queue: a cursor moves over what the broker has confirmed.
+//!
+//! Here: the cursor, calling again, and how it stands. `session` and `outbox` say what goes out when, and `pico`, `tree` and
+//! `discovery` under which topics. What comes in is the `subscriber`'s.
+
+mod calling;
+mod discovery;
+mod outbox;
+mod pico;
+mod session;
+pub mod settings;
+mod subscriber;
+mod tree;
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use gateway_model::arguments::Stream;
+use gateway_store::StoreError;
+use gateway_ward::Ward;
+use mqtt::{Link, Trouble};
+use tokio::{
+    sync::{Mutex, watch},
+    time::{sleep, timeout},
+};
+
+pub use self::subscriber::Subscriber;
+use self::{
+    calling::{Pause, client_id, refuse_if_replaced},
+    outbox::Outbox,
+    session::Session,
+    settings::{Broker, Topics},
+    tree::Tree,
+};
+
+/// How often at most the cursor is written. What was confirmed since comes again after a crash.
+const KEPT_EVERY: Duration = Duration::from_secs(1);
+/// How long a gateway that stops waits for the broker, and then for the disk.
+const FAREWELL: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Cursors {
+    samples: u64,
+    journal: u64,
+}
+
+/// One `[[mqtt]]`.
+#[derive(Debug)]
+pub struct Bridge {
+    ward: Arc<Ward>,
+    broker: Broker,
+    /// Its name among the store's readers.
+    reader: String,
+    /// Its place in the ward's status.
+    place: usize,
+    confirmed: watch::Sender<Cursors>,
+    /// The cursor of the last sample before this start.
+    started: u64,
+    stopping: AtomicBool,
+    /// Held while the broker is connected.
+    in_session: Mutex<()>,
+}
+
+impl Bridge {
+    /// Finds where it was, or writes down that it begins now. The broker is not called yet.
+    pub async fn open(ward: &Arc<Ward>, broker: Broker) -> Result<Arc<Self>, StoreError> {
+        // `gateway follow` takes no name with a tab.
+        let reader = format!("mqtt\t{}\t{}", broker.url, broker.topics.name());
+        let name = reader.clone();
+        let cursors = ward.store().write(move |ledger| {
+            Ok(Cursors {
+                samples: ledger.join(&name, Stream::Samples)?,
+                journal: ledger.join(&name, Stream::Journal)?,
+            })
+        });
+        let bridge = Self {
+            confirmed: watch::Sender::new(cursors.await?),
+            ward: Arc::clone(ward),
+            place: ward.add_broker(&broker.url, broker.topics.name()),
+            started: ward.store().read(|view| view.end_of(Stream::Samples)).await?,
+            broker,
+            reader,
+            stopping: AtomicBool::new(false),
+            in_session: Mutex::default(),
+        };
+        bridge.count_behind().await;
+        Ok(Arc::new(bridge))
+    }
+
+    /// Never returns.
+    pub async fn run(self: Arc<Self>) {
+        let kept = *self.confirmed.borrow();
+        tokio::join!(self.keep_books(kept), Box::pin(self.keep_calling()));
+    }
+
+    /// Lets the stretch that is on its way be confirmed, says goodbye, and writes the cursor.
+    pub async fn stop(&self) {
+        self.stopping.store(true, Ordering::SeqCst);
+        let ended = timeout(FAREWELL, self.in_session.lock()).await;
+        let kept = timeout(FAREWELL, self.keep_cursors()).await;
+        if ended.is_err() || !matches!(kept, Ok(Ok(_))) {
+            tracing::warn!("{} may get its last messages again after the next start", self.broker.url);
+        }
+    }
+
+    async fn keep_calling(&self) {
+        let mut tree = Tree::new(self.broker.topics, self.ward.identity());
+        let mut outbox = Outbox::new(self.confirmed.borrow().samples, self.started);
+        let mut pause = Pause::new();
+        while !self.is_stopping() {
+            if let Err(trouble) = self.call(tree.as_mut(), &mut outbox).await {
+                self.tell(false, Some(trouble.to_string()));
+            }
+            pause.wait().await;
+        }
+    }
+
+    async fn call(&self, mut tree: Option<&mut Tree>, outbox: &mut Outbox) -> Result<(), Trouble> {
+        refuse_if_replaced(&self.ward)?;
+        // The broker ends a connection that was left behind before its will can undo `online`.
+        let id = client_id(self.ward.identity().gateway.as_bytes(), &self.reader);
+        let link = Link::open(&self.broker.login, &id, tree.as_deref_mut().map(Tree::begin)).await?;
+        let _in_session = self.in_session.lock().await;
+        Session::new(self, link, tree, outbox).run().await
+    }
+
+    /// Beside the session, which so never waits for a commit.
+    async fn keep_books(&self, mut kept: Cursors) {
+        let (mut commits, mut confirmed) = (self.ward.store().commits(), self.confirmed.subscribe());
+        loop {
+            if *confirmed.borrow_and_update() != kept {
+                match self.keep_cursors().await {
+                    Ok(written) => kept = written,
+                    // The store tells people of its disk.
+                    Err(_) => confirmed.mark_changed(),
+                }
+            }
+            commits.mark_unchanged();
+            self.count_behind().await;
+            sleep(KEPT_EVERY).await;
+            tokio::select! {
+                Ok(()) = commits.changed() => {}
+                _ = confirmed.changed() => {}
+            }
+        }
+    }
+
+    async fn keep_cursors(&self) -> Result<Cursors, StoreError> {
+        let (reader, confirmed) = (self.reader.clone(), self.confirmed.subscribe());
+        let kept = self.ward.store().write(move |ledger| {
+            let cursors = *confirmed.borrow();
+            ledger.advance(&reader, Stream::Samples, cursors.samples)?;
+            ledger.advance(&reader, Stream::Journal, cursors.journal)?;
+            Ok(cursors)
+        });
+        kept.await
+    }
+
+    async fn count_behind(&self) {
+        let done = self.confirmed.borrow().samples;
+        if self.follows_samples()
+            && let Ok(behind) = self.ward.store().read(move |view| view.waiting_after(done)).await
+        {
+            self.ward.broker_is_behind(self.place, behind);
+        }
+    }
+
+    /// Home Assistant dates by arrival, so it gets no past.
+    fn follows_samples(&self) -> bool {
+        self.broker.topics != Topics::HomeAssistant
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::SeqCst)
+    }
+
+    fn tell(&self, connected: bool, trouble: Option<String>) {
+        self.ward.broker_stands(self.place, connected, trouble);
+    }
+}

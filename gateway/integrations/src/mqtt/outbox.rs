@@ -1,0 +1,164 @@
+//! Samples that are read from the store and not confirmed yet. It lasts longer than a connection.
+//!
+//! The store takes a box's records a second's at a time, but a board draws the `pico` topics by their arrival: in such bursts the pulse
+//! signal would be no wave. So each record is due a fixed time after it came, and those of different boxes pass each other here.
+
+use std::{
+    collections::{HashMap, VecDeque, hash_map::Entry},
+    sync::Arc,
+};
+
+use gateway_model::arguments::Stream;
+use gateway_store::{StoreError, View, vitals::StoredSample};
+use protocol::time::Monotonic;
+
+use super::{pico::Source, settings::Topics};
+
+/// Samples that are read at once, about a kilobyte each. A file of 100 000 is opened anew for each page, and other lists wait.
+const PAGE: u32 = 20_000;
+/// By then a record is stored and read again, if the disk is well.
+const DELAY_MS: u64 = 1_750;
+
+/// A sample and, for `pico`, the connection on which it came if it is an old device's.
+type Waiting = (StoredSample, Option<Arc<Source>>);
+
+/// What is read at once.
+pub(super) struct Page {
+    samples: Vec<Waiting>,
+    end: u64,
+    has_more: bool,
+}
+
+impl Page {
+    pub(super) fn read(view: &View<'_>, after: u64, topics: Topics) -> Result<Self, StoreError> {
+        let samples = view.outbox_after(after, PAGE)?;
+        let has_more = samples.len() >= PAGE as usize;
+        let end = match samples.last() {
+            Some(last) if has_more => last.cursor,
+            _ => view.end_of(Stream::Samples)?,
+        };
+        let mut sources = HashMap::<_, Option<Arc<Source>>>::new();
+        let with_source = |stored: StoredSample| {
+            let source = match sources.entry((stored.device, stored.sample.boot)) {
+                _ if topics != Topics::Pico => None,
+                Entry::Occupied(known) => known.get().clone(),
+                Entry::Vacant(new) => new
+                    .insert(view.legacy_connection(stored.device, stored.sample.boot)?.map(Arc::new))
+                    .clone(),
+            };
+            Ok((stored, source))
+        };
+        Ok(Self {
+            samples: samples.into_iter().map(with_source).collect::<Result<_, StoreError>>()?,
+            end,
+            has_more,
+        })
+    }
+}
+
+pub(super) struct Outbox {
+    /// In the order of their cursors, each with when it is due.
+    waiting: VecDeque<(Monotonic, Waiting)>,
+    /// The cursor after all that was read; not every number has a sample.
+    pub(super) end: u64,
+    /// Whether the store had more then.
+    pub(super) has_more: bool,
+    /// Up to this cursor, samples were timed by the clock of an earlier start.
+    started: u64,
+    /// The highest cursor that is confirmed.
+    highest: u64,
+}
+
+impl Outbox {
+    pub(super) const fn new(confirmed: u64, started: u64) -> Self {
+        Self { waiting: VecDeque::new(), end: confirmed, has_more: false, started, highest: confirmed }
+    }
+
+    pub(super) fn take(&mut self, Page { samples, end, has_more }: Page) {
+        (self.end, self.has_more) = (end, has_more);
+        self.waiting.extend(samples.into_iter().map(|(stored, source)| {
+            let is_paced = source.is_some() && stored.cursor > self.started;
+            (
+                Monotonic(if is_paced { stored.sample.taken.since_boot_ms + DELAY_MS } else { 0 }),
+                (stored, source),
+            )
+        }));
+    }
+
+    /// Whether to read on: not while a backlog is being sent.
+    pub(super) fn has_room(&self, now: Monotonic) -> bool {
+        self.waiting.len() < PAGE as usize && self.waiting.back().is_none_or(|(due, _)| *due > now)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Whether something was sent ahead of what waits: a cursor cannot say that to the next start.
+    pub(super) fn has_holes(&self) -> bool {
+        self.done() < self.highest
+    }
+
+    pub(super) fn due(&self, now: Monotonic) -> impl Iterator<Item = &Waiting> {
+        self.waiting.iter().filter(move |(due, _)| *due <= now).map(|(_, waiting)| waiting)
+    }
+
+    /// The broker has what was due then, up to the cursor `last`. Gives the cursor up to which it has all.
+    pub(super) fn confirm(&mut self, last: Option<u64>, now: Monotonic) -> u64 {
+        if let Some(last) = last {
+            self.waiting.retain(|(due, (stored, _))| *due > now || stored.cursor > last);
+            self.highest = self.highest.max(last);
+        }
+        self.done()
+    }
+
+    fn done(&self) -> u64 {
+        self.waiting.front().map_or(self.end, |(_, (next, _))| next.cursor - 1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway_store::legacy::LegacyConnection;
+    use protocol::{
+        id::{BootId, DeviceId, Seq},
+        time::UnixMillis,
+        vitals::{Sample, SampleTime},
+    };
+
+    use super::*;
+
+    fn came((cursor, since_boot_ms): (u64, u64)) -> Waiting {
+        let (device, boot, seq, address) =
+            (DeviceId::from_bytes([1; 16]), BootId(1), Seq(1), ([127, 0, 0, 1], 1).into());
+        let taken = SampleTime { since_boot_ms, wall: None };
+        let sample = Sample { seq, boot, taken, simulated: true, quantities: Vec::new() };
+        let stored = StoredSample {
+            cursor,
+            patient: "P001".parse().unwrap(),
+            device,
+            received: UnixMillis(0),
+            dated: None,
+            sample,
+        };
+        let connection = LegacyConnection { device, boot, first: seq, source: address, server: address };
+        (stored, Some(Arc::new(("box".parse().unwrap(), connection))))
+    }
+
+    #[test]
+    fn records_leave_at_the_pace_at_which_they_came_and_the_cursor_passes_none_that_waits() {
+        let mut outbox = Outbox::new(0, 1);
+        // One of an earlier start, then a batch each of two boxes.
+        let samples = [(1, 9_000_000), (2, 0), (3, 50), (4, 10), (5, 60)].map(came).into();
+        outbox.take(Page { samples, end: 7, has_more: false });
+        let mut send = |now| {
+            let sent: Vec<u64> = outbox.due(Monotonic(now)).map(|(stored, _)| stored.cursor).collect();
+            let done = outbox.confirm(sent.last().copied(), Monotonic(now));
+            (sent, done, outbox.has_holes())
+        };
+        assert_eq!(send(1_000), (vec![1], 1, false));
+        assert_eq!(send(DELAY_MS + 20), (vec![2, 4], 2, true));
+        assert_eq!(send(DELAY_MS + 40), (vec![], 2, true));
+        assert_eq!(send(DELAY_MS + 60), (vec![3, 5], 7, false));
+    }
+}

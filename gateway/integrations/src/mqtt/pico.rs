@@ -1,0 +1,45 @@
+//! The topics of the old boxes' own server: one for each value, whose payload is the bare number.
+
+use gateway_store::legacy::LegacyConnection;
+use mqtt::{Delivery, Link};
+use protocol::{
+    id::WearableName,
+    vitals::{KnownQuantity, Sample},
+};
+
+use super::settings::Broker;
+
+/// In the order in which they are published. Those with a slash in front have it only in the `//` form.
+const VALUES: [(&str, KnownQuantity); 7] = [
+    ("Physiological_Data/Temperature", KnownQuantity::BODY_TEMPERATURE),
+    ("Physiological_Data/Pulse_Signal", KnownQuantity::RAW_PULSE),
+    ("Physiological_Data/Accelerometer/x", KnownQuantity::ACCELERATION_X),
+    ("Physiological_Data/Accelerometer/y", KnownQuantity::ACCELERATION_Y),
+    ("Physiological_Data/Accelerometer/z", KnownQuantity::ACCELERATION_Z),
+    ("/Internal_Device_Data/Temperature/MCU", KnownQuantity::MCU_TEMPERATURE),
+    ("/Internal_Device_Data/Temperature/MPU", KnownQuantity::IMU_TEMPERATURE),
+];
+/// Addresses follow the first record of a connection, and then one of so many.
+const ADDRESSES_EVERY: u64 = 50;
+
+/// An old device, and the connection on which a record came.
+pub(super) type Source = (WearableName, LegacyConnection);
+
+pub(super) fn publish(link: &mut Link, broker: &Broker, (name, connection): &Source, sample: &Sample) {
+    let mut publish = |leaf: &str, payload: String| {
+        let leaf = if broker.double_slash { leaf } else { leaf.trim_start_matches('/') };
+        link.publish(["Pico/", name.as_str(), "/", leaf].concat(), payload, Delivery::Passing);
+    };
+    for (leaf, known) in &VALUES {
+        let quantity = sample.quantities.iter().find(|quantity| quantity.code == known.code);
+        if let Some(measured) = quantity.and_then(|quantity| quantity.reading.ok()) {
+            publish(leaf, measured.value.to_string());
+        }
+    }
+    if broker.addresses && sample.seq.0.saturating_sub(connection.first.0).is_multiple_of(ADDRESSES_EVERY) {
+        publish("Ip_address", connection.source.ip().to_canonical().to_string());
+        publish("Port_address", connection.source.port().to_string());
+        publish("Internal_Server/Ip_address", connection.server.ip().to_canonical().to_string());
+        publish("Internal_Server/Port_address", connection.server.port().to_string());
+    }
+}

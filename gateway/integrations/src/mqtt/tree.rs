@@ -1,0 +1,183 @@
+//! The trees `ward` and `home-assistant`: what was, from the store, and how each bed is now, from the ward's picture.
+//!
+//! Topics are made of ids and of this program's own words, never of what a device says. Fields of beds and alarms are chosen one by
+//! one, because their views have names of patients and staff.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+};
+
+use alarms::Step;
+use gateway_model::{
+    event::rfc3339,
+    journal::{Entry, Happening, Stay},
+    view::{AlarmView, PatientView, Reading, Row},
+};
+use gateway_store::vitals::StoredSample;
+use mqtt::{Delivery, LastWill, Link, QoS};
+use protocol::{
+    credential::GatewayIdentity,
+    id::PatientId,
+    reading::Method,
+    time::UnixMillis,
+    vitals::{Code, KnownQuantity},
+};
+use serde_json::{Value, json};
+
+use super::{discovery::Discovery, settings::Topics};
+
+/// For how long a bed's state may be believed: until three more should have come.
+pub(super) const VALID_SECONDS: u64 = 15;
+/// The rhythm is a name, so a state has it beside the numeric readings.
+pub(super) const RHYTHM: &str = KnownQuantity::RHYTHM.name;
+pub(super) const ONLINE: &str = "online";
+pub(super) const OFFLINE: &str = "offline";
+
+/// The quantities that a state can have, by their codes: `heart_rate`, `spo2`. One point of a wave is no state.
+pub(super) static KEYS: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
+    let known = KnownQuantity::ALL.iter().filter(|known| known.code != KnownQuantity::RAW_PULSE.code);
+    known
+        .map(|known| (Code::from(known.code).to_string(), known.name.to_lowercase().replace(' ', "_")))
+        .collect()
+});
+
+/// It lasts longer than a connection.
+#[derive(Debug)]
+pub(super) struct Tree {
+    root: String,
+    discovery: Option<Discovery>,
+    /// Of whom the broker may retain something from this run. Of earlier runs, the journal tells who has left.
+    pub(super) beds: BTreeSet<PatientId>,
+}
+
+impl Tree {
+    /// `None`: these topics know neither beds nor alarms.
+    pub(super) fn new(topics: Topics, identity: &GatewayIdentity) -> Option<Self> {
+        let (root, discovery) = match topics {
+            Topics::Pico => return None,
+            Topics::Ward => (format!("vitalward/{}", identity.doctor), None),
+            Topics::HomeAssistant => {
+                (format!("vitalward-ha/{}", identity.doctor), Some(Discovery::new(&identity.doctor)))
+            }
+        };
+        Some(Self { root, discovery, beds: BTreeSet::new() })
+    }
+
+    fn status_topic(&self) -> String {
+        format!("{}/status", self.root)
+    }
+
+    fn state_topic(&self, patient: &str) -> String {
+        format!("{}/beds/{patient}/state", self.root)
+    }
+
+    /// A connection begins, perhaps with a broker that has forgotten everything; gives its will.
+    pub(super) fn begin(&mut self) -> LastWill {
+        if let Some(discovery) = &mut self.discovery {
+            discovery.forget();
+        }
+        LastWill::new(self.status_topic(), OFFLINE, QoS::AtLeastOnce, true)
+    }
+
+    pub(super) fn status(&self, link: &mut Link, status: &str) {
+        link.publish(self.status_topic(), status, Delivery::Retained);
+    }
+
+    /// As `gateway follow` prints it.
+    pub(super) fn sample(&self, link: &mut Link, stored: &StoredSample) {
+        let topic = format!("{}/beds/{}/samples", self.root, stored.patient);
+        link.publish(topic, serde_json::to_vec(&Row::from(stored)).unwrap_or_default(), Delivery::Queued);
+    }
+
+    pub(super) fn happened(&mut self, link: &mut Link, Entry { n, time, happening }: &Entry) {
+        match happening {
+            // Who was told says nothing of the alarm itself.
+            Happening::Alarm { step: Step::Told { .. } | Step::NotTold { .. }, .. } => {}
+            Happening::Alarm { alarm, patient, condition, priority, step } => {
+                let told = json!({
+                    "n": n, "time": rfc3339(*time), "alarm": alarm, "patient": patient,
+                    "condition": condition, "priority": priority, "step": json!(step).get("step"),
+                });
+                link.publish(format!("{}/alarms", self.root), told.to_string(), Delivery::Queued);
+            }
+            Happening::Patient { step: Stay::Discharged { .. }, patient, .. } => self.clear(link, patient),
+            _ => {}
+        }
+    }
+
+    /// Takes away all that can be retained of a bed.
+    pub(super) fn clear(&mut self, link: &mut Link, patient: &PatientId) {
+        match &mut self.discovery {
+            Some(discovery) => discovery.withdraw(link, patient.as_str()),
+            None => link.publish(self.state_topic(patient.as_str()), "", Delivery::Retained),
+        }
+    }
+
+    pub(super) fn bed(&mut self, link: &mut Link, bed: &PatientView, now: UnixMillis) {
+        let (status, topic) = (self.status_topic(), self.state_topic(&bed.id));
+        let delivery = match &mut self.discovery {
+            Some(discovery) => {
+                discovery.announce(link, bed, &status, &topic);
+                // Home Assistant would take a state that was kept for a new one.
+                Delivery::Passing
+            }
+            None => Delivery::Retained,
+        };
+        link.publish(topic, state(bed, now).to_string(), delivery);
+    }
+}
+
+fn state(bed: &PatientView, now: UnixMillis) -> Value {
+    let known =
+        |one: &Reading| Some((KEYS.get(&one.quantity.code).filter(|key| *key != RHYTHM)?, reading(one, now)));
+    let alarm = |AlarmView { alarm, condition, priority, state, since, origin, .. }: &AlarmView| {
+        json!({
+            "alarm": alarm, "condition": condition, "priority": priority,
+            "state": state, "since": since, "origin": origin,
+        })
+    };
+    json!({
+        "patient": bed.id,
+        "time": rfc3339(now),
+        "valid_until": rfc3339(UnixMillis(now.0 + VALID_SECONDS * 1_000)),
+        "without": bed.without,
+        "rhythm": bed.rhythm,
+        "readings": bed.readings.iter().filter_map(known).collect::<BTreeMap<_, _>>(),
+        "alarms": bed.needs.iter().map(alarm).collect::<Vec<_>>(),
+    })
+}
+
+/// What must not be believed has no value, so that no reader can overlook a flag.
+fn reading(reading: &Reading, now: UnixMillis) -> Value {
+    let measured = match reading.quantity.measured() {
+        _ if !reading.current => Err(Some("stale")),
+        _ if !reading.simulated && reading.origin == Some(Method::REPLAYED.to_string()) => {
+            Err(Some("replayed"))
+        }
+        Some(measured) if measured.plausible => Ok(measured),
+        Some(_) => Err(Some("implausible")),
+        None => Err(reading.quantity.reason()),
+    };
+    json!({
+        "value": measured.ok().map(|measured| measured.value),
+        "reason": measured.err(),
+        "unit": reading.quantity.unit,
+        "quality": measured.ok().and_then(|measured| measured.quality),
+        "time": reading.limit_ms.map(|_| rfc3339(UnixMillis(now.0.saturating_sub(reading.age_ms)))),
+        "origin": reading.origin,
+        "simulated": reading.simulated,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_state_names_the_rhythm_and_has_no_code_among_its_readings() {
+        let state = state(&gateway_model::fixtures::fibrillating(), UnixMillis(0));
+        assert_eq!(state["rhythm"]["finding"], "ventricular fibrillation");
+        assert_eq!(Vec::from_iter(state["readings"].as_object().unwrap().keys()), ["heart_rate"]);
+    }
+}

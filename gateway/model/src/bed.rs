@@ -1,0 +1,483 @@
+//! One patient as a line of the ward. What is current, what is missing and what needs somebody, the gateway has decided; here it only
+//! grows older until the next word comes, also when none does.
+
+pub mod hospital;
+mod monitoring;
+
+use std::time::Duration;
+
+use alarms::{Arrhythmia, Condition, Latch, Priority, State};
+use host::text::harmless;
+use protocol::{
+    reading::Reason,
+    rhythm::Rhythm,
+    time::{Readable, UnixMillis},
+    vitals::KnownQuantity,
+};
+
+use crate::{
+    event::{NO_BEAT, QuantityView},
+    text, time, view,
+    view::{AlarmView, AlertKind, AlertReport, PatientView, VF, Without},
+};
+
+/// Said of a bed that has nothing but an old device.
+pub const ONLY_TEMPERATURE: &str = "only the temperature is watched, not heart, oxygen or breathing";
+
+/// How much a bed needs somebody, the worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rank {
+    /// Nobody has taken an alarm of high priority.
+    High,
+    /// The same, of medium priority.
+    Medium,
+    /// Somebody has what is urgent.
+    Taken,
+    /// Somebody should look when there is time.
+    Low,
+    Fine,
+}
+
+/// One of the four numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Sign {
+    Heart,
+    Oxygen,
+    Respiration,
+    Temperature,
+}
+
+impl Sign {
+    pub const ALL: [Self; 4] = [Self::Heart, Self::Oxygen, Self::Respiration, Self::Temperature];
+
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Heart => "HR",
+            Self::Oxygen => "SpO2",
+            Self::Respiration => "RESP",
+            Self::Temperature => "TEMP",
+        }
+    }
+
+    pub const fn unit(self) -> &'static str {
+        match self {
+            Self::Heart | Self::Respiration => "/min",
+            Self::Oxygen => "%",
+            Self::Temperature => "°C",
+        }
+    }
+
+    pub const fn quantity(self) -> &'static str {
+        match self {
+            Self::Heart => KnownQuantity::HEART_RATE.name,
+            Self::Oxygen => KnownQuantity::SPO2.name,
+            Self::Respiration => KnownQuantity::RESPIRATION.name,
+            Self::Temperature => KnownQuantity::BODY_TEMPERATURE.name,
+        }
+    }
+
+    /// The quantities that are shown as it, by name. A wearable's thermometer feels the skin.
+    fn quantities(self) -> impl Iterator<Item = &'static str> {
+        let skin = (self == Self::Temperature).then_some(KnownQuantity::SKIN_TEMPERATURE.name);
+        [self.quantity()].into_iter().chain(skin)
+    }
+
+    /// As alarms know it.
+    const fn judged(self) -> alarms::Sign {
+        match self {
+            Self::Heart => alarms::Sign::HeartRate,
+            Self::Oxygen => alarms::Sign::SpO2,
+            Self::Respiration => alarms::Sign::Respiration,
+            Self::Temperature => alarms::Sign::Temperature,
+        }
+    }
+
+    /// To the digit that people go by.
+    pub fn said(self, value: f64) -> String {
+        if self == Self::Temperature { format!("{value:.1}") } else { format!("{value:.0}") }
+    }
+}
+
+/// A number as it is shown.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Number {
+    /// Absent: nothing is current.
+    pub value: Option<String>,
+    /// Whether it is the pulse, in the place of a heart rate that is not known.
+    pub is_pulse: bool,
+    /// Whether it is the skin's temperature, in the place of the body's.
+    pub is_skin: bool,
+    pub is_plausible: bool,
+    /// Whether it came over an insecure link.
+    pub is_insecure: bool,
+    /// Whether it is beyond its limit, also if that is no alarm yet.
+    pub is_beyond: bool,
+    /// Why the device has no value.
+    pub why_not: Option<String>,
+}
+
+impl Number {
+    /// A sign, of quantities by their names.
+    pub fn of<'a>(sign: Sign, of: impl Fn(&str) -> Option<&'a QuantityView>) -> Self {
+        let found = sign.quantities().find_map(&of);
+        let pulse = of(KnownQuantity::PULSE_RATE.name).filter(|_| sign == Sign::Heart);
+        let is_vf = sign == Sign::Heart
+            && found.and_then(QuantityView::measured).is_none()
+            && of(KnownQuantity::RHYTHM.name)
+                .is_some_and(|rhythm| rhythm.is_rhythm(Rhythm::VENTRICULAR_FIBRILLATION));
+        let pulse = pulse.filter(|pulse| !is_vf && stands_in(pulse, found));
+        let shown = pulse.or(found);
+        let measured = shown.and_then(QuantityView::measured);
+        Self {
+            value: measured.map(|measured| sign.said(measured.value)),
+            is_pulse: pulse.is_some(),
+            is_skin: shown.is_some_and(|shown| shown.name == KnownQuantity::SKIN_TEMPERATURE.name),
+            is_plausible: measured.is_none_or(|measured| measured.plausible),
+            is_insecure: shown.is_some_and(QuantityView::is_insecure),
+            is_beyond: false,
+            why_not: if is_vf { Some(VF) } else { shown.and_then(QuantityView::why_not) }.map(str::to_owned),
+        }
+    }
+
+    /// What stands in place of a missing value.
+    pub fn placeholder(&self) -> &'static str {
+        if self.why_not.as_deref() == Some(VF) { VF } else { "--" }
+    }
+
+    /// `72`, `96*` for a pulse, `36.6~` over an insecure link, `86!` beyond its limit, `500?` for a doubtful value, `--` for nothing.
+    pub fn short(&self) -> String {
+        let mark = match (self.is_plausible, self.is_pulse) {
+            (false, _) => "?",
+            _ if self.is_insecure => "~",
+            _ if self.is_beyond => "!",
+            (true, true) => "*",
+            (true, false) => " ",
+        };
+        self.value
+            .as_ref()
+            .map_or_else(|| format!("{} ", self.placeholder()), |value| format!("{value}{mark}"))
+    }
+}
+
+/// Something that is said of a bed, and for how long it has been so.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Word {
+    pub text: String,
+    lasts: Option<Duration>,
+    /// Who has taken it, in words.
+    owner: Option<String>,
+    /// As [`AlarmView::whence`].
+    pub whence: String,
+    /// How urgent it is, if it calls somebody.
+    pub calls: Option<Priority>,
+    /// The fewest words that tell it from others: `SpO2 low`.
+    pub terse: String,
+    /// How it ends, where nothing that is measured ends it; else empty.
+    pub ends: &'static str,
+}
+
+impl Word {
+    pub fn new(text: &str, lasts: Option<Duration>) -> Self {
+        let text = harmless(text);
+        Self { terse: text.clone(), text, lasts, owner: None, whence: String::new(), calls: None, ends: "" }
+    }
+
+    /// `later`: how long ago the gateway told of it.
+    pub fn of(alarm: &AlarmView, later: Duration) -> Self {
+        let owner = alarm.owner.as_deref().map(text::owner);
+        let text = match alarm.course.latch.zip(time::parsed(&alarm.since)) {
+            None | Some((Latch::Undated, _)) => alarm.text.clone(),
+            Some((_, began)) => format!(
+                "at {} {}",
+                time::moment(began, began + Duration::from_millis(alarm.for_ms)),
+                alarm.text
+            ),
+        };
+        let terse = match alarm.condition {
+            _ if alarm.state == State::Latched => harmless(&text),
+            Condition::TooLow(sign) => format!("{} low", sign.label()),
+            Condition::TooHigh(sign) => format!("{} high", sign.label()),
+            Condition::Rhythm(Arrhythmia::VentricularFibrillation) if alarm.is_ongoing() => VF.into(),
+            Condition::Rhythm(Arrhythmia::VentricularTachycardia) if alarm.is_ongoing() => "VT".into(),
+            Condition::Score => format!("NEWS2 {}", alarm.value.unwrap_or_default()),
+            condition => condition.said(),
+        };
+        let is_answered = alarm.condition == Condition::Help && alarm.state == State::Ack;
+        Self {
+            owner,
+            whence: alarm.whence(),
+            calls: Some(alarm.priority).filter(|priority| *priority > Priority::Low),
+            terse,
+            ends: if is_answered { ", ends by itself within 15 min" } else { "" },
+            ..Self::new(&text, alarm.lasts(later))
+        }
+    }
+
+    /// The same, also for how long where only whoever should come needs to know it.
+    pub fn of_call(alarm: &AlarmView, later: Duration) -> Self {
+        let matters = alarm.priority >= Priority::Medium && alarm.is_ongoing();
+        let lasts = matters.then(|| Duration::from_millis(alarm.for_ms) + later);
+        let word = Self::of(alarm, later);
+        Self { lasts: word.lasts.or(lasts), ..word }
+    }
+
+    /// `NO HEARTBEAT for 7 min (Ann has it)`.
+    pub fn whole(&self) -> String {
+        self.with(" for") + &self.whence + &self.taken() + self.ends
+    }
+
+    /// `NO HEARTBEAT 7 min (Ann has it)`.
+    pub fn short(&self) -> String {
+        self.with("") + &self.taken()
+    }
+
+    /// `NO HEARTBEAT (Ann has it)`.
+    pub fn brief(&self) -> String {
+        self.text.clone() + &self.taken()
+    }
+
+    /// `NO HEARTBEAT (Ben Ahlers)`, where there is no room for more.
+    pub fn least(&self) -> String {
+        let name = self.owner.as_ref().map(|owner| owner.trim_end_matches(" has it"));
+        self.text.clone() + &name.map_or_else(String::new, |name| format!(" ({name})"))
+    }
+
+    /// `NO HEARTBEAT for 7 min`.
+    pub fn with(&self, between: &str) -> String {
+        let lasts = self.lasts.map(|lasts| match lasts.as_secs() {
+            // Tenths would only flicker.
+            seconds @ 0..10 => format!("{between} {seconds} s"),
+            _ => format!("{between} {}", Readable(lasts)),
+        });
+        self.text.clone() + &lasts.unwrap_or_default()
+    }
+
+    fn taken(&self) -> String {
+        self.owner.as_ref().map_or_else(String::new, |owner| format!(" ({owner})"))
+    }
+}
+
+/// A patient as a line. All are looked at for each picture, few are drawn: what only drawing needs, it asks for.
+#[derive(Debug)]
+pub struct Bed<'a> {
+    pub patient: &'a PatientView,
+    /// How long ago the gateway said all this.
+    pub later: Duration,
+}
+
+impl<'a> Bed<'a> {
+    pub const fn new(patient: &'a PatientView, later: Duration) -> Self {
+        Self { patient, later }
+    }
+
+    /// What may be shown as what is so now.
+    pub fn current(&self) -> impl Iterator<Item = &'a view::Reading> {
+        let later = self.later;
+        self.patient.readings.iter().filter(move |reading| {
+            let limit = reading.limit_ms.filter(|_| reading.current).map(Duration::from_millis);
+            limit.is_some_and(|limit| Duration::from_millis(reading.age_ms) + later <= limit)
+        })
+    }
+
+    /// How old the oldest number shown is, or the last that there was.
+    pub fn age(&self) -> Option<Duration> {
+        let oldest = self.current().map(|reading| reading.age_ms).max();
+        oldest.or(self.patient.vitals_age_ms).map(|ms| Duration::from_millis(ms) + self.later)
+    }
+
+    /// Whether there were numbers when the gateway last spoke, and they have grown too old since.
+    fn has_fallen_silent(&self) -> bool {
+        self.patient.without.is_none() && self.current().next().is_none()
+    }
+
+    pub fn rank(&self) -> Rank {
+        let needs = &self.patient.needs;
+        let untaken = needs.iter().filter(|need| need.owner.is_none()).map(|need| need.priority).max();
+        match untaken {
+            Some(Priority::High) => Rank::High,
+            Some(Priority::Medium) => Rank::Medium,
+            _ if needs.iter().any(|need| need.owner.is_some()) => Rank::Taken,
+            _ if self.priority().is_some() => Rank::Low,
+            _ => Rank::Fine,
+        }
+    }
+
+    /// How urgent the worst is, also if somebody has taken it.
+    pub fn priority(&self) -> Option<Priority> {
+        let PatientView { needs, without, .. } = self.patient;
+        let is_missing = || *without == Some(Without::Lost) || self.has_fallen_silent();
+        needs.iter().map(|need| need.priority).max().or_else(|| is_missing().then_some(Priority::Low))
+    }
+
+    /// How urgent the alarm is that a number is in now, taken or not.
+    pub fn alarm_of(&self, sign: Sign) -> Option<Priority> {
+        let arrest = self
+            .patient
+            .needs
+            .iter()
+            .find(|need| sign == Sign::Heart && need.condition.is_arrest() && need.is_ongoing());
+        self.limit_alarm(|found| found == sign.judged()).max(arrest.map(|need| need.priority))
+    }
+
+    /// The highest priority among the ongoing limit alarms of some signs.
+    pub(crate) fn limit_alarm(&self, is_meant: impl Fn(alarms::Sign) -> bool) -> Option<Priority> {
+        let needs = self.patient.needs.iter().filter(|need| need.is_ongoing());
+        needs.filter(|need| matches!(need.condition, Condition::TooLow(sign) | Condition::TooHigh(sign) if is_meant(sign))).map(|need| need.priority).max()
+    }
+
+    /// What needs somebody, the most urgent first, or why there are no numbers.
+    pub fn words(&self, now: UnixMillis) -> Vec<Word> {
+        let PatientView { needs, without, standby_until, vitals_age_ms, .. } = self.patient;
+        let lasts = |ms: Option<u64>| ms.map(|ms| Duration::from_millis(ms) + self.later);
+        let mut words: Vec<Word> = needs.iter().map(|need| Word::of(need, self.later)).collect();
+        if let Some(until) = standby_until {
+            words.push(Word::new(&format!("on standby until {}", time::shortly(until, now)), None));
+        } else if words.is_empty() {
+            let last = lasts(*vitals_age_ms);
+            words.extend(self.has_fallen_silent().then(|| Word::new("no data", last)));
+            words.extend(without.map(|without| Word::new(&without.sentence(last), None)));
+        }
+        // Behind what is wrong, and before what only explains.
+        let at = if self.priority().is_some() { words.len() } else { 0 };
+        words.splice(at..at, self.question(now));
+        words
+    }
+
+    /// That the patient waits for an answer, as long as no alarm says so.
+    fn question(&self, now: UnixMillis) -> Option<Word> {
+        let PatientView { needs, question_since, .. } = self.patient;
+        let is_alarm = needs.iter().any(|need| need.condition == Condition::Question);
+        let since = question_since.as_deref().filter(|_| !is_alarm)?;
+        Some(Word::new("question waits", time::parsed(since).map(|since| now.since(since))))
+    }
+
+    /// Why numbers are missing, as far as that is known.
+    pub fn gaps(&self) -> Vec<Word> {
+        if self.has_only_temperature() {
+            return vec![Word::new("only TEMP", None)];
+        }
+        let why = |sign: Sign| self.number(sign).why_not.map(|why| format!("{}: {why}", sign.label()));
+        Sign::ALL.into_iter().filter_map(why).map(|why| Word::new(&why, None)).collect()
+    }
+
+    pub fn is_simulated(&self) -> bool {
+        self.patient.readings.iter().any(|reading| reading.simulated)
+    }
+
+    /// The insecure link over which some of its values came; `insecure link, replayed` goes first.
+    pub fn origin(&self) -> Option<&'a str> {
+        self.current().filter_map(|reading| reading.origin.as_deref()).max()
+    }
+
+    /// Whether all that came is of old devices, which measure no other vital sign.
+    pub fn has_only_temperature(&self) -> bool {
+        let readings = &self.patient.readings;
+        !readings.is_empty()
+            && readings.iter().all(|reading| reading.origin.is_some())
+            && !self.is_of_hospital()
+    }
+
+    /// The device whose heart rate or pulse is shown, by UUID: it is the one on the body.
+    pub fn device(&self) -> Option<&'a str> {
+        let is_heart = |reading: &&view::Reading| {
+            let name = &reading.quantity.name;
+            *name == KnownQuantity::HEART_RATE.name || *name == KnownQuantity::PULSE_RATE.name
+        };
+        self.patient.readings.iter().find(is_heart).map(|reading| reading.device.as_str())
+    }
+
+    /// By its name, if it is current.
+    pub(crate) fn quantity(&self, name: &str) -> Option<&'a QuantityView> {
+        self.current().map(|reading| &reading.quantity).find(|found| found.name == name)
+    }
+
+    pub fn number(&self, sign: Sign) -> Number {
+        let number = Number::of(sign, |name| self.quantity(name));
+        if number.value.is_some() || number.why_not.is_some() {
+            let is_beyond = number.value.is_some() && self.patient.beyond.contains(&sign.judged());
+            return Number { is_beyond, ..number };
+        }
+        // The others may be new; this one is too old to be shown.
+        let is_it = |name: &str| sign.quantities().any(|known| known == name);
+        let old = self.patient.readings.iter().find(|reading| is_it(&reading.quantity.name));
+        let old = old.map(|old| Duration::from_millis(old.age_ms) + self.later);
+        Number { why_not: old.map(|age| format!("none for {}", Readable(age))), ..number }
+    }
+}
+
+/// Names the high and medium alarms before a change that stops monitoring. `later`: the age of this list.
+pub fn alarm_warnings(alarms: &[AlarmView], later: Duration) -> Vec<String> {
+    let urgent = || alarms.iter().filter(|alarm| alarm.priority > Priority::Low);
+    let latch = urgent()
+        .any(|alarm| alarm.owner.is_none())
+        .then(|| "Unanswered alarms stay latched until they are accepted.".into());
+    urgent()
+        .map(|alarm| format!("ALARM at this moment: {}", Word::of(alarm, later).whole()))
+        .chain(latch)
+        .collect()
+}
+
+/// What is open at a discharge besides [`alarm_warnings`], the most urgent first.
+pub fn still_open(id: &str, bed: Option<&Bed<'_>>, alerts: &[AlertReport], now: UnixMillis) -> Vec<String> {
+    let mut open: Vec<String> = Vec::new();
+    let since = bed.and_then(|bed| bed.patient.question_since.as_deref());
+    open.extend(
+        since.map(|since| format!("Their message of {} is NOT ANSWERED.", time::shortly(since, now))),
+    );
+    let unread = bed.and_then(|bed| bed.patient.last_unread.as_deref());
+    open.extend(
+        unread.map(|since| {
+            format!("They have not read the clinic's message of {}.", time::shortly(since, now))
+        }),
+    );
+    for alert in alerts
+        .iter()
+        .filter(|alert| alert.cancels.is_none() && alert.awaited(now).any(|(whose, _)| whose == id))
+    {
+        let what = if alert.kind == AlertKind::Emergency { "EMERGENCY" } else { "announcement" };
+        open.push(format!("They have not read the {what} {}", text::quoted(&alert.text)));
+    }
+    let needs = bed.iter().flat_map(|bed| &bed.patient.needs);
+    let low = needs.filter(|need| need.priority == Priority::Low && need.condition != Condition::Question);
+    open.extend(low.map(|need| format!("To be looked at: {}", harmless(&need.text))));
+    open
+}
+
+/// Whether the pulse is shown in the place of a heart rate that is not known. A heart that does not beat is.
+fn stands_in(pulse: &QuantityView, heart: Option<&QuantityView>) -> bool {
+    let Some(heart) = heart else { return true };
+    match heart.why_not() {
+        None | Some(NO_BEAT) => false,
+        Some(why) => pulse.measured().is_some() || *why == Reason::NO_SIGNAL.to_string(),
+    }
+}
+
+/// A piece of a text as people sort: `2` comes before `10`.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Piece {
+    /// How many digits, and which.
+    Digits(usize, String),
+    Letters(String),
+}
+
+pub fn pieces(text: &str) -> Vec<Piece> {
+    let characters: Vec<char> = text.to_lowercase().chars().collect();
+    let runs = characters.chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
+    let piece = |run: &[char]| {
+        let text: String = run.iter().collect();
+        if !text.starts_with(|c: char| c.is_ascii_digit()) {
+            return Piece::Letters(text);
+        }
+        let digits = text.trim_start_matches('0');
+        Piece::Digits(digits.len(), digits.to_owned())
+    };
+    runs.map(piece).collect()
+}
+
+/// Sorts beds into their places: by room, name and id. Nothing that happens moves one.
+pub fn place(patients: &mut [PatientView]) {
+    patients.sort_by_cached_key(|patient| {
+        let room = patient.room.as_deref().map(harmless).filter(|room| !room.is_empty());
+        (room.is_none(), room.map(|room| pieces(&room)), pieces(&text::bare(patient)), pieces(&patient.id))
+    });
+}

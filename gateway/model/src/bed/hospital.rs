@@ -1,0 +1,81 @@
+//! What a hospital's device adds to a bed or a sample, in words: blood pressure, values of breath and blood, and the anomaly score.
+
+use alarms::Sign;
+use protocol::vitals::KnownQuantity;
+
+use super::{Bed, Number};
+use crate::event::QuantityView;
+
+/// What the anomaly score is, and is not.
+pub const ABOUT_ANOMALY: &str =
+    "how unusual the values are together, 0 to 1. It never replaces NEWS2 or an alarm.";
+
+/// What has no column on the ward.
+const FURTHER: [KnownQuantity; 6] = [
+    KnownQuantity::MEAN_PRESSURE,
+    KnownQuantity::ETCO2,
+    KnownQuantity::FIO2,
+    KnownQuantity::WHITE_CELLS,
+    KnownQuantity::LACTATE,
+    KnownQuantity::GLUCOSE,
+];
+
+/// `120/80`, of quantities by their names.
+pub fn pressure<'a>(of: impl Fn(&str) -> Option<&'a QuantityView>) -> Number {
+    let both = [KnownQuantity::SYSTOLIC, KnownQuantity::DIASTOLIC].map(|known| of(known.name));
+    let values = both.map(|quantity| Some(quantity?.measured()?.value));
+    let said = values.map(|value| value.map_or_else(|| "--".into(), |value| format!("{:.0}", value.round())));
+    Number {
+        value: values.iter().any(Option::is_some).then(|| said.join("/")),
+        is_pulse: false,
+        is_skin: false,
+        is_plausible: true,
+        is_insecure: both.into_iter().flatten().any(QuantityView::is_insecure),
+        is_beyond: false,
+        why_not: None,
+    }
+}
+
+/// `0.42`, likewise. With its decimals it never looks like NEWS2.
+pub fn anomaly<'a>(of: impl Fn(&str) -> Option<&'a QuantityView>) -> Option<String> {
+    Some(format!("{:.2}", of(KnownQuantity::ANOMALY_SCORE.name)?.measured()?.value))
+}
+
+impl Bed<'_> {
+    /// Whether it ever came, however old it is now.
+    pub fn has(&self, known: KnownQuantity) -> bool {
+        self.patient.readings.iter().any(|reading| reading.quantity.name == known.name)
+    }
+
+    pub fn has_pressure(&self) -> bool {
+        self.has(KnownQuantity::SYSTOLIC) || self.has(KnownQuantity::DIASTOLIC)
+    }
+
+    /// Whether a hospital's device sends for it: each of its samples has a score, or says that it has none.
+    pub fn is_of_hospital(&self) -> bool {
+        self.has(KnownQuantity::ANOMALY_SCORE)
+    }
+
+    /// Other beds were entered by a person, who may go by ids on purpose.
+    pub fn wants_name(&self) -> bool {
+        self.patient.name.is_none() && self.is_of_hospital()
+    }
+
+    pub fn pressure(&self) -> Number {
+        let mut measured = self.patient.monitoring.spot.iter().filter(|spot| spot.by.is_none());
+        let is_beyond = measured.any(|spot| spot.sign.is_pressure() && spot.beyond)
+            || self.limit_alarm(Sign::is_pressure).is_some();
+        Number { is_beyond, ..pressure(|name| self.quantity(name)) }
+    }
+
+    pub fn anomaly(&self) -> Option<String> {
+        anomaly(|name| self.quantity(name))
+    }
+
+    /// `blood pressure 120/80 mmHg`, `EtCO2 38 mmHg`: all that is current beside the four numbers and the score.
+    pub fn further(&self) -> Vec<String> {
+        let pressure = self.pressure().value.map(|both| format!("blood pressure {both} mmHg"));
+        let others = FURTHER.iter().filter_map(|known| self.quantity(known.name));
+        pressure.into_iter().chain(others.map(QuantityView::said)).collect()
+    }
+}

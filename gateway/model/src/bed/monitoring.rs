@@ -1,0 +1,94 @@
+//! A bed's rhythm and spot readings, and the ways in which its monitoring differs from the defaults.
+
+use std::time::Duration;
+
+use alarms::{Condition, LimitRisk, Sign};
+use protocol::{time::Readable, vitals::KnownQuantity};
+
+use super::Bed;
+use crate::view::{OwnLimit, RhythmStatus, RhythmView, SpotView};
+
+impl Bed<'_> {
+    /// The rhythm. It becomes stale with its reading, also while the gateway is silent.
+    pub fn rhythm(&self) -> Option<RhythmView> {
+        let rhythm = self.patient.rhythm.as_ref()?;
+        let holds =
+            rhythm.status == RhythmStatus::NoAnalysis || self.quantity(KnownQuantity::RHYTHM.name).is_some();
+        Some(if holds { rhythm.clone() } else { RhythmView::unknown(RhythmStatus::Stale) })
+    }
+
+    /// The rhythm for an overview, unless an alarm already names it.
+    pub fn rhythm_note(&self) -> Option<String> {
+        let rhythm = self.rhythm().filter(RhythmView::is_notable)?;
+        let is_named = self.patient.needs.iter().filter(|need| need.is_ongoing()).any(|need| {
+            matches!(
+                (need.condition, rhythm.status),
+                (Condition::Rhythm(_), RhythmStatus::Analysed)
+                    | (Condition::CannotAnalyse, RhythmStatus::CannotAnalyse)
+            )
+        });
+        (!is_named).then(|| rhythm.to_string())
+    }
+
+    /// Reduced monitoring, then spot readings, then the other prescribed limits.
+    pub fn notes(&self) -> Vec<String> {
+        let ordinary = self.patient.monitoring.own_limits.iter().filter(|own| own.risk.is_none());
+        let ordinary = ordinary.map(|own| format!("{} limits {}", own.sign.label(), own.range));
+        self.cautions().chain(self.spots()).chain(ordinary).collect()
+    }
+
+    /// One character, so that it fits at any width: `#` for a caution, `=` for other prescribed limits.
+    pub fn limits_mark(&self) -> &'static str {
+        match self.cautions().next() {
+            Some(_) => "#",
+            None if self.patient.monitoring.own_limits.is_empty() => " ",
+            None => "=",
+        }
+    }
+
+    fn cautions(&self) -> impl Iterator<Item = String> {
+        let monitoring = &self.patient.monitoring;
+        let off = self.patient.no_alarm.iter().map(|sign| format!("{} ALARM OFF", sign.label()));
+        let is_risky = |own: &&OwnLimit| own.risk.is_some_and(|risk| risk != LimitRisk::Off);
+        let risky = monitoring.own_limits.iter().filter(is_risky);
+        off.chain(risky.map(|own| format!("{} RISKY limits {}", own.sign.label(), own.range)))
+            .chain(monitoring.not_monitored.iter().map(|sign| format!("{} NOT MONITORED", sign.label())))
+            .chain(monitoring.adult_limits.then(|| "child with ADULT limits".into()))
+            .chain(monitoring.alarm_delay_ms.map(|ms| format!("ALARMS up to {} s LATE", ms / 1_000)))
+    }
+
+    /// The BP column: the current pressure, or else the last spot reading, marked `@` unless it is beyond its limit.
+    pub fn pressure_cell(&self) -> String {
+        let current = self.pressure();
+        match self.spot_pressure().filter(|_| current.value.is_none()) {
+            Some((value, is_beyond)) => value + if is_beyond { "!" } else { "@" },
+            None => current.short(),
+        }
+    }
+
+    /// `60/30`, and whether it is beyond its limits.
+    pub fn spot_pressure(&self) -> Option<(String, bool)> {
+        let all = &self.patient.monitoring.spot;
+        let find = |sign| all.iter().find(|spot| spot.sign == sign).map(|spot| spot.value.round());
+        let lower = find(Sign::Diastolic).map(|lower| format!("/{lower}")).unwrap_or_default();
+        let is_beyond = all.iter().any(|spot| spot.sign.is_pressure() && spot.beyond);
+        Some((format!("{}{lower}", find(Sign::Systolic)?), is_beyond))
+    }
+
+    /// `BP 60/30! (5 min ago)`; those beyond their limits first.
+    fn spots(&self) -> impl Iterator<Item = String> {
+        let all = &self.patient.monitoring.spot;
+        let describe = |spot: &SpotView| {
+            let (value, is_beyond) = match (spot.sign, self.spot_pressure()) {
+                (Sign::Systolic, Some((value, is_beyond))) => (format!("BP {value}"), is_beyond),
+                (sign, Some(_)) if sign.is_pressure() => return None,
+                (sign, _) => (format!("{} {}", sign.label(), spot.value), spot.beyond),
+            };
+            let age = Readable(Duration::from_millis(spot.age_ms) + self.later);
+            Some((is_beyond, format!("{value}{} ({age} ago)", if is_beyond { "!" } else { "" })))
+        };
+        let mut spots: Vec<_> = all.iter().filter_map(describe).collect();
+        spots.sort_by_key(|(is_beyond, _)| !is_beyond);
+        spots.into_iter().map(|(_, text)| text)
+    }
+}

@@ -1,0 +1,43 @@
+//! What becomes of the second machine.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{actor::By, text::Tone};
+
+/// What became of the second machine.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "step", rename_all = "snake_case")]
+pub enum SecondStep {
+    /// It gets all records from now on.
+    Added {
+        /// Where it is called.
+        address: String,
+        /// By whom.
+        by: By,
+    },
+    /// It does not any more.
+    Removed {
+        /// By whom.
+        by: By,
+    },
+    /// What is acknowledged from now on is on this machine alone.
+    Behind {
+        /// Why.
+        reason: String,
+    },
+    /// It has all that was acknowledged.
+    InStep {},
+}
+
+impl SecondStep {
+    pub(crate) fn sentence(&self) -> (Tone, String) {
+        match self {
+            Self::Added { address, by } => {
+                (Tone::Good, format!("{address} is the second machine now, by {by}"))
+            }
+            Self::Removed { by } => (Tone::Warning, format!("the second machine was removed, by {by}")),
+            Self::Behind { reason } => (Tone::Warning, format!("the second machine is BEHIND: {reason}")),
+            Self::InStep {} => (Tone::Good, "the second machine is in step".into()),
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Vital signs that staff observe and type in.
+
+use std::fmt;
+
+use alarms::Sign;
+use protocol::id::PatientId;
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use crate::news2::{ADULT, Consciousness, Impossible, Part, Signs};
+
+/// What people observe and has limits, too.
+const LIMITED: [Sign; 7] = [
+    Sign::HeartRate,
+    Sign::SpO2,
+    Sign::Respiration,
+    Sign::Systolic,
+    Sign::Diastolic,
+    Sign::MeanPressure,
+    Sign::Temperature,
+];
+
+/// What somebody observed; what they did not is absent.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Observation {
+    /// Breaths per minute.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub respiration: Option<f64>,
+    /// Oxygen in the blood, in percent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spo2: Option<f64>,
+    /// Whether the patient is given oxygen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oxygen: Option<bool>,
+    /// The upper blood pressure, in mmHg.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub systolic: Option<f64>,
+    /// The lower one. It is kept; no score needs it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub diastolic: Option<f64>,
+    /// Beats per minute.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pulse: Option<f64>,
+    /// How awake the patient is: A, C, V, P or U.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub consciousness: Option<Consciousness>,
+    /// Of the body, in degrees Celsius.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub temperature: Option<f64>,
+}
+
+impl fmt::Display for Observation {
+    /// `blood pressure 120/80, alert, on air`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { respiration, spo2, oxygen, systolic, diastolic, pulse, consciousness, temperature } = self;
+        let lower = diastolic.map_or_else(String::new, |lower| format!("/{lower}"));
+        let awake =
+            consciousness.and_then(|said| Consciousness::ALL.iter().find(|(known, ..)| *known == said));
+        let said = [
+            systolic.map(|upper| format!("blood pressure {upper}{lower}")),
+            awake.map(|(.., word)| (*word).to_owned()),
+            oxygen.map(|given| if given { "on oxygen" } else { "on air" }.into()),
+            respiration.map(|breaths| format!("{breaths} breaths")),
+            spo2.map(|percent| format!("SpO2 {percent} %")),
+            pulse.map(|beats| format!("pulse {beats}")),
+            temperature.map(|degrees| format!("{degrees} °C")),
+        ];
+        f.write_str(&said.into_iter().flatten().collect::<Vec<_>>().join(", "))
+    }
+}
+
+/// Why an observation is not kept, or there is no score.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum BadObservation {
+    /// Nothing was typed.
+    #[error("say what you observed, for example: gateway observe P001 --bp 120/80 --acvpu A --oxygen no")]
+    Nothing,
+    /// It cannot be true.
+    #[error(transparent)]
+    Impossible(#[from] Impossible),
+    /// The lower blood pressure is above the upper one.
+    #[error("the blood pressure is typed with the higher number first, such as 120/80")]
+    Pressure,
+    /// The score is for adults.
+    #[error("{0} is under {ADULT}: NEWS2 says nothing of children")]
+    Child(PatientId),
+    /// It was withdrawn already, is of an earlier stay, or never was.
+    #[error("there is no such observation to withdraw; gateway news2 {0} lists them")]
+    NoneToWithdraw(PatientId),
+}
+
+impl Observation {
+    /// As limits judge them, in tenths.
+    #[expect(clippy::cast_possible_truncation, reason = "`signs` refuses what is not some hundreds at most")]
+    pub fn limited(&self) -> impl Iterator<Item = (Sign, i16)> {
+        let mean =
+            self.systolic.zip(self.diastolic).map(|(upper, lower)| ((upper + lower + lower) / 3.0).round());
+        let values =
+            [self.pulse, self.spo2, self.respiration, self.systolic, self.diastolic, mean, self.temperature];
+        LIMITED
+            .into_iter()
+            .zip(values)
+            .filter_map(|(sign, value)| Some((sign, (value? * 10.0).round() as i16)))
+    }
+
+    /// As the score judges them.
+    pub fn signs(&self) -> Result<Signs, BadObservation> {
+        let typed = [
+            (Part::Respiration, self.respiration),
+            (Part::SpO2, self.spo2),
+            (Part::Systolic, self.systolic),
+            (Part::Pulse, self.pulse),
+            (Part::Temperature, self.temperature),
+        ];
+        let mut signs = Signs::default();
+        for (part, number) in typed.into_iter().filter_map(|(part, typed)| Some((part, typed?))) {
+            signs.set(part, number)?;
+        }
+        let awake = self.consciousness.map(Consciousness::number);
+        let signs = signs.with(Part::Oxygen, self.oxygen.map(i16::from)).with(Part::Consciousness, awake);
+        if signs == Signs::default() {
+            return Err(BadObservation::Nothing);
+        }
+        let is_wrong = |lower: f64| lower < 10.0 || self.systolic.is_none_or(|upper| lower >= upper);
+        if self.diastolic.is_some_and(is_wrong) { Err(BadObservation::Pressure) } else { Ok(signs) }
+    }
+}

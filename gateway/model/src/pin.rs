@@ -1,0 +1,159 @@
+//! PINs: short, so that people type them, and therefore hashed slowly and never kept.
+
+use std::{fmt, str::FromStr};
+
+use argon2::{
+    Argon2,
+    password_hash::{PasswordHasher, PasswordVerifier},
+};
+use host::entropy::system_rng;
+use rand_core::Rng;
+use thiserror::Error;
+use zeroize::Zeroizing;
+
+/// Digits of one that the gateway makes up.
+const MADE_UP: usize = 6;
+
+/// Digits that only their owner knows.
+#[derive(Clone)]
+pub struct Pin(Zeroizing<String>);
+
+impl fmt::Debug for Pin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Pin(..)")
+    }
+}
+
+/// Why digits are no PIN.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum Unfit {
+    /// Too short, too long, or something else than digits.
+    #[error("a PIN has 4 to 12 digits")]
+    Form,
+    /// One of those that are tried first.
+    #[error(
+        "this PIN is one of the first that others would try; take three different digits or more that neither repeat nor go in equal steps, as 1212, 1234 and 4826 do"
+    )]
+    Trivial,
+}
+
+impl FromStr for Pin {
+    type Err = Unfit;
+
+    fn from_str(typed: &str) -> Result<Self, Unfit> {
+        let typed = typed.trim();
+        if !(4..=12).contains(&typed.len()) || !typed.bytes().all(|byte| byte.is_ascii_digit()) {
+            return Err(Unfit::Form);
+        }
+        if is_trivial(typed.as_bytes()) { Err(Unfit::Trivial) } else { Ok(Self(typed.to_owned().into())) }
+    }
+}
+
+/// Two digits in turn, the same step from each to the next, or a half twice.
+fn is_trivial(digits: &[u8]) -> bool {
+    let different = (b'0'..=b'9').filter(|digit| digits.contains(digit)).count();
+    let mut steps = digits.windows(2).map(|pair| match pair {
+        [one, next] => (next + 10 - one) % 10,
+        _ => 0,
+    });
+    let first = steps.next();
+    let (half, other) = digits.split_at(digits.len() / 2);
+    different < 3 || steps.all(|step| Some(step) == first) || half == other
+}
+
+impl Pin {
+    /// One that nobody can guess.
+    #[must_use]
+    pub fn made_up() -> Self {
+        loop {
+            let mut rng = system_rng();
+            let digits = (0..MADE_UP).map(|_| char::from(b'0' + digit(&mut rng)));
+            if let Ok(pin) = digits.collect::<String>().parse() {
+                return pin;
+            }
+        }
+    }
+
+    /// The digits, for the one who gets them.
+    #[must_use]
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+
+    /// What is kept of it. Takes as long as it should: not for a thread that others wait for.
+    #[must_use]
+    pub fn hash(&self) -> Hash {
+        hash(self.0.as_bytes())
+    }
+}
+
+/// Every digit as often as any other.
+fn digit(rng: &mut impl Rng) -> u8 {
+    loop {
+        let mut byte = [0];
+        rng.fill_bytes(&mut byte);
+        if let [byte @ 0..250] = byte {
+            return byte % 10;
+        }
+    }
+}
+
+/// What is kept of a PIN: a PHC string of argon2id, with the parameters that OWASP recommends (19 MiB, 2 passes).
+#[derive(Clone, PartialEq, Eq)]
+pub struct Hash(pub String);
+
+impl fmt::Debug for Hash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Hash(..)")
+    }
+}
+
+fn hash(typed: &[u8]) -> Hash {
+    let mut salt = [0; 16];
+    system_rng().fill_bytes(&mut salt);
+    // Without a hash nobody logs in with it.
+    let made = Argon2::default().hash_password_with_salt(typed, &salt);
+    Hash(made.map(|made| made.to_string()).unwrap_or_default())
+}
+
+/// Whether what was typed is the PIN of this hash. Where there is none, it takes as long to say no.
+#[must_use]
+pub fn is_right(typed: &str, kept: Option<&Hash>) -> bool {
+    match kept {
+        Some(kept) => Argon2::default().verify_password(typed.trim().as_bytes(), kept.0.as_str()).is_ok(),
+        None => {
+            hash(typed.as_bytes());
+            false
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pins_that_others_would_try_first_are_refused() {
+        for typed in ["1234", "0000", "4321", "7890", "2468", "1212", "1122", "123123", "000001", "987654"] {
+            assert_eq!(typed.parse::<Pin>().err(), Some(Unfit::Trivial), "{typed}");
+        }
+        for typed in ["", "123", "1234567890123", "12a4", "١٢٣٤", "-123"] {
+            assert_eq!(typed.parse::<Pin>().err(), Some(Unfit::Form), "{typed}");
+        }
+        for typed in ["4071", " 2580\n", "190455", "603918274455"] {
+            assert!(typed.parse::<Pin>().is_ok(), "{typed}");
+        }
+    }
+
+    #[test]
+    fn only_the_pin_itself_opens_its_hash_and_nothing_shows_either() {
+        let pin = Pin::made_up();
+        assert_eq!(pin.expose().len(), 6);
+        let kept = pin.hash();
+        assert!(kept.0.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"), "{}", kept.0);
+        assert!(is_right(pin.expose(), Some(&kept)) && is_right(&format!("{} ", pin.expose()), Some(&kept)));
+        assert!(!is_right("4071", Some(&kept)) && !is_right(pin.expose(), None));
+        assert!(!is_right("", Some(&Hash(String::new()))));
+        assert_eq!(format!("{pin:?} {kept:?}"), "Pin(..) Hash(..)");
+    }
+}

@@ -1,0 +1,36 @@
+//! Snapshots of released interfaces, one fact a line, in `tests/released`. Tests check that each line still holds, so additions pass.
+//! `VITALWARD_FREEZE=1` adds the current facts for a release; it never removes one.
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+use serde_json::Value;
+
+/// The lines of a snapshot.
+pub fn released(file: &str, current: impl FnOnce() -> Vec<String>) -> BTreeSet<String> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released").join(file);
+    let mut lines: BTreeSet<String> = fs::read_to_string(&path).unwrap().lines().map(str::to_owned).collect();
+    if std::env::var_os("VITALWARD_FREEZE").is_some() {
+        lines.extend(current());
+        fs::write(&path, Vec::from_iter(lines.clone()).join("\n") + "\n").unwrap();
+    }
+    assert!(!lines.is_empty(), "{file} is empty");
+    lines
+}
+
+/// Asserts that every line of a snapshot is among the current facts.
+#[track_caller]
+pub fn assert_kept(file: &str, current: &[String]) {
+    let mut gone = released(file, || current.to_vec());
+    gone.retain(|line| !current.contains(line));
+    assert!(gone.is_empty(), "released in {file}, but gone or changed: {gone:#?}");
+}
+
+/// Whether `new` has every field of `old` with the same value, at every depth.
+pub fn has_fields(new: &Value, old: &Value) -> bool {
+    match old {
+        Value::Object(old) => {
+            old.iter().all(|(key, old)| new.get(key).is_some_and(|new| has_fields(new, old)))
+        }
+        _ => new == old,
+    }
+}

@@ -1,0 +1,70 @@
+//! The state of the gateway's storage.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// What the disk did with the last write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StoreHealth {
+    /// It was stored.
+    Ok,
+    /// There was no space for it.
+    Full,
+    /// The disk or the file system failed.
+    Failing,
+}
+
+impl fmt::Display for StoreHealth {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Ok => "ok",
+            Self::Full => "full",
+            Self::Failing => "failing",
+        })
+    }
+}
+
+/// Alerts and receipts that are not on the disk.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unrecorded {
+    /// Alerts that were sent.
+    pub alerts: usize,
+    /// Receipts that came back.
+    pub receipts: usize,
+    /// What else happened.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub events: usize,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "the form that serde takes")]
+const fn is_none(count: &usize) -> bool {
+    *count == 0
+}
+
+impl Unrecorded {
+    /// Whether all is on the disk.
+    #[must_use]
+    pub fn is_nothing(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl fmt::Display for Unrecorded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let counted =
+            [(self.alerts, "alert"), (self.receipts, "receipt"), (self.events, "event")].into_iter();
+        let counted = counted.filter(|(count, _)| *count > 0);
+        let counted =
+            counted.map(|(count, name)| format!("{count} {name}{}", if count == 1 { "" } else { "s" }));
+        let all = counted.collect::<Vec<_>>().join(" and ");
+        write!(f, "{all} NOT RECORDED before the gateway last ended")?;
+        if self.alerts > 0 {
+            f.write_str(
+                ". Check who still lacks an alert, and resend any that is not listed: gateway alerts",
+            )?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,179 @@
+//! Times for people: local, to the second, with the day only when it is another one. Every time that a gateway sends is
+//! RFC 3339 in UTC.
+
+use host::plain::local;
+use jiff::{
+    Timestamp, Zoned,
+    civil::{DateTime, Time},
+    tz::{AmbiguousOffset, TimeZone},
+};
+use protocol::time::UnixMillis;
+
+/// The time of an RFC 3339 text.
+pub fn parsed(text: &str) -> Option<UnixMillis> {
+    let timestamp: Timestamp = text.parse().ok()?;
+    u64::try_from(timestamp.as_millisecond()).ok().map(UnixMillis)
+}
+
+/// `14:03:22`.
+pub fn clock(time: UnixMillis) -> String {
+    local(time).map_or_else(|| "--:--:--".into(), |local| local.strftime("%H:%M:%S").to_string())
+}
+
+/// `14:03`, or `20 Nov` if that is not today.
+pub fn shortly(text: &str, now: UnixMillis) -> String {
+    match (parsed(text).and_then(local), local(now)) {
+        (Some(then), Some(today)) if then.date() == today.date() => then.strftime("%H:%M").to_string(),
+        (Some(then), _) => then.strftime("%-d %b").to_string(),
+        _ => text.to_owned(),
+    }
+}
+
+/// `14:03:22`, or `20 Nov 14:03` if that is not today.
+pub fn moment(time: UnixMillis, now: UnixMillis) -> String {
+    moment_in(time, now, false)
+}
+
+/// How a day is written, for `strftime`: `20 Nov`, in German `20.11.`.
+pub const fn day(german: bool) -> &'static str {
+    if german { "%-d.%-m." } else { "%-d %b" }
+}
+
+/// Like [`moment`], in somebody's language.
+pub fn moment_in(time: UnixMillis, now: UnixMillis, german: bool) -> String {
+    match (local(time), local(now)) {
+        (Some(then), Some(today)) if then.date() != today.date() => {
+            then.strftime(&format!("{} %H:%M", day(german))).to_string()
+        }
+        _ => clock(time),
+    }
+}
+
+/// Like [`moment`], for a text; what is no time stays as it is.
+pub fn moment_of(text: &str, now: UnixMillis) -> String {
+    parsed(text).map_or_else(|| text.to_owned(), |time| moment(time, now))
+}
+
+/// A time to come, and how long that is: `14:30 (2 h)`, `tomorrow 14:30 (24 h)`, `24 Dec 14:30 (72 h)`.
+pub fn ahead(time: UnixMillis, now: UnixMillis) -> String {
+    let said = match (local(time), local(now)) {
+        (Some(then), Some(today)) => {
+            let is_tomorrow = today.tomorrow().is_ok_and(|tomorrow| tomorrow.date() == then.date());
+            let day = match () {
+                () if then.date() == today.date() => "",
+                () if is_tomorrow => "tomorrow ",
+                () => "%-d %b ",
+            };
+            then.strftime(&format!("{day}%H:%M")).to_string()
+        }
+        _ => clock(time),
+    };
+    format!("{said} ({})", remaining(time, now))
+}
+
+/// How long it is until then: `45 min`, `24 h`.
+pub fn remaining(time: UnixMillis, now: UnixMillis) -> String {
+    // To the nearest: a minute less than a day is a day.
+    match (time.since(now).as_secs() + 30) / 60 {
+        minutes @ 0..120 => format!("{minutes} min"),
+        minutes => format!("{} h", (minutes + 30) / 60),
+    }
+}
+
+/// `2026-12-21 14:03:22`, for tables.
+pub fn exactly(text: &str) -> String {
+    let local = parsed(text).and_then(local);
+    local.map_or_else(|| text.to_owned(), |local| local.strftime("%Y-%m-%d %H:%M:%S").to_string())
+}
+
+/// A sentence with its times made local.
+pub fn localised(sentence: &str, now: UnixMillis) -> String {
+    with_times(sentence, |time| parsed(time).map(|time| moment(time, now)))
+}
+
+/// The same for what is read on another day: each with its date.
+pub fn dated(sentence: &str) -> String {
+    with_times(sentence, |time| parsed(time).map(|_| exactly(time)))
+}
+
+fn with_times(sentence: &str, say: impl Fn(&str) -> Option<String>) -> String {
+    let word = |word: &str| {
+        let bare = word.trim_end_matches([',', ')', '.', ';']);
+        let tail = word.strip_prefix(bare).unwrap_or_default();
+        say(bare).map_or_else(|| word.to_owned(), |time| time + tail)
+    };
+    sentence.split(' ').map(word).collect::<Vec<_>>().join(" ")
+}
+
+/// The first and last moment at which the clock shows a time. They differ in the hour that daylight saving repeats; a skipped time
+/// means the moment of the change.
+pub fn occurrences(time: DateTime, zone: &TimeZone) -> Option<[UnixMillis; 2]> {
+    let found = zone.to_ambiguous_timestamp(time);
+    let both = match found.offset() {
+        AmbiguousOffset::Gap { .. } => [zone.following(found.earlier().ok()?).next()?.timestamp(); 2],
+        _ => [found.earlier().ok()?, found.later().ok()?],
+    };
+    let [first, last] = both.map(|at| u64::try_from(at.as_millisecond()).ok().map(UnixMillis));
+    Some([first?, last?])
+}
+
+/// The next moment at which the clock shows a time of day.
+pub fn next(time: Time, now: &Zoned) -> Option<UnixMillis> {
+    let after = UnixMillis(now.timestamp().as_millisecond().try_into().ok()?);
+    let days = [now.date(), now.date().tomorrow().ok()?].into_iter();
+    days.filter_map(|day| occurrences(day.to_datetime(time), now.time_zone()))
+        .flatten()
+        .find(|at| *at > after)
+}
+
+/// The time that a person means by `14:30` (the next time that a clock shows it), `2 h` or `30 min`. A number alone may mean either.
+pub fn until(text: &str, now: UnixMillis) -> Option<UnixMillis> {
+    let text = text.trim().to_lowercase();
+    if let Some((hour, minute)) = text.split_once(':') {
+        return next(Time::new(hour.parse().ok()?, minute.parse().ok()?, 0, 0).ok()?, &local(now)?);
+    }
+    let (count, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+    let minutes = match unit.trim() {
+        "h" | "hour" | "hours" => 60,
+        "m" | "min" | "minutes" => 1,
+        _ => return None,
+    };
+    // Longer than a week is no standby.
+    let count =
+        count.parse::<u64>().ok()?.checked_mul(minutes).filter(|count| (1..=7 * 24 * 60).contains(count))?;
+    Some(UnixMillis(now.0 + count * 60_000))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_in_sentences_become_local_and_short() {
+        let now = parsed("2026-11-21T12:00:00Z").unwrap();
+        let said = localised("not connected since 2026-11-21T11:59:01.123Z, alas", now);
+        assert_eq!(said, format!("not connected since {}, alas", clock(UnixMillis(now.0 - 58_877))));
+        assert_eq!(localised("connected, no receipt yet", now), "connected, no receipt yet");
+        let earlier = moment_of("2026-11-01T12:00:00Z", now);
+        assert!(earlier.starts_with("1 Nov "), "{earlier}");
+        assert_eq!(moment_of("unknown", now), "unknown");
+    }
+
+    #[test]
+    fn until_when_is_a_time_or_how_long() {
+        let now = parsed("2026-11-21T12:00:00Z").unwrap();
+        let after = |minutes: u64| Some(UnixMillis(now.0 + minutes * 60_000));
+        assert_eq!(
+            [until("2 h", now), until(" 2h", now), until("30min", now)],
+            [after(120), after(120), after(30)]
+        );
+        let clock = local(UnixMillis(now.0 + 90 * 60_000)).unwrap().strftime("%H:%M").to_string();
+        assert_eq!(until(&clock, now), after(90));
+        let clock = local(now).unwrap().strftime("%H:%M").to_string();
+        assert_eq!(until(&clock, now), after(24 * 60), "tomorrow");
+        assert_eq!(["", "soon", "14", "25:00", "8 days", "999 h"].map(|text| until(text, now)), [None; 6]);
+        let clock = local(UnixMillis(now.0 - 60_000)).unwrap().strftime("%H:%M").to_string();
+        assert_eq!(ahead(until(&clock, now).unwrap(), now), format!("tomorrow {clock} (24 h)"));
+        assert!(ahead(after(45).unwrap(), now).ends_with(" (45 min)"));
+    }
+}

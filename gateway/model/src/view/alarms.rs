@@ -1,0 +1,497 @@
+//! What is told of alarms.
+
+use std::{
+    cmp::{Ordering, Reverse},
+    collections::BTreeMap,
+    time::Duration,
+};
+
+use alarms::{
+    Alarm, Arrhythmia, Condition, Latch, Level, LimitRisk, Limits, Priority, Profile, Range, Sign, Standing,
+    State, Step,
+};
+use protocol::time::Readable;
+use serde::{Deserialize, Serialize};
+
+use super::{patients::Without, per_minute};
+use crate::{
+    actor::Role,
+    event::rfc3339,
+    news2::{Risk, Total},
+    person::{Details, Person},
+    time,
+};
+
+/// An alarm.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct AlarmView {
+    /// Its number, by which it is answered.
+    pub alarm: u64,
+    /// Whose; null: the gateway's own.
+    pub patient: Option<String>,
+    /// What people call the patient.
+    #[serde(default)]
+    pub name: Option<String>,
+    /// Room or bed.
+    #[serde(default)]
+    pub room: Option<String>,
+    /// The patient's telephone number, while they call for help, or need somebody and have no room to go to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phone: Option<String>,
+    /// What it tells of, such as `no_heartbeat` or `heart_rate_high`.
+    pub condition: Condition,
+    /// How soon somebody must come.
+    pub priority: Priority,
+    /// `on`, `latched` (it is over, and nobody has seen it), `ack` (somebody has taken it, and it lasts) or `off`.
+    pub state: State,
+    /// Since when, RFC 3339.
+    pub since: String,
+    /// For how long it has been so, in milliseconds; for who looks back, until its cause was over.
+    pub for_ms: u64,
+    /// Who has taken it.
+    pub owner: Option<String>,
+    /// With whom it is; null: nobody has to answer it.
+    #[serde(default)]
+    pub call: Option<Standing>,
+    /// What people are told, without how long it has been so: `NO HEARTBEAT`, `HR 132 > 120`.
+    pub text: String,
+    /// What it tells of, where `text` also says what is to be done about it, or that it may be ending: `HR 35 < 50`, `NEWS2 7`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub what: Option<String>,
+    /// `insecure link`: it rests on a value of an old device. `after a mistaken observation`: it got its urgency from one that was withdrawn.
+    /// `perhaps shorter: the gateway was off meanwhile`: nobody knows whether it ended during a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
+    /// The sign that it tells of, as screens call it: `HR`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sign: Option<String>,
+    /// The last value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<f64>,
+    /// What that calls for, if it is a score.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub risk: Option<Risk>,
+    /// The worst value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worst: Option<f64>,
+    /// Whether a score is low again, and its alarm only stands until that has lasted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub better: bool,
+    /// When it ended, RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended: Option<String>,
+    /// What else is known about its course.
+    #[serde(flatten)]
+    pub course: AlarmCourse,
+}
+
+/// How an alarm has developed. Each field is absent in JSON unless it applies.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct AlarmCourse {
+    /// How often its condition has occurred, if more than once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub count: Option<u32>,
+    /// Its condition is absent at the moment, and the alarm is kept open in case it returns.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub settling: bool,
+    /// It was accepted, and calls again because its cause lasts.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub reminder: bool,
+    /// Why it is latched or ended although no recovery was seen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latch: Option<Latch>,
+    /// Who made that administrative change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latched_by: Option<String>,
+    /// How long a single late episode lasted, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lasted_ms: Option<u64>,
+}
+
+impl AlarmCourse {
+    fn new(alarm: &Alarm) -> Self {
+        let is_late_episode =
+            matches!(alarm.latch, Some(Latch::Late | Latch::Undated)) && alarm.recurrences == 0;
+        let lasted = alarm.gone.map(|gone| gone.wall.0.saturating_sub(alarm.began.wall.0));
+        Self {
+            count: (alarm.recurrences > 0).then(|| alarm.recurrences.saturating_add(1)),
+            settling: alarm.gone.is_none() && !alarm.is_ongoing(),
+            reminder: alarm.gone.is_none() && alarm.call.reminded().is_some(),
+            latch: alarm.latch,
+            latched_by: alarm.interrupted_by().map(str::to_owned),
+            lasted_ms: lasted.filter(|lasted| is_late_episode && *lasted >= 1_000),
+        }
+    }
+
+    /// ` for 25 s, reported late`, ` (3 times)`, or nothing.
+    pub fn suffix(&self) -> String {
+        let parts = [
+            self.lasted_ms.map(|lasted| format!(" for {}", Readable(Duration::from_millis(lasted)))),
+            self.count.map(|count| format!(" ({count} times)")),
+            self.latch.map(|latch| format!(", {latch}")),
+            self.latched_by.as_ref().map(|by| format!(" by {by}")),
+        ];
+        parts.into_iter().flatten().collect()
+    }
+}
+
+/// Everything that there is to tell of one alarm.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct EpisodeView {
+    /// How it is, or was in the end.
+    #[serde(flatten)]
+    pub alarm: AlarmView,
+    /// What became of it, the oldest first.
+    pub history: Vec<StepView>,
+    /// The ECG that was asked for when it began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ecg: Option<EcgView>,
+}
+
+impl EpisodeView {
+    /// Who had it, one after the other, and how soon the first took it.
+    pub fn takers(&self) -> Option<(Vec<&str>, Duration)> {
+        let mut taken = self
+            .history
+            .iter()
+            .filter_map(|step| match &step.step {
+                Step::Call { standing: Standing::Taken { by } } => Some((by.as_str(), &step.time)),
+                _ => None,
+            })
+            .peekable();
+        let after = time::parsed(taken.peek()?.1)?.since(time::parsed(&self.history.first()?.time)?);
+        let mut names: Vec<&str> = taken.map(|(name, _)| name).collect();
+        names.dedup();
+        Some((names, after))
+    }
+}
+
+/// A step of an alarm.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StepView {
+    /// When, RFC 3339.
+    pub time: String,
+    /// What.
+    #[serde(flatten)]
+    pub step: Step,
+}
+
+/// A signal of an alarm.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct EcgView {
+    /// When the first sample was taken, RFC 3339; null: the device had no time.
+    pub time: Option<String>,
+    /// Samples per second.
+    pub rate_hz: f64,
+    /// What 1 of a sample is worth, in `unit`.
+    pub scale: f64,
+    /// UCUM unit.
+    pub unit: String,
+    /// Whether it was simulated.
+    pub simulated: bool,
+    /// The samples; null where some were lost on the way.
+    pub samples: Vec<Option<i32>>,
+    /// Seconds from the first sample to the beginning of the alarm; absent without a dated strip from the device.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub onset_s: Option<f64>,
+    /// The recordings of later episodes of the same alarm.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub later: Vec<Self>,
+}
+
+/// The limits of a patient.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LimitsView {
+    /// The rules that hold where nothing else is said.
+    pub profile: Profile,
+    /// Of each vital sign that is judged.
+    pub limits: BTreeMap<Sign, RuleView>,
+}
+
+/// How a vital sign is judged.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RuleView {
+    /// What is no alarm, such as `50..120`.
+    pub range: Range,
+    /// Whether it is the patient's own.
+    pub own: bool,
+    /// For how long a value is beyond before there is an alarm, in milliseconds.
+    pub held_ms: u64,
+    /// The same for a value that is hardly beyond, by no more than it must be back to end an alarm.
+    #[serde(default)]
+    pub held_barely_ms: u64,
+    /// Beyond this an alarm is of high priority; null: never.
+    pub far: Option<Range>,
+    /// For how long that has to be so, in milliseconds.
+    pub held_far_ms: u64,
+    /// Why these limits need a confirmation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub risk: Option<LimitRisk>,
+}
+
+impl LimitsView {
+    pub fn new(limits: &Limits) -> Self {
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        let rule = |sign: Sign| {
+            let off = limits.own.get(&sign).filter(|range| **range == Range::default());
+            if let Some(range) = off {
+                return Some((
+                    sign,
+                    RuleView {
+                        range: *range,
+                        own: true,
+                        held_ms: 0,
+                        held_barely_ms: 0,
+                        far: None,
+                        held_far_ms: 0,
+                        risk: limits.risk(sign),
+                    },
+                ));
+            }
+            let rule = limits.rule(sign)?;
+            let far = rule.far();
+            let view = RuleView {
+                range: rule.range,
+                own: limits.own.contains_key(&sign),
+                held_ms: ms(rule.held),
+                held_barely_ms: ms(rule.held_barely),
+                far: (far != Range::default()).then_some(far),
+                held_far_ms: ms(rule.held_far),
+                risk: limits.risk(sign),
+            };
+            Some((sign, view))
+        };
+        Self { profile: limits.profile, limits: Sign::ALL.into_iter().filter_map(rule).collect() }
+    }
+}
+
+/// All alarms at this moment, for screens.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct AlarmList {
+    /// The most urgent first; among equals a stopped heart, then the oldest.
+    pub alarms: Vec<AlarmView>,
+    /// How urgent the sound is that there should be; null: none.
+    pub sound: Option<Priority>,
+    /// For how long somebody wants none, in milliseconds.
+    pub silent_ms: Option<u64>,
+    /// Who is on duty for the ward.
+    pub on_duty: Vec<String>,
+    /// Everybody who works here, by name, and as what.
+    #[serde(default)]
+    pub staff: BTreeMap<String, Role>,
+}
+
+impl AlarmView {
+    /// `device`: what people call the device that told, where the patient wears several; `without`: why there are no vitals.
+    pub fn new(
+        alarm: &Alarm,
+        person: Option<&Person>,
+        call: Option<Standing>,
+        lasts: Duration,
+        device: Option<&str>,
+        without: Option<Without>,
+    ) -> Self {
+        let details = person.map(|person| &person.details);
+        let course = AlarmCourse::new(alarm);
+        let what = what(alarm, device, without) + &course.suffix();
+        let (text, what) = match advice(alarm, &what) {
+            advice if course.reminder => {
+                (format!("reminder: {}", advice.as_ref().unwrap_or(&what)), Some(what))
+            }
+            Some(advice) => (advice, Some(what)),
+            None => (what, None),
+        };
+        let is_far = |details: &&Details| alarm.condition == Condition::Help || details.room.is_none();
+        let phone =
+            details.filter(|_| call.is_some()).filter(is_far).and_then(|details| details.phone.clone());
+        Self {
+            phone,
+            alarm: alarm.number,
+            patient: alarm.patient.as_ref().map(ToString::to_string),
+            name: details.and_then(|details| details.name.clone()),
+            room: details.and_then(|details| details.room.clone()),
+            condition: alarm.condition,
+            priority: alarm.urgency(),
+            state: alarm.state(),
+            since: rfc3339(alarm.began.wall),
+            for_ms: u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX),
+            owner: alarm.call.owner().map(str::to_owned),
+            call,
+            text,
+            what,
+            origin: None,
+            sign: alarm.condition.sign().map(|sign| sign.label().to_owned()),
+            value: alarm.better.map(|(_, now)| now).or(alarm.value).map(Level::to_f64),
+            risk: (alarm.condition == Condition::Score).then(|| Total::of_alarm(alarm.value).risk()),
+            worst: alarm.worst.map(Level::to_f64),
+            better: alarm.better.is_some(),
+            ended: None,
+            course,
+        }
+    }
+
+    /// What people are told, `later` after the gateway said it.
+    #[must_use]
+    pub fn sentence(&self, later: Duration) -> String {
+        let said = match self.lasts(later) {
+            Some(lasts) => format!("{} for {}", self.text, Readable(lasts)),
+            None => self.text.clone(),
+        };
+        said + &self.whence()
+    }
+
+    /// Sort key within a bed: cardiac arrests and unaccepted medium or high alarms come first, by priority.
+    pub fn place_at_bed(&self) -> impl Ord + use<> {
+        let waits = self.owner.is_none() && self.priority > Priority::Low;
+        let (is_arrest, is_rhythm) =
+            (self.condition.is_arrest(), matches!(self.condition, Condition::Rhythm(_)));
+        (
+            Reverse((waits || is_arrest, self.priority, self.is_ongoing(), is_arrest, is_rhythm)),
+            self.condition,
+        )
+    }
+
+    /// Whether its condition is present now.
+    pub fn is_ongoing(&self) -> bool {
+        self.state != State::Latched && !self.course.settling
+    }
+
+    /// The clinical term, where the text uses everyday words: ` (asystole)`, or nothing. The alarm stays open when asystole
+    /// turns into fibrillation, which is treated differently, so the term gives way to that among the `open` alarms.
+    pub fn term(&self, open: &[Self]) -> &'static str {
+        let is_vf = |other: &Self| {
+            other.patient == self.patient
+                && other.is_ongoing()
+                && other.condition == Condition::Rhythm(Arrhythmia::VentricularFibrillation)
+        };
+        if self.condition == Condition::NoHeartbeat && self.what.is_none() && !open.iter().any(is_vf) {
+            " (asystole)"
+        } else {
+            ""
+        }
+    }
+
+    /// Its text for who reads it later, without what was to be done.
+    pub fn plain_text(&self) -> &str {
+        self.what.as_deref().unwrap_or(&self.text)
+    }
+
+    /// ` (insecure link)`, or nothing.
+    #[must_use]
+    pub fn whence(&self) -> String {
+        self.origin.as_ref().map_or_else(String::new, |origin| format!(" ({origin})"))
+    }
+
+    /// `, telephone 030 1234`, or nothing.
+    #[must_use]
+    pub fn telephone(&self) -> String {
+        self.phone.as_ref().map_or_else(String::new, |phone| format!(", telephone {phone}"))
+    }
+
+    /// For how long it has been so, where that matters: how a device's battery came to be empty tells nobody anything.
+    #[must_use]
+    pub fn lasts(&self, later: Duration) -> Option<Duration> {
+        let matters = self.is_ongoing()
+            && self.course.latch.is_none()
+            && matches!(
+                self.condition,
+                Condition::NoHeartbeat
+                    | Condition::Help
+                    | Condition::Rhythm(_)
+                    | Condition::NoData
+                    | Condition::DevicesDisagree
+            );
+        matters.then(|| Duration::from_millis(self.for_ms) + later)
+    }
+
+    /// Who is asked, or has it: `asking Ann`, `Ann has it`.
+    #[must_use]
+    pub fn with(&self) -> Option<String> {
+        Some(match self.call.as_ref()? {
+            Standing::Taken { by } => format!("{by} has it"),
+            Standing::Asked { who } => format!("asking {who}"),
+            Standing::Everybody {} => "asking everybody".into(),
+            Standing::Unanswered {} => "NOBODY ANSWERS".into(),
+        })
+    }
+}
+
+fn said(value: Option<Level>, alarm: &Alarm) -> String {
+    value.map_or_else(|| "--".into(), |value| value.said(alarm.limit))
+}
+
+fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String {
+    let value = said(alarm.value, alarm);
+    let limit = alarm.limit.map_or_else(String::new, |limit| limit.to_string());
+    let whose = device.map_or_else(String::new, |device| format!("{device}: "));
+    match alarm.condition {
+        Condition::DevicesDisagree if device.is_some() => {
+            format!("no heartbeat on {}, a pulse on another device", device.unwrap_or_default())
+        }
+        Condition::TooLow(sign) => format!("{} {value} < {limit}", sign.label()),
+        Condition::TooHigh(sign) => format!("{} {value} > {limit}", sign.label()),
+        Condition::Observed(sign) => format!("observed {} {value}: beyond its limit", sign.label()),
+        Condition::NoData => match without {
+            Some(reason @ (Without::Disk | Without::ClockChanged)) => reason.sentence(None),
+            _ if alarm.recurrences > 0 => "unstable connection, no data".into(),
+            _ => "no data".into(),
+        },
+        Condition::Battery => format!("{whose}battery {value} %"),
+        Condition::Score => format!("NEWS2 {}", said(alarm.worst, alarm)),
+        Condition::DeviceOff if device.is_some() => format!("device {} is off", device.unwrap_or_default()),
+        Condition::Rhythm(_) => alarm.condition.said() + &per_minute(alarm.value.map(Level::to_f64)),
+        condition => whose + &condition.said(),
+    }
+}
+
+/// The text of an alarm that says what is to be done.
+fn advice(alarm: &Alarm, what: &str) -> Option<String> {
+    let value = said(alarm.value, alarm);
+    let over = match alarm.condition {
+        _ if alarm.latch.is_some() => {
+            return (alarm.state() == State::Latched).then(|| format!("{what}: check the patient"));
+        }
+        Condition::Score if alarm.state() != State::Latched => return Some(score(alarm, &value)),
+        // The end of an arrhythmia is no recovery: fibrillation can end in asystole.
+        Condition::Rhythm(_) if !alarm.is_ongoing() => {
+            return Some(format!("{what} ended: check the patient"));
+        }
+        _ if alarm.gone.is_none() && !alarm.is_ongoing() => {
+            return Some(format!("{what}, recovered for now"));
+        }
+        _ if alarm.state() != State::Latched => return None,
+        _ if alarm.is_late => return Some(format!("{what}, {}: check the patient", Latch::Late)),
+        Condition::NoHeartbeat => "the heart beats again".into(),
+        Condition::Help => "took back a call for help".into(),
+        Condition::TooLow(sign) | Condition::TooHigh(sign) => {
+            format!("{} was {}", sign.label(), said(alarm.worst, alarm))
+        }
+        _ => format!("{what}, over now"),
+    };
+    Some(over + ": go soon")
+}
+
+/// A score changes at once, and with it what it calls for. Its alarm's mark rises only when that lasts or somebody has observed it, and
+/// never falls: the words say why the two differ.
+fn score(alarm: &Alarm, value: &str) -> String {
+    if let Some((_, now)) = alarm.better {
+        return format!(
+            "NEWS2 {}, was {}: over if this lasts a minute",
+            said(Some(now), alarm),
+            said(alarm.worst, alarm)
+        );
+    }
+    let risk = Total::of_alarm(alarm.value).risk();
+    let marked = match alarm.priority {
+        Priority::Low => Risk::LowMedium,
+        Priority::Medium => Risk::Medium,
+        Priority::High => Risk::High,
+    };
+    match risk.cmp(&marked) {
+        Ordering::Equal => format!("NEWS2 {value}: {}", risk.short()),
+        Ordering::Less => format!("NEWS2 {value}, was {}: {}", said(alarm.worst, alarm), risk.short()),
+        Ordering::Greater => format!("NEWS2 {value}, rising: {}", risk.short()),
+    }
+}

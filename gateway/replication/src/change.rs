@@ -1,0 +1,143 @@
+//! A person gives the gateway a second machine, or takes it away.
+
+use std::sync::Arc;
+
+use gateway_model::{
+    actor::By,
+    event::rfc3339,
+    journal::{Happening, SecondStep},
+    text::replaced,
+    view::{SecondState, SecondView},
+};
+use gateway_store::partners::{Partner, Role};
+use gateway_ward::Ward;
+use host::{
+    command_line::parse_address,
+    exit::{Exit, Stop},
+};
+use protocol::pairing::code::PairingCode;
+use tokio::task::spawn_blocking;
+
+use crate::{
+    PORT,
+    message::{Ended, FromFirst},
+    primary::{Primary, dial},
+    wire,
+    wire::{Met, Wire},
+};
+
+/// Meets a second machine by its code, or by its secret to tell it that it is removed.
+async fn visit(ward: &Ward, address: &str, known: wire::Known, by_code: bool) -> Result<Met, Ended> {
+    let doctor = ward.identity().doctor.clone();
+    let socket = dial(address).await.map_err(|error| match Ended::from(error) {
+        Ended::Trouble(why) => Ended::said(format!("{why}; type there: gateway second follow --id {doctor}")),
+        ended => ended,
+    })?;
+    let visited = spawn_blocking(move || {
+        let mut met = Wire::call(socket, &doctor, &known, by_code)?;
+        if !by_code {
+            met.wire.send(&FromFirst::Dismissed, &[])?;
+        }
+        met.wire.done().map(|()| met)
+    });
+    visited.await.map_err(|error| Ended::said(error.to_string()))?
+}
+
+/// Whether it has heard that.
+async fn dismiss(ward: &Ward, second: &Partner) -> bool {
+    visit(ward, &second.address, second.secret.expose().to_vec().into(), false).await.is_ok()
+}
+
+fn refuse_if_replaced(ward: &Ward) -> Result<(), Stop> {
+    let refusal =
+        |since| Stop::new(Exit::Failed, format!("not done: {}", replaced(&rfc3339(since)))).coded("old_copy");
+    ward.replaced_since().map(refusal).map_or(Ok(()), Err)
+}
+
+/// Makes the machine that shows this code the second, in the place of one that there is.
+pub async fn add(
+    ward: &Ward,
+    primary: &Primary,
+    address: &str,
+    code: &str,
+    by: &By,
+) -> Result<Option<SecondView>, Stop> {
+    let usage = |why: String| Stop::new(Exit::Usage, why);
+    let address =
+        parse_address(address).or_else(|why| parse_address(&format!("{address}:{PORT}")).or(Err(why)));
+    let address = address.map_err(usage)?;
+    let code = code.parse::<PairingCode>().map_err(gateway_model::errors::no_code)?;
+    let _changing = primary.changing.lock().await;
+    refuse_if_replaced(ward)?;
+    if let Some(second) =
+        ward.second_view().filter(|it| it.state == SecondState::InStep && it.address != address)
+    {
+        let said =
+            format!("{} is the second machine, and in step; first: gateway second remove", second.address);
+        return Err(Stop::new(Exit::Failed, said).coded("has_second"));
+    }
+    let secret = match visit(ward, &address, code.to_string().into_bytes().into(), true).await {
+        Ok(Met { secret: Some(secret), .. }) => secret,
+        Err(Ended::Trouble(why)) => {
+            let said = format!("{address} was not added: {why}");
+            return Err(Stop::new(Exit::Failed, said).coded("second_refused"));
+        }
+        Ok(_) | Err(Ended::HoldOn | Ended::Lives(_)) => {
+            return Err(usage(format!("{address} is a gateway itself")));
+        }
+    };
+    let step = SecondStep::Added { address: address.clone(), by: by.clone() };
+    if let Some(before) = replace(ward, primary, Some(Arc::new(Partner { address, secret })), step).await? {
+        // If it is the same machine, it knows that secret no more.
+        dismiss(ward, &before).await;
+    }
+    Ok(ward.second_view())
+}
+
+/// Goes on without a second machine; whether that has heard of it. Where there is none, the former first is answered no more.
+pub async fn remove(ward: &Ward, primary: &Primary, by: &By) -> Result<bool, Stop> {
+    let _changing = primary.changing.lock().await;
+    refuse_if_replaced(ward)?;
+    if ward.second_view().is_some() {
+        let before = replace(ward, primary, None, SecondStep::Removed { by: by.clone() }).await?;
+        return Ok(match before {
+            Some(before) => dismiss(ward, &before).await,
+            None => false,
+        });
+    }
+    let forgotten = ward.store().write(|ledger| {
+        let was_there = ledger.partner(Role::Former)?.is_some();
+        ledger.forget_partner(Role::Former).map(|()| was_there)
+    });
+    if !forgotten.await.map_err(|error| Stop::new(Exit::Failed, error.to_string()))? {
+        return Err(Stop::new(Exit::Failed, "this gateway has no second machine").coded("no_second"));
+    }
+    primary.former_is_forgotten.notify_one();
+    Ok(true)
+}
+
+/// Gives the one before. That is not fed while the row changes, in which it finds its own secret.
+async fn replace(
+    ward: &Ward,
+    primary: &Primary,
+    next: Option<Arc<Partner>>,
+    step: SecondStep,
+) -> Result<Option<Arc<Partner>>, Stop> {
+    let (before, _turn) = primary.hang_up(ward).await;
+    let (happening, now) = (Happening::Second { step }, ward.now().wall);
+    let (kept, noted) = (next.clone(), happening.clone());
+    let written = ward.store().write(move |ledger| {
+        match &kept {
+            Some(second) => ledger.keep_partner(Role::Second, second)?,
+            None => ledger.forget_partner(Role::Second)?,
+        }
+        ledger.note(&noted, now)
+    });
+    if let Err(error) = written.await {
+        primary.want(ward, before);
+        return Err(Stop::new(Exit::Failed, error.to_string()));
+    }
+    primary.want(ward, next);
+    ward.publish(happening);
+    Ok(before)
+}

@@ -1,0 +1,240 @@
+//! One connection on the first machine: it brings the second up to date, and keeps it so in rounds. A round carries all that was committed
+//! since the last, so a slow second gets fewer and larger ones, and nothing piles up here.
+
+use std::{collections::BTreeSet, io::ErrorKind, time::Duration};
+
+use gateway_model::view::SecondProgress;
+use gateway_store::{
+    mirror,
+    mirror::{CONTENT, PageHash, Snapshot, Step, Tap},
+};
+use gateway_ward::Ward;
+use host::Clock;
+use protocol::time::UnixMillis;
+use tokio::runtime::Handle;
+
+use crate::{
+    message::{CHUNK, Commit, Ended, Equipment, FromFirst, FromSecond},
+    wire::{USUAL, Wire},
+};
+
+/// How often the second hears of the first when nothing happens, and when it is about to be in step.
+const BEAT: Duration = Duration::from_secs(1);
+const HURRIED: Duration = Duration::from_millis(100);
+/// So many rounds in a row must be quick before promises wait again: a second that is just too slow would be in and out each second.
+const QUICK_ROUNDS: u32 = 3;
+const QUICK: Duration = Duration::from_millis(mirror::PATIENCE.as_secs() * 500);
+/// For a disk that takes a large file; and for one that takes a whole database, a second more for so many pages.
+const LONG: Duration = Duration::from_secs(20);
+const PAGES_A_SECOND: u32 = 500;
+/// A second that has not taken over by then may have died at it.
+const TAKE_OVER: Duration = Duration::from_secs(60);
+/// Longest that a second is left out which falls behind again and again; one that was in step for so long begins anew.
+const LONGEST_REST: Duration = Duration::from_secs(300);
+/// Pages that are compared between two signs of life.
+const AT_ONCE: usize = 1_024;
+/// Of a second's lists no more is read: a century of files, and 256 GiB of pages.
+const MOST_FILES: usize = 1 << 20;
+const MOST_PAGES: usize = 1 << 26;
+
+/// How long a second that fell behind is left out. Rounds without pages are quick on any disk, so one that is too slow would be in and out
+/// for ever, and each time the ward would wait for it.
+#[derive(Default)]
+struct Rests {
+    joined: Option<Duration>,
+    until: Duration,
+    next: Duration,
+}
+
+impl Rests {
+    /// Asked while it is out.
+    fn is_over(&mut self, now: Duration) -> bool {
+        if let Some(joined) = self.joined.take() {
+            let rest = if now - joined < LONGEST_REST { self.next } else { Duration::ZERO };
+            (self.until, self.next) = (now + rest, LONGEST_REST.min(2 * rest + BEAT));
+        }
+        now >= self.until
+    }
+}
+
+pub(crate) struct Feed<'a> {
+    wire: Wire,
+    ward: &'a Ward,
+    /// The newest file of samples that the second has, and what all of them took then.
+    files: (u64, Option<u64>),
+    /// Bytes that it lacked of files, and how many of them it has; then the same of the database.
+    progress: Option<SecondProgress>,
+}
+
+impl<'a> Feed<'a> {
+    pub(crate) const fn new(wire: Wire, ward: &'a Ward) -> Self {
+        Self { wire, ward, files: (0, None), progress: None }
+    }
+
+    /// Goes on until the connection ends. `welcomed` is told what the second is equipped with.
+    pub(crate) fn run(
+        mut self,
+        hello: impl FnOnce(u32) -> FromFirst,
+        welcomed: impl FnOnce(&[Equipment]),
+    ) -> Ended {
+        let Err(ended) = self.feed(hello, welcomed);
+        if !matches!(ended, Ended::HoldOn) {
+            return ended;
+        }
+        self.ward.store().mirror().go(Step::Held);
+        self.wire.wait_up_to(TAKE_OVER);
+        self.wire.answered().err().unwrap_or_else(Ended::nonsense)
+    }
+
+    fn feed(
+        &mut self,
+        hello: impl FnOnce(u32) -> FromFirst,
+        welcomed: impl FnOnce(&[Equipment]),
+    ) -> Result<std::convert::Infallible, Ended> {
+        let mut tap = self.ward.store().tap()?;
+        self.wire.send(&hello(tap.schema()?), &[])?;
+        let FromSecond::Welcome { past, has } = self.wire.answered()?.0 else {
+            return Err(Ended::nonsense());
+        };
+        let is_earlier =
+            self.ward.store().read(move |view| past.map_or(Ok(true), |past| view.has_passed(&past)));
+        if !Handle::current().block_on(is_earlier)? {
+            return Err(Ended::said(
+                "it knows what this gateway does not, so it is left as it is. If older data was put back here, type there: gateway take-over",
+            ));
+        }
+        welcomed(&has);
+        self.wire.wait_up_to(LONG);
+        self.catch_up(&mut tap)?;
+        self.wire.wait_up_to(USUAL);
+        let (mirror, clock, mut quick) = (self.ward.store().mirror(), Clock::start(), 0);
+        let mut rests = Rests::default();
+        loop {
+            if mirror.step() == Step::Alone && rests.is_over(clock.elapsed()) && quick >= QUICK_ROUNDS {
+                rests.joined = Some(clock.elapsed());
+                mirror.go(Step::Joining);
+            }
+            let snapshot = tap.next(if mirror.step() == Step::Together { BEAT } else { HURRIED })?;
+            let began = clock.elapsed();
+            self.round(snapshot, &[])?;
+            quick = if clock.elapsed() - began < QUICK { QUICK_ROUNDS.min(quick + 1) } else { 0 };
+        }
+    }
+
+    /// Files first, and without a snapshot, which would keep the log from being emptied: they may take hours.
+    fn catch_up(&mut self, tap: &mut Tap) -> Result<(), Ended> {
+        let mut there = BTreeSet::new();
+        loop {
+            match self.wire.answered()?.0 {
+                FromSecond::Files(files) if files.is_empty() => break,
+                FromSecond::Files(files) if there.len() < MOST_FILES => there.extend(files),
+                _ => return Err(Ended::nonsense()),
+            }
+        }
+        let mut files = tap.files(0)?;
+        let newest = files.last().map_or(0, |(file, _)| *file);
+        files.retain(|file| !there.contains(file));
+        self.progress = Some(SecondProgress { done: 0, all: files.iter().map(|(_, bytes)| bytes).sum() });
+        self.send_files(tap, &files)?;
+        self.files.0 = newest;
+
+        self.wire.send(&FromFirst::Compare, &[])?;
+        let mut hashes = Vec::new();
+        loop {
+            match self.wire.answered()? {
+                (FromSecond::Hashes, bytes) if bytes.is_empty() => break,
+                (FromSecond::Hashes, bytes) if hashes.len() < MOST_PAGES => {
+                    hashes.extend(bytes.as_chunks().0);
+                }
+                _ => return Err(Ended::nonsense()),
+            }
+        }
+        let snapshot = tap.next(Duration::ZERO)?;
+        self.progress.iter_mut().for_each(|so_far| so_far.all += u64::from(snapshot.size) * CONTENT as u64);
+        self.wire.wait_up_to(LONG + Duration::from_secs((snapshot.size / PAGES_A_SECOND).into()));
+        self.round(snapshot, &hashes)?;
+        self.progress = None;
+        Ok(())
+    }
+
+    /// Brings the second to a snapshot; `there`: the pages that it has, from the first on, if it has said so.
+    fn round(&mut self, snapshot: Snapshot<'_>, there: &[PageHash]) -> Result<(), Ended> {
+        let (mirror, now) = (self.ward.store().mirror(), self.ward.now().wall);
+        let time = UnixMillis(now.0.saturating_sub(snapshot.age.now().mono.0));
+        let is_waited_for = mirror.step() != Step::Alone;
+        self.send_files(snapshot.tap, &snapshot.tap.files(self.files.0)?)?;
+        let in_files = Some(snapshot.tap.in_files()?);
+        let sweeps = std::mem::replace(&mut self.files.1, in_files) != in_files;
+        for some in snapshot.changed().chunks(AT_ONCE) {
+            let (mut numbers, mut bytes) = (Vec::new(), Vec::new());
+            for number in some {
+                let page = snapshot.page(*number)?;
+                if there.get(*number as usize - 1).is_none_or(|there| *there != mirror::hash(&page)) {
+                    numbers.push(*number);
+                    bytes.extend(page);
+                }
+                if bytes.len() >= CHUNK {
+                    self.wire
+                        .send(&FromFirst::Pages(std::mem::take(&mut numbers)), &std::mem::take(&mut bytes))?;
+                }
+            }
+            self.wire.send(&FromFirst::Pages(numbers), &bytes)?;
+            self.has_sent(some.len() * CONTENT);
+        }
+        let (commit, size, is_tidied) = (snapshot.commit, snapshot.size, snapshot.is_tidied);
+        drop(snapshot);
+        self.wire.send(&FromFirst::Commit(Commit { size, time, is_waited_for, is_tidied, sweeps }), &[])?;
+        self.wire.done()?;
+        self.ward.replica_status().confirm(time);
+        mirror.confirm(commit);
+        Ok(())
+    }
+
+    fn send_files(&mut self, tap: &Tap, files: &[(u64, u64)]) -> Result<(), Ended> {
+        for &(file, _) in files {
+            self.files.0 = file;
+            let content = match tap.file(file) {
+                Ok(content) => content,
+                // Its time has come since it was listed, or it is lost here, too. All others are worth having.
+                Err(error) if error.kind() == ErrorKind::NotFound => {
+                    tracing::warn!(%error, file, "a file of samples does not go to the second machine");
+                    continue;
+                }
+                Err(error) => {
+                    return Err(Ended::said(format!("samples/{file} cannot be read here: {error}")));
+                }
+            };
+            for part in content.chunks(CHUNK) {
+                self.wire.send(&FromFirst::File { file, is_whole: false }, part)?;
+                self.has_sent(part.len());
+            }
+            self.wire.send(&FromFirst::File { file, is_whole: true }, &[])?;
+        }
+        Ok(())
+    }
+
+    fn has_sent(&mut self, bytes: usize) {
+        if let Some(so_far) = &mut self.progress {
+            so_far.done = so_far.all.min(so_far.done + bytes as u64);
+            self.ward.replica_status().copying = Some(*so_far);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_that_falls_behind_at_once_is_left_out_for_longer_each_time() {
+        let (mut rests, mut now) = (Rests::default(), 0);
+        let mut rest_after = |in_step: u64| {
+            rests.joined = Some(Duration::from_secs(now));
+            let fell = now + in_step;
+            now = (fell..fell + 1_000).find(|now| rests.is_over(Duration::from_secs(*now))).unwrap();
+            now - fell
+        };
+        assert_eq!([1; 11].map(&mut rest_after), [0, 1, 3, 7, 15, 31, 63, 127, 255, 300, 300]);
+        assert_eq!(rest_after(300), 0);
+    }
+}

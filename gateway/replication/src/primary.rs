@@ -1,0 +1,232 @@
+//! The gateway's side: whether it has a second machine, calling that for as long as it runs, and telling people how it stands.
+
+use std::{
+    io::ErrorKind,
+    net::{Shutdown, TcpStream},
+    sync::Arc,
+    time::Duration,
+};
+
+use gateway_model::{
+    journal::{Happening, SecondStep},
+    view::SecondState,
+};
+use gateway_store::{
+    StoreError,
+    mirror::{Mirror, Step},
+    partners::{Partner, Role},
+};
+use gateway_ward::{Ward, replica::ReplicaStatus};
+use host::Boxed;
+use tokio::{
+    sync::{Notify, watch},
+    task::spawn_blocking,
+    time::timeout,
+};
+
+use crate::{
+    feed::Feed,
+    folder::Inherited,
+    message::{Ended, Equipment, FromFirst},
+    superseded::refuse_former,
+    wire::{Met, Wire},
+};
+
+const DIAL: Duration = Duration::from_secs(2);
+/// How soon a second that is not there is called again.
+const AGAIN: Duration = Duration::from_secs(1);
+
+/// The primary's control over its link to the replica. The link's status is reported to the ward.
+#[derive(Debug, Default)]
+pub struct Primary {
+    wanted: watch::Sender<Option<Arc<Partner>>>,
+    /// Held while it is called.
+    turn: tokio::sync::Mutex<()>,
+    /// Held while somebody adds or removes it.
+    pub(crate) changing: tokio::sync::Mutex<()>,
+    /// A call has shown whether it is still the second.
+    asked: Notify,
+    pub(crate) former_is_forgotten: Notify,
+}
+
+impl Primary {
+    /// Connects to this replica from now on, and resets the status.
+    pub(crate) fn want(&self, ward: &Ward, second: Option<Arc<Partner>>) {
+        let address = second.as_ref().map(|second| second.address.clone());
+        *ward.replica_status() = ReplicaStatus { address, ..ReplicaStatus::default() };
+        self.wanted.send_replace(second);
+    }
+
+    /// Ends the calling; nobody calls until the guard is dropped and one is wanted again.
+    pub(crate) async fn hang_up(
+        &self,
+        ward: &Ward,
+    ) -> (Option<Arc<Partner>>, tokio::sync::MutexGuard<'_, ()>) {
+        ward.replica_status().address = None;
+        (self.wanted.send_replace(None), self.turn.lock().await)
+    }
+}
+
+/// Journals a change between in sync and lagging.
+fn report_sync(ward: &Ward, is_in_step: bool) {
+    let mut status = ward.replica_status();
+    if status.reported_in_sync.replace(is_in_step) != Some(is_in_step) {
+        let reason = status.trouble.clone().unwrap_or_else(|| "it did not answer in time".into());
+        drop(status);
+        let step = if is_in_step { SecondStep::InStep {} } else { SecondStep::Behind { reason } };
+        ward.happened(Happening::Second { step });
+    }
+}
+
+/// What a gateway has to keep running. It has asked its second machine once when this returns, so that one which was replaced while it
+/// was off serves nobody.
+pub async fn keep(
+    ward: &Arc<Ward>,
+    primary: &Arc<Primary>,
+    own: (Inherited, Vec<Equipment>),
+) -> Result<Boxed<'static, ()>, StoreError> {
+    let read = ward.store().read(|view| Ok((view.partner(Role::Second)?, view.partner(Role::Former)?)));
+    let (second, former) = read.await?;
+    let has_second = second.is_some();
+    primary.want(ward, second.map(Arc::new));
+    let (own, ward, link) = (Arc::new(own), Arc::clone(ward), Arc::clone(primary));
+    let mut kept: Boxed<'static, ()> = Box::pin(async move {
+        tokio::join!(
+            keep_calling(&ward, &link, &own),
+            keep_telling(&ward),
+            refuse_former(&ward, &link, former)
+        );
+    });
+    if has_second {
+        tokio::select! {
+            () = &mut kept => {}
+            () = primary.asked.notified() => {}
+        }
+    }
+    Ok(kept)
+}
+
+async fn keep_telling(ward: &Ward) {
+    let mut standing = ward.store().mirror().watch();
+    for is_in_step in [true, false].into_iter().cycle() {
+        standing.wait_for(|now| (now.step == Step::Together) == is_in_step).await.map(drop).ok();
+        if ward
+            .second_view()
+            .is_some_and(|second| matches!(second.state, SecondState::InStep | SecondState::Behind))
+        {
+            report_sync(ward, is_in_step);
+        }
+    }
+}
+
+/// However the calling ends, nobody goes on waiting for the second.
+struct Calling<'a>(&'a Mirror);
+
+impl Drop for Calling<'_> {
+    fn drop(&mut self) {
+        self.0.go(Step::Alone);
+    }
+}
+
+async fn keep_calling(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc<(Inherited, Vec<Equipment>)>) {
+    let mirror = ward.store().mirror();
+    let mut wanted = primary.wanted.subscribe();
+    loop {
+        wanted.wait_for(Option::is_some).await.map(drop).ok();
+        let _turn = primary.turn.lock().await;
+        let Some(partner) = wanted.borrow_and_update().clone() else { continue };
+        let _calling = Calling(mirror);
+        while !wanted.has_changed().unwrap_or(true) {
+            if ward.replaced_since().is_some() {
+                mirror.go(Step::Refused);
+            } else {
+                if mirror.step() == Step::Refused {
+                    mirror.go(Step::Alone);
+                }
+                let before = ward.replica_status().whole_until;
+                let ended = Box::pin(call(ward, primary, &partner, own, wanted.clone())).await;
+                if wanted.has_changed().unwrap_or(true) {
+                    break;
+                }
+                // A connection that worked may have ended because this machine slept. What waits goes on waiting for the next call.
+                let has_worked =
+                    mirror.step() == Step::Together && ward.replica_status().whole_until != before;
+                if has_worked && matches!(ended, Ended::Trouble(_)) {
+                    continue;
+                }
+                hear(ward, ended).await;
+            }
+            primary.asked.notify_one();
+            timeout(AGAIN, wanted.clone().changed()).await.ok();
+        }
+    }
+}
+
+async fn hear(ward: &Ward, ended: Ended) {
+    let trouble = match ended {
+        Ended::Lives(began) if began > ward.own_life() => {
+            ward.store().mirror().go(Step::Refused);
+            return ward.yield_to(began).await;
+        }
+        Ended::Lives(_) => "it is an old copy of this gateway; set it up anew: gateway second follow".into(),
+        Ended::HoldOn => "it has not said whether it has taken over".into(),
+        Ended::Trouble(trouble) => trouble,
+    };
+    {
+        let mut seen = ward.replica_status();
+        (seen.trouble, seen.copying) = (Some(trouble), None);
+    }
+    ward.store().mirror().go(Step::Alone);
+    report_sync(ward, false);
+}
+
+/// Ends the thread that uses a socket.
+struct HangUp(TcpStream, Arc<Mirror>);
+
+impl Drop for HangUp {
+    fn drop(&mut self) {
+        self.0.shutdown(Shutdown::Both).ok();
+        self.1.wake();
+    }
+}
+
+pub(crate) async fn dial(address: &str) -> std::io::Result<TcpStream> {
+    let dialled = timeout(DIAL, tokio::net::TcpStream::connect(address)).await;
+    dialled.map_err(|_| ErrorKind::TimedOut)??.into_std()
+}
+
+/// One connection, until it ends or somebody changes what is `wanted`.
+async fn call(
+    ward: &Arc<Ward>,
+    primary: &Arc<Primary>,
+    partner: &Arc<Partner>,
+    own: &Arc<(Inherited, Vec<Equipment>)>,
+    mut wanted: watch::Receiver<Option<Arc<Partner>>>,
+) -> Ended {
+    let (socket, same) =
+        match dial(&partner.address).await.and_then(|socket| Ok((socket.try_clone()?, socket))) {
+            Ok(both) => both,
+            Err(error) => return error.into(),
+        };
+    let hang_up = HangUp(same, Arc::clone(ward.store().mirror()));
+    let (ward, partner, own) = (Arc::clone(ward), Arc::clone(partner), Arc::clone(own));
+    let primary = Arc::clone(primary);
+    let mut feeding = spawn_blocking(move || {
+        let Met { wire, .. } = Wire::call(socket, &ward.identity().doctor, partner.secret.expose(), false)?;
+        let (settings, has) = (*own).clone();
+        let hello = |schema| FromFirst::Hello { life: ward.own_life(), schema, settings, has };
+        Ok(Feed::new(wire, &ward).run(hello, |has| {
+            let mut seen = ward.replica_status();
+            (seen.lacks, seen.trouble) = (Equipment::lacking(&own.1, has), None);
+            primary.asked.notify_one();
+        }))
+    });
+    let ended = tokio::select! {
+        ended = &mut feeding => ended,
+        _ = wanted.changed() => {
+            drop(hang_up);
+            feeding.await
+        }
+    };
+    ended.map_or_else(|error| Ended::said(error.to_string()), |(Ok(ended) | Err(ended))| ended)
+}

@@ -1,0 +1,106 @@
+//! The audit as `gateway audit` needs it. A gateway, running or not, only hands out what lies on its disk ([`answer`]); the [`judge`]
+//! compares that in the verb's own process with itself and with what was kept elsewhere, in a [`mod@file`].
+
+pub mod file;
+pub mod verify;
+
+use audit::{Head, bytes, tree::Subtrees};
+use crypto::identity::{SigningKey, VerifyingKey};
+use gateway_model::{request::Request, view::EntryView};
+use gateway_store::{
+    Store, StoreError,
+    audit::{Dispute, Place},
+};
+use protocol::{id::GatewayId, time::UnixMillis};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// Places in a page; fewer: it is the last one.
+pub const PAGE: u32 = 1_000;
+
+/// The one of its alert keys with which a gateway has signed a head, if it has.
+pub fn signer<'a>(head: &Head, gateway: GatewayId, keys: &'a [VerifyingKey]) -> Option<&'a VerifyingKey> {
+    keys.iter().find(|key| head.gateway == *gateway.as_bytes() && head.is_signed_by(key))
+}
+
+/// A head, and what else is needed to begin to check or to export.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct HeadView {
+    /// Signed now.
+    pub head: Head,
+    /// The public key that has signed it.
+    #[serde(with = "bytes")]
+    pub key: [u8; 32],
+    /// All public keys under which a head is this gateway's, in hexadecimal.
+    pub keys: Vec<String>,
+    /// The largest complete subtrees under it.
+    #[serde(with = "bytes")]
+    pub frontier: Vec<u8>,
+    /// Rows up to this one have left the disk.
+    pub archived: u64,
+    /// What patients hold against the journal.
+    pub disputes: Vec<Dispute>,
+    /// Number and time of the rows that told of a restore, archived or not.
+    pub restores: Vec<(u64, UnixMillis)>,
+}
+
+/// What lies on the disk, in the order of its numbers.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Page {
+    /// Up to [`PAGE`].
+    pub places: Vec<Place>,
+    /// Rows up to this one have left the disk.
+    pub archived: u64,
+}
+
+/// Rows that somebody looked for.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Found {
+    /// The newest first.
+    pub rows: Vec<EntryView>,
+    /// There may be more before this number.
+    pub before: Option<u64>,
+}
+
+/// Answers a request of `gateway audit` that only reads; any other with null.
+///
+/// # Errors
+/// The store's.
+pub async fn answer(
+    request: Request,
+    store: &Store,
+    gateway: GatewayId,
+    now: UnixMillis,
+) -> Result<Value, StoreError> {
+    let answer = match request {
+        Request::AuditList { filter, before, last } => {
+            let found =
+                store.list(move |view| view.search(&filter, before.unwrap_or(u64::MAX), last.clamp(1, PAGE)));
+            let (rows, before) = found.await?;
+            serde_json::to_value(Found { rows: rows.into_iter().map(EntryView::new).collect(), before })
+        }
+        Request::AuditRows { after } => {
+            let page = store.list(move |view| {
+                Ok(Page { places: view.places_after(after, PAGE)?, archived: view.archived()?.n })
+            });
+            serde_json::to_value(page.await?)
+        }
+        Request::AuditHead { size } => {
+            let read = store.list(move |view| {
+                let head = view.head(gateway, size.map_or_else(|| view.tree_size(), Ok)?, now)?;
+                Ok((view.frontier(head.size)?.to_bytes(), head, view.archived()?.n, view.disputes()?))
+            });
+            let (frontier, head, archived, mut disputes) = read.await?;
+            let (own, restores) = store.list(|view| Ok((view.alert_keys()?, view.restores()?))).await?;
+            let newest = own.first().ok_or_else(|| StoreError::Damaged("there is no identity".into()))?;
+            let public: Vec<_> = own.iter().map(SigningKey::verifying_key).collect();
+            disputes.retain(|dispute| signer(&dispute.head, gateway, &public).is_some());
+            let (head, key) = (head.signed(newest), newest.verifying_key().to_bytes());
+            let keys = public.iter().map(|key| hex::encode(key.to_bytes())).collect();
+            serde_json::to_value(HeadView { head, key, keys, frontier, archived, disputes, restores })
+        }
+        Request::DeviceNames {} => serde_json::to_value(store.list(|view| view.device_names()).await?),
+        _ => Ok(Value::Null),
+    };
+    answer.map_err(|error| StoreError::Damaged(error.to_string()))
+}

@@ -1,0 +1,286 @@
+//! Vital signs over a time, drawn as SVG: the same on the page and on paper.
+
+use std::{error::Error, ops::Range};
+
+use alarms::Priority;
+use gateway_model::{
+    time,
+    view::{AlarmView, SignTrend, TrendView},
+};
+use jiff::{Timestamp, ToSpan, tz::TimeZone};
+use plotters::{
+    coord::{
+        Shift,
+        ranged1d::{KeyPointHint, NoDefaultFormatting, Ranged, ValueFormatter},
+    },
+    prelude::{
+        ChartBuilder, Color, DrawingArea, IntoDrawingArea, IntoFont, PathElement, Polygon, RGBAColor,
+        RGBColor, Rectangle, SVGBackend, TRANSPARENT,
+    },
+};
+
+/// Where a panel says what it shows, in pixels.
+const LABEL: i32 = 52;
+/// A panel of this height has a row for its name above its lines.
+const ROOMY: u32 = 56;
+/// Between two lines of the time, in minutes: the first that leaves few enough.
+const STEPS: [u32; 11] = [1, 5, 15, 30, 60, 180, 360, 720, 1_440, 10_080, 43_200];
+/// How a time of the day is written.
+const CLOCK: &str = "%H:%M";
+
+/// How a vital sign is drawn.
+struct Look {
+    /// As the trend calls it.
+    sign: &'static str,
+    label: &'static str,
+    /// What its panel shows at least, so that noise does not look like a change.
+    span: f32,
+    /// Its colour, as monitors have it, on a dark page and on a light one.
+    colours: [RGBColor; 2],
+}
+
+const LOOKS: [Look; 5] = [
+    Look {
+        sign: "heart rate",
+        label: "HR /min",
+        span: 40.0,
+        colours: [RGBColor(76, 217, 100), RGBColor(21, 115, 43)],
+    },
+    Look {
+        sign: "SpO2",
+        label: "SpO2 %",
+        span: 10.0,
+        colours: [RGBColor(90, 200, 250), RGBColor(0, 98, 148)],
+    },
+    Look {
+        sign: "respiration",
+        label: "RESP /min",
+        span: 15.0,
+        colours: [RGBColor(255, 214, 10), RGBColor(128, 92, 0)],
+    },
+    Look {
+        sign: "body temperature",
+        label: "TEMP °C",
+        span: 2.0,
+        colours: [RGBColor(230, 230, 235), RGBColor(70, 70, 80)],
+    },
+    Look {
+        sign: "systolic pressure",
+        label: "SYS mmHg",
+        span: 40.0,
+        colours: [RGBColor(255, 255, 255), RGBColor(28, 33, 40)],
+    },
+];
+
+/// Draws a panel for each sign that was measured; where nothing was, nothing is.
+///
+/// # Errors
+/// The drawing's, in words.
+pub fn draw(
+    trend: &TrendView,
+    alarms: &[AlarmView],
+    time: Range<u64>,
+    size: (u32, u32),
+    light: bool,
+    german: bool,
+) -> Result<String, String> {
+    let mut drawn = String::new();
+    {
+        let area = SVGBackend::with_string(&mut drawn, size).into_drawing_area();
+        let panels = area.split_evenly((trend.signs.len().max(1), 1));
+        let (ticks, are_days) = ticks(&time, size.0);
+        let ticks = (ticks, if are_days { time::day(german) } else { CLOCK });
+        for (at, (panel, sign)) in panels.iter().zip(&trend.signs).enumerate() {
+            let is_last = at + 1 == trend.signs.len();
+            let chart = Chart { trend, sign, alarms, time: &time, ticks: &ticks, light, is_last };
+            chart.draw(panel).map_err(|error| error.to_string())?;
+        }
+        area.present().map_err(|error| error.to_string())?;
+    }
+    Ok(drawn)
+}
+
+/// One vital sign.
+struct Chart<'a> {
+    trend: &'a TrendView,
+    sign: &'a SignTrend,
+    alarms: &'a [AlarmView],
+    time: &'a Range<u64>,
+    /// Where lines of the time stand, and how they are written.
+    ticks: &'a (Vec<f64>, &'a str),
+    light: bool,
+    /// Only below the last the times are said.
+    is_last: bool,
+}
+
+type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
+
+impl Chart<'_> {
+    fn draw(&self, panel: &Area<'_>) -> Result<(), Box<dyn Error>> {
+        let Self { trend, sign, time, ticks: (ticks, form), light, .. } = self;
+        let look = LOOKS.iter().find(|look| look.sign == sign.name).ok_or("an unknown vital sign")?;
+        let Look { label: name, span, colours: [dark, bright], .. } = *look;
+        let colour = if *light { bright } else { dark };
+        let text = if *light { RGBColor(60, 66, 74) } else { RGBColor(170, 178, 188) };
+        let values = sign.points.iter().flatten();
+        let (low, high) = values
+            .fold((f32::MAX, f32::MIN), |(low, high), (least, most)| (low.min(*least), high.max(*most)));
+        let spare = ((span - (high - low)) / 2.0).max((high - low) * 0.05);
+        #[expect(clippy::cast_precision_loss, reason = "milliseconds since 1970 fit")]
+        let (from, to) = (time.start as f64, time.end as f64);
+        let mut chart = ChartBuilder::on(panel)
+            .margin(4)
+            .margin_top(if panel.dim_in_pixel().1 < ROOMY { 4 } else { 16 })
+            .x_label_area_size(if self.is_last { 20 } else { 6 })
+            .y_label_area_size(40)
+            .build_cartesian_2d(Times { time: from..to, ticks }, (low - spare)..(high + spare))?;
+        let label = ("sans-serif", 12).into_font().color(&text);
+        chart
+            .configure_mesh()
+            .light_line_style(TRANSPARENT)
+            .bold_line_style(text.mix(0.25))
+            .axis_style(text.mix(0.5))
+            .label_style(label.clone())
+            .x_labels(ticks.len())
+            .x_label_formatter(&|at| if self.is_last { said(*at, form) } else { String::new() })
+            .y_labels(if panel.dim_in_pixel().1 < 2 * ROOMY { 3 } else { 4 })
+            .y_label_formatter(&|value| {
+                if span < 5.0 { format!("{value:.1}") } else { format!("{value:.0}") }
+            })
+            .draw()?;
+        let alarms = self.alarms.iter().filter_map(|alarm| self.alarm(alarm));
+        chart.draw_series(alarms.map(|(since, until, colour)| {
+            Rectangle::new([(since, low - spare), (until, high + spare)], colour.filled())
+        }))?;
+        for run in runs(trend, sign) {
+            let (least, most): (Vec<_>, Vec<_>) =
+                run.iter().map(|(at, (least, most))| ((*at, *least), (*at, *most))).unzip();
+            let band = most.iter().copied().chain(least.iter().rev().copied()).collect::<Vec<_>>();
+            let middle = run.iter().map(|(at, (least, most))| (*at, f32::midpoint(*least, *most)));
+            chart.draw_series([Polygon::new(band, colour.mix(0.35))])?;
+            chart.draw_series([PathElement::new(middle.collect::<Vec<_>>(), colour.stroke_width(1))])?;
+        }
+        let name = sign.origin.as_ref().map_or_else(|| name.into(), |origin| format!("{name} ({origin})"));
+        panel.draw_text(&name, &label, (LABEL, 2))?;
+        Ok(())
+    }
+
+    /// When an alarm was on in this time, and its colour.
+    fn alarm(&self, alarm: &AlarmView) -> Option<(f64, f64, RGBAColor)> {
+        let at = |time: &str| time.parse::<Timestamp>().ok().map(|time| time.as_millisecond());
+        let colour = match alarm.priority {
+            Priority::High => RGBColor(229, 72, 77),
+            Priority::Medium => RGBColor(224, 176, 63),
+            Priority::Low => return None,
+        };
+        let [from, to] = [self.time.start, self.time.end].map(|time| i64::try_from(time).unwrap_or(i64::MAX));
+        let since = at(&alarm.since)?;
+        let until = alarm.ended.as_deref().and_then(at).unwrap_or(to);
+        #[expect(clippy::cast_precision_loss, reason = "milliseconds since 1970 fit")]
+        let drawn = (since.max(from) as f64, until.min(to) as f64);
+        (since < to && until > from).then_some((drawn.0, drawn.1, colour.mix(0.2)))
+    }
+}
+
+type Point = (f64, (f32, f32));
+
+/// The stretches in which something was measured all the time. A point alone is drawn as long as it stands for.
+#[expect(clippy::cast_precision_loss, reason = "milliseconds since 1970 fit")]
+fn runs(trend: &TrendView, sign: &SignTrend) -> Vec<Vec<Point>> {
+    let (since, step) = (trend.since_ms as f64, trend.step_ms as f64);
+    let points =
+        sign.points.iter().enumerate().map(|(at, point)| Some((since + (at as f64 + 0.5) * step, (*point)?)));
+    let points: Vec<Option<Point>> = points.collect();
+    let runs = points.split(Option::is_none).filter(|run| !run.is_empty());
+    let run = |run: &[Option<Point>]| {
+        let mut run: Vec<Point> = run.iter().flatten().copied().collect();
+        if let [(at, value)] = run[..] {
+            run = vec![(at - step / 2.0, value), (at + step / 2.0, value)];
+        }
+        run
+    };
+    runs.map(run).collect()
+}
+
+/// The time, with lines where people expect them.
+struct Times<'a> {
+    time: Range<f64>,
+    ticks: &'a [f64],
+}
+
+impl Ranged for Times<'_> {
+    type FormatOption = NoDefaultFormatting;
+    type ValueType = f64;
+
+    #[expect(clippy::cast_possible_truncation, reason = "a place in a picture")]
+    fn map(&self, at: &f64, (left, right): (i32, i32)) -> i32 {
+        let part = (at - self.time.start) / (self.time.end - self.time.start);
+        left + (f64::from(right - left) * part).round() as i32
+    }
+
+    fn key_points<Hint: KeyPointHint>(&self, _: Hint) -> Vec<f64> {
+        self.ticks.to_vec()
+    }
+
+    fn range(&self) -> Range<f64> {
+        self.time.clone()
+    }
+}
+
+impl ValueFormatter<f64> for Times<'_> {
+    fn format(at: &f64) -> String {
+        said(*at, CLOCK)
+    }
+}
+
+/// Where lines of the time stand, at full hours or days as people here count them; whether at days.
+fn ticks(time: &Range<u64>, width: u32) -> (Vec<f64>, bool) {
+    let minutes = u32::try_from((time.end - time.start) / 60_000).unwrap_or(u32::MAX);
+    let most = (width / 90).max(2);
+    let step = STEPS.into_iter().find(|step| minutes / step < most).unwrap_or(43_200);
+    let are_days = step >= 1_440;
+    let start = i64::try_from(time.start).ok().and_then(|start| Timestamp::from_millisecond(start).ok());
+    let Some(start) = start.map(|start| start.to_zoned(TimeZone::system())) else {
+        return (Vec::new(), are_days);
+    };
+    let Ok(mut at) = start.start_of_day() else { return (Vec::new(), are_days) };
+    let mut ticks = Vec::new();
+    while u64::try_from(at.timestamp().as_millisecond()).is_ok_and(|at| at < time.end) && ticks.len() < 1_000
+    {
+        if at >= start {
+            #[expect(clippy::cast_precision_loss, reason = "milliseconds since 1970 fit")]
+            ticks.push(at.timestamp().as_millisecond() as f64);
+        }
+        let next = if are_days { i64::from(step / 1_440).days() } else { i64::from(step).minutes() };
+        match at.checked_add(next) {
+            Ok(next) => at = next,
+            Err(_) => break,
+        }
+    }
+    (ticks, are_days)
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "a time that is drawn")]
+pub fn said(at: f64, form: &str) -> String {
+    let at = Timestamp::from_millisecond(at as i64).map(|at| at.to_zoned(TimeZone::system()));
+    at.map_or_else(|_| String::new(), |at| at.strftime(form).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_german_chart_has_no_english_months() {
+        const DAY: u64 = 86_400_000;
+        let since_ms = time::parsed("2026-12-10T12:00:00Z").unwrap().0;
+        let points = vec![Some((70.0, 80.0)); 7];
+        let sign = SignTrend { name: "heart rate".into(), unit: "/min".into(), origin: None, points };
+        let trend = TrendView { since_ms, step_ms: DAY, damaged: false, signs: vec![sign] };
+        let drawn =
+            |german| draw(&trend, &[], since_ms..since_ms + 7 * DAY, (900, 300), true, german).unwrap();
+        assert!(
+            drawn(false).contains("14 Dec") && drawn(true).contains("14.12.") && !drawn(true).contains("Dec")
+        );
+    }
+}

@@ -1,0 +1,74 @@
+//! A record as NDJSON, the form of FHIR's bulk data: a resource a line, each after those to which it refers.
+
+use std::{collections::BTreeMap, io, io::Write};
+
+use serde_json::Value;
+
+use super::{hours::Hours, millis, observation, resources};
+use crate::record::{Entry, Writer};
+
+/// Writes the resources of a record.
+#[derive(Debug)]
+pub struct Resources<W> {
+    to: W,
+    patient: String,
+    /// A device that was paired twice is one resource.
+    devices: BTreeMap<String, Value>,
+    hours: Hours,
+}
+
+impl<W> Resources<W> {
+    pub fn new(to: W) -> Self {
+        Self { to, patient: String::new(), devices: BTreeMap::new(), hours: Hours::default() }
+    }
+}
+
+impl<W: Write> Writer for Resources<W> {
+    fn write(&mut self, entry: &Entry) -> io::Result<()> {
+        let Self { to, patient, devices, hours } = self;
+        let mut line = |resource: &Value| {
+            serde_json::to_writer(&mut *to, resource)?;
+            to.write_all(b"\n")
+        };
+        if !matches!(entry, Entry::Device { .. }) {
+            std::mem::take(devices).values().try_for_each(&mut line)?;
+        }
+        let ms = |time: &str| millis(time).unwrap_or_default();
+        match entry {
+            Entry::Patient(person) => {
+                patient.clone_from(&person.id);
+                line(&resources::patient(person))
+            }
+            Entry::Device { device: Some(device), name, until, .. } => {
+                // What it is to others now is no part of this record.
+                let is_theirs = until.is_none().then_some(true);
+                let wearer = is_theirs.map(|_| patient.as_str());
+                devices.insert(device.clone(), resources::device(device, name.as_deref(), is_theirs, wearer));
+                Ok(())
+            }
+            Entry::Observation { number, time, by, observation, news2, withdrawn_by } => {
+                let typed = observation::typed(
+                    patient,
+                    (ms(time), *number),
+                    by,
+                    observation,
+                    *news2,
+                    withdrawn_by.is_some(),
+                );
+                typed.iter().try_for_each(|(_, one)| line(one))
+            }
+            Entry::Alarm(episode) => episode.ecg.iter().try_for_each(|ecg| {
+                line(&observation::ecg(patient, (ms(&episode.alarm.since), episode.alarm.alarm), ecg).1)
+            }),
+            Entry::Alert { .. } => {
+                resources::communication(patient, entry).iter().try_for_each(|(_, one)| line(one))
+            }
+            Entry::Sample(stored) => hours.take(stored, &mut line),
+            Entry::LeftOut { what, why, damaged: true } => {
+                line(&resources::outcome("incomplete", &format!("left out: {what}: {why}"), None))
+            }
+            Entry::End {} => hours.end(patient, &mut line),
+            _ => Ok(()),
+        }
+    }
+}

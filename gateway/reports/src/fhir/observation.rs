@@ -1,0 +1,354 @@
+//! Observations: what a device measured, what somebody typed, and the ECG of an alarm.
+
+use gateway_model::{news2::Consciousness, observation::Observation, view::EcgView};
+use gateway_store::vitals::StoredSample;
+use protocol::{
+    reading::{Measurement, Reason},
+    rhythm::Rhythm,
+    vitals::{Code, Decimal, KnownQuantity, Quantity},
+};
+use serde_json::{Value, json};
+
+use super::{LAST, LOINC, MDC, OWN, hl7, id, id::Place, instant, joined, millis, tidy};
+
+/// MDC_PRESS_BLD_NONINV, and its components with their LOINC codes. The profile wants the first two.
+const PRESSURE: Code = Code::Mdc(150_020);
+const PRESSURES: [(KnownQuantity, &str); 3] = [
+    (KnownQuantity::SYSTOLIC, "8480-6"),
+    (KnownQuantity::DIASTOLIC, "8462-4"),
+    (KnownQuantity::MEAN_PRESSURE, "8478-0"),
+];
+/// Vital signs that have a profile, with the LOINC code that it wants first.
+const PROFILES: [(KnownQuantity, &str, &[&str]); 5] = [
+    (KnownQuantity::HEART_RATE, "heartrate", &["8867-4"]),
+    (KnownQuantity::PULSE_RATE, "heartrate", &["8867-4"]),
+    (KnownQuantity::SPO2, "oxygensat", &["2708-6", "59408-5"]),
+    (KnownQuantity::RESPIRATION, "resprate", &["9279-1"]),
+    (KnownQuantity::BODY_TEMPERATURE, "bodytemp", &["8310-5"]),
+];
+/// LOINC: heart rate rhythm.
+const RHYTHM: &[&str] = &["8884-9"];
+/// MDC_ECG_ELEC_POTL: devices do not say which lead it is.
+const ECG: &str = "131328";
+/// Level of responsiveness.
+const AWAKE: &str = "67775-7";
+/// Codes and categories that no sample has.
+pub(super) const OF_NO_SAMPLE: [&str; 6] = [ECG, AWAKE, "NEWS2", "on-oxygen", "survey", "procedure"];
+
+/// What an Observation is of: a quantity, or the blood pressure.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Sign {
+    code: Code,
+    unit: String,
+}
+
+/// What a sample has of a sign; only the blood pressure uses more than the first.
+pub(super) type Cells = [Option<Cell>; 3];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cell {
+    Rhythm(Rhythm),
+    Measured(Measurement),
+    Implausible(Decimal),
+    Missing(Reason),
+}
+
+impl Cell {
+    fn of(quantity: &Quantity) -> Self {
+        if let Some(rhythm) = Rhythm::of(std::slice::from_ref(quantity)) {
+            return rhythm.map_or_else(Self::Missing, Self::Rhythm);
+        }
+        match quantity.reading {
+            Ok(measured) if quantity.is_plausible() => Self::Measured(measured),
+            Ok(measured) => Self::Implausible(measured.value),
+            Err(reason) => Self::Missing(reason),
+        }
+    }
+
+    pub(super) fn value(self, unit: &str) -> Value {
+        match self {
+            Self::Measured(Measurement { value, .. }) => {
+                json!({ "valueQuantity": quantity(value.to_f64(), unit) })
+            }
+            Self::Rhythm(rhythm) => json!({ "valueCodeableConcept": finding(rhythm) }),
+            Self::Implausible(value) => absent("error", &format!("implausible: {value} {unit}")),
+            Self::Missing(reason @ (Reason::SETTLING | Reason::NO_SCORE)) => {
+                absent("temp-unknown", &reason.to_string())
+            }
+            Self::Missing(reason) => absent("error", &reason.to_string()),
+        }
+    }
+}
+
+/// A rhythm by name, and in SNOMED CT where that has a matching concept.
+fn finding(rhythm: Rhythm) -> Value {
+    let snomed = match rhythm {
+        Rhythm::ATRIAL_FIBRILLATION => Some("49436004"),
+        Rhythm::TACHYCARDIA => Some("3424008"),
+        Rhythm::BRADYCARDIA => Some("48867003"),
+        Rhythm::VENTRICULAR_TACHYCARDIA | Rhythm::SUSTAINED_VT => Some("25569003"),
+        Rhythm::ASYSTOLE => Some("397829000"),
+        Rhythm::VENTRICULAR_FIBRILLATION => Some("71908006"),
+        _ => None,
+    };
+    let snomed = snomed.map(|code| json!({ "system": "http://snomed.info/sct", "code": code }));
+    let name = rhythm.to_string();
+    json!({ "coding": [{ "system": "urn:vitalward:rhythm", "code": name.replace(' ', "-") }, snomed], "text": name })
+}
+
+/// The signs of a sample, each with the place of its first quantity.
+pub(super) fn signs(quantities: &[Quantity]) -> Vec<(u64, Sign, Cells)> {
+    let (mut signs, mut pressure) = (Vec::with_capacity(quantities.len()), None::<(u64, Cells)>);
+    for (part, quantity) in (0..).zip(quantities) {
+        let (Quantity { code, unit, .. }, cell) = (quantity, Some(Cell::of(quantity)));
+        match PRESSURES.iter().position(|(known, _)| *code == known.code && unit == known.unit) {
+            Some(at) => {
+                let (_, cells) = pressure.get_or_insert((part, [None; 3]));
+                cells.get_mut(at).into_iter().for_each(|empty| *empty = cell);
+            }
+            None => signs.push((part, Sign { code: code.clone(), unit: unit.clone() }, [cell, None, None])),
+        }
+    }
+    signs.extend(pressure.map(|(part, cells)| (part, Sign::pressure(), cells)));
+    signs
+}
+
+impl Sign {
+    fn pressure() -> Self {
+        Self { code: PRESSURE, unit: KnownQuantity::SYSTOLIC.unit.into() }
+    }
+
+    pub(super) fn is_rhythm(&self) -> bool {
+        self.code == KnownQuantity::RHYTHM.code
+    }
+
+    pub(super) fn unit(&self) -> &str {
+        &self.unit
+    }
+
+    /// In another unit than its own, a quantity is no vital sign of the profiles.
+    fn profile(&self) -> Option<(&'static str, &'static [&'static str])> {
+        let found = PROFILES.iter().find(|(known, ..)| self.code == known.code && self.unit == known.unit);
+        let found = found.map(|(_, profile, codes)| (*profile, *codes));
+        found.or_else(|| (*self == Self::pressure()).then_some(("bp", &["85354-9"])))
+    }
+
+    /// Its `code` and `category`. What a person typed has none of the codes that name a device's method.
+    pub fn head(&self, is_typed: bool) -> Value {
+        let (profile, loinc) = self.profile().unzip();
+        let name = match KnownQuantity::of(&self.code) {
+            Some(known) => known.name.into(),
+            None if self.code == PRESSURE => "blood pressure".into(),
+            None => self.code.to_string(),
+        };
+        let own = match &self.code {
+            Code::Mdc(code) => json!({ "system": MDC, "code": code.to_string() }),
+            Code::Loinc(code) => json!(is_code(code).then(|| json!({ "system": LOINC, "code": code }))),
+        };
+        let loinc = if self.is_rhythm() { RHYTHM } else { loinc.unwrap_or_default() };
+        let loinc = loinc.iter().map(|code| json!({ "system": LOINC, "code": code }));
+        let coding: Vec<_> = loinc.chain([own]).take(if is_typed { 1 } else { 3 }).collect();
+        json!({ "code": { "coding": coding, "text": name }, "category": profile.map(|_| category("vital-signs")) })
+    }
+
+    /// Its head with its values. The profile of a single sign has no room for a series.
+    pub(super) fn body(&self, values: [Option<Value>; 3], origin: &Origin<'_>) -> Value {
+        let is_typed = origin.place.source == id::TYPED;
+        let profile = self.profile().map(|(profile, _)| {
+            let profile = if origin.place.source == id::HOUR { "vitalsigns" } else { profile };
+            format!("http://hl7.org/fhir/StructureDefinition/{profile}")
+        });
+        let value = if *self == Self::pressure() {
+            let components = PRESSURES.iter().zip(values).filter_map(|((known, loinc), value)| {
+                let is_wanted = known.code != KnownQuantity::MEAN_PRESSURE.code;
+                let value = value.or_else(|| is_wanted.then(|| absent("not-performed", "not measured")))?;
+                let code = json!({ "coding": [{ "system": LOINC, "code": loinc }], "text": known.name });
+                Some(joined(json!({ "code": code }), value))
+            });
+            json!({ "component": components.collect::<Vec<_>>() })
+        } else {
+            values.into_iter().flatten().next().unwrap_or_default()
+        };
+        joined(joined(origin.frame(profile), self.head(is_typed)), value)
+    }
+
+    /// The Observation of one sample.
+    pub(super) fn measured(&self, cells: Cells, origin: &Origin<'_>) -> Value {
+        let body = self.body(cells.map(|cell| Some(cell?.value(&self.unit))), origin);
+        let Some(Cell::Measured(Measurement { method, quality, .. })) = cells.into_iter().flatten().next()
+        else {
+            return tidy(body);
+        };
+        let quality =
+            quality.map(|quality| json!({ "url": "urn:vitalward:quality", "valueInteger": quality }));
+        tidy(joined(body, json!({ "method": { "text": method.to_string() }, "extension": [quality] })))
+    }
+}
+
+/// Whose an Observation is, of when, and from where.
+#[derive(Debug, Clone)]
+pub(super) struct Origin<'a> {
+    pub(super) patient: &'a str,
+    pub(super) place: Place,
+    /// When it was taken; of a series, its first and last value.
+    pub(super) time: (u64, Option<u64>),
+    pub(super) device: Option<String>,
+    pub(super) is_simulated: bool,
+    pub(super) is_insecure: bool,
+}
+
+impl<'a> Origin<'a> {
+    fn at(patient: &'a str, place: Place) -> Self {
+        Self {
+            patient,
+            place,
+            time: (place.time, None),
+            device: None,
+            is_simulated: false,
+            is_insecure: false,
+        }
+    }
+
+    fn frame(&self, profile: Option<String>) -> Value {
+        let tag = |is: bool, code| is.then(|| json!({ "system": "urn:vitalward:tag", "code": code }));
+        // Not a period: R4's rule vs-1 is written so that validators refuse one.
+        let last =
+            self.time.1.map(|last| json!({ "url": "urn:vitalward:last", "valueDateTime": instant(last) }));
+        json!({
+            "resourceType": "Observation",
+            "id": self.place.id(self.patient),
+            "meta": {
+                "profile": Vec::from_iter(profile),
+                "tag": [tag(self.is_simulated, "SIMULATED"), tag(self.is_insecure, "INSECURE-LINK")],
+            },
+            "status": "final",
+            "subject": id::reference(self.patient),
+            "device": { "reference": self.device.as_ref().map(|device| format!("Device/{device}")) },
+            "effectiveDateTime": instant(self.time.0),
+            "extension": [last],
+        })
+    }
+}
+
+/// When a sample was taken; when it came, if its device says a time that no calendar has.
+pub(super) fn taken(stored: &StoredSample) -> u64 {
+    Some(stored.taken().0).filter(|taken| *taken <= LAST).unwrap_or(stored.received.0)
+}
+
+/// The Observations of a sample that are wanted.
+pub fn of_sample(stored: &StoredSample, mut is_wanted: impl FnMut(&Sign) -> bool) -> Vec<(Place, Value)> {
+    let wanted = signs(&stored.sample.quantities).into_iter().filter(|(_, sign, _)| is_wanted(sign));
+    let made = wanted.map(|(part, sign, cells)| {
+        let place = Place { time: stored.taken().0, source: id::SAMPLE, number: stored.cursor, part };
+        let origin = Origin {
+            time: (taken(stored), None),
+            device: Some(stored.device.to_string()),
+            is_simulated: stored.sample.simulated,
+            is_insecure: stored.sample.insecure_origin().is_some(),
+            ..Origin::at(stored.patient.as_str(), place)
+        };
+        (place, sign.measured(cells, &origin))
+    });
+    made.collect()
+}
+
+/// What somebody typed, and the score that it gave.
+pub fn typed(
+    patient: &str,
+    (time, number): (u64, u64),
+    by: &str,
+    typed: &Observation,
+    news2: Option<u8>,
+    is_withdrawn: bool,
+) -> Vec<(Place, Value)> {
+    let origin = |part| Origin::at(patient, Place { time, source: id::TYPED, number, part });
+    let value = |number: Option<f64>, unit| Some(json!({ "valueQuantity": quantity(number?, unit) }));
+    let vital = |part, known: KnownQuantity, number| {
+        let sign = Sign { code: known.code.into(), unit: known.unit.into() };
+        Some(sign.body([Some(value(number, known.unit)?), None, None], &origin(part)))
+    };
+    let survey = |part, system, code, text, value| {
+        let code = json!({ "coding": [{ "system": system, "code": code }], "text": text });
+        joined(
+            joined(origin(part).frame(None), json!({ "code": code, "category": category("survey") })),
+            value,
+        )
+    };
+    let pressures =
+        [typed.systolic, typed.diastolic, None].map(|one| value(one, KnownQuantity::SYSTOLIC.unit));
+    let awake = Consciousness::ALL.iter().find(|(known, ..)| Some(*known) == typed.consciousness);
+    let score = news2.map_or_else(
+        || absent("unknown", "a sign was missing, or the patient is a child"),
+        |points| json!({ "valueQuantity": quantity(points.into(), "{score}") }),
+    );
+    // A place in this list is a part of an id.
+    let all = [
+        Some(survey(0, OWN, "NEWS2", "NEWS2", score)),
+        vital(1, KnownQuantity::RESPIRATION, typed.respiration),
+        vital(2, KnownQuantity::SPO2, typed.spo2),
+        vital(3, KnownQuantity::PULSE_RATE, typed.pulse),
+        vital(4, KnownQuantity::BODY_TEMPERATURE, typed.temperature),
+        typed.systolic.map(|_| Sign::pressure().body(pressures, &origin(5))),
+        typed.oxygen.map(|is| survey(6, OWN, "on-oxygen", "is given oxygen", json!({ "valueBoolean": is }))),
+        awake.map(|(_, letter, word)| {
+            let coding = json!([{ "system": "urn:vitalward:acvpu", "code": letter }]);
+            let value = json!({ "valueCodeableConcept": { "coding": coding, "text": word } });
+            survey(7, LOINC, AWAKE, "consciousness (ACVPU)", value)
+        }),
+    ];
+    let status = if is_withdrawn { "entered-in-error" } else { "final" };
+    let signed = |one| tidy(joined(one, json!({ "status": status, "performer": [{ "display": by }] })));
+    (0..).zip(all).filter_map(|(part, one)| Some((origin(part).place, signed(one?)))).collect()
+}
+
+/// The ECG that is kept with an alarm, which began then.
+pub fn ecg(patient: &str, (began, alarm): (u64, u64), ecg: &EcgView) -> (Place, Value) {
+    let place = Place { time: began, source: id::ECG, number: alarm, part: 0 };
+    let time = (ecg.time.as_deref().and_then(millis).unwrap_or(began), None);
+    let origin = Origin { time, is_simulated: ecg.simulated, ..Origin::at(patient, place) };
+    let data = ecg.samples.iter().map(|one| one.map_or_else(|| "E".into(), |one| one.to_string()));
+    let value = if ecg.rate_hz > 0.0 {
+        sampled(&ecg.unit, 1_000.0 / ecg.rate_hz, Some(ecg.scale), &data.collect::<Vec<_>>().join(" "))
+    } else {
+        absent("error", "the device did not say how often it measured")
+    };
+    let head = ecg_head();
+    let wave = json!({
+        "note": [{ "text": format!("asked for when alarm {alarm} began") }],
+        "component": [joined(json!({ "code": head.get("code") }), value)],
+    });
+    (place, tidy(joined(joined(origin.frame(None), head), wave)))
+}
+
+/// Its `code` and `category`.
+pub fn ecg_head() -> Value {
+    json!({ "code": { "coding": [{ "system": MDC, "code": ECG }], "text": "ECG" }, "category": category("procedure") })
+}
+
+pub(super) fn sampled(unit: &str, period_ms: f64, factor: Option<f64>, data: &str) -> Value {
+    let (origin, period) = (quantity(0.0, unit), number(period_ms));
+    json!({ "valueSampledData": { "origin": origin, "period": period, "factor": factor, "dimensions": 1, "data": data } })
+}
+
+pub(super) fn absent(code: &str, why: &str) -> Value {
+    json!({ "dataAbsentReason": { "coding": [hl7("data-absent-reason", code)], "text": why } })
+}
+
+fn category(code: &str) -> Value {
+    json!([{ "coding": [hl7("observation-category", code)] }])
+}
+
+/// A device may send any text as its unit; only what can be one is said to be UCUM.
+fn quantity(value: f64, unit: &str) -> Value {
+    let (system, code) = is_code(unit).then_some(("http://unitsofmeasure.org", unit)).unzip();
+    json!({ "value": number(value), "unit": unit, "system": system, "code": code })
+}
+
+fn is_code(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|letter| letter.is_ascii_graphic())
+}
+
+/// `72`, not `72.0`: in FHIR a digit says how exact a value is.
+fn number(value: f64) -> Value {
+    value.to_string().parse::<i64>().map_or_else(|_| value.into(), Value::from)
+}

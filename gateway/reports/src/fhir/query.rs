@@ -1,0 +1,256 @@
+//! What can be searched for: one table of parameters, by which a search is read and the CapabilityStatement is written.
+
+use std::ops::Range;
+
+use gateway_model::arguments::Kind;
+use jiff::{Span, Timestamp, civil::DateTime, tz::TimeZone};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{id, id::Place, observation::OF_NO_SAMPLE, resources::PATIENTS};
+
+/// Resources of a page, if nobody says; and at most.
+const COUNT: usize = 100;
+const MOST: usize = 1_000;
+/// Parameters of a search, and the bytes of each.
+const PARAMETERS: usize = 32;
+const LONGEST: usize = 1_000;
+
+/// A search.
+#[derive(Debug, Clone)]
+pub struct Query {
+    /// Whom it is about, by the gateway's id.
+    pub patient: Option<String>,
+    pub id: Option<String>,
+    /// In milliseconds since 1970. It is empty if nothing can fit.
+    pub span: Range<u64>,
+    /// Of each of these fields, one of the tokens must be there.
+    tokens: Vec<(String, Vec<String>)>,
+    /// `device:missing`: whether only what names no device is wanted, or only what does.
+    no_device: Option<bool>,
+    pub count: usize,
+    /// Where the last page ended.
+    pub page: Option<String>,
+    /// The parameters that count, and the names of those that are unknown.
+    pub used: Vec<(String, String)>,
+    pub ignored: Vec<String>,
+}
+
+impl Query {
+    /// The error is a sentence for who asked.
+    pub fn read(kind: Kind, parameters: &[(String, String)]) -> Result<Self, String> {
+        if parameters.len() > PARAMETERS || parameters.iter().any(|(a, b)| a.len() + b.len() > LONGEST) {
+            return Err(format!("a search has at most {PARAMETERS} parameters of {LONGEST} bytes"));
+        }
+        let mut query = Self {
+            patient: None,
+            id: None,
+            span: 0..u64::MAX,
+            tokens: Vec::new(),
+            no_device: None,
+            count: COUNT,
+            page: None,
+            used: Vec::new(),
+            ignored: Vec::new(),
+        };
+        for (name, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
+            if query.take(kind, name, value)? {
+                query.used.push((name.clone(), value.clone()));
+            } else {
+                query.ignored.push(name.clone());
+            }
+        }
+        Ok(query)
+    }
+
+    /// Whether the parameter is known.
+    fn take(&mut self, kind: Kind, name: &str, value: &str) -> Result<bool, String> {
+        let of_kind = |name| kind.parameters().iter().find(|(known, _)| *known == name).map(|(_, is)| *is);
+        let one = || if value.contains(',') { Err(format!("{name} takes one value")) } else { Ok(value) };
+        match (name, of_kind(name)) {
+            ("_format", _) => {}
+            ("_count", _) => {
+                let count: usize = value.parse().map_err(|_| format!("_count is a number up to {MOST}"))?;
+                self.count = count.min(MOST);
+            }
+            ("_page", _) => self.page = Some(value.into()),
+            ("_sort", _) => return Ok(value.strip_prefix('-').and_then(of_kind) == Some("date")),
+            ("_id", _) => {
+                let id = one()?;
+                if self.id.replace(id.into()).is_some_and(|other| other != id) {
+                    self.span = 0..0;
+                }
+                match kind {
+                    Kind::Patient => self.about(id::patient(id).map(|patient| patient.to_string())),
+                    Kind::Observation | Kind::Communication => {
+                        self.about(Place::of_id(id).map(|(patient, _)| patient.to_string()));
+                    }
+                    Kind::Device | Kind::AuditEvent => {}
+                }
+            }
+            ("device:missing", _) if kind == Kind::Observation => {
+                self.no_device = Some(value.parse().map_err(|_| "device:missing is true or false")?);
+            }
+            ("identifier", Some(_)) => {
+                let (system, id) = one()?.split_once('|').unwrap_or((PATIENTS, value));
+                let id = id.parse::<protocol::id::PatientId>().ok().filter(|_| system == PATIENTS);
+                self.about(id.map(|patient| patient.to_string()));
+            }
+            (_, Some("reference")) => self.refer(one()?),
+            ("subject:Patient" | "patient:Patient", _) if of_kind("subject").is_some() => self.refer(one()?),
+            (_, Some("token")) => self.tokens.push((name.into(), value.split(',').map(Into::into).collect())),
+            (_, Some(_)) => {
+                let span = span(value).ok_or_else(|| {
+                    format!("{name} is one date such as ge2026-12-20 or lt2026-12-20T14:00:00Z, after eq, ge, gt, le, lt, sa or eb")
+                })?;
+                self.span = self.span.start.max(span.start)..self.span.end.min(span.end);
+            }
+            // To ignore these would give more than was asked for, and FHIR forbids it.
+            _ if name
+                .split_once([':', '.'])
+                .is_some_and(|(bare, _)| bare == "_id" || of_kind(bare).is_some()) =>
+            {
+                return Err(format!("{name}: modifiers and chains are not supported; leave it out"));
+            }
+            // Who looks for a name and gets everybody may take the wrong one.
+            _ if kind == Kind::Patient && !name.starts_with('_') => {
+                return Err(format!("a patient is not found by {name}; search by identifier or _id"));
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    fn refer(&mut self, reference: &str) {
+        let id = reference.rsplit_once("Patient/").map_or(reference, |(_, id)| id);
+        // People also type the id that the gateway shows.
+        self.about(id::patient(id).or_else(|| id.parse().ok()).map(|patient| patient.to_string()));
+    }
+
+    /// Nothing is of nobody, or of two patients.
+    fn about(&mut self, patient: Option<String>) {
+        if patient.is_none() || self.patient.is_some() && self.patient != patient {
+            self.span = 0..0;
+        }
+        self.patient = self.patient.take().or(patient);
+    }
+
+    /// Whether a resource has the codes that are asked for.
+    pub fn has_codes(&self, resource: &Value) -> bool {
+        self.tokens.iter().all(|(field, tokens)| {
+            resource.get(field).is_some_and(|coded| tokens.iter().any(|token| has(coded, token)))
+        })
+    }
+
+    pub fn fits(&self, resource: &Value) -> bool {
+        self.has_codes(resource)
+            && self.no_device.is_none_or(|wanted| resource.get("device").is_none() == wanted)
+            && self.id.as_deref().is_none_or(|id| resource.get("id").is_some_and(|its| its == id))
+    }
+
+    /// Whether it asks for some codes only.
+    pub const fn is_narrow(&self) -> bool {
+        !self.tokens.is_empty()
+    }
+
+    /// Whether samples need be looked at.
+    pub fn wants_samples(&self) -> bool {
+        let is_other =
+            |token: &String| token.rsplit('|').next().is_some_and(|code| OF_NO_SAMPLE.contains(&code));
+        self.no_device != Some(true) && !self.tokens.iter().any(|(_, tokens)| tokens.iter().all(is_other))
+    }
+}
+
+/// Whether codings, or concepts of them, have `code`, `system|code` or `system|`.
+fn has(coded: &Value, token: &str) -> bool {
+    if let Some(all) = coded.get("coding").unwrap_or(coded).as_array() {
+        return all.iter().any(|one| has(one, token));
+    }
+    let is = |field, wanted: &str| coded.get(field).is_some_and(|its| its == wanted);
+    match token.split_once('|') {
+        Some((system, code)) => is("system", system) && (code.is_empty() || is("code", code)),
+        None => is("code", token),
+    }
+}
+
+/// The times that a date with its prefix allows. A date stands for all of its year, month, day, minute or second; without a zone, in the
+/// gateway's.
+fn span(value: &str) -> Option<Range<u64>> {
+    let has_prefix = value.starts_with(|letter: char| letter.is_ascii_lowercase());
+    let (prefix, date) = if has_prefix { value.split_at_checked(2)? } else { ("eq", value) };
+    // A `+` that was not escaped has become a blank.
+    let date = date.replace(' ', "+");
+    let zone = date.get(10..).and_then(|time| time.find(['Z', '+', '-'])).map(|at| at + 10);
+    let (rest, length) = match zone.unwrap_or(date.len()) {
+        4 => ("-01-01", Span::new().years(1)),
+        7 => ("-01", Span::new().months(1)),
+        10 => ("", Span::new().days(1)),
+        16 => ("", Span::new().minutes(1)),
+        19 => ("", Span::new().seconds(1)),
+        21 => ("", Span::new().milliseconds(100)),
+        22 => ("", Span::new().milliseconds(10)),
+        23.. => ("", Span::new().milliseconds(1)),
+        _ => return None,
+    };
+    let first = match zone {
+        Some(_) => date.parse::<Timestamp>().ok()?.to_zoned(TimeZone::UTC),
+        None => (date + rest).parse::<DateTime>().ok()?.to_zoned(TimeZone::system()).ok()?,
+    };
+    let ms = |time: &jiff::Zoned| u64::try_from(time.timestamp().as_millisecond()).unwrap_or_default();
+    let (start, end) = (ms(&first), first.checked_add(length).map_or(u64::MAX, |end| ms(&end)));
+    Some(match prefix {
+        "eq" => start..end,
+        "ge" => start..u64::MAX,
+        "gt" | "sa" => end..u64::MAX,
+        "le" => 0..end,
+        "lt" | "eb" => 0..start,
+        _ => return None,
+    })
+}
+
+/// The CapabilityStatement of the gateway at this address. It says nothing of the ward.
+pub fn capabilities(base: &str) -> Value {
+    let resources = Kind::ALL.map(|kind| {
+        let parameters = [("_id", "token")].iter().chain(kind.parameters());
+        json!({
+            "type": kind,
+            "interaction": [{ "code": "read" }, { "code": "search-type" }],
+            "versioning": "no-version",
+            "conditionalRead": "not-match",
+            "searchParam": parameters.map(|(name, is)| json!({ "name": name, "type": is })).collect::<Vec<_>>(),
+        })
+    });
+    let security = "Authorization: Bearer, with a token of: gateway token create --role nurse --expires 30d";
+    json!({
+        "resourceType": "CapabilityStatement",
+        "status": "active",
+        "date": "2026-12-25",
+        "kind": "instance",
+        "software": { "name": "Vitalward" },
+        "implementation": { "description": "A doctor's gateway, read-only. Not a medical device.", "url": base },
+        "fhirVersion": "4.0.1",
+        "format": ["json", "application/fhir+json"],
+        "rest": [{ "mode": "server", "security": { "description": security }, "resource": resources }],
+    })
+}
+
+/// A page.
+#[derive(Default, Serialize, Deserialize)]
+#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+pub struct Found {
+    pub resources: Vec<Value>,
+    /// The `_page` of the next one.
+    pub next: Option<String>,
+}
+
+impl Found {
+    /// The first of these, each of which has the `_page` that goes on after it; `end`: the one that goes on after all.
+    pub fn of(all: impl Iterator<Item = (String, Value)>, query: &Query, end: Option<String>) -> Self {
+        let mut page: Vec<_> = all.filter(|(_, one)| query.fits(one)).take(query.count + 1).collect();
+        let has_more = page.len() > query.count;
+        page.truncate(query.count);
+        let next = if has_more { page.last().map(|(after, _)| after.clone()) } else { end };
+        let resources = page.into_iter().map(|(_, one)| one).collect();
+        Self { resources, next: next.filter(|_| query.id.is_none()) }
+    }
+}

@@ -1,0 +1,132 @@
+//! Patient, Device, Communication, AuditEvent and OperationOutcome.
+
+use std::net::{IpAddr, SocketAddr};
+
+use gateway_model::view::PersonView;
+use protocol::id::AlertId;
+use serde_json::{Value, json};
+
+use super::{hl7, id, id::Place, instant, tidy};
+use crate::record::Entry;
+
+/// The system of a patient's id as the gateway writes it.
+pub(super) const PATIENTS: &str = "urn:vitalward:patient";
+const URI: &str = "urn:ietf:rfc:3986";
+
+pub fn patient(person: &PersonView) -> Value {
+    tidy(json!({
+        "resourceType": "Patient",
+        "id": id::of_patient(&person.id),
+        "identifier": [{ "system": PATIENTS, "value": person.id }],
+        "active": person.discharged.is_none(),
+        "name": [{ "text": person.name }],
+        "telecom": [person.phone.as_ref().map(|phone| json!({ "system": "phone", "value": phone }))],
+        "birthDate": person.born,
+    }))
+}
+
+/// `is_paired`: `None` if that is not known.
+pub fn device(uuid: &str, name: Option<&str>, is_paired: Option<bool>, wearer: Option<&str>) -> Value {
+    tidy(json!({
+        "resourceType": "Device",
+        "id": uuid,
+        "identifier": [{ "system": URI, "value": format!("urn:uuid:{uuid}") }],
+        "status": is_paired.map(|is| if is { "active" } else { "inactive" }),
+        "deviceName": [name.map(|name| json!({ "name": name, "type": "user-friendly-name" }))],
+        "patient": wearer.map(id::reference),
+    }))
+}
+
+/// Of an [`Entry::Alert`], as it went to this patient. It is completed when their computer has signed that it is there.
+pub fn communication(patient: &str, entry: &Entry) -> Option<(Place, Value)> {
+    let Entry::Alert { alert, time, emergency, text, cancels, delivered, read, .. } = entry else {
+        return None;
+    };
+    // Of two in one millisecond, the drawn ends of their ids differ.
+    let place = |alert: &str| {
+        let number = u64::from_str_radix(alert.get(alert.len().checked_sub(8)?..)?, 16).ok()?;
+        Some(Place { time: alert.parse::<AlertId>().ok()?.made().0, source: id::ALERT, number, part: 0 })
+    };
+    let identifier = |alert| json!({ "system": URI, "value": format!("urn:uuid:{alert}") });
+    let read = read.as_ref().map(|read| json!({ "url": "urn:vitalward:read", "valueDateTime": read }));
+    let cancels = cancels
+        .as_ref()
+        .map(|alert| json!({ "url": "urn:vitalward:cancels", "valueIdentifier": identifier(alert) }));
+    let place = place(alert)?;
+    let communication = json!({
+        "resourceType": "Communication",
+        "id": place.id(patient),
+        "extension": [read, cancels],
+        "identifier": [identifier(alert)],
+        "status": if delivered.is_some() { "completed" } else { "in-progress" },
+        "category": [{ "coding": [hl7("communication-category", if *emergency { "alert" } else { "notification" })] }],
+        "priority": if *emergency { "stat" } else { "routine" },
+        "subject": id::reference(patient),
+        "recipient": [id::reference(patient)],
+        "sent": time,
+        "received": delivered,
+        "payload": [{ "contentString": text }],
+    });
+    Some((place, tidy(communication)))
+}
+
+/// A row of the journal. It goes by the names of fields, so that it also holds for happenings that are added later.
+pub fn audit_event(row: &gateway_model::journal::Entry, doctor: &str) -> Value {
+    let told = serde_json::to_value(&row.happening).unwrap_or_default();
+    let text = |pointer| told.pointer(pointer).and_then(Value::as_str);
+    let (event, step) = (text("/event").unwrap_or("unknown"), text("/step"));
+    let gateway = json!({ "display": format!("Vitalward gateway {doctor}") });
+    // DICOM's "Application".
+    let application =
+        json!({ "coding": [{ "system": "http://dicom.nema.org/resources/ontology/DCM", "code": "110150" }] });
+    let person = text("/by/person").or_else(|| text("/by")).or_else(|| text("/standing/by"));
+    // Such as the rota.
+    let (itself, person) = if text("/by/via") == Some("program") { (person, None) } else { (None, person) };
+    let (browser, process) = (text("/by/via/browser"), told.pointer("/by/via/process"));
+    let program = match (browser, process, itself.or_else(|| text("/client"))) {
+        _ if told.pointer("/by/via/chat").is_some() => json!({ "display": "a chat in Telegram" }),
+        (Some(_), ..) => json!({ "display": "a browser or program over HTTPS" }),
+        (_, Some(process), _) => json!({ "display": format!("process {process} at the control socket") }),
+        (.., Some(client)) if person.is_none() => json!({ "display": client }),
+        _ => gateway.clone(),
+    };
+    let address = browser.or_else(|| text("/source")).filter(|address| !address.is_empty());
+    let is_ip = |address: &str| address.parse::<IpAddr>().is_ok() || address.parse::<SocketAddr>().is_ok();
+    let person = person.map(|person| {
+        json!({ "who": { "display": person }, "role": [{ "text": text("/by/role") }], "requestor": true })
+    });
+    let program = json!({
+        "type": application,
+        "who": program,
+        "requestor": person.is_none(),
+        "network": address.map(|address| json!({ "address": address, "type": is_ip(address).then_some("2") })),
+    });
+    let action = match (event, step) {
+        ("read" | "record_exported", _) | (_, Some("read" | "file_opened")) => "R",
+        ("patient_erased" | "pruned", _) => "D",
+        _ => "E",
+    };
+    let is_refusal = matches!(event, "refused" | "more_refused")
+        || step.is_some_and(|step| ["refused", "locked", "failed"].contains(&step));
+    tidy(json!({
+        "resourceType": "AuditEvent",
+        "id": row.n.to_string(),
+        "type": { "system": "urn:vitalward:event", "code": event },
+        "subtype": [step.map(|step| json!({ "system": "urn:vitalward:step", "code": step }))],
+        "action": action,
+        "recorded": instant(row.time.0),
+        "outcome": is_refusal.then_some("4"),
+        "outcomeDesc": row.happening.sentence(ToString::to_string).1,
+        "agent": [person, program],
+        "source": { "observer": gateway },
+        "entity": [{ "what": text("/patient").map(id::reference) }],
+    }))
+}
+
+/// `issue`: a code of FHIR's issue types; `code`: the gateway's own.
+pub fn outcome(issue: &str, said: &str, code: Option<&str>) -> Value {
+    let coding = code.map(|code| json!({ "system": "urn:vitalward:refusal", "code": code }));
+    let issue =
+        json!({ "severity": "error", "code": issue, "details": { "coding": [coding], "text": said } });
+    tidy(json!({ "resourceType": "OperationOutcome", "issue": [issue] }))
+}

@@ -1,0 +1,284 @@
+//! What the next shift has to know of each patient, on a page that can be printed.
+
+mod text;
+
+use std::{collections::BTreeMap, ops::Range, time::Duration};
+
+use alarms::{Condition, Step};
+use gateway_model::{
+    time,
+    view::{
+        AlarmView, AlertReport, EpisodeView, LimitsView, ObservedView, PatientView, PersonView, StepView,
+        TrendView,
+    },
+};
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use protocol::time::{Readable, UnixMillis};
+
+use self::text::Says;
+use crate::chart;
+
+/// A drawing of a patient's time, in pixels.
+const SIZE: (u32, u32) = (900, 360);
+/// So long without a value is a gap that the next shift reads of.
+const GAP: Duration = Duration::from_secs(600);
+
+/// A trend with the words that are drawn into it in somebody's language.
+pub fn translated(mut trend: TrendView, german: bool) -> TrendView {
+    for origin in trend.signs.iter_mut().filter_map(|sign| sign.origin.as_mut()) {
+        *origin = Says { german }.origin(origin);
+    }
+    trend
+}
+
+/// All that is said of one patient.
+#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+pub struct Bed {
+    pub patient: PatientView,
+    pub notes: Option<String>,
+    pub phone: Option<String>,
+    pub limits: Option<LimitsView>,
+    /// The newest first.
+    pub observed: Result<Vec<ObservedView>, String>,
+    /// Whether the period may have more observations than these.
+    pub is_observed_cut: bool,
+    /// Since when they are looked at here.
+    pub since: UnixMillis,
+    /// How their vital signs went, or why nobody can say.
+    pub trend: Result<TrendView, String>,
+    pub alarms: Vec<EpisodeView>,
+    pub unread: Vec<String>,
+}
+
+/// Somebody who was discharged during the shift.
+#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+pub struct Left {
+    pub person: PersonView,
+    pub alarms: Vec<EpisodeView>,
+    /// Whether their last sample was.
+    pub is_simulated: bool,
+}
+
+/// Where the page's style is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Style {
+    /// Beside it, on the gateway.
+    Linked,
+    /// In it: it is a file of its own.
+    Within,
+}
+
+/// The translations and the stylesheet that printed pages share with the web interface.
+#[derive(Debug, rust_embed::Embed)]
+#[folder = "files"]
+pub struct SharedFiles;
+
+impl Style {
+    /// For the head of a page that is printed.
+    pub(crate) fn of_paper(self) -> Markup {
+        let css = SharedFiles::get("paper.css").map(|file| String::from_utf8_lossy(&file.data).into_owned());
+        html! {
+            @if self == Self::Linked { link rel="stylesheet" href="/files/paper.css"; }
+            @else { style { (PreEscaped(css.unwrap_or_default())) } }
+        }
+    }
+}
+
+/// Of `emergencies` it has those that somebody in these beds has not confirmed.
+pub fn write(
+    mut beds: Vec<Bed>,
+    left: &[Left],
+    emergencies: &[AlertReport],
+    clinic: &str,
+    shift: Range<UnixMillis>,
+    german: bool,
+    style: Style,
+) -> String {
+    beds.sort_by_cached_key(|bed| (place(&bed.patient), gateway_model::bed::pieces(&bed.patient.id)));
+    let (says, until) = (Says { german }, shift.end);
+    let time = [shift.start, until].map(|end| time::exactly(&gateway_model::event::rfc3339(end))).join(" – ");
+    let is_simulated = beds.iter().flat_map(|bed| &bed.patient.readings).any(|reading| reading.simulated)
+        || left.iter().any(|left| left.is_simulated);
+    let page = html! {
+        (DOCTYPE)
+        html lang=(if says.german { "de" } else { "en" }) {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width";
+                title { (says.t("handover")) " - " (clinic) }
+                (style.of_paper())
+            }
+            body {
+                main {
+                    h1 { (says.t("handover")) ", " (clinic) }
+                    p { (time) @if is_simulated { " · SIMULATED" } " · " (says.t("not_medical")) }
+                    @for report in emergencies { (emergency(report, &beds, says, until)) }
+                    @for bed in &beds { (section(bed, says, until)) }
+                    @if !left.is_empty() {
+                        section {
+                            h2 { (says.t("handover.left")) }
+                            @for Left { person: PersonView { id, name, room, discharged, .. }, alarms, .. } in left {
+                                p { (says.who(id, name.as_deref(), room.as_deref())) ": " (says.moment(discharged.as_deref().unwrap_or_default(), until)) }
+                                (table(alarms, "handover.dismissed", says, until))
+                            }
+                        }
+                    }
+                }
+            }
+        }
+    };
+    page.into_string()
+}
+
+/// By room, as people walk: 9 comes before 10.
+fn place(patient: &PatientView) -> (bool, u32, String, String) {
+    let room = patient.room.clone().unwrap_or_default();
+    let digits: String =
+        room.chars().skip_while(|c| !c.is_ascii_digit()).take_while(char::is_ascii_digit).collect();
+    (room.is_empty(), digits.parse().unwrap_or_default(), room, patient.name.clone().unwrap_or_default())
+}
+
+fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
+    let Bed { patient, notes, phone, limits, observed, is_observed_cut, since, trend, alarms, unread } = bed;
+    let now = gateway_model::bed::Bed::new(patient, Duration::ZERO);
+    let views: Vec<AlarmView> = alarms.iter().map(|episode| episode.alarm.clone()).collect();
+    let limits = limits.iter().flat_map(|limits| says.limits(limits)).collect::<Vec<_>>().join("; ");
+    // The score has its own line.
+    let is_score = |need: &AlarmView| need.condition == Condition::Score;
+    let drawn = match trend {
+        Ok(trend) if trend.signs.is_empty() => html! { p { (says.t("nothing_measured")) } },
+        Ok(trend) => {
+            let drawn = chart::draw(trend, &views, trend.since_ms..until.0, SIZE, true, says.german);
+            let gaps = gaps(trend, *since, until);
+            html! {
+                @if trend.damaged { p class="urgent" { (says.t("chart.damaged")) } }
+                (PreEscaped(drawn.unwrap_or_default()))
+                @if !gaps.is_empty() { p { (says.t("gaps")) ": " (gaps.join(", ")) } }
+            }
+        }
+        Err(error) => html! { p class="urgent" { (error) } },
+    };
+    html! {
+        section {
+            h2 { (says.who(&patient.id, patient.name.as_deref(), patient.room.as_deref())) }
+            @if let (None, Some(phone)) = (&patient.room, phone) { p { (says.t("person.phone")) " " (phone) } }
+            @if now.wants_name() { p { (says.t("nameless")) } }
+            @if let Some(origin) = now.origin() {
+                p { (says.t(if now.is_of_hospital() { "device" } else { "old.device" })) ": " (says.origin(origin)) ". " @if now.has_only_temperature() { (says.t("only_temperature")) } }
+            }
+            @if let Some(numbers) = says.numbers(&now, until) { p { (numbers) } }
+            @for note in says.monitoring(&now, until) { p { (note) } }
+            @if let Some(score) = &patient.news2 {
+                p.urgent[patient.needs.iter().any(is_score)] { (says.score(score, until)) }
+            }
+            @for need in patient.needs.iter().filter(|need| !is_score(need)) {
+                p class="urgent" { (says.need(need, until)) }
+            }
+            @if let Some(since) = &patient.question_since { p class="urgent" { (says.t("question.since").replace("{time}", &says.moment(since, until))) } }
+            @if let Some(score) = now.anomaly() { p { (says.t("anomaly")) " " (score) ". " (says.t("anomaly.about")) } }
+            @if let Some(back) = &patient.standby_until { p { (says.t("away_until").replace("{time}", &says.moment(back, until))) } }
+            @if !limits.is_empty() { p { (says.t("limits.changed")) ": " (limits) } }
+            @if let Some(notes) = notes { p { (says.t("notes")) ": " (notes) } }
+            @match observed {
+                Ok(observed) => {
+                    (observations(observed, says, until))
+                    @if *is_observed_cut { p { (says.t("list.cut").replace("{count}", &observed.len().to_string())) } }
+                },
+                Err(error) => p class="urgent" { (says.t("observed")) ": " (error) },
+            }
+            (drawn)
+            (table(alarms, "handover.standby", says, until))
+            @if let Some(since) = &patient.last_unread { p { (says.t("unread.last").replace("{time}", &says.moment(since, until))) } }
+            @for text in unread { p { (says.t("not_read")) ": " (text) } }
+        }
+    }
+}
+
+/// An emergency, and who of these has not confirmed it, in the order of the beds; nothing if all have.
+fn emergency(report: &AlertReport, beds: &[Bed], says: Says, until: UnixMillis) -> Markup {
+    let awaited: BTreeMap<&str, &str> = report.awaited(until).collect();
+    let said = |Bed { patient, phone, .. }: &Bed| {
+        let why = says.why(awaited.get(patient.id.as_str())?, until);
+        let phone = phone.as_ref().map(|phone| format!("; {} {phone}", says.t("person.phone")));
+        let who = says.who(&patient.id, patient.name.as_deref(), patient.room.as_deref());
+        Some(format!("{who}: {why}{}", phone.unwrap_or_default()))
+    };
+    let missing: Vec<String> = beds.iter().filter_map(said).collect();
+    html! {
+        @if !missing.is_empty() {
+            section {
+                h2 { @if report.cancels.is_none() { (says.t("emergency")) " " } (says.moment(&report.created, until)) ": " (report.text) }
+                p class="urgent" { (says.t("handover.unconfirmed")) }
+                ul { @for said in &missing { li { (said) } } }
+            }
+        }
+    }
+}
+
+/// What people observed; nothing if nobody did.
+fn observations(observed: &[ObservedView], says: Says, until: UnixMillis) -> Markup {
+    html! {
+        @if !observed.is_empty() {
+            table {
+                thead { tr { th { (says.t("observed")) } th { "NEWS2" } th { (says.t("what")) } th { (says.t("who")) } } }
+                tbody { @for ObservedView { time, total, observation, by, withdrawn_by, .. } in observed { tr {
+                    td { (says.moment(time, until)) }
+                    @if let Some(name) = withdrawn_by {
+                        td { "--" }
+                        td { s { (says.observation(observation)) } " " b { (says.t("observed.withdrawn").replace("{name}", name)) } }
+                    } @else {
+                        td { (total.map_or_else(|| says.t("risk.incomplete").to_owned(), |total| total.to_string())) }
+                        td { (says.observation(observation)) }
+                    }
+                    td { (by) }
+                } } }
+            }
+        }
+    }
+}
+
+/// Alarms, and who came; nothing if there were none. `dismissed`: the key of what is said of one that did not end by itself.
+fn table(alarms: &[EpisodeView], dismissed: &str, says: Says, until: UnixMillis) -> Markup {
+    let is_dismissal = |step: &StepView| matches!(step.step, Step::Dismissed {});
+    html! {
+        @if !alarms.is_empty() {
+            table {
+                thead { tr { th { (says.t("since")) } th { (says.t("alarms")) } th { (says.t("lasted")) } th { (says.t("who")) } } }
+                tbody { @for episode in alarms { tr {
+                    td { (says.moment(&episode.alarm.since, until)) }
+                    td { (says.alarm(&episode.alarm)) (says.worst(&episode.alarm)) }
+                    td { (says.lasted(&episode.alarm)) @if episode.history.iter().any(is_dismissal) { ", " (says.t(dismissed)) } }
+                    td { (taken(episode, says).unwrap_or_else(|| says.t("nobody").to_owned())) }
+                } } }
+            }
+        }
+    }
+}
+
+/// Who took an alarm first and how soon, and who had it after them.
+fn taken(episode: &EpisodeView, says: Says) -> Option<String> {
+    let (names, after) = episode.takers()?;
+    let (first, later) = names.split_first()?;
+    let first = format!("{first}, {}", says.t("taken_after").replace("{time}", &Readable(after).to_string()));
+    let later = later.iter().map(|name| says.t("taken_then").replace("{name}", name));
+    // It called again after it was accepted.
+    let open =
+        episode.alarm.owner.is_none().then(|| says.t("taken_then").replace("{name}", says.t("nobody")));
+    Some([first].into_iter().chain(later).chain(open).collect::<Vec<_>>().join("; "))
+}
+
+/// When nothing was measured for long.
+fn gaps(trend: &TrendView, since: UnixMillis, until: UnixMillis) -> Vec<String> {
+    let count = trend.signs.iter().map(|sign| sign.points.len()).max().unwrap_or_default();
+    let is_measured =
+        |at: usize| trend.signs.iter().any(|sign| sign.points.get(at).is_some_and(Option::is_some));
+    let measured: Vec<u64> = (0..count)
+        .filter(|at| is_measured(*at))
+        .map(|at| trend.since_ms + at as u64 * trend.step_ms)
+        .collect();
+    let begins = [since.0].into_iter().chain(measured.iter().map(|at| at + trend.step_ms));
+    let pairs = begins.zip(measured.iter().copied().chain([until.0]));
+    let long = pairs.filter(|(from, to)| Duration::from_millis(to.saturating_sub(*from)) >= GAP);
+    long.map(|(from, to)| format!("{} – {}", time::clock(UnixMillis(from)), time::clock(UnixMillis(to))))
+        .collect()
+}

@@ -1,0 +1,337 @@
+//! The handover's sentences, made of the pages' words in English or German.
+
+use std::{collections::BTreeMap, sync::LazyLock, time::Duration};
+
+use alarms::{Condition, Latch, State};
+use gateway_model::{
+    bed::Sign,
+    news2::Consciousness,
+    observation::Observation,
+    time,
+    view::{AlarmCourse, AlarmView, LimitsView, News2View, RhythmView, RuleView, per_minute},
+};
+use protocol::time::{Readable, UnixMillis};
+
+use crate::handover::SharedFiles;
+
+/// What the pages say, by key: in English and in German.
+static WORDS: LazyLock<BTreeMap<String, [String; 2]>> = LazyLock::new(|| {
+    let words = SharedFiles::get("words.json").map(|file| file.data).unwrap_or_default();
+    serde_json::from_slice(&words).unwrap_or_default()
+});
+
+/// Says things in somebody's language.
+#[derive(Clone, Copy)]
+pub(super) struct Says {
+    pub(super) german: bool,
+}
+
+impl Says {
+    pub(super) fn t<'a>(self, key: &'a str) -> &'a str
+    where
+        'static: 'a,
+    {
+        WORDS.get(key).map_or(key, |[english, german]| if self.german { german } else { english })
+    }
+
+    pub(super) fn moment(self, time: &str, now: UnixMillis) -> String {
+        time::parsed(time).map_or_else(String::new, |time| time::moment_in(time, now, self.german))
+    }
+
+    /// `Anna Berg, room 12`.
+    pub(super) fn who(self, id: &str, name: Option<&str>, room: Option<&str>) -> String {
+        let room = room.map(|room| format!(", {}", self.t("room").replace("{room}", room)));
+        format!("{}{}", name.unwrap_or(id), room.unwrap_or_default())
+    }
+
+    /// `HR 72 /min · SpO2 -- · RESP 14 /min · TEMP 36.8 °C (skin) · measured 14:03:22`; nothing if nothing ever was. An age
+    /// would be wrong by the time that the page is read.
+    pub(super) fn numbers(self, bed: &gateway_model::bed::Bed<'_>, now: UnixMillis) -> Option<String> {
+        let taken = UnixMillis(now.0.saturating_sub(u64::try_from(bed.age()?.as_millis()).ok()?));
+        let taken = self.t("measured.at").replace("{time}", &time::moment_in(taken, now, self.german));
+        let said = |sign: Sign| {
+            let number = bed.number(sign);
+            let Some(value) = &number.value else {
+                return format!("{} {}", sign.label(), number.placeholder());
+            };
+            let label = if number.is_pulse { self.t("part_of_score.pulse") } else { sign.label() };
+            let doubt = if number.is_plausible { "" } else { "?" };
+            let skin = if number.is_skin { format!(" ({})", self.t("skin")) } else { String::new() };
+            format!("{label} {value}{doubt} {}{skin}", sign.unit())
+        };
+        let pressure = bed.pressure().value.map(|both| format!("{} {both} mmHg", self.t("observe.pressure")));
+        Some(Sign::ALL.map(said).into_iter().chain(pressure).chain([taken]).collect::<Vec<_>>().join(" · "))
+    }
+
+    /// The rhythm, an earlier cuff pressure with its time, and the signs that are not monitored.
+    pub(super) fn monitoring(self, bed: &gateway_model::bed::Bed<'_>, now: UnixMillis) -> Vec<String> {
+        let monitoring = &bed.patient.monitoring;
+        let cuff = monitoring.spot.iter().find(|spot| spot.sign.is_pressure() && spot.by.is_none());
+        let cuff = cuff.filter(|_| bed.pressure().value.is_none()).zip(bed.spot_pressure()).map(
+            |(spot, (value, _))| {
+                format!("{} {value} mmHg ({})", self.t("observe.pressure"), self.moment(&spot.time, now))
+            },
+        );
+        let stopped = monitoring
+            .not_monitored
+            .iter()
+            .map(|sign| self.t("mark.unmonitored").replace("{sign}", sign.label()));
+        bed.rhythm().map(|rhythm| self.rhythm(&rhythm)).into_iter().chain(cuff).chain(stopped).collect()
+    }
+
+    fn rhythm(self, rhythm: &RhythmView) -> String {
+        let key = format!("finding.{}", rhythm.finding.as_deref().unwrap_or_default());
+        let finding = self.t(&key).trim_start_matches("finding.");
+        self.named("rhythm", rhythm.status).replace("{finding}", finding) + &per_minute(rhythm.rate)
+    }
+
+    /// `blood pressure 95/60, A: alert, on oxygen, 38.4 °C`.
+    pub(super) fn observation(self, observation: &Observation) -> String {
+        let Observation { respiration, spo2, oxygen, systolic, diastolic, pulse, consciousness, temperature } =
+            observation;
+        let number = |sign: &str, value: &Option<f64>| {
+            value.map(|value| self.t(&format!("observed.{sign}")).replace("{value}", &value.to_string()))
+        };
+        let lower = diastolic.map_or_else(String::new, |lower| format!("/{lower}"));
+        let awake = Consciousness::ALL.iter().find(|(known, ..)| Some(*known) == *consciousness);
+        let said = [
+            systolic.map(|upper| self.t("observed.pressure").replace("{value}", &format!("{upper}{lower}"))),
+            awake.map(|(_, letter, _)| self.t(&format!("awake.{letter}")).to_owned()),
+            oxygen.map(|given| self.t(if given { "given.oxygen" } else { "given.air" }).to_owned()),
+            number("respiration", respiration),
+            number("spo2", spo2),
+            number("pulse", pulse),
+            number("temperature", temperature),
+        ];
+        said.into_iter().flatten().collect::<Vec<_>>().join(", ")
+    }
+
+    /// The score, what it calls for, and what it lacks.
+    pub(super) fn score(self, score: &News2View, now: UnixMillis) -> String {
+        let points = match score.total {
+            Some(_) => format!("NEWS2: {}", score.short().trim_end()),
+            None => self.t("score.partial").replace("{points}", &score.shown.to_string()),
+        };
+        let risk = format!("risk.{}", score.shown_risk);
+        let lacks = |key: &str, is_due: bool| {
+            let parts = score.missing.iter().filter(|part| score.due.contains(part) == is_due);
+            let names = parts.map(|part| self.named("part_of_score", part)).collect::<Vec<_>>().join(", ");
+            (!names.is_empty()).then(|| self.t(key).replace("{parts}", &names))
+        };
+        let next = score
+            .next
+            .as_ref()
+            .map(|next| self.t("observe.again").replace("{time}", &self.moment(next, now)) + ".");
+        let said = [
+            Some(format!("{points}, {}.", self.t(&risk))),
+            lacks("score.due", true),
+            lacks("score.missing", false),
+            next,
+        ];
+        said.into_iter().flatten().collect::<Vec<_>>().join(" ")
+    }
+
+    /// Why somebody has not read an alert: `computer off since 14:03:22`.
+    pub(super) fn why(self, reason: &str, now: UnixMillis) -> String {
+        let (said, since) =
+            reason.split_once(" since ").map_or((reason, None), |(said, since)| (said, Some(since)));
+        let key = format!("unread.{said}");
+        let said = if WORDS.contains_key(&key) { self.t(&key) } else { said };
+        let since = since
+            .map(|since| format!(" {}", self.t("since_then").replace("{time}", &self.moment(since, now))));
+        format!("{said}{}", since.unwrap_or_default())
+    }
+
+    /// The worst value or rhythm of an episode.
+    pub(super) fn worst(self, alarm: &AlarmView) -> String {
+        if alarm.condition == Condition::NoHeartbeat && alarm.course.latched_by.is_none() {
+            return format!(" ({})", self.t("finding.asystole"));
+        }
+        let worst = alarm.worst.filter(|_| {
+            matches!(alarm.condition, Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Rhythm(_))
+        });
+        worst.map_or_else(String::new, |worst| {
+            format!(", {}", self.t("worst").replace("{value}", &worst.to_string()))
+        })
+    }
+
+    pub(super) fn lasted(self, alarm: &AlarmView) -> String {
+        let time = Readable(Duration::from_millis(alarm.for_ms)).to_string();
+        if matches!(alarm.state, State::Latched | State::Off) {
+            time
+        } else {
+            self.t("lasts").replace("{time}", &time)
+        }
+    }
+
+    pub(super) fn origin(self, origin: &str) -> String {
+        self.t(&format!("origin.{origin}")).to_owned()
+    }
+
+    pub(super) fn alarm(self, alarm: &AlarmView) -> String {
+        let origin = alarm.origin.as_ref().map(|origin| format!(" ({})", self.origin(origin)));
+
+        self.condition(alarm) + &self.course(&alarm.course) + &origin.unwrap_or_default()
+    }
+
+    fn condition(self, alarm: &AlarmView) -> String {
+        let key = match alarm.condition {
+            Condition::Implausible(_) => "alarm.implausible".into(),
+            Condition::Observed(_) => "alarm.observed".into(),
+            Condition::SignLost(_) => "alarm.lost".into(),
+            Condition::NoData if alarm.course.count.is_some() => "alarm.unstable".into(),
+            other => format!("alarm.{other}"),
+        };
+        if !WORDS.contains_key(&key) {
+            // Numbers and limits are the same in all languages.
+            return alarm.plain_text().trim_start_matches("reminder: ").replace(&alarm.course.suffix(), "");
+        }
+        self.t(&key)
+            .replace("{sign}", alarm.condition.sign().map_or("", alarms::Sign::label))
+            .replace("{number}", &alarm.value.unwrap_or_default().to_string())
+            .replace("{rate}", &per_minute(alarm.value))
+    }
+
+    /// ` for 25 s, reported late`, ` (3 times)`, or nothing.
+    fn course(self, course: &AlarmCourse) -> String {
+        let lasted = course.lasted_ms.map(|ms| Readable(Duration::from_millis(ms)).to_string());
+        let parts = [
+            lasted.map(|time| format!(" {}", self.t("course.lasted").replace("{time}", &time))),
+            course
+                .count
+                .map(|count| format!(" ({})", self.t("course.count").replace("{count}", &count.to_string()))),
+            course.latch.map(|latch| format!(", {}", self.named("latch", latch))),
+            course
+                .latched_by
+                .as_ref()
+                .map(|name| format!(" {}", self.t("course.by").replace("{name}", name))),
+        ];
+        parts.into_iter().flatten().collect()
+    }
+
+    /// An open alarm, with its advice or doubt.
+    pub(super) fn need(self, need: &AlarmView, now: UnixMillis) -> String {
+        let text = self.alarm(need);
+        let with = |key| self.t(key).replace("{text}", &text);
+        let has_doubt = need.text.strip_prefix(need.plain_text()).is_some_and(|rest| rest.starts_with(" ("));
+        let text = match (need.course.latch, need.condition) {
+            (Some(Latch::Undated), _) => with("alarm.check"),
+            (Some(_), _) => format!(
+                "{} {}",
+                self.t("course.at").replace("{time}", &self.moment(&need.since, now)),
+                with("alarm.check")
+            ),
+            (_, Condition::Rhythm(_)) if !need.is_ongoing() => with("alarm.ended"),
+            _ if need.state == State::Latched => format!("{text} ({})", self.t("over")),
+            _ if need.course.settling => with("alarm.settling"),
+            (_, Condition::NoHeartbeat) if has_doubt => with("alarm.beats"),
+            (_, Condition::Rhythm(_)) if has_doubt => with("alarm.earlier"),
+            _ if has_doubt => with("alarm.unmeasured"),
+            _ => text,
+        };
+        if need.course.reminder { format!("{}: {text}", self.t("alarm.reminder")) } else { text }
+    }
+
+    /// `SpO₂ % below 82 (urgent below 77)`, of each sign whose limits somebody has changed.
+    pub(super) fn limits(self, limits: &LimitsView) -> Vec<String> {
+        let beyond = |range: alarms::Range| {
+            let low = range.low.map(|low| self.t("limits.below").replace("{low}", &low.to_string()));
+            let high = range.high.map(|high| self.t("limits.above").replace("{high}", &high.to_string()));
+            let both = low.into_iter().chain(high).collect::<Vec<_>>().join(", ");
+            if both.is_empty() { self.t("no_alarm").to_owned() } else { both }
+        };
+        let said = |(sign, rule): (&alarms::Sign, &RuleView)| {
+            let far = rule.far.map(|far| format!(" ({} {})", self.t("limits.urgent"), beyond(far)));
+            format!("{} {}{}", self.named("limit", sign), beyond(rule.range), far.unwrap_or_default())
+        };
+        let profile = (limits.profile == alarms::Profile::Minute).then(|| self.t("limits.minute").to_owned());
+        limits.limits.iter().filter(|(_, rule)| rule.own).map(said).chain(profile).collect()
+    }
+
+    /// What the pages call a value, by its name in JSON.
+    pub(super) fn named(self, kind: &str, value: impl serde::Serialize) -> String {
+        let name = serde_json::to_value(value).unwrap_or_default();
+        self.t(&format!("{kind}.{}", name.as_str().unwrap_or_default())).to_owned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway_model::{
+        fixtures,
+        view::{PatientView, Reading},
+    };
+
+    use super::*;
+
+    #[test]
+    fn numbers_stand_with_their_time_and_those_that_are_too_old_do_not() {
+        let reading = |name, text, current| Reading {
+            device: String::new(),
+            seq: 1,
+            quantity: fixtures::quantity(name, text, ""),
+            age_ms: 14_000,
+            current,
+            limit_ms: Some(20_000),
+            simulated: true,
+            origin: None,
+        };
+        let readings = vec![
+            reading("heart rate", "72", true),
+            reading("SpO2", "97", false),
+            reading("skin temperature", "36.8", true),
+        ];
+        let patient = PatientView { readings, ..fixtures::patient("P001") };
+        assert_eq!(
+            Says { german: true }
+                .numbers(&gateway_model::bed::Bed::new(&patient, Duration::ZERO), UnixMillis(15_000))
+                .unwrap(),
+            format!(
+                "HR 72 /min · SpO2 -- · RESP -- · TEMP 36.8 °C (Haut) · gemessen {}",
+                time::clock(UnixMillis(1_000))
+            )
+        );
+    }
+
+    #[test]
+    fn every_condition_and_rhythm_is_translated() {
+        let says = Says { german: true };
+        for condition in Condition::all() {
+            let is_numeric =
+                matches!(condition, Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Score);
+            assert_eq!(
+                says.alarm(&fixtures::need(condition, "English")) == "English",
+                is_numeric,
+                "{condition}"
+            );
+        }
+        for rhythm in protocol::rhythm::Rhythm::ALL {
+            let view = RhythmView::of(&[rhythm.quantity()]);
+            assert!(!says.rhythm(&view).contains(&rhythm.to_string()), "{rhythm}");
+            assert_eq!(Says { german: false }.rhythm(&view), view.to_string());
+        }
+    }
+
+    #[test]
+    fn the_course_of_an_alarm_is_translated() {
+        for (condition, course, text) in [
+            ("heart_rate_low", r#"{"count": 3, "settling": true}"#, "HR 28 < 50 (3-mal), vorerst behoben"),
+            ("heart_rate_low", r#"{"reminder": true}"#, "Erinnerung: HR 28 < 50"),
+            (
+                "no_pulse",
+                r#"{"latch": "standby", "latched_by": "A"}"#,
+                "auf Standby gesetzt von A: nach dem Patienten sehen",
+            ),
+            (
+                "ventricular_fibrillation",
+                r#"{"settling": true}"#,
+                "KAMMERFLIMMERN beendet: nach dem Patienten sehen",
+            ),
+        ] {
+            let course: AlarmCourse = serde_json::from_str(course).unwrap();
+            let alarm = fixtures::need(condition.parse().unwrap(), &format!("HR 28 < 50{}", course.suffix()));
+            let german = Says { german: true }.need(&AlarmView { course, ..alarm }, UnixMillis(0));
+            assert!(german.ends_with(text), "{german}");
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! The sheet that a patient takes home: a code, and all that they need to know. `gateway invite` writes the same.
+
+use gateway_model::{
+    time,
+    view::{OfferView, Status},
+};
+use host::{
+    exit::{Exit, Stop},
+    invitation::Invitation,
+};
+use maud::{DOCTYPE, html};
+
+use crate::handover::Style;
+
+/// In the place of a telephone number that the gateway does not know.
+const TO_FILL_IN: &str = "____________________";
+
+/// Where a computer elsewhere finds the gateway.
+pub fn address<'a>(status: &'a Status, patient: &str) -> Result<&'a str, Stop> {
+    status.patients_address.as_deref().ok_or_else(|| {
+        let said = format!(
+            "no other computer can reach this gateway: it listens for this machine alone. Type once: gateway --id {} --lan. \
+             For a program on this machine: gateway pair {patient}",
+            status.doctor
+        );
+        Stop::new(Exit::Failed, said).coded("not_reachable")
+    })
+}
+
+/// All that the patient's program needs, in one line.
+pub fn line(status: &Status, offer: &OfferView) -> Result<String, Stop> {
+    let broken = |error: &dyn std::fmt::Display| Stop::new(Exit::Failed, error.to_string());
+    let doctor = status.doctor.parse().map_err(|error| broken(&error))?;
+    let code = offer.code.parse().map_err(|error| broken(&error))?;
+    Ok(Invitation { place: Some((doctor, address(status, &offer.patient)?.to_owned())), code }.to_string())
+}
+
+pub fn sheet(name: &str, status: &Status, offer: &OfferView, line: &str, style: Style) -> String {
+    let Status { clinic, doctor, .. } = status;
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width";
+                title { "Invitation for " (name) }
+                (style.of_paper())
+            }
+            body class="invitation" {
+                main {
+                    h1 { @match &clinic.name { Some(name) => (name), None => { "The clinic of " (doctor) } } }
+                    p { "For " b { (name) } }
+                    p { "This is how your computer gets messages and emergencies from us:" }
+                    ol {
+                        li {
+                            "Open a terminal window, type this line, and press Enter:"
+                            p { code { "patient --invite \"" (line) "\"" } }
+                            "If the program " b { "patient" } " is not there, you get it from us."
+                        }
+                        li { "Leave the window open. Next time, " b { "patient" } " is all that you type." }
+                    }
+                    p { "While you are at the clinic, it is enough to start " b { "patient" } " and type this code:" }
+                    p class="code" { (offer.code) }
+                    p { "Both work until " (time::exactly(&offer.expires)) ", for one computer and " (offer.tries_left) " tries." }
+                    p { "If anything does not work, call us: " b class="large" { (clinic.phone.as_deref().unwrap_or(TO_FILL_IN)) } }
+                }
+            }
+        }
+    };
+    page.into_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway_model::{fixtures, view::ClinicView};
+
+    use super::*;
+
+    #[test]
+    fn what_people_typed_stays_text_on_the_sheet_and_the_patients_program_finds_its_invitation() {
+        let clinic = ClinicView { name: Some("<script>North".into()), phone: Some("030 & 1".into()) };
+        let status = Status { clinic, patients_address: Some("192.0.2.7:7300".into()), ..fixtures::status() };
+        let offer = OfferView {
+            code: "ABC-DEF-GH2".into(),
+            kind: "patient".into(),
+            patient: "P001".into(),
+            expires: "2026-12-21T12:10:00.000Z".into(),
+            tries_left: 3,
+        };
+        let page = sheet("<b>\"Ann\"", &status, &offer, &line(&status, &offer).unwrap(), Style::Within);
+        for text in ["&lt;script&gt;North", "030 &amp; 1", "&lt;b&gt;&quot;Ann&quot;"] {
+            assert!(page.contains(text), "{text} is not in {page}");
+        }
+        assert!(!page.contains("<script") && !page.contains("<b>\""));
+        assert_eq!(page.parse::<Invitation>().unwrap().to_string(), "D001@192.0.2.7:7300 ABC-DEF-GH2");
+    }
+}

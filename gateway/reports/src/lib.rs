@@ -1,0 +1,10 @@
+//! Patient records, FHIR resources, proofs and printed pages.
+
+pub mod audit;
+pub mod chart;
+pub mod fhir;
+pub mod handover;
+pub mod invitation;
+pub mod proof;
+pub mod record;
+pub mod signs;

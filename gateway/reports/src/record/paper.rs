@@ -1,0 +1,243 @@
+//! A record as one page of HTML that prints: no script, nothing from elsewhere, charts and summaries in the place of samples.
+//!
+//! Samples come last and stand first. So the lists, which may be long and have pictures, wait in a file without a name.
+
+use std::{
+    fs::File,
+    io,
+    io::{BufWriter, Seek, Write},
+};
+
+use alarms::Priority;
+use gateway_model::{
+    event::rfc3339,
+    time::exactly,
+    view::{AlarmView, AttachmentView},
+};
+use host::text::harmless;
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+
+use super::{
+    Entry, Head, Writer,
+    summary::{Stretch, Summary, Values},
+    words::{Row, Words, about},
+};
+use crate::chart;
+
+const STYLE: &str = include_str!("paper.css");
+const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:";
+/// Above the columns of the summary, in the order of its signs, and the digits behind their points.
+const SIGNS: [(&str, usize); 5] =
+    [("HR /min", 0), ("SpO2 %", 0), ("RESP /min", 0), ("TEMP °C", 1), ("SYS mmHg", 0)];
+/// Charts that are drawn, and alarms that are drawn into them; the lists have all.
+const CHARTS: usize = 24;
+const ALARMS: usize = 2_000;
+
+/// Writes the page.
+#[derive(Debug)]
+pub struct Paper<W> {
+    to: W,
+    lists: BufWriter<File>,
+    /// The heading of the list that is open.
+    list: Option<&'static str>,
+    /// The file of the last message, and what closes its row once it has begun.
+    file: Option<AttachmentView>,
+    closing: &'static str,
+    words: Words,
+    head: Head,
+    facts: Vec<Row>,
+    left_out: Vec<Row>,
+    alarms: Vec<AlarmView>,
+    summary: Summary,
+}
+
+impl<W: Write> Paper<W> {
+    /// `lists`: an empty file, which is written and read.
+    pub fn new(to: W, lists: File) -> Self {
+        let (words, head, facts, left_out, alarms) = Default::default();
+        let (lists, summary) = (BufWriter::new(lists), Summary::new());
+        Self { to, lists, list: None, file: None, closing: "", words, head, facts, left_out, alarms, summary }
+    }
+
+    fn list(&mut self, heading: &'static str, rows: Vec<Row>) -> io::Result<()> {
+        if self.list != Some(heading) {
+            self.close_list()?;
+            self.list = Some(heading);
+            write!(
+                self.lists,
+                "<table class=\"list\"><thead><tr><th colspan=\"3\"><h2>{heading}</h2></th></tr></thead>"
+            )?;
+        }
+        for Row { kind, time, who, text, outcome } in rows {
+            let row = html! {
+                tr {
+                    td { (time.as_deref().map(exactly).unwrap_or_default()) }
+                    td { @if matches!(kind, "emergency" | "announcement") { (kind) } bdi { (who) } }
+                    td { p dir="auto" { (lines(&text)) } @if !outcome.is_empty() { small { (outcome) } } }
+                }
+            };
+            writeln!(self.lists, "{}", row.into_string())?;
+        }
+        Ok(())
+    }
+
+    fn close_list(&mut self) -> io::Result<()> {
+        self.list.take().map_or(Ok(()), |_| writeln!(self.lists, "</table>"))
+    }
+
+    /// A picture is shown, any other file can be saved. Its name and its bytes, in base64, have nothing that HTML reads.
+    fn piece(&mut self, data: &str) -> io::Result<()> {
+        if let Some(AttachmentView { name, kind, .. }) = self.file.take() {
+            let (name, media) = (html! { (name) }.into_string(), kind.media_type());
+            let (opening, closing) = if kind.is_drawn() {
+                (format!("<img alt=\"{name}\" src"), "\"></td></tr>\n")
+            } else {
+                (format!("<a download=\"{name}\" href"), "\">save this file</a></td></tr>\n")
+            };
+            self.closing = closing;
+            write!(self.lists, "<tr class=\"file\"><td></td><td></td><td>{opening}=\"data:{media};base64,")?;
+        }
+        self.lists.write_all(data.as_bytes())
+    }
+
+    fn finish(&mut self) -> io::Result<()> {
+        self.close_list()?;
+        self.lists.flush()?;
+        let name = self.facts.iter().find(|fact| fact.kind == "name");
+        let whose = name.map_or_else(
+            || self.head.patient.clone(),
+            |name| format!("{} ({})", harmless(&name.text), self.head.patient),
+        );
+        let simulated = if self.summary.simulated > 0 { "SIMULATED" } else { "" };
+        let margins = format!(
+            "@page {{ @top-left {{ content: {} }} @top-right {{ content: {} }} @bottom-left {{ content: {} }} }}",
+            quoted(&whose),
+            quoted(simulated),
+            quoted(&format!("Exported {} by {}", exactly(&self.head.time), self.head.by)),
+        );
+        let head = html! {
+            head {
+                meta charset="utf-8";
+                meta http-equiv="Content-Security-Policy" content=(POLICY);
+                meta name="viewport" content="width=device-width";
+                title { "Record of " (whose) }
+                style { (PreEscaped(STYLE)) (PreEscaped(margins)) }
+            }
+        };
+        let first = html! {
+            h1 { "Record of " bdi { (whose) } }
+            p { (about(&self.head)) br; "Exported " (exactly(&self.head.time)) " by " bdi { (self.head.by) } "." }
+            @if self.summary.simulated > 0 {
+                p class="note" { "SIMULATED: " (self.summary.simulated) " of " (self.summary.all.samples) " samples were not measured on a person." }
+            }
+            @for row in &self.left_out { p class="note" { "Left out: " (row.text) "." } }
+            dl { @for fact in &self.facts { dt { (fact.kind) } dd dir="auto" { (lines(&fact.text)) } } }
+            h2 { "Vital signs" }
+            (self.vitals())
+        };
+        write!(
+            self.to,
+            "{}<html lang=\"en\">{}<body>{}",
+            DOCTYPE.0,
+            head.into_string(),
+            first.into_string()
+        )?;
+        self.lists.get_mut().rewind()?;
+        io::copy(self.lists.get_mut(), &mut self.to)?;
+        writeln!(self.to, "<p class=\"end\">End of the record.</p></body></html>")
+    }
+
+    fn vitals(&self) -> Markup {
+        let Summary { all, undated, .. } = &self.summary;
+        if all.samples == 0 {
+            return html! { p { "Nothing was measured." } };
+        }
+        let (periods, (by, rows)) = (self.summary.periods(), self.summary.rows());
+        let said = |time: u64| exactly(&rfc3339(protocol::time::UnixMillis(time)));
+        let is_measured = |at: &usize| all.signs.get(*at).is_some_and(|values| values.range.is_some());
+        let signs: Vec<_> = SIGNS.into_iter().enumerate().filter(|(at, _)| is_measured(at)).collect();
+        let row = |name: &str, stretch: &Stretch| {
+            html! {
+                tr {
+                    td { (name) }
+                    td { (stretch.samples) }
+                    @for (at, (_, digits)) in &signs { td { (values(stretch.signs.get(*at), *digits)) } }
+                }
+            }
+        };
+        html! {
+            @for period in periods.iter().rev().take(CHARTS).rev() {
+                @let trend = self.summary.trend(period);
+                @let height = 30 + 85 * u32::try_from(trend.signs.len()).unwrap_or_default();
+                @if !trend.signs.is_empty() {
+                    figure {
+                        (PreEscaped(chart::draw(&trend, &self.alarms, period.clone(), (720, height), true, false).unwrap_or_default()))
+                        figcaption { (said(period.start)) " to " (said(period.end)) ". A band in a line's colour: lowest to highest. Shaded from top to bottom: an alarm. Empty: no value. Observations are not drawn." }
+                    }
+                }
+            }
+            @if periods.len() > CHARTS { p { "Only the last " (CHARTS) " periods are drawn." } }
+            p {
+                "The mean, and behind it the lowest and the highest value. Implausible values do not count. "
+                "Where there is no heart rate the pulse stands in its place, and the skin's temperature for the body's."
+                @if *undated > 0 { " Of " (undated) " samples the time is unknown: they count in the last row alone." }
+            }
+            table class="summary" {
+                thead { tr { th { (by) } th { "Samples" } @for (_, (name, _)) in &signs { th { (name) } } } }
+                tbody { @for (name, stretch) in &rows { (row(name, stretch)) } (row("all", all)) }
+            }
+        }
+    }
+}
+
+impl<W: Write> Writer for Paper<W> {
+    fn write(&mut self, entry: &Entry) -> io::Result<()> {
+        if let Entry::File { data, .. } = entry {
+            return self.piece(data);
+        }
+        self.lists.write_all(std::mem::take(&mut self.closing).as_bytes())?;
+        let rows = self.words.rows(entry);
+        match entry {
+            Entry::Record(head) => self.head = head.clone(),
+            Entry::Patient(_) | Entry::Limits(_) => self.facts.extend(rows),
+            Entry::LeftOut { .. } => self.left_out.extend(rows),
+            Entry::Sample(stored) => self.summary.take(stored),
+            Entry::Device { .. } => self.list("Devices", rows)?,
+            Entry::Event { .. } => self.list("Stays, limits and gaps", rows)?,
+            Entry::Observation { .. } => self.list("Observations", rows)?,
+            Entry::Alert { .. } => self.list("Emergencies and announcements", rows)?,
+            Entry::Alarm(episode) => {
+                if episode.alarm.priority > Priority::Low && self.alarms.len() < ALARMS {
+                    self.alarms.push(episode.alarm.clone());
+                }
+                self.list("Alarms, and who took them", rows)?;
+            }
+            Entry::Message(message) => {
+                self.file.clone_from(&message.attachment);
+                self.list("Conversation", rows)?;
+            }
+            Entry::File { .. } => {}
+            Entry::End {} => self.finish()?,
+        }
+        Ok(())
+    }
+}
+
+fn values(values: Option<&Values>, digits: usize) -> Markup {
+    match values.and_then(|values| Some((values.mean(), values.range?))) {
+        Some((mean, (least, most))) => {
+            html! { (format!("{mean:.digits$} ")) small { (format!("{least:.digits$}–{most:.digits$}")) } }
+        }
+        None => html! { "--" },
+    }
+}
+
+fn lines(text: &str) -> String {
+    text.lines().map(harmless).collect::<Vec<_>>().join("\n")
+}
+
+/// A text in a style, with nothing in it that ends either.
+fn quoted(text: &str) -> String {
+    let letter = |c: char| if c.is_alphanumeric() { c.into() } else { format!("\\{:06x} ", u32::from(c)) };
+    format!("\"{}\"", text.chars().map(letter).collect::<String>())
+}

@@ -1,0 +1,43 @@
+//! Samples alone, as `gateway vitals --csv` prints them and the pages hand them out.
+
+use gateway_model::{
+    event::{QuantityView, SampleView},
+    time,
+};
+use protocol::vitals::KnownQuantity;
+
+/// Rows for a spreadsheet: a column for each quantity that has a name, empty where there is no value; the first part has the head.
+pub fn csv(samples: &[SampleView], is_first: bool) -> String {
+    // Newer quantities follow `origin`, so that every column is where scripts know it.
+    let row = |first: &str, origin: &str, cell: &dyn Fn(&KnownQuantity) -> String| {
+        let mut row = first.to_owned();
+        for known in KnownQuantity::ALL {
+            if known.code == KnownQuantity::SYSTOLIC.code {
+                row.extend([",", origin]);
+            }
+            row.extend([",", &cell(known)]);
+        }
+        row + "\n"
+    };
+    // A unit that lists its values has commas.
+    let title = |KnownQuantity { name, unit, .. }: &KnownQuantity| {
+        if unit.starts_with('{') || *name == KnownQuantity::RHYTHM.name {
+            (*name).to_owned()
+        } else {
+            format!("{name} ({unit})")
+        }
+    };
+    let head = is_first.then(|| row("time,device,number,simulated", "origin", &title));
+    let rows = samples.iter().map(|sample| {
+        let time = sample.taken().map(time::exactly).unwrap_or_default();
+        let simulated = if sample.simulated { "yes" } else { "no" };
+        let origin = sample.origin.as_ref().map_or_else(String::new, |origin| format!("\"{origin}\""));
+        row(&format!("{time},{},{},{simulated}", sample.device, sample.seq), &origin, &|known| {
+            let quantity = sample.quantities.iter().find(|quantity| quantity.name == known.name);
+            quantity.and_then(QuantityView::measured).map_or_else(String::new, |measured| {
+                measured.label.as_ref().unwrap_or(&measured.text).clone()
+            })
+        })
+    });
+    head.into_iter().chain(rows).collect()
+}

@@ -1,0 +1,151 @@
+//! Any number of samples as what fits on paper: the least, the mean and the greatest value of each vital sign, by stretches of time.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use gateway_model::view::{SignTrend, TrendView};
+use gateway_store::vitals::StoredSample;
+use host::plain::local;
+use protocol::{reading::Method, time::UnixMillis};
+
+use crate::signs::{SIGNS, value};
+
+const HOUR: u64 = 3_600_000;
+/// Stretches that are kept, some 10 MB: nine years in hours. Beyond that they grow.
+const MOST: usize = 80_000;
+/// Points of a chart.
+const POINTS: u64 = 500;
+/// After so long without a sample another chart begins: another stay, or a clock that was wrong.
+const PAUSE: u64 = 7 * 24 * HOUR;
+/// Up to so many hours have a row each; else days have.
+const HOURS: usize = 72;
+
+/// The values of a sign.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Values {
+    pub(super) range: Option<(f32, f32)>,
+    sum: f64,
+    count: u32,
+}
+
+impl Values {
+    fn join(&mut self, other: &Self) {
+        let both = self.range.zip(other.range).map(|(one, two)| (one.0.min(two.0), one.1.max(two.1)));
+        self.range = both.or(self.range).or(other.range);
+        (self.sum, self.count) = (self.sum + other.sum, self.count.saturating_add(other.count));
+    }
+
+    pub(super) fn mean(&self) -> f64 {
+        self.sum / f64::from(self.count)
+    }
+}
+
+/// What was measured in some time.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Stretch {
+    pub(super) samples: u64,
+    pub(super) signs: [Values; SIGNS.len()],
+}
+
+impl Stretch {
+    fn join(&mut self, other: &Self) {
+        self.samples += other.samples;
+        self.signs.iter_mut().zip(&other.signs).for_each(|(own, other)| own.join(other));
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Summary {
+    /// How long a stretch is, and each by its beginning, in milliseconds.
+    step: u64,
+    stretches: BTreeMap<u64, Stretch>,
+    pub(super) all: Stretch,
+    /// Samples of which nobody knows when they were taken. They are in `all` alone.
+    pub(super) undated: u64,
+    pub(super) simulated: u64,
+    /// Of which signs a value came over an insecure link.
+    insecure: [bool; SIGNS.len()],
+}
+
+impl Summary {
+    pub(super) fn new() -> Self {
+        let (stretches, all, insecure) = Default::default();
+        Self { step: 1_000, stretches, all, undated: 0, simulated: 0, insecure }
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "it is drawn")]
+    pub(super) fn take(&mut self, StoredSample { dated, sample, .. }: &StoredSample) {
+        let mut one = Stretch { samples: 1, ..Stretch::default() };
+        for ((values, sign), insecure) in one.signs.iter_mut().zip(&SIGNS).zip(&mut self.insecure) {
+            if let Some(measured) = value(sample, sign) {
+                let sum = measured.value.to_f64();
+                *values = Values { range: Some((sum as f32, sum as f32)), sum, count: 1 };
+                *insecure |= measured.method.is_insecure();
+            }
+        }
+        self.all.join(&one);
+        self.simulated += u64::from(sample.simulated);
+        // A device may say any time, also one that no calendar has.
+        let Some(UnixMillis(time)) = sample.taken.wall.or(*dated).filter(|time| time.0 < 1 << 47) else {
+            self.undated += 1;
+            return;
+        };
+        self.stretches.entry(time - time % self.step).or_default().join(&one);
+        while self.stretches.len() > MOST {
+            // Hours begin at a quarter of one in every zone.
+            let longer = [15_000, 60_000, 300_000, 900_000, HOUR].into_iter().find(|step| *step > self.step);
+            self.step = longer.unwrap_or(self.step * 24);
+            for (time, stretch) in std::mem::take(&mut self.stretches) {
+                self.stretches.entry(time - time % self.step).or_default().join(&stretch);
+            }
+        }
+    }
+
+    /// Times in which something was measured, without long pauses.
+    pub(super) fn periods(&self) -> Vec<Range<u64>> {
+        let mut periods: Vec<Range<u64>> = Vec::new();
+        for time in self.stretches.keys() {
+            match periods.last_mut().filter(|last| *time < last.end + PAUSE) {
+                Some(last) => last.end = time + self.step,
+                None => periods.push(*time..time + self.step),
+            }
+        }
+        periods
+    }
+
+    /// One of them, to be drawn.
+    pub(super) fn trend(&self, period: &Range<u64>) -> TrendView {
+        let step_ms = (period.end - period.start).div_ceil(POINTS).next_multiple_of(self.step);
+        let mut points = vec![Stretch::default(); usize::try_from(POINTS).unwrap_or_default()];
+        for (time, stretch) in self.stretches.range(period.clone()) {
+            let at = usize::try_from((time - period.start) / step_ms).ok();
+            at.and_then(|at| points.get_mut(at)).into_iter().for_each(|point| point.join(stretch));
+        }
+        let signs =
+            SIGNS.iter().zip(self.insecure).enumerate().map(|(at, ((sign, _), insecure))| SignTrend {
+                name: sign.name.into(),
+                unit: sign.unit.into(),
+                origin: insecure.then(|| Method::INSECURE_LINK.to_string()),
+                points: points.iter().map(|point| point.signs.get(at)?.range).collect(),
+            });
+        let signs = signs.filter(|sign| sign.points.iter().any(Option::is_some)).collect();
+        TrendView { since_ms: period.start, step_ms, damaged: false, signs }
+    }
+
+    /// Each hour in which something was measured or, if they are many, each day; and which of both.
+    pub(super) fn rows(&self) -> (&'static str, Vec<(String, Stretch)>) {
+        let by = |form: &str| {
+            let mut rows: Vec<(String, Stretch)> = Vec::new();
+            for (time, stretch) in &self.stretches {
+                let name = local(UnixMillis(*time)).map(|time| time.strftime(form).to_string());
+                let name = name.unwrap_or_default();
+                match rows.last_mut().filter(|(last, _)| *last == name) {
+                    Some((_, last)) => last.join(stretch),
+                    None => rows.push((name, *stretch)),
+                }
+            }
+            rows
+        };
+        let hours = by("%Y-%m-%d %H:00");
+        if hours.len() <= HOURS { ("Hour", hours) } else { ("Day", by("%Y-%m-%d")) }
+    }
+}

@@ -1,0 +1,12 @@
+//! Checks the journal of a running gateway, a data directory or a file.
+
+pub mod check;
+pub mod source;
+
+pub use gateway_reports::audit::{Found, HeadView, PAGE, Page, answer};
+pub mod file {
+    pub use gateway_reports::audit::file::{Export, Unfit, begin, end, row};
+}
+pub mod judge {
+    pub use gateway_reports::audit::verify::{Finding, Judge, Verdict, Was, What};
+}

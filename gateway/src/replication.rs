@@ -1,0 +1,89 @@
+//! Connects the gateway's configuration to replication.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use gateway_replication::{
+    folder::Inherited,
+    message::Equipment,
+    replica::{ReplicaConfig, ReplicaServer},
+};
+use gateway_store::{keyfile, retention::Keep};
+use host::{Boxed, Clock, events::EventLines, exit::Stop};
+
+use crate::config::Config;
+
+/// A replica that is ready for the primary's connection.
+#[derive(Debug)]
+pub struct Following(ReplicaServer);
+
+impl Following {
+    /// Opens a replica's data directory. `None`: it had already failed over when it last stopped.
+    ///
+    /// # Errors
+    /// If the directory cannot be opened, or the configuration would prevent a failover.
+    pub fn start(config: &Config, clock: Clock) -> Boxed<'_, Result<Option<Self>, Stop>> {
+        Box::pin(async move {
+            gateway_integrations::mqtt::settings::Brokers::of(&config.mqtt)?;
+            #[cfg(feature = "chat")]
+            gateway_integrations::channels::Channels::of(&config.channels)?;
+            let replica = ReplicaConfig {
+                id: &config.id,
+                data_dir: &config.data_dir,
+                secret: config.secret.as_ref(),
+                equipment: &|| equipment(config),
+            };
+            Ok(ReplicaServer::start(replica, clock).await?.map(Self))
+        })
+    }
+
+    /// Replicates until it is stopped. Returns whether it has become the primary.
+    ///
+    /// # Errors
+    /// If signal handlers cannot be installed.
+    pub fn run(self, lines: &EventLines) -> Boxed<'_, Result<bool, Stop>> {
+        self.0.run(lines)
+    }
+}
+
+/// The settings that a replica takes over from this gateway.
+pub(crate) fn inherited(config: &Config) -> Inherited {
+    let elsewhere = |listen: SocketAddr| {
+        let any: IpAddr =
+            if listen.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        (!listen.ip().is_loopback()).then(|| SocketAddr::new(any, listen.port()))
+    };
+    Inherited {
+        listen: [config.listen, config.wearable_listen].map(elsewhere),
+        keep: [config.keep.all, config.keep.some],
+        clock_tolerance: config.clock_tolerance,
+        code_lifetime: config.code_lifetime,
+        require_post_quantum: config.require_post_quantum,
+        mdns: config.mdns,
+        profile: config.profile,
+    }
+}
+
+/// Puts the first machine's settings in the place of the defaults, in a folder that has followed one.
+pub(crate) fn inherit(config: &mut Config) -> Result<(), Stop> {
+    let Some(first) = Inherited::load(&config.data_dir)? else { return Ok(()) };
+    let ([patients, wearables], [all, some]) = (first.listen, first.keep);
+    config.listen = patients.unwrap_or(config.listen);
+    config.wearable_listen = wearables.unwrap_or(config.wearable_listen);
+    config.keep = Keep { all, some };
+    (config.clock_tolerance, config.code_lifetime) = (first.clock_tolerance, first.code_lifetime);
+    (config.require_post_quantum, config.mdns) = (first.require_post_quantum, first.mdns);
+    config.profile = first.profile;
+    Ok(())
+}
+
+pub(crate) fn equipment(config: &Config) -> Vec<Equipment> {
+    let all = [
+        (Equipment::Channels, !config.channels.is_empty()),
+        (Equipment::Brokers, !config.mqtt.is_empty()),
+        (Equipment::OldDevices, config.legacy.listen.is_some()),
+        (Equipment::Metrics, config.metrics.listen.is_some()),
+        (Equipment::Scores, config.score.is_some()),
+        (Equipment::KeyProtection, keyfile::takes_secret(&config.data_dir)),
+    ];
+    all.into_iter().filter_map(|(one, is_there)| is_there.then_some(one)).collect()
+}

@@ -1,0 +1,80 @@
+//! All steps on a SIMULATED wearable and a mock station, both on loopback and gone afterwards. The real ward sees nothing of it.
+
+use std::{net::Ipv4Addr, sync::Arc};
+
+use anyhow::Context;
+use gateway_ingest::station::Station;
+use gateway_model::{actor::By, settings::WebListen, view::JobView};
+use gateway_ward::provisioning::Plan;
+use host::{Clock, drive::ClientLink, entropy::system_rng};
+use protocol::{
+    credential::ClientKind,
+    endpoint::client::{ClientEndpoint, Event},
+    handshake::{Channel, Terms},
+    id::{ClientId, DeviceId},
+    time::ClockFlag,
+};
+use provision::{
+    device::{Action, Flags, Provisioner, Push},
+    failure::Failure,
+    message::Identity,
+    token::Scan,
+};
+use rand_core::Rng;
+use tempfile::TempDir;
+use tokio::{net::TcpStream, sync::mpsc};
+
+use crate::{app::Gateway, config::Config};
+
+/// How it went.
+pub(crate) async fn simulate(by: &By) -> anyhow::Result<JobView> {
+    let (folder, clock) = (TempDir::new()?, Clock::start());
+    let mock = Gateway::start(&mock_config(&folder)?, clock).await?;
+    let (device, mut pushes) = wearable("SIMULATED", clock)?;
+    let scan = Scan::parse(&device.act(Action::Start).await?.qr_code_data.context("it shows no QR code")?)?;
+    let testing = tokio::spawn(async move {
+        let link = log_in(pushes.recv().await?, clock).await;
+        link.inspect_err(|_| device.failed(Failure::ConnectionTest)).ok()
+    });
+    let station = Station::new(Arc::clone(mock.ward()), mock.facts().clone());
+    let done = station.provision(scan.into(), Some(Plan::default()), by).await;
+    testing.abort();
+    mock.stop().await;
+    Ok(JobView { patient: None, ..done? })
+}
+
+pub(crate) fn mock_config(folder: &TempDir) -> anyhow::Result<Config> {
+    let any = (Ipv4Addr::LOCALHOST, 0).into();
+    let usual = Config::new("MOCK".parse()?, folder.path().join("station"));
+    Ok(Config { listen: any, wearable_listen: any, web: Some(WebListen::Off), ..usual })
+}
+
+/// A new one that keeps nothing.
+pub(crate) fn wearable(serial: &str, clock: Clock) -> anyhow::Result<(Provisioner, mpsc::Receiver<Push>)> {
+    let mut random = [0; 16];
+    system_rng().fill_bytes(&mut random);
+    let id = Some(ClientId::Wearable(DeviceId::from_random(random)));
+    let identity = Identity { id, serial: serial.parse()?, firmware: env!("CARGO_PKG_VERSION").into() };
+    let flags = Flags { provision_listen: Some((Ipv4Addr::LOCALHOST, 0).into()), ..Flags::default() };
+    Ok(Provisioner::new(identity, None, None, flags, clock))
+}
+
+/// Its connection test.
+pub(crate) async fn log_in(push: Push, clock: Clock) -> anyhow::Result<ClientLink<TcpStream>> {
+    let Push { granted, configuration, .. } = push;
+    let stream = TcpStream::connect(configuration.address()).await?;
+    let terms = Terms::of(ClientKind::Wearable, Channel::Plain, ClockFlag::Unsynced);
+    let endpoint = ClientEndpoint::connect(
+        granted.identity.into(),
+        granted.gateway,
+        None,
+        terms,
+        clock.now(),
+        &mut system_rng(),
+    )?;
+    let mut link = ClientLink::new(stream, endpoint, clock);
+    match link.next_event().await? {
+        Event::Established { .. } => Ok(link),
+        other => anyhow::bail!("no session: {other:?}"),
+    }
+}

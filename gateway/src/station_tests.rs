@@ -1,0 +1,439 @@
+//! A whole gateway on a driven clock, and devices that keep nothing.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use crypto::identity::SigningKey;
+use gateway_ingest::station::{MINUTE, Station, Target, WRONG_CODES};
+use gateway_model::{actor::By, view::Offered};
+use gateway_ward::{Ward, provisioning::Plan};
+use host::{
+    Clock,
+    clock::{Machine, TimeSource},
+    entropy::system_rng,
+};
+use protocol::{
+    id::{ClientId, KeyId},
+    time::UnixMillis,
+};
+use provision::{
+    certificate::{Authority, Status},
+    configuration::Configuration,
+    device::{Action, Provisioner, Push},
+    failure::Failure,
+    manifest::Manifest,
+    state::State,
+    token::Scan,
+};
+use rustls::CertificateError;
+use tempfile::TempDir;
+use tokio::{net::TcpListener, sync::mpsc, task::JoinSet};
+
+use crate::{
+    app::Gateway,
+    config::Config,
+    simulated_device::{log_in, mock_config, wearable},
+};
+
+const DAY: u64 = 86_400;
+
+/// This machine's time, and so many seconds more.
+#[derive(Debug, Default)]
+struct Ahead(AtomicU64);
+
+impl TimeSource for Ahead {
+    fn age(&self) -> Duration {
+        Machine.age() + Duration::from_secs(self.0.load(Ordering::SeqCst))
+    }
+
+    fn wall(&self) -> UnixMillis {
+        Machine.wall() + Duration::from_secs(self.0.load(Ordering::SeqCst))
+    }
+}
+
+struct Bench {
+    gateway: Gateway,
+    station: Arc<Station>,
+    ahead: &'static Ahead,
+    config: Config,
+    folder: TempDir,
+}
+
+type Device = (Provisioner, mpsc::Receiver<Push>);
+
+fn by() -> By {
+    By::program("a test")
+}
+
+async fn scanned((device, _): &Device) -> Target {
+    // It may show one already.
+    device.act(Action::Start).await.ok();
+    let mut view = device.view();
+    while view.qr_code_data.is_none() {
+        view = device.changed(&view).await;
+    }
+    Scan::parse(&view.qr_code_data.unwrap()).unwrap().into()
+}
+
+impl Bench {
+    async fn new() -> Self {
+        let folder = TempDir::new().unwrap();
+        let config = Config { code_lifetime: 5 * MINUTE, ..mock_config(&folder).unwrap() };
+        Self::start(config, folder, Box::leak(Box::default())).await
+    }
+
+    async fn start(mut config: Config, folder: TempDir, ahead: &'static Ahead) -> Self {
+        let gateway = Gateway::start(&config, Clock::start_by(ahead)).await.unwrap();
+        config.wearable_listen = gateway.facts().wearables;
+        let station = Station::new(Arc::clone(gateway.ward()), gateway.facts().clone());
+        Self { gateway, station, ahead, config, folder }
+    }
+
+    async fn restarted(self) -> Self {
+        self.gateway.stop().await;
+        Self::start(self.config, self.folder, self.ahead).await
+    }
+
+    fn ward(&self) -> &Ward {
+        self.gateway.ward()
+    }
+
+    fn pass(&self, seconds: u64) {
+        self.ahead.0.fetch_add(seconds, Ordering::SeqCst);
+    }
+
+    fn device(&self, serial: &str) -> Device {
+        wearable(serial, Clock::start_by(self.ahead)).unwrap()
+    }
+
+    /// The device's part, if all goes well.
+    async fn test(&self, (device, pushes): &mut Device) -> Configuration {
+        let push = pushes.recv().await.unwrap();
+        let configuration = push.configuration.clone();
+        log_in(push, Clock::start_by(self.ahead)).await.unwrap();
+        device.passed(&configuration);
+        configuration
+    }
+
+    async fn provision(&self, device: &mut Device, plan: Option<Plan>) -> Configuration {
+        let (target, by) = (scanned(device).await, by());
+        let station = async { self.station.provision(target, plan, &by).await.unwrap() };
+        let (view, configuration) = tokio::join!(station, Box::pin(self.test(device)));
+        assert_eq!((view.state, view.actions), (State::Provisioned, vec![Offered::Start]));
+        configuration
+    }
+
+    async fn refusal(&self, target: Target, plan: Option<Plan>) -> &'static str {
+        self.station.provision(target, plan, &by()).await.unwrap_err().code()
+    }
+
+    /// The database as an auditor opens it.
+    fn audit(&self, sql: &str) -> Vec<String> {
+        let key = gateway_store::keyfile::obtain(self.gateway.data_dir()).unwrap().key;
+        let db =
+            rusqlite::Connection::open(self.config.data_dir.join(gateway_model::settings::DATABASE)).unwrap();
+        db.execute_batch(&format!("PRAGMA key = \"x'{}'\"", hex::encode(key.expose()))).unwrap();
+        db.prepare(sql).unwrap().query_map([], |row| row.get(0)).unwrap().map(Result::unwrap).collect()
+    }
+}
+
+fn new_bed() -> Option<Plan> {
+    Some(Plan::default())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_nine_events_stand_in_both_views_and_no_code_does() {
+    let bench = Bench::new().await;
+    let mut device = bench.device("W1");
+    let code = scanned(&device).await.shown.code.to_string();
+    bench.provision(&mut device, new_bed()).await;
+    bench.station.reprovision("W1", Plan::default(), true, &by()).await.unwrap();
+    bench.station.cancel(&by()).await.unwrap();
+    let nine = "provisioning_mode_entered 1,pairing_code_generated 1,pairing_code_validated 1,configuration_received 1,\
+                configuration_applied 1,connection_tested 1,provisioning_completed 1,reprovisioning_started 1,provisioning_failed 0";
+    for view in ["provisioning_events", "security_audit_log"] {
+        let columns = bench.audit(&format!("SELECT name FROM pragma_table_info('{view}')")).join(" ");
+        assert_eq!(
+            columns,
+            "id timestamp event_type device_id pairing_code success error_message configuration_hash"
+        );
+        let rows = bench.audit(&format!(
+            "SELECT event_type || ' ' || success FROM {view} WHERE event_type != 'pairing_enrolled'"
+        ));
+        assert_eq!(rows.join(","), nine);
+    }
+    let hashes =
+        bench.audit("SELECT DISTINCT pairing_code FROM provisioning_events WHERE pairing_code IS NOT NULL");
+    assert_eq!(hashes.concat().len(), 64);
+    let kept = bench
+        .audit("SELECT happening FROM journal UNION ALL SELECT coalesce(password, '') FROM offers")
+        .concat();
+    assert!(!kept.replace('-', "").contains(&code[4..].replace('-', "")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_code_is_taken_only_after_a_start_and_within_the_gateways_own_time() {
+    let bench = Bench::new().await;
+    let device = bench.device("W1");
+    assert_eq!(bench.station.view(&by()).actions, [Offered::Start]);
+    assert_eq!(bench.refusal(scanned(&device).await, None).await, "not_started");
+    let started = bench.station.start(Plan::default(), &by()).await.unwrap();
+    assert_eq!(started.actions, [Offered::Scan, Offered::Enter, Offered::Cancel]);
+    bench.pass(300);
+    assert_eq!(bench.refusal(scanned(&device).await, None).await, "not_started");
+    assert_eq!(
+        bench.refusal(scanned(&device).await, new_bed()).await,
+        "pairing_code_expired",
+        "the device would go on for 5 minutes"
+    );
+    assert_eq!(bench.station.retry(&by()).await.unwrap_err().code(), "not_now");
+    assert_eq!(bench.ward().people(true).await.unwrap().len(), 0, "no bed is left behind");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn of_fifty_technicians_who_use_one_code_at_once_one_gets_the_device() {
+    let bench = Bench::new().await;
+    let mut device = bench.device("W1");
+    let target = scanned(&device).await;
+    let all: JoinSet<_> = (0..50)
+        .map(|n| {
+            let (station, target) = (Arc::clone(&bench.station), target.clone());
+            async move {
+                station
+                    .provision(target, new_bed(), &By::program(&format!("t{n}")))
+                    .await
+                    .err()
+                    .map(|error| error.code())
+            }
+        })
+        .collect();
+    bench.test(&mut device).await;
+    assert_eq!(all.join_all().await.into_iter().flatten().collect::<Vec<_>>(), ["invalid_pairing_code"; 49]);
+    assert_eq!(bench.ward().devices().await.unwrap().len(), 1);
+    for _ in 0..WRONG_CODES {
+        assert_eq!(bench.refusal(target.clone(), new_bed()).await, "invalid_pairing_code");
+    }
+    assert_eq!(bench.refusal(target, new_bed()).await, "locked");
+    bench.pass(60);
+    let second = bench.provision(&mut bench.device("W2"), new_bed()).await;
+    assert_eq!(second.bed_id, "P002", "never a bed that somebody has");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_line_that_breaks_is_tried_three_times_and_then_by_hand() {
+    let bench = Bench::new().await;
+    let mut device = bench.device("W1");
+    let (target, line) = (scanned(&device).await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let (real, address) = (target.address.unwrap(), line.local_addr().ok());
+    tokio::spawn(async move {
+        for _ in 0..3 {
+            drop(line.accept().await);
+        }
+        let (mut from, _) = line.accept().await.unwrap();
+        tokio::io::copy_bidirectional(&mut from, &mut tokio::net::TcpStream::connect(real).await.unwrap())
+            .await
+    });
+    assert_eq!(bench.refusal(Target { address, ..target }, new_bed()).await, "network_error");
+    let (view, by) = (bench.station.view(&by()), by());
+    assert_eq!(
+        (view.state, view.attempts, view.error),
+        (State::Error, 3, Some(Failure::Network.to_string()))
+    );
+    assert_eq!(view.actions, [Offered::Start, Offered::Retry, Offered::Cancel]);
+    bench.pass(120);
+    let retried = async { bench.station.retry(&by).await.unwrap() };
+    assert_eq!(tokio::join!(retried, bench.test(&mut device)).0.attempts, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_device_that_kept_its_configuration_is_let_in_by_a_gateway_that_started_again_meanwhile() {
+    let bench = Bench::new().await;
+    let mut device = bench.device("W1");
+    let (station, target) = (Arc::clone(&bench.station), scanned(&device).await);
+    let selector = target.shown.code.selector;
+    tokio::spawn(async move { station.provision(target, new_bed(), &by()).await });
+    let push = device.1.recv().await.unwrap();
+    assert_eq!(bench.station.view(&by()).actions, []);
+    assert!(
+        bench.ward().spend_guess(selector).await.is_err(),
+        "its code opens nothing at the gateway's ports"
+    );
+    let bench = bench.restarted().await;
+    bench.ward().verify_certificate(&push.configuration.client_certificate).unwrap();
+    log_in(push, Clock::start()).await.unwrap();
+    assert_eq!(
+        bench.audit("SELECT event_type FROM provisioning_events").last().unwrap(),
+        "provisioning_completed"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_configuration_whose_test_failed_is_void_once_the_technician_cancels() {
+    let bench = Bench::new().await;
+    let mut device = bench.device("W1");
+    let target = scanned(&device).await;
+    let fails =
+        async { device.1.recv().await.inspect(|_| device.0.failed(Failure::ConnectionTest)).unwrap() };
+    let (refusal, push) = tokio::join!(bench.refusal(target, new_bed()), fails);
+    assert_eq!(refusal, "connection_test_failed");
+    assert_eq!(
+        bench.audit("SELECT event_type FROM provisioning_events WHERE NOT success"),
+        ["connection_tested", "provisioning_failed"]
+    );
+    bench.station.cancel(&by()).await.unwrap();
+    assert!(log_in(push, Clock::start()).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn re_provisioning_needs_a_confirmation_takes_that_device_alone_and_revokes_its_old_certificate() {
+    let bench = Bench::new().await;
+    let (mut device, other) = (bench.device("W1"), bench.device("W2"));
+    bench.pass(DAY);
+    let old = bench.provision(&mut device, new_bed()).await;
+    // The clock was wrong.
+    bench.ahead.0.store(0, Ordering::SeqCst);
+    assert_eq!(bench.refusal(scanned(&device).await, new_bed()).await, "already_paired");
+    assert_eq!(
+        bench.station.reprovision("w1", Plan::default(), false, &by()).await.unwrap_err().code(),
+        "unconfirmed"
+    );
+    assert_eq!(
+        bench.station.reprovision("w1", Plan::default(), true, &by()).await.unwrap().state,
+        State::Reprovisioning
+    );
+    assert_eq!(bench.refusal(scanned(&other).await, None).await, "other_device");
+    bench.ward().verify_certificate(&old.client_certificate).unwrap();
+    let named_again = Plan { patient: "P001".parse().ok(), ..Plan::default() };
+    let new = bench.provision(&mut device, Some(named_again)).await;
+    assert!(new.bed_id == old.bed_id && new.timestamp > old.timestamp);
+    assert_eq!(
+        bench.ward().verify_certificate(&old.client_certificate),
+        Err(CertificateError::Revoked.into())
+    );
+    bench.ward().reset_device("W1", true, &by()).await.unwrap();
+    assert_eq!(
+        bench.ward().verify_certificate(&new.client_certificate),
+        Err(CertificateError::Revoked.into())
+    );
+    assert_eq!(
+        bench.restarted().await.ward().verify_certificate(&new.client_certificate),
+        Err(CertificateError::Revoked.into())
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_certificate_warns_30_days_before_its_end_and_lets_in_for_90_days_after() {
+    let mut bench = Bench::new().await;
+    let own = bench.provision(&mut bench.device("W1"), new_bed()).await.certificate().unwrap();
+    for (day, status) in [
+        (334, Status::Valid),
+        (335, Status::Expiring),
+        (366, Status::Grace),
+        (454, Status::Grace),
+        (456, Status::Expired),
+    ] {
+        bench.ahead.0.store(day * DAY, Ordering::SeqCst);
+        bench = bench.restarted().await;
+        assert_eq!(bench.ward().certificates().await.unwrap()[0].status, status);
+        let is_let_in = bench.ward().require_certificate(&own.client, own.login, None).await.is_ok();
+        assert_eq!(
+            [is_let_in, bench.ward().verify_certificate(&own.der).is_ok()],
+            [status != Status::Expired; 2],
+            "day {day}"
+        );
+        let mut client = gateway_console::client::Client::connect(&bench.config.data_dir).await.unwrap();
+        let told: gateway_model::view::Status =
+            client.ask(&gateway_model::request::Request::Status {}).await.unwrap();
+        assert_eq!(told.worries.concat().contains("gateway cert list"), status != Status::Valid, "day {day}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_certificate_of_another_authority_or_of_none_is_refused() {
+    let bench = Bench::new().await;
+    let key = SigningKey::generate(&mut system_rng());
+    // Under the very name of this gateway's.
+    let other = Authority::new(bench.ward().identity().gateway, &key).unwrap();
+    let (client, now) = ("P001".parse().unwrap(), bench.ward().now().wall);
+    let foreign = other
+        .issue(&client, KeyId::from_bytes([1; 16]), &key.verifying_key(), now, &mut system_rng())
+        .unwrap();
+    assert_eq!(bench.ward().verify_certificate(&foreign.der), Err(CertificateError::BadSignature.into()));
+    let self_signed = rcgen::generate_simple_self_signed(["P001".to_owned()]).unwrap().cert;
+    assert_eq!(
+        bench.ward().verify_certificate(self_signed.der()),
+        Err(CertificateError::UnknownIssuer.into())
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_serial_number_is_taken_only_from_the_device_that_its_manifest_or_its_row_names() {
+    let bench = Bench::new().await;
+    let (mut made, impostor) = (bench.device("SN-1"), bench.device("sn-1"));
+    let Some(ClientId::Wearable(device)) = scanned(&made).await.shown.claims.unwrap().identity.id else {
+        panic!()
+    };
+    let manifest = Manifest {
+        serial: "SN-1".parse().unwrap(),
+        device,
+        hardware: "x".parse().unwrap(),
+        made: UnixMillis(0),
+        simulated: true,
+    };
+    let wrong = Manifest { device: protocol::id::DeviceId::from_bytes([1; 16]), ..manifest.clone() };
+    bench.ward().import_manifest(wrong, false, &by()).await.unwrap();
+    assert!(bench.ward().import_manifest(manifest.clone(), false, &by()).await.is_err());
+    bench.ward().import_manifest(manifest, true, &by()).await.unwrap();
+    let states =
+        async || bench.ward().devices().await.unwrap().iter().map(|device| device.state).collect::<Vec<_>>();
+    assert_eq!(states().await, [State::NotProvisioned]);
+    assert_eq!(bench.refusal(scanned(&impostor).await, new_bed()).await, "other_device");
+    assert_eq!(
+        bench.refusal(Target { serial: Some("SN-2".into()), ..scanned(&made).await }, new_bed()).await,
+        "other_device"
+    );
+    bench.provision(&mut made, new_bed()).await;
+    assert_eq!(states().await, [State::Provisioned]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_device_goes_to_a_patient_who_was_named_for_another_one() {
+    let bench = Bench::new().await;
+    let whose = |id: &str| Plan { patient: id.parse().ok(), ..Plan::default() };
+    let (first, next) = (bench.device("W1"), bench.device("W2"));
+    assert_eq!(bench.refusal(scanned(&first).await, Some(whose("P001"))).await, "unknown");
+    assert_eq!(bench.refusal(scanned(&next).await, None).await, "not_started", "at the next bed");
+    assert_eq!(bench.refusal(scanned(&first).await, new_bed()).await, "not_started", "it was meant for P001");
+    bench.station.start(whose("P001"), &by()).await.unwrap();
+    assert_eq!(bench.refusal(scanned(&first).await, None).await, "unknown");
+    assert_eq!(
+        bench.station.start(whose("P002"), &by()).await.unwrap_err().code(),
+        "not_now",
+        "in another window"
+    );
+    bench.pass(300);
+    assert_eq!(bench.refusal(scanned(&next).await, new_bed()).await, "not_started", "nor to a new bed");
+    bench.station.cancel(&by()).await.unwrap();
+    bench.provision(&mut bench.device("W3"), new_bed()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_device_that_comes_late_stays_only_if_the_technician_has_not_gone_on() {
+    let bench = Bench::new().await;
+    let failed = async |serial| {
+        let mut device = bench.device(serial);
+        let target = scanned(&device).await;
+        let fails =
+            async { device.1.recv().await.inspect(|_| device.0.failed(Failure::ConnectionTest)).unwrap() };
+        tokio::join!(bench.refusal(target, new_bed()), fails).1
+    };
+    let (first, second) = (failed("W1").await, failed("W2").await);
+    assert!(log_in(first, Clock::start()).await.is_err());
+    log_in(second, Clock::start()).await.unwrap();
+    assert_eq!(bench.station.cancel(&by()).await.unwrap().state, State::Provisioned);
+}

@@ -1,0 +1,294 @@
+//! Alerts and the proof of who received them. An alert is kept as the signed bytes that every patient gets, and is
+//! verified again whenever it is read. It does not sign, seal or send.
+
+use std::collections::BTreeSet;
+
+use protocol::{
+    alert::{Alert, Receipt, Stage, UnverifiedAlert},
+    id::{AlertId, PatientId},
+    time::UnixMillis,
+};
+use rusqlite::{Params, params};
+
+use crate::{
+    column::{Millis, Text, damaged, integer, optional_time, text, unsigned},
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+/// What a receipt changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReceiptOutcome {
+    /// The alert has come further with this patient.
+    New,
+    /// It had come as far before.
+    Repeated,
+}
+
+/// How far an alert has come.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AlertProgress {
+    /// Each recipient, by id.
+    pub recipients: Vec<RecipientProgress>,
+}
+
+/// How far an alert has come with one patient. Times are the gateway's, of the receipts' arrival.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecipientProgress {
+    /// The patient.
+    pub patient: PatientId,
+    /// When it was known to be decrypted; an acknowledgement tells that too.
+    pub decrypted: Option<UnixMillis>,
+    /// When the person was known to have read it.
+    pub acknowledged: Option<UnixMillis>,
+    /// Whether the patient's computer may log in now.
+    pub is_paired: bool,
+    /// Whether one might since the alert was raised. Who has none must be told by somebody.
+    pub had_computer: bool,
+    /// When that was last connected.
+    pub last_seen: Option<UnixMillis>,
+}
+
+/// A recipient, and the receipts as they were signed.
+pub type Signed = (PatientId, Vec<Vec<u8>>);
+
+impl View<'_> {
+    /// The alert of this id.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] if it does not verify.
+    pub fn alert(&self, id: AlertId) -> Result<Option<Alert>, StoreError> {
+        let sql = "SELECT signed FROM alerts WHERE doctor = ?1 AND alert = ?2";
+        Ok(self.verified_alerts(sql, params![Text(self.doctor), Text(id)])?.pop())
+    }
+
+    /// The alert that called this one off.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn cancelled_by(&self, id: AlertId) -> Result<Option<AlertId>, StoreError> {
+        let sql = "SELECT alert FROM alerts WHERE doctor = ?1 AND cancels = ?2 ORDER BY sequence LIMIT 1";
+        self.first(sql, params![Text(self.doctor), Text(id)], |row| text(row, "alert"))
+    }
+
+    /// The last `limit` alerts, the newest first.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] if one does not verify.
+    pub fn alerts(&self, limit: u32) -> Result<Vec<Alert>, StoreError> {
+        let sql = "SELECT signed FROM alerts WHERE doctor = ?1 ORDER BY sequence DESC LIMIT ?2";
+        self.verified_alerts(sql, params![Text(self.doctor), limit])
+    }
+
+    /// All alerts that have not expired, and those that they cancel, the newest first.
+    pub fn valid_alerts(&self, now: UnixMillis) -> Result<Vec<Alert>, StoreError> {
+        let sql = "SELECT signed FROM alerts INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?2";
+        let mut alerts = self.verified_alerts(sql, params![Text(self.doctor), Millis(now)])?;
+        for cancelled in BTreeSet::from_iter(alerts.iter().filter_map(Alert::cancels)) {
+            alerts.extend(self.alert(cancelled)?.filter(|alert| alert.expires() <= now));
+        }
+        alerts.sort_by_key(|alert| std::cmp::Reverse(alert.sequence()));
+        Ok(alerts)
+    }
+
+    /// The alerts that a patient should get now, in order: no receipt has come, and it has neither expired nor been
+    /// called off by a later one (which is itself an alert to be delivered).
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] if one does not verify.
+    pub fn undelivered(&self, patient: &PatientId, now: UnixMillis) -> Result<Vec<Alert>, StoreError> {
+        let mut due = self.verified_alerts(
+            "SELECT signed FROM alerts CROSS JOIN recipients USING (doctor, alert)
+             WHERE doctor = ?1 AND patient = ?2 AND expires > ?3
+               AND NOT EXISTS (SELECT 1 FROM receipts AS r
+                               WHERE r.doctor = ?1 AND r.alert = recipients.alert AND r.patient = ?2)
+               AND NOT EXISTS (SELECT 1 FROM alerts AS later
+                               WHERE later.doctor = ?1 AND later.cancels = recipients.alert)
+             ORDER BY sequence",
+            params![Text(self.doctor), Text(patient), Millis(now)],
+        )?;
+        if due.iter().any(|alert| alert.cancels().is_some()) {
+            let sql = "SELECT min(paired_at) AS first FROM bindings INDEXED BY bindings_of_client
+                       WHERE doctor = ?1 AND kind = 'patient' AND client = ?2";
+            let first = self
+                .first(sql, params![Text(self.doctor), Text(patient)], |row| optional_time(row, "first"))?;
+            let first = first.flatten();
+            // Who had no computer then has not seen what is called off. A pairing in the future tells of a clock that fell back, not of that.
+            let had_computer = |alert: &Alert| first <= Some(alert.created()) || first > Some(now);
+            due.retain(|alert| alert.cancels().is_none() || had_computer(alert));
+        }
+        Ok(due)
+    }
+
+    /// The newest alerts that a patient's computer has opened and nobody has read, and that still hold; in order.
+    pub fn unread(&self, patient: &PatientId, now: UnixMillis, most: u32) -> Result<Vec<Alert>, StoreError> {
+        let mut unread = self.verified_alerts(
+            "SELECT signed FROM alerts AS own INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?3 AND cancels IS NULL
+               AND (SELECT min(stage) FROM receipts AS r WHERE r.doctor = ?1 AND r.alert = own.alert AND r.patient = ?2) = 'decrypted'
+               AND NOT EXISTS (SELECT 1 FROM alerts AS later WHERE later.doctor = ?1 AND later.cancels = own.alert)
+             ORDER BY sequence DESC LIMIT ?4",
+            params![Text(self.doctor), Text(patient), Millis(now), most],
+        )?;
+        unread.reverse();
+        Ok(unread)
+    }
+
+    /// How far an alert has come with each of its recipients; `None` if it is unknown.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn progress(&self, alert: AlertId) -> Result<Option<AlertProgress>, StoreError> {
+        let key = params![Text(self.doctor), Text(alert)];
+        if !self.exists("SELECT 1 FROM alerts WHERE doctor = ?1 AND alert = ?2", key)? {
+            return Ok(None);
+        }
+        let recipients = self.all(
+            "SELECT r.patient, min(received) AS decrypted,
+                    min(received) FILTER (WHERE stage = 'acknowledged') AS acknowledged,
+                    binding IS NOT NULL AS is_paired, last_seen,
+                    min(received) IS NOT NULL
+                    OR (binding IS NOT NULL AND b.paired_at <= (SELECT expires FROM alerts WHERE doctor = ?1 AND alert = ?2))
+                    OR EXISTS (
+                        SELECT 1 FROM bindings AS e INDEXED BY bindings_of_client
+                        WHERE e.doctor = ?1 AND e.kind = 'patient' AND e.client = r.patient AND e.ended_at >= ?3
+                    ) AS had_computer
+             FROM recipients AS r LEFT JOIN receipts USING (doctor, alert, patient)
+                 LEFT JOIN bindings AS b
+                 ON b.doctor = ?1 AND b.kind = 'patient' AND b.client = r.patient AND b.state = 'active'
+             WHERE r.doctor = ?1 AND r.alert = ?2 GROUP BY r.patient ORDER BY r.patient",
+            params![Text(self.doctor), Text(alert), Millis(alert.made())],
+            |row| {
+                Ok(RecipientProgress {
+                    patient: text(row, "patient")?,
+                    decrypted: optional_time(row, "decrypted")?,
+                    acknowledged: optional_time(row, "acknowledged")?,
+                    is_paired: row.get("is_paired")?,
+                    had_computer: row.get("had_computer")?,
+                    last_seen: optional_time(row, "last_seen")?,
+                })
+            },
+        )?;
+        Ok(Some(AlertProgress { recipients }))
+    }
+
+    /// An alert's recipients by id, each with the receipts as it signed them, the first one first.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn receipts(&self, alert: AlertId) -> Result<Vec<Signed>, StoreError> {
+        let rows = self.all(
+            "SELECT r.patient, signed FROM recipients AS r LEFT JOIN receipts USING (doctor, alert, patient)
+             WHERE r.doctor = ?1 AND r.alert = ?2 ORDER BY r.patient, stage DESC",
+            params![Text(self.doctor), Text(alert)],
+            |row| Ok((text(row, "patient")?, row.get::<_, Option<Vec<u8>>>("signed")?)),
+        )?;
+        let mut receipts: Vec<Signed> = Vec::new();
+        for (patient, signed) in rows {
+            match receipts.last_mut().filter(|(last, _)| *last == patient) {
+                Some((_, receipts)) => receipts.extend(signed),
+                None => receipts.push((patient, signed.into_iter().collect())),
+            }
+        }
+        Ok(receipts)
+    }
+
+    /// The number for the next alert: above those of this life, and above those that another copy gave before it. Whoever draws it sees to it that nobody else has it meanwhile.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn next_alert_sequence(&self) -> Result<u64, StoreError> {
+        let sql = "SELECT sequence + 1 AS next FROM alerts WHERE doctor = ?1 ORDER BY sequence DESC LIMIT 1";
+        let next = self.first(sql, [Text(self.doctor)], |row| unsigned(row, "next"))?.unwrap_or(1);
+        Ok(next.max(self.lives()?.own.0))
+    }
+
+    pub(crate) fn verified_alerts(&self, sql: &str, params: impl Params) -> Result<Vec<Alert>, StoreError> {
+        let signed = self.all(sql, params, |row| row.get::<_, Vec<u8>>("signed"))?;
+        if signed.is_empty() {
+            return Ok(Vec::new());
+        }
+        // An alert's signature names its key, so only one of them fits.
+        let keys: Vec<_> = self.alert_keys()?.iter().map(|key| key.verifying_key()).collect();
+        let verify = |bytes: Vec<u8>| {
+            let verified = keys.iter().find_map(|key| UnverifiedAlert::decode(&bytes).ok()?.verify(key).ok());
+            verified.ok_or_else(|| damaged("an alert that no key of this gateway has signed"))
+        };
+        signed.into_iter().map(verify).collect()
+    }
+}
+
+impl Ledger<'_> {
+    /// Records an alert and whom it is for.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] if its id or sequence is taken.
+    pub fn record_alert(&self, alert: &Alert, recipients: &BTreeSet<PatientId>) -> Result<(), StoreError> {
+        self.insert(
+            "INSERT INTO alerts VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
+            params![
+                Text(self.doctor),
+                Text(alert.id()),
+                integer(alert.sequence()),
+                Millis(alert.expires()),
+                alert.cancels().map(Text),
+                alert.content_hash(),
+                alert.encode(),
+            ],
+        )?;
+        let recipients: Vec<&str> = recipients.iter().map(PatientId::as_str).collect();
+        self.execute(
+            "INSERT INTO recipients SELECT ?1, ?2, value FROM json_each(?3)",
+            params![
+                Text(self.doctor),
+                Text(alert.id()),
+                serde_json::to_string(&recipients).map_err(damaged)?
+            ],
+        )?;
+        Ok(())
+    }
+
+    /// Records a receipt of `patient`. Receipts only bring an alert further: one that comes late or again changes
+    /// nothing.
+    ///
+    /// # Errors
+    /// [`StoreError::UnknownAlert`] if the patient is not among the recipients of such an alert;
+    /// [`StoreError::OtherContent`] if the receipt is about another content.
+    pub fn record_receipt(
+        &self,
+        patient: &PatientId,
+        receipt: &Receipt,
+        received: UnixMillis,
+    ) -> Result<ReceiptOutcome, StoreError> {
+        let content_hash = self.first(
+            "SELECT content_hash FROM recipients JOIN alerts USING (doctor, alert)
+             WHERE doctor = ?1 AND alert = ?2 AND patient = ?3",
+            params![Text(self.doctor), Text(receipt.alert()), Text(patient)],
+            |row| row.get::<_, [u8; 32]>("content_hash"),
+        )?;
+        if content_hash.ok_or(StoreError::UnknownAlert)? != receipt.content_hash() {
+            return Err(StoreError::OtherContent);
+        }
+        // An acknowledgement goes further than every decryption.
+        let as_far = match receipt.stage() {
+            Stage::Decrypted => "SELECT 1 FROM receipts WHERE doctor = ?1 AND alert = ?2 AND patient = ?3",
+            Stage::Acknowledged => {
+                "SELECT 1 FROM receipts WHERE doctor = ?1 AND alert = ?2 AND patient = ?3 AND stage = 'acknowledged'"
+            }
+        };
+        if self.exists(as_far, params![Text(self.doctor), Text(receipt.alert()), Text(patient)])? {
+            return Ok(ReceiptOutcome::Repeated);
+        }
+        self.execute(
+            "INSERT INTO receipts VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
+            params![
+                Text(self.doctor),
+                Text(receipt.alert()),
+                Text(patient),
+                Text(receipt.stage()),
+                Millis(received),
+                receipt.encode(),
+            ],
+        )?;
+        Ok(ReceiptOutcome::New)
+    }
+}

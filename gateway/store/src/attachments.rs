@@ -1,0 +1,132 @@
+//! The files of messages, in chunks: what has come stays, so a transfer goes on where it broke off.
+
+use std::time::Duration;
+
+use protocol::{
+    consult::CHUNK,
+    id::{MessageId, PatientId},
+    time::UnixMillis,
+};
+use rusqlite::params;
+
+use crate::{
+    column::{Millis, Text},
+    error::StoreError,
+    reserve,
+    transaction::{Ledger, View},
+};
+
+/// For so long a file waits for its message.
+const DRAFT: Duration = Duration::from_secs(24 * 3_600);
+/// Files that a patient's program is asked for at once.
+const LACKS: u32 = 32;
+
+/// How far a file has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Upload {
+    n: i64,
+    pub size: u32,
+    pub held: u32,
+    pub is_draft: bool,
+    pub is_given_up: bool,
+}
+
+impl Upload {
+    pub const fn is_whole(&self) -> bool {
+        self.held == self.size && !self.is_given_up
+    }
+
+    /// Whether so many bytes at this offset are what it needs next: whole chunks, or the rest.
+    pub const fn takes(&self, offset: u32, bytes: usize) -> bool {
+        let rest = self.size.saturating_sub(self.held) as usize;
+        let fits = bytes == rest || bytes < rest && bytes.is_multiple_of(CHUNK as usize);
+        offset == self.held && bytes > 0 && fits && !self.is_given_up
+    }
+}
+
+impl View<'_> {
+    pub fn upload(&self, patient: &PatientId, message: MessageId) -> Result<Option<Upload>, StoreError> {
+        let sql = "SELECT * FROM attachments WHERE patient = ?1 AND message = ?2";
+        self.first(sql, params![Text(patient), message.as_bytes()], |row| {
+            Ok(Upload {
+                n: row.get("n")?,
+                size: row.get("size")?,
+                held: row.get("held")?,
+                is_draft: row.get::<_, Option<i64>>("draft")?.is_some(),
+                is_given_up: row.get("given_up")?,
+            })
+        })
+    }
+
+    /// From `offset` to the end of the chunk that has the last of `most` bytes.
+    pub fn file_bytes(&self, upload: &Upload, offset: u32, most: u32) -> Result<Vec<u8>, StoreError> {
+        let (mut bytes, begin) = (Vec::new(), offset - offset % CHUNK);
+        let sql =
+            "SELECT bytes FROM chunks WHERE attachment = ?1 AND start >= ?2 AND start < ?3 ORDER BY start";
+        self.each(sql, params![upload.n, begin, offset.saturating_add(most)], |row| {
+            bytes.extend_from_slice(row.get_ref(0)?.as_blob().map_err(rusqlite::Error::from)?);
+            Ok(true)
+        })?;
+        bytes.drain(..bytes.len().min((offset - begin) as usize));
+        Ok(bytes)
+    }
+
+    /// The newest files of a patient's conversation that are not whole, and how much is there of each.
+    pub fn lacking_files(&self, patient: &PatientId) -> Result<Vec<(MessageId, u32)>, StoreError> {
+        let sql = "SELECT message, held FROM attachments INDEXED BY open_attachments
+                   WHERE patient = ?1 AND NOT given_up AND (held < size OR draft IS NOT NULL) AND draft IS NULL ORDER BY n DESC LIMIT ?2";
+        self.all(sql, params![Text(patient), LACKS], |row| {
+            Ok((MessageId::from_bytes(row.get(0)?), row.get(1)?))
+        })
+    }
+}
+
+impl Ledger<'_> {
+    /// A file will come; `draft`: before its message, from now on. A draft ends when it is expected without that.
+    pub fn expect_file(
+        &self,
+        patient: &PatientId,
+        message: MessageId,
+        size: u32,
+        draft: Option<UnixMillis>,
+    ) -> Result<(), StoreError> {
+        let sql = "INSERT INTO attachments (patient, message, size, held, draft, given_up, version)
+                   VALUES (?1, ?2, ?3, 0, ?4, 0, (SELECT coalesce(max(version), 0) + 1 FROM attachments))
+                   ON CONFLICT DO UPDATE SET draft = NULL, version = excluded.version WHERE ?4 IS NULL";
+        self.execute(sql, params![Text(patient), message.as_bytes(), size, draft.map(Millis)]).map(drop)
+    }
+
+    /// Adds bytes that it [takes](Upload::takes); gives how many it has then.
+    pub fn add_to_file(&self, upload: &Upload, bytes: &[u8]) -> Result<u32, StoreError> {
+        if reserve::is_short_for_files(self.path()) {
+            return Err(StoreError::Reserved);
+        }
+        let mut held = upload.held;
+        for chunk in bytes.chunks(CHUNK as usize) {
+            let sql = "INSERT INTO chunks (attachment, start, bytes) VALUES (?1, ?2, ?3)";
+            self.execute(sql, params![upload.n, held, chunk])?;
+            held += u32::try_from(chunk.len()).unwrap_or(CHUNK);
+        }
+        let sql = "UPDATE attachments SET held = ?2, version = (SELECT max(version) + 1 FROM attachments) WHERE n = ?1";
+        self.execute(sql, params![upload.n, held])?;
+        Ok(held)
+    }
+
+    pub fn give_up_file(&self, upload: &Upload) -> Result<(), StoreError> {
+        self.give_up(upload.n)
+    }
+
+    /// Deletes files whose message never came.
+    pub fn give_up_drafts(&self, now: UnixMillis) -> Result<(), StoreError> {
+        let sql = "SELECT n FROM attachments INDEXED BY open_attachments
+                   WHERE NOT given_up AND (held < size OR draft IS NOT NULL) AND draft + ?1 < ?2";
+        let old = self.all(sql, [Millis(UnixMillis(0) + DRAFT), Millis(now)], |row| row.get(0))?;
+        old.into_iter().try_for_each(|n| self.give_up(n))
+    }
+
+    fn give_up(&self, n: i64) -> Result<(), StoreError> {
+        self.execute("DELETE FROM chunks WHERE attachment = ?1", [n])?;
+        let sql = "UPDATE attachments SET given_up = 1, version = (SELECT max(version) + 1 FROM attachments) WHERE n = ?1";
+        self.execute(sql, [n]).map(drop)
+    }
+}

@@ -1,0 +1,420 @@
+//! Files of samples, beside the database. What a device sent of a patient in about an hour is a block: pieces one after another,
+//! compressed, and sealed under the patient's key, so that a patient can be forgotten by forgetting the key. A file is written whole before
+//! the database knows of it, and never changes.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    fs::{DirBuilder, File, OpenOptions},
+    io,
+    io::Write,
+    os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
+    path::{Path, PathBuf},
+};
+
+use crypto::{AeadKey, Secret, framed, purpose};
+use host::entropy::system_rng;
+use protocol::{
+    id::{DeviceId, PatientId},
+    time::UnixMillis,
+};
+use rand_core::Rng;
+use rusqlite::{Row, params};
+
+use crate::{
+    cipher,
+    column::{Millis, Text, damaged, integer, text, unsigned},
+    error::StoreError,
+    piece::{Piece, taken},
+    transaction::{Ledger, View},
+    vitals::in_series,
+};
+
+/// The form of a block, its first byte.
+const FORM: u8 = 1;
+const NONCE: usize = 12;
+/// What a device sends is mostly the same again: more effort gains little.
+const LEVEL: i32 = 3;
+pub(crate) const HOUR: u64 = 3_600_000;
+/// What a file may weigh: the bytes of its pieces, which are held in memory, and for each row of `hours` the time that it takes. Only a
+/// hostile device comes that far with fewer than 100 000 samples.
+const HEAVIEST: usize = 64 << 20;
+const ROW: usize = 16 << 10;
+
+/// Where a block is, and whose.
+pub(crate) struct Block {
+    pub(crate) run: u64,
+    file: u64,
+    start: u64,
+    length: u64,
+    patient: PatientId,
+    device: DeviceId,
+}
+
+impl Block {
+    /// No two have the same.
+    pub(crate) const fn place(&self) -> (u64, u64) {
+        (self.run, self.start)
+    }
+
+    pub(crate) const fn device(&self) -> DeviceId {
+        self.device
+    }
+}
+
+/// A row of the view `places`.
+pub(crate) fn block(row: &Row<'_>) -> rusqlite::Result<Block> {
+    Ok(Block {
+        run: unsigned(row, "run")?,
+        file: unsigned(row, "file")?,
+        start: unsigned(row, "start")?,
+        length: unsigned(row, "length")?,
+        patient: text(row, "patient")?,
+        device: text(row, "device")?,
+    })
+}
+
+/// A file that is written and not known to the database yet.
+pub(crate) struct Packed {
+    file: u64,
+    first: u64,
+    run: u64,
+    bytes: u64,
+    received: UnixMillis,
+    stage: u8,
+    blocks: Vec<(PatientId, DeviceId, Group)>,
+    new_keys: Vec<(PatientId, Secret<purpose::SampleKey>)>,
+}
+
+impl Packed {
+    /// How many samples of each device it has.
+    pub(crate) fn counts(&self) -> impl Iterator<Item = (DeviceId, u64)> {
+        self.blocks.iter().map(|(_, device, group)| (*device, group.samples))
+    }
+}
+
+/// Pieces on their way into a file.
+#[derive(Default)]
+pub(crate) struct Packer {
+    groups: BTreeMap<(PatientId, DeviceId), Group>,
+    first: Option<u64>,
+    run: u64,
+    received: Option<UnixMillis>,
+    weight: usize,
+}
+
+/// Pieces of one block.
+#[derive(Default)]
+struct Group {
+    pieces: Vec<u8>,
+    /// The hash of the last one's batch.
+    last: Option<[u8; 32]>,
+    samples: u64,
+    numbers: Option<(i64, i64)>,
+    hours: BTreeSet<u64>,
+    place: (u64, u64),
+}
+
+impl Packer {
+    /// Pieces come in the order of their cursors.
+    pub(crate) fn add(&mut self, mut piece: Piece<'_>) -> Result<(), StoreError> {
+        let new = piece.new_samples().count() as u64;
+        self.first.get_or_insert_with(|| piece.head.cursor + 1 - new.max(1));
+        self.run = self.run.max(piece.head.cursor);
+        self.received = self.received.max(Some(piece.received));
+        if piece.samples.is_empty() {
+            // Its patient was erased, and gets no key again.
+            return Ok(());
+        }
+        let group = self.groups.entry((piece.patient.clone(), piece.device)).or_default();
+        group.samples += new;
+        for sample in piece.samples.iter() {
+            let number = in_series(piece.series, sample.seq)?;
+            let (first, last) = group.numbers.get_or_insert((number, number));
+            (*first, *last) = ((*first).min(number), (*last).max(number));
+            let is_new = group.hours.insert(taken(sample, piece.switched_on, piece.received).0 / HOUR);
+            self.weight += usize::from(is_new) * ROW;
+        }
+        let hash = piece.batch().map(|batch| batch.hash());
+        if piece.previous == group.last {
+            piece.previous = None;
+        }
+        group.last = hash;
+        let bytes = piece.encode()?;
+        self.weight += bytes.len();
+        let length = u32::try_from(bytes.len()).map_err(damaged)?;
+        group.pieces.extend(length.to_le_bytes());
+        group.pieces.extend(bytes);
+        Ok(())
+    }
+
+    pub(crate) const fn is_full(&self) -> bool {
+        self.weight >= HEAVIEST
+    }
+
+    /// Writes the file; `None` if there is nothing to write.
+    pub(crate) fn write(self, view: &View<'_>) -> Result<Option<Packed>, StoreError> {
+        let run = self.run;
+        self.write_as(view, 0, run)
+    }
+
+    /// The same for one that takes the place of the file of a run.
+    pub(crate) fn write_as(self, view: &View<'_>, stage: u8, run: u64) -> Result<Option<Packed>, StoreError> {
+        let (Some(first), Some(received)) = (self.first, self.received) else { return Ok(None) };
+        // A number is never used again, also after its file is gone.
+        let last = view
+            .first("SELECT seq FROM sqlite_sequence WHERE name = 'files'", [], |row| unsigned(row, "seq"))?;
+        let file = last.unwrap_or_default() + 1;
+        let (mut blocks, mut content) = (Vec::new(), Vec::new());
+        let mut new_keys: Vec<(PatientId, Secret<purpose::SampleKey>)> = Vec::new();
+        for ((patient, device), mut group) in self.groups {
+            let key = match view.sample_keys(&patient)?.into_iter().next() {
+                Some(key) => key,
+                None => {
+                    let fresh = new_keys.iter().find(|(of, _)| *of == patient);
+                    let key =
+                        fresh.map_or_else(|| Secret::generate(&mut system_rng()), |(_, key)| key.duplicate());
+                    new_keys.push((patient.clone(), key.duplicate()));
+                    key
+                }
+            };
+            let sealed = seal(&key, &context(&patient, device, run), &group.pieces)?;
+            group.place = (content.len() as u64, sealed.len() as u64);
+            group.pieces = Vec::new();
+            content.extend(sealed);
+            blocks.push((patient, device, group));
+        }
+        write_file(&folder(view.path()), file, &content)
+            .map_err(|error| cipher::told_full(unavailable(&error), view.path()))?;
+        let bytes = content.len() as u64;
+        Ok(Some(Packed { file, first, run, bytes, received, stage, blocks, new_keys }))
+    }
+}
+
+impl View<'_> {
+    /// The one that seals, then those before it.
+    fn sample_keys(&self, patient: &PatientId) -> Result<Vec<Secret<purpose::SampleKey>>, StoreError> {
+        let keys =
+            self.first("SELECT key, former FROM sample_keys WHERE patient = ?1", [Text(patient)], |row| {
+                let (key, former) = (row.get("key")?, row.get_ref("former")?.as_blob()?.as_chunks().0);
+                Ok([key].iter().chain(former).map(|key| Secret::new(*key)).collect())
+            });
+        Ok(keys?.unwrap_or_default())
+    }
+
+    /// The pieces of a block, encoded, in order.
+    pub(crate) fn open_block(&self, block: &Block) -> Result<Pieces, StoreError> {
+        self.sealed(block)?.open()
+    }
+
+    /// The same for a thread that has no database: opening takes much longer than finding.
+    pub(crate) fn sealed(&self, block: &Block) -> Result<Sealed, StoreError> {
+        let name = block.file.to_string();
+        let keys = Some(self.sample_keys(&block.patient)?).filter(|keys| !keys.is_empty());
+        Ok(Sealed {
+            keys: keys.ok_or_else(|| StoreError::Corrupt(format!("samples/{name}: its key is gone")))?,
+            context: context(&block.patient, block.device, block.run),
+            file: folder(self.path()).join(name),
+            start: block.start,
+            length: usize::try_from(block.length).map_err(damaged)?,
+        })
+    }
+}
+
+/// A block as it lies in its file, with what opens it.
+#[derive(Debug)]
+pub(crate) struct Sealed {
+    keys: Vec<Secret<purpose::SampleKey>>,
+    context: Vec<u8>,
+    file: PathBuf,
+    start: u64,
+    length: usize,
+}
+
+impl Sealed {
+    /// # Errors
+    /// [`StoreError::Corrupt`].
+    pub(crate) fn open(&self) -> Result<Pieces, StoreError> {
+        let name = self.file.file_name().unwrap_or_default().display();
+        let lost = |why: &str| StoreError::Corrupt(format!("samples/{name}: {why}"));
+        let mut sealed = vec![0; self.length];
+        let read = File::open(&self.file).and_then(|file| file.read_exact_at(&mut sealed, self.start));
+        read.map_err(|error| lost(&error.to_string()))?;
+        self.keys
+            .iter()
+            .find_map(|key| open(key, &self.context, &sealed))
+            .map(Pieces)
+            .ok_or_else(|| lost("it is not what was written"))
+    }
+}
+
+impl Ledger<'_> {
+    /// Gives every patient a new key for the files to come; those that there are stay as they are.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn rotate_sample_keys(&self) -> Result<(), StoreError> {
+        for patient in
+            self.all("SELECT patient FROM sample_keys", [], |row| row.get::<_, String>("patient"))?
+        {
+            let fresh = Secret::<purpose::SampleKey>::generate(&mut system_rng());
+            let sql =
+                "UPDATE sample_keys SET key = ?2, former = unhex(hex(key) || hex(former)) WHERE patient = ?1";
+            self.execute(sql, params![patient, fresh.expose()])?;
+        }
+        Ok(())
+    }
+
+    /// From now on the samples are in this file.
+    pub(crate) fn enter(&self, packed: &Packed) -> Result<(), StoreError> {
+        for (patient, key) in &packed.new_keys {
+            self.execute(
+                "INSERT OR IGNORE INTO sample_keys (patient, key) VALUES (?1, ?2)",
+                params![Text(patient), key.expose()],
+            )?;
+        }
+        let run = integer(packed.run);
+        self.forget_run(packed.run)?;
+        self.execute(
+            "INSERT INTO files VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
+            params![
+                integer(packed.file),
+                run,
+                integer(packed.first),
+                integer(packed.bytes),
+                Millis(packed.received),
+                packed.stage
+            ],
+        )?;
+        for (patient, device, group) in &packed.blocks {
+            let (first, last) = group.numbers.unwrap_or_default();
+            self.execute(
+                "INSERT INTO blocks VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
+                params![
+                    run,
+                    integer(group.place.0),
+                    integer(group.place.1),
+                    Text(patient),
+                    Text(device),
+                    integer(group.samples),
+                    first,
+                    last
+                ],
+            )?;
+            for hour in &group.hours {
+                self.execute(
+                    "INSERT OR IGNORE INTO hours VALUES (?1, ?2, ?3)",
+                    params![Text(patient), integer(*hour), run],
+                )?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Ledger<'_> {
+    /// There is no file of this run any more.
+    pub(crate) fn forget_run(&self, run: u64) -> Result<(), StoreError> {
+        let run = integer(run);
+        self.execute("DELETE FROM blocks WHERE run = ?1", [run])?;
+        self.execute("DELETE FROM hours WHERE run = ?1", [run])?;
+        self.execute("DELETE FROM files WHERE run = ?1", [run])?;
+        Ok(())
+    }
+}
+
+impl View<'_> {
+    /// Removes files that the database does not know: left by a crash, or others took their place.
+    pub(crate) fn sweep(&self) -> Result<(), StoreError> {
+        let entries = match fs::read_dir(folder(self.path())) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            entries => entries.map_err(|error| unavailable(&error))?,
+        };
+        for entry in entries.filter_map(Result::ok) {
+            let number = entry.file_name().to_str().and_then(|name| name.parse::<u64>().ok());
+            let is_known = |number| self.exists("SELECT 1 FROM files WHERE file = ?1", [integer(number)]);
+            if let Some(number) = number
+                && !is_known(number)?
+            {
+                fs::remove_file(entry.path()).map_err(|error| unavailable(&error))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The content of a block.
+pub(crate) struct Pieces(Vec<u8>);
+
+impl Pieces {
+    /// Each piece's bytes.
+    pub(crate) fn encoded(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = self.0.as_slice();
+        std::iter::from_fn(move || {
+            let (length, after) = rest.split_first_chunk::<4>()?;
+            let (piece, after) =
+                after.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)?;
+            rest = after;
+            Some(piece)
+        })
+    }
+
+    /// Each piece as it was before it came into the block, with its batch's link to the one before.
+    pub(crate) fn whole(&self) -> Result<Vec<Piece<'static>>, StoreError> {
+        let mut last = None;
+        let whole = |bytes| {
+            let mut piece = Piece::decode(bytes)?;
+            piece.previous = piece.previous.or(last);
+            last = piece.batch().map(|batch| batch.hash());
+            Ok(piece)
+        };
+        self.encoded().map(whole).collect()
+    }
+}
+
+fn context(patient: &PatientId, device: DeviceId, run: u64) -> Vec<u8> {
+    framed("samples", &[patient.as_str().as_bytes(), device.as_bytes(), &run.to_be_bytes()])
+}
+
+fn seal(key: &Secret<purpose::SampleKey>, context: &[u8], plain: &[u8]) -> Result<Vec<u8>, StoreError> {
+    let mut nonce = [0; NONCE];
+    // Some ten thousand blocks are sealed under a key: two random nonces never meet.
+    system_rng().fill_bytes(&mut nonce);
+    let compressed = zstd::bulk::compress(plain, LEVEL).map_err(damaged)?;
+    let sealed = AeadKey::new(key).seal(&nonce, context, &compressed).map_err(damaged)?;
+    Ok([&[FORM], &nonce[..], &sealed].concat())
+}
+
+fn open(key: &Secret<purpose::SampleKey>, context: &[u8], bytes: &[u8]) -> Option<Vec<u8>> {
+    let (nonce, sealed) = bytes.strip_prefix(&[FORM])?.split_first_chunk::<NONCE>()?;
+    let compressed = AeadKey::new(key).open(nonce, context, sealed).ok()?;
+    zstd::stream::decode_all(&*compressed).ok()
+}
+
+/// The folder of the files that belong to a database.
+pub(crate) fn folder(database: &Path) -> PathBuf {
+    database.with_file_name("samples")
+}
+
+/// Under its name there is the whole file or none.
+pub(crate) fn write_file(folder: &Path, file: u64, content: &[u8]) -> io::Result<()> {
+    if !folder.exists() {
+        DirBuilder::new().mode(0o700).create(folder)?;
+    }
+    let unfinished = folder.join("unfinished");
+    let mut new = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&unfinished)?;
+    let written = new.write_all(content).and_then(|()| new.sync_all());
+    if let Err(error) = written {
+        // It may be what the disk is full of.
+        fs::remove_file(&unfinished).ok();
+        return Err(error);
+    }
+    fs::rename(&unfinished, folder.join(file.to_string()))?;
+    File::open(folder)?.sync_all()?;
+    // The folder may be new itself.
+    folder.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
+}
+
+pub(crate) fn unavailable(error: &io::Error) -> StoreError {
+    StoreError::Unavailable(error.to_string())
+}

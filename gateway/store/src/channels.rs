@@ -1,0 +1,125 @@
+//! Where members of the staff are told of alarms, their rotas and their quiet hours. There are few of each.
+
+use gateway_model::{
+    hours::Hours,
+    view::{ChannelKind, HoursKind},
+};
+use protocol::time::UnixMillis;
+use rusqlite::params;
+
+use crate::{
+    column::{Millis, Text, text, time},
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+/// Where somebody is told.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Contact {
+    /// The [`key`](super::staff::key) of their name.
+    pub member: String,
+    pub kind: ChannelKind,
+    pub address: String,
+    /// Whether they chose names of patients.
+    pub names: bool,
+    pub added: UnixMillis,
+    pub added_by: String,
+}
+
+// By hand: who knows a topic of ntfy can read it.
+impl std::fmt::Debug for Contact {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Contact({}, {})", self.member, self.kind)
+    }
+}
+
+/// Somebody's rota or quiet hours.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Timetable {
+    pub member: String,
+    pub kind: HoursKind,
+    pub hours: Hours,
+    pub changed: UnixMillis,
+    pub changed_by: String,
+    /// The shift for which a rota has put them on duty.
+    pub shift: Option<String>,
+}
+
+impl View<'_> {
+    pub fn contacts(&self) -> Result<Vec<Contact>, StoreError> {
+        self.all("SELECT * FROM channels ORDER BY member, kind", [], |row| {
+            Ok(Contact {
+                member: row.get("member")?,
+                kind: text(row, "kind")?,
+                address: row.get("address")?,
+                names: row.get("names")?,
+                added: time(row, "added")?,
+                added_by: row.get("added_by")?,
+            })
+        })
+    }
+
+    /// What a channel remembers; empty: nothing.
+    pub fn told(&self, contact: &Contact) -> Result<String, StoreError> {
+        let sql = "SELECT told FROM channels WHERE member = ?1 AND kind = ?2";
+        Ok(self
+            .first(sql, params![contact.member, Text(&contact.kind)], |row| row.get(0))?
+            .unwrap_or_default())
+    }
+
+    pub fn timetables(&self) -> Result<Vec<Timetable>, StoreError> {
+        self.all("SELECT * FROM timetables ORDER BY member, kind", [], |row| {
+            Ok(Timetable {
+                member: row.get("member")?,
+                kind: text(row, "kind")?,
+                hours: text(row, "hours")?,
+                changed: time(row, "changed")?,
+                changed_by: row.get("changed_by")?,
+                shift: row.get("shift")?,
+            })
+        })
+    }
+}
+
+impl Ledger<'_> {
+    /// In the place of the one of its kind that they had.
+    pub fn keep_contact(&self, contact: &Contact) -> Result<(), StoreError> {
+        let Contact { member, kind, address, names, added, added_by } = contact;
+        let sql = "INSERT OR REPLACE INTO channels VALUES (?1, ?2, ?3, ?4, ?5, ?6, '')";
+        self.execute(sql, params![member, Text(kind), address, names, Millis(*added), added_by]).map(drop)
+    }
+
+    pub fn keep_told(&self, contact: &Contact, told: &str) -> Result<(), StoreError> {
+        let sql = "UPDATE channels SET told = ?4 WHERE member = ?1 AND kind = ?2 AND added = ?3";
+        self.execute(sql, params![contact.member, Text(&contact.kind), Millis(contact.added), told]).map(drop)
+    }
+
+    /// Whether there was one.
+    pub fn end_contact(&self, member: &str, kind: ChannelKind) -> Result<bool, StoreError> {
+        let sql = "DELETE FROM channels WHERE member = ?1 AND kind = ?2";
+        Ok(self.execute(sql, params![member, Text(&kind)])? > 0)
+    }
+
+    pub fn keep_timetable(&self, timetable: &Timetable) -> Result<(), StoreError> {
+        let Timetable { member, kind, hours, changed, changed_by, shift } = timetable;
+        let sql = "INSERT OR REPLACE INTO timetables VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
+        self.execute(sql, params![member, Text(kind), Text(hours), Millis(*changed), changed_by, shift])
+            .map(drop)
+    }
+
+    pub fn keep_shift(&self, member: &str, shift: Option<&str>) -> Result<(), StoreError> {
+        let sql = "UPDATE timetables SET shift = ?3 WHERE member = ?1 AND kind = ?2";
+        self.execute(sql, params![member, Text(&HoursKind::Rota), shift]).map(drop)
+    }
+
+    pub fn end_timetable(&self, member: &str, kind: HoursKind) -> Result<(), StoreError> {
+        let sql = "DELETE FROM timetables WHERE member = ?1 AND kind = ?2";
+        self.execute(sql, params![member, Text(&kind)]).map(drop)
+    }
+
+    /// Somebody leaves. Should they come back, their old phone does not.
+    pub fn end_channels_of(&self, member: &str) -> Result<(), StoreError> {
+        self.execute("DELETE FROM channels WHERE member = ?1", [member])?;
+        self.execute("DELETE FROM timetables WHERE member = ?1", [member]).map(drop)
+    }
+}

@@ -1,0 +1,94 @@
+//! Adds live recordings and a device's strips to the stored ECG of the alarms that they belong to.
+
+use std::time::Duration;
+
+use alarms::Latch;
+use protocol::{id::DeviceId, time::UnixMillis, waveform::Waveform};
+
+use crate::{
+    column::damaged,
+    error::StoreError,
+    transaction::Ledger,
+    wearers::{was_lost, was_unworn, worn_by},
+};
+
+/// An alarm with this many samples takes no further episode: about six strips with their sequels.
+const MOST_SAMPLES: usize = 30_000;
+/// A strip belongs to an alarm that it misses by less than this.
+const NEAR: Duration = Duration::from_secs(10);
+/// A strip is compared with this many of its patient's latest alarms.
+const CANDIDATES: u32 = 200;
+/// The strips of a backlog arrive within this time of its alarms.
+const BACKLOG: Duration = Duration::from_secs(600);
+
+/// Where an ECG comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// It was recorded for this alarm.
+    Live(u64),
+    /// This device had stored it.
+    Strip(DeviceId),
+}
+
+impl Ledger<'_> {
+    pub fn add_ecg(&self, source: Source, batches: &[Waveform], now: UnixMillis) -> Result<(), StoreError> {
+        match source {
+            Source::Live(alarm) => self.extend_ecg(alarm, batches, MOST_SAMPLES),
+            Source::Strip(device) => self.add_strip(device, batches, now),
+        }
+    }
+
+    /// A strip goes to the patient who wore the device at its end, without any part from before that patient.
+    fn add_strip(&self, device: DeviceId, strip: &[Waveform], now: UnixMillis) -> Result<(), StoreError> {
+        let wearers = self.wearers(device)?;
+        let wearer = |taken: Option<UnixMillis>| {
+            let is_unworn =
+                was_lost(&wearers, taken, now) || taken.is_some_and(|taken| was_unworn(&wearers, taken, now));
+            worn_by(&wearers, taken, now).filter(|_| !is_unworn)
+        };
+        let end = strip.last().and_then(end_of);
+        let Some(patient) = wearer(end) else { return Ok(()) };
+        let own: Vec<_> =
+            strip.iter().filter(|batch| wearer(batch.taken.wall) == Some(patient)).cloned().collect();
+        let Some(first) = own.first() else { return Ok(()) };
+        let overlaps = |from: UnixMillis, until: UnixMillis| {
+            first.taken.wall.zip(end).is_some_and(|(start, end)| from <= end + NEAR && start <= until + NEAR)
+        };
+        // A damaged old alarm must not block the journal, which is written in the same transaction.
+        let episodes = self.past_alarms(Some(patient), CANDIDATES).unwrap_or_default();
+        for episode in episodes.iter().filter(|episode| episode.alarm.condition.is_of_body()) {
+            let alarm = &episode.alarm;
+            let (began, until) =
+                (alarm.began.wall, alarm.gone.map(|gone| gone.wall).or(episode.ended).unwrap_or(now));
+            let is_undated = alarm.latch == Some(Latch::Undated)
+                && alarm.device == Some(device)
+                && now.since(until) < BACKLOG;
+            if [began, alarm.raised()].into_iter().any(|time| overlaps(time, time)) {
+                // Other episodes may have arrived first, and must leave room for the onset and an escalation.
+                self.extend_ecg(alarm.number, &own, 2 * MOST_SAMPLES)?;
+            } else if alarm.condition.is_cardiac()
+                && alarm.is_called()
+                && (is_undated || overlaps(began, until))
+            {
+                self.extend_ecg(alarm.number, &own, MOST_SAMPLES)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn extend_ecg(&self, alarm: u64, batches: &[Waveform], most: usize) -> Result<(), StoreError> {
+        let mut all: Vec<Waveform> =
+            self.ecg(alarm)?.and_then(|stored| postcard::from_bytes(&stored).ok()).unwrap_or_default();
+        let is_repeated = batches.iter().all(|batch| all.contains(batch));
+        if is_repeated || all.iter().map(|batch| batch.samples.len()).sum::<usize>() >= most {
+            return Ok(());
+        }
+        all.extend_from_slice(batches);
+        self.keep_ecg(alarm, &postcard::to_allocvec(&all).map_err(damaged)?)
+    }
+}
+
+fn end_of(batch: &Waveform) -> Option<UnixMillis> {
+    let length_ms = (batch.samples.len() as u64 * 1_000_000).checked_div(batch.rate_millihertz.into())?;
+    Some(batch.taken.wall? + Duration::from_millis(length_ms))
+}

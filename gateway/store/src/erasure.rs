@@ -1,0 +1,273 @@
+//! Erases a patient in one transaction: the key of their samples, and their rows. The backup does the same to its own database.
+//! What deleting leaves behind in the files is `wipe`'s.
+
+use protocol::{
+    alert::Audience,
+    id::{AlertId, DeviceId, PatientId},
+    time::UnixMillis,
+};
+use rusqlite::{Connection, Row, params};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    column::{Millis, Text, integer, text, time, unsigned},
+    error::StoreError,
+    piece::Piece,
+    transaction::{Ledger, View},
+};
+
+/// Each table with rows of a patient `?1`, and which. In an order in which each condition still finds what it asks for.
+const ROWS: [(&str, &str); 18] = [
+    ("sample_keys", "patient = ?1"),
+    ("blocks", "patient = ?1"),
+    ("hours", "patient = ?1"),
+    ("drawn", "patient = ?1"),
+    ("undrawn", "patient = ?1"),
+    ("observations", "patient = ?1"),
+    ("withdrawals", "patient = ?1"),
+    ("alarms", "patient = ?1"),
+    ("chunks", "attachment IN (SELECT n FROM attachments WHERE patient = ?1)"),
+    ("attachments", "patient = ?1"),
+    ("messages", "patient = ?1"),
+    // That they were not the whole ward's stays, for their rows in the journal.
+    ("grants", "patient = ?1 AND holder != ''"),
+    ("duty", "patient = ?1"),
+    ("tokens", "client = ?1"),
+    ("certificates", "client = ?1"),
+    // Since when they wore a device stays: else what it still keeps of them would be taken for its next wearer's. So does the
+    // public key that proves their receipts.
+    ("bindings", "patient = ?1 AND state = 'pending'"),
+    ("offers", "patient = ?1 AND offer NOT IN (SELECT offer FROM bindings WHERE patient = ?1)"),
+    ("patients", "patient = ?1"),
+];
+
+/// A patient who was erased.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Erasure {
+    /// They are counted.
+    pub n: u64,
+    pub patient: PatientId,
+    pub time: UnixMillis,
+    alarm: i64,
+    /// Whether the database's files have no leftovers of what was deleted.
+    pub is_wiped: bool,
+    /// Whether the backup may still have the record.
+    pub is_in_backup: bool,
+}
+
+/// How much there is of a patient.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Amounts {
+    pub samples: u64,
+    pub observations: u64,
+    pub alarms: u64,
+    /// Of the conversation.
+    pub messages: u64,
+    /// Of these messages.
+    pub files: u64,
+}
+
+impl View<'_> {
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn erasure(&self, patient: &PatientId) -> Result<Option<Erasure>, StoreError> {
+        self.first("SELECT * FROM erased WHERE patient = ?1", [Text(patient)], erasure)
+    }
+
+    /// Those that are not wiped yet, or still in the backup.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn unfinished_erasures(&self) -> Result<Vec<Erasure>, StoreError> {
+        self.all("SELECT * FROM erased WHERE NOT wiped OR in_backup ORDER BY n", [], erasure)
+    }
+
+    pub fn refuse_if_erased(&self, patient: &PatientId) -> Result<(), StoreError> {
+        self.erasure(patient)?.map_or(Ok(()), |erasure| Err(StoreError::Erased(erasure.patient)))
+    }
+
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn amounts(&self, patient: &PatientId) -> Result<Amounts, StoreError> {
+        let sql = "SELECT (SELECT coalesce(sum(samples), 0) FROM blocks WHERE patient = ?1) AS samples,
+                          (SELECT count(*) FROM observations WHERE patient = ?1) AS observations,
+                          (SELECT count(*) FROM alarms WHERE patient = ?1) AS alarms,
+                          (SELECT count(*) FROM messages WHERE patient = ?1) AS messages,
+                          (SELECT count(*) FROM attachments WHERE patient = ?1 AND NOT given_up) AS files";
+        let (packed, recent) = (self.packed()?, self.recent_pieces(patient)?);
+        let recent = recent.iter().filter(|recent| recent.emptied.head.cursor > packed);
+        let amounts = self.first(sql, [Text(patient)], |row| {
+            Ok(Amounts {
+                samples: unsigned(row, "samples")? + recent.map(|recent| recent.samples).sum::<u64>(),
+                observations: unsigned(row, "observations")?,
+                alarms: unsigned(row, "alarms")?,
+                messages: unsigned(row, "messages")?,
+                files: unsigned(row, "files")?,
+            })
+        });
+        Ok(amounts?.unwrap_or_default())
+    }
+
+    /// Refuses while the tables of an earlier version have rows: whose they are, the files that they go into keep apart.
+    ///
+    /// # Errors
+    /// [`StoreError::BeingMoved`].
+    pub fn refuse_if_being_moved(&self) -> Result<(), StoreError> {
+        let sql = "SELECT received FROM samples ORDER BY cursor DESC LIMIT 1";
+        let newest = self.first(sql, [], |row| time(row, "received"))?;
+        newest.map_or(Ok(()), |back_to| Err(StoreError::BeingMoved { back_to }))
+    }
+
+    fn recent_pieces(&self, patient: &PatientId) -> Result<Vec<Recent>, StoreError> {
+        let mut found = Vec::new();
+        self.each("SELECT piece FROM recent", [], |row| {
+            let bytes = row.get_ref("piece")?.as_blob().map_err(rusqlite::Error::from)?;
+            if Piece::whose(bytes)? == *patient {
+                let piece = Piece::decode(bytes)?;
+                found.push(Recent { samples: piece.new_samples().count() as u64, emptied: piece.emptied() });
+            }
+            Ok(true)
+        })?;
+        Ok(found)
+    }
+}
+
+/// What came lately of a patient: how many samples, and what is left without them.
+struct Recent {
+    samples: u64,
+    emptied: Piece<'static>,
+}
+
+impl Ledger<'_> {
+    /// Erases a patient. Whoever calls it keeps samples from being moved meanwhile: `Store::write_alone`.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn erase(&self, patient: &PatientId, time: UnixMillis) -> Result<(), StoreError> {
+        let sql = "INSERT INTO erased VALUES (NULL, ?1, ?2,
+                       max(coalesce((SELECT max(alarm) FROM alarms), 0), coalesce((SELECT max(alarm) FROM erased), 0)),
+                       0, EXISTS (SELECT 1 FROM backup WHERE folder IS NOT NULL))";
+        self.execute(sql, params![Text(patient), Millis(time)])?;
+        self.delete_record(patient)
+    }
+
+    fn delete_record(&self, patient: &PatientId) -> Result<(), StoreError> {
+        let sql = "SELECT device, sum(samples) AS samples FROM blocks WHERE patient = ?1 GROUP BY device";
+        let mut gone: Vec<(DeviceId, u64)> =
+            self.all(sql, [Text(patient)], |row| Ok((text(row, "device")?, unsigned(row, "samples")?)))?;
+        let packed = self.packed()?;
+        // The rows stay: each leads to its device's one before.
+        for Recent { samples, emptied } in self.recent_pieces(patient)? {
+            let sql = "UPDATE recent SET piece = ?2 WHERE cursor = ?1";
+            self.execute(sql, params![integer(emptied.head.cursor), emptied.encode()?])?;
+            gone.extend((emptied.head.cursor > packed).then_some((emptied.device, samples)));
+        }
+        for together in gone.chunk_by(|one, next| one.0 == next.0) {
+            let samples = together.iter().map(|(_, samples)| samples).sum();
+            let sql = "UPDATE senders SET samples = max(samples - ?2, 0) WHERE device = ?1";
+            self.execute(sql, params![together.first().map(|(device, _)| Text(device)), integer(samples)])?;
+        }
+        let sql = "SELECT alert FROM alerts CROSS JOIN recipients USING (doctor, alert) WHERE patient = ?1 AND NOT EXISTS
+                   (SELECT 1 FROM recipients AS r WHERE r.doctor = alerts.doctor AND r.alert = alerts.alert AND r.patient != ?1)";
+        let theirs_alone: Vec<AlertId> = self.all(sql, [Text(patient)], |row| text(row, "alert"))?;
+        for (table, rows) in ROWS {
+            self.execute(&format!("DELETE FROM {table} WHERE {rows}"), [Text(patient)])?;
+        }
+        for id in theirs_alone {
+            // Other alerts keep their receipts: a proof that left a recipient out could hide that an emergency did not arrive.
+            if !matches!(self.alert(id), Ok(Some(alert)) if alert.audience() == Audience::Ward) {
+                for table in ["receipts", "recipients", "alerts"] {
+                    let sql = format!("DELETE FROM {table} WHERE doctor = ?1 AND alert = ?2");
+                    self.execute(&sql, params![Text(self.doctor), Text(id)])?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The backup has nothing any more of those up to this number.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn backup_has_erased(&self, last: u64) -> Result<(), StoreError> {
+        self.execute("UPDATE erased SET in_backup = 0 WHERE in_backup AND n <= ?1", [integer(last)]).map(drop)
+    }
+}
+
+/// Whom the gateway has erased, and a copy has not.
+pub(crate) fn not_in_copy(gateway: &Connection, copy: &Connection) -> Result<Vec<Erasure>, StoreError> {
+    let last: i64 = copy.query_row("SELECT coalesce(max(n), 0) FROM erased", [], |row| row.get(0))?;
+    let mut later = gateway.prepare("SELECT * FROM erased WHERE n > ?1 ORDER BY n")?;
+    Ok(later.query_map([last], erasure)?.collect::<Result<_, _>>()?)
+}
+
+/// Erases them in the copy, which is in a transaction. That comes before rows are compared: the gateway may have given the numbers of
+/// deleted rows to new ones.
+pub(crate) fn in_copy(gateway: &Connection, copy: &Connection) -> Result<(), StoreError> {
+    let erasures = not_in_copy(gateway, copy)?;
+    if erasures.is_empty() {
+        return Ok(());
+    }
+    let doctor = gateway.query_row("SELECT doctor FROM identity", [], |row| text(row, "doctor"))?;
+    let copy = Ledger::new(copy, &doctor);
+    for Erasure { n, patient, time, alarm, .. } in erasures {
+        let sql = "INSERT INTO erased VALUES (?1, ?2, ?3, ?4, 1, 0)";
+        copy.execute(sql, params![integer(n), Text(&patient), Millis(time), alarm])?;
+        copy.delete_record(&patient)?;
+    }
+    copy.wipe(&copy.pages_with_leftovers()?)
+}
+
+fn erasure(row: &Row<'_>) -> rusqlite::Result<Erasure> {
+    Ok(Erasure {
+        n: unsigned(row, "n")?,
+        patient: text(row, "patient")?,
+        time: time(row, "time")?,
+        alarm: row.get("alarm")?,
+        is_wiped: row.get("wiped")?,
+        is_in_backup: row.get("in_backup")?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use crypto::Secret;
+
+    use super::*;
+    use crate::cipher;
+
+    /// Tables that are not in [`ROWS`]. Whoever adds one says here why nothing of a patient is left in it, or what is.
+    const OTHERS: [(&str, &str); 7] = [
+        ("erased by other means, as far as it is theirs alone", "recent alerts recipients receipts"),
+        ("an erasure waits until it has no row of the patient", "samples holds"),
+        (
+            "signed or chained: they keep the id, and docs/record.md says so",
+            "journal audit tree drills disputes",
+        ),
+        ("keeps the id, which is never given again", "erased"),
+        ("of devices: numbers and hashes", "batches senders high_water gaps settings firmware manifests"),
+        (
+            "of devices: keys and addresses",
+            "legacy_devices legacy_connections hospital_keys hospital_devices hospital_marks",
+        ),
+        (
+            "of the gateway",
+            "identity own_keys segments restores readers files in_files backup copied_files staff access channels timetables partners sqlite_sequence",
+        ),
+    ];
+
+    #[test]
+    fn no_table_is_forgotten_when_a_patient_is_erased() {
+        let folder = tempfile::tempdir().unwrap();
+        let db = cipher::writer(&folder.path().join("ward.db"), &Secret::new([1; 32])).unwrap();
+        let mut names = db.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'").unwrap();
+        for name in names.query_map([], |row| row.get::<_, String>(0)).unwrap().map(Result::unwrap) {
+            let is_erased = ROWS.iter().any(|(table, _)| *table == name);
+            let other = OTHERS.iter().position(|(_, tables)| tables.split(' ').any(|table| table == name));
+            assert!(is_erased != other.is_some(), "what becomes of {name} when a patient is erased?");
+            let sql = "SELECT 1 FROM pragma_table_info(?1) WHERE name IN ('patient', 'client')";
+            let names_patients = db.prepare(sql).unwrap().exists([&name]).unwrap();
+            assert!(!names_patients || other < Some(4), "{name} has a column for patients now");
+        }
+    }
+}

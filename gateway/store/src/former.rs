@@ -1,0 +1,252 @@
+//! Samples as versions before the files of blocks stored them: a row with JSON for each, in the tables `samples` and `batches`. They are read
+//! here until all are in files.
+
+use protocol::{
+    id::{BootId, DeviceId, PatientId, Seq},
+    time::UnixMillis,
+    vitals::{Quantity, Sample, SampleTime, VitalsBatch},
+};
+use rusqlite::{Row, params, types::FromSqlError};
+
+use crate::{
+    blocks::{Packed, Packer},
+    column::{Text, integer, optional_time, text, time, unsigned},
+    error::StoreError,
+    piece::{Head, Piece},
+    transaction::{Ledger, View},
+    vitals::{
+        BY_HEART, End, NUMBER, NUMBER_BITS, Neighbour, Sender, StoredSample, SwitchedOn, in_series, tag,
+    },
+};
+
+/// Rows that go in one transaction: some milliseconds.
+const AT_ONCE: u32 = 500;
+/// Rows that go into one file.
+const IN_A_FILE: u32 = 20_000;
+
+impl View<'_> {
+    /// Rows from this cursor on are in files already.
+    fn former_end(&self) -> Result<u64, StoreError> {
+        let first =
+            self.first("SELECT first FROM files ORDER BY run LIMIT 1", [], |row| unsigned(row, "first"))?;
+        Ok(first.unwrap_or(u64::MAX))
+    }
+
+    /// Up to `limit` rows after a cursor, in order.
+    pub(crate) fn former_after(&self, cursor: u64, limit: u32) -> Result<Vec<StoredSample>, StoreError> {
+        let sql = "SELECT * FROM samples NOT INDEXED WHERE doctor = ?1 AND cursor > ?2 AND cursor < ?3 ORDER BY cursor LIMIT ?4";
+        self.all(sql, params![Text(self.doctor), integer(cursor), integer(self.former_end()?), limit], row)
+    }
+
+    /// Up to `limit` rows of a patient before a cursor, the newest first.
+    pub(crate) fn former_before(
+        &self,
+        patient: &PatientId,
+        cursor: u64,
+        limit: usize,
+    ) -> Result<Vec<StoredSample>, StoreError> {
+        self.all(
+            "SELECT * FROM samples WHERE doctor = ?1 AND patient = ?2 AND cursor < ?3 ORDER BY cursor DESC LIMIT ?4",
+            params![Text(self.doctor), Text(patient), integer(cursor.min(self.former_end()?)), integer(limit as u64)],
+            row,
+        )
+    }
+
+    /// The row of this number in a series of a device, or else the last one before it.
+    pub(crate) fn former_neighbour(
+        &self,
+        device: DeviceId,
+        series: u64,
+        seq: Seq,
+    ) -> Result<Option<Neighbour>, StoreError> {
+        self.first(
+            "SELECT seq, boot, since_boot_ms, patient FROM samples
+             WHERE doctor = ?1 AND device = ?2 AND seq BETWEEN ?3 AND ?4 ORDER BY seq DESC LIMIT 1",
+            params![Text(self.doctor), Text(device), in_series(series, Seq(0))?, in_series(series, seq)?],
+            |row| {
+                let since_boot_ms = unsigned(row, "since_boot_ms")?;
+                Ok(Neighbour {
+                    seq: number(row)?.1,
+                    boot: boot(row)?,
+                    since_boot_ms,
+                    patient: text(row, "patient")?,
+                })
+            },
+        )
+    }
+
+    /// When the newest row came that is in no file yet.
+    pub(crate) fn former_newest(&self) -> Result<Option<UnixMillis>, StoreError> {
+        let sql = "SELECT received FROM samples WHERE cursor < ?1 ORDER BY cursor DESC LIMIT 1";
+        self.first(sql, [integer(self.former_end()?)], |row| time(row, "received"))
+    }
+
+    /// How many samples are in no file yet.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn former_left(&self) -> Result<u64, StoreError> {
+        let end = integer(self.former_end()?);
+        let newest = "SELECT cursor FROM samples WHERE cursor < ?1 ORDER BY cursor DESC LIMIT 1";
+        let Some(newest) = self.first(newest, [end], |row| unsigned(row, "cursor"))? else { return Ok(0) };
+        let oldest = self
+            .first("SELECT cursor FROM samples ORDER BY cursor LIMIT 1", [], |row| unsigned(row, "cursor"))?;
+        Ok(newest + 1 - oldest.unwrap_or(newest))
+    }
+
+    /// Writes the newest rows that are in no file yet into one.
+    pub(crate) fn pack_former(&self) -> Result<Option<Packed>, StoreError> {
+        let sql = "SELECT samples.*, batches.previous, batches.hash, batches.chain_ok FROM samples NOT INDEXED LEFT JOIN batches USING (batch)
+                   WHERE cursor < ?1 ORDER BY cursor DESC LIMIT ?2";
+        let mut rows = self.all(sql, params![integer(self.former_end()?), IN_A_FILE], |found| {
+            let batch = Batch {
+                row: found.get("batch")?,
+                previous: found.get("previous")?,
+                hash: found.get("hash")?,
+                chain_ok: found.get::<_, Option<bool>>("chain_ok")?.unwrap_or(true),
+            };
+            Ok((batch, number(found)?.0, row(found)?))
+        })?;
+        if rows.len() == IN_A_FILE as usize
+            && let Some((cut, ..)) = rows.last().cloned()
+        {
+            // The next file has all of this batch, unless it is as long as a file.
+            let rest = rows.iter().rposition(|(batch, ..)| batch.row != cut.row);
+            rows.truncate(rest.map_or(rows.len(), |rest| rest + 1));
+        }
+        rows.reverse();
+        let mut packer = Packer::default();
+        let together = |(a, series, one): &(Batch, u64, StoredSample),
+                        (b, next_series, next): &(Batch, u64, StoredSample)| {
+            a.row == b.row
+                && series == next_series
+                && one.patient == next.patient
+                && one.cursor + 1 == next.cursor
+                && switched_on(one) == switched_on(next)
+        };
+        for piece in rows.chunk_by(together) {
+            let Some((batch, series, last)) = piece.last() else { continue };
+            let samples: Vec<Sample> = piece.iter().map(|(.., stored)| stored.sample.clone()).collect();
+            let whole = batch.previous.map(|previous| VitalsBatch { previous, samples: samples.clone() });
+            let is_whole = whole.is_some_and(|whole| Some(whole.hash()) == batch.hash);
+            packer.add(Piece {
+                head: Head::new(last.cursor, 0, piece.iter().map(|(.., stored)| stored.taken())),
+                device: last.device,
+                patient: last.patient.clone(),
+                series: *series,
+                received: last.received,
+                switched_on: switched_on(last),
+                chain_ok: batch.chain_ok,
+                // Which place the others had in their batch was not kept.
+                place: (0, if is_whole { u8::try_from(samples.len()).unwrap_or_default() } else { 0 }),
+                repeated: 0,
+                previous: batch.previous,
+                samples: samples.into(),
+            })?;
+        }
+        packer.write(self)
+    }
+
+    /// How far a device had come that has sent nothing since.
+    pub(crate) fn former_sender(&self, device: DeviceId) -> Result<Sender, StoreError> {
+        let came = self.first(
+            "SELECT seq, batch FROM high_water WHERE doctor = ?1 AND device = ?2",
+            params![Text(self.doctor), Text(device)],
+            |row| Ok((number(row)?, row.get::<_, Option<i64>>("batch")?)),
+        )?;
+        let Some(((series, newest), batch)) = came else { return Ok(Sender::default()) };
+        let highest = self.first(
+            "SELECT seq FROM samples WHERE doctor = ?1 AND device = ?2 ORDER BY seq DESC LIMIT 1",
+            params![Text(self.doctor), Text(device)],
+            number,
+        )?;
+        let highest = highest.map_or(series, |(highest, _)| highest.max(series));
+        let mut sender = Sender { series, highest, ..Sender::default() };
+        for series in (0..=highest).rev().take(Sender::ENDS) {
+            let last = self.former_neighbour(device, series, Seq(NUMBER))?;
+            let newest = Some(newest).filter(|_| series == sender.series);
+            sender.ends.insert(series, End { newest: newest.max(last.as_ref().map(|last| last.seq)), last });
+        }
+        // The upgrade cut off the acknowledgements of some: they come again.
+        let mut next = batch;
+        while let Some(batch) = next.filter(|_| sender.hashes.len() < BY_HEART) {
+            let link = self.first("SELECT hash, earlier FROM batches WHERE batch = ?1", [batch], |row| {
+                Ok((row.get("hash")?, row.get("earlier")?))
+            })?;
+            let Some((hash, earlier)) = link else { break };
+            sender.hashes.insert(0, tag(&hash));
+            next = earlier;
+        }
+        Ok(sender)
+    }
+}
+
+impl Ledger<'_> {
+    /// Counts the samples of a file for their devices, and keeps how far these had come before their rows go.
+    pub(crate) fn take_over_senders(&self, packed: &Packed) -> Result<(), StoreError> {
+        packed
+            .counts()
+            .try_for_each(|(device, samples)| self.save_sender(device, &self.sender(device)?, samples))
+    }
+
+    /// Takes out some rows that are in files; whether there were any.
+    pub(crate) fn drop_former(&self) -> Result<bool, StoreError> {
+        let samples = "DELETE FROM samples WHERE cursor >= ?1
+                       AND cursor >= (SELECT min(cursor) FROM (SELECT cursor FROM samples ORDER BY cursor DESC LIMIT ?2))";
+        let batches = "DELETE FROM batches WHERE NOT EXISTS (SELECT 1 FROM samples)
+                       AND batch >= (SELECT min(batch) FROM (SELECT batch FROM batches ORDER BY batch DESC LIMIT ?1))";
+        let is_some = self.execute(samples, params![integer(self.former_end()?), AT_ONCE])? > 0
+            || self.execute(batches, [AT_ONCE])? > 0;
+        if is_some {
+            self.freed_pages();
+        }
+        Ok(is_some)
+    }
+}
+
+/// What is known of a batch.
+#[derive(Clone)]
+struct Batch {
+    row: i64,
+    previous: Option<[u8; 32]>,
+    hash: Option<[u8; 32]>,
+    chain_ok: bool,
+}
+
+fn switched_on(StoredSample { dated, sample, .. }: &StoredSample) -> Option<SwitchedOn> {
+    let at = dated.as_ref()?.0.checked_sub(sample.taken.since_boot_ms)?;
+    Some(SwitchedOn { boot: sample.boot, at: UnixMillis(at) })
+}
+
+/// A series and the device's own number.
+fn number(row: &Row<'_>) -> rusqlite::Result<(u64, Seq)> {
+    let seq = unsigned(row, "seq")?;
+    Ok((seq >> NUMBER_BITS, Seq(seq & NUMBER)))
+}
+
+fn boot(row: &Row<'_>) -> rusqlite::Result<BootId> {
+    let boot = u64::from_str_radix(row.get_ref("boot")?.as_str()?, 16);
+    Ok(BootId(boot.map_err(FromSqlError::other)?))
+}
+
+fn row(row: &Row<'_>) -> rusqlite::Result<StoredSample> {
+    let quantities: Vec<Quantity> =
+        serde_json::from_str(row.get_ref("quantities")?.as_str()?).map_err(FromSqlError::other)?;
+    Ok(StoredSample {
+        cursor: unsigned(row, "cursor")?,
+        patient: text(row, "patient")?,
+        device: text(row, "device")?,
+        received: time(row, "received")?,
+        dated: optional_time(row, "dated")?,
+        sample: Sample {
+            seq: number(row)?.1,
+            boot: boot(row)?,
+            taken: SampleTime {
+                since_boot_ms: unsigned(row, "since_boot_ms")?,
+                wall: optional_time(row, "taken")?,
+            },
+            simulated: row.get("simulated")?,
+            quantities,
+        },
+    })
+}

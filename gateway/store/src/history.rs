@@ -1,0 +1,462 @@
+//! Samples as readers get them, wherever they lie: the latest in the table `recent`, then in files, and those of earlier versions that are
+//! in no file yet. All have a cursor; each is in one of these places.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use protocol::{
+    id::{DeviceId, PatientId},
+    time::UnixMillis,
+    vitals::{Code, Sample, VitalsBatch},
+};
+use rusqlite::params;
+
+use crate::{
+    blocks::{Block, HOUR, Pieces, Sealed, block},
+    column::{Text, integer, text, unsigned},
+    error::StoreError,
+    piece::{Bare, Head, Piece},
+    transaction::View,
+    vitals::StoredSample,
+};
+
+/// Files that are looked at for the first one that has something of a time.
+const FIRST: u32 = 1_000;
+
+/// Samples of a patient that came one after another, still sealed: reading them takes long, and needs no database.
+#[derive(Debug)]
+pub struct Stretch {
+    /// The cursor up to which it goes; `None`: there are no more.
+    pub until: Option<u64>,
+    blocks: Vec<Sealed>,
+    recent: Vec<Vec<u8>>,
+}
+
+/// A sample as it came.
+#[derive(Debug, Clone, Copy)]
+pub struct Came<'a> {
+    /// The device that took it.
+    pub device: DeviceId,
+    /// When the gateway received it.
+    pub received: UnixMillis,
+    /// When it was taken, as far as that is known.
+    pub taken: Option<UnixMillis>,
+    /// What was measured, without units.
+    pub sample: &'a Sample,
+}
+
+impl Stretch {
+    /// Gives `each` the samples that were taken since a time, in the order in which they came, with those of their quantities that are
+    /// wanted.
+    ///
+    /// # Errors
+    /// [`StoreError::Corrupt`], [`StoreError::Damaged`].
+    pub fn read(
+        &self,
+        since: UnixMillis,
+        is_wanted: impl Fn(&Code) -> bool,
+        mut each: impl FnMut(&Came<'_>),
+    ) -> Result<(), StoreError> {
+        let blocks = self.blocks.iter().map(Sealed::open).collect::<Result<Vec<_>, _>>()?;
+        for (_, piece) in self.pieces(&blocks, &(since..UnixMillis(u64::MAX)))? {
+            let piece = Bare::decode(piece)?;
+            let Bare { device, received, switched_on, .. } = piece;
+            for sample in piece.new_samples(&is_wanted) {
+                let dated = switched_on.and_then(|switched_on| switched_on.date(&sample));
+                let taken = sample.taken.wall.or(dated);
+                if taken.unwrap_or(received) >= since {
+                    each(&Came { device, received, taken, sample: &sample });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives `each` the samples after a cursor that may be of a time, whole and in order. When it says `false` it gets the rest of that
+    /// piece and no more; then the last cursor.
+    pub(crate) fn samples(
+        &self,
+        after: u64,
+        span: &Range<UnixMillis>,
+        mut each: impl FnMut(&StoredSample) -> bool,
+    ) -> Result<Option<u64>, StoreError> {
+        let blocks = self.blocks.iter().map(Sealed::open).collect::<Result<Vec<_>, _>>()?;
+        for (head, piece) in self.pieces(&blocks, span)?.into_iter().filter(|(head, _)| head.cursor > after) {
+            let stored = Piece::decode(piece)?.into_stored().filter(|stored| stored.cursor > after);
+            if stored.filter(|stored| !each(stored)).count() > 0 {
+                return Ok(Some(head.cursor));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Those that may have something of a time, in the order in which they came.
+    fn pieces<'a>(
+        &'a self,
+        blocks: &'a [Pieces],
+        span: &Range<UnixMillis>,
+    ) -> Result<Vec<(Head, &'a [u8])>, StoreError> {
+        let encoded = blocks.iter().flat_map(Pieces::encoded).chain(self.recent.iter().map(Vec::as_slice));
+        let pieces = encoded.map(|piece| Ok((Head::of(piece)?, piece)));
+        let mut pieces = pieces.collect::<Result<Vec<_>, StoreError>>()?;
+        pieces.retain(|(head, _)| head.is_of(span.start, span.end));
+        pieces.sort_by_key(|(head, _)| head.cursor);
+        Ok(pieces)
+    }
+}
+
+impl StoredSample {
+    /// When it was taken, as far as that is known.
+    #[must_use]
+    pub fn taken(&self) -> UnixMillis {
+        self.sample.taken.wall.or(self.dated).unwrap_or(self.received)
+    }
+}
+
+impl View<'_> {
+    /// How many samples are stored.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn samples(&self) -> Result<u64, StoreError> {
+        let counted =
+            self.first("SELECT coalesce(sum(samples), 0) AS n FROM senders", [], |row| unsigned(row, "n"))?;
+        Ok(counted.unwrap_or_default() + self.former_left()?)
+    }
+
+    /// Up to `limit` batches of a device that are stored whole and came after a cursor, as they came: an auditor can follow their chain.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`]; [`StoreError::Corrupt`] if a file is.
+    pub fn batches_of(
+        &self,
+        device: DeviceId,
+        cursor: u64,
+        limit: usize,
+    ) -> Result<Vec<VitalsBatch>, StoreError> {
+        let (mut found, mut after) = (Vec::new(), cursor);
+        while found.len() < limit {
+            let sql = "SELECT run FROM files WHERE run > ?1 ORDER BY run LIMIT 1";
+            let Some(run) = self.first(sql, [integer(after)], |row| unsigned(row, "run"))? else { break };
+            for block in self.all(
+                "SELECT * FROM places WHERE run = ?1 AND device = ?2",
+                params![integer(run), Text(device)],
+                block,
+            )? {
+                let pieces = self.open_block(&block)?.whole()?;
+                found.extend(
+                    pieces.iter().filter(|piece| piece.head.cursor > cursor).filter_map(Piece::batch),
+                );
+            }
+            after = run;
+        }
+        let mut recent = Vec::new();
+        self.recent_of(self.sender(device)?.piece, |head, piece| {
+            let is_after = head.cursor > cursor;
+            recent.extend(Piece::decode(piece)?.batch().filter(|_| is_after));
+            Ok(is_after)
+        })?;
+        found.extend(recent.into_iter().rev());
+        found.truncate(limit);
+        Ok(found)
+    }
+
+    /// Up to this cursor, samples are in files, or in the tables of earlier versions.
+    pub(crate) fn packed(&self) -> Result<u64, StoreError> {
+        let packed = self.first("SELECT packed FROM in_files", [], |row| unsigned(row, "packed"))?;
+        Ok(packed.unwrap_or_default())
+    }
+
+    /// The highest cursor that was ever given.
+    pub(crate) fn last_cursor(&self) -> Result<u64, StoreError> {
+        let sql = "SELECT max(packed, given, coalesce((SELECT max(cursor) FROM recent), 0),
+                              coalesce((SELECT seq FROM sqlite_sequence WHERE name = 'samples'), 0)) AS last FROM in_files";
+        Ok(self.first(sql, [], |row| unsigned(row, "last"))?.unwrap_or_default())
+    }
+
+    /// Gives `piece` what a device sent lately, the last first, until it says `false`.
+    pub(crate) fn recent_of(
+        &self,
+        mut cursor: u64,
+        mut piece: impl FnMut(Head, &[u8]) -> Result<bool, StoreError>,
+    ) -> Result<(), StoreError> {
+        let packed = self.packed()?;
+        while cursor > packed {
+            let sql = "SELECT piece FROM recent WHERE cursor = ?1";
+            let Some(bytes) = self.first(sql, [integer(cursor)], |row| row.get::<_, Vec<u8>>("piece"))?
+            else {
+                break;
+            };
+            let head = Head::of(&bytes)?;
+            cursor = head.earlier;
+            if !piece(head, &bytes)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether something is missing among what came lately: a piece to which another one leads, or a device's last one.
+    pub(crate) fn lost_piece(&self) -> Result<bool, StoreError> {
+        let packed = self.packed()?;
+        let (mut last, mut is_lost) = (BTreeMap::new(), false);
+        self.each("SELECT piece FROM recent WHERE cursor > ?1 ORDER BY cursor", [integer(packed)], |row| {
+            let piece = Piece::decode(row.get_ref("piece")?.as_blob().map_err(rusqlite::Error::from)?)?;
+            let before = last.insert(piece.device, piece.head.cursor);
+            is_lost |= piece.head.earlier > packed && before != Some(piece.head.earlier);
+            Ok(!is_lost)
+        })?;
+        let devices: Vec<DeviceId> = self.all("SELECT device FROM senders", [], |row| text(row, "device"))?;
+        for device in devices {
+            let there = Some(self.sender(device)?.piece).filter(|piece| *piece > packed);
+            is_lost |= there != last.remove(&device);
+        }
+        Ok(is_lost || !last.is_empty())
+    }
+
+    /// The devices that a patient wears or wore.
+    pub(crate) fn wearables_of(&self, patient: &PatientId) -> Result<Vec<DeviceId>, StoreError> {
+        self.all(
+            "SELECT DISTINCT client FROM bindings WHERE patient = ?1 AND kind = 'wearable'",
+            [Text(patient)],
+            |row| text(row, "client"),
+        )
+    }
+
+    /// The last `n` samples of a patient that were stored, the newest first.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn last_vitals(&self, patient: &PatientId, n: u32) -> Result<Vec<StoredSample>, StoreError> {
+        self.vitals_before(patient, u64::MAX, n)
+    }
+
+    /// The last `n` samples of a patient that were stored before `cursor`, the newest first.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`]; [`StoreError::Corrupt`] if a file is.
+    pub fn vitals_before(
+        &self,
+        patient: &PatientId,
+        cursor: u64,
+        n: u32,
+    ) -> Result<Vec<StoredSample>, StoreError> {
+        let n = n as usize;
+        let mut found = Vec::new();
+        for device in self.wearables_of(patient)? {
+            let mut of_device = 0;
+            self.recent_of(self.sender(device)?.piece, |_, piece| {
+                let (before, piece) = (found.len(), Piece::decode(piece)?);
+                if piece.patient == *patient {
+                    found.extend(piece.into_stored().filter(|stored| stored.cursor < cursor));
+                }
+                of_device += found.len() - before;
+                Ok(of_device < n)
+            })?;
+        }
+        newest_first(&mut found, n);
+        let mut run = self.first(
+            "SELECT run FROM files WHERE run >= ?1 ORDER BY run LIMIT 1",
+            [integer(cursor)],
+            |row| unsigned(row, "run"),
+        )?;
+        while found.len() < n {
+            let below = run.map_or(u64::MAX, |run| run + 1);
+            let sql = "SELECT run FROM blocks WHERE patient = ?1 AND run < ?2 ORDER BY run DESC LIMIT 1";
+            let Some(next) =
+                self.first(sql, params![Text(patient), integer(below)], |row| unsigned(row, "run"))?
+            else {
+                break;
+            };
+            let mut of_run = self.of_run(patient, next)?;
+            of_run.retain(|stored| stored.cursor < cursor);
+            newest_first(&mut of_run, n - found.len());
+            found.append(&mut of_run);
+            run = Some(next - 1);
+        }
+        if found.len() < n {
+            found.extend(self.former_before(patient, cursor, n - found.len())?);
+        }
+        Ok(found)
+    }
+
+    /// A patient's blocks in the file of a run.
+    fn blocks_of(&self, patient: &PatientId, run: u64) -> Result<Vec<Block>, StoreError> {
+        self.all(
+            "SELECT * FROM places WHERE patient = ?1 AND run = ?2",
+            params![Text(patient), integer(run)],
+            block,
+        )
+    }
+
+    /// Their samples.
+    fn of_run(&self, patient: &PatientId, run: u64) -> Result<Vec<StoredSample>, StoreError> {
+        let mut found = Vec::new();
+        for block in self.blocks_of(patient, run)? {
+            for piece in self.open_block(&block)?.encoded() {
+                found.extend(Piece::decode(piece)?.into_stored());
+            }
+        }
+        Ok(found)
+    }
+
+    /// Up to `limit` samples of a patient that were taken since a time and come before `until`, a time and a cursor; the newest first.
+    ///
+    /// # Errors
+    /// [`StoreError::BeingMoved`] if some may be among those of an earlier version; [`StoreError::Damaged`]; [`StoreError::Corrupt`] if
+    /// a file is.
+    pub fn vitals_between(
+        &self,
+        patient: &PatientId,
+        since: UnixMillis,
+        until: (UnixMillis, u64),
+        limit: u32,
+    ) -> Result<Vec<StoredSample>, StoreError> {
+        if let Some(back_to) = self.former_newest()?.filter(|newest| *newest >= since) {
+            return Err(StoreError::BeingMoved { back_to });
+        }
+        let mut page = Page { patient, since, until, limit: limit as usize, found: Vec::new() };
+        for device in self.wearables_of(patient)? {
+            self.recent_of(self.sender(device)?.piece, |_, piece| {
+                page.take(piece, 0..u64::MAX).map(|()| true)
+            })?;
+        }
+        let mut before = until.0.0 / HOUR + 1;
+        loop {
+            page.trim();
+            let sql = "SELECT hour FROM hours WHERE patient = ?1 AND hour < ?2 ORDER BY hour DESC LIMIT 1";
+            let hour =
+                self.first(sql, params![Text(patient), integer(before)], |row| unsigned(row, "hour"))?;
+            let Some(hour) = hour.filter(|hour| *hour >= page.since.0 / HOUR) else { return Ok(page.found) };
+            let sql = "SELECT run FROM hours WHERE patient = ?1 AND hour = ?2 ORDER BY run DESC";
+            for run in self.all(sql, params![Text(patient), integer(hour)], |row| unsigned(row, "run"))? {
+                for block in self.blocks_of(patient, run)? {
+                    for piece in self.open_block(&block)?.encoded().collect::<Vec<_>>().into_iter().rev() {
+                        page.take(piece, hour * HOUR..(hour + 1).saturating_mul(HOUR))?;
+                    }
+                }
+            }
+            before = hour;
+        }
+    }
+
+    /// A cursor after which all samples of a patient came that were taken since a time.
+    ///
+    /// # Errors
+    /// As [`Self::vitals_between`].
+    pub fn came_after(&self, patient: &PatientId, since: UnixMillis) -> Result<u64, StoreError> {
+        if let Some(back_to) = self.former_newest()?.filter(|newest| *newest >= since) {
+            return Err(StoreError::BeingMoved { back_to });
+        }
+        // What was taken later may have come earlier, from another device.
+        let sql = "SELECT min(run) AS run FROM
+                   (SELECT run FROM hours WHERE patient = ?1 AND hour >= ?2 ORDER BY hour LIMIT ?3)";
+        let first = self.first(sql, params![Text(patient), integer(since.0 / HOUR), FIRST], |row| {
+            row.get::<_, Option<i64>>("run")
+        })?;
+        Ok(match first.flatten() {
+            Some(run) => u64::try_from(run).unwrap_or_default().saturating_sub(1),
+            None => self.packed()?,
+        })
+    }
+
+    /// The next samples of a patient that came after a cursor: some hour's.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn stretch(&self, patient: &PatientId, after: u64) -> Result<Stretch, StoreError> {
+        let sql = "SELECT run FROM blocks WHERE patient = ?1 AND run > ?2 ORDER BY run LIMIT 1";
+        let next = self.first(sql, params![Text(patient), integer(after)], |row| unsigned(row, "run"))?;
+        if let Some(run) = next {
+            let blocks = self.blocks_of(patient, run)?;
+            let blocks = blocks.iter().map(|block| self.sealed(block)).collect::<Result<_, _>>()?;
+            return Ok(Stretch { until: Some(run), blocks, recent: Vec::new() });
+        }
+        let mut recent = Vec::new();
+        for device in self.wearables_of(patient)? {
+            self.recent_of(self.sender(device)?.piece, |_, piece| {
+                recent.extend((Piece::decode(piece)?.patient == *patient).then(|| piece.to_vec()));
+                Ok(true)
+            })?;
+        }
+        Ok(Stretch { until: None, blocks: Vec::new(), recent })
+    }
+
+    /// Up to `limit` samples of all patients that were stored after `cursor` (0: from the first), in order.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`]; [`StoreError::Corrupt`] if a file is.
+    pub fn outbox_after(&self, cursor: u64, limit: u32) -> Result<Vec<StoredSample>, StoreError> {
+        let mut found = self.former_after(cursor, limit)?;
+        let (limit, mut after) = (limit as usize, found.last().map_or(cursor, |last| last.cursor));
+        while found.len() < limit {
+            let sql = "SELECT run FROM files WHERE run > ?1 ORDER BY run LIMIT 1";
+            let Some(run) = self.first(sql, [integer(after)], |row| unsigned(row, "run"))? else { break };
+            let sql = "SELECT * FROM places WHERE run = ?1";
+            let blocks: Vec<Block> = self.all(sql, [integer(run)], block)?;
+            let blocks = blocks.iter().map(|block| self.open_block(block)).collect::<Result<Vec<_>, _>>()?;
+            let pieces = blocks.iter().flat_map(|pieces| pieces.encoded());
+            let mut pieces = pieces
+                .map(|piece| Ok((Head::of(piece)?.cursor, piece)))
+                .collect::<Result<Vec<_>, StoreError>>()?;
+            pieces.retain(|(last, _)| *last > after);
+            pieces.sort_unstable_by_key(|(last, _)| *last);
+            for (_, piece) in pieces {
+                if found.len() >= limit {
+                    break;
+                }
+                found.extend(Piece::decode(piece)?.into_stored().filter(|stored| stored.cursor > cursor));
+            }
+            after = run;
+        }
+        if found.len() < limit {
+            let sql = "SELECT piece FROM recent WHERE cursor > ?1 ORDER BY cursor";
+            self.each(sql, [integer(after.max(self.packed()?))], |row| {
+                let piece = Piece::decode(row.get_ref("piece")?.as_blob().map_err(rusqlite::Error::from)?)?;
+                found.extend(piece.into_stored().filter(|stored| stored.cursor > cursor));
+                Ok(found.len() < limit)
+            })?;
+        }
+        found.truncate(limit);
+        Ok(found)
+    }
+}
+
+/// The newest samples of a time. Once it is full, older pieces are not decoded: an hour of an old device is 140 pages.
+struct Page<'a> {
+    patient: &'a PatientId,
+    since: UnixMillis,
+    until: (UnixMillis, u64),
+    limit: usize,
+    found: Vec<StoredSample>,
+}
+
+impl Page<'_> {
+    /// Takes those of a piece's samples that were taken `within` these milliseconds.
+    fn take(&mut self, piece: &[u8], within: Range<u64>) -> Result<(), StoreError> {
+        let within = within.start.max(self.since.0)..within.end.min(self.until.0.0.saturating_add(1));
+        if Head::of(piece)?.is_of(UnixMillis(within.start), UnixMillis(within.end)) {
+            self.found.extend(Piece::decode(piece)?.into_stored().filter(|stored| {
+                stored.patient == *self.patient
+                    && within.contains(&stored.taken().0)
+                    && (stored.taken(), stored.cursor) < self.until
+            }));
+            if self.found.len() / 2 >= self.limit {
+                self.trim();
+            }
+        }
+        Ok(())
+    }
+
+    fn trim(&mut self) {
+        self.found.sort_unstable_by_key(|stored| std::cmp::Reverse((stored.taken(), stored.cursor)));
+        self.found.truncate(self.limit);
+        if self.found.len() == self.limit {
+            self.since = self.found.last().map_or(self.until.0, StoredSample::taken);
+        }
+    }
+}
+
+fn newest_first(samples: &mut Vec<StoredSample>, n: usize) {
+    samples.sort_unstable_by_key(|stored| std::cmp::Reverse(stored.cursor));
+    samples.truncate(n);
+}

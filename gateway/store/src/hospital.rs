@@ -1,0 +1,163 @@
+//! A hospital's devices: their keys, and the marks of their latest messages.
+
+use std::collections::BTreeMap;
+
+use hospital::{
+    Key,
+    keyfile::Entry,
+    replay::{Mark, Window},
+};
+use protocol::{
+    id::{DeviceId, WearableName},
+    time::UnixMillis,
+};
+use rusqlite::{Row, params};
+
+use crate::{
+    column::{Millis, Text, optional_time, text, time},
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+/// Which of all keys that there ever were.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct KeyNumber(i64);
+
+/// A device that has or had a key.
+#[derive(Debug, Clone, PartialEq)]
+pub struct HospitalDevice {
+    /// As a wearable.
+    pub id: DeviceId,
+    /// `HOSPITAL_PATIENT`.
+    pub name: WearableName,
+    pub key: (KeyNumber, Key),
+    /// The one before, and until when it is taken.
+    pub old: Option<(KeyNumber, Key)>,
+    pub grace_until: Option<UnixMillis>,
+    pub created: UnixMillis,
+    pub rotated: Option<UnixMillis>,
+    pub revoked: Option<UnixMillis>,
+    /// As its first message said: a name can be cut in two at any `_`.
+    pub hospital: Option<String>,
+    /// Whether its patient came of a SIMULATED message, and nothing else came since.
+    pub is_made_up: bool,
+}
+
+impl HospitalDevice {
+    /// For a file of keys.
+    pub fn entry(&self) -> Entry {
+        let Self { created, rotated, revoked, .. } = *self;
+        Entry {
+            key: self.key.1.clone(),
+            is_active: revoked.is_none(),
+            created: Some(created),
+            rotated,
+            revoked,
+        }
+    }
+}
+
+/// What a message changes in the window of its key.
+#[derive(Debug, Clone)]
+pub struct Marks {
+    pub key: KeyNumber,
+    pub new: Option<Mark>,
+    pub forgotten: Vec<Mark>,
+}
+
+impl View<'_> {
+    /// All.
+    pub fn hospital_devices(&self) -> Result<Vec<HospitalDevice>, StoreError> {
+        self.all("SELECT * FROM hospital_devices_with_keys", [], device)
+    }
+
+    pub fn hospital_device(&self, name: &WearableName) -> Result<Option<HospitalDevice>, StoreError> {
+        self.first("SELECT * FROM hospital_devices_with_keys WHERE name = ?1", [Text(name)], device)
+    }
+
+    /// The device that has or had a key.
+    pub fn holder_of(&self, key: &Key) -> Result<Option<WearableName>, StoreError> {
+        let sql = "SELECT name FROM hospital_keys JOIN hospital_devices USING (device) WHERE hospital_keys.key = ?1";
+        self.first(sql, [key.expose()], |row| text(row, "name"))
+    }
+
+    pub fn replay_windows(&self) -> Result<BTreeMap<KeyNumber, Window>, StoreError> {
+        let mut marks: BTreeMap<_, Vec<Mark>> = BTreeMap::new();
+        self.each("SELECT * FROM hospital_marks", [], |row| {
+            marks
+                .entry(KeyNumber(row.get("key")?))
+                .or_default()
+                .push((time(row, "time")?, row.get("nonce")?));
+            Ok(true)
+        })?;
+        Ok(marks.into_iter().map(|(key, marks)| (key, Window::of(marks))).collect())
+    }
+
+    /// Whether a device was ever given to somebody.
+    pub fn was_worn(&self, device: DeviceId) -> Result<bool, StoreError> {
+        Ok(!self.wearers(device)?.is_empty())
+    }
+}
+
+impl Ledger<'_> {
+    /// A key that was never there.
+    pub fn add_hospital_key(&self, device: DeviceId, key: Key) -> Result<(KeyNumber, Key), StoreError> {
+        let number = self
+            .insert("INSERT INTO hospital_keys VALUES (NULL, ?1, ?2)", params![key.expose(), Text(device)])?;
+        self.keep_marks(&Marks {
+            key: KeyNumber(number),
+            new: Some(Window::BEGINNING),
+            forgotten: Vec::new(),
+        })?;
+        Ok((KeyNumber(number), key))
+    }
+
+    pub fn keep_hospital_device(&self, device: &HospitalDevice) -> Result<(), StoreError> {
+        self.execute(
+            "INSERT OR REPLACE INTO hospital_devices VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)",
+            params![
+                Text(device.id),
+                Text(&device.name),
+                device.key.0.0,
+                device.old.as_ref().map(|(number, _)| number.0),
+                device.grace_until.map(Millis),
+                Millis(device.created),
+                device.rotated.map(Millis),
+                device.revoked.map(Millis),
+                device.hospital,
+                device.is_made_up,
+            ],
+        )?;
+        Ok(())
+    }
+
+    pub fn keep_marks(&self, Marks { key, new, forgotten }: &Marks) -> Result<(), StoreError> {
+        if let Some((time, nonce)) = new {
+            self.execute(
+                "INSERT OR IGNORE INTO hospital_marks VALUES (?1, ?2, ?3)",
+                params![Millis(*time), key.0, nonce],
+            )?;
+        }
+        for (time, nonce) in forgotten {
+            let sql = "DELETE FROM hospital_marks WHERE time = ?1 AND key = ?2 AND nonce = ?3";
+            self.execute(sql, params![Millis(*time), key.0, nonce])?;
+        }
+        Ok(())
+    }
+}
+
+fn device(row: &Row<'_>) -> rusqlite::Result<HospitalDevice> {
+    let numbered = |(number, key)| (KeyNumber(number), Key::new(key));
+    Ok(HospitalDevice {
+        id: text(row, "device")?,
+        name: text(row, "name")?,
+        key: numbered((row.get("key")?, row.get("secret")?)),
+        old: Option::zip(row.get("old")?, row.get("old_secret")?).map(numbered),
+        grace_until: optional_time(row, "grace_until")?,
+        created: time(row, "created")?,
+        rotated: optional_time(row, "rotated")?,
+        revoked: optional_time(row, "revoked")?,
+        hospital: row.get("hospital")?,
+        is_made_up: row.get("made_up")?,
+    })
+}

@@ -1,0 +1,135 @@
+//! Which life of the gateway this database lives, and whether another copy of it lives a later one. What a copy must not go on with
+//! ends where a life begins.
+
+use protocol::time::UnixMillis;
+use rusqlite::params;
+
+use crate::{
+    column::{Millis, Text, damaged, integer, time, unsigned},
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+/// Lives of a gateway, by when they began; 0: that of one which was never restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Lives {
+    /// The one that is lived here.
+    pub own: UnixMillis,
+    /// The latest that a client has shown; it may be an earlier one.
+    pub latest: UnixMillis,
+}
+
+impl Lives {
+    /// Of a gateway that was never restored.
+    pub const FIRST: Self = Self { own: UnixMillis(0), latest: UnixMillis(0) };
+
+    /// Since when another copy is the gateway, if one is.
+    #[must_use]
+    pub fn replaced_since(self) -> Option<UnixMillis> {
+        Some(self.latest).filter(|latest| *latest > self.own)
+    }
+}
+
+impl View<'_> {
+    /// The lives that are known here.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn lives(&self) -> Result<Lives, StoreError> {
+        let lives = self.first(
+            "SELECT life, latest_life FROM identity WHERE doctor = ?1",
+            [Text(self.doctor)],
+            |row| Ok(Lives { own: time(row, "life")?, latest: time(row, "latest_life")? }),
+        );
+        Ok(lives?.unwrap_or(Lives::FIRST))
+    }
+}
+
+/// A file of samples that lies beside a backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CopiedFile {
+    /// Its number and name.
+    pub file: u64,
+    /// Its size.
+    pub bytes: u64,
+    /// Its SHA-256.
+    pub hash: [u8; 32],
+}
+
+impl View<'_> {
+    /// The files of samples that belong to a backup.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn copied_files(&self) -> Result<Vec<CopiedFile>, StoreError> {
+        let (mut files, mut last) = (Vec::new(), 0);
+        loop {
+            let sql = "SELECT file, bytes, hash FROM files JOIN copied_files USING (file) WHERE file > ?1 ORDER BY file LIMIT 1000";
+            let more = self.all(sql, [integer(last)], |row| {
+                Ok(CopiedFile {
+                    file: unsigned(row, "file")?,
+                    bytes: unsigned(row, "bytes")?,
+                    hash: row.get("hash")?,
+                })
+            })?;
+            let Some(newest) = more.last() else { return Ok(files) };
+            last = newest.file;
+            files.extend(more);
+        }
+    }
+}
+
+impl Ledger<'_> {
+    /// A backup's database is a gateway's own from now on; these files of samples did not come with it.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn is_restored(&self, lost: &[u64]) -> Result<(), StoreError> {
+        for file in lost {
+            let run = self.first("SELECT run FROM files WHERE file = ?1", [integer(*file)], |row| {
+                unsigned(row, "run")
+            })?;
+            let Some(run) = run else { continue };
+            self.execute(
+                "UPDATE senders SET samples = max(senders.samples - gone, 0)
+                 FROM (SELECT device AS whose, sum(samples) AS gone FROM blocks WHERE run = ?1 GROUP BY device) WHERE device = whose",
+                [integer(run)],
+            )?;
+            self.forget_run(run)?;
+        }
+        self.execute("DELETE FROM copied_files", [])?;
+        Ok(())
+    }
+
+    /// Keeps that a client has shown a life of this gateway.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`].
+    pub fn hear_life(&self, began: UnixMillis) -> Result<(), StoreError> {
+        self.execute(
+            "UPDATE identity SET latest_life = max(latest_life, ?2) WHERE doctor = ?1",
+            params![Text(self.doctor), Millis(began)],
+        )?;
+        Ok(())
+    }
+
+    /// Begins a life that is later than all that are known: from now on clients follow this copy. Tokens and codes are worth nothing
+    /// any more, since another copy may have taken them; alerts and stored samples go on with numbers that it cannot have given.
+    /// Returns when the life began.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] if there is no gateway yet.
+    pub fn begin_life(&self, now: UnixMillis) -> Result<UnixMillis, StoreError> {
+        let began = self.first(
+            "UPDATE identity SET life = max(?2, life + 1, latest_life + 1) WHERE doctor = ?1 RETURNING life",
+            params![Text(self.doctor), Millis(now)],
+            |row| time(row, "life"),
+        )?;
+        let began = began.ok_or_else(|| damaged("a life without an identity"))?;
+        self.execute("DELETE FROM tokens", [])?;
+        self.cancel_offers(now)?;
+        // Readers outside remember the last sample that they have: the next one has a higher number, of which no other copy was near.
+        self.execute("UPDATE in_files SET given = max(given, ?1)", [Millis(began)])?;
+        Ok(began)
+    }
+}

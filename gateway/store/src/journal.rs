@@ -1,0 +1,304 @@
+//! What happened, for those who ask later and for readers that follow. Rows are only added, each with the transaction that did
+//! what it tells, and each carries the hash of the one before, so that a row that was changed or taken out shows. Each is a leaf of the
+//! `tree`, too, by which others can hold the gateway to it.
+//!
+//! Up to some row this is the table `audit` of earlier versions, whose rows keep their formula. From there on a row's hash holds
+//! what it tells through a salted leaf: whoever erases the text later can leave the leaf, and the chain still holds.
+
+use audit::VERSION;
+use crypto::sha256;
+use gateway_model::{
+    arguments::Stream,
+    journal::{Entry, Happening},
+};
+use host::entropy::system_rng;
+use protocol::{id::DeviceId, time::UnixMillis};
+use rand_core::Rng;
+use rusqlite::{Row, RowIndex, params, types::FromSqlError};
+
+use crate::{
+    column::{Millis, Text, damaged, integer, time, unsigned},
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+/// Rows that are followed at once; other lists come between.
+const VERIFIED_AT_ONCE: u32 = 5_000;
+
+impl View<'_> {
+    /// Up to `limit` rows after number `after` (0: from the first), in order.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn journal_after(&self, after: u64, limit: u32) -> Result<Vec<Entry>, StoreError> {
+        let earlier = "SELECT * FROM audit NOT INDEXED WHERE doctor = ?1 AND n > ?2 ORDER BY n LIMIT ?3";
+        let mut entries = self.all(earlier, params![Text(self.doctor), integer(after), limit], audited)?;
+        let left = limit.saturating_sub(u32::try_from(entries.len()).unwrap_or(u32::MAX));
+        let sql = "SELECT * FROM journal NOT INDEXED WHERE doctor = ?1 AND n > ?2 ORDER BY n LIMIT ?3";
+        entries.extend(self.all(sql, params![Text(self.doctor), integer(after), left], entry)?);
+        Ok(entries)
+    }
+
+    /// The last `limit` rows, the newest first.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn last_of_journal(&self, limit: u32) -> Result<Vec<Entry>, StoreError> {
+        let sql = "SELECT * FROM journal NOT INDEXED WHERE doctor = ?1 ORDER BY n DESC LIMIT ?2";
+        let mut entries = self.all(sql, params![Text(self.doctor), limit], entry)?;
+        let left = limit.saturating_sub(u32::try_from(entries.len()).unwrap_or(u32::MAX));
+        let earlier = "SELECT * FROM audit NOT INDEXED WHERE doctor = ?1 ORDER BY n DESC LIMIT ?2";
+        entries.extend(self.all(earlier, params![Text(self.doctor), left], audited)?);
+        Ok(entries)
+    }
+
+    /// Follows the chain from the first row to the last.
+    ///
+    /// # Errors
+    /// [`StoreError::JournalBroken`] with the number of the first row that is not what was written.
+    pub fn verify_journal(&self) -> Result<Chain, StoreError> {
+        let mut chain = Chain::default();
+        while let Some(further) = self.verify_more(chain)? {
+            chain = further;
+        }
+        Ok(chain)
+    }
+
+    /// Follows the chain a little further; `None` at its end.
+    ///
+    /// # Errors
+    /// As [`Self::verify_journal`].
+    pub fn verify_more(&self, chain: Chain) -> Result<Option<Chain>, StoreError> {
+        let archived = self.archived()?;
+        let mut last = if archived.n > chain.n { archived } else { chain };
+        for kept in self.kept_after(last.n, VERIFIED_AT_ONCE)? {
+            if kept.n != last.n + 1 || kept.is_altered || kept.is_unlinked {
+                return Err(StoreError::JournalBroken(last.n + 1));
+            }
+            last = Chain { n: kept.n, hash: kept.hash };
+        }
+        if last.n == chain.n && self.tree_size()? > last.n {
+            return Err(StoreError::JournalBroken(last.n + 1));
+        }
+        Ok((last.n > chain.n).then_some(last))
+    }
+
+    /// Up to `limit` rows after number `after` as they lie on the disk, whatever was written into them.
+    pub(crate) fn kept_after(&self, after: u64, limit: u32) -> Result<Vec<Kept>, StoreError> {
+        let last = "SELECT coalesce((SELECT n FROM audit WHERE n > ?1 ORDER BY n LIMIT 1),
+                                    (SELECT n FROM journal WHERE n > ?1 ORDER BY n LIMIT 1)) - 1";
+        let last = self.first(last, [integer(after)], |row| row.get::<_, Option<i64>>(0))?.flatten();
+        let before =
+            "SELECT coalesce((SELECT hash FROM journal WHERE n = ?1), (SELECT hash FROM audit WHERE n = ?1),
+                                      (SELECT hash FROM segments WHERE last = ?1), zeroblob(32))";
+        let mut before = self.first(before, [last], |row| Ok(bytes(row, 0)))?.unwrap_or_default();
+        let sql = "SELECT * FROM audit WHERE n > ?1 ORDER BY n LIMIT ?2";
+        let mut all = self.all(sql, params![integer(after), limit], |row| {
+            let (prev, hash): ([u8; 32], _) = (bytes(row, "prev_hash"), bytes(row, "hash"));
+            let text = audited(row).ok().and_then(|entry| serde_json::to_string(&entry.happening).ok());
+            let salt = prev.first_chunk().copied().unwrap_or_default();
+            Ok(Kept {
+                n: unsigned(row, "n")?,
+                row: as_it_lies(row, salt, text.unwrap_or_default()),
+                hash,
+                is_altered: audit_hash(row).ok() != Some(hash),
+                is_unlinked: std::mem::replace(&mut before, hash) != prev,
+            })
+        })?;
+        let left = limit.saturating_sub(u32::try_from(all.len()).unwrap_or(u32::MAX));
+        let after = all.last().map_or(after, |kept| kept.n);
+        let sql = "SELECT * FROM journal WHERE n > ?1 ORDER BY n LIMIT ?2";
+        all.extend(self.all(sql, params![integer(after), left], |found| {
+            let row = as_it_lies(found, bytes(found, "salt"), found.get("happening").unwrap_or_default());
+            let (n, leaf, hash) = (unsigned(found, "n")?, bytes(found, "leaf"), bytes(found, "hash"));
+            let is_altered = found.get("version") != Ok(VERSION) || row.salted() != leaf;
+            let linked = row_hash(&std::mem::replace(&mut before, hash), n, &row.doctor, row.time, &leaf);
+            Ok(Kept { n, row, hash, is_altered, is_unlinked: linked != hash })
+        })?);
+        Ok(all)
+    }
+
+    /// How far a reader has said that it has come.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn reader(&self, reader: &str, stream: Stream) -> Result<u64, StoreError> {
+        Ok(self.known_reader(reader, stream)?.unwrap_or_default())
+    }
+
+    fn known_reader(&self, reader: &str, stream: Stream) -> Result<Option<u64>, StoreError> {
+        self.first(
+            "SELECT cursor FROM readers WHERE doctor = ?1 AND reader = ?2 AND stream = ?3",
+            params![Text(self.doctor), reader, stream.name()],
+            |row| unsigned(row, "cursor"),
+        )
+    }
+
+    /// The highest number that a stream has given.
+    pub fn end_of(&self, stream: Stream) -> Result<u64, StoreError> {
+        Ok(match stream {
+            Stream::Journal => {
+                let sql = "SELECT max(coalesce((SELECT max(n) FROM journal), 0), coalesce((SELECT max(n) FROM audit), 0)) AS n";
+                self.first(sql, [], |row| unsigned(row, "n"))?.unwrap_or_default()
+            }
+            Stream::Samples => self.last_cursor()?,
+        })
+    }
+
+    /// About how many samples were stored after a cursor. The numbers that the last restore skipped are not counted.
+    pub fn waiting_after(&self, cursor: u64) -> Result<u64, StoreError> {
+        let sql = "SELECT max(0, given - max(?1, coalesce((SELECT run FROM files WHERE run <= given ORDER BY run DESC LIMIT 1), 0),
+                              coalesce((SELECT max(cursor) FROM recent WHERE cursor <= given), 0))) AS skipped FROM in_files";
+        let skipped = self.first(sql, [integer(cursor)], |row| unsigned(row, "skipped"))?.unwrap_or_default();
+        Ok(self.last_cursor()?.saturating_sub(cursor + skipped))
+    }
+}
+
+impl Ledger<'_> {
+    /// Writes down what this transaction does.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn note(&self, happening: &Happening, now: UnixMillis) -> Result<(), StoreError> {
+        let last = |row: &Row<'_>| Ok((unsigned(row, "n")?, row.get::<_, [u8; 32]>("hash")?));
+        let newest = "SELECT n, hash FROM journal WHERE n = (SELECT max(n) FROM journal)";
+        let last = match self.first(newest, [], last)? {
+            None => self.first("SELECT n, hash FROM audit WHERE n = (SELECT max(n) FROM audit)", [], last)?,
+            found => found,
+        };
+        let ((last, before), planted) = (last.unwrap_or_default(), self.tree_size()?);
+        // The number of a row that somebody took off the end is not given again.
+        let n = last.max(planted) + 1;
+        let text = serde_json::to_string(happening).map_err(damaged)?;
+        let mut row = audit::Row { doctor: self.doctor.to_string(), time: now, salt: [0; 16], text };
+        system_rng().fill_bytes(&mut row.salt);
+        let leaf = row.salted();
+        let hash = row_hash(&before, n, &row.doctor, now, &leaf);
+        self.execute(
+            "INSERT INTO journal VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
+            params![integer(n), row.doctor, Millis(now), VERSION, row.salt, row.text, leaf, hash],
+        )?;
+        if let Happening::Restored { .. } = happening {
+            self.execute("INSERT INTO restores VALUES (?1, ?2)", params![integer(n), Millis(now)])?;
+        }
+        // Otherwise the tree is still taking in the past, and comes to this row by itself.
+        if planted + 1 == n { self.plant(n, Some(&row), happening.shown_to()) } else { Ok(()) }
+    }
+
+    /// Writes down what could not be written at its time. A login whose commit took long may be there after all.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn note_late(&self, happening: &Happening, at: UnixMillis) -> Result<(), StoreError> {
+        if let Happening::Session { session, .. } = happening {
+            let lately = "SELECT 1 FROM journal WHERE doctor = ?1 AND n > (SELECT max(n) FROM journal) - 1000
+                          AND happening ->> 'session' = ?2 LIMIT 1";
+            if self.exists(lately, params![Text(self.doctor), Text(session)])? {
+                return Ok(());
+            }
+        }
+        self.note(happening, at)
+    }
+
+    /// Writes down how an update of a wearable ended, unless that was its last one's end, too.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn note_update(
+        &self,
+        device: DeviceId,
+        happening: &Happening,
+        now: UnixMillis,
+    ) -> Result<(), StoreError> {
+        let last = self.first(
+            "SELECT * FROM journal
+             WHERE doctor = ?1 AND happening ->> 'device' = ?2 AND happening ->> 'event' = 'firmware' ORDER BY n DESC LIMIT 1",
+            params![Text(self.doctor), Text(device)],
+            entry,
+        )?;
+        if last.is_some_and(|last| last.happening == *happening) { Ok(()) } else { self.note(happening, now) }
+    }
+
+    /// How far a reader has come; a new one begins at the stream's end.
+    pub fn join(&self, reader: &str, stream: Stream) -> Result<u64, StoreError> {
+        let end = self.end_of(stream)?;
+        let cursor = self.known_reader(reader, stream)?.map_or(end, |known| known.min(end));
+        self.advance(reader, stream, cursor)?;
+        Ok(cursor)
+    }
+
+    /// A reader has dealt with all up to this number.
+    ///
+    /// # Errors
+    /// [`StoreError::NoSuchRow`] if there was none yet: the reader would miss all until then.
+    pub fn advance(&self, reader: &str, stream: Stream, cursor: u64) -> Result<(), StoreError> {
+        let last = self.end_of(stream)?;
+        if cursor > last {
+            return Err(StoreError::NoSuchRow { cursor, last });
+        }
+        self.execute(
+            "INSERT INTO readers VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO UPDATE SET cursor = excluded.cursor",
+            params![Text(self.doctor), reader, stream.name(), integer(cursor)],
+        )?;
+        Ok(())
+    }
+}
+
+/// How far the chain was followed. Kept elsewhere, the last number and hash prove later that nothing was taken off the end.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Chain {
+    /// The last row.
+    pub n: u64,
+    /// Its hash.
+    pub hash: [u8; 32],
+}
+
+/// A row as it lies on the disk.
+pub(crate) struct Kept {
+    pub(crate) n: u64,
+    /// One of the table `audit` has the JSON of [`Happening::Audited`] as its text.
+    pub(crate) row: audit::Row,
+    pub(crate) hash: [u8; 32],
+    /// Whether its text does not fit the hash beside it.
+    pub(crate) is_altered: bool,
+    /// Whether its hash does not go on from that of the row before.
+    pub(crate) is_unlinked: bool,
+}
+
+fn as_it_lies(row: &Row<'_>, salt: [u8; 16], text: String) -> audit::Row {
+    let time = UnixMillis(row.get::<_, i64>("time").unwrap_or_default().cast_unsigned());
+    audit::Row { doctor: row.get("doctor").unwrap_or_default(), time, salt, text }
+}
+
+/// Zeros for what is not of this length.
+fn bytes<const N: usize>(row: &Row<'_>, column: impl RowIndex) -> [u8; N] {
+    row.get(column).unwrap_or([0; N])
+}
+
+fn row_hash(before: &[u8; 32], n: u64, doctor: &str, time: UnixMillis, leaf: &[u8; 32]) -> [u8; 32] {
+    sha256("journal", &[before, &n.to_be_bytes(), doctor.as_bytes(), &time.0.to_be_bytes(), leaf])
+}
+
+fn audit_hash(row: &Row<'_>) -> rusqlite::Result<[u8; 32]> {
+    let text = |column| row.get::<_, String>(column);
+    let (prev, n, at) = (row.get::<_, [u8; 32]>("prev_hash")?, unsigned(row, "n")?, time(row, "time")?);
+    let parts = [text("event")?, text("subject")?, text("source")?, text("detail")?];
+    let [event, subject, source, detail] = parts.each_ref().map(String::as_bytes);
+    let (n, at) = (n.to_be_bytes(), at.0.to_be_bytes());
+    Ok(sha256("audit", &[&prev, &n, text("doctor")?.as_bytes(), &at, event, subject, source, detail]))
+}
+
+pub(crate) fn entry(row: &Row<'_>) -> rusqlite::Result<Entry> {
+    let happening = serde_json::from_str(row.get_ref("happening")?.as_str()?).map_err(FromSqlError::other)?;
+    Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening })
+}
+
+pub(crate) fn audited(row: &Row<'_>) -> rusqlite::Result<Entry> {
+    let happening = Happening::Audited {
+        what: row.get("event")?,
+        subject: row.get("subject")?,
+        source: row.get("source")?,
+        detail: row.get("detail")?,
+    };
+    Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening })
+}

@@ -1,0 +1,123 @@
+//! Keys in files and sealed ones, and what an interrupted change leaves.
+
+use std::path::PathBuf;
+
+use super::*;
+use crate::Store;
+
+#[test]
+fn a_key_is_made_once_and_never_replaced_beside_a_database() {
+    let parent = tempfile::tempdir().unwrap();
+    let data_dir = DataDir::open(&parent.path().join("gateway-D001")).unwrap();
+    let first = obtain(&data_dir).unwrap().key;
+    assert_eq!(obtain(&data_dir).unwrap().key, first);
+    fs::write(data_dir.path().join(DATABASE), b"").unwrap();
+    fs::remove_file(data_dir.path().join(FILE)).unwrap();
+    assert!(obtain(&data_dir).unwrap_err().to_string().contains("put that file back"));
+}
+
+/// A data folder with a database under its key.
+fn gateway(parent: &tempfile::TempDir) -> (DataDir, PathBuf) {
+    let data_dir = DataDir::open(&parent.path().join("gateway-D001")).unwrap();
+    let key = obtain(&data_dir).unwrap().key;
+    let path = data_dir.path().join(DATABASE);
+    drop(Store::open(&path, &key, &"D001".parse().unwrap()).unwrap());
+    (data_dir, path)
+}
+
+#[test]
+fn a_rotation_leaves_one_key_which_is_new_and_opens_the_database() {
+    let parent = tempfile::tempdir().unwrap();
+    let (data_dir, path) = gateway(&parent);
+    let old = obtain(&data_dir).unwrap().key;
+    rotate(&data_dir, None, || Ok(None)).unwrap();
+    let new = obtain(&data_dir).unwrap().key;
+    assert_ne!(new, old);
+    assert!(crate::fits(&path, &new).unwrap() && !crate::fits(&path, &old).unwrap());
+    assert!(!data_dir.path().join(NEXT).exists());
+    Store::open(&path, &new, &"D001".parse().unwrap()).unwrap();
+}
+
+#[test]
+fn a_rotation_that_was_interrupted_is_finished_or_taken_back() {
+    let parent = tempfile::tempdir().unwrap();
+    let (data_dir, path) = gateway(&parent);
+    let (old, next) = (obtain(&data_dir).unwrap().key, Secret::generate(&mut system_rng()));
+    // Before the database changed.
+    Protection::File.keep(&data_dir, NEXT, &next).unwrap();
+    assert_eq!(obtain(&data_dir).unwrap().key, old);
+    assert!(!data_dir.path().join(NEXT).exists());
+    // After it changed, before the key took its place.
+    Protection::File.keep(&data_dir, NEXT, &next).unwrap();
+    crate::rekey(&path, &old, &next).unwrap();
+    assert_eq!(obtain(&data_dir).unwrap().key, next);
+    assert_eq!(parse(&data_dir.read(FILE).unwrap().unwrap()).unwrap(), next);
+    // With neither key nothing is thrown away.
+    let stranger = Secret::generate(&mut system_rng());
+    Protection::File.keep(&data_dir, FILE, &stranger).unwrap();
+    Protection::File.keep(&data_dir, NEXT, &stranger).unwrap();
+    assert!(obtain(&data_dir).unwrap_err().to_string().contains("restore the key"));
+    assert!(data_dir.path().join(NEXT).exists());
+}
+
+#[test]
+fn a_malformed_key_is_refused() {
+    for bad in ["", "00", &"0".repeat(63), &"g".repeat(64), &"0".repeat(66)] {
+        assert!(parse(bad.as_bytes()).is_err(), "{bad}");
+    }
+}
+
+#[test]
+fn under_a_passphrase_no_file_has_the_key_and_the_key_that_lay_in_the_clear_opens_nothing() {
+    let parent = tempfile::tempdir().unwrap();
+    let (data_dir, path) = gateway(&parent);
+    let old = obtain(&data_dir).unwrap().key;
+    let passphrase = Protection::Sealed(Guard::Passphrase, Password::typed("five words drawn by chance"));
+    let new = rotate(&data_dir, None, || Ok(Some(passphrase))).unwrap().key;
+    assert!(crate::fits(&path, &new).unwrap() && !crate::fits(&path, &old).unwrap());
+    for file in fs::read_dir(data_dir.path()).unwrap() {
+        let bytes = fs::read(file.unwrap().path()).unwrap();
+        for secret in [new.expose(), hex::encode(new.expose()).as_bytes(), b"five words"] {
+            assert!(!bytes.windows(secret.len()).any(|part| part == secret));
+        }
+    }
+    assert_eq!(unlock(&data_dir, Some(&Password::typed(" five words drawn by chance\n"))).unwrap().key, new);
+    let other = unlock(&data_dir, Some(&Password::typed("five words drawn by choice"))).unwrap_err();
+    assert_eq!(other.code(), Some(WRONG_SECRET));
+}
+
+#[test]
+fn a_sealed_key_that_is_damaged_is_called_so_and_never_replaced() {
+    let parent = tempfile::tempdir().unwrap();
+    let (data_dir, _) = gateway(&parent);
+    let sealed = |format: u8, salt: &str| {
+        format!(
+            r#"{{"format":{format},"guard":"passphrase","is_inherited":false,"salt":"{salt}","key":"00"}}"#
+        )
+    };
+    for text in [String::new(), "{}".into(), sealed(2, &"0".repeat(32)), sealed(1, "no"), sealed(1, "00")] {
+        data_dir.write(SEALED, text.as_bytes()).unwrap();
+        let said = unlock(&data_dir, Some(&Password::typed("anything"))).unwrap_err().to_string();
+        assert!(said.contains("is damaged") && said.contains("gateway restore"), "{text}: {said}");
+        assert_eq!(data_dir.read(SEALED).unwrap().unwrap(), text.as_bytes());
+    }
+}
+
+#[test]
+fn a_secret_is_one_line_and_is_never_printed() {
+    let read = Password::read(&b"\xef\xbb\xbftwo words\r\n"[..]).unwrap();
+    assert_eq!((read.expose(), format!("{read:?}").as_str()), ("two words", "Password(..)"));
+    for bad in ["", " \n", "two\nlines", &"x".repeat(5_000)] {
+        assert!(Password::read(bad.as_bytes()).is_err(), "{bad}");
+    }
+}
+
+#[test]
+fn a_credential_that_is_not_the_key_does_not_keep_the_key_file_out() {
+    let parent = tempfile::tempdir().unwrap();
+    let (data_dir, _) = gateway(&parent);
+    let key = obtain(&data_dir).unwrap().key;
+    data_dir.write(BY_CREDENTIAL, b"").unwrap();
+    assert_eq!(unlock(&data_dir, Some(&Password::typed(&"7".repeat(64)))).unwrap().key, key);
+    assert!(!takes_secret(data_dir.path()));
+}

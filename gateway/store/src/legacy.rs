@@ -1,0 +1,89 @@
+//! Old devices: their keys, whose they are, and from where their samples came.
+
+use std::net::SocketAddr;
+
+use pico::Key;
+use protocol::id::{BootId, DeviceId, Seq, WearableName};
+use rusqlite::params;
+
+use crate::{
+    column::{Text, integer, text, unsigned},
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+/// An old device that this gateway knows or knew.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LegacyDevice {
+    /// As a wearable.
+    pub id: DeviceId,
+    /// In its file of keys.
+    pub name: WearableName,
+    /// `None`: it was removed.
+    pub key: Option<Key>,
+}
+
+/// A connection of an old device, as far as it was one patient's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LegacyConnection {
+    pub device: DeviceId,
+    /// What all its samples have.
+    pub boot: BootId,
+    /// The number of its first sample.
+    pub first: Seq,
+    /// The device's end.
+    pub source: SocketAddr,
+    /// The gateway's end.
+    pub server: SocketAddr,
+}
+
+impl View<'_> {
+    /// All, by name.
+    pub fn legacy_devices(&self) -> Result<Vec<LegacyDevice>, StoreError> {
+        self.all("SELECT * FROM legacy_devices ORDER BY name", [], |row| {
+            let key = Option::zip(row.get("key")?, row.get("iv")?).map(|(key, iv)| Key::new(key, iv));
+            Ok(LegacyDevice { id: text(row, "device")?, name: text(row, "name")?, key })
+        })
+    }
+
+    /// The connection on which a sample came, and its device's name; `None`: it is no old device's.
+    pub fn legacy_connection(
+        &self,
+        device: DeviceId,
+        boot: BootId,
+    ) -> Result<Option<(WearableName, LegacyConnection)>, StoreError> {
+        let sql =
+            "SELECT name, first, source, server FROM legacy_connections JOIN legacy_devices USING (device)
+                   WHERE boot = ?1 AND device = ?2";
+        self.first(sql, params![boot.0.cast_signed(), Text(device)], |row| {
+            let (first, source, server) =
+                (Seq(unsigned(row, "first")?), text(row, "source")?, text(row, "server")?);
+            Ok((text(row, "name")?, LegacyConnection { device, boot, first, source, server }))
+        })
+    }
+
+    /// The number after the last that is stored of a device.
+    pub fn next_seq(&self, device: DeviceId) -> Result<Seq, StoreError> {
+        Ok(Seq(self.sender(device)?.newest().map_or(1, |Seq(newest)| newest + 1)))
+    }
+}
+
+impl Ledger<'_> {
+    pub fn keep_legacy_device(&self, device: &LegacyDevice) -> Result<(), StoreError> {
+        let (key, iv) = device.key.as_ref().map(Key::expose).unzip();
+        self.execute(
+            "INSERT INTO legacy_devices VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO UPDATE SET key = excluded.key, iv = excluded.iv",
+            params![Text(device.id), Text(&device.name), key, iv],
+        )?;
+        Ok(())
+    }
+
+    pub fn keep_legacy_connection(&self, connection: &LegacyConnection) -> Result<(), StoreError> {
+        let LegacyConnection { device, boot, first, source, server } = connection;
+        self.execute(
+            "INSERT OR IGNORE INTO legacy_connections VALUES (NULL, ?1, ?2, ?3, ?4, ?5)",
+            params![boot.0.cast_signed(), Text(device), integer(first.0), Text(source), Text(server)],
+        )?;
+        Ok(())
+    }
+}

@@ -1,0 +1,280 @@
+//! Conversations with patients: signed entries in the order in which they came, and what became of each.
+
+use protocol::{
+    consult::{Attachment, Body, Cursor, Entry},
+    id::{MessageId, PatientId},
+    time::UnixMillis,
+};
+use rusqlite::{Row, params, types::FromSqlError};
+
+use crate::{
+    column::{Millis, Text, integer, optional_time, text, time, unsigned},
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+/// In the place of a computer's key: it went as a notice, to a program that has no conversations.
+pub const NOTICE: &[u8] = &[];
+
+/// An entry, and what became of it.
+#[derive(Debug, Clone)]
+pub struct Message {
+    pub cursor: Cursor,
+    /// When it came here.
+    pub time: UnixMillis,
+    pub entry: Entry,
+    /// The only one that gets it, or [`NOTICE`].
+    pub computer: Option<Vec<u8>>,
+    pub delivered: Option<UnixMillis>,
+    pub read: Option<UnixMillis>,
+    pub read_by: Option<String>,
+    pub waits: bool,
+    pub withdrawn: Option<UnixMillis>,
+}
+
+/// What somebody has of a conversation, for [`Ledger::mark`].
+#[derive(Debug, Clone, Copy)]
+pub struct Marks<'a> {
+    pub computer: &'a [u8],
+    /// Only entries from this number on.
+    pub first: u64,
+    pub delivered: u64,
+    pub read: u64,
+}
+
+impl View<'_> {
+    /// Where a conversation ends.
+    pub fn last_message(&self, patient: &PatientId) -> Result<Cursor, StoreError> {
+        let sql = "SELECT number, chain FROM messages WHERE patient = ?1 ORDER BY number DESC LIMIT 1";
+        Ok(self.first(sql, [Text(patient)], cursor)?.unwrap_or_default())
+    }
+
+    pub fn message(&self, patient: &PatientId, number: u64) -> Result<Option<Message>, StoreError> {
+        let sql = "SELECT * FROM messages WHERE patient = ?1 AND number = ?2";
+        self.first(sql, params![Text(patient), integer(number)], message)
+    }
+
+    pub fn message_of_id(&self, patient: &PatientId, id: MessageId) -> Result<Option<Message>, StoreError> {
+        let sql = "SELECT * FROM messages WHERE patient = ?1 AND id = ?2";
+        self.first(sql, params![Text(patient), id.as_bytes()], message)
+    }
+
+    /// The last ones before a number, the newest first.
+    pub fn messages_before(
+        &self,
+        patient: &PatientId,
+        before: u64,
+        most: u32,
+    ) -> Result<Vec<Message>, StoreError> {
+        let sql = "SELECT * FROM messages WHERE patient = ?1 AND number < ?2 ORDER BY number DESC LIMIT ?3";
+        self.all(sql, params![Text(patient), integer(before), most], message)
+    }
+
+    /// The next ones for a computer. It gets nothing that another one has had: whoever can pair a computer must not read the past by that.
+    pub fn messages_for(
+        &self,
+        patient: &PatientId,
+        computer: &[u8],
+        after: u64,
+        most: u32,
+    ) -> Result<Vec<Message>, StoreError> {
+        let sql = "SELECT * FROM messages WHERE patient = ?1 AND number > ?2 AND withdrawn IS NULL AND coalesce(computer, ?3) = ?3
+                   ORDER BY number LIMIT ?4";
+        self.all(sql, params![Text(patient), integer(after), computer, most], message)
+    }
+
+    /// The oldest since then that is on no computer of the patient.
+    pub fn undelivered_message(
+        &self,
+        patient: &PatientId,
+        since: UnixMillis,
+    ) -> Result<Option<Message>, StoreError> {
+        let sql = "SELECT * FROM messages INDEXED BY undelivered_messages
+                   WHERE patient = ?1 AND delivered IS NULL AND withdrawn IS NULL AND time >= ?2 ORDER BY number LIMIT 1";
+        self.first(sql, params![Text(patient), Millis(since)], message)
+    }
+
+    /// Numbers and ids of one side's entries that the other has not read, in order.
+    pub fn unread_messages(
+        &self,
+        patient: &PatientId,
+        from_patient: bool,
+    ) -> Result<Vec<(u64, MessageId)>, StoreError> {
+        let sql = "SELECT number, id FROM messages INDEXED BY unread_messages
+                   WHERE patient = ?1 AND from_patient = ?2 AND read IS NULL AND withdrawn IS NULL ORDER BY number";
+        self.all(sql, params![Text(patient), from_patient], |row| {
+            Ok((unsigned(row, "number")?, MessageId::from_bytes(row.get("id")?)))
+        })
+    }
+
+    /// The number of the patient's first that nobody at the clinic has read.
+    pub fn first_unread(&self, patient: &PatientId) -> Result<Option<u64>, StoreError> {
+        let sql = "SELECT number FROM messages INDEXED BY unread_messages
+                   WHERE patient = ?1 AND from_patient = 1 AND read IS NULL AND withdrawn IS NULL ORDER BY number LIMIT 1";
+        self.first(sql, [Text(patient)], |row| unsigned(row, "number"))
+    }
+
+    /// Since when patients wait for an answer: one, or all.
+    pub fn open_questions(&self, of: Option<&PatientId>) -> Result<Vec<(PatientId, UnixMillis)>, StoreError> {
+        let sql = "SELECT patient, min(time) AS time FROM messages INDEXED BY open_questions
+                   WHERE answer IS NULL AND withdrawn IS NULL AND patient BETWEEN ?1 AND ?2 GROUP BY patient";
+        let between = of.map_or(["", "~"], |patient| [patient.as_str(); 2]);
+        self.all(sql, between, |row| Ok((text(row, "patient")?, time(row, "time")?)))
+    }
+
+    /// When the clinic wrote its last message, if the patient has not read that. Earlier ones are not looked for: what a replaced computer
+    /// never showed would stand for good.
+    pub fn last_unread(&self, patient: &PatientId) -> Result<Option<UnixMillis>, StoreError> {
+        /// Entries at the end of the conversation.
+        const LOOKED_AT: u32 = 20;
+        let sql = "SELECT number FROM messages INDEXED BY unread_messages
+                   WHERE patient = ?1 AND from_patient = 0 AND read IS NULL AND withdrawn IS NULL LIMIT 1";
+        if self.first(sql, [Text(patient)], |row| unsigned(row, "number"))?.is_none() {
+            return Ok(None);
+        }
+        let is_clinics = |one: &Message| {
+            let content = one.entry.content();
+            !content.is_patients() && matches!(content.body, Body::Text { .. }) && one.withdrawn.is_none()
+        };
+        let last = self.messages_before(patient, u64::MAX, LOOKED_AT)?.into_iter().find(is_clinics);
+        Ok(last.filter(|last| last.read.is_none()).map(|last| last.entry.content().time))
+    }
+
+    /// How many entries a patient has sent since then, counted up to `most`, and how many bytes of files with these.
+    pub fn sent_by_patient(
+        &self,
+        patient: &PatientId,
+        since: UnixMillis,
+        most: u32,
+    ) -> Result<(u32, u64), StoreError> {
+        let sql = "SELECT count(*), coalesce(sum(size), 0) AS bytes FROM
+                   (SELECT size FROM messages INDEXED BY messages_of_patients WHERE patient = ?1 AND from_patient AND time > ?2 LIMIT ?3)";
+        let sent = self.first(sql, params![Text(patient), Millis(since), most], |row| {
+            Ok((row.get(0)?, unsigned(row, "bytes")?))
+        });
+        Ok(sent?.unwrap_or_default())
+    }
+
+    /// Whether [`Ledger::mark`] would change something.
+    pub fn lacks_marks(&self, patient: &PatientId, marks: Marks<'_>) -> Result<bool, StoreError> {
+        let has = "SELECT 1 FROM messages INDEXED BY undelivered_messages
+                   WHERE patient = ?1 AND number <= ?2 AND delivered IS NULL AND withdrawn IS NULL";
+        let saw = "SELECT 1 FROM messages INDEXED BY unread_messages
+                   WHERE patient = ?1 AND from_patient = 0 AND number <= ?2 AND computer = ?3 AND read IS NULL AND withdrawn IS NULL";
+        Ok(self.exists(has, params![Text(patient), integer(marks.delivered)])?
+            || self.exists(saw, params![Text(patient), integer(marks.read), marks.computer])?)
+    }
+}
+
+impl Ledger<'_> {
+    /// Adds an entry that is not there, with all that follows from it; `computer`: the one that it comes from. Gives its number.
+    pub fn add_message(
+        &self,
+        patient: &PatientId,
+        entry: &Entry,
+        computer: Option<&[u8]>,
+        now: UnixMillis,
+    ) -> Result<u64, StoreError> {
+        let content = entry.content();
+        let (Cursor { number, chain }, from_patient) =
+            (self.last_message(patient)?.after(content.id), content.is_patients());
+        let (is_text, size) =
+            (matches!(content.body, Body::Text { .. }), content.attachment().map(Attachment::size));
+        self.execute(
+            "INSERT INTO messages (patient, number, chain, id, time, from_patient, size, entry, computer, delivered, answer, read, version)
+             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, (SELECT coalesce(max(version), 0) + 1 FROM messages))",
+            params![
+                Text(patient),
+                integer(number),
+                chain,
+                content.id.as_bytes(),
+                Millis(now),
+                from_patient,
+                size.unwrap_or_default(),
+                entry.encode(),
+                computer,
+                computer.map(|_| Millis(now)),
+                (!(from_patient && is_text)).then_some(0),
+                (from_patient && !is_text).then_some(Millis(now)),
+            ],
+        )?;
+        size.map_or(Ok(()), |size| self.expect_file(patient, content.id, size, None))?;
+        if let Body::Withdrawal(of) = content.body {
+            self.withdraw(patient, of, now)?;
+        }
+        Ok(number)
+    }
+
+    fn withdraw(&self, patient: &PatientId, id: MessageId, now: UnixMillis) -> Result<(), StoreError> {
+        let sql = "UPDATE messages SET withdrawn = ?3, version = (SELECT max(version) + 1 FROM messages)
+                   WHERE patient = ?1 AND id = ?2 AND withdrawn IS NULL RETURNING number";
+        let number =
+            self.first(sql, params![Text(patient), id.as_bytes(), Millis(now)], |row| row.get::<_, i64>(0))?;
+        let sql = "UPDATE messages INDEXED BY answered_questions SET answer = NULL, version = (SELECT max(version) + 1 FROM messages)
+                   WHERE patient = ?1 AND answer = ?2 AND answer > 0";
+        self.execute(sql, params![Text(patient), number])?;
+        let unfinished = self.upload(patient, id)?.filter(|upload| !upload.is_whole());
+        unfinished.map_or(Ok(()), |upload| self.give_up_file(&upload))
+    }
+
+    /// What was read, up to `seen`, is answered by this message; 0: it needs no answer. Gives how many.
+    pub fn answer(&self, patient: &PatientId, number: u64, seen: u64) -> Result<usize, StoreError> {
+        let sql = "UPDATE messages INDEXED BY open_questions SET answer = ?2, version = (SELECT max(version) + 1 FROM messages)
+                   WHERE patient = ?1 AND answer IS NULL AND withdrawn IS NULL AND read IS NOT NULL AND number <= ?3";
+        self.execute(sql, params![Text(patient), integer(number), integer(seen)])
+    }
+
+    /// Keeps what a patient's computer has, and what the patient has read. Gives whether either is news.
+    pub fn mark(
+        &self,
+        patient: &PatientId,
+        marks: Marks<'_>,
+        now: UnixMillis,
+    ) -> Result<[bool; 2], StoreError> {
+        let Marks { computer, first, delivered, read } = marks;
+        let has_changed = |sql, last| {
+            Ok::<_, StoreError>(
+                self.execute(
+                    sql,
+                    params![Text(patient), integer(first), integer(last), computer, Millis(now)],
+                )? > 0,
+            )
+        };
+        let has = "UPDATE messages INDEXED BY undelivered_messages SET computer = ?4, delivered = ?5, version = (SELECT max(version) + 1 FROM messages)
+                   WHERE patient = ?1 AND number BETWEEN ?2 AND ?3 AND delivered IS NULL AND withdrawn IS NULL";
+        let saw = "UPDATE messages INDEXED BY unread_messages SET read = ?5, version = (SELECT max(version) + 1 FROM messages)
+                   WHERE patient = ?1 AND from_patient = 0 AND number BETWEEN ?2 AND ?3 AND computer = ?4 AND read IS NULL AND withdrawn IS NULL";
+        Ok([has_changed(has, delivered)?, has_changed(saw, read)?])
+    }
+
+    /// Somebody at the clinic has read the patient's entries of these numbers; false if others had before.
+    pub fn mark_read(
+        &self,
+        patient: &PatientId,
+        [first, last]: [u64; 2],
+        by: &str,
+        now: UnixMillis,
+    ) -> Result<bool, StoreError> {
+        let sql = "UPDATE messages INDEXED BY unread_messages SET read = ?5, read_by = ?4, version = (SELECT max(version) + 1 FROM messages)
+                   WHERE patient = ?1 AND from_patient = 1 AND number BETWEEN ?2 AND ?3 AND read IS NULL AND withdrawn IS NULL";
+        Ok(self.execute(sql, params![Text(patient), integer(first), integer(last), by, Millis(now)])? > 0)
+    }
+}
+
+fn cursor(row: &Row<'_>) -> rusqlite::Result<Cursor> {
+    Ok(Cursor { number: unsigned(row, "number")?, chain: row.get("chain")? })
+}
+
+fn message(row: &Row<'_>) -> rusqlite::Result<Message> {
+    Ok(Message {
+        cursor: cursor(row)?,
+        time: time(row, "time")?,
+        entry: Entry::from_store(row.get_ref("entry")?.as_blob()?).map_err(|_| FromSqlError::InvalidType)?,
+        computer: row.get("computer")?,
+        delivered: optional_time(row, "delivered")?,
+        read: optional_time(row, "read")?,
+        read_by: row.get("read_by")?,
+        waits: row.get::<_, Option<i64>>("answer")?.is_none(),
+        withdrawn: optional_time(row, "withdrawn")?,
+    })
+}

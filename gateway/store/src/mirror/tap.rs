@@ -1,0 +1,140 @@
+//! The first machine's side: what has changed, read on a connection of its own, which holds up nobody.
+
+use std::{
+    collections::BTreeSet,
+    fs, io, mem,
+    path::PathBuf,
+    sync::{Arc, PoisonError, atomic::Ordering},
+    time::Duration,
+};
+
+use host::Clock;
+use rusqlite::Connection;
+
+use super::{CONTENT, Changed, LOCKS, Mirror, content, page_count};
+use crate::{
+    Store, StoreError, blocks, cipher,
+    column::{integer, unsigned},
+    holes,
+};
+
+/// While it exists, the writer notes what it changes. There is one at a time. All of it blocks.
+#[derive(Debug)]
+pub struct Tap {
+    db: Connection,
+    mirror: Arc<Mirror>,
+    samples: PathBuf,
+    /// Pages of the last snapshot; `None` before the first.
+    size: Option<u32>,
+}
+
+/// The database after one commit.
+#[derive(Debug)]
+pub struct Snapshot<'a> {
+    /// Answers as of this commit while the snapshot lasts.
+    pub tap: &'a Tap,
+    pub commit: u64,
+    /// Runs since it was taken.
+    pub age: Clock,
+    /// Its length in pages.
+    pub size: u32,
+    pub is_tidied: bool,
+    /// Since the last snapshot; `None` of the first, where any may be.
+    changed: Option<BTreeSet<u32>>,
+    /// In order; known only where some may be holes.
+    free: Vec<u64>,
+}
+
+impl Store {
+    pub const fn mirror(&self) -> &Arc<Mirror> {
+        &self.mirror
+    }
+
+    pub fn tap(&self) -> Result<Tap, StoreError> {
+        let db = cipher::reader(&self.place.0, &self.place.1)?;
+        Ok(Tap { db, mirror: Arc::clone(&self.mirror), samples: blocks::folder(&self.place.0), size: None })
+    }
+}
+
+impl Tap {
+    /// How many migrations the database has had.
+    pub fn schema(&self) -> Result<u32, StoreError> {
+        Ok(self.db.query_row("PRAGMA user_version", [], |row| row.get(0))?)
+    }
+
+    /// Numbers and sizes of the files of samples after this one, in order.
+    pub fn files(&self, after: u64) -> Result<Vec<(u64, u64)>, StoreError> {
+        let mut files =
+            self.db.prepare_cached("SELECT file, bytes FROM files WHERE file > ?1 ORDER BY file")?;
+        let files =
+            files.query_map([integer(after)], |row| Ok((unsigned(row, "file")?, unsigned(row, "bytes")?)))?;
+        Ok(files.collect::<Result<_, _>>()?)
+    }
+
+    /// What all files of samples take: it changes when one comes or goes.
+    pub fn in_files(&self) -> Result<u64, StoreError> {
+        Ok(self
+            .db
+            .prepare_cached("SELECT bytes FROM in_files")?
+            .query_row([], |row| unsigned(row, "bytes"))?)
+    }
+
+    pub fn file(&self, file: u64) -> io::Result<Vec<u8>> {
+        fs::read(self.samples.join(file.to_string()))
+    }
+
+    /// The database as it is when something has changed, or after `longest`.
+    pub fn next(&mut self, longest: Duration) -> Result<Snapshot<'_>, StoreError> {
+        let mut noted = self.mirror.changed();
+        if self.size.is_none() {
+            *noted = Some(Changed::default());
+        } else if noted.as_ref().is_some_and(|changed| changed.pages.is_empty() && !changed.is_tidied) {
+            noted = self.mirror.news.wait_timeout(noted, longest).unwrap_or_else(PoisonError::into_inner).0;
+        }
+        let lost = || StoreError::Unavailable("what was changed is not known; all is compared anew".into());
+        let Changed { mut pages, is_tidied } = mem::take(noted.as_mut().ok_or_else(lost)?);
+        self.db.execute_batch("BEGIN")?;
+        // The first read makes the snapshot.
+        let (size, commit) = (page_count(&self.db)?, self.mirror.commits.load(Ordering::Acquire));
+        let age = Clock::start();
+        drop(noted);
+        let changed = self.size.replace(size).map(|before| {
+            pages.extend(before + 1..=size);
+            pages
+        });
+        let is_tidied = is_tidied || changed.is_none();
+        let mut free = if is_tidied { holes::newest_free(&self.db, u64::MAX)? } else { Vec::new() };
+        free.sort_unstable();
+        Ok(Snapshot { tap: self, commit, age, size, is_tidied, changed, free })
+    }
+}
+
+impl Drop for Tap {
+    fn drop(&mut self) {
+        self.mirror.untap();
+    }
+}
+
+impl Snapshot<'_> {
+    /// The pages that may not be what they were, in order.
+    pub fn changed(&self) -> Vec<u32> {
+        let is_page = |number: &u32| *number != LOCKS && (1..=self.size).contains(number);
+        match &self.changed {
+            Some(changed) => changed.iter().copied().filter(is_page).collect(),
+            None => (1..=self.size).filter(is_page).collect(),
+        }
+    }
+
+    /// A hole cannot be read, and what is free is of no use.
+    pub fn page(&self, number: u32) -> Result<Vec<u8>, StoreError> {
+        let is_free = self.free.binary_search(&number.into()).is_ok();
+        if is_free { Ok(vec![0; CONTENT]) } else { content(&self.tap.db, number) }
+    }
+}
+
+impl Drop for Snapshot<'_> {
+    fn drop(&mut self) {
+        // If it stays open, the next one cannot begin, and says so.
+        self.tap.db.execute_batch("ROLLBACK").ok();
+    }
+}

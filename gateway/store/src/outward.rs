@@ -1,0 +1,36 @@
+//! What the bridge to a region's centre asks besides the two streams.
+
+use rusqlite::params;
+
+use crate::{
+    column::{Text, unsigned},
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+impl View<'_> {
+    /// The readers whose names begin so.
+    pub fn readers_named(&self, begin: &str) -> Result<Vec<String>, StoreError> {
+        let sql = "SELECT reader FROM readers WHERE doctor = ?1 AND stream = 'journal'";
+        let mut all: Vec<String> = self.all(sql, [Text(self.doctor)], |row| row.get(0))?;
+        all.retain(|reader| reader.starts_with(begin));
+        Ok(all)
+    }
+
+    /// Up to this cursor, retention may have thinned or deleted samples.
+    pub fn pruned_until(&self) -> Result<u64, StoreError> {
+        let sql = "SELECT max(coalesce((SELECT max(run) FROM files WHERE stage = 1), 0),
+                              coalesce((SELECT max(run) FROM files WHERE stage = 2), 0),
+                              coalesce((SELECT first - 1 FROM files WHERE run = (SELECT min(run) FROM files)), packed)) AS n
+                   FROM in_files";
+        Ok(self.first(sql, [], |row| unsigned(row, "n"))?.unwrap_or_default())
+    }
+}
+
+impl Ledger<'_> {
+    /// Nobody waits for this reader any more.
+    pub fn forget_reader(&self, reader: &str) -> Result<(), StoreError> {
+        let sql = "DELETE FROM readers WHERE doctor = ?1 AND reader = ?2";
+        self.execute(sql, params![Text(self.doctor), reader]).map(drop)
+    }
+}

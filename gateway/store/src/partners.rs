@@ -1,0 +1,52 @@
+//! The other machines of this gateway: the second, which follows it, and the one whose place it took. The second finds its own secret
+//! here, too, since its database is a copy of this one.
+
+use crypto::{Secret, purpose};
+use rusqlite::params;
+
+use crate::{
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+/// What another machine is to this one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    Second,
+    Former,
+}
+
+impl Role {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Second => "second",
+            Self::Former => "former",
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct Partner {
+    /// Where the second is called; where the former one calls.
+    pub address: String,
+    pub secret: Secret<purpose::PartnerKey>,
+}
+
+impl View<'_> {
+    pub fn partner(&self, role: Role) -> Result<Option<Partner>, StoreError> {
+        self.first("SELECT address, secret FROM partners WHERE role = ?1", [role.name()], |row| {
+            Ok(Partner { address: row.get("address")?, secret: Secret::new(row.get("secret")?) })
+        })
+    }
+}
+
+impl Ledger<'_> {
+    pub fn keep_partner(&self, role: Role, partner: &Partner) -> Result<(), StoreError> {
+        let sql = "INSERT OR REPLACE INTO partners VALUES (?1, ?2, ?3)";
+        self.execute(sql, params![role.name(), partner.address, partner.secret.expose()]).map(drop)
+    }
+
+    pub fn forget_partner(&self, role: Role) -> Result<(), StoreError> {
+        self.execute("DELETE FROM partners WHERE role = ?1", [role.name()]).map(drop)
+    }
+}

@@ -1,0 +1,237 @@
+//! Who is a patient here, and who was. A patient is there before anything of theirs is paired, and stays known after the discharge.
+
+use std::collections::BTreeMap;
+
+use alarms::Limits;
+use gateway_model::person::{Details, Person};
+use protocol::{
+    alert::Audience,
+    id::{AlertId, ClientId, PatientId},
+    time::UnixMillis,
+};
+use rusqlite::{Row, params};
+use serde::{Serialize, de::DeserializeOwned};
+
+use crate::{
+    column::{Millis, Text, damaged, optional_time, text, time},
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+impl View<'_> {
+    /// Those who are here, by id.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn present_people(&self) -> Result<Vec<Person>, StoreError> {
+        let sql =
+            "SELECT * FROM patients INDEXED BY present_patients WHERE discharged IS NULL ORDER BY patient";
+        self.all(sql, [], person)
+    }
+
+    /// The monitoring state of the present patients. One that cannot be parsed is left out, and rebuilt from new readings.
+    pub fn monitoring<T: DeserializeOwned>(&self) -> Result<BTreeMap<PatientId, T>, StoreError> {
+        let sql =
+            "SELECT patient, monitoring FROM patients INDEXED BY present_patients WHERE discharged IS NULL";
+        let rows = self
+            .all(sql, [], |row| Ok((text(row, "patient")?, row.get::<_, Option<String>>("monitoring")?)))?;
+        Ok(rows
+            .into_iter()
+            .filter_map(|(patient, json)| Some((patient, serde_json::from_str(&json?).ok()?)))
+            .collect())
+    }
+
+    /// Their ids alone: an emergency waits for it.
+    pub fn present_patients(&self) -> Result<Vec<PatientId>, StoreError> {
+        let sql = "SELECT patient FROM patients INDEXED BY present_patients WHERE discharged IS NULL";
+        self.all(sql, [], |row| text(row, "patient"))
+    }
+
+    /// Up to `limit` of all who are or were patients, by id, after this one (empty: from the first).
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn people_after(&self, id: &str, limit: u32) -> Result<Vec<Person>, StoreError> {
+        let sql = "SELECT * FROM patients WHERE patient > ?1 ORDER BY patient LIMIT ?2";
+        self.all(sql, params![id, limit], person)
+    }
+
+    /// Who is or was a patient under this id.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn person(&self, patient: &PatientId) -> Result<Option<Person>, StoreError> {
+        self.first("SELECT * FROM patients WHERE patient = ?1", [Text(patient)], person)
+    }
+
+    /// Whether this is or was a patient here.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn is_patient(&self, patient: &PatientId) -> Result<bool, StoreError> {
+        self.exists("SELECT 1 FROM patients WHERE patient = ?1", [Text(patient)])
+    }
+
+    /// Patients whose ids are this one but for capitals, also those who were erased.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn alike(&self, patient: &PatientId) -> Result<Vec<PatientId>, StoreError> {
+        let sql = "SELECT patient FROM patients WHERE patient = ?1 COLLATE NOCASE
+                   UNION ALL SELECT patient FROM erased WHERE patient = ?1 COLLATE NOCASE";
+        self.all(sql, [Text(patient)], |row| text(row, "patient"))
+    }
+
+    /// An id that nobody has or had: the first of P001, P002, .. where no longer one is taken.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn free_id(&self) -> Result<PatientId, StoreError> {
+        let id = |n: u32| format!("P{n:03}");
+        let is_taken = |n: u32| {
+            let sql = "SELECT 1 FROM patients WHERE patient = ?1 COLLATE NOCASE
+                       UNION ALL SELECT 1 FROM erased WHERE patient = ?1 COLLATE NOCASE";
+            let offered = "SELECT 1 FROM offers INDEXED BY open_offers WHERE outcome IS NULL AND patient = ?1 COLLATE NOCASE";
+            Ok::<_, StoreError>(self.exists(sql, [id(n)])? || self.exists(offered, [id(n)])?)
+        };
+        // Nobody counts those who were here in all the years.
+        let (mut taken, mut free) = (0, 1);
+        while is_taken(free)? {
+            (taken, free) = (free, free.saturating_mul(2));
+        }
+        while free - taken > 1 {
+            let middle = taken + (free - taken) / 2;
+            if is_taken(middle)? { taken = middle } else { free = middle }
+        }
+        id(free).parse().map_err(damaged)
+    }
+
+    /// Whether a patient has a computer, and the names of their wearables (UUIDs where they have none).
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn equipment(&self, patient: &PatientId) -> Result<(bool, Vec<String>), StoreError> {
+        let has_computer = self.client(&ClientId::Patient(patient.clone()))?.is_some();
+        let wearables = self.all(
+            "SELECT coalesce(name, client) AS name FROM bindings INDEXED BY wearables_of_patient
+             WHERE patient = ?1 AND kind = 'wearable' AND state = 'active' ORDER BY 1",
+            [Text(patient)],
+            |row| row.get("name"),
+        )?;
+        Ok((has_computer, wearables))
+    }
+
+    /// What the clinic is called, and its telephone number.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn clinic(&self) -> Result<(Option<String>, Option<String>), StoreError> {
+        let sql = "SELECT clinic, phone FROM identity WHERE doctor = ?1";
+        let clinic =
+            self.first(sql, [Text(self.doctor)], |row| Ok((row.get("clinic")?, row.get("phone")?)))?;
+        Ok(clinic.unwrap_or_default())
+    }
+}
+
+impl Ledger<'_> {
+    /// Keeps what is known of somebody, in place of what was.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn keep_person(&self, person: &Person) -> Result<(), StoreError> {
+        let Person { patient, details, admitted, standby, discharged, limits, low_oxygen } = person;
+        self.execute(
+            "INSERT INTO patients VALUES (?1, ?2, ?3, ?4, ?5, (SELECT coalesce(max(version), 0) + 1 FROM patients), ?6, ?7, NULL)
+             ON CONFLICT (patient) DO UPDATE SET details = excluded.details, admitted = excluded.admitted,
+                 standby = excluded.standby, discharged = excluded.discharged, version = excluded.version,
+                 limits = excluded.limits, low_oxygen = excluded.low_oxygen",
+            params![
+                Text(patient),
+                serde_json::to_string(details).map_err(damaged)?,
+                Millis(*admitted),
+                standby.map(Millis),
+                discharged.map(Millis),
+                serde_json::to_string(limits).map_err(damaged)?,
+                low_oxygen.as_ref().map(serde_json::to_string).transpose().map_err(damaged)?,
+            ],
+        )?;
+        Ok(())
+    }
+
+    pub fn save_monitoring(
+        &self,
+        patient: &PatientId,
+        monitoring: Option<&impl Serialize>,
+    ) -> Result<(), StoreError> {
+        let json = monitoring.map(serde_json::to_string).transpose().map_err(damaged)?;
+        let sql = "UPDATE patients SET monitoring = ?2, version = (SELECT max(version) + 1 FROM patients) WHERE patient = ?1";
+        self.execute(sql, params![Text(patient), json])?;
+        Ok(())
+    }
+
+    /// Makes somebody a patient, unless they are one. Whoever comes gets the alerts to all that still matter.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn admit(&self, patient: &PatientId, now: UnixMillis) -> Result<Person, StoreError> {
+        self.refuse_if_erased(patient)?;
+        let person = match self.person(patient)? {
+            Some(person) if person.discharged.is_none() => return Ok(person),
+            Some(known) => Person { details: known.details, ..Person::new(patient.clone(), now) },
+            None => Person::new(patient.clone(), now),
+        };
+        self.keep_person(&person)?;
+        for alert in self.valid_for_all(now)? {
+            let sql = "INSERT OR IGNORE INTO recipients VALUES (?1, ?2, ?3)";
+            self.execute(sql, params![Text(self.doctor), Text(alert), Text(patient)])?;
+        }
+        Ok(person)
+    }
+
+    /// Alerts to all that have neither expired nor been called off, nor call another one off.
+    fn valid_for_all(&self, now: UnixMillis) -> Result<Vec<AlertId>, StoreError> {
+        let valid = self.verified_alerts(
+            "SELECT signed FROM alerts INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?2 AND cancels IS NULL
+               AND NOT EXISTS (SELECT 1 FROM alerts AS later
+                               WHERE later.doctor = ?1 AND later.cancels = alerts.alert)",
+            params![Text(self.doctor), Millis(now)],
+        )?;
+        let for_all = valid.iter().filter(|alert| alert.audience() == Audience::Ward);
+        Ok(for_all.map(protocol::alert::Alert::id).collect())
+    }
+
+    /// Keeps what the clinic is called.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn name_clinic(&self, name: Option<&str>, phone: Option<&str>) -> Result<(), StoreError> {
+        let sql = "UPDATE identity SET clinic = ?2, phone = ?3 WHERE doctor = ?1";
+        self.execute(sql, params![Text(self.doctor), name, phone])?;
+        Ok(())
+    }
+}
+
+fn person(row: &Row<'_>) -> rusqlite::Result<Person> {
+    // A ward does not stand still over a name that cannot be read.
+    let details = serde_json::from_str(row.get_ref("details")?.as_str()?).unwrap_or_else(|error| {
+        tracing::error!(%error, "what is known of a patient cannot be read");
+        Details::default()
+    });
+    // Without them the usual ones hold.
+    let limits = serde_json::from_str(row.get_ref("limits")?.as_str()?).unwrap_or_else(|error| {
+        tracing::error!(%error, "a patient's limits cannot be read");
+        Limits::default()
+    });
+    Ok(Person {
+        patient: text(row, "patient")?,
+        details,
+        limits,
+        admitted: time(row, "admitted")?,
+        standby: optional_time(row, "standby")?,
+        discharged: optional_time(row, "discharged")?,
+        // An order that cannot be read is none.
+        low_oxygen: row
+            .get::<_, Option<String>>("low_oxygen")?
+            .and_then(|kept| serde_json::from_str(&kept).ok()),
+    })
+}

@@ -1,0 +1,208 @@
+//! All that there is of one patient, the oldest first and a page at a time, for an export.
+
+use std::ops::Range;
+
+use gateway_model::journal::Entry;
+use protocol::{
+    alert::Alert,
+    id::{AlertId, ClientId, PatientId},
+    time::UnixMillis,
+};
+use rusqlite::{Row, params, types::FromSqlError};
+
+use crate::{
+    alarms::{Episode, episode},
+    blocks::HOUR,
+    column::{Millis, Text, client_id, integer, optional_time, text, time, unsigned},
+    error::StoreError,
+    history::Stretch,
+    observations::Observed,
+    transaction::View,
+    vitals::StoredSample,
+};
+
+/// Rows of a page.
+const PAGE: u32 = 500;
+/// Each may have a few minutes of ECG.
+const ALARMS: u32 = 50;
+/// Of a time with more hours than these, all files of the patient are looked at.
+const HOURS: u32 = 10_000;
+
+/// From when, and before when.
+pub type Span = Range<UnixMillis>;
+
+/// A computer or a wearable that is or was a patient's.
+#[derive(Debug, Clone)]
+pub struct Had {
+    pub client: ClientId,
+    pub name: Option<String>,
+    pub since: UnixMillis,
+    pub until: Option<UnixMillis>,
+}
+
+/// An alert to a patient, and when it was known to be on their computer, and to be read.
+pub type Sent = (Alert, Option<UnixMillis>, Option<UnixMillis>);
+
+/// A way through those samples of a patient and a time that were there when it began, in the order in which they came. They may go into
+/// files meanwhile.
+#[derive(Debug, Clone)]
+pub struct Walk {
+    patient: PatientId,
+    span: Span,
+    /// Cursors: how far it is, where it ends, and files on its way that have nothing of its time.
+    after: u64,
+    last: u64,
+    needless: Range<u64>,
+}
+
+impl Walk {
+    #[must_use]
+    pub const fn is_over(&self) -> bool {
+        self.after >= self.last
+    }
+
+    /// What comes next, still sealed.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn stretch(&self, view: &View<'_>) -> Result<Stretch, StoreError> {
+        view.stretch(&self.patient, self.after)
+    }
+
+    /// Gives `each` the samples of that stretch until it has had about so many. What cannot be read is passed over.
+    ///
+    /// # Errors
+    /// [`StoreError::Corrupt`], [`StoreError::Damaged`].
+    pub fn read(
+        &mut self,
+        stretch: &Stretch,
+        mut most: usize,
+        mut each: impl FnMut(&StoredSample),
+    ) -> Result<(), StoreError> {
+        let stopped = stretch.samples(self.after, &self.span, |stored| {
+            if stored.cursor <= self.last && self.span.contains(&stored.taken()) {
+                each(stored);
+                most = most.saturating_sub(1);
+            }
+            most > 0
+        });
+        let reached = stopped.as_ref().ok().copied().flatten().or(stretch.until).unwrap_or(self.last);
+        self.after = if self.needless.contains(&reached) { self.needless.end } else { reached };
+        stopped.map(drop)
+    }
+}
+
+impl View<'_> {
+    /// # Errors
+    /// [`StoreError::BeingMoved`] if some may be among the samples of an earlier version; [`StoreError::Damaged`].
+    pub fn walk(&self, patient: &PatientId, span: Span) -> Result<Walk, StoreError> {
+        if let Some(back_to) = self.former_newest()?.filter(|newest| *newest >= span.start) {
+            return Err(StoreError::BeingMoved { back_to });
+        }
+        let sql = "SELECT first, run FROM hours JOIN files USING (run) WHERE patient = ?1 AND hour BETWEEN ?2 AND ?3 LIMIT ?4";
+        let asked = params![Text(patient), integer(span.start.0 / HOUR), integer(span.end.0 / HOUR), HOURS];
+        let files = self.all(sql, asked, |row| Ok((unsigned(row, "first")?, unsigned(row, "run")?)))?;
+        let packed = self.packed()?;
+        let (first, run) = (files.iter().map(|file| file.0).min(), files.iter().map(|file| file.1).max());
+        let (after, run) = match first.zip(run) {
+            _ if files.len() >= HOURS as usize => (0, packed),
+            Some((first, run)) => (first.saturating_sub(1), run),
+            None => (packed, packed),
+        };
+        Ok(Walk { patient: patient.clone(), span, after, last: self.last_cursor()?, needless: run..packed })
+    }
+
+    pub fn had(&self, patient: &PatientId) -> Result<Vec<Had>, StoreError> {
+        let sql = "SELECT * FROM bindings INDEXED BY wearables_of_patient WHERE patient = ?2 AND kind = 'wearable' AND state != 'pending'
+                   UNION ALL SELECT * FROM bindings INDEXED BY bindings_of_client
+                   WHERE doctor = ?1 AND kind = 'patient' AND client = ?2 AND state != 'pending' ORDER BY binding";
+        self.all(sql, params![Text(self.doctor), Text(patient)], |row| {
+            let (since, until) = (time(row, "paired_at")?, optional_time(row, "ended_at")?);
+            Ok(Had { client: client_id(row)?, name: row.get("name")?, since, until })
+        })
+    }
+
+    /// What the journal alone knows, after a row.
+    pub fn events_of(&self, patient: &PatientId, after: u64) -> Result<Vec<Entry>, StoreError> {
+        let sql = "SELECT n, time, happening FROM journal INDEXED BY journal_of_records WHERE happening ->> 'patient' = ?1 AND n > ?2
+                   AND happening ->> 'event' IN ('patient', 'limits', 'oxygen_scale', 'gap', 'broken_chain') ORDER BY n LIMIT ?3";
+        self.all(sql, params![Text(patient), integer(after), PAGE], |row| {
+            let happening = serde_json::from_str(row.get_ref("happening")?.as_str()?);
+            let happening = happening.map_err(FromSqlError::other)?;
+            Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening })
+        })
+    }
+
+    /// Observations, each with its number, after one of a time and a number.
+    pub fn observed_of(
+        &self,
+        patient: &PatientId,
+        after: (UnixMillis, u64),
+        until: UnixMillis,
+    ) -> Result<Vec<(u64, Observed)>, StoreError> {
+        let sql = "SELECT * FROM observed WHERE patient = ?1 AND (time, n) > (?2, ?3) AND time < ?4 ORDER BY time, n LIMIT ?5";
+        self.all(sql, params![Text(patient), Millis(after.0), integer(after.1), Millis(until), PAGE], |row| {
+            observed(patient, row)
+        })
+    }
+
+    /// Alarms that were on in a time, after a number; `None`: it cannot be read.
+    pub fn alarms_of(
+        &self,
+        patient: &PatientId,
+        span: &Span,
+        after: u64,
+    ) -> Result<Vec<(u64, Option<Episode>)>, StoreError> {
+        let sql = "SELECT alarm, episode, ended FROM alarms INDEXED BY alarms_of_patient
+                   WHERE patient = ?1 AND alarm > ?2 AND coalesce(ended, ?3) >= ?3 AND began < ?4 ORDER BY alarm LIMIT ?5";
+        let asked = params![Text(patient), integer(after), Millis(span.start), Millis(span.end), ALARMS];
+        self.all(sql, asked, |row| Ok((unsigned(row, "alarm")?, episode(row)?)))
+    }
+
+    /// Those to a patient among the next alerts after an id and before a time, and the last of all these. Ids begin with their time.
+    pub fn alerts_of(
+        &self,
+        patient: &PatientId,
+        after: AlertId,
+        until: UnixMillis,
+    ) -> Result<(Vec<Sent>, Option<AlertId>), StoreError> {
+        let sql = "SELECT alert FROM alerts WHERE doctor = ?1 AND alert > ?2 ORDER BY alert LIMIT ?3";
+        let mut ids: Vec<AlertId> =
+            self.all(sql, params![Text(self.doctor), Text(after), PAGE], |row| text(row, "alert"))?;
+        ids.retain(|id| id.made() < until);
+        Ok((self.sent_to(patient, &ids)?, ids.last().copied()))
+    }
+
+    /// Those of these alerts that were for a patient.
+    pub fn sent_to(&self, patient: &PatientId, ids: &[AlertId]) -> Result<Vec<Sent>, StoreError> {
+        let mut sent = Vec::new();
+        for id in ids {
+            let sql =
+                "SELECT min(received) AS came, min(received) FILTER (WHERE stage = 'acknowledged') AS read
+                       FROM recipients LEFT JOIN receipts USING (doctor, alert, patient)
+                       WHERE doctor = ?1 AND alert = ?2 AND patient = ?3 GROUP BY patient";
+            let receipts = self.first(sql, params![Text(self.doctor), Text(id), Text(patient)], |row| {
+                Ok((optional_time(row, "came")?, optional_time(row, "read")?))
+            })?;
+            if let Some((came, read)) = receipts {
+                sent.extend(self.alert(*id)?.map(|alert| (alert, came, read)));
+            }
+        }
+        Ok(sent)
+    }
+}
+
+/// A row of `observations`, with its number.
+pub(crate) fn observed(patient: &PatientId, row: &Row<'_>) -> rusqlite::Result<(u64, Observed)> {
+    let observation = serde_json::from_str(row.get_ref("observed")?.as_str()?);
+    let score = row.get::<_, Option<String>>("score")?;
+    let observed = Observed {
+        patient: patient.clone(),
+        at: time(row, "time")?,
+        by: row.get("who")?,
+        observation: observation.map_err(FromSqlError::other)?,
+        score: score.and_then(|score| serde_json::from_str(&score).ok()),
+        withdrawn_by: row.get("withdrawn_by")?,
+    };
+    Ok((unsigned(row, "n")?, observed))
+}

@@ -1,0 +1,196 @@
+//! For how long samples are kept: all of them for a year, then one a minute of each device, and after eight years none. What happened, alerts
+//! and receipts stay for good. Of a patient on hold nothing is thinned or deleted.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use protocol::{
+    id::{DeviceId, PatientId},
+    time::UnixMillis,
+};
+use rusqlite::params;
+
+use crate::{
+    blocks::{Packed, Packer, block},
+    column::{Millis, Text, integer, text, time, unsigned},
+    error::StoreError,
+    piece::{Head, Piece},
+    transaction::{Ledger, View},
+    vitals::StoredSample,
+};
+
+const YEAR: Duration = Duration::from_secs(366 * 86_400);
+const MINUTE: u64 = 60_000;
+/// Files have come to these stages.
+const THINNED: u8 = 1;
+const ON_HOLD: u8 = 2;
+
+/// For how long samples are kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Keep {
+    /// Every sample.
+    pub all: Duration,
+    /// Any.
+    pub some: Duration,
+}
+
+impl Default for Keep {
+    fn default() -> Self {
+        Self { all: YEAR, some: 8 * YEAR }
+    }
+}
+
+/// A file is no older than the latest of so many after it, about three weeks'. Before its clock is set, a new gateway may believe that it
+/// is 1970.
+const WITNESSES: u32 = 500;
+
+/// What takes the place of a file.
+pub(crate) struct Pruned {
+    run: u64,
+    stage: u8,
+    /// Who was on hold when it was made.
+    holds: BTreeMap<PatientId, UnixMillis>,
+    left: Result<Left, StoreError>,
+}
+
+/// What is left of a file, and how many samples of each device are not.
+struct Left {
+    packed: Option<Packed>,
+    gone: BTreeMap<DeviceId, u64>,
+}
+
+impl View<'_> {
+    /// Whose samples are on hold, and since when.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn holds(&self) -> Result<BTreeMap<PatientId, UnixMillis>, StoreError> {
+        let sql = "SELECT patient, since FROM holds";
+        Ok(self.all(sql, [], |row| Ok((text(row, "patient")?, time(row, "since")?)))?.into_iter().collect())
+    }
+
+    /// Writes what is to be left of the next file whose time has come.
+    pub(crate) fn prune(&self, now: UnixMillis, keep: Keep) -> Result<Option<Pruned>, StoreError> {
+        let is_past = |received: UnixMillis, time: Duration| {
+            u128::from(now.0.saturating_sub(received.0)) >= time.as_millis()
+        };
+        let oldest = |stage: u8| {
+            let sql = "SELECT run FROM files WHERE stage = ?1 ORDER BY run LIMIT 1";
+            let Some(run) = self.first(sql, [stage], |row| unsigned(row, "run"))? else { return Ok(None) };
+            let sql = "SELECT max(received) AS received
+                       FROM (SELECT received FROM files WHERE run >= ?1 ORDER BY run LIMIT ?2)";
+            self.first(sql, params![integer(run), WITNESSES], |row| Ok((run, time(row, "received")?)))
+        };
+        let (whole, thinned) = (oldest(0)?, oldest(THINNED)?);
+        let due = |file: Option<(u64, UnixMillis)>, age| file.filter(|(_, received)| is_past(*received, age));
+        let (run, stage) = match due(thinned, keep.some).or_else(|| due(whole, keep.some)) {
+            Some((run, _)) => (run, ON_HOLD),
+            None => match due(whole, keep.all) {
+                Some((run, _)) => (run, THINNED),
+                None => return Ok(None),
+            },
+        };
+        let holds = self.holds()?;
+        let left = self.left_of(run, stage, &holds);
+        match left {
+            // What cannot be read stays as it is, and keeps no other file from its turn.
+            Ok(_) | Err(StoreError::Corrupt(_)) => Ok(Some(Pruned { run, stage, holds, left })),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn left_of(
+        &self,
+        run: u64,
+        stage: u8,
+        holds: &BTreeMap<PatientId, UnixMillis>,
+    ) -> Result<Left, StoreError> {
+        let (mut packer, mut gone) = (Packer::default(), BTreeMap::new());
+        let mut pieces = Vec::new();
+        for block in self.all("SELECT * FROM places WHERE run = ?1", [integer(run)], block)? {
+            let mut last_minute = None;
+            for piece in self.open_block(&block)?.whole()? {
+                let count = piece.new_samples().count() as u64;
+                let left = if holds.contains_key(&piece.patient) {
+                    vec![piece]
+                } else if stage == THINNED {
+                    thin(piece, &mut last_minute)
+                } else {
+                    Vec::new()
+                };
+                let stays = left.iter().map(|piece| piece.new_samples().count() as u64).sum::<u64>();
+                *gone.entry(block.device()).or_default() += count - stays;
+                pieces.extend(left);
+            }
+        }
+        pieces.sort_by_key(|piece| piece.head.cursor);
+        pieces.into_iter().try_for_each(|piece| packer.add(piece))?;
+        Ok(Left { packed: packer.write_as(self, stage, run)?, gone })
+    }
+}
+
+/// The first sample of each minute, each as a piece of its own.
+fn thin(piece: Piece<'static>, last_minute: &mut Option<u64>) -> Vec<Piece<'static>> {
+    let alone =
+        Piece { place: (0, 0), repeated: 0, previous: None, samples: Vec::new().into(), ..piece.clone() };
+    let mut is_first = |stored: &StoredSample| {
+        let minute = Some(stored.taken().0 / MINUTE);
+        std::mem::replace(last_minute, minute) != minute
+    };
+    let first = piece.into_stored().filter(|stored| is_first(stored));
+    first
+        .map(|stored| (Head::new(stored.cursor, 0, [stored.taken()].into_iter()), stored.sample))
+        .map(|(head, sample)| Piece { head, samples: vec![sample].into(), ..alone.clone() })
+        .collect()
+}
+
+impl Ledger<'_> {
+    /// Puts in place what is left of a file; gives how many samples went.
+    pub(crate) fn prune(&self, pruned: &Pruned) -> Result<u64, StoreError> {
+        // Whoever is on hold since then loses nothing: the file has its turn again.
+        if self.holds()? != pruned.holds {
+            return Ok(0);
+        }
+        let Left { packed, gone } = match &pruned.left {
+            Ok(left) => left,
+            Err(error) => {
+                tracing::error!(%error, "samples that are to be thinned or deleted cannot be read, and stay");
+                let sql = "UPDATE files SET stage = ?2 WHERE run = ?1";
+                self.execute(sql, params![integer(pruned.run), pruned.stage])?;
+                return Ok(0);
+            }
+        };
+        match packed {
+            Some(packed) => self.enter(packed)?,
+            None => self.forget_run(pruned.run)?,
+        }
+        for (device, gone) in gone {
+            let sql = "UPDATE senders SET samples = max(samples - ?2, 0) WHERE device = ?1";
+            self.execute(sql, params![Text(device), integer(*gone)])?;
+        }
+        Ok(gone.values().sum())
+    }
+
+    /// Keeps all samples of a patient from now on, or lets their time come again.
+    ///
+    /// # Errors
+    /// [`StoreError::UnknownClient`] if no patient of this id was ever here.
+    pub fn hold(&self, patient: &PatientId, holds: bool, now: UnixMillis) -> Result<(), StoreError> {
+        self.refuse_if_erased(patient)?;
+        if !self.is_patient(patient)? && self.wearables_of(patient)?.is_empty() {
+            return Err(StoreError::UnknownClient);
+        }
+        if holds {
+            self.execute("INSERT OR IGNORE INTO holds VALUES (?1, ?2)", params![Text(patient), Millis(now)])?;
+        } else {
+            self.execute("DELETE FROM holds WHERE patient = ?1", [Text(patient)])?;
+            // What was passed over for the patient's sake is looked at again.
+            let next = "SELECT run FROM blocks WHERE patient = ?1 AND run > ?2 ORDER BY run LIMIT 1";
+            let mut run = 0_i64;
+            while let Some(next) = self.first(next, params![Text(patient), run], |row| row.get("run"))? {
+                run = next;
+                self.execute("UPDATE files SET stage = 0 WHERE run = ?1 AND stage > 0", [run])?;
+            }
+        }
+        Ok(())
+    }
+}

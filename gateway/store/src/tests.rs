@@ -1,0 +1,125 @@
+//! What only the store itself can bring about: a database that may not grow.
+
+use std::{path::Path, time::Duration};
+
+use crypto::Secret;
+use gateway_model::{
+    journal::{Entry, Happening},
+    storage::StoreHealth,
+};
+use protocol::{
+    id::{BootId, DeviceId, Seq},
+    time::UnixMillis,
+    vitals::{Sample, SampleTime},
+};
+
+use super::{
+    Ledger, Store, StoreError,
+    blocks::Packer,
+    piece::{Head, Piece},
+    retention::Keep,
+    worker::Write,
+};
+
+fn open(folder: &Path) -> Store {
+    Store::open(&folder.join("gateway.db"), &Secret::new([7; 32]), &"D001".parse().unwrap()).unwrap()
+}
+
+/// Room for `more` pages than there are.
+async fn allow(store: &Store, more: u32) {
+    let job = move |ledger: &Ledger<'_>| {
+        let pages = ledger.first("PRAGMA page_count", [], |row| row.get::<_, u32>(0))?.unwrap();
+        ledger.first(&format!("PRAGMA max_page_count = {}", pages + more), [], |_| Ok(()))
+    };
+    store.write(job).await.unwrap();
+}
+
+async fn note(store: &Store, source: &str) -> Result<(), StoreError> {
+    let refused = Happening::Refused { source: source.to_owned(), client: None, reason: "x".repeat(1_000) };
+    store.write(move |ledger| ledger.note(&refused, UnixMillis(1))).await
+}
+
+#[tokio::test]
+async fn a_full_database_refuses_loses_nothing_and_goes_on_when_there_is_space() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(folder.path());
+    let health = store.health();
+    allow(&store, 3).await;
+    let mut stored = Vec::new();
+    let refused = loop {
+        let subject = format!("before {}", stored.len());
+        match note(&store, &subject).await {
+            Ok(()) => stored.push(subject),
+            Err(error) => break error,
+        }
+    };
+    assert_eq!(refused, StoreError::Full);
+    assert_eq!(*health.borrow(), StoreHealth::Full);
+    assert!((1..30).contains(&stored.len()), "{}", stored.len());
+    allow(&store, 1_000).await;
+    stored.push("after".into());
+    note(&store, "after").await.unwrap();
+    assert_eq!(*health.borrow(), StoreHealth::Ok);
+    store.close().await;
+    let found =
+        open(folder.path()).read(|view| Ok((view.journal_after(0, 100)?, view.verify_journal()?))).await;
+    let (entries, chain) = found.unwrap();
+    let source = |entry: Entry| match entry.happening {
+        Happening::Refused { source, .. } => source,
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(entries.into_iter().map(source).collect::<Vec<_>>(), stored);
+    assert_eq!(chain.n, stored.len() as u64);
+}
+
+#[tokio::test]
+async fn a_thread_of_the_store_that_panics_is_noticed() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(folder.path());
+    store.reads.send(Some(Box::new(|_| panic!("outside of any job")))).await.unwrap();
+    store.ended().await;
+    store.close().await;
+    let store = open(folder.path());
+    let panics = Write { due: Duration::ZERO, job: Box::new(|_| panic!("outside of any job")) };
+    store.writes.send(Some(panics)).await.unwrap();
+    store.ended().await;
+    store.close().await;
+}
+
+#[tokio::test]
+async fn a_hold_that_comes_while_a_file_is_thinned_keeps_all_of_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(folder.path());
+    let sample = |n| Sample {
+        seq: Seq(n),
+        boot: BootId(1),
+        taken: SampleTime { since_boot_ms: n, wall: Some(UnixMillis(n)) },
+        simulated: true,
+        quantities: Vec::new(),
+    };
+    let piece = Piece {
+        head: Head::new(2, 0, [UnixMillis(1), UnixMillis(2)].into_iter()),
+        device: DeviceId::from_random([1; 16]),
+        patient: "P001".parse().unwrap(),
+        series: 0,
+        received: UnixMillis(2),
+        switched_on: None,
+        chain_ok: true,
+        place: (0, 2),
+        repeated: 0,
+        previous: Some([0; 32]),
+        samples: vec![sample(1), sample(2)].into(),
+    };
+    let write = move |ledger: &Ledger<'_>| {
+        let mut packer = Packer::default();
+        packer.add(piece)?;
+        ledger.enter(&packer.write(ledger)?.unwrap())
+    };
+    store.write(write).await.unwrap();
+    let later = UnixMillis(1 << 40);
+    let thinned = store.list(move |view| view.prune(later, Keep::default())).await.unwrap().unwrap();
+    let hold = |ledger: &Ledger<'_>| ledger.execute("INSERT INTO holds VALUES ('P001', 2)", []);
+    store.write(hold).await.unwrap();
+    store.write(move |ledger| ledger.prune(&thinned)).await.unwrap();
+    assert_eq!(store.list(|view| view.outbox_after(0, 10)).await.unwrap().len(), 2);
+}

@@ -1,0 +1,115 @@
+//! Session tokens, which let a client resume without a full login. The store knows only their hashes. Used means
+//! deleted, so a token works once, also across restarts. It does not check the proof of a resumption.
+
+use crypto::{Secret, purpose};
+use protocol::{
+    ability::Abilities,
+    credential::Suite,
+    id::{ClientId, KeyId},
+    time::UnixMillis,
+};
+use rusqlite::{params, types::FromSqlError};
+
+use crate::{
+    column::{Millis, Text, client_id, suite, text, time},
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+/// What a token stands for.
+#[derive(Debug, PartialEq, Eq)]
+pub struct TokenRecord {
+    /// Whose it is.
+    pub client: ClientId,
+    /// The suite of its login.
+    pub suite: Suite,
+    /// The key of its login.
+    pub key_id: KeyId,
+    /// Proves the earlier session.
+    pub psk: Secret<purpose::ResumeKey>,
+    /// The first moment at which it is worth nothing.
+    pub expires: UnixMillis,
+    /// What the client announced at its login.
+    pub abilities: Abilities,
+}
+
+impl View<'_> {
+    /// What the token of this hash stands for; `None` if it is unknown, used or expired.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn token(&self, hash: &[u8; 32], now: UnixMillis) -> Result<Option<TokenRecord>, StoreError> {
+        self.first(
+            "SELECT * FROM tokens WHERE hash = ?1 AND doctor = ?2 AND expires > ?3",
+            params![hash, Text(self.doctor), Millis(now)],
+            |row| {
+                Ok(TokenRecord {
+                    client: client_id(row)?,
+                    suite: suite(row.get("suite")?)?,
+                    key_id: text(row, "key_id")?,
+                    psk: Secret::new(row.get("psk")?),
+                    expires: time(row, "expires")?,
+                    abilities: Abilities::from_bytes(row.get_ref("abilities")?.as_blob()?)
+                        .map_err(FromSqlError::other)?,
+                })
+            },
+        )
+    }
+}
+
+impl Ledger<'_> {
+    /// Keeps a token; those that have expired are deleted on the way.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] if the hash is taken.
+    pub fn save_token(
+        &self,
+        hash: &[u8; 32],
+        token: &TokenRecord,
+        now: UnixMillis,
+    ) -> Result<(), StoreError> {
+        self.execute("DELETE FROM tokens WHERE expires <= ?1", [Millis(now)])?;
+        self.execute(
+            "INSERT INTO tokens VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
+            params![
+                hash,
+                Text(self.doctor),
+                Text(token.client.kind()),
+                Text(&token.client),
+                token.suite.number(),
+                Text(token.key_id),
+                token.psk.expose(),
+                Millis(token.expires),
+                token.abilities.as_bytes(),
+            ],
+        )?;
+        Ok(())
+    }
+
+    /// Uses the token up, once.
+    ///
+    /// # Errors
+    /// [`StoreError::TokenSpent`] if it was used or has expired, or its client is not active with the key of its login.
+    pub fn consume_token(&self, hash: &[u8; 32], now: UnixMillis) -> Result<(), StoreError> {
+        let TokenRecord { client, key_id, .. } = self.token(hash, now)?.ok_or(StoreError::TokenSpent)?;
+        self.execute("DELETE FROM tokens WHERE hash = ?1 AND doctor = ?2", params![hash, Text(self.doctor)])?;
+        let is_active = self.exists(
+            "SELECT 1 FROM bindings
+             WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active' AND key_id = ?4",
+            params![Text(self.doctor), Text(client.kind()), Text(&client), Text(key_id)],
+        )?;
+        if is_active { Ok(()) } else { Err(StoreError::TokenSpent) }
+    }
+
+    /// Deletes all tokens of a client.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`].
+    pub fn delete_tokens(&self, client: &ClientId) -> Result<(), StoreError> {
+        self.execute(
+            "DELETE FROM tokens WHERE doctor = ?1 AND kind = ?2 AND client = ?3",
+            params![Text(self.doctor), Text(client.kind()), Text(client)],
+        )?;
+        Ok(())
+    }
+}

@@ -1,0 +1,185 @@
+//! What a job holds while it runs: a [`View`] of the tables, or a [`Ledger`], which may also write. The methods are
+//! beside their tables (`clients`, `vitals`, `alerts`, ...); here is only what they share.
+
+use std::{
+    cell::{Cell, OnceCell},
+    ops::Deref,
+    panic::{AssertUnwindSafe, catch_unwind},
+    path::Path,
+};
+
+use protocol::id::{DeviceId, DoctorId};
+use rusqlite::{Connection, OptionalExtension, Params, Row};
+
+use crate::{error::StoreError, reserve};
+
+/// The tables of one doctor, for reading.
+#[derive(Debug)]
+pub struct View<'a> {
+    db: &'a Connection,
+    pub(crate) doctor: &'a DoctorId,
+}
+
+/// The tables of one doctor, inside a transaction that is about to be committed.
+#[derive(Debug)]
+pub struct Ledger<'a> {
+    view: View<'a>,
+    /// Whose samples the last job stored.
+    device: Cell<Option<DeviceId>>,
+    /// Whether a job deleted much, so that it is worth a look what the disk can have back.
+    frees_pages: Cell<bool>,
+    /// Whether only the reserve of the disk was left when a job first asked: little reaches the disk before the commit.
+    is_short: OnceCell<bool>,
+}
+
+impl<'a> View<'a> {
+    pub(crate) const fn new(db: &'a Connection, doctor: &'a DoctorId) -> Self {
+        Self { db, doctor }
+    }
+
+    /// Runs `job` in one snapshot.
+    pub(crate) fn in_snapshot<T>(
+        &self,
+        job: impl FnOnce(&Self) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        self.db.execute_batch("BEGIN")?;
+        let result = caught(|| job(self));
+        self.db.execute_batch("ROLLBACK")?;
+        result
+    }
+
+    /// The first row of a query.
+    pub(crate) fn first<T>(
+        &self,
+        sql: &str,
+        params: impl Params,
+        row: impl FnOnce(&Row<'_>) -> rusqlite::Result<T>,
+    ) -> Result<Option<T>, StoreError> {
+        Ok(self.db.prepare_cached(sql)?.query_row(params, row).optional()?)
+    }
+
+    /// All rows of a query.
+    pub(crate) fn all<T>(
+        &self,
+        sql: &str,
+        params: impl Params,
+        row: impl FnMut(&Row<'_>) -> rusqlite::Result<T>,
+    ) -> Result<Vec<T>, StoreError> {
+        Ok(self.db.prepare_cached(sql)?.query_map(params, row)?.collect::<Result<_, _>>()?)
+    }
+
+    /// Gives `row` the rows of a query until it says `false`.
+    pub(crate) fn each(
+        &self,
+        sql: &str,
+        params: impl Params,
+        mut row: impl FnMut(&Row<'_>) -> Result<bool, StoreError>,
+    ) -> Result<(), StoreError> {
+        let mut statement = self.db.prepare_cached(sql)?;
+        let mut rows = statement.query(params)?;
+        while let Some(next) = rows.next()? {
+            if !row(next)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Where the database lies.
+    pub(crate) fn path(&self) -> &Path {
+        self.db.path().unwrap_or_default().as_ref()
+    }
+
+    /// Whether a query has a row.
+    pub fn exists(&self, sql: &str, params: impl Params) -> Result<bool, StoreError> {
+        Ok(self.db.prepare_cached(sql)?.exists(params)?)
+    }
+}
+
+impl<'a> Ledger<'a> {
+    pub(crate) const fn new(db: &'a Connection, doctor: &'a DoctorId) -> Self {
+        Self {
+            view: View::new(db, doctor),
+            device: Cell::new(None),
+            frees_pages: Cell::new(false),
+            is_short: OnceCell::new(),
+        }
+    }
+
+    /// The device whose samples the last job stored, if it did so: they lie apart from those of others, and may be damaged alone.
+    pub(crate) const fn device(&self) -> Option<DeviceId> {
+        self.device.get()
+    }
+
+    pub(crate) const fn frees_pages(&self) -> bool {
+        self.frees_pages.get()
+    }
+
+    pub(crate) fn freed_pages(&self) {
+        self.frees_pages.set(true);
+    }
+
+    pub(crate) fn is_about(&self, device: DeviceId) {
+        self.device.set(Some(device));
+    }
+
+    /// Runs `job`; what it did is undone if it fails or panics.
+    pub(crate) fn in_savepoint<T>(
+        &self,
+        job: impl FnOnce(&Self) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        self.device.set(None);
+        self.execute("SAVEPOINT job", [])?;
+        let result = caught(|| job(self));
+        self.end_savepoint(result.as_ref().err())?;
+        result
+    }
+
+    /// Apart from the job, so that it is compiled once and not for each.
+    fn end_savepoint(&self, failure: Option<&StoreError>) -> Result<(), StoreError> {
+        let is_ended = (failure.is_none() || self.execute("ROLLBACK TO job", []).is_ok())
+            && self.execute("RELEASE job", []).is_ok();
+        if self.db.is_autocommit() || !is_ended {
+            // After some failures SQLite itself undoes the whole transaction, whatever the job made of them; after a page that
+            // SQLCipher cannot open, this connection can only give it up.
+            self.db.execute_batch("ROLLBACK").ok();
+            let cause = failure.filter(|error| error.reveals().is_some()).cloned();
+            return Err(cause.unwrap_or_else(|| StoreError::Unavailable("transaction undone".into())));
+        }
+        Ok(())
+    }
+
+    /// Refuses where only the reserve of the disk is left.
+    ///
+    /// # Errors
+    /// [`StoreError::Reserved`].
+    pub fn leave_reserve(&self) -> Result<(), StoreError> {
+        if *self.is_short.get_or_init(|| reserve::is_short(self.path())) {
+            Err(StoreError::Reserved)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Executes a statement; gives the number of rows that it changed.
+    pub fn execute(&self, sql: &str, params: impl Params) -> Result<usize, StoreError> {
+        Ok(self.db.prepare_cached(sql)?.execute(params)?)
+    }
+
+    /// Executes an insertion; gives the id of the new row.
+    pub fn insert(&self, sql: &str, params: impl Params) -> Result<i64, StoreError> {
+        Ok(self.db.prepare_cached(sql)?.insert(params)?)
+    }
+}
+
+impl<'a> Deref for Ledger<'a> {
+    type Target = View<'a>;
+    fn deref(&self) -> &View<'a> {
+        &self.view
+    }
+}
+
+/// A panic in a job is the job's, not the store's: every other caller still needs it.
+fn caught<T>(job: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    catch_unwind(AssertUnwindSafe(job)).unwrap_or(Err(StoreError::Panicked))
+}

@@ -1,0 +1,129 @@
+//! The Merkle tree over the journal: how it grows, and what is proved from it. Nothing that is wrong in it keeps a row from being
+//! written: what is missing counts as zeros, and `gateway audit verify` names it.
+
+use audit::{
+    Head, Row,
+    tree::{Hash, Subtrees},
+    wire,
+    wire::{Entry, Reply},
+};
+use gateway_model::{arguments::Stream, journal::Happening};
+use protocol::{
+    id::{GatewayId, PatientId},
+    time::UnixMillis,
+};
+use rusqlite::params;
+
+use crate::{
+    column::{Text, integer, unsigned},
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+/// Rows of the past that are taken into the tree in one transaction.
+const AT_ONCE: u32 = 500;
+/// Most numbers in a row that the tree takes in as missing: a row that was given a wild number must not fill the disk.
+const LONGEST_GAP: u64 = 10_000;
+
+impl Subtrees for View<'_> {
+    type Error = StoreError;
+
+    fn subtree(&self, last: u64, level: u32) -> Result<Hash, StoreError> {
+        let hash = self.first("SELECT hashes FROM tree WHERE n = ?1", [integer(last)], |row| {
+            Ok(row.get_ref(0)?.as_bytes()?.as_chunks().0.get(level as usize).copied())
+        })?;
+        Ok(hash.flatten().unwrap_or_default())
+    }
+}
+
+impl View<'_> {
+    /// Rows that are in the tree.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn tree_size(&self) -> Result<u64, StoreError> {
+        let sql = "SELECT max(0, coalesce((SELECT max(n) FROM tree), 0)) AS n";
+        Ok(self.first(sql, [], |row| unsigned(row, "n"))?.unwrap_or_default())
+    }
+
+    /// Whether the journal has rows that the tree has not taken in yet.
+    pub fn is_tree_behind(&self) -> Result<bool, StoreError> {
+        Ok(self.tree_size()? < self.end_of(Stream::Journal)?)
+    }
+
+    /// The head of the first `size` rows, not signed.
+    ///
+    /// # Errors
+    /// [`StoreError::NoSuchRow`] if the tree has fewer.
+    pub fn head(&self, gateway: GatewayId, size: u64, now: UnixMillis) -> Result<Head, StoreError> {
+        let last = self.tree_size()?;
+        if size > last {
+            return Err(StoreError::NoSuchRow { cursor: size, last });
+        }
+        Ok(Head::new(gateway, self.lives()?.own, size, self.frontier(size)?.root(), now))
+    }
+
+    /// The next rows about a patient, each with its proof under the head of `size`.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn rows_about(&self, patient: &PatientId, after: u64, size: u64) -> Result<Reply, StoreError> {
+        let sql = "SELECT n FROM tree WHERE patient = ?1 AND n > ?2 AND n <= ?3 ORDER BY n LIMIT ?4";
+        let asked = params![Text(patient), integer(after), integer(size), wire::PAGE + 1];
+        let numbers = self.all(sql, asked, |row| unsigned(row, "n"))?;
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for &n in numbers.iter().take(wire::PAGE as usize) {
+            let mut row = self.kept_after(n - 1, 1)?.pop().filter(|kept| kept.n == n).map(|kept| kept.row);
+            // The gateway writes none that is longer: such a one is changed, and fails its proof in any case.
+            for text in row.iter_mut().flat_map(|row| [&mut row.text, &mut row.doctor]) {
+                text.truncate(text.floor_char_boundary(wire::TEXT));
+                bytes += text.len();
+            }
+            let path = self.inclusion(n, size)?;
+            bytes += path.len();
+            entries.push(Entry { n, row, path });
+            if bytes > wire::PAGE_BYTES {
+                break;
+            }
+        }
+        let has_more = entries.len() < numbers.len();
+        Ok(Reply::Page { after, size, archived: self.archived()?.n, entries, has_more })
+    }
+}
+
+impl Ledger<'_> {
+    /// Takes row `n` into the tree, which has all before it; `None`: there is none of that number.
+    pub(crate) fn plant(
+        &self,
+        n: u64,
+        row: Option<&Row>,
+        about: Option<&PatientId>,
+    ) -> Result<(), StoreError> {
+        let (leaf, mark) = row.map(|row| (row.leaf(n), row.mark())).unwrap_or_default();
+        let hashes = self.completed(n, leaf)?.concat();
+        self.execute(
+            "INSERT INTO tree VALUES (?1, ?2, ?3, ?4)",
+            params![integer(n), hashes, mark, about.map(Text)],
+        )?;
+        Ok(())
+    }
+
+    /// Takes some rows that were written before there was a tree into it; whether there were any.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub fn grow_tree(&self) -> Result<bool, StoreError> {
+        let from = self.tree_size()?;
+        let mut size = from;
+        for kept in self.kept_after(from, AT_ONCE)? {
+            if kept.n - from > LONGEST_GAP {
+                break;
+            }
+            (size + 1..kept.n).try_for_each(|missing| self.plant(missing, None, None))?;
+            let happening = serde_json::from_str::<Happening>(&kept.row.text).ok();
+            self.plant(kept.n, Some(&kept.row), happening.as_ref().and_then(Happening::shown_to))?;
+            size = kept.n;
+        }
+        Ok(size > from)
+    }
+}

@@ -1,0 +1,127 @@
+//! Whose a sample is when a wearable has changed hands.
+
+use std::time::Duration;
+
+use protocol::{
+    id::{ClientId, DeviceId, KeyId, PatientId, WearableName},
+    time::UnixMillis,
+};
+use rusqlite::params;
+
+use crate::{
+    column::{Millis, Text, optional_time, text, time},
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+/// Who wears a device, or did.
+pub(crate) struct Worn {
+    since: UnixMillis,
+    until: Option<UnixMillis>,
+    pub(crate) patient: PatientId,
+    pub(crate) is_now: bool,
+    pub(crate) is_erased: bool,
+    is_lost: bool,
+}
+
+/// Who of them wore the device at a time, as far as clocks tell. A device keeps its samples when it is paired anew, so they may
+/// come under the binding of another patient. A pairing dated after `received` was dated by a wrong clock: it excludes nothing.
+pub(crate) fn worn_by(
+    wearers: &[Worn],
+    taken: Option<UnixMillis>,
+    received: UnixMillis,
+) -> Option<&PatientId> {
+    let newest = wearers.last()?;
+    if wearers.iter().all(|worn| worn.patient == newest.patient) {
+        return Some(&newest.patient);
+    }
+    let taken = taken?;
+    let worn = wearers.iter().rev().find(|worn| worn.since <= taken || worn.since > received);
+    worn.or_else(|| wearers.first()).map(|worn| &worn.patient)
+}
+
+/// Whether the device was nobody's then: revoked for one patient, and not paired for the next yet. Anybody may have had it on. Times
+/// that are out of order are of a wrong clock, and say nothing.
+pub(crate) fn was_unworn(wearers: &[Worn], taken: UnixMillis, received: UnixMillis) -> bool {
+    wearers.iter().zip(wearers.iter().skip(1)).any(|(one, next)| {
+        let is_between =
+            |until| one.since <= until && until < taken && taken < next.since && next.since <= received;
+        one.patient != next.patient && one.until.is_some_and(is_between)
+    })
+}
+
+/// Whether a sample may be from when the device was lost. One without a time is, as long as what the device kept may still come.
+pub(crate) fn was_lost(wearers: &[Worn], taken: Option<UnixMillis>, received: UnixMillis) -> bool {
+    const BACKLOG: Duration = Duration::from_secs(86_400);
+    wearers.iter().zip(wearers.iter().skip(1)).filter(|(one, _)| one.is_lost).any(
+        |(one, found)| match taken {
+            Some(taken) => (one.since..found.since).contains(&taken) && found.since <= received,
+            None => received.since(found.since) < BACKLOG,
+        },
+    )
+}
+
+impl Ledger<'_> {
+    /// Notes that a device which is about to be revoked is lost.
+    ///
+    /// # Errors
+    /// [`StoreError`] of the disk.
+    pub fn lose(&self, id: &ClientId) -> Result<(), StoreError> {
+        let sql = "UPDATE bindings SET is_lost = 1 WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active'";
+        self.execute(sql, params![Text(self.doctor), Text(id.kind()), Text(id)]).map(drop)
+    }
+
+    /// Makes a device without a login a patient's wearable, and nobody else's; `binding` tells this time from others, as a login key would.
+    pub fn bind_sender(
+        &self,
+        device: DeviceId,
+        name: &WearableName,
+        binding: KeyId,
+        patient: &PatientId,
+        now: UnixMillis,
+    ) -> Result<(), StoreError> {
+        self.replace_binding(&ClientId::Wearable(device), now)?;
+        // Every binding comes of an offer; this one was never open.
+        let offer = self.insert(
+            "INSERT INTO offers (doctor, selector, kind, patient, replaces, created, expires, tries_left, outcome, closed_at)
+             VALUES (?1, '', 'wearable', ?2, 0, ?3, ?3, 0, 'used', ?3)",
+            params![Text(self.doctor), Text(patient), Millis(now)],
+        )?;
+        self.execute(
+            "INSERT INTO bindings (doctor, kind, client, state, key_id, login_key, name, patient, offer, paired_at)
+             VALUES (?1, 'wearable', ?2, 'active', ?3, x'', ?4, ?5, ?6, ?7)",
+            params![Text(self.doctor), Text(device), Text(binding), Text(name), Text(patient), offer, Millis(now)],
+        )?;
+        Ok(())
+    }
+}
+
+impl View<'_> {
+    /// Since when a device is its present patient's, however often it got new keys meanwhile.
+    pub fn worn_since(&self, device: DeviceId) -> Result<Option<UnixMillis>, StoreError> {
+        let wearers = self.wearers(device)?;
+        let present = wearers.chunk_by(|one, next| one.patient == next.patient).next_back();
+        Ok(present.and_then(<[_]>::first).map(|worn| worn.since))
+    }
+
+    /// All who have worn a device, in the order of their pairings.
+    pub(crate) fn wearers(&self, device: DeviceId) -> Result<Vec<Worn>, StoreError> {
+        self.all(
+            "SELECT paired_at, ended_at, patient, state = 'active' AS is_now, is_lost,
+                    EXISTS (SELECT 1 FROM erased WHERE erased.patient = bindings.patient) AS is_erased FROM bindings
+             WHERE doctor = ?1 AND kind = 'wearable' AND client = ?2 AND state != 'pending'
+             ORDER BY binding",
+            params![Text(self.doctor), Text(device)],
+            |row| {
+                Ok(Worn {
+                    since: time(row, "paired_at")?,
+                    until: optional_time(row, "ended_at")?,
+                    patient: text(row, "patient")?,
+                    is_now: row.get("is_now")?,
+                    is_erased: row.get("is_erased")?,
+                    is_lost: row.get("is_lost")?,
+                })
+            },
+        )
+    }
+}

@@ -1,0 +1,132 @@
+//! Takes out of the database's files what deleting leaves there, so that not even its key brings it back. SQLCipher writes zeros over
+//! a row that is deleted. But a row that had moved to another page before may have left a copy in the unused middle of the first, and
+//! the write-ahead log has pages as they were.
+
+use std::{ops::Range, sync::Arc, time::Duration};
+
+use rusqlite::params;
+
+use crate::{
+    Store, cipher,
+    column::integer,
+    error::StoreError,
+    transaction::{Ledger, View},
+};
+
+/// Tables that have more of a patient than the id.
+const TABLES: &str = r#"["sample_keys", "patients", "recent", "samples", "drawn", "observations", "withdrawals", "alarms", "alerts", "messages", "chunks"]"#;
+/// Pages that are written in one transaction: some milliseconds.
+const AT_ONCE: usize = 200;
+/// So long nothing is written while readers of the log are waited for; then it is the ward's turn for as long.
+const WAIT: Duration = Duration::from_millis(100);
+const TRIES: usize = 25;
+
+/// A page of a table: <https://www.sqlite.org/fileformat2.html#b_tree_pages>.
+struct Page(Vec<u8>);
+
+impl Page {
+    fn number(&self, at: usize, bytes: usize) -> usize {
+        let bytes = self.0.get(at..at + bytes).unwrap_or_default();
+        bytes.iter().fold(0, |number, byte| number << 8 | usize::from(*byte))
+    }
+
+    /// What lies between the list of its cells and these. Nothing, if it is no page of a table any more.
+    fn unused(&self) -> Range<usize> {
+        let head = match self.0.first() {
+            Some(2 | 5) => 12,
+            Some(10 | 13) => 8,
+            _ => return 0..0,
+        };
+        head + 2 * self.number(3, 2)..self.number(5, 2)
+    }
+
+    fn has_leftovers(&self) -> bool {
+        self.0.get(self.unused()).is_some_and(|unused| unused.iter().any(|byte| *byte != 0))
+    }
+
+    fn children(&self) -> Vec<usize> {
+        if !matches!(self.0.first(), Some(2 | 5)) {
+            return Vec::new();
+        }
+        let cells = (0..self.number(3, 2)).map(|cell| self.number(12 + 2 * cell, 2));
+        cells.chain([8]).map(|at| self.number(at, 4)).collect()
+    }
+}
+
+impl View<'_> {
+    fn page(&self, number: usize) -> Result<Page, StoreError> {
+        let sql = "SELECT data FROM sqlite_dbpage WHERE pgno = ?1";
+        Ok(Page(self.first(sql, [integer(number as u64)], |row| row.get("data"))?.unwrap_or_default()))
+    }
+
+    pub(crate) fn pages_with_leftovers(&self) -> Result<Vec<usize>, StoreError> {
+        let sql = "SELECT rootpage FROM sqlite_schema WHERE type = 'table' AND name IN (SELECT value FROM json_each(?1))";
+        let mut next = self.all(sql, [TABLES], |row| Ok(row.get::<_, u32>("rootpage")? as usize))?;
+        let mut found = Vec::new();
+        while let Some(number) = next.pop() {
+            let page = self.page(number)?;
+            found.extend(page.has_leftovers().then_some(number));
+            next.extend(page.children());
+        }
+        Ok(found)
+    }
+}
+
+impl Ledger<'_> {
+    /// Writes zeros over what is not used of these pages.
+    pub(crate) fn wipe(&self, pages: &[usize]) -> Result<(), StoreError> {
+        for number in pages {
+            let mut page = self.page(*number)?;
+            if page.has_leftovers() {
+                let unused = page.unused();
+                page.0.get_mut(unused).unwrap_or_default().fill(0);
+                let sql = "UPDATE sqlite_dbpage SET data = ?2 WHERE pgno = ?1";
+                self.execute(sql, params![integer(*number as u64), page.0])?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Store {
+    /// Wipes what erasures have left, if any has. False if somebody reads an earlier state for so long that it must be done again.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub async fn wipe(&self) -> Result<bool, StoreError> {
+        let _alone = self.alone.lock().await;
+        let unfinished = self.look_aside(|view| view.unfinished_erasures()).await?;
+        if unfinished.iter().all(|erasure| erasure.is_wiped) {
+            return Ok(true);
+        }
+        for pages in self.look_aside(|view| view.pages_with_leftovers()).await?.chunks(AT_ONCE) {
+            let pages = pages.to_vec();
+            self.write(move |ledger| ledger.wipe(&pages)).await?;
+        }
+        for _ in 0..TRIES {
+            if self.empty_log().await? {
+                let wiped = self.write(|ledger| {
+                    // At this a second machine empties its log, too.
+                    ledger.freed_pages();
+                    ledger.execute("UPDATE erased SET wiped = 1 WHERE NOT wiped", [])
+                });
+                wiped.await?;
+                return Ok(true);
+            }
+            tokio::time::sleep(WAIT).await;
+        }
+        Ok(false)
+    }
+
+    /// On a connection of its own, since the others are in a transaction whenever they do anything.
+    async fn empty_log(&self) -> Result<bool, StoreError> {
+        let (_still, place) = (self.still.map(|still| still()), Arc::clone(&self.place));
+        let emptied = tokio::task::spawn_blocking(move || {
+            let db = cipher::reader(&place.0, &place.1)?;
+            db.busy_timeout(WAIT)?;
+            db.execute_batch("PRAGMA synchronous = FULL")?;
+            Ok(!db.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get::<_, bool>(0))?)
+        });
+        emptied.await.map_err(|_| StoreError::Closed)?
+    }
+}

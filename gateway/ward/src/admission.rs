@@ -1,0 +1,575 @@
+//! Who comes and goes: from a code or a claim to a session, and what its end leaves behind. A proof is judged elsewhere; here is
+//! what must be true in the store when it is answered.
+
+use std::{sync::Arc, time::Duration};
+
+use crypto::identity::VerifyingKey;
+use gateway_model::journal::{Client, Happening, Step};
+use gateway_store::{
+    Ledger, StoreError,
+    clients::{EnrolledClient, Standing},
+    keys::Pins,
+    offers::Offer,
+    tokens::TokenRecord,
+};
+use host::entropy::system_rng;
+use protocol::{
+    alert::Priority,
+    cadence::{Cadence, Settings},
+    credential::GatewayIdentity,
+    error::Fault,
+    handshake::{
+        Established,
+        resume::{ResumeRecord, TOKEN_LIFETIME, token_hash},
+    },
+    id::{ClientId, KeyId, PatientId, SessionId},
+    message::Farewell,
+    mistake::Mistake,
+    opcode::Opcode,
+    pairing::{code::Selector, responder::Enrolment},
+    session::Session,
+    time::{Monotonic, UnixMillis},
+};
+use provision::certificate::Certificate;
+use rand_core::Rng;
+use tokio::{
+    sync::{SetOnce, mpsc},
+    time::timeout,
+};
+
+use crate::{
+    Ward,
+    ending::{LeavingSession, SessionEnd},
+    local, provisioning,
+    roster::{End, Outbound, QUEUE, SessionHandle},
+};
+
+/// Longest that a login waits for the disk; the client gives up after 10 s.
+const COMMIT_LIMIT: Duration = Duration::from_secs(2);
+/// Unread alerts that are looked at after a full login; they leave room in its queue for those that it has missed.
+const SENT_AGAIN: u32 = 16;
+
+/// How a client came.
+#[derive(Debug, Clone)]
+pub struct Arrival {
+    pub source: String,
+    /// What TLS agreed on.
+    pub post_quantum: bool,
+    /// When its connection was accepted.
+    pub connected: Monotonic,
+    /// The token that it resumed with.
+    pub token: Option<[u8; 32]>,
+    /// Whether it comes with the keys of a pairing that no login has confirmed yet.
+    pub is_first: bool,
+    /// The certificate that it showed in TLS.
+    pub certificate: Option<Box<Certificate>>,
+    /// The number of the gateway's login key that it asked for; a resumption names none.
+    pub login_key: Option<u64>,
+    /// That of the certificate which it was shown, and whether it asked by name.
+    pub tls_key: Option<(u64, bool)>,
+}
+
+impl Arrival {
+    /// What its client has pinned, where it had pinned `before`.
+    fn pins(&self, before: Pins, takes_keys: bool) -> Pins {
+        Pins {
+            login: self.login_key.unwrap_or(before.login),
+            tls: self.tls_key.map_or(before.tls, |(n, _)| n),
+            takes_keys: takes_keys && self.tls_key.is_none_or(|(_, by_name)| by_name),
+        }
+    }
+}
+
+/// A client that is in: what its connection needs while it lasts. Dropping it ends the session in the roster, if nothing else did.
+#[derive(Debug)]
+pub struct Admitted {
+    pub client: ClientId,
+    pub receipt_key: Option<VerifyingKey>,
+    /// The keys by which it knows this gateway.
+    pub gateway: Arc<GatewayIdentity>,
+    pub patient: PatientId,
+    /// When it was first paired for that patient.
+    pub paired: UnixMillis,
+    pub session_id: SessionId,
+    pub queue: mpsc::Receiver<Box<Outbound>>,
+    pub end: Arc<SetOnce<End>>,
+    _seat: Seat,
+}
+
+/// A session's place in the roster: whatever becomes of its connection, none is left there without one.
+#[derive(Debug)]
+pub(crate) struct Seat {
+    pub(crate) ward: Arc<Ward>,
+    pub(crate) client: ClientId,
+    pub(crate) patient: PatientId,
+    pub(crate) session: SessionId,
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        let now = self.ward.now().mono;
+        let was_left_behind = {
+            let mut state = self.ward.state();
+            state.conversations -= 1;
+            state.roster.leave(&self.client, self.session, false, now)
+        };
+        if was_left_behind {
+            let end = SessionEnd::Lost("its login was given up".into());
+            self.ward.happened(disconnected(&self.client, &self.patient, &end));
+        }
+    }
+}
+
+/// What a client that is in is given at once.
+#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+pub struct Welcome {
+    pub session: Session,
+    pub token: [u8; 16],
+    pub token_expires: UnixMillis,
+}
+
+impl Ward {
+    /// The binding with which a client of this id and key may log in: the active one, or the one that waits for its
+    /// first login.
+    ///
+    /// # Errors
+    /// [`Fault::LocalStorage`].
+    pub async fn enrolled(&self, id: &ClientId, key: KeyId) -> Result<Option<EnrolledClient>, Fault> {
+        let id = id.clone();
+        let read = self.store.read(move |view| {
+            let pending = view.pending_client(&id)?.filter(|client| client.key_id == key);
+            Ok(match pending {
+                Some(pending) => Some(pending),
+                None => view.client(&id)?.filter(|client| !client.only_sends()),
+            })
+        });
+        read.await.map_err(|error| local(&error))
+    }
+
+    /// What a token stands for.
+    ///
+    /// # Errors
+    /// [`Fault::LocalStorage`].
+    pub async fn token(&self, hash: [u8; 32]) -> Result<Option<ResumeRecord>, Fault> {
+        let now = self.now().wall;
+        let record = self.store.read(move |view| view.token(&hash, now)).await.map_err(|e| local(&e))?;
+        let record = record.filter(|token| !self.state().void.contains(&token.client));
+        Ok(record.map(|token| ResumeRecord {
+            client: token.client,
+            suite: token.suite,
+            key_id: token.key_id,
+            key: token.psk,
+            abilities: token.abilities,
+        }))
+    }
+
+    /// Spends a guess of an open offer, committed when this returns.
+    ///
+    /// # Errors
+    /// [`Fault::DeniedCodeUnknown`], [`Fault::LocalStorage`].
+    pub async fn spend_guess(&self, selector: Selector) -> Result<Offer, Fault> {
+        let now = self.now().wall;
+        let offer = self.store.write(move |ledger| ledger.spend_guess(selector, now)).await;
+        offer.map_err(|error| local(&error))?.ok_or(Fault::DeniedCodeUnknown)
+    }
+
+    /// Keeps a client that knew the code of `offer` as pending until its first login, and returns who it is and what it is granted.
+    ///
+    /// # Errors
+    /// [`Fault::DeniedCodeForAnother`], [`Fault::DeniedPairedElsewhere`], [`Fault::LocalStorage`]. If another client is being paired
+    /// with the code, or was meanwhile: [`Mistake::CodeUsed`]; for a patient's computer, which may be the same one after its link broke,
+    /// [`Fault::DeniedBusy`], so that it tries again.
+    pub async fn enrol(
+        &self,
+        enrolment: &Enrolment,
+        offer: &Offer,
+        arrival: &Arrival,
+    ) -> Result<(ClientId, GatewayIdentity), Fault> {
+        let id = match enrolment.wanted() {
+            Some(ClientId::Wearable(device)) => ClientId::Wearable(*device),
+            _ => ClientId::Patient(offer.patient.clone()),
+        };
+        if matches!(id, ClientId::Wearable(device) if self.state().only_sends(device)) {
+            return Err(Fault::DeniedUnknown);
+        }
+        let pinned = enrolment.binding(id.clone())?;
+        let granted = self.keyring().to_grant(arrival.tls_key.map(|(n, _)| n));
+        let (granted, pins) = granted.map_err(|error| local(&error))?;
+        let pins = arrival.pins(pins, true);
+        let (name, selector, now) = (enrolment.name().cloned(), enrolment.selector(), self.now().wall);
+        let (replaces, wanted) = (offer.replaces, id.clone());
+        let kept = self.store.write(move |ledger| {
+            if let Some(active) = ledger.client(&wanted)?
+                && active.standing == Standing::Active
+                && matches!(wanted, ClientId::Patient(_))
+                && !replaces
+            {
+                return Err(StoreError::AlreadyPaired {
+                    since: active.paired_at,
+                    last_seen: active.last_seen,
+                });
+            }
+            ledger.enrol_pending(&pinned, name.as_ref(), selector, now)?;
+            ledger.pin(&wanted, pinned.login.key_id(), pins)
+        });
+        match kept.await {
+            Ok(()) => {
+                if matches!(id, ClientId::Wearable(_)) {
+                    let at = self.now().mono;
+                    self.state().refusals.has_paired(&arrival.source, at);
+                }
+                Ok((id, granted))
+            }
+            Err(StoreError::CodeInUse) => {
+                let given_back = self.store.write(move |ledger| ledger.give_back_guess(selector)).await;
+                given_back.map_err(|error| local(&error))?;
+                let tries_again = matches!(id, ClientId::Patient(_));
+                Err(if tries_again { Fault::DeniedBusy } else { Fault::Mistake(Mistake::CodeUsed) })
+            }
+            Err(error) => Err(local(&error)),
+        }
+    }
+
+    /// Takes a verified client in: uses up the token that it resumed with, confirms a first login, keeps its next token, all
+    /// in one commit, and lets it into the roster. What it missed is queued for it. Only then may its login be answered.
+    ///
+    /// A disk that does not take that in time keeps nobody out who is paired: a full login needs nothing of it, and the token that
+    /// it gives is then worth nothing. A resumption becomes a full login, and a first login waits.
+    ///
+    /// # Errors
+    /// [`Fault::DeniedToken`] if the token was used or its client was revoked meanwhile, or the disk does not say so;
+    /// [`Fault::DeniedUnknown`] if another client was revoked, [`Fault::DeniedOvertaken`], [`Fault::LocalStorage`].
+    pub async fn admit(
+        self: &Arc<Self>,
+        established: Established,
+        arrival: Arrival,
+    ) -> Result<(Admitted, Welcome), Fault> {
+        let Established { client, session, suite, wrap, resume, key, resumed, .. } = established;
+        let abilities = session.peer().clone();
+        // A patient's session has it from TLS, a wearable's from its own key exchange.
+        let post_quantum = arrival.post_quantum || suite.is_post_quantum();
+        if self.state().unwritten.is_revoked(&client, key) {
+            return Err(Fault::DeniedUnknown);
+        }
+        let now = self.now();
+        let mut token = [0; 16];
+        system_rng().fill_bytes(&mut token);
+        let token_expires = now.wall + TOKEN_LIFETIME;
+        let record = TokenRecord {
+            client: client.clone(),
+            suite,
+            key_id: key,
+            psk: resume,
+            expires: token_expires,
+            abilities,
+        };
+        let came = {
+            let (id, session, source) = (client.clone(), session.id(), arrival.source.clone());
+            move |patient| Happening::Session {
+                client: Client { id: id.clone(), patient },
+                session,
+                resumed,
+                post_quantum,
+                source: source.clone(),
+            }
+        };
+        let (enrolled, first_login) =
+            self.keep_login(record, token, &arrival, now.wall, came.clone()).await?;
+        let receipt_key = enrolled.receipt_key().map_err(|error| local(&error))?;
+        let trusts = self.keyring().trusted(arrival.pins(enrolled.pins, session.peer().takes(Opcode::Keys)));
+        let gateway = Arc::clone(&trusts.identity);
+        let paired = enrolled.paired_at;
+        let name = enrolled.name.as_ref().map(ToString::to_string);
+        let patient = enrolled.patient;
+        let worn = match client {
+            ClientId::Wearable(device) => {
+                self.store.read(move |view| view.worn_since(device)).await.ok().flatten()
+            }
+            ClientId::Patient(_) => None,
+        };
+
+        let (queue, inbox) = mpsc::channel(QUEUE);
+        let ended = Arc::new(SetOnce::new());
+        let end = Arc::clone(&ended);
+        let handle = SessionHandle {
+            session: session.id(),
+            since: now.wall,
+            source: arrival.source,
+            order: (paired, arrival.connected),
+            post_quantum,
+            takes_probes: session.peer().takes(Opcode::Probe),
+            asked: None,
+            trusts: Some(trusts),
+            has_next_keys: false,
+            queue,
+            end,
+        };
+        let session_id = session.id();
+        let seat = {
+            let mut state = self.state();
+            if state.stopping || state.lives.replaced_since().is_some() {
+                return Err(Fault::DeniedBusy);
+            }
+            if let ClientId::Patient(patient) = &client {
+                state.paired.insert(patient.clone());
+            }
+            if first_login {
+                // A computer that was replaced may be in other hands: out before the newcomer is in.
+                state.roster.expel(&client, Farewell::Revoked);
+                state.beds.forget(&client);
+            }
+            state.roster.enter(client.clone(), handle, wrap, now.mono, &mut system_rng())?;
+            state.unwritten.came(&client, key);
+            state.refusals.let_in(&client);
+            state.link(&client).takes_orders = session.peer().takes(Opcode::Provision);
+            state.link(&client).converses = session.peer().takes(Opcode::Consult);
+            match &client {
+                ClientId::Patient(_) => {
+                    state.away.remove(&patient);
+                    state.ended.remove(&patient);
+                    state.watching.cut_off.remove(&patient);
+                }
+                ClientId::Wearable(device) => {
+                    let takes_clock = session.peer().takes(Opcode::Clock);
+                    state.device(*device, now.mono).enter(takes_clock, now.mono);
+                }
+            }
+            state.conversations += 1;
+            Seat {
+                ward: Arc::clone(self),
+                client: client.clone(),
+                patient: patient.clone(),
+                session: session_id,
+            }
+        };
+        self.refuse_if_ended_meanwhile(&client, key).await?;
+        if first_login {
+            self.learn_revoked(&client).await;
+            // Whoever is paired is a patient here; the store has entered them.
+            self.refresh(&patient).await.map_err(|_| Fault::LocalStorage)?;
+            if let ClientId::Wearable(device) = client {
+                self.with_alarms(|state, now| state.put_on(&patient, device, name, now));
+            }
+        }
+        self.publish(came(patient.clone()));
+        if let ClientId::Patient(patient) = &client {
+            if !resumed {
+                self.send_unread(patient).await;
+            }
+            self.catch_up(patient).await?;
+            self.send_notice(patient).await;
+            let state = self.state();
+            state.tell_names(patient);
+            state.tell_caller(patient);
+        }
+        let admitted = Admitted {
+            client,
+            receipt_key,
+            gateway,
+            patient,
+            paired: worn.unwrap_or(paired),
+            session_id,
+            queue: inbox,
+            end: ended,
+            _seat: seat,
+        };
+        Ok((admitted, Welcome { session, token, token_expires }))
+    }
+
+    /// A computer without its token may be a new one, or put back from a copy: an emergency that it once opened, and nobody has read,
+    /// would be on no screen. One that still has it does not show it again.
+    async fn send_unread(&self, patient: &PatientId) {
+        let (id, now) = (patient.clone(), self.now().wall);
+        // The ward names who has not read it, also if this fails.
+        let unread = self.store.read(move |view| view.unread(&id, now, SENT_AGAIN)).await.unwrap_or_default();
+        let state = self.state();
+        for alert in unread.into_iter().filter(|alert| alert.priority() == Priority::High) {
+            if !state.unwritten.is_called_off(alert.id()) {
+                state.roster.direct_if_room(patient, &Arc::new(alert));
+            }
+        }
+    }
+
+    /// A revocation or replacement that was committed after the login was, but looked into the roster before the client
+    /// was in it, is carried out here. Nothing of its queue has been sent yet.
+    pub(crate) async fn refuse_if_ended_meanwhile(&self, client: &ClientId, key: KeyId) -> Result<(), Fault> {
+        let id = client.clone();
+        // First: what is written down meanwhile would be in neither.
+        let is_revoked = self.state().unwritten.is_revoked(client, key);
+        let read = self.store.read(move |view| view.client(&id)).await;
+        let still = read.map(|found| !is_revoked && found.is_some_and(|found| found.key_id == key));
+        if matches!(still, Ok(true)) {
+            return Ok(());
+        }
+        Err(still.map_or_else(|error| local(&error), |_| Fault::DeniedUnknown))
+    }
+
+    /// Keeps what a login leaves behind, as far as the disk takes it in time. Whose it is, and whether it is the first one.
+    async fn keep_login(
+        self: &Arc<Self>,
+        record: TokenRecord,
+        token: [u8; 16],
+        arrival: &Arrival,
+        now: UnixMillis,
+        came: impl Fn(PatientId) -> Happening + Clone + Send + 'static,
+    ) -> Result<(EnrolledClient, bool), Fault> {
+        let (client, key, resumes) = (record.client.clone(), record.key_id, arrival.token.is_some());
+        let commit = self.commit_login(record, token, arrival.clone(), now, came.clone());
+        let committed = if arrival.is_first { Ok(commit.await) } else { timeout(COMMIT_LIMIT, commit).await };
+        match committed {
+            Ok(Ok((enrolled, paired))) => {
+                self.state().void.remove(&client);
+                let first_login = !paired.is_empty();
+                paired.into_iter().for_each(|paired| self.publish(paired));
+                return Ok((enrolled, first_login));
+            }
+            Ok(Err(error)) if !error.is_of_the_disk() => return Err(local(&error)),
+            _ => {}
+        }
+        self.state().void.insert(client.clone());
+        if resumes {
+            return Err(Fault::DeniedToken);
+        }
+        let known = self.enrolled(&client, key).await?.filter(|known| known.key_id == key);
+        let known = known.ok_or(Fault::DeniedUnknown)?;
+        if known.standing != Standing::Active {
+            return Err(Fault::LocalStorage);
+        }
+        self.note_later(came(known.patient.clone()));
+        Ok((known, false))
+    }
+
+    /// All that a login leaves in the store, in one transaction; with a first login, that the client is paired.
+    async fn commit_login(
+        &self,
+        record: TokenRecord,
+        token: [u8; 16],
+        arrival: Arrival,
+        now: UnixMillis,
+        came: impl Fn(PatientId) -> Happening + Send + 'static,
+    ) -> Result<(EnrolledClient, Vec<Happening>), StoreError> {
+        let newest = self.keyring().newest.n;
+        let committed = self.store.write_if_awaited(move |ledger| {
+            let (id, key, resumed_with) = (&record.client, record.key_id, arrival.token);
+            resumed_with.map_or(Ok(()), |hash| ledger.consume_token(&hash, now))?;
+            let first_login = resumed_with.is_none()
+                && ledger.pending_client(id)?.is_some_and(|pending| pending.key_id == key);
+            let mut paired = Vec::new();
+            if first_login {
+                let wearer = || ledger.client(id).map(|client| client.map(|client| client.patient));
+                let before = wearer()?;
+                ledger.confirm_enrolment(id, key, now)?;
+                paired = provisioning::complete(ledger, id)?;
+                let is_reprovisioned = !paired.is_empty() && wearer()? == before;
+                if !is_reprovisioned {
+                    begin_intervals(ledger, id, now)?;
+                }
+            }
+            // It may have been replaced or revoked while its proof was being checked.
+            let enrolled = ledger.client(id)?.filter(|client| client.key_id == key);
+            let enrolled = enrolled.ok_or(StoreError::UnknownClient)?;
+            let pins = arrival.pins(enrolled.pins, record.abilities.takes(Opcode::Keys));
+            // It may have taken newer keys meanwhile, and only a full login tells.
+            if resumed_with.is_some() && pins.takes_keys && pins.login != newest {
+                return Err(StoreError::TokenSpent);
+            }
+            if pins != enrolled.pins {
+                ledger.pin(id, key, pins)?;
+            }
+            ledger.seen(id, Some(record.suite), now)?;
+            // One token at a time: a RESUME that somebody held back must not displace a newer session.
+            ledger.delete_tokens(id)?;
+            ledger.save_token(&token_hash(&token), &record, now)?;
+            if first_login {
+                paired.push(Happening::Pairing {
+                    step: Step::Enrolled { client: Some(id.clone()), key: Some(key), source: arrival.source },
+                    kind: id.kind(),
+                    patient: enrolled.patient.clone(),
+                });
+            }
+            paired.iter().try_for_each(|paired| ledger.note(paired, now))?;
+            ledger.note(&came(enrolled.patient.clone()), now)?;
+            Ok((enrolled, paired))
+        });
+        committed.await
+    }
+
+    /// A session is over.
+    pub async fn leave(&self, admitted: &LeavingSession, reason: &SessionEnd) {
+        let now = self.now();
+        let deliberate = !matches!(reason, SessionEnd::Lost(_));
+        let (was_current, is_back) = {
+            let mut state = self.state();
+            let current = state.roster.leave(&admitted.client, admitted.session, deliberate, now.mono);
+            let restarts = matches!(&admitted.client, ClientId::Wearable(id)
+                if state.devices.get(id).is_some_and(|device| device.update.restarts()));
+            state.link(&admitted.client).errors += u64::from(!deliberate && !restarts);
+            let left = matches!(reason, SessionEnd::ByClient(Farewell::EndedByPatient));
+            if current && left && matches!(admitted.client, ClientId::Patient(_)) {
+                state.away.insert(admitted.patient.clone());
+            }
+            if current && !deliberate && matches!(admitted.client, ClientId::Patient(_)) {
+                state.watching.cut_off.insert(admitted.patient.clone());
+            }
+            if matches!(reason, SessionEnd::ByWard(Farewell::EndedByDoctor)) {
+                state.ended.insert(admitted.patient.clone());
+            }
+            (current, state.roster.session(&admitted.client).is_some())
+        };
+        self.look_after(std::slice::from_ref(&admitted.patient));
+        // Who was displaced is in session.
+        let is_told = was_current || !matches!(reason, SessionEnd::ByWard(Farewell::Displaced));
+        let end = is_told.then(|| disconnected(&admitted.client, &admitted.patient, reason));
+        end.iter().for_each(|end| self.publish(end.clone()));
+        let noted_end = end.clone();
+        let (id, ends_resumption) = (
+            admitted.client.clone(),
+            // The token of a newer session is not this one's to take.
+            !is_back
+                && matches!(
+                    reason,
+                    SessionEnd::ByClient(Farewell::EndedByPatient)
+                        | SessionEnd::ByWard(Farewell::EndedByDoctor)
+                ),
+        );
+        let noted = self.store.write(move |ledger| {
+            if ends_resumption {
+                ledger.delete_tokens(&id)?;
+            }
+            match ledger.seen(&id, None, now.wall) {
+                Ok(()) | Err(StoreError::UnknownClient) => {}
+                Err(error) => return Err(error),
+            }
+            noted_end.iter().try_for_each(|end| ledger.note(end, now.wall))
+        });
+        if let Err(error) = noted.await {
+            tracing::warn!(%error, "the end of a session could not be noted with its token");
+            end.into_iter().for_each(|end| self.note_later(end));
+            if ends_resumption {
+                self.state().void.insert(admitted.client.clone());
+            }
+        }
+    }
+}
+
+/// What a wearable was set to for one patient, here or at another gateway, is not carried over to the next: a new pairing begins with
+/// the default, or as the one that it replaces. The device, which may have kept other intervals, is told so after each login.
+fn begin_intervals(ledger: &Ledger<'_>, client: &ClientId, now: UnixMillis) -> Result<(), StoreError> {
+    let ClientId::Wearable(device) = client else { return Ok(()) };
+    let before = ledger.settings(*device)?.unwrap_or(Settings::LIVE);
+    let settings = ledger.settings_of_replaced(*device)?.unwrap_or(Settings::LIVE);
+    ledger.set(*device, settings)?;
+    if before == Settings::LIVE && settings == Settings::LIVE {
+        return Ok(());
+    }
+    let Cadence { sample_ms, upload_ms } = settings.cadence();
+    ledger.note(&Happening::Settings { device: *device, sample_ms, upload_ms, by: None }, now)
+}
+
+fn disconnected(client: &ClientId, patient: &PatientId, end: &SessionEnd) -> Happening {
+    Happening::Disconnected {
+        client: Client { id: client.clone(), patient: patient.clone() },
+        reason: end.to_string(),
+        on_purpose: matches!(end, SessionEnd::ByClient(Farewell::EndedByPatient)),
+    }
+}

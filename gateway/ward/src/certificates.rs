@@ -1,0 +1,286 @@
+//! Devices' certificates over their life: who must show one, which are revoked, and the next one before the last ends.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use crypto::identity::{SigningKey, VerifyingKey};
+use gateway_model::{actor::By, event::rfc3339, journal::Happening, view::CertificateView};
+use gateway_store::{
+    StoreError,
+    certificates::{Issued, Stage},
+};
+use host::entropy::system_rng;
+use protocol::{
+    credential::LoginVerifyingKey,
+    error::Fault,
+    id::{ClientId, KeyId},
+    time::UnixMillis,
+};
+use provision::{
+    certificate::{Certificate, GRACE, RENEWAL, Status, requested_key},
+    failure::Failure,
+    message::{Answer, Order, decode},
+};
+use rustls::CertificateError;
+use tokio::time::timeout;
+
+use crate::{
+    Ward,
+    devices::{ANSWER_LIMIT, name_of},
+    local,
+    provisioning::ProvisionError,
+};
+
+/// How soon a device in session is asked again that has not taken its next certificate.
+const RENEW_AGAIN: Duration = Duration::from_secs(3_600);
+
+/// What is needed of certificates without a look at the disk.
+#[derive(Debug, Default)]
+pub(crate) struct Certificates {
+    /// For TLS. It may lag behind the disk, which each login asks.
+    revoked: BTreeSet<[u8; 16]>,
+    /// How many are in use and end soon, or have ended.
+    pub(crate) ending: usize,
+}
+
+impl Ward {
+    /// Reads the authority, which the first start makes, and the revocation list.
+    pub async fn learn_authority(&self) -> Result<(), ProvisionError> {
+        self.store.write(|ledger| ledger.found_authority(&SigningKey::generate(&mut system_rng()))).await?;
+        self.learn_keys().await?;
+        Ok(self.tend_certificates().await?)
+    }
+
+    /// The number of the authority that signs today.
+    fn newest_authority(&self) -> u64 {
+        self.keyring().authorities.last().map_or(0, |newest| newest.n)
+    }
+
+    /// A certificate that is good, or ended within the grace, was good then.
+    fn grace_began(&self) -> UnixMillis {
+        UnixMillis(self.now().wall.0.saturating_sub(GRACE.as_secs() * 1_000))
+    }
+
+    /// Checks chain, end and revocation list of a certificate that somebody shows in TLS.
+    pub fn verify_certificate(&self, der: &[u8]) -> Result<Certificate, rustls::Error> {
+        let keyring = self.keyring();
+        let verdicts = keyring.served_authorities().map(|it| it.key.root().verify(der, self.grace_began()));
+        let certificate = verdicts.reduce(Result::or).ok_or(CertificateError::UnknownIssuer)??;
+        if self.state().certificates.revoked.contains(&certificate.serial) {
+            return Err(CertificateError::Revoked.into());
+        }
+        Ok(certificate)
+    }
+
+    /// Refuses the login of a provisioned client without a good certificate. A computer has `shown` its own in TLS; a wearable's is
+    /// of the key that it has just proved. Whether it is provisioned.
+    pub async fn require_certificate(
+        &self,
+        client: &ClientId,
+        login: KeyId,
+        shown: Option<&Certificate>,
+    ) -> Result<bool, Fault> {
+        let mut own = self.certificates_of(client).await.map_err(|error| local(&error))?;
+        own.retain(|issued| issued.login == login);
+        if own.is_empty() {
+            return Ok(false);
+        }
+        let mut good = own.iter().filter(|issued| issued.stage != Stage::Revoked);
+        let is_good = match (client, shown.filter(|shown| shown.client == *client && shown.login == login)) {
+            (ClientId::Wearable(_), _) => good.any(|issued| issued.expires >= self.grace_began()),
+            (ClientId::Patient(_), None) => {
+                return Err(Fault::DeniedProof("a provisioned computer came without its certificate"));
+            }
+            (ClientId::Patient(_), Some(shown)) => {
+                match own.iter().find(|issued| issued.serial == shown.serial) {
+                    Some(issued) => issued.stage != Stage::Revoked,
+                    // Issued after the backup from which this gateway came back, or given up before its device spoke of it.
+                    None => {
+                        good.all(|issued| issued.stage == Stage::Issued || issued.expires <= shown.expires)
+                    }
+                }
+            }
+        };
+        is_good
+            .then_some(true)
+            .ok_or(Fault::DeniedProof("its certificate is expired or revoked; provision it again"))
+    }
+
+    /// A provisioned client is in: the certificate that it showed is installed, even if its word of that was lost, and one that is
+    /// due is renewed.
+    pub async fn look_at_certificate(
+        &self,
+        client: &ClientId,
+        shown: Option<Certificate>,
+    ) -> Result<(), ProvisionError> {
+        let mut installed = self.installed(client).await?;
+        if let Some(shown) = shown.filter(|shown| shown.serial != installed.serial) {
+            let (serial, issuer) = (shown.serial, self.keyring().issuer_of(&shown.der));
+            self.store
+                .write(move |ledger| ledger.keep_certificate(&shown, issuer, &installed.origin))
+                .await?;
+            self.install(client, serial).await?;
+            installed = self.installed(client).await?;
+        }
+        if installed.expires <= self.now().wall + RENEWAL || installed.authority < self.newest_authority() {
+            self.renew(client, None).await?;
+        }
+        Ok(())
+    }
+
+    async fn certificates_of(&self, client: &ClientId) -> Result<Vec<Issued>, StoreError> {
+        let client = client.clone();
+        self.store.read(move |view| view.certificates_of(&client)).await
+    }
+
+    async fn installed(&self, client: &ClientId) -> Result<Issued, ProvisionError> {
+        let mut own = self.certificates_of(client).await?.into_iter();
+        own.find(|issued| issued.stage == Stage::Installed).ok_or(ProvisionError::NoCertificate)
+    }
+
+    /// Puts on the list at once what was revoked of a client.
+    pub(crate) async fn learn_revoked(&self, client: &ClientId) {
+        // What cannot be read now is there within a minute.
+        let own = self.certificates_of(client).await.unwrap_or_default();
+        let revoked = own.iter().filter(|issued| issued.stage == Stage::Revoked);
+        self.state().certificates.revoked.extend(revoked.map(|issued| issued.serial));
+    }
+
+    /// Renews what is due, counts what is about to end, and forgets what is long over.
+    pub(crate) async fn tend_certificates(&self) -> Result<(), StoreError> {
+        let (now, over, newest) = (self.now(), self.grace_began(), self.newest_authority());
+        let read = self.store.read(move |view| {
+            Ok((view.certificates_due(now.wall + RENEWAL, newest)?, view.revoked_certificates()?))
+        });
+        let (mut due, revoked) = read.await?;
+        {
+            let mut state = self.state();
+            state.certificates.revoked = revoked.into_iter().collect();
+            state.certificates.ending =
+                due.iter().filter(|due| Status::at(due.expires, now.wall) != Status::Valid).count();
+            due.retain(|due| {
+                let asked = state.links.get(&due.client).and_then(|link| link.renewal.as_ref());
+                state.roster.session(&due.client).is_some()
+                    && asked.is_none_or(|asked| now.mono.since(asked.at) >= RENEW_AGAIN)
+            });
+        }
+        for Issued { client, .. } in due {
+            if let Err(error) = self.renew(&client, None).await {
+                tracing::warn!(%client, %error, "its certificate is not renewed");
+            }
+        }
+        self.store.write(move |ledger| ledger.forget_certificates(over)).await
+    }
+
+    async fn renew(&self, client: &ClientId, by: Option<By>) -> Result<(), ProvisionError> {
+        let is_computer = matches!(client, ClientId::Patient(_));
+        let renewal = Renewal { at: self.now().mono, by, awaits_request: is_computer };
+        self.state().link_for_orders(client)?.renewal = Some(renewal);
+        if is_computer {
+            return self.order(client, &Order::Renew);
+        }
+        let id = client.clone();
+        let enrolled =
+            self.store.read(move |view| view.client(&id)?.ok_or(StoreError::UnknownClient)).await?;
+        let LoginVerifyingKey::Ed25519(key) = enrolled.pinned()?.login else {
+            return Err(Failure::Certificate.into());
+        };
+        self.send_certificate(client, &key).await
+    }
+
+    /// The old one stays good until the device has this one.
+    async fn send_certificate(&self, client: &ClientId, key: &VerifyingKey) -> Result<(), ProvisionError> {
+        let Issued { login, origin, .. } = self.installed(client).await?;
+        let keyring = self.keyring();
+        let authority = keyring.authorities.last().ok_or(Failure::Certificate)?;
+        let next = authority.key.issue(client, login, key, self.now().wall, &mut system_rng())?;
+        let (issuer, der) = (authority.n, next.der.clone());
+        let order = match issuer {
+            0 => Order::Certificate(der),
+            _ => Order::Authority(authority.key.root().der().to_vec(), der),
+        };
+        self.store.write(move |ledger| ledger.keep_certificate(&next, issuer, &origin)).await?;
+        self.order(client, &order)
+    }
+
+    async fn install(&self, client: &ClientId, serial: [u8; 16]) -> Result<(), ProvisionError> {
+        let by = self.state().link(client).renewal.as_mut().and_then(|renewal| renewal.by.take());
+        let (id, now) = (client.clone(), self.now().wall);
+        let installed = self.store.write(move |ledger| {
+            let Some(installed) = ledger.install_certificate(&id, Some(serial))? else { return Ok(None) };
+            let renewed =
+                Happening::CertificateRenewed { client: id, expires: rfc3339(installed.expires), by };
+            ledger.note(&renewed, now).map(|()| Some(renewed))
+        });
+        if let Some(renewed) = installed.await? {
+            self.learn_revoked(client).await;
+            self.publish(renewed);
+        }
+        Ok(())
+    }
+
+    /// Takes what a client says to an order. What nobody asked for is dropped, and nothing here ends a session.
+    pub async fn take_answer(&self, client: &ClientId, body: &[u8]) -> Result<(), ProvisionError> {
+        match decode(body) {
+            Some(Answer::Erasing) => self.hear_erasing(client),
+            Some(Answer::Installed(serial)) => self.install(client, serial).await?,
+            Some(Answer::SigningRequest(request)) => {
+                let is_asked = self
+                    .state()
+                    .link(client)
+                    .renewal
+                    .as_mut()
+                    .is_some_and(|asked| std::mem::take(&mut asked.awaits_request));
+                if is_asked {
+                    self.send_certificate(client, &requested_key(&request)?).await?;
+                }
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Gives a device in session its next certificate now, and waits until it has it.
+    pub async fn rotate_certificate(&self, name: &str, by: &By) -> Result<CertificateView, ProvisionError> {
+        let device = self.find_device(name).await?;
+        self.installed(&device.id).await?;
+        let renewed = self.next_happening(|happening| matches!(happening, Happening::CertificateRenewed { client, .. } if *client == device.id));
+        self.renew(&device.id, Some(by.clone())).await?;
+        timeout(ANSWER_LIMIT, renewed).await.map_err(|_| ProvisionError::NoAnswer)?;
+        Ok(CertificateView {
+            name: name_of(&device),
+            ..view(&self.installed(&device.id).await?, self.now().wall)
+        })
+    }
+
+    /// Certificates that are in use or revoked, by device.
+    pub async fn certificates(&self) -> Result<Vec<CertificateView>, StoreError> {
+        let all = self.store.list(|view| view.issued_certificates()).await?;
+        let mut all: Vec<_> = all.iter().rev().map(|issued| view(issued, self.now().wall)).collect();
+        all.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(all)
+    }
+}
+
+/// That a device was asked to take its next certificate.
+#[derive(Debug)]
+pub(crate) struct Renewal {
+    at: protocol::time::Monotonic,
+    by: Option<By>,
+    awaits_request: bool,
+}
+
+pub(crate) fn view(issued: &Issued, now: UnixMillis) -> CertificateView {
+    CertificateView {
+        name: match &issued.client {
+            ClientId::Patient(patient) => patient.to_string(),
+            ClientId::Wearable(_) => issued.origin.device_serial.clone(),
+        },
+        serial: hex::encode(issued.serial),
+        status: if issued.stage == Stage::Revoked {
+            Status::Revoked
+        } else {
+            Status::at(issued.expires, now)
+        },
+        expires: rfc3339(issued.expires),
+    }
+}

@@ -1,0 +1,391 @@
+//! What is known of a patient's signs, by whom and until when, and the score that it gives: a value, without a store or a clock.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use alarms::{Level, Moment, Sign};
+use gateway_model::{
+    news2::{LONGEST, Part, Scale, Score, Signs, Total},
+    observation::Observation,
+    view::Trend,
+};
+use protocol::time::{Monotonic, Now, UnixMillis};
+
+/// Hours of which the last score is known, for how it goes.
+const HOURS: usize = 24;
+pub(crate) const HOUR: u64 = 3_600_000;
+
+/// What is known last of a sign.
+#[derive(Debug, Clone)]
+pub(crate) struct Known {
+    pub(crate) value: i16,
+    pub(crate) at: Moment,
+    /// Who observed it; `None`: a device measured it, which counts as long as it does.
+    pub(crate) by: Option<String>,
+    /// For how long it counts: as the highest score since allows.
+    pub(crate) lasts: Duration,
+}
+
+impl Known {
+    /// The value of an entry in [`Chart::found`].
+    pub(crate) fn level(&self) -> Level {
+        Level::of(f64::from(self.value) / 10.0)
+    }
+
+    /// Whether people must observe it again.
+    pub(crate) fn is_due(&self, now: Monotonic) -> bool {
+        self.by.is_some() && self.at.elapsed(now) >= self.lasts
+    }
+}
+
+/// What is known of a patient's signs, and how the score goes.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Chart {
+    pub(crate) known: BTreeMap<Part, Known>,
+    /// What was known of a sign before its last observation, and when that was made: for when it is withdrawn.
+    replaced: BTreeMap<Part, (UnixMillis, Option<Known>)>,
+    /// When the last observation was made, and for how long the earlier ones counted until then, by their times.
+    unhurried: Option<(UnixMillis, BTreeMap<UnixMillis, Duration>)>,
+    /// What people found last of the signs that have limits, in tenths, whatever devices say.
+    pub(crate) found: BTreeMap<Sign, Known>,
+    /// What an alarm said when the gateway ended: so high the score is at least, until nothing is missing.
+    pub(crate) floor: Total,
+    /// The last score of each hour.
+    pub(crate) hours: VecDeque<(u64, u8)>,
+}
+
+/// How it stands with a patient's score.
+pub(crate) struct Assessed {
+    pub(crate) signs: Signs,
+    pub(crate) score: Score,
+    /// While something is missing, it counts as it was known last.
+    pub(crate) shown: Total,
+    /// What people must observe again.
+    pub(crate) due: Vec<Part>,
+    /// When the next must be.
+    pub(crate) next: Option<UnixMillis>,
+}
+
+impl Chart {
+    pub(crate) fn take(&mut self, signs: &Signs, at: Moment, by: Option<&str>) {
+        for part in Part::ALL {
+            if let Some(value) = signs.get(part) {
+                let by = by.map(str::to_owned);
+                self.known.insert(part, Known { value, at, by, lasts: LONGEST });
+            }
+        }
+    }
+
+    /// Takes note of what somebody observed.
+    pub(crate) fn observe(&mut self, observation: &Observation, at: Moment, by: &str) {
+        let signs = observation.signs().unwrap_or_default();
+        self.unhurried = Some((at.wall, self.observed().map(|known| (known.at.wall, known.lasts)).collect()));
+        // A new blood pressure replaces the whole of the last one.
+        if observation.systolic.is_some() {
+            self.found.retain(|sign, _| !matches!(sign, Sign::Diastolic | Sign::MeanPressure));
+        }
+        for part in Part::ALL.into_iter().filter(|part| signs.get(*part).is_some()) {
+            self.replaced.insert(part, (at.wall, self.known.remove(&part)));
+        }
+        self.take(&signs, at, Some(by));
+        let known = |value| Known { value, at, by: Some(by.to_owned()), lasts: LONGEST };
+        self.found.extend(observation.limited().map(|(sign, tenths)| (sign, known(tenths))));
+    }
+
+    /// Takes back the signs that were observed then. `without`: what the other observations give. Deadlines are again what they were
+    /// before it, if it is the last and had points; else they stay, since something else may have called for them.
+    pub(crate) fn withdraw(&mut self, signs: &Signs, then: UnixMillis, mut without: Self) {
+        let has_points = signs.score(Scale::One).at_least().points > 0;
+        let unhurried = self.unhurried.take_if(|(at, _)| *at == then).filter(|_| has_points);
+        let lasts = unhurried.map(|(_, lasts)| lasts).unwrap_or_default();
+        for part in Part::ALL {
+            let other = without.known.remove(&part);
+            let before = if signs.get(part).is_none() {
+                // It may have made that due, and a device has taken its place.
+                let is_lost = self.known.get(&part).is_some_and(|known| known.by.is_none());
+                let Some(lost) = other.filter(|other| is_lost && lasts.contains_key(&other.at.wall)) else {
+                    continue;
+                };
+                Some(lost)
+            } else if let Some((_, before)) = self.replaced.get_mut(&part).filter(|(at, _)| *at > then) {
+                // Observed again since.
+                before.take_if(|known| known.by.is_some() && known.at.wall == then);
+                continue;
+            } else {
+                self.replaced
+                    .remove(&part)
+                    .filter(|(at, _)| *at == then)
+                    .and_then(|(_, before)| before)
+                    .or(other)
+            };
+            // What a device has measured since outdoes its earlier value; against a person's, `see` decides.
+            let since = self.known.remove(&part).filter(|known| known.by.is_none());
+            let is_worse = |known: &Known| {
+                let points = |value| Signs::default().with(part, Some(value)).score(Scale::One).points(part);
+                since
+                    .as_ref()
+                    .is_none_or(|since| known.by.is_some() && points(known.value) > points(since.value))
+            };
+            self.known.extend(before.filter(is_worse).or(since).map(|known| (part, known)));
+        }
+        self.found.retain(|_, known| known.at.wall != then);
+        for (sign, known) in without.found {
+            self.found.entry(sign).or_insert(known);
+        }
+        // Nobody knows which of them it went into, and no trend is better than a wrong one.
+        self.hours.clear();
+        for known in self.observed() {
+            known.lasts = lasts.get(&known.at.wall).copied().unwrap_or(known.lasts);
+        }
+    }
+
+    /// All that people observed.
+    fn observed(&mut self) -> impl Iterator<Item = &mut Known> {
+        let replaced = self.replaced.values_mut().filter_map(|(_, known)| known.as_mut());
+        self.known
+            .values_mut()
+            .chain(self.found.values_mut())
+            .chain(replaced)
+            .filter(|known| known.by.is_some())
+    }
+
+    /// A score that was so high calls for observations as often.
+    pub(crate) fn hurry(&mut self, total: Total) {
+        self.observed().for_each(|known| known.lasts = known.lasts.min(total.due()));
+    }
+
+    /// What counts of what devices measure now: not what is better than somebody has found, as long as that is not due again.
+    pub(crate) fn counted(&self, measured: &Signs, scale: Scale, now: Monotonic) -> Signs {
+        let points = |part: Part, value: i16| measured.with(part, Some(value)).score(scale).points(part);
+        let is_worse = |(part, known): &(&Part, &Known)| {
+            let device = measured.get(**part).and_then(|value| points(**part, value));
+            known.by.is_some() && !known.is_due(now) && points(**part, known.value) > device
+        };
+        self.known.iter().filter(is_worse).fold(*measured, |signs, (part, _)| signs.with(*part, None))
+    }
+
+    /// Takes note of what devices measure now.
+    pub(crate) fn see(&mut self, measured: &Signs, scale: Scale, now: Now) {
+        let measured = &self.counted(measured, scale, now.mono);
+        self.take(measured, Moment::of(now), None);
+        self.hurry(self.assess(measured, scale, now.mono).shown);
+        if let Some(total) = self.assess(measured, scale, now.mono).score.total() {
+            self.floor = Total::default();
+            self.note(total, now.wall);
+        }
+    }
+
+    /// Takes note of a whole score.
+    pub(crate) fn note(&mut self, total: Total, now: UnixMillis) {
+        let hour = now.0 / HOUR;
+        match self.hours.back_mut() {
+            Some((last, points)) if *last == hour => *points = total.points,
+            _ => self.hours.push_back((hour, total.points)),
+        }
+        if self.hours.len() > HOURS {
+            self.hours.pop_front();
+        }
+    }
+
+    /// How the score stands against the last one of an earlier hour.
+    pub(crate) fn trend(&self, points: u8, now: UnixMillis) -> Option<Trend> {
+        let hour = now.0 / HOUR;
+        let (_, before) = self.hours.iter().rev().find(|(known, _)| *known < hour)?;
+        Some(match points.cmp(before) {
+            std::cmp::Ordering::Less => Trend::Falling,
+            std::cmp::Ordering::Equal => Trend::Same,
+            std::cmp::Ordering::Greater => Trend::Rising,
+        })
+    }
+
+    /// The least score at `time`: `measured`, completed by the observations made until then and by the last cuff pressure.
+    pub(crate) fn score_at(&self, measured: Signs, scale: Scale, time: UnixMillis) -> Total {
+        let complete = |signs: Signs, part: Part| {
+            let earlier =
+                self.replaced.get(&part).filter(|(at, _)| *at > time).and_then(|(_, known)| known.as_ref());
+            let counts = |known: &&Known| {
+                if known.by.is_some() { known.at.wall <= time } else { part == Part::Systolic }
+            };
+            let known = self.known.get(&part).into_iter().chain(earlier).find(counts);
+            signs.with(part, signs.get(part).or_else(|| known.map(|known| known.value)))
+        };
+        Part::ALL.into_iter().fold(measured, complete).score(scale).at_least()
+    }
+
+    /// `measured`: what devices say now. Of that and what was observed the worse counts.
+    pub(crate) fn assess(&self, measured: &Signs, scale: Scale, now: Monotonic) -> Assessed {
+        let measured = &self.counted(measured, scale, now);
+        let others = self.known.iter().filter(|(part, _)| measured.get(**part).is_none());
+        let with = |signs: Signs, (part, known): (&Part, &Known)| signs.with(*part, Some(known.value));
+        let latest = others.clone().fold(*measured, with).score(scale).at_least();
+        let observed = others.filter(|(_, known)| known.by.is_some());
+        let (due, counting): (Vec<_>, Vec<_>) = observed.partition(|(_, known)| known.is_due(now));
+        let next = counting.iter().map(|(_, known)| known.at.wall + known.lasts).min();
+        let signs = counting.into_iter().fold(*measured, with);
+        let score = signs.score(scale);
+        Assessed {
+            signs,
+            score,
+            shown: score.total().unwrap_or_else(|| latest.max(self.floor)),
+            due: due.into_iter().map(|(part, _)| *part).collect(),
+            next,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway_model::news2::Consciousness;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const NOW: UnixMillis = UnixMillis(1_797_840_000_000);
+
+    fn well() -> Observation {
+        Observation {
+            respiration: Some(16.0),
+            spo2: Some(97.0),
+            oxygen: Some(false),
+            systolic: Some(120.0),
+            diastolic: Some(80.0),
+            pulse: Some(75.0),
+            consciousness: Some(Consciousness::Alert),
+            temperature: Some(37.0),
+        }
+    }
+
+    fn minutes(minutes: u64) -> Now {
+        let later = Duration::from_secs(minutes * 60);
+        Now { wall: NOW + later, mono: Monotonic(0) + later }
+    }
+
+    /// What somebody observed at the beginning.
+    fn chart(observation: &Observation) -> Chart {
+        let mut chart = Chart::default();
+        chart.take(&observation.signs().unwrap(), Moment::of(minutes(0)), Some("Nurse A"));
+        chart.see(&Signs::default(), Scale::One, minutes(0));
+        chart
+    }
+
+    fn points(chart: &Chart, measured: &Signs, minute: u64) -> (Option<u8>, u8) {
+        let assessed = chart.assess(measured, Scale::One, minutes(minute).mono);
+        (assessed.score.total().map(|total| total.points), assessed.shown.points)
+    }
+
+    #[test]
+    fn what_was_observed_counts_until_it_is_due_by_the_score() {
+        for (observation, total, due) in [
+            (well(), 0, 12 * 60),
+            (Observation { pulse: Some(95.0), ..well() }, 1, 6 * 60),
+            (Observation { pulse: Some(135.0), ..well() }, 3, 60),
+            (Observation { pulse: Some(115.0), respiration: Some(26.0), ..well() }, 5, 60),
+            (
+                Observation { pulse: Some(135.0), respiration: Some(26.0), oxygen: Some(true), ..well() },
+                8,
+                30,
+            ),
+        ] {
+            let chart = chart(&observation);
+            let at = |minute| chart.assess(&Signs::default(), Scale::One, minutes(minute).mono);
+            assert_eq!(points(&chart, &Signs::default(), due - 1), (Some(total), total));
+            assert_eq!((at(due - 1).next, at(due - 1).due.len()), (Some(minutes(due).wall), 0));
+            assert_eq!(
+                points(&chart, &Signs::default(), due),
+                (None, total),
+                "it stands until there is a new one"
+            );
+            assert_eq!(at(due).due.len(), 7);
+        }
+    }
+
+    #[test]
+    fn what_was_due_stays_so_when_devices_say_that_it_is_better() {
+        let ill = Signs::default().with(Part::Pulse, Some(135)).with(Part::Respiration, Some(26));
+        let mut chart = chart(&Observation { oxygen: Some(true), ..well() });
+        chart.see(&ill, Scale::One, minutes(1));
+        let better = Signs::default().with(Part::Pulse, Some(75)).with(Part::Respiration, Some(16));
+        chart.see(&better, Scale::One, minutes(45));
+        assert_eq!(points(&chart, &better, 45), (None, 2));
+    }
+
+    #[test]
+    fn of_what_is_measured_and_what_was_observed_the_worse_counts() {
+        // Somebody counted 26 breaths, and then a device says 14 for a moment.
+        let mut counted = chart(&Observation { respiration: Some(26.0), ..well() });
+        let better = Signs::default().with(Part::Respiration, Some(14));
+        counted.see(&better, Scale::One, minutes(1));
+        for measured in [better, Signs::default()] {
+            assert_eq!(points(&counted, &measured, 2), (Some(3), 3));
+        }
+        let mut chart = chart(&well());
+        let measured = Signs::default().with(Part::Pulse, Some(135));
+        assert_eq!(points(&chart, &measured, 1), (Some(3), 3));
+        chart.see(&measured, Scale::One, minutes(1));
+        assert_eq!(points(&chart, &Signs::default(), 2), (None, 3), "the device slipped");
+    }
+
+    #[test]
+    fn a_sensor_that_slips_before_all_was_observed_lowers_nothing() {
+        let mut chart = Chart::default();
+        let oxygen = Observation { oxygen: Some(true), ..Observation::default() };
+        chart.take(&oxygen.signs().unwrap(), Moment::of(minutes(0)), Some("Nurse A"));
+        let ill = Signs::default().with(Part::Pulse, Some(135)).with(Part::Respiration, Some(26));
+        chart.see(&ill, Scale::One, minutes(0));
+        assert_eq!(points(&chart, &ill, 1), (None, 8));
+        assert_eq!(points(&chart, &Signs::default(), 1), (None, 8));
+    }
+
+    #[test]
+    fn a_score_is_compared_with_that_of_an_earlier_hour() {
+        let mut chart = Chart::default();
+        let total = |points| Total { points, has_three: false };
+        chart.note(total(2), NOW);
+        assert_eq!(chart.trend(5, NOW), None);
+        let later = NOW + Duration::from_secs(3_600);
+        for (points, trend) in [(1, Trend::Falling), (2, Trend::Same), (5, Trend::Rising)] {
+            chart.note(total(points), later);
+            assert_eq!(chart.trend(points, later), Some(trend));
+        }
+        (0..100).for_each(|hour| chart.note(total(1), NOW + Duration::from_secs(hour * 3_600)));
+        assert_eq!(chart.hours.len(), HOURS);
+    }
+
+    proptest! {
+        #[test]
+        fn taking_a_sign_away_never_lowers_what_is_shown(
+            values in prop::array::uniform7(0..1_000_u16),
+            order in Just(Part::ALL.to_vec()).prop_shuffle(),
+            later in prop::collection::vec(0..200_u64, 7),
+            is_two: bool,
+        ) {
+            let ranges = [(0, 40), (60, 100), (0, 1), (60, 250), (30, 180), (0, 4), (340, 410)];
+            let mut all = Signs::default();
+            for ((part, value), (least, most)) in Part::ALL.into_iter().zip(values).zip(ranges) {
+                let value = least + i16::try_from(value).unwrap() % (most - least + 1);
+                all = all.with(part, Some(value));
+            }
+            let scale = if is_two { Scale::Two } else { Scale::One };
+            let (mut chart, mut minute) = (chart(&well()), 0);
+            // All was observed of somebody who is well; then devices measured half of it, and the rest was observed again.
+            let (mut measured, mut observed) = (Signs::default(), Signs::default());
+            for (at, part) in Part::ALL.into_iter().enumerate() {
+                let signs = if at % 2 == 0 { &mut measured } else { &mut observed };
+                *signs = signs.with(part, all.get(part));
+            }
+            chart.take(&observed, Moment::of(minutes(0)), Some("Nurse A"));
+            chart.see(&measured, scale, minutes(0));
+            let mut shown = chart.assess(&measured, scale, minutes(0).mono).shown;
+            for (part, later) in order.into_iter().zip(later) {
+                minute += later;
+                measured = measured.with(part, None);
+                chart.see(&measured, scale, minutes(minute));
+                let assessed = chart.assess(&measured, scale, minutes(minute).mono);
+                prop_assert!(assessed.shown >= shown, "without {:?}", part);
+                shown = assessed.shown;
+            }
+        }
+    }
+}

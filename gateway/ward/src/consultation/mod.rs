@@ -1,0 +1,208 @@
+//! Conversations with patients. An entry is on the disk before anybody hears of it, and who is shown one is in the journal.
+//!
+//! - what staff do: `writing`, `reading`
+//! - what a patient's program asks: `sync`; what one of the first release gets instead: `notices`
+//! - here: what all of them share, and questions that wait
+
+mod notices;
+mod reading;
+mod sync;
+mod writing;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use alarms::{Condition, Finding, Moment, Priority};
+use gateway_model::{
+    actor::By,
+    journal::{ConsultationStep, Happening},
+    view::Computer,
+};
+use gateway_store::{Ledger, StoreError};
+use protocol::{
+    consult::{BadFile, MAX_TEXT},
+    id::{ClientId, PatientId},
+    time::{Monotonic, Now, UnixMillis},
+};
+use thiserror::Error;
+
+pub(crate) use self::reading::message_view;
+use crate::{State, Ward, pairing::PeopleError, roster::Outbound};
+
+/// Why nothing was done in a conversation.
+#[derive(Debug, Error)]
+pub enum ConsultError {
+    /// There is no such patient, or the store failed.
+    #[error(transparent)]
+    People(#[from] PeopleError),
+    /// The text is blank or too long.
+    #[error("a message has 1 to {MAX_TEXT} bytes; a longer text can be attached as a .txt file")]
+    Text,
+    /// The file cannot be attached.
+    #[error(transparent)]
+    File(#[from] BadFile),
+    /// What has come is not all of the file, or not for this message.
+    #[error("the file has not arrived whole at the gateway; send it again")]
+    Upload,
+    /// Files stop long before vitals would.
+    #[error(
+        "the gateway's disk has too little room for files; free some space in its data folder. Text can still be sent"
+    )]
+    NoRoom,
+    /// The id is that of another message.
+    #[error("another message has this id; draw a new one")]
+    Id,
+    /// There is none of this number.
+    #[error("there is no message {1}; gateway messages {0} lists them")]
+    NoMessage(PatientId, u64),
+    /// It has none, or not yet.
+    #[error("message {1} has no file that is here whole; gateway messages {0} says how far it is")]
+    NoFile(PatientId, u64),
+    /// It is somebody else's.
+    #[error("message {0} can only be withdrawn by who wrote it, and an emergency access by nobody")]
+    NotOwn(u64),
+    /// They have not read what waits.
+    #[error("you have not read all that {0} wrote; read it first: gateway messages {0}")]
+    Unread(PatientId),
+    /// It says nothing.
+    #[error("say in one line of a few words why you need it now: the patient and the journal are told")]
+    Reason,
+    /// They need no emergency access.
+    #[error("{0} has access to {1} already")]
+    HasAccess(String, PatientId),
+}
+
+impl From<StoreError> for ConsultError {
+    fn from(error: StoreError) -> Self {
+        Self::People(error.into())
+    }
+}
+
+/// What the ward remembers of conversations.
+#[derive(Debug, Default)]
+pub(crate) struct Consultations {
+    /// Since when patients wait for an answer.
+    questions: BTreeMap<PatientId, Moment>,
+    /// When the clinic wrote its last message to those who have not read it.
+    unread: BTreeMap<PatientId, UnixMillis>,
+    /// What the journal was told of late that somebody was shown.
+    shown: Vec<(Monotonic, Happening)>,
+    /// Up to which message somebody was shown a conversation since the start: nobody answers what they have not seen.
+    seen: BTreeMap<(PatientId, String), u64>,
+}
+
+impl Consultations {
+    fn seen_by(&self, by: &By, patient: &PatientId) -> u64 {
+        self.seen.get(&(patient.clone(), by.to_string())).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn forget(&mut self, patient: &PatientId) {
+        self.questions.remove(patient);
+        self.unread.remove(patient);
+        self.seen.retain(|(whose, _), _| whose != patient);
+    }
+
+    pub(crate) fn waits_since(&self, patient: &PatientId) -> Option<UnixMillis> {
+        self.questions.get(patient).map(|since| since.wall)
+    }
+
+    pub(crate) fn learn_unread(&mut self, patient: &PatientId, written: Option<UnixMillis>) {
+        match written {
+            Some(written) => self.unread.insert(patient.clone(), written),
+            None => self.unread.remove(patient),
+        };
+    }
+
+    pub(crate) fn last_unread(&self, patient: &PatientId) -> Option<UnixMillis> {
+        self.unread.get(patient).copied()
+    }
+}
+
+impl State {
+    pub(crate) fn look_at_question(&mut self, patient: &PatientId, now: Now) {
+        let waited = self.consultations.questions.get(patient).map(|since| since.elapsed(now.mono));
+        let waited =
+            waited.filter(|waited| *waited >= Duration::from_millis(self.watching.times.question_ms));
+        if waited.is_some() || self.watching.alarms.concern(patient) {
+            let found = waited.map(|since| Finding { since: Some(since), ..Finding::of(Priority::Low) });
+            self.watching.alarms.find(Some(patient), Condition::Question, found, now);
+        }
+    }
+
+    fn computer(&self, patient: &PatientId) -> Computer {
+        let client = ClientId::Patient(patient.clone());
+        match (self.roster.session(&client), self.links.get(&client).map(|link| link.converses)) {
+            (Some(_), Some(true)) => Computer::Connected,
+            (Some(_), _) => Computer::CannotAnswer,
+            (None, _) if self.paired.contains(patient) => Computer::Away,
+            (None, _) => Computer::None,
+        }
+    }
+}
+
+fn told(patient: &PatientId, step: ConsultationStep, by: Option<&By>) -> Happening {
+    Happening::Consultation { patient: patient.clone(), step, by: by.cloned() }
+}
+
+impl Ward {
+    /// At the start.
+    pub(crate) async fn learn_what_waits(&self) -> Result<(), StoreError> {
+        self.learn_what_waits_of(None).await
+    }
+
+    /// Of two at once the later one stays.
+    async fn learn_what_waits_of(&self, patient: Option<&PatientId>) -> Result<(), StoreError> {
+        let (_alone, of) = (self.refreshing.lock().await, patient.cloned());
+        let beds: Vec<PatientId> =
+            patient.map_or_else(|| self.state().people.keys().cloned().collect(), |one| vec![one.clone()]);
+        let read = self.store.read(move |view| {
+            // A damaged entry holds up neither the start nor a question; its conversation tells of it.
+            let last = |whose| (view.last_unread(&whose).ok().flatten(), whose);
+            Ok((view.open_questions(of.as_ref())?, beds.into_iter().map(last).collect::<Vec<_>>()))
+        });
+        let (open, last) = read.await?;
+        let (now, mut state) = (self.now(), self.state());
+        for (written, whose) in last {
+            state.consultations.learn_unread(&whose, written);
+        }
+        let questions = &mut state.consultations.questions;
+        let before = patient.and_then(|patient| questions.remove(patient));
+        for (patient, since) in open {
+            let known = before.filter(|before| before.wall == since);
+            questions.insert(patient, known.unwrap_or_else(|| Moment::ago(now, now.wall.since(since))));
+        }
+        Ok(())
+    }
+
+    /// Does a change and journals it in one commit; then the ward and the patient's program hear of it.
+    pub(crate) async fn change_conversation<T: Send + 'static>(
+        &self,
+        patient: &PatientId,
+        job: impl FnOnce(&Ledger<'_>, &PatientId, UnixMillis) -> Result<(T, Vec<Happening>), StoreError>
+        + Send
+        + 'static,
+    ) -> Result<T, StoreError> {
+        let (id, now) = (patient.clone(), self.now().wall);
+        let changed = self.store.write(move |ledger| {
+            let (done, happened) = job(ledger, &id, now)?;
+            happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
+            Ok((done, happened))
+        });
+        let (done, happened) = changed.await?;
+        if happened.is_empty() {
+            return Ok(done);
+        }
+        if let Err(error) = self.learn_what_waits_of(Some(patient)).await {
+            tracing::error!(%error, %patient, "what waits in a conversation could not be read");
+        }
+        // What the patient's program did itself is no news to it.
+        let is_news =
+            happened.iter().any(|happening| !matches!(happening, Happening::Consultation { by: None, .. }));
+        happened.into_iter().for_each(|happening| self.publish(happening));
+        self.look_after(std::slice::from_ref(patient));
+        if is_news {
+            self.state().roster.send(&ClientId::Patient(patient.clone()), Outbound::News);
+            self.send_notice(patient).await;
+        }
+        Ok(done)
+    }
+}

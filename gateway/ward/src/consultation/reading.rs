@@ -1,0 +1,238 @@
+//! What staff read of a conversation. The journal has it first.
+
+use std::time::Duration;
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use gateway_model::{
+    actor::By,
+    arguments::PIECE,
+    event::rfc3339,
+    journal::ConsultationStep,
+    view::{AttachmentView, Computer, ConversationView, MessageKind, MessageState, MessageView, PieceView},
+};
+use gateway_store::{
+    StoreError, View,
+    attachments::Upload,
+    messages::{Message, NOTICE},
+};
+use host::text::harmless;
+use protocol::{
+    consult::{Attachment, Author, Body, Content},
+    id::PatientId,
+};
+
+use super::{ConsultError, told};
+use crate::{Ward, pairing::PeopleError};
+
+/// Messages that are shown at once.
+const MOST: u32 = 200;
+/// The same that is shown to the same person within this time is in the journal once: screens ask again, and files come in pieces.
+const SAME: Duration = Duration::from_secs(60);
+/// A message that was written longer than this before it came says so.
+const LATE: Duration = Duration::from_secs(300);
+
+impl Ward {
+    /// The conversations with these patients, without their messages; those that wait longest first, then the latest.
+    pub async fn conversations(&self, patients: Vec<PatientId>) -> Result<Vec<ConversationView>, StoreError> {
+        let read = self.store.list(move |view| {
+            let with_id = |patient: PatientId| Ok((heading(view, &patient)?, patient));
+            patients.into_iter().map(with_id).collect::<Result<Vec<_>, StoreError>>()
+        });
+        let begun = read.await?.into_iter().filter(|(heading, _)| heading.last.is_some());
+        let mut all: Vec<_> = begun.map(|(heading, patient)| self.as_it_stands(heading, &patient)).collect();
+        all.sort_by_key(|one| {
+            (one.question_since.is_none(), one.question_since.clone(), std::cmp::Reverse(one.last.clone()))
+        });
+        Ok(all)
+    }
+
+    /// Who is here, and who has left with a question open.
+    pub fn correspondents(&self) -> Vec<PatientId> {
+        let state = self.state();
+        let left = state.consultations.questions.keys().filter(|patient| !state.people.contains_key(patient));
+        state.people.keys().chain(left).cloned().collect()
+    }
+
+    fn as_it_stands(&self, heading: ConversationView, patient: &PatientId) -> ConversationView {
+        let state = self.state();
+        let question_since = state.consultations.waits_since(patient).map(rfc3339);
+        ConversationView { computer: state.computer(patient), question_since, ..heading }
+    }
+
+    /// Shows somebody the last messages, or those before a number.
+    ///
+    /// # Errors
+    /// [`ConsultError::People`].
+    pub async fn messages(
+        &self,
+        patient: &PatientId,
+        last: u32,
+        before: Option<u64>,
+        by: &By,
+    ) -> Result<ConversationView, ConsultError> {
+        let (id, computer) = (patient.clone(), self.state().computer(patient));
+        let read = self.store.list(move |view| {
+            let messages = view.messages_before(&id, before.unwrap_or(u64::MAX), last.min(MOST))?;
+            let range = messages
+                .last()
+                .zip(messages.first())
+                .map(|(first, last)| [first, last].map(|one| one.cursor.number));
+            Ok((view.person(&id)?.is_some(), range))
+        });
+        let (is_known, range) = read.await?;
+        if !is_known {
+            return Err(PeopleError::NoPatient(patient.clone()).into());
+        }
+        if let Some(range @ [first, last]) = range {
+            self.show(patient, ConsultationStep::Read { first: Some(first), last }, Some(range), by).await?;
+            let mut state = self.state();
+            let seen = state.consultations.seen.entry((patient.clone(), by.to_string())).or_default();
+            *seen = last.max(*seen);
+        }
+        let ([first, last], id) = (range.unwrap_or([1, 0]), patient.clone());
+        let read = self.store.list(move |view| {
+            let messages =
+                view.messages_before(&id, last + 1, u32::try_from(last + 1 - first).unwrap_or(MOST))?;
+            let views = messages
+                .iter()
+                .rev()
+                .filter_map(|message| message_view(view, &id, message, computer).transpose());
+            let messages = views.collect::<Result<_, _>>()?;
+            Ok(ConversationView { messages, before: (first > 1).then_some(first), ..heading(view, &id)? })
+        });
+        Ok(self.as_it_stands(read.await?, patient))
+    }
+
+    pub(super) async fn message_view(
+        &self,
+        patient: &PatientId,
+        number: u64,
+    ) -> Result<MessageView, ConsultError> {
+        let (id, computer) = (patient.clone(), self.state().computer(patient));
+        let read = self.store.read(move |view| {
+            view.message(&id, number)?.map_or(Ok(None), |message| message_view(view, &id, &message, computer))
+        });
+        read.await?.ok_or_else(|| ConsultError::NoMessage(patient.clone(), number))
+    }
+
+    /// Gives somebody a piece of the file of a message.
+    ///
+    /// # Errors
+    /// [`ConsultError`].
+    pub async fn attachment(
+        &self,
+        patient: &PatientId,
+        number: u64,
+        offset: u32,
+        by: &By,
+    ) -> Result<PieceView, ConsultError> {
+        let id = patient.clone();
+        let read = self.store.list(move |view| {
+            let Some(message) = view.message(&id, number)?.filter(|message| message.withdrawn.is_none())
+            else {
+                return Ok(None);
+            };
+            let content = message.entry.content();
+            let upload = view.upload(&id, content.id)?.filter(Upload::is_whole);
+            let Some((file, upload)) = content.attachment().zip(upload) else { return Ok(None) };
+            let data = STANDARD.encode(view.file_bytes(&upload, offset, PIECE)?);
+            Ok(Some(PieceView { of: attachment_view(file, Some(upload)), data }))
+        });
+        let piece = read.await?.ok_or_else(|| ConsultError::NoFile(patient.clone(), number))?;
+        self.show(patient, ConsultationStep::FileOpened { message: number }, None, by).await?;
+        Ok(piece)
+    }
+
+    /// Journals that somebody is shown something, and marks these messages as read. A full disk keeps no question from a doctor: the
+    /// journal then gets it later, and the messages stay unread.
+    async fn show(
+        &self,
+        patient: &PatientId,
+        step: ConsultationStep,
+        read: Option<[u64; 2]>,
+        by: &By,
+    ) -> Result<(), StoreError> {
+        let (happening, now) = (told(patient, step, Some(by)), self.now().mono);
+        {
+            let shown = &mut self.state().consultations.shown;
+            shown.retain(|(at, _)| now.since(*at) < SAME);
+            if shown.iter().any(|(_, before)| *before == happening) {
+                return Ok(());
+            }
+        }
+        let (noted, who) = (happening.clone(), by.to_string());
+        let marked = self.change_conversation(patient, move |ledger, patient, now| {
+            read.map(|range| ledger.mark_read(patient, range, &who, now)).transpose()?;
+            Ok(((), vec![noted]))
+        });
+        match marked.await {
+            Err(error) if error.is_of_the_disk() => self.happened(happening.clone()),
+            marked => marked?,
+        }
+        self.state().consultations.shown.push((now, happening));
+        Ok(())
+    }
+}
+
+/// What the store knows of a conversation as a whole.
+fn heading(view: &View<'_>, patient: &PatientId) -> Result<ConversationView, StoreError> {
+    Ok(ConversationView {
+        patient: patient.to_string(),
+        name: view.person(patient)?.and_then(|person| person.details.name),
+        computer: Computer::None,
+        last: view.messages_before(patient, u64::MAX, 1)?.first().map(|last| rfc3339(last.time)),
+        unread: view.unread_messages(patient, true)?.len(),
+        question_since: None,
+        messages: Vec::new(),
+        before: None,
+    })
+}
+
+/// `None`: it is a withdrawal.
+pub(crate) fn message_view(
+    view: &View<'_>,
+    patient: &PatientId,
+    message: &Message,
+    computer: Computer,
+) -> Result<Option<MessageView>, StoreError> {
+    let Content { id, time: written, author, body } = message.entry.content();
+    let (kind, text, file) = match body {
+        Body::Text { text, attachment } => (MessageKind::Text, text, attachment.as_ref()),
+        Body::EmergencyAccess(reason) => (MessageKind::EmergencyAccess, reason, None),
+        Body::Withdrawal(_) => return Ok(None),
+    };
+    let (state, since) = match (message.withdrawn, message.read, message.delivered) {
+        (Some(since), ..) => (MessageState::Withdrawn, since),
+        (_, Some(since), _) => (MessageState::Read, since),
+        (.., Some(since)) => (MessageState::Delivered, since),
+        _ => (MessageState::Waiting, message.time),
+    };
+    let stands = message.withdrawn.is_none();
+    let file = file
+        .filter(|_| stands)
+        .map(|file| Ok::<_, StoreError>(attachment_view(file, view.upload(patient, *id)?)));
+    Ok(Some(MessageView {
+        number: message.cursor.number,
+        id: id.to_string(),
+        time: rfc3339(message.time),
+        written: (message.time.since(*written) > LATE).then(|| rfc3339(*written)),
+        by: match author {
+            Author::Patient => None,
+            Author::Staff(name) => Some(name.clone()),
+        },
+        kind,
+        text: stands.then(|| text.lines().map(harmless).collect::<Vec<_>>().join("\n")),
+        attachment: file.transpose()?,
+        state,
+        state_since: rfc3339(since),
+        read_by: message.read_by.clone(),
+        as_notice: message.computer.as_deref() == Some(NOTICE)
+            || state == MessageState::Waiting && computer == Computer::CannotAnswer,
+        waits: message.waits && stands,
+    }))
+}
+
+fn attachment_view(file: &Attachment, upload: Option<Upload>) -> AttachmentView {
+    let received = upload.filter(|upload| !upload.is_given_up).map(|upload| upload.held);
+    AttachmentView { name: file.file_name(), kind: file.kind(), size: file.size(), received }
+}

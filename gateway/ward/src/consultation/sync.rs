@@ -1,0 +1,243 @@
+//! What a patient's program asks of its conversation. Each answer follows from the request and the store alone.
+
+use std::{sync::Arc, time::Duration};
+
+use crypto::identity::{SigningKey, VerifyingKey};
+use gateway_model::journal::{ConsultationStep, Happening};
+use gateway_store::{
+    Ledger, StoreError, View,
+    attachments::Upload,
+    messages::{Marks, Message},
+};
+use protocol::{
+    consult::{
+        Body, Chunk, Cursor, Entry, MAX_FILE, PAGE, Page, Parties, Private, Rejection, Reply, Request,
+    },
+    credential::GatewayIdentity,
+    error::Fault,
+    id::{MessageId, PatientId},
+    time::UnixMillis,
+};
+
+use super::told;
+use crate::{Ward, local};
+
+/// What a patient may send within a day: no computer fills the clinic's disk.
+const DAY: Duration = Duration::from_secs(24 * 3_600);
+const MOST_ENTRIES: u32 = 500;
+const MOST_BYTES: u64 = 10 * MAX_FILE as u64;
+
+type Computer = [u8; 32];
+
+impl Ward {
+    /// Answers the computer that has this receipt key, and knows the gateway by these keys.
+    ///
+    /// # Errors
+    /// What ends its session: an entry that is not signed for this conversation, a damaged store.
+    pub async fn consult(
+        &self,
+        patient: PatientId,
+        key: VerifyingKey,
+        gateway: Arc<GatewayIdentity>,
+        request: Request,
+    ) -> Result<Reply, Fault> {
+        let computer = key.to_bytes();
+        let reply = match request {
+            Request::Sync { cursor, read } => self.sync(patient, computer, gateway, cursor, read).await,
+            Request::Post(entry) => {
+                let verify = |gateway| {
+                    entry.verify(&Parties { gateway, patient: patient.clone(), computer: key.clone() })
+                };
+                // It may have been written, or lost by a restore, before the keys changed.
+                let entry = verify(gateway.alerts.verifying_key()).or_else(|fault| {
+                    self.keyring().verifiers().into_iter().find_map(|key| verify(key).ok()).ok_or(fault)
+                })?;
+                self.change_conversation(&patient, move |ledger, patient, now| {
+                    post(ledger, patient, &entry, &computer, now)
+                })
+                .await
+            }
+            Request::Put(chunk) => self.put(patient, chunk).await,
+            Request::Get(message, offset) => {
+                self.store.list(move |view| get(view, &patient, &computer, message, offset)).await
+            }
+        };
+        reply.or_else(|error| if error.is_of_the_disk() { Ok(Reply::Busy) } else { Err(local(&error)) })
+    }
+
+    async fn sync(
+        &self,
+        patient: PatientId,
+        computer: Computer,
+        gateway: Arc<GatewayIdentity>,
+        cursor: Cursor,
+        read: u64,
+    ) -> Result<Reply, StoreError> {
+        let (id, read) = (patient.clone(), read.min(cursor.number));
+        let paged = self.store.list(move |view| {
+            let page = page(view, &id, &computer, &gateway.alerts, cursor)?;
+            let marks = Marks { computer: &computer, first: 1, delivered: cursor.number, read };
+            Ok((!page.is_rewound && view.lacks_marks(&id, marks)?, page))
+        });
+        let (has_marks, page) = paged.await?;
+        if has_marks {
+            self.mark(&patient, computer.to_vec(), 1, cursor.number, read).await?;
+        }
+        Ok(Reply::Page(page))
+    }
+
+    /// From the number `first` on, a computer has all up to `delivered`, and the patient has seen all up to `read`.
+    pub(crate) async fn mark(
+        &self,
+        patient: &PatientId,
+        computer: Vec<u8>,
+        first: u64,
+        delivered: u64,
+        read: u64,
+    ) -> Result<(), StoreError> {
+        let marked = self.change_conversation(patient, move |ledger, patient, now| {
+            let [has, saw] =
+                ledger.mark(patient, Marks { computer: &computer, first, delivered, read }, now)?;
+            let has = has.then_some(ConsultationStep::Delivered { last: delivered });
+            let saw =
+                saw.then_some(ConsultationStep::Read { first: (first > 1).then_some(first), last: read });
+            Ok(((), has.into_iter().chain(saw).map(|step| told(patient, step, None)).collect()))
+        });
+        marked.await
+    }
+
+    async fn put(
+        &self,
+        patient: PatientId,
+        Chunk { message: id, offset, bytes }: Chunk,
+    ) -> Result<Reply, StoreError> {
+        // The whole file is judged before its last chunk is kept, and beside the thread that vitals wait for.
+        let whose = patient.clone();
+        let judged = self.store.list(move |view| {
+            let upload = wanted(view, &whose, id)?.filter(|upload| upload.takes(offset, bytes.0.len()));
+            let last = upload.filter(|upload| (upload.size - upload.held) as usize == bytes.0.len());
+            let Some((upload, message)) = last.zip(view.message_of_id(&whose, id)?) else {
+                return Ok((bytes, None));
+            };
+            let mut whole = view.file_bytes(&upload, 0, MAX_FILE)?;
+            whole.extend_from_slice(&bytes.0);
+            let is_good = message.entry.content().attachment().is_some_and(|file| file.is(&whole));
+            Ok((bytes, Some((message.cursor.number, is_good))))
+        });
+        let (Private(bytes), verdict) = judged.await?;
+        let kept = self.change_conversation(&patient, move |ledger, patient, _| {
+            let Some(upload) = wanted(ledger, patient, id)? else {
+                return Ok((Reply::NoFile(id), Vec::new()));
+            };
+            let is_last = upload.size.saturating_sub(offset) as usize == bytes.len();
+            if !upload.takes(offset, bytes.len()) || is_last && verdict.is_none() {
+                return Ok((Reply::Stored(id, upload.held), Vec::new()));
+            }
+            let reply = match verdict {
+                Some((_, false)) => {
+                    ledger.give_up_file(&upload).map(|()| Reply::Rejected(id, Rejection::WRONG_FILE))?
+                }
+                _ => Reply::Stored(id, ledger.add_to_file(&upload, &bytes)?),
+            };
+            let came = verdict.map(|(message, is_good)| {
+                told(patient, ConsultationStep::FileCame { message, is_good }, None)
+            });
+            Ok((reply, came.into_iter().collect()))
+        });
+        kept.await
+    }
+}
+
+fn page(
+    view: &View<'_>,
+    patient: &PatientId,
+    computer: &Computer,
+    key: &SigningKey,
+    cursor: Cursor,
+) -> Result<Page, StoreError> {
+    let is_rewound =
+        view.message(patient, cursor.number)?.map(|message| message.cursor).unwrap_or_default() != cursor;
+    let messages = view.messages_for(patient, computer, if is_rewound { 0 } else { cursor.number }, PAGE)?;
+    let end = view.last_message(patient)?;
+    let cursor = messages.get(PAGE as usize - 1).map_or(end, |last| last.cursor);
+    // What the clinic has written goes out under the key that this computer has pinned.
+    let signed = |Message { entry, cursor, .. }: &Message| {
+        let content = Some(entry.content()).filter(|content| !content.is_patients());
+        let again = content.and_then(|content| content.clone().sign(&key.verifying_key(), patient, key).ok());
+        (cursor.number, again.as_ref().unwrap_or(entry).into())
+    };
+    Ok(Page {
+        is_rewound,
+        entries: messages.iter().map(signed).collect(),
+        cursor,
+        has_more: cursor != end,
+        read: view.first_unread(patient)?.map_or(end.number, |number| number - 1),
+        lacks: view.lacking_files(patient)?,
+    })
+}
+
+/// Keeps what the patient wrote, or what the clinic did and a backup lacked.
+fn post(
+    ledger: &Ledger<'_>,
+    patient: &PatientId,
+    entry: &Entry,
+    computer: &Computer,
+    now: UnixMillis,
+) -> Result<(Reply, Vec<Happening>), StoreError> {
+    let content = entry.content();
+    let rejected = |why| Ok((Reply::Rejected(content.id, why), Vec::new()));
+    if let Some(known) = ledger.message_of_id(patient, content.id)? {
+        return Ok((Reply::Posted(content.id, known.cursor.number), Vec::new()));
+    }
+    // It may be unknown: a message that is withdrawn before it left is never sent.
+    let withdrawn = match content.body {
+        Body::Withdrawal(of) => ledger.message_of_id(patient, of)?,
+        Body::Text { .. } | Body::EmergencyAccess(_) => None,
+    };
+    if content.is_patients() {
+        if withdrawn.as_ref().is_some_and(|message| !message.entry.content().is_patients()) {
+            return rejected(Rejection::NOT_OWN);
+        }
+        let stands = |message: &Message| {
+            message.withdrawn.is_none() && matches!(message.entry.content().body, Body::Text { .. })
+        };
+        let since = UnixMillis(now.0.saturating_sub((UnixMillis(0) + DAY).0));
+        let (entries, bytes) = ledger.sent_by_patient(patient, since, MOST_ENTRIES)?;
+        let size = content.attachment().map_or(0, |file| file.size().into());
+        if (entries >= MOST_ENTRIES || bytes + size > MOST_BYTES) && !withdrawn.as_ref().is_some_and(stands) {
+            return rejected(Rejection::TOO_MUCH);
+        }
+    }
+    let message = ledger.add_message(patient, entry, Some(computer), now)?;
+    let step = match content.body {
+        _ if !content.is_patients() => ConsultationStep::Recovered { message },
+        Body::Withdrawal(_) => {
+            ConsultationStep::Withdrawn { message: withdrawn.map_or(message, |it| it.cursor.number) }
+        }
+        Body::Text { .. } | Body::EmergencyAccess(_) => ConsultationStep::Written { message },
+    };
+    Ok((Reply::Posted(content.id, message), vec![told(patient, step, None)]))
+}
+
+/// The file of a message that was sent.
+fn wanted(view: &View<'_>, patient: &PatientId, id: MessageId) -> Result<Option<Upload>, StoreError> {
+    Ok(view.upload(patient, id)?.filter(|upload| !upload.is_draft && !upload.is_given_up))
+}
+
+fn get(
+    view: &View<'_>,
+    patient: &PatientId,
+    computer: &Computer,
+    id: MessageId,
+    offset: u32,
+) -> Result<Reply, StoreError> {
+    let is_theirs = view.message_of_id(patient, id)?.is_some_and(|message| {
+        message.withdrawn.is_none() && message.computer.is_none_or(|had| had == computer)
+    });
+    Ok(match wanted(view, patient, id)?.filter(|upload| is_theirs && upload.is_whole()) {
+        Some(upload) => {
+            Reply::Chunk(Chunk { message: id, offset, bytes: Private(view.file_bytes(&upload, offset, 1)?) })
+        }
+        None => Reply::NoFile(id),
+    })
+}

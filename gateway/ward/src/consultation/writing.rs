@@ -1,0 +1,196 @@
+//! What staff write to a patient.
+
+use std::time::Duration;
+
+use gateway_model::{
+    actor::By,
+    journal::{ConsultationStep, Happening},
+    view::{Computer, MessageState, MessageView},
+};
+use gateway_store::StoreError;
+use protocol::{
+    consult::{Attachment, Author, Body, Content, Entry, MAX_FILE},
+    id::{MessageId, PatientId},
+};
+
+use super::{ConsultError, told};
+use crate::{Ward, pairing::PeopleError, senders::random};
+
+/// A computer's user tells a patient nothing.
+fn author(by: &By) -> Author {
+    Author::Staff(if by.is_member() { by.to_string() } else { String::new() })
+}
+
+impl Ward {
+    pub(crate) fn sign(
+        &self,
+        patient: &PatientId,
+        id: MessageId,
+        body: Body,
+        by: &By,
+    ) -> Result<Entry, ConsultError> {
+        let (content, keyring) =
+            (Content { id, time: self.now().wall, author: author(by), body }, self.keyring());
+        let key = keyring.alert_key();
+        content.sign(&key.verifying_key(), patient, key).map_err(|_| ConsultError::Text)
+    }
+
+    async fn must_be_here(&self, patient: &PatientId) -> Result<(), ConsultError> {
+        let id = patient.clone();
+        let person = self.store.read(move |view| view.person(&id)).await?;
+        let here = person.filter(|person| person.discharged.is_none());
+        Ok(here.map(drop).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?)
+    }
+
+    /// Takes a piece of the file for a message that is yet to be sent, if it is the next. Gives how many bytes are there.
+    ///
+    /// # Errors
+    /// [`ConsultError`].
+    pub async fn attach(
+        &self,
+        patient: &PatientId,
+        id: MessageId,
+        size: u64,
+        offset: u32,
+        piece: Vec<u8>,
+    ) -> Result<u32, ConsultError> {
+        let size = Attachment::size_of(size)?;
+        self.must_be_here(patient).await?;
+        let held = self.change_conversation(patient, move |ledger, patient, now| {
+            ledger.expect_file(patient, id, size, Some(now))?;
+            let draft = ledger.upload(patient, id)?.filter(|draft| draft.is_draft && draft.size == size);
+            let held = match draft {
+                Some(draft) if draft.takes(offset, piece.len()) => Some(ledger.add_to_file(&draft, &piece)?),
+                // It came before, and its answer was lost.
+                Some(draft) if !draft.is_given_up && (offset != draft.held || piece.is_empty()) => {
+                    Some(draft.held)
+                }
+                _ => None,
+            };
+            Ok((held, Vec::new()))
+        });
+        match held.await {
+            Err(StoreError::Reserved) => Err(ConsultError::NoRoom),
+            held => held?.ok_or(ConsultError::Upload),
+        }
+    }
+
+    /// Writes to a patient, who gets it now or when they are back; `file`: the name of what was attached under this id. Gives its number.
+    ///
+    /// # Errors
+    /// [`ConsultError`]; then nothing was sent.
+    pub async fn send_message(
+        &self,
+        patient: &PatientId,
+        id: MessageId,
+        text: &str,
+        file: Option<String>,
+        by: &By,
+    ) -> Result<u64, ConsultError> {
+        self.must_be_here(patient).await?;
+        let attachment = match file {
+            Some(name) => Some(self.attached(patient.clone(), id, name).await?),
+            None => None,
+        };
+        let entry = self.sign(patient, id, Body::Text { text: text.trim().into(), attachment }, by)?;
+        let (seen, by) = (self.state().consultations.seen_by(by, patient), by.clone());
+        let sent = self.change_conversation(patient, move |ledger, patient, now| {
+            if let Some(known) = ledger.message_of_id(patient, id)? {
+                let (said, again) = (known.entry.content(), entry.content());
+                let is_same = (&said.author, &said.body) == (&again.author, &again.body);
+                return Ok((is_same.then_some(known.cursor.number), Vec::new()));
+            }
+            let message = ledger.add_message(patient, &entry, None, now)?;
+            ledger.answer(patient, message, seen)?;
+            Ok((Some(message), vec![told(patient, ConsultationStep::Written { message }, Some(&by))]))
+        });
+        sent.await?.ok_or(ConsultError::Id)
+    }
+
+    async fn attached(
+        &self,
+        patient: PatientId,
+        id: MessageId,
+        name: String,
+    ) -> Result<Attachment, ConsultError> {
+        let read = self.store.list(move |view| {
+            let Some(upload) = view.upload(&patient, id)?.filter(|upload| upload.is_whole()) else {
+                return Ok(None);
+            };
+            Ok(Some(Attachment::of(&name, &view.file_bytes(&upload, 0, MAX_FILE)?)))
+        });
+        Ok(read.await?.ok_or(ConsultError::Upload)??)
+    }
+
+    /// A message when it is on the patient's computer; after `wait` at the latest, and at once if that is not there.
+    ///
+    /// # Errors
+    /// [`ConsultError`].
+    pub async fn await_delivery(
+        &self,
+        patient: &PatientId,
+        number: u64,
+        wait: Duration,
+    ) -> Result<MessageView, ConsultError> {
+        let delivered = self.next_happening(|happening| {
+            matches!(happening, Happening::Consultation { patient: whose, step: ConsultationStep::Delivered { last }, .. }
+                if whose == patient && *last >= number)
+        });
+        let message = self.message_view(patient, number).await?;
+        let is_there = matches!(self.state().computer(patient), Computer::Connected | Computer::CannotAnswer);
+        if message.state != MessageState::Waiting || !is_there {
+            return Ok(message);
+        }
+        tokio::time::timeout(wait, delivered).await.ok();
+        self.message_view(patient, number).await
+    }
+
+    /// Its author takes a message back: no screen shows it any more, and both show that there was one.
+    ///
+    /// # Errors
+    /// [`ConsultError`].
+    pub async fn withdraw(
+        &self,
+        patient: &PatientId,
+        number: u64,
+        by: &By,
+    ) -> Result<MessageView, ConsultError> {
+        let whose = patient.clone();
+        let message = self.store.read(move |view| view.message(&whose, number)).await?;
+        let message = message.ok_or_else(|| ConsultError::NoMessage(patient.clone(), number))?;
+        let Content { id, author: wrote, body, .. } = message.entry.content();
+        if *wrote != author(by) || !matches!(body, Body::Text { .. }) {
+            return Err(ConsultError::NotOwn(number));
+        }
+        let (entry, by) =
+            (self.sign(patient, MessageId::from_bytes(random()), Body::Withdrawal(*id), by)?, by.clone());
+        let withdrawn = self.change_conversation(patient, move |ledger, patient, now| {
+            if ledger.message(patient, number)?.is_some_and(|message| message.withdrawn.is_some()) {
+                return Ok(((), Vec::new()));
+            }
+            ledger.add_message(patient, &entry, None, now)?;
+            Ok(((), vec![told(patient, ConsultationStep::Withdrawn { message: number }, Some(&by))]))
+        });
+        withdrawn.await?;
+        self.message_view(patient, number).await
+    }
+
+    /// What a patient wrote and who asks has read waits no more. Gives how many messages that are.
+    ///
+    /// # Errors
+    /// [`ConsultError`].
+    pub async fn needs_no_answer(&self, patient: &PatientId, by: &By) -> Result<usize, ConsultError> {
+        let (seen, by) = (self.state().consultations.seen_by(by, patient), by.clone());
+        let settled = self.change_conversation(patient, move |ledger, patient, _| {
+            let count = ledger.answer(patient, 0, seen)?;
+            let happened = (count > 0).then(|| told(patient, ConsultationStep::NeedsNoAnswer {}, Some(&by)));
+            Ok((count, happened.into_iter().collect()))
+        });
+        match settled.await? {
+            0 if self.state().consultations.waits_since(patient).is_some() => {
+                Err(ConsultError::Unread(patient.clone()))
+            }
+            count => Ok(count),
+        }
+    }
+}

@@ -1,0 +1,260 @@
+//! Wearables and patients' computers as a technician sees them: how each is connected, orders to it, and its reset.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use gateway_model::{
+    actor::By,
+    event::rfc3339,
+    journal::Happening,
+    text::several,
+    view::{DeviceView, ResetView},
+};
+use gateway_store::{
+    StoreError,
+    clients::{EnrolledClient, Standing},
+};
+use protocol::{credential::ClientKind, id::ClientId, message::Instruction};
+use provision::{
+    certificate::Status,
+    message::{Order, encode},
+    state::State as Provisioning,
+};
+use tokio::{sync::oneshot, time::timeout};
+
+use crate::{
+    Outbound, State, Ward, certificates, certificates::Renewal, pairing::PeopleError,
+    provisioning::ProvisionError,
+};
+
+/// Longest wait for a device in session to answer.
+pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(8);
+
+/// A client's connections since this start.
+#[derive(Debug, Default)]
+pub(crate) struct Link {
+    /// Whether its last session announced PROVISION.
+    pub(crate) takes_orders: bool,
+    /// The same of CONSULT.
+    pub(crate) converses: bool,
+    pub(crate) bytes: u64,
+    pub(crate) errors: u64,
+    pub(crate) renewal: Option<Renewal>,
+    /// Who waits to hear how many samples it has not sent.
+    pub(crate) unsent: Option<oneshot::Sender<u64>>,
+    /// Who waits to hear that it erases itself.
+    erasing: Option<oneshot::Sender<()>>,
+}
+
+impl State {
+    /// Only for clients that have proved who they are.
+    pub(crate) fn link(&mut self, client: &ClientId) -> &mut Link {
+        self.links.entry(client.clone()).or_default()
+    }
+
+    pub(crate) fn link_for_orders(&mut self, client: &ClientId) -> Result<&mut Link, ProvisionError> {
+        self.roster.session(client).ok_or(ProvisionError::NotConnected)?;
+        Some(self.link(client)).filter(|link| link.takes_orders).ok_or(ProvisionError::TakesNoOrders)
+    }
+}
+
+/// What verbs call a client.
+pub fn name_of(client: &EnrolledClient) -> String {
+    client.name.as_ref().map_or_else(|| client.id.to_string(), ToString::to_string)
+}
+
+/// The same in a sentence.
+pub fn described(client: &EnrolledClient) -> String {
+    match client.id {
+        ClientId::Patient(_) => format!("{}'s computer", client.patient),
+        ClientId::Wearable(_) => format!("{}'s wearable {}", client.patient, name_of(client)),
+    }
+}
+
+impl Ward {
+    /// A patient's computer by their id, else a wearable by its name or the start of its UUID.
+    pub async fn find_device(&self, name: &str) -> Result<EnrolledClient, ProvisionError> {
+        for kind in [ClientKind::Patient, ClientKind::Wearable] {
+            match self.find(kind, name).await {
+                Err(PeopleError::NoSuchClient { .. }) => {}
+                Ok(found) if found.only_sends() => return Err(PeopleError::OnlySends(name_of(&found)).into()),
+                found => return Ok(found?),
+            }
+        }
+        Err(ProvisionError::NoDevice(name.to_owned()))
+    }
+
+    pub fn order(&self, client: &ClientId, order: &Order) -> Result<(), ProvisionError> {
+        let mut state = self.state();
+        state.link_for_orders(client)?;
+        state.roster.send(client, Outbound::Instruction(Instruction::Provision(encode(order))));
+        Ok(())
+    }
+
+    /// Revokes a device and its certificates. It keeps what it has not sent.
+    pub async fn reset_device(
+        &self,
+        name: &str,
+        confirmed: bool,
+        by: &By,
+    ) -> Result<ResetView, ProvisionError> {
+        let device = self.find_device(name).await?;
+        if !confirmed {
+            let said = format!(
+                "This revokes {} until it is provisioned again. No alarm says that it is missing. If it is lost, revoke it as lost instead: under Devices, or with gateway revoke --lost.",
+                described(&device)
+            );
+            return Err(ProvisionError::Unconfirmed(said));
+        }
+        self.revoke_client(device.clone(), false, by).await?;
+        Ok(ResetView { name: name_of(&device), erased_samples: None })
+    }
+
+    /// Tells a device in session to erase all that it keeps, and revokes it. Unconfirmed, it says what would be lost.
+    pub async fn factory_reset(
+        &self,
+        name: &str,
+        confirmed: bool,
+        by: &By,
+    ) -> Result<ResetView, ProvisionError> {
+        let device = self.find_device(name).await.map_err(|error| match error {
+            ProvisionError::NoDevice(name) => ProvisionError::NoneToErase(name),
+            other => other,
+        })?;
+        let unsent = self.unsent_samples(&device.id).await?;
+        if !confirmed {
+            let lost = match (&device.id, unsent) {
+                (ClientId::Patient(_), _) => "its keys and the messages on it".into(),
+                (_, 0) => "its keys and settings; it has no unsent samples".into(),
+                (_, count) => {
+                    format!("its keys, its settings and {}, lost for good", several(count, "unsent sample"))
+                }
+            };
+            return Err(ProvisionError::Unconfirmed(format!("This erases {}: {lost}.", described(&device))));
+        }
+        // First: a device may erase itself and not be heard.
+        let (client, patient) = (device.id.clone(), Some(device.patient.clone()));
+        self.note_now(Happening::FactoryReset { client, patient, unsent, by: by.clone() }).await?;
+        let (tell, told) = oneshot::channel();
+        self.state().link(&device.id).erasing = Some(tell);
+        self.order(&device.id, &Order::Erase)?;
+        let heard = answered(told).await;
+        self.revoke_client(device.clone(), false, by).await?;
+        heard.map_err(|_| ProvisionError::PerhapsNotErased)?;
+        Ok(ResetView { name: name_of(&device), erased_samples: Some(unsent) })
+    }
+
+    pub(crate) fn hear_erasing(&self, client: &ClientId) {
+        if let Some(waiting) = self.state().link(client).erasing.take() {
+            // They may have given up.
+            waiting.send(()).ok();
+        }
+    }
+
+    /// Asks the device: it does not tell by itself when that number changes, but answers its settings with its status.
+    async fn unsent_samples(&self, client: &ClientId) -> Result<u64, ProvisionError> {
+        let (tell, told) = oneshot::channel();
+        self.state().link_for_orders(client)?.unsent = Some(tell);
+        let ClientId::Wearable(device) = *client else { return Ok(0) };
+        self.send_settings(device).await?;
+        answered(told).await
+    }
+
+    /// The devices of those who are patients here, however they were paired; then codes that wait, and devices that only a manifest names.
+    pub async fn devices(&self) -> Result<Vec<DeviceView>, StoreError> {
+        let now = self.now().wall;
+        let read = self.store.list(move |view| {
+            Ok((view.clients()?, view.issued_certificates()?, view.open_offers(now)?, view.manifests()?))
+        });
+        let (mut clients, issued, offers, manifests) = read.await?;
+        let newest: BTreeMap<_, _> =
+            issued.iter().map(|issued| ((&issued.client, issued.login), issued)).collect();
+        clients.retain(|client| !client.only_sends());
+        // Of a client's bindings the one that works tells how it stands.
+        clients.sort_by_cached_key(|client| {
+            (client.id.clone(), client.standing != Standing::Active, client.standing != Standing::Pending)
+        });
+        clients.dedup_by(|later, first| later.id == first.id);
+        let (mut devices, mut left) = (Vec::new(), BTreeMap::new());
+        for client in clients {
+            let issued = newest.get(&(&client.id, client.key_id));
+            let certificate = issued.map(|issued| certificates::view(issued, now));
+            // For each one anew: an alarm does not wait for a list.
+            let state = self.state();
+            let how_far = match client.standing {
+                Standing::Active => Provisioning::Provisioned,
+                Standing::Pending => Provisioning::Validating,
+                Standing::Revoked(_) if state.people.contains_key(&client.patient) => {
+                    Provisioning::NotProvisioned
+                }
+                Standing::Revoked(_) => {
+                    left.insert(client.id, client.last_seen);
+                    continue;
+                }
+            };
+            let (session, link) = (state.roster.session(&client.id), state.links.get(&client.id));
+            let restarts = match &client.id {
+                ClientId::Wearable(id) => state.devices.get(id).map_or(0, |device| device.update.unannounced),
+                ClientId::Patient(_) => 0,
+            };
+            devices.push(DeviceView {
+                id: client.id.to_string(),
+                patient: Some(client.patient.to_string()),
+                serial: issued.map(|issued| issued.origin.device_serial.clone()),
+                code_group: issued.map(|issued| issued.origin.selector.clone()),
+                server_url: issued.map(|issued| issued.origin.server_url.clone()),
+                certificate_status: certificate
+                    .as_ref()
+                    .map_or(Status::None, |certificate| certificate.status),
+                certificate_expires: certificate.map(|certificate| certificate.expires),
+                connected: session.is_some(),
+                last_connected: client.last_seen.map(rfc3339),
+                uptime_ms: session.map(|session| now.0.saturating_sub(session.since.0)),
+                bytes_sent: link.map_or(0, |link| link.bytes),
+                errors: link.map_or(0, |link| link.errors.saturating_sub(restarts)),
+                ..unknown(name_of(&client), client.id.kind(), how_far)
+            });
+        }
+        devices.sort_by(|one, other| (&one.patient, &one.name).cmp(&(&other.patient, &other.name)));
+        let listed: BTreeSet<String> = devices.iter().map(|device| device.id.clone()).collect();
+        devices.extend(offers.iter().map(|offer| DeviceView {
+            patient: Some(offer.patient.to_string()),
+            ..unknown(String::new(), offer.kind, Provisioning::ReadyToPair)
+        }));
+        let made = manifests.into_iter().map(|(serial, device)| DeviceView {
+            id: device.to_string(),
+            serial: Some(serial.clone()),
+            last_connected: left.get(&ClientId::Wearable(device)).copied().flatten().map(rfc3339),
+            ..unknown(serial, ClientKind::Wearable, Provisioning::NotProvisioned)
+        });
+        devices.extend(made.filter(|made| !listed.contains(&made.id)));
+        Ok(devices)
+    }
+}
+
+async fn answered<T>(told: oneshot::Receiver<T>) -> Result<T, ProvisionError> {
+    timeout(ANSWER_LIMIT, told).await.ok().and_then(Result::ok).ok_or(ProvisionError::NoAnswer)
+}
+
+/// A device that was never here.
+fn unknown(name: String, kind: ClientKind, state: Provisioning) -> DeviceView {
+    DeviceView {
+        id: String::new(),
+        name,
+        kind: kind.to_string(),
+        patient: None,
+        state,
+        serial: None,
+        code_group: None,
+        server_url: None,
+        certificate_status: Status::None,
+        certificate_expires: None,
+        connected: false,
+        last_connected: None,
+        uptime_ms: None,
+        bytes_sent: 0,
+        errors: 0,
+    }
+}

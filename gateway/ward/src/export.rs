@@ -1,0 +1,288 @@
+//! Reads a patient's record for an export, a part at a time: however long it is, only one part is in memory. The journal has it first.
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use gateway_model::{
+    actor::By,
+    event::rfc3339,
+    journal::Happening,
+    time,
+    view::{AlertKind, Computer, LimitsView},
+};
+use gateway_reports::record::{Entry, Head, Part};
+use gateway_store::{
+    Store, StoreError, View,
+    record::{Had, Sent, Span, Walk},
+};
+use protocol::{
+    alert::Audience,
+    consult::CHUNK,
+    id::{AlertId, ClientId, MessageId, PatientId},
+    time::UnixMillis,
+};
+
+use crate::{Ward, answering::Whole, consultation::message_view, pairing::PeopleError};
+
+/// Samples of a part, some 2 MB at most; and files that are opened for one.
+const SAMPLES: usize = 10_000;
+const FILES: usize = 100;
+/// With so many no further file is begun: one that is cut is read twice.
+const ENOUGH: usize = 3_000;
+/// Messages of a part.
+const MESSAGES: u64 = 200;
+/// Bytes of a file in a part: a multiple of three, so that pieces in base64 can be joined.
+const PIECE: u32 = 24 * CHUNK;
+
+/// What somebody gets of a record.
+#[derive(Debug, Clone)]
+pub struct Wanted {
+    pub patient: PatientId,
+    pub span: Span,
+    /// Whether they may read the conversation.
+    pub conversation: bool,
+    /// Whether their format has room for its files.
+    pub files: bool,
+}
+
+/// An export that has begun.
+#[derive(Debug)]
+pub struct Export {
+    pub wanted: Wanted,
+    next: Next,
+    walk: Walk,
+}
+
+/// What is read next, each after the last that was.
+#[derive(Debug, Clone, Copy)]
+enum Next {
+    Events(u64),
+    Observations(UnixMillis, u64),
+    Alarms(u64),
+    Alerts(AlertId),
+    Messages(u64),
+    File { message: u64, id: MessageId, offset: u32 },
+    Samples,
+}
+
+impl Export {
+    #[must_use]
+    pub const fn is_over(&self) -> bool {
+        matches!(self.next, Next::Samples) && self.walk.is_over()
+    }
+}
+
+impl Ward {
+    /// Journals an export, and gives its first part.
+    ///
+    /// # Errors
+    /// [`PeopleError::NoPatient`], [`PeopleError::Store`]: nothing leaves that the journal cannot tell of.
+    pub async fn export(&self, wanted: Wanted, by: &By) -> Result<(Export, Part), PeopleError> {
+        self.written_soon().await;
+        let Wanted { patient, span, conversation, .. } = wanted.clone();
+        let (id, of) = (patient.clone(), span.clone());
+        let read = self.store.list(move |view| {
+            view.refuse_if_erased(&id)?;
+            let first = view.journal_after(0, 1)?.pop().map(|first| first.time);
+            let is_archived = view.archived()?.n > 0;
+            let journal_since = first.filter(|first| is_archived && *first > of.start);
+            Ok((view.walk(&id, of)?, view.had(&id)?, journal_since, view.lives()?.own))
+        });
+        let (walk, had, journal_since, restored) = read.await?;
+        let (person, limits) = (self.refresh(&patient).await?, self.limits_of(&patient).await?);
+        let since = (span.start.0 > 0).then(|| rfc3339(span.start));
+        let until = (span.end.0 < u64::MAX).then(|| rfc3339(span.end));
+        let head = Head {
+            patient: patient.to_string(),
+            doctor: self.identity.doctor.to_string(),
+            clinic: self.clinic().name,
+            time: rfc3339(self.now().wall),
+            by: by.to_string(),
+            since: since.clone(),
+            until: until.clone(),
+        };
+        let happening = Happening::RecordExported { patient, since, until, conversation, by: by.clone() };
+        let (noted, now) = (happening.clone(), self.now().wall);
+        self.store.write(move |ledger| ledger.note(&noted, now)).await?;
+        self.publish(happening);
+        let came = had.iter().map(|had| had.since).chain(time::parsed(&person.admitted)).min();
+        let was_here = restored > span.start && came.is_some_and(|came| came < restored);
+        let mut entries =
+            vec![Entry::Record(head), Entry::Patient(person), Entry::Limits(LimitsView::new(&limits))];
+        let left_out = |what: &str, why| Entry::LeftOut { what: what.into(), why, damaged: false };
+        if !conversation {
+            entries.push(left_out("the conversation", format!("{by} may not read it")));
+        }
+        entries.extend(journal_since.map(|since| {
+            let why = format!("until {} they are in the files of gateway audit export", rfc3339(since));
+            left_out("any stays, earlier limits and gaps", why)
+        }));
+        if was_here {
+            let why = format!(
+                "at {} the gateway was restored from a copy, which was older",
+                time::exactly(&rfc3339(restored))
+            );
+            entries.push(left_out("perhaps the last entries before a failure", why));
+        }
+        entries.extend(had.into_iter().map(|Had { client, name, since, until }| Entry::Device {
+            device: matches!(client, ClientId::Wearable(_)).then(|| client.to_string()),
+            name,
+            since: rfc3339(since),
+            until: until.map(rfc3339),
+        }));
+        Ok((Export { wanted, next: Next::Events(0), walk }, Part::new(entries, &[])))
+    }
+
+    /// The next part.
+    ///
+    /// # Errors
+    /// The store's; [`StoreError::Erased`] if the patient was meanwhile.
+    pub async fn export_more(&self, export: &mut Export) -> Result<Part, StoreError> {
+        let (wanted, next) = (export.wanted.clone(), export.next);
+        let (part, next) = match next {
+            Next::Samples => (samples(&self.store, &mut export.walk).await?, next),
+            Next::Alarms(after) => self.export_alarms(wanted, after).await?,
+            _ => {
+                let (entries, next) = self.store.list(move |view| entries(view, &wanted, next)).await?;
+                (Part::new(entries, &[]), next)
+            }
+        };
+        export.next = next;
+        // What an erasure has cut short must not look whole.
+        let patient = export.wanted.patient.clone();
+        self.store.list(move |view| view.refuse_if_erased(&patient)).await?;
+        Ok(part)
+    }
+
+    async fn export_alarms(&self, wanted: Wanted, after: u64) -> Result<(Part, Next), StoreError> {
+        let alerts = Next::Alerts(AlertId::new(wanted.span.start, [0; 10]));
+        let read = self.store.list(move |view| {
+            let alarms = view.alarms_of(&wanted.patient, &wanted.span, after)?.into_iter();
+            alarms
+                .map(|(number, episode)| {
+                    Ok((number, episode.map(|episode| Whole::read(view, episode)).transpose()?))
+                })
+                .collect()
+        });
+        let alarms: Vec<_> = read.await?;
+        let next = alarms.last().map_or(alerts, |(number, ..)| Next::Alarms(*number));
+        let entries = alarms.into_iter().map(|(number, whole)| match whole {
+            Some(whole) => Entry::Alarm(self.whole_alarm(whole)),
+            None => damaged(format!("alarm {number}"), "it cannot be read"),
+        });
+        Ok((Part::new(entries.collect(), &[]), next))
+    }
+}
+
+pub(crate) fn alert_entry((alert, delivered, read): &Sent) -> Entry {
+    Entry::Alert {
+        alert: alert.id().to_string(),
+        time: rfc3339(alert.created()),
+        emergency: AlertKind::of(alert.priority()) == AlertKind::Emergency,
+        to_all: alert.audience() == Audience::Ward,
+        text: alert.text().to_owned(),
+        cancels: alert.cancels().map(|id| id.to_string()),
+        delivered: delivered.map(rfc3339),
+        read: read.map(rfc3339),
+    }
+}
+
+fn damaged(what: String, why: &str) -> Entry {
+    Entry::LeftOut { what, why: why.into(), damaged: true }
+}
+
+/// The next samples. Files are opened beside the store, so that other lists do not wait.
+/// A file that is damaged is an entry.
+async fn samples(store: &Store, walk: &mut Walk) -> Result<Part, StoreError> {
+    let (mut entries, mut packed, mut count) = (Vec::new(), Vec::new(), 0);
+    for _ in 0..FILES {
+        if walk.is_over() || count >= ENOUGH {
+            break;
+        }
+        let from = walk.clone();
+        let (stretch, mut on) = store.list(move |view| Ok((from.stretch(view)?, from))).await?;
+        let read = tokio::task::spawn_blocking(move || {
+            let read = on.read(&stretch, SAMPLES - count, |stored| {
+                Part::pack(stored, &mut packed);
+                count += 1;
+            });
+            (read, on, packed, count)
+        });
+        let outcome;
+        (outcome, *walk, packed, count) = read.await.map_err(|_| StoreError::Closed)?;
+        match outcome {
+            Err(StoreError::Corrupt(why)) => {
+                entries.push(damaged("the samples of a damaged file".into(), &why));
+            }
+            outcome => outcome?,
+        }
+    }
+    Ok(Part::new(entries, &packed))
+}
+
+/// The next of what the store alone knows.
+fn entries(view: &View<'_>, wanted: &Wanted, next: Next) -> Result<(Vec<Entry>, Next), StoreError> {
+    let Wanted { patient, span, .. } = wanted;
+    Ok(match next {
+        Next::Events(after) => {
+            let events = view.events_of(patient, after)?;
+            let next = events.last().map_or(Next::Observations(span.start, 0), |last| Next::Events(last.n));
+            let events = events.into_iter().filter(|event| span.contains(&event.time));
+            (
+                events
+                    .map(|one| Entry::Event { time: rfc3339(one.time), happening: one.happening })
+                    .collect(),
+                next,
+            )
+        }
+        Next::Observations(time, n) => {
+            let observed = view.observed_of(patient, (time, n), span.end)?;
+            let next = observed.last().map_or(Next::Alarms(0), |(n, last)| Next::Observations(last.at, *n));
+            let entries = observed.into_iter().map(|(number, one)| Entry::Observation {
+                number,
+                time: rfc3339(one.at),
+                by: one.by,
+                observation: one.observation,
+                news2: one.score.map(|score| score.points),
+                withdrawn_by: one.withdrawn_by,
+            });
+            (entries.collect(), next)
+        }
+        Next::Alerts(after) => {
+            let (sent, last) = view.alerts_of(patient, after, span.end)?;
+            let entries = sent.iter().map(alert_entry);
+            let after_all = if wanted.conversation { Next::Messages(0) } else { Next::Samples };
+            (entries.collect(), last.map_or(after_all, Next::Alerts))
+        }
+        Next::Messages(after) => messages(view, wanted, after)?,
+        Next::File { message, id, offset } => {
+            let upload = view.upload(patient, id)?.ok_or_else(|| StoreError::Erased(patient.clone()))?;
+            let data = STANDARD.encode(view.file_bytes(&upload, offset, PIECE)?);
+            let next = match offset + PIECE {
+                offset if offset < upload.size => Next::File { message, id, offset },
+                _ => Next::Messages(message),
+            };
+            (vec![Entry::File { message, offset, data }], next)
+        }
+        Next::Alarms(_) | Next::Samples => (Vec::new(), next),
+    })
+}
+
+/// The next messages, up to one whose file follows. Nobody has read them by that.
+fn messages(view: &View<'_>, wanted: &Wanted, after: u64) -> Result<(Vec<Entry>, Next), StoreError> {
+    let mut entries = Vec::new();
+    for number in after + 1..=after + MESSAGES {
+        let Some(message) = view.message(&wanted.patient, number)? else {
+            return Ok((entries, Next::Samples));
+        };
+        let shown = message_view(view, &wanted.patient, &message, Computer::None)?;
+        let Some(shown) = shown.filter(|_| wanted.span.contains(&message.time)) else { continue };
+        let has_file = shown.attachment.as_ref().is_some_and(|file| file.received == Some(file.size));
+        entries.push(Entry::Message(shown));
+        if has_file && wanted.files {
+            return Ok((entries, Next::File { message: number, id: message.entry.content().id, offset: 0 }));
+        } else if has_file {
+            let why = "a table has no room for them; html and jsonl have".into();
+            entries.push(Entry::LeftOut { what: "files of messages".into(), why, damaged: false });
+        }
+    }
+    Ok((entries, Next::Messages(after + MESSAGES)))
+}

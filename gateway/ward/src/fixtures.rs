@@ -1,0 +1,248 @@
+//! Wards, paired devices and a slow disk for tests.
+
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use alarms::{Condition, Finding, Priority};
+use crypto::Secret;
+use gateway_model::{
+    actor::{By, Role},
+    pin::Hash,
+    view::{Coverage, HoursKind},
+};
+use gateway_store::{Ledger, Store, offers::Offer, unrecorded::Left};
+use host::{Clock, clock::TimeSource, entropy::system_rng};
+use protocol::{
+    credential::{ClientIdentity, ClientKind, LoginKey, PinnedClient},
+    frame::FrameReader,
+    handshake::{Channel, Established, Terms, initiator::AwaitReply, responder::Login},
+    id::{ClientId, DeviceId},
+    time::{ClockFlag, Monotonic, UnixMillis},
+};
+
+use crate::{Admitted, Arrival, State, Ward, identity::new_identity, pairing::OFFER_LIFETIME};
+
+pub(crate) const DEVICE: ClientId = ClientId::Wearable(DeviceId::from_bytes([7; 16]));
+
+pub fn ward(folder: &Path) -> Arc<Ward> {
+    let doctor = "D001".parse().unwrap();
+    let store = Store::open(&folder.join("ward.db"), &Secret::new([1; 32]), &doctor).unwrap();
+    let identity = new_identity(&doctor).unwrap();
+    Ward::new(Arc::new(identity.keys), store, Clock::start())
+}
+
+impl Ward {
+    /// Keeps the store's lists busy until what is returned is dropped.
+    pub async fn hold_lists(&self) -> std::sync::mpsc::Sender<()> {
+        let (hold, held) = std::sync::mpsc::channel::<()>();
+        let (begin, begun) = tokio::sync::oneshot::channel();
+        let store = self.store.clone();
+        tokio::spawn(async move {
+            let job = move |_: &gateway_store::View<'_>| {
+                begin.send(()).unwrap();
+                // Ends when the other end is dropped.
+                assert!(held.recv().is_err());
+                Ok(())
+            };
+            store.list(job).await
+        });
+        begun.await.unwrap();
+        hold
+    }
+}
+
+/// Keeps the store busy with one write until what is returned is dropped.
+pub async fn hold_disk(ward: &Ward) -> std::sync::mpsc::Sender<()> {
+    let (hold, held) = std::sync::mpsc::channel();
+    let (begin, begun) = tokio::sync::oneshot::channel();
+    let store = ward.store.clone();
+    tokio::spawn(async move {
+        let job = move |_: &Ledger<'_>| {
+            begin.send(()).unwrap();
+            // Ends when the other end is dropped.
+            assert!(held.recv().is_err());
+            Ok(())
+        };
+        store.write(job).await
+    });
+    begun.await.unwrap();
+    hold
+}
+
+pub(crate) fn offer(code: &str) -> Offer {
+    Offer {
+        code: code.parse().unwrap(),
+        kind: ClientKind::Wearable,
+        patient: "P001".parse().unwrap(),
+        replaces: false,
+        created: UnixMillis(0),
+        expires: UnixMillis(0),
+        tries_left: 3,
+        network: None,
+    }
+}
+
+/// A code for a client of P001.
+pub async fn open_offer(ward: &Ward, code: &str, kind: ClientKind) {
+    let now = ward.now().wall;
+    let offer = Offer { kind, created: now, expires: now + OFFER_LIFETIME, ..offer(code) };
+    ward.store.write(move |ledger| ledger.create_offer(&offer)).await.unwrap();
+}
+
+/// Pairs the device with a new key, as far as its first login.
+pub async fn pair(ward: &Ward, code: &str) -> ClientIdentity {
+    pair_for(ward, code, "P001").await
+}
+
+pub(crate) async fn pair_for(ward: &Ward, code: &str, patient: &str) -> ClientIdentity {
+    pair_as(ward, code, patient, DEVICE).await
+}
+
+pub(crate) async fn pair_as(ward: &Ward, code: &str, patient: &str, id: ClientId) -> ClientIdentity {
+    let login = LoginKey::generate(ClientKind::Wearable, &mut system_rng()).unwrap();
+    let pinned = PinnedClient { id: id.clone(), login: login.verifying_key(), receipts: None };
+    let now = ward.now().wall;
+    let patient = patient.parse().unwrap();
+    let offer = Offer { patient, created: now, expires: now + OFFER_LIFETIME, ..offer(code) };
+    let pending = ward.store.write(move |ledger| {
+        ledger.create_offer(&offer)?;
+        ledger.enrol_pending(&pinned, None, offer.code.selector, now)
+    });
+    pending.await.unwrap();
+    ClientIdentity { id, login, receipts: None }
+}
+
+/// On the connection that was accepted at that time.
+pub(crate) fn here(connected: u64) -> Arrival {
+    Arrival {
+        source: "here".into(),
+        post_quantum: false,
+        connected: Monotonic(connected),
+        token: None,
+        is_first: false,
+        certificate: None,
+        login_key: None,
+        tls_key: None,
+    }
+}
+
+/// A login with a good proof, checked against the binding of this moment.
+pub(crate) async fn proved(ward: &Ward, client: ClientIdentity) -> Established {
+    let body = |frame: &[u8]| {
+        let mut reader = FrameReader::new(frame.len());
+        reader.push(frame);
+        reader.next_frame().unwrap().unwrap().body
+    };
+    let (now, rng) = (ward.now(), &mut system_rng());
+    let pinned = ward.identity().pinned(ClientKind::Wearable);
+    let terms = Terms::of(ClientKind::Wearable, Channel::Plain, ClockFlag::None);
+    let (waiting, hello) = AwaitReply::start(Arc::new(client), pinned, terms, now, rng).unwrap();
+    let login = Login::parse(hello, ClientKind::Wearable, Channel::Plain).unwrap();
+    let (expected, reply) = login.answer(ward.identity(), now, rng).unwrap();
+    let (_, proof) = waiting.handle_reply(&body(&reply), rng).unwrap();
+    let claimed = expected.open(proof).unwrap();
+    let enrolled = ward.enrolled(claimed.client(), claimed.key()).await.unwrap().unwrap();
+    claimed.verify(Some(&enrolled.pinned().unwrap()), now).unwrap().0
+}
+
+/// A wearable in session.
+pub async fn admitted(ward: &Arc<Ward>, code: &str) -> Admitted {
+    let client = pair(ward, code).await;
+    let established = proved(ward, client).await;
+    ward.admit(established, here(1)).await.unwrap().0
+}
+
+/// A ward whose store knows who it is, as after a start.
+pub(crate) async fn started(folder: &Path) -> Arc<Ward> {
+    let ward = ward(folder);
+    let identity = new_identity(&"D001".parse().unwrap()).unwrap();
+    ward.store.write(move |ledger| ledger.save_identity(&identity)).await.unwrap();
+    restarted(&ward).await
+}
+
+pub(crate) async fn restarted(ward: &Ward) -> Arc<Ward> {
+    let keys = ward.store.read(|view| view.identity()).await.unwrap().unwrap().keys;
+    let ward = Ward::new(Arc::new(keys), ward.store.clone(), ward.clock);
+    ward.take_over(&Left::default()).await.unwrap();
+    ward
+}
+
+pub(crate) fn by() -> By {
+    By::program("a test")
+}
+
+/// Seconds since a local midnight.
+#[derive(Debug, Default)]
+struct Time(AtomicU64);
+
+impl TimeSource for Time {
+    fn age(&self) -> Duration {
+        Duration::from_secs(self.0.load(Ordering::Relaxed))
+    }
+    fn wall(&self) -> UnixMillis {
+        let midnight = jiff::civil::date(2027, 1, 11).to_zoned(jiff::tz::TimeZone::system()).unwrap();
+        UnixMillis(midnight.timestamp().as_millisecond().try_into().unwrap()) + self.age()
+    }
+}
+
+/// A ward with at most one alarm. Its clock starts at midnight.
+#[derive(Debug)]
+pub struct Clinic {
+    pub ward: Arc<Ward>,
+    time: &'static Time,
+    _folder: tempfile::TempDir,
+}
+
+impl Clinic {
+    pub async fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let time: &Time = Box::leak(Box::default());
+        let first = started(folder.path()).await;
+        let ward = Ward::new(Arc::clone(&first.identity), first.store.clone(), Clock::start_by(time));
+        Self { ward, time, _folder: folder }
+    }
+
+    pub async fn hire(&self, name: &str) {
+        self.ward.add_member(name, Role::Nurse, Hash("a hash".into()), false, &by()).await.unwrap();
+    }
+
+    pub async fn set_hours(&self, name: &str, kind: HoursKind, hours: &str) {
+        self.ward.set_hours(name, kind, Some(hours.parse().unwrap()), &by()).await.unwrap();
+    }
+
+    pub(crate) fn wait_without_disk(&self, seconds: u64) {
+        self.time.0.fetch_add(seconds, Ordering::Relaxed);
+        self.ward.with_alarms(State::change_shifts);
+    }
+
+    pub async fn wait(&self, seconds: u64) {
+        self.wait_without_disk(seconds);
+        self.ward.follow_rotas().await;
+    }
+
+    /// Raises the alarm, or ends its cause.
+    pub fn find(&self, priority: Option<Priority>) {
+        self.ward.with_alarms(|state, now| {
+            state.watching.alarms.find(None, Condition::Help, priority.map(Finding::of), now);
+        });
+    }
+
+    pub fn accept(&self, name: &str) {
+        self.ward.with_alarms(|state, now| state.watching.alarms.take(1, name, now)).unwrap();
+    }
+
+    pub async fn restart(&mut self) {
+        self.ward.write_journal().await.unwrap();
+        self.ward = restarted(&self.ward).await;
+    }
+
+    pub fn coverage(&self) -> Coverage {
+        self.ward.state().coverage()
+    }
+}

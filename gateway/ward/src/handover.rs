@@ -1,0 +1,108 @@
+//! Gathers what the next shift has to know; `web::handover` puts it on paper.
+
+use std::time::Duration;
+
+use gateway_model::{
+    news2::Part,
+    time,
+    view::{AlertKind, AlertReport, LimitsView, ObservedView},
+};
+use gateway_reports::handover::{Bed, Left, Style, translated, write};
+use gateway_store::{StoreError, observations::LAST};
+use protocol::time::UnixMillis;
+
+use crate::{Ward, pairing::PeopleError, snapshot::AT_ONCE};
+
+/// Points that are drawn.
+const POINTS: u64 = 400;
+
+/// The page, of the patients that are seen.
+///
+/// # Errors
+/// The store's; a time that is too long.
+pub async fn page(
+    ward: &Ward,
+    is_seen: impl Fn(&str) -> bool,
+    since: UnixMillis,
+    german: bool,
+    style: Style,
+) -> Result<String, PeopleError> {
+    let until = ward.now().wall;
+    let step = Duration::from_millis((until.0.saturating_sub(since.0) / POINTS).max(1_000));
+    let alerts = ward.valid_alerts().await;
+    let unreadable = alerts.as_ref().err().map(ToString::to_string);
+    let alerts = alerts.unwrap_or_default();
+    let mut beds = Vec::new();
+    let paired = ward.paired().await?;
+    let mut all = ward.all_beds(&paired);
+    all.retain(|patient| is_seen(patient.as_str()));
+    for patient in all.chunks(AT_ONCE).flat_map(|some| ward.beds_of(&paired, some, false)) {
+        let Ok(id) = patient.id.parse() else { continue };
+        // What cannot be read of one must not keep back what is to be said of the others.
+        let trend = ward.trend(&id, since, until, step).await.map(|trend| translated(trend, german));
+        let person = ward.known(&id);
+        let admitted = person.as_ref().map_or(since, |person| person.admitted);
+        let observed = ward.observed(&id).await;
+        let oldest = observed.as_ref().ok().and_then(|all| all.get(LAST as usize - 1));
+        let is_observed_cut = oldest.is_some_and(|oldest| time::parsed(&oldest.time) >= Some(since));
+        let observed = observed.map(|all| still_told(all, since));
+        let limits = person.as_ref().map(|person| LimitsView::new(&person.limits));
+        let alarms = ward.called_since(&id, since).await?;
+        let mut unread = unread(&alerts, &patient.id, until);
+        unread.extend(unreadable.clone());
+        let (notes, phone) =
+            person.map(|person| (person.details.notes, person.details.phone)).unwrap_or_default();
+        beds.push(Bed {
+            patient,
+            notes,
+            phone,
+            limits,
+            observed: observed.map_err(|error| error.to_string()),
+            is_observed_cut,
+            since: since.max(admitted),
+            trend: trend.map_err(|error| error.to_string()),
+            alarms,
+            unread,
+        });
+    }
+    let mut people = ward.people(true).await?;
+    people.retain(|person| {
+        person.discharged.as_deref().and_then(time::parsed) >= Some(since) && is_seen(&person.id)
+    });
+    people.sort_by(|a, b| a.discharged.cmp(&b.discharged));
+    let mut left = Vec::new();
+    for person in people {
+        let Ok(id) = person.id.parse() else { continue };
+        let is_simulated =
+            ward.vitals(&id, None, 1).await.is_ok_and(|last| last.iter().any(|sample| sample.simulated));
+        left.push(Left { person, is_simulated, alarms: ward.called_since(&id, since).await? });
+    }
+    // Whoever has not heard that an emergency is over may still act on it.
+    let is_emergency = |alert: &&AlertReport| {
+        let earlier = alerts.iter().find(|earlier| alert.cancels.as_ref() == Some(&earlier.alert));
+        earlier.unwrap_or(alert).kind == AlertKind::Emergency
+    };
+    let emergencies: Vec<AlertReport> = alerts.iter().filter(is_emergency).cloned().collect();
+    let clinic = ward.clinic().name.unwrap_or_else(|| ward.identity().doctor.to_string());
+    let written = tokio::task::spawn_blocking(move || {
+        write(beds, &left, &emergencies, &clinic, since..until, german, style)
+    });
+    Ok(written.await.map_err(|_| StoreError::Closed)?)
+}
+
+/// Of all observations, the newest first: those since then, and each older one that is the last to tell of a sign, however overdue that is.
+fn still_told(mut observed: Vec<ObservedView>, since: UnixMillis) -> Vec<ObservedView> {
+    let mut untold = Part::ALL.to_vec();
+    observed.retain(|one| {
+        let (signs, before) = (one.observation.signs().unwrap_or_default(), untold.len());
+        untold.retain(|part| one.withdrawn_by.is_some() || signs.get(*part).is_none());
+        untold.len() < before || time::parsed(&one.time) >= Some(since)
+    });
+    observed
+}
+
+/// What a patient should still read, or be told.
+fn unread(alerts: &[AlertReport], patient: &str, now: UnixMillis) -> Vec<String> {
+    let is_open = |alert: &&AlertReport| alert.awaited(now).any(|(id, _)| id == patient);
+    alerts.iter().filter(is_open).map(|alert| alert.text.clone()).collect()
+}

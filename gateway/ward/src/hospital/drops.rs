@@ -1,0 +1,89 @@
+//! Messages that were dropped. Each is counted; the journal hears of the first for a reason at once, and of all others in one row a minute,
+//! so that a flood fills no disk and hides no other reason.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+    time::Duration,
+};
+
+use gateway_model::{journal::Happening, view::DroppedView};
+use hospital::Refusal;
+use protocol::{id::WearableName, time::Monotonic};
+
+use super::Hospital;
+use crate::Ward;
+
+const TOLD_AGAIN: Duration = Duration::from_secs(60);
+/// Devices that a row names.
+const NAMED: usize = 20;
+
+#[derive(Debug, Default)]
+pub(super) struct Drops(BTreeMap<Refusal, Dropped>);
+
+#[derive(Debug, Default)]
+struct Dropped {
+    count: u64,
+    last: Option<(Monotonic, Option<WearableName>)>,
+    told: Option<Monotonic>,
+    /// Whether the last one's device has had its key or patient changed since.
+    is_mended: bool,
+    untold: (u64, BTreeSet<WearableName>),
+}
+
+impl Drops {
+    /// Nobody is asked for a repair that was just made. If it did not help, the next message says so.
+    pub(super) fn mend(&mut self, device: &WearableName) {
+        for dropped in self.0.values_mut() {
+            dropped.is_mended |= dropped.last.as_ref().is_some_and(|(_, last)| last.as_ref() == Some(device));
+        }
+    }
+
+    pub(super) fn view(&self, now: Monotonic) -> Vec<DroppedView> {
+        let view = |(reason, dropped): (&Refusal, &Dropped)| {
+            let (at, device) = dropped.last.clone()?;
+            Some(DroppedView {
+                reason: *reason,
+                count: dropped.count,
+                device,
+                goes_on: now.since(at) < TOLD_AGAIN && !dropped.is_mended,
+            })
+        };
+        self.0.iter().filter_map(view).collect()
+    }
+}
+
+impl Hospital {
+    /// `device`: as its topic says.
+    pub(super) fn drop_message(&mut self, device: Option<WearableName>, why: Refusal, now: Monotonic) {
+        let known = device.as_ref().and_then(|name| self.devices.get_mut(name));
+        *known.map_or(&mut self.strangers, |known| &mut known.heard.dropped).entry(why).or_default() += 1;
+        let Dropped { count, last, is_mended, untold: (untold, names), .. } =
+            self.drops.0.entry(why).or_default();
+        *count += 1;
+        *untold += 1;
+        if names.len() < NAMED {
+            names.extend(device.clone());
+        }
+        (*last, *is_mended) = (Some((now, device)), false);
+    }
+}
+
+impl Ward {
+    pub(crate) fn tell_drops(&self) {
+        let (now, is_last) = (self.now().mono, self.state().stopping);
+        for (reason, dropped) in &mut self.hospital().drops.0 {
+            if dropped.untold.0 > 0
+                && (is_last || dropped.told.is_none_or(|told| now.since(told) >= TOLD_AGAIN))
+            {
+                dropped.told = Some(now);
+                let (count, devices) = mem::take(&mut dropped.untold);
+                self.happened(Happening::Dropped {
+                    reason: *reason,
+                    count,
+                    devices: devices.into_iter().collect(),
+                });
+            }
+        }
+    }
+}

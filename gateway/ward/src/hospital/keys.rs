@@ -1,0 +1,342 @@
+//! The life of a device's key: provisioned or imported, rotated with a grace, revoked. A key that has ended never comes back, and none
+//! belongs to two devices.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use gateway_model::{
+    actor::By,
+    event::rfc3339,
+    journal::{Happening, KeyStep},
+    view::{KeyImportView, KeyView},
+};
+use gateway_store::{Ledger, StoreError, hospital::HospitalDevice};
+use hospital::{
+    Key,
+    keyfile::{BadKeys, Entry, Keys},
+};
+use host::entropy::system_rng;
+use protocol::{
+    id::{ClientId, DeviceId, PatientId, WearableName},
+    time::{Readable, UnixMillis},
+};
+use thiserror::Error;
+
+use super::Device;
+use crate::{Ward, pairing::PeopleError, senders::random};
+
+/// For how long the old key is taken after a rotation, unless somebody says otherwise; and at most.
+pub const GRACE: Duration = Duration::from_secs(600);
+pub(super) const LONGEST_GRACE: Duration = Duration::from_secs(24 * 3_600);
+/// Devices in one request.
+const MOST: usize = 10_000;
+
+/// What somebody does with the keys of devices.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyChange {
+    Provision,
+    Rotate { grace: Duration },
+    Revoke,
+}
+
+/// Why no key was changed.
+#[derive(Debug, Error)]
+pub enum KeyError {
+    #[error(transparent)]
+    People(#[from] PeopleError),
+    #[error("no key was taken: {0}")]
+    File(#[from] BadKeys),
+    #[error(
+        "{0:?} is no id of a device: HOSPITAL_PATIENT as in its topic, such as hospital_1_patient_1, at most 32 of A-Z a-z 0-9 - _ ."
+    )]
+    Name(String),
+    #[error("name 1 to {MOST} devices")]
+    Count,
+    #[error("a grace lasts at most {}", Readable(LONGEST_GRACE))]
+    Grace,
+    #[error("no key was taken: {0} would get a key of {1}, and a stolen key must open one device only")]
+    Shared(WearableName, WearableName),
+    #[error(
+        "no key was taken: everybody can guess that of {0}, which the profile production refuses; take its entry out of the file, then: gateway keys provision {0}"
+    )]
+    Sample(WearableName),
+    #[error("there is no key for {0:?}; `gateway keys list` lists them")]
+    Unknown(String),
+    #[error("{0} is an old Pico box; see: gateway legacy --help")]
+    Pico(WearableName),
+    #[error(
+        "{0} has a key already. To see it: gateway keys export {0}. For a new one: gateway keys rotate {0}"
+    )]
+    Exists(WearableName),
+    #[error("the key of {0} is revoked. For a new one: gateway keys provision {0}")]
+    Revoked(WearableName),
+    #[error(
+        "{0} still sends with the key before its last rotation, which this would end. For its new key: gateway keys export {0}. To rotate all the same: --grace 0s"
+    )]
+    InGrace(WearableName),
+}
+
+impl From<StoreError> for KeyError {
+    fn from(error: StoreError) -> Self {
+        Self::People(error.into())
+    }
+}
+
+impl Ward {
+    /// All keys of devices, or one; never their secrets.
+    pub async fn keys(&self, only: Option<&str>) -> Result<Vec<KeyView>, KeyError> {
+        let (paired, now) = (self.paired().await?, self.now().wall);
+        let wearers: BTreeMap<_, _> =
+            self.state().valid(&paired).map(|client| (client.id.clone(), client.patient.clone())).collect();
+        let view = |device: &Device| device.view(wearers.get(&ClientId::Wearable(device.stored.id)), now);
+        let mut all: Vec<KeyView> = self.hospital().devices.values().map(view).collect();
+        all.extend(self.legacy_devices().await?.devices.into_iter().map(KeyView::from));
+        // 2 before 10.
+        all.sort_by_cached_key(|key| {
+            (key.device.trim_end_matches(char::is_numeric).to_owned(), key.device.len())
+        });
+        all.retain(|key| only.is_none_or(|only| key.device == only.trim()));
+        only.filter(|_| all.is_empty()).map_or(Ok(all), |only| Err(KeyError::Unknown(quoted(only))))
+    }
+
+    /// For all of these devices or for none; gives their keys as they are afterwards.
+    pub async fn change_keys(&self, typed: &[String], change: KeyChange, by: &By) -> Result<Keys, KeyError> {
+        if !(1..=MOST).contains(&typed.len()) {
+            return Err(KeyError::Count);
+        }
+        let name = |typed: &String| match change {
+            KeyChange::Provision => new_name(typed),
+            KeyChange::Rotate { grace } if grace > LONGEST_GRACE => Err(KeyError::Grace),
+            KeyChange::Rotate { grace } if !grace.is_zero() => {
+                let name = self.keyed_device(typed)?.name;
+                let view =
+                    self.hospital().devices.get(&name).map(|device| device.view(None, self.now().wall));
+                if view.is_some_and(|key| key.uses_old_key && key.grace_until.is_some()) {
+                    Err(KeyError::InGrace(name))
+                } else {
+                    Ok(name)
+                }
+            }
+            _ => self.keyed_device(typed).map(|device| device.name),
+        };
+        let names: Vec<WearableName> = typed.iter().map(name).collect::<Result<_, _>>()?;
+        let (wanted, by, now) = (names.clone(), by.clone(), self.now().wall);
+        let changed = self.store.write(move |ledger| {
+            let mut known = BTreeMap::new();
+            for name in wanted {
+                let device = ledger.hospital_device(&name)?;
+                match (change, device.as_ref().is_some_and(|device| device.revoked.is_none())) {
+                    (KeyChange::Provision, true) => return Ok(Err(KeyError::Exists(name))),
+                    (KeyChange::Rotate { .. }, false) => return Ok(Err(KeyError::Revoked(name))),
+                    (KeyChange::Revoke, false) => {}
+                    _ => drop(known.insert(name, device)),
+                }
+            }
+            let mut edit = Edit { ledger, by, now, happened: Vec::new() };
+            for (name, device) in known {
+                let entry = Entry::new(Key::random(&mut system_rng()), now);
+                match (change, device) {
+                    (KeyChange::Revoke, Some(device)) => edit.revoke(device)?,
+                    (KeyChange::Rotate { grace }, Some(device)) => edit.rotate(device, entry.key, grace)?,
+                    (_, before) => edit.add(name, before, entry, KeyStep::Provisioned {})?,
+                }
+            }
+            Ok(Ok(edit.happened))
+        });
+        let happened = changed.await??;
+        let devices = self.learn_devices(names).await?;
+        happened.into_iter().for_each(|happening| self.publish(happening));
+        Ok(devices.into_iter().map(|device| (device.name.clone(), device.entry())).collect())
+    }
+
+    /// Takes a file's keys, all or none; other devices stay. Another key for a device is a rotation.
+    pub async fn import_keys(&self, keys: Keys, by: &By) -> Result<KeyImportView, KeyError> {
+        let mut holders = BTreeMap::new();
+        for (name, entry) in &keys {
+            new_name(name.as_str())?;
+            if let Some(other) = holders.insert(entry.key.expose(), name) {
+                return Err(KeyError::Shared(name.clone(), other.clone()));
+            }
+            if entry.is_active && entry.key.is_sample() && self.is_production() {
+                return Err(KeyError::Sample(name.clone()));
+            }
+        }
+        let (names, by, now) = (keys.keys().cloned().collect(), by.clone(), self.now().wall);
+        let imported = self.store.write(move |ledger| {
+            for (name, entry) in &keys {
+                if let Some(other) = ledger.holder_of(&entry.key)?.filter(|holder| holder != name) {
+                    return Ok(Err(KeyError::Shared(name.clone(), other)));
+                }
+            }
+            let (mut edit, mut view) =
+                (Edit { ledger, by, now, happened: Vec::new() }, KeyImportView::default());
+            keys.into_iter().try_for_each(|(name, entry)| edit.import(name, entry, &mut view))?;
+            Ok(Ok((view, edit.happened)))
+        });
+        let (view, happened) = imported.await??;
+        self.learn_devices(names).await?;
+        happened.into_iter().for_each(|happening| self.publish(happening));
+        Ok(view)
+    }
+
+    /// The secrets of these devices, or of all; only once the journal has it.
+    pub async fn export_keys(&self, typed: &[String], by: &By) -> Result<Keys, KeyError> {
+        let devices: Vec<HospitalDevice> = match typed {
+            [] => self.hospital().devices.values().map(|device| device.stored.clone()).collect(),
+            some => some.iter().map(|typed| self.keyed_device(typed)).collect::<Result<_, _>>()?,
+        };
+        let keys: Keys = devices.into_iter().map(|device| (device.name.clone(), device.entry())).collect();
+        let told = |device: &WearableName| Happening::Key {
+            step: KeyStep::Exported {},
+            device: device.clone(),
+            by: by.clone(),
+        };
+        let (happened, now) = (keys.keys().map(told).collect::<Vec<_>>(), self.now().wall);
+        let noted = self.store.write(move |ledger| {
+            happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
+            Ok(happened)
+        });
+        noted.await?.into_iter().for_each(|happening| self.publish(happening));
+        Ok(keys)
+    }
+
+    pub(super) fn keyed_device(&self, typed: &str) -> Result<HospitalDevice, KeyError> {
+        let unknown = || KeyError::Unknown(quoted(typed));
+        let name: WearableName = typed.trim().parse().map_err(|_| unknown())?;
+        let found = self.hospital().devices.get(&name).map(|device| device.stored.clone());
+        found.ok_or_else(|| {
+            let is_pico = self.watch_legacy().borrow().values().any(|device| device.name == name);
+            if is_pico { KeyError::Pico(name) } else { unknown() }
+        })
+    }
+}
+
+fn quoted(typed: &str) -> String {
+    typed.chars().take(40).collect()
+}
+
+/// One that a topic can have.
+fn new_name(typed: &str) -> Result<WearableName, KeyError> {
+    let name = typed.trim().parse().ok().filter(|_| typed.trim().trim_matches('_').contains('_'));
+    name.ok_or_else(|| KeyError::Name(quoted(typed)))
+}
+
+/// Changes within one transaction.
+struct Edit<'a> {
+    ledger: &'a Ledger<'a>,
+    by: By,
+    now: UnixMillis,
+    happened: Vec<Happening>,
+}
+
+impl Edit<'_> {
+    fn keep(&mut self, device: &HospitalDevice, step: KeyStep) -> Result<(), StoreError> {
+        let happening = Happening::Key { step, device: device.name.clone(), by: self.by.clone() };
+        self.ledger.keep_hospital_device(device)?;
+        self.ledger.note(&happening, self.now)?;
+        self.happened.push(happening);
+        Ok(())
+    }
+
+    /// A device that was there `before` stays the same wearable, with the same patient.
+    fn add(
+        &mut self,
+        name: WearableName,
+        before: Option<HospitalDevice>,
+        entry: Entry,
+        step: KeyStep,
+    ) -> Result<(), StoreError> {
+        let id = before.as_ref().map_or_else(|| DeviceId::from_random(random()), |before| before.id);
+        let device = HospitalDevice {
+            id,
+            name,
+            key: self.ledger.add_hospital_key(id, entry.key)?,
+            old: None,
+            grace_until: None,
+            created: entry.created.or(entry.rotated).unwrap_or(self.now),
+            rotated: entry.rotated,
+            revoked: (!entry.is_active).then(|| entry.revoked.unwrap_or(self.now)),
+            is_made_up: before.as_ref().is_some_and(|before| before.is_made_up),
+            hospital: before.and_then(|before| before.hospital),
+        };
+        self.keep(&device, step)
+    }
+
+    fn rotate(&mut self, mut device: HospitalDevice, key: Key, grace: Duration) -> Result<(), StoreError> {
+        device.old = Some(std::mem::replace(&mut device.key, self.ledger.add_hospital_key(device.id, key)?));
+        // Without a grace no clock that is set back gives one.
+        (device.rotated, device.grace_until) = (Some(self.now), (!grace.is_zero()).then(|| self.now + grace));
+        self.keep(&device, KeyStep::Rotated { grace_s: grace.as_secs() })
+    }
+
+    fn revoke(&mut self, device: HospitalDevice) -> Result<(), StoreError> {
+        self.keep(
+            &HospitalDevice { revoked: Some(self.now), grace_until: None, ..device },
+            KeyStep::Revoked {},
+        )
+    }
+
+    fn import(
+        &mut self,
+        name: WearableName,
+        entry: Entry,
+        view: &mut KeyImportView,
+    ) -> Result<(), StoreError> {
+        view.sample_keys.extend((entry.is_active && entry.key.is_sample()).then(|| name.clone()));
+        let is_known = self.ledger.holder_of(&entry.key)?.is_some();
+        match self.ledger.hospital_device(&name)? {
+            Some(device) if device.key.1 == entry.key && device.revoked.is_none() == entry.is_active => {
+                view.unchanged += 1;
+            }
+            Some(device) if device.key.1 == entry.key && !entry.is_active => {
+                view.revoked.push(name);
+                self.revoke(device)?;
+            }
+            Some(_) if is_known => view.outdated.push(name),
+            // A stale file must not end the key that is in use.
+            Some(device)
+                if device.revoked.is_none()
+                    && (!entry.is_active
+                        || entry
+                            .rotated
+                            .or(entry.created)
+                            .is_some_and(|made| made < device.rotated.unwrap_or(device.created))) =>
+            {
+                view.outdated.push(name);
+            }
+            Some(device) if device.revoked.is_none() => {
+                view.rotated.push(name);
+                self.rotate(device, entry.key, GRACE)?;
+            }
+            before if entry.is_active => {
+                view.added.push(name.clone());
+                self.add(name, before, entry, KeyStep::Imported {})?;
+            }
+            before => {
+                view.revoked.push(name.clone());
+                self.add(name, before, entry, KeyStep::Revoked {})?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Device {
+    fn view(&self, patient: Option<&PatientId>, now: UnixMillis) -> KeyView {
+        let Self { stored, heard, .. } = self;
+        KeyView {
+            device: stored.name.to_string(),
+            kind: "ascon-128".into(),
+            status: if stored.revoked.is_some() { "revoked" } else { "active" }.into(),
+            patient: patient.map(ToString::to_string),
+            sample_key: stored.key.1.is_sample(),
+            created_at: Some(rfc3339(stored.created)),
+            rotated_at: stored.rotated.map(rfc3339),
+            revoked_at: stored.revoked.map(rfc3339),
+            grace_until: stored.grace_until.filter(|until| *until > now).map(rfc3339),
+            uses_old_key: heard.key.is_some_and(|key| key != stored.key.0),
+            last_heard: heard.last.as_ref().map(|(_, time)| rfc3339(*time)),
+            taken: heard.taken,
+            dropped: heard.dropped.clone(),
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! A hospital's devices, whose vitals come sealed through a broker. Each is a wearable without a login.
+//!
+//! `keys` are given and taken by people. A message is opened by one (`opening`) or counted (`drops`); its device gets a patient and a
+//! session (`seating`); its values are shown and stored (`intake`).
+
+mod drops;
+mod intake;
+mod keys;
+mod latencies;
+mod opening;
+mod seating;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use gateway_model::{storage::StoreHealth, view::HospitalStatus};
+use gateway_store::{
+    StoreError,
+    hospital::{HospitalDevice, KeyNumber, Marks},
+};
+use hospital::{Bed, Refusal, replay::Window};
+use protocol::{
+    cadence::Cadence,
+    id::{Seq, WearableName},
+    time::{Monotonic, UnixMillis},
+};
+
+pub use self::keys::{GRACE, KeyChange, KeyError};
+use self::{drops::Drops, latencies::Latencies, seating::Session};
+use crate::Ward;
+
+/// Of a device that is silent for so long, only the last mark is kept.
+const FORGOTTEN: Duration = Duration::from_secs(24 * 3_600);
+
+/// A broker from which messages come.
+#[derive(Debug, Clone)]
+pub struct Source {
+    pub url: String,
+    /// How often its devices send.
+    pub cadence: Cadence,
+}
+
+/// A message as the broker gave it.
+#[derive(Debug, Clone, Copy)]
+pub struct Message<'a> {
+    pub topic: &'a [u8],
+    pub payload: &'a [u8],
+    /// Whether the broker says that it may have given it before.
+    pub is_repeat: bool,
+    pub arrived: UnixMillis,
+}
+
+/// What the ward knows of them. It has a lock of its own, which is taken before the ward's: no alarm waits for a wrong message.
+#[derive(Debug, Default)]
+pub struct Hospital {
+    pub devices: BTreeMap<WearableName, Device>,
+    sessions: BTreeMap<WearableName, Session>,
+    windows: BTreeMap<KeyNumber, Window>,
+    drops: Drops,
+    is_subscribed: bool,
+    /// Messages since the start that were dropped and are of no known device.
+    pub strangers: BTreeMap<Refusal, u64>,
+    /// Envelopes of known devices since the start, whatever became of them.
+    pub encrypted: u64,
+    pub plain: u64,
+    pub latencies: Latencies,
+}
+
+#[derive(Debug)]
+pub struct Device {
+    pub stored: HospitalDevice,
+    pub heard: Heard,
+    /// Whether it has sent, and the store has said that it is no patient's.
+    is_nobodys: bool,
+}
+
+/// What came from a device since the start.
+#[derive(Debug, Default)]
+pub struct Heard {
+    /// Where its last good message came from, and when.
+    pub last: Option<(Bed, UnixMillis)>,
+    /// Messages that were taken, and those of them that were sealed.
+    taken: u64,
+    pub decrypted: u64,
+    pub dropped: BTreeMap<Refusal, u64>,
+    /// The key of the last.
+    key: Option<KeyNumber>,
+    /// The number of its next sample, which the store may not know yet.
+    next: Option<Seq>,
+}
+
+impl Hospital {
+    fn learn(&mut self, stored: HospitalDevice) {
+        self.drops.mend(&stored.name);
+        let heard = self.devices.remove(&stored.name).map(|known| known.heard).unwrap_or_default();
+        self.devices.insert(stored.name.clone(), Device { stored, heard, is_nobodys: false });
+    }
+
+    /// What need not be remembered any more: all of a key that opens nothing, and most of a device that is gone.
+    fn forget(&mut self, now: UnixMillis) -> Vec<Marks> {
+        let usable =
+            self.devices.values().map(|device| &device.stored).filter(|stored| stored.revoked.is_none());
+        let keys: BTreeSet<_> =
+            usable.flat_map(|stored| stored.old.iter().chain([&stored.key])).map(|key| key.0).collect();
+        let dead = self.windows.extract_if(.., |key, _| !keys.contains(key));
+        let mut all: Vec<_> = dead.map(|(key, window)| (key, window.into_marks())).collect();
+        all.extend(self.windows.iter_mut().map(|(key, window)| (*key, window.forget_older(FORGOTTEN, now))));
+        let some = all.into_iter().filter(|(_, forgotten)| !forgotten.is_empty());
+        some.map(|(key, forgotten)| Marks { key, new: None, forgotten }).collect()
+    }
+}
+
+impl Ward {
+    pub fn hospital(&self) -> MutexGuard<'_, Hospital> {
+        self.hospital.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// At the start.
+    pub(crate) async fn learn_hospital(&self) -> Result<(), StoreError> {
+        let (devices, windows) =
+            self.store.read(|view| Ok((view.hospital_devices()?, view.replay_windows()?))).await?;
+        self.hospital().windows = windows;
+        self.know_devices(devices);
+        Ok(())
+    }
+
+    /// After a change; of two at once the later one stays.
+    async fn learn_devices(&self, names: Vec<WearableName>) -> Result<Vec<HospitalDevice>, StoreError> {
+        let _alone = self.seating.lock().await;
+        let read = self.store.read(move |view| {
+            names.iter().filter_map(|name| view.hospital_device(name).transpose()).collect()
+        });
+        let devices: Vec<_> = read.await?;
+        self.know_devices(devices.clone());
+        Ok(devices)
+    }
+
+    fn know_devices(&self, devices: Vec<HospitalDevice>) {
+        self.state().brokered.extend(devices.iter().map(|device| device.id));
+        let mut hospital = self.hospital();
+        devices.into_iter().for_each(|device| hospital.learn(device));
+    }
+
+    /// The settings name a broker to read from.
+    pub fn open_hospital(&self) {
+        self.hospital().is_subscribed = true;
+    }
+
+    /// Ends sessions, tells what was dropped, and forgets what may be; never returns.
+    pub async fn keep_hospital(self: std::sync::Arc<Self>) {
+        let often = async {
+            loop {
+                self.end_hospital_sessions();
+                self.tell_drops();
+                tokio::time::sleep(crate::TICK).await;
+            }
+        };
+        let seldom = async {
+            loop {
+                self.forget_marks().await;
+                tokio::time::sleep(FORGOTTEN / 24).await;
+            }
+        };
+        tokio::join!(often, seldom);
+    }
+
+    pub(crate) async fn forget_marks(&self) {
+        let _alone = self.taking.lock().await;
+        let marks = self.hospital().forget(self.now().wall);
+        // What stays on the disk is forgotten after the next start.
+        self.store
+            .write(move |ledger| marks.iter().try_for_each(|marks| ledger.keep_marks(marks)))
+            .await
+            .ok();
+    }
+
+    /// `None`: the gateway has nothing to do with any.
+    pub(crate) fn hospital_status(&self, now: Monotonic) -> Option<HospitalStatus> {
+        let hospital = self.hospital();
+        let is_storing = *self.store.health().borrow() == StoreHealth::Ok;
+        let keys = hospital.devices.values().filter(|device| device.stored.revoked.is_none()).count();
+        let those = |is_so: fn(&Session) -> bool| {
+            hospital
+                .sessions
+                .iter()
+                .filter(|(_, session)| is_so(session))
+                .map(|(name, _)| name.clone())
+                .collect()
+        };
+        (hospital.is_subscribed || keys > 0).then(|| HospitalStatus {
+            subscribed: hospital.is_subscribed,
+            keys,
+            sending: hospital
+                .sessions
+                .values()
+                .filter(|session| now.since(session.heard) <= session.limit)
+                .count(),
+            late: those(|session| session.is_late),
+            undated: those(|session| session.is_undated),
+            without_bed: hospital
+                .devices
+                .values()
+                .filter(|device| device.is_nobodys && device.stored.hospital.is_none() && !is_storing)
+                .map(|device| device.stored.name.clone())
+                .collect(),
+            dropped: hospital.drops.view(now),
+        })
+    }
+}

@@ -1,0 +1,131 @@
+//! From a message to a reading that can be believed. The cheapest checks come first, and none asks the disk.
+
+use std::time::Duration;
+
+use gateway_model::settings::{CLOCK_TOLERANCE, Profile};
+use gateway_store::hospital::{HospitalDevice, KeyNumber};
+use hospital::{
+    Bed, Envelope, Refusal, Vitals,
+    envelope::{Content, Sealed},
+    replay::{Mark, Window},
+};
+use protocol::time::UnixMillis;
+
+use super::{Hospital, Message, keys::LONGEST_GRACE};
+
+/// A reading of a known device.
+#[derive(Debug)]
+pub(super) struct Opened {
+    pub(super) bed: Bed,
+    pub(super) vitals: Vitals,
+    /// `None`: it came plain.
+    pub(super) mark: Option<(KeyNumber, Mark)>,
+    pub(super) sent: Option<UnixMillis>,
+    pub(super) arrived: UnixMillis,
+    pub(super) is_repeat: bool,
+}
+
+impl Opened {
+    /// The sealed time, unless that has not come yet.
+    pub(super) fn dated(&self) -> Option<UnixMillis> {
+        self.vitals.time.filter(|time| time.since(self.arrived) <= CLOCK_TOLERANCE)
+    }
+
+    /// When it was taken, as well as that is known.
+    pub(super) fn taken(&self) -> UnixMillis {
+        self.dated().or(self.sent).map_or(self.arrived, |time| time.min(self.arrived))
+    }
+
+    /// The same where a later reading was just `previewed`, which tells by how much a fast clock is ahead.
+    pub(super) fn taken_beside(&self, previewed: Option<(UnixMillis, UnixMillis)>) -> UnixMillis {
+        let is_fast =
+            self.dated().is_none() && self.sent.is_none_or(|sent| sent.since(self.arrived) > CLOCK_TOLERANCE);
+        match self.vitals.time.zip(previewed) {
+            Some((time, (later, came)))
+                if is_fast && time < later && self.arrived.since(came) <= CLOCK_TOLERANCE =>
+            {
+                UnixMillis(came.0.saturating_sub(later.0 - time.0))
+            }
+            _ => self.taken(),
+        }
+    }
+
+    /// How old it was when it came.
+    pub(super) fn age(&self) -> Duration {
+        self.arrived.since(self.taken())
+    }
+
+    /// Whether nobody on the way can have written it, or play it again.
+    pub(super) const fn is_protected(&self) -> bool {
+        self.mark.is_some() && self.vitals.time.is_some()
+    }
+}
+
+impl Hospital {
+    /// The envelope, if a key for its bed is known.
+    pub(super) fn unwrap(&self, message: &Message<'_>, bed: &Bed) -> Result<Envelope, Refusal> {
+        let device = &self.devices.get(&bed.device).ok_or(Refusal::UnknownDevice)?.stored;
+        if device.revoked.is_some() {
+            return Err(Refusal::Revoked);
+        }
+        if device.hospital.as_ref().is_some_and(|hospital| *hospital != bed.hospital) {
+            return Err(Refusal::Mismatch);
+        }
+        Envelope::read(message.payload, bed)
+    }
+
+    pub(super) fn open(
+        &self,
+        &Message { arrived, is_repeat, .. }: &Message<'_>,
+        bed: &Bed,
+        Envelope { content, sent }: Envelope,
+        profile: Option<Profile>,
+    ) -> Result<Opened, Refusal> {
+        let device = self.devices.get(&bed.device).ok_or(Refusal::UnknownDevice)?;
+        let (vitals, mark) = match content {
+            Content::Plain(vitals) if profile == Some(Profile::Development) => (vitals, None),
+            Content::Plain(_) => return Err(Refusal::Plain),
+            Content::Sealed(sealed) => {
+                let has_new_key = self.windows.get(&device.stored.key.0).is_some_and(Window::is_used);
+                let is_production = profile == Some(Profile::Production);
+                let (key, vitals) =
+                    unseal(&device.stored, has_new_key, &sealed, bed, arrived, is_production)?;
+                let mark = (vitals.time.unwrap_or(arrived), sealed.nonce);
+                (vitals, Some((key, mark)))
+            }
+        };
+        let opened = Opened { bed: bed.clone(), vitals, mark, sent, arrived, is_repeat };
+        self.refuse_replay(&opened)?;
+        Ok(opened)
+    }
+
+    pub(super) fn refuse_replay(&self, opened: &Opened) -> Result<(), Refusal> {
+        let is_new = |(key, mark)| self.windows.get(&key).is_none_or(|window| window.is_new(&mark));
+        if opened.mark.is_none_or(is_new) { Ok(()) } else { Err(Refusal::Replay) }
+    }
+}
+
+fn unseal(
+    device: &HospitalDevice,
+    has_new_key: bool,
+    sealed: &Sealed,
+    bed: &Bed,
+    now: UnixMillis,
+    is_production: bool,
+) -> Result<(KeyNumber, Vitals), Refusal> {
+    let mut tried = [&device.key].into_iter().chain(&device.old).map(|key| (key, sealed.open(&key.1, bed)));
+    let ((number, key), vitals) =
+        tried.find(|(_, opened)| *opened != Err(Refusal::AuthFailed)).ok_or(Refusal::AuthFailed)?;
+    let vitals = vitals?;
+    // What was sealed in time may have waited at the broker, but not behind a message with the new key.
+    let has_waited =
+        |end| vitals.time.is_some_and(|time| time < end) && now.since(end) < LONGEST_GRACE && !has_new_key;
+    let is_valid =
+        *number == device.key.0 || device.grace_until.is_some_and(|end| now < end || has_waited(end));
+    match vitals {
+        _ if !is_valid => Err(Refusal::ExpiredKey),
+        _ if is_production && key.is_sample() => Err(Refusal::SampleKey),
+        Vitals { time: None, .. } if is_production => Err(Refusal::NoTime),
+        vitals => Ok((*number, vitals)),
+    }
+}

@@ -1,0 +1,280 @@
+//! Whose a hospital's device is, and its session, which lasts while it sends. Its first message gives it the patient of its topic; after
+//! that only a person gives it one, so that nobody who was discharged comes back by a device that was left on.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use gateway_model::{
+    actor::By,
+    journal::{Happening, KeyStep, Stay},
+    view::KeyView,
+};
+use gateway_store::{Ledger, StoreError, hospital::HospitalDevice};
+use protocol::{
+    error::Fault,
+    id::{BootId, KeyId, PatientId, WearableName},
+    time::{Monotonic, UnixMillis},
+};
+
+use super::{Hospital, KeyError, Source, opening::Opened};
+use crate::{
+    End, SessionEnd, Ward,
+    senders::{Orders, Seated, give, random},
+};
+
+/// A device is away when its values have been too old for so long.
+const SILENCE: Duration = Duration::from_secs(60);
+
+#[derive(Debug)]
+pub(super) struct Session {
+    pub(super) seated: Seated,
+    orders: Orders,
+    pub(super) boot: BootId,
+    /// When its last message came, and how old its values may grow.
+    pub(super) heard: Monotonic,
+    pub(super) limit: Duration,
+    /// Whether that was too old to be shown, or had no time that can be believed.
+    pub(super) is_late: bool,
+    pub(super) is_undated: bool,
+    /// The sealed time of the last that was shown ahead of its turn, and when that came.
+    pub(super) previewed: Option<(UnixMillis, UnixMillis)>,
+    /// Whether none is stored yet.
+    pub(super) is_new: bool,
+}
+
+impl Session {
+    pub(super) fn is_open(&self) -> bool {
+        self.orders.end.get().is_none()
+    }
+}
+
+/// What a device's row has to learn from a message.
+struct Greeting {
+    hospital: String,
+    patient: Option<PatientId>,
+    is_simulated: bool,
+    taken: UnixMillis,
+}
+
+impl Hospital {
+    fn greeting(&self, opened @ Opened { bed, vitals, .. }: &Opened) -> Option<(WearableName, Greeting)> {
+        let stored = &self.devices.get(&bed.device)?.stored;
+        if stored.hospital.is_some() && (vitals.simulated || !stored.is_made_up) {
+            return None;
+        }
+        // Two hospitals may each have a patient of this id; then the device's id is the patient's.
+        let ending = format!("_{}", bed.patient);
+        let has_ending = |name: &&WearableName| {
+            let from = name.as_str().len().saturating_sub(ending.len());
+            name.as_str().get(from..).is_some_and(|end| end.eq_ignore_ascii_case(&ending))
+        };
+        let is_alone = self.devices.keys().filter(has_ending).count() == 1;
+        let patient = if is_alone { Some(bed.patient.clone()) } else { bed.device.as_str().parse().ok() };
+        Some((
+            bed.device.clone(),
+            Greeting {
+                hospital: bed.hospital.clone(),
+                patient,
+                is_simulated: vitals.simulated,
+                taken: opened.taken(),
+            },
+        ))
+    }
+}
+
+impl Greeting {
+    /// `is_production`: a SIMULATED device then gets no patient whom somebody has entered.
+    fn keep(
+        self,
+        ledger: &Ledger<'_>,
+        mut device: HospitalDevice,
+        is_production: bool,
+        now: UnixMillis,
+    ) -> Result<Vec<Happening>, StoreError> {
+        let (by, mut happened) = (By::program("the device's first message"), Vec::new());
+        (device.hospital, device.is_made_up) = (Some(self.hospital), false);
+        if let (Some(named), false) = (self.patient, ledger.was_worn(device.id)?) {
+            let alike = ledger.alike(&named)?;
+            let patient = alike.first().filter(|_| !alike.contains(&named)).cloned().unwrap_or(named);
+            let person = ledger.person(&patient)?;
+            if person.is_some() && is_production && self.is_simulated {
+                return Ok(happened);
+            }
+            let is_new = person.is_none() && ledger.erasure(&patient)?.is_none();
+            if is_new {
+                ledger.admit(&patient, now)?;
+                device.is_made_up = self.is_simulated;
+                happened.push(Happening::Patient {
+                    step: Stay::Admitted {},
+                    patient: patient.clone(),
+                    by: by.clone(),
+                });
+            }
+            if is_new || person.is_some_and(|person| person.discharged.is_none()) {
+                ledger.bind_sender(
+                    device.id,
+                    &device.name,
+                    KeyId::from_bytes(random()),
+                    &patient,
+                    self.taken,
+                )?;
+                happened.push(Happening::Key {
+                    step: KeyStep::Assigned { patient },
+                    device: device.name.clone(),
+                    by,
+                });
+            }
+        }
+        ledger.keep_hospital_device(&device)?;
+        happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
+        Ok(happened)
+    }
+}
+
+impl Ward {
+    /// Devices that are heard for the first time get their patients, who are entered without a name if they were never here.
+    pub(super) async fn greet(&self, opened: &[Opened]) -> Result<(), StoreError> {
+        let greetings: BTreeMap<_, _> =
+            opened.iter().rev().filter_map(|opened| self.hospital().greeting(opened)).collect();
+        if greetings.is_empty() {
+            return Ok(());
+        }
+        let (names, now, is_production) =
+            (greetings.keys().cloned().collect(), self.now().wall, self.is_production());
+        let kept = self.store.write(move |ledger| {
+            let mut happened = Vec::new();
+            for (name, greeting) in greetings {
+                let device = ledger.hospital_device(&name)?.ok_or(StoreError::UnknownClient)?;
+                happened.extend(greeting.keep(ledger, device, is_production, now)?);
+            }
+            Ok(happened)
+        });
+        for happening in kept.await? {
+            match &happening {
+                Happening::Patient { patient, .. } => drop(self.refresh(patient).await),
+                Happening::Key { step: KeyStep::Assigned { patient }, device, .. } => {
+                    self.hand_over(device, patient);
+                }
+                _ => {}
+            }
+            self.publish(happening);
+        }
+        self.learn_devices(names).await.map(drop)
+    }
+
+    fn hand_over(&self, name: &WearableName, patient: &PatientId) {
+        let Some(id) = self.hospital().devices.get(name).map(|device| device.stored.id) else { return };
+        self.with_alarms(|state, now| state.put_on(patient, id, Some(name.to_string()), now));
+    }
+
+    /// Gives a device that is nobody's to a patient, whatever its topic says.
+    pub async fn assign_device(
+        &self,
+        name: &str,
+        patient: &PatientId,
+        by: &By,
+    ) -> Result<Vec<KeyView>, KeyError> {
+        let HospitalDevice { id, name, .. } = self.keyed_device(name)?;
+        self.write_revocations().await?;
+        let step = KeyStep::Assigned { patient: patient.clone() };
+        let assigned = Happening::Key { step, device: name.clone(), by: by.clone() };
+        let (called, to, noted, now) = (name.clone(), patient.clone(), assigned.clone(), self.now().wall);
+        let given = self.store.write(move |ledger| {
+            let given = give(ledger, id, &called, to, &noted, now)?;
+            if let (Ok(true), Some(device)) = (&given, ledger.hospital_device(&called)?) {
+                ledger.keep_hospital_device(&HospitalDevice { is_made_up: false, ..device })?;
+            }
+            Ok(given)
+        });
+        if given.await?? {
+            self.learn_devices(vec![name.clone()]).await?;
+            self.hand_over(&name, patient);
+            self.publish(assigned);
+        }
+        self.keys(Some(name.as_str())).await
+    }
+
+    /// Begins the sessions of those that are a patient's, as many as can be. Nothing is written. Gives those whose rows are damaged:
+    /// waiting for them would hold up all others.
+    pub(super) async fn seat_devices(
+        self: &Arc<Self>,
+        opened: &[Opened],
+        source: &Source,
+    ) -> Result<Vec<WearableName>, Fault> {
+        let _alone = self.seating.lock().await;
+        let absent: BTreeMap<_, _> = {
+            let hospital = self.hospital();
+            let names = opened.iter().map(|opened| &opened.bed.device);
+            let absent = names.filter(|name| !hospital.sessions.get(name).is_some_and(Session::is_open));
+            let absent = absent.filter_map(|name| Some((name, hospital.devices.get(name)?)));
+            absent
+                .filter(|(_, device)| !device.is_nobodys)
+                .map(|(name, device)| (name, device.stored.id))
+                .collect()
+        };
+        if !absent.is_empty() {
+            self.end_hospital_sessions();
+        }
+        let (mut all, mut damaged) = (Ok(()), Vec::new());
+        for (name, id) in absent {
+            let (seated, orders) = match self.seat_sender(id, &source.url).await {
+                Ok(Some(session)) => session,
+                Ok(None) | Err(Fault::DeniedUnknown) => {
+                    self.hospital().devices.entry(name.clone()).and_modify(|device| device.is_nobodys = true);
+                    continue;
+                }
+                Err(fault) => {
+                    match self.store.read(move |view| view.next_seq(id)).await {
+                        Err(StoreError::Damaged(_)) => damaged.push(name.clone()),
+                        _ => all = Err(fault),
+                    }
+                    continue;
+                }
+            };
+            let now = self.now().mono;
+            self.state().device(id, now).expected = source.cadence;
+            let session = Session {
+                boot: BootId(u64::from_le_bytes(random())),
+                seated,
+                orders,
+                heard: now,
+                limit: source.cadence.age_limit(),
+                is_late: false,
+                is_undated: false,
+                previewed: None,
+                is_new: true,
+            };
+            self.hospital().sessions.insert(name.clone(), session);
+        }
+        all.map(|()| damaged)
+    }
+
+    /// Those that the ward has ended, and those of devices that have fallen silent.
+    pub(crate) fn end_hospital_sessions(self: &Arc<Self>) {
+        let now = self.now().mono;
+        let is_over = |_: &WearableName, session: &mut Session| {
+            // It can be told nothing.
+            while session.orders.queue.try_recv().is_ok() {}
+            !session.is_open() || now.since(session.heard) > session.limit + SILENCE
+        };
+        for (_, Session { seated, orders, .. }) in self.hospital().sessions.extract_if(.., is_over) {
+            let end = match orders.end.get().copied() {
+                Some(End::Farewell(farewell)) => SessionEnd::ByWard(farewell),
+                Some(End::NotReading) | None => {
+                    SessionEnd::Lost("nothing of it comes through the broker".into())
+                }
+            };
+            // It waits for the disk, and the next message does not.
+            let ward = Arc::clone(self);
+            tokio::spawn(async move { ward.leave(&seated.leaving(), &end).await });
+        }
+    }
+
+    /// Whether nobody is behind a bed: a simulator brought it about, nobody has named it, and nothing else belongs to it.
+    pub(super) fn is_made_up(&self, device: &HospitalDevice, patient: &PatientId) -> bool {
+        let state = self.state();
+        device.is_made_up
+            && state.people.get(patient).is_none_or(|person| person.details.name.is_none())
+            && state.worn_by(patient).len() <= 1
+            && !state.paired.contains(patient)
+    }
+}

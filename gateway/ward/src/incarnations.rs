@@ -1,0 +1,82 @@
+//! Two copies of this gateway at once: it was restored on another machine, and the old one was switched on again. Clients follow the
+//! copy with the latest life and show that life to the other, which then is the gateway no more.
+
+use crypto::identity::SigningKey;
+use gateway_model::{actor::By, event::rfc3339, journal::Happening};
+use gateway_store::StoreError;
+use protocol::{error::Fault, life::Life, message::Farewell, time::UnixMillis};
+
+use crate::Ward;
+
+impl Ward {
+    /// What clients that trust this alert key are told of the life that this gateway lives.
+    pub fn life(&self, key: &SigningKey) -> Life {
+        let own = self.state().lives.own;
+        if own > UnixMillis(0) { Life::sign(own, key) } else { Life::default() }
+    }
+
+    /// Since when another copy is the gateway, if one is.
+    pub fn replaced_since(&self) -> Option<UnixMillis> {
+        self.state().lives.replaced_since()
+    }
+
+    /// A client shows a life of this gateway. If it is a later one than is lived here, nobody is served any more.
+    ///
+    /// # Errors
+    /// [`Fault::DeniedProof`] if this gateway's keys have not signed it.
+    pub async fn hear_life(&self, life: &Life) -> Result<(), Fault> {
+        let keyring = self.keyring();
+        let verify = |key: &SigningKey| life.verify(&key.verifying_key());
+        let by_older =
+            |fault| keyring.served_logins().find_map(|login| verify(&login.key.alerts).ok()).ok_or(fault);
+        let began = verify(keyring.alert_key()).or_else(by_older)?;
+        self.yield_to(began).await;
+        Ok(())
+    }
+
+    /// When the life began that is lived here.
+    pub fn own_life(&self) -> UnixMillis {
+        self.state().lives.own
+    }
+
+    /// Another copy has proved that it lives a life which began then.
+    pub async fn yield_to(&self, began: UnixMillis) {
+        {
+            let mut state = self.state();
+            if began <= state.lives.own.max(state.lives.latest) {
+                return;
+            }
+            state.lives.latest = began;
+            state.roster.end_all(Farewell::Shutdown, |_| true);
+        }
+        let replaced = Happening::Replaced { since: rfc3339(began) };
+        self.publish(replaced.clone());
+        let (noted, now) = (replaced.clone(), self.now().wall);
+        let kept = self.store.write(move |ledger| {
+            ledger.hear_life(began)?;
+            ledger.note(&noted, now)
+        });
+        if let Err(error) = kept.await {
+            tracing::warn!(%error, "that this gateway is an old copy could not be kept; after a restart clients say it again");
+            self.note_later(replaced);
+        }
+    }
+
+    /// Makes this copy the one that clients follow. Returns since when it is, RFC 3339.
+    ///
+    /// # Errors
+    /// The store's; then nothing has changed.
+    pub async fn begin_life(&self, by: &By) -> Result<String, StoreError> {
+        let (took_over, now) = (Happening::TookOver { by: by.clone() }, self.now().wall);
+        let noted = took_over.clone();
+        let began = self.store.write(move |ledger| {
+            let began = ledger.begin_life(now)?;
+            ledger.note(&noted, now)?;
+            Ok(began)
+        });
+        let began = began.await?;
+        self.state().lives.own = began;
+        self.publish(took_over);
+        Ok(rfc3339(began))
+    }
+}

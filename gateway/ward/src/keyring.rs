@@ -1,0 +1,251 @@
+//! The gateway's keys, old and new, as a value: which one answers whom, and which are served no more. An old key is served for as long as a
+//! client may have pinned it: from the oldest that a client showed last, since it may have taken a later one and not come back yet.
+
+use std::sync::Arc;
+
+use crypto::{
+    Secret,
+    identity::{SigningKey, VerifyingKey},
+};
+use gateway_model::arguments::KeyName;
+use gateway_store::{
+    StoreError,
+    clients::EnrolledClient,
+    keys::{OwnKey, Pins},
+};
+use protocol::{
+    alert::key_id,
+    credential::{ClientKind, GatewayIdentity, LoginKey, PinnedGateway},
+    id::KeyId,
+    keys::{NAME_ENDS, server_name},
+    time::UnixMillis,
+};
+use provision::certificate::Authority;
+use rustls::{crypto::aws_lc_rs, pki_types::PrivatePkcs8KeyDer, sign::CertifiedKey};
+use sha2::{Digest, Sha256};
+
+/// One of a row of keys.
+#[derive(Debug)]
+pub struct Numbered<T> {
+    pub n: u64,
+    /// `None`: at the first start.
+    pub(crate) made: Option<UnixMillis>,
+    pub key: T,
+}
+
+/// Login keys, and the alert key that goes with them: who logs in has shown which alert key they trust.
+pub(crate) type Identity = Arc<Numbered<Arc<GatewayIdentity>>>;
+
+/// A certificate of the patients' port.
+#[derive(Debug)]
+pub struct TlsKey {
+    /// What patients pin.
+    pub(crate) spki: [u8; 32],
+    name: String,
+    pub certified: Arc<CertifiedKey>,
+}
+
+/// The keys by which a client in session knows this gateway.
+#[derive(Debug, Clone)]
+pub(crate) struct Trusted {
+    pub(crate) identity: Arc<GatewayIdentity>,
+    /// The id of its alert key.
+    pub(crate) signer: KeyId,
+    pub(crate) pins: Pins,
+}
+
+/// The lowest numbers that clients have pinned.
+#[derive(Debug, Clone, Copy, Default)]
+struct Oldest {
+    login: u64,
+    tls: u64,
+    /// Of programs that ask for no certificate by name. TLS cannot tell them apart, so all of them have this one.
+    unnamed: u64,
+    authority: u64,
+}
+
+/// Each row the oldest first.
+#[derive(Debug)]
+pub struct Keyring {
+    pub(crate) newest: Identity,
+    pub(crate) logins: Vec<Identity>,
+    pub(crate) alerts: Vec<Numbered<SigningKey>>,
+    pub(crate) tls: Vec<Numbered<TlsKey>>,
+    pub(crate) authorities: Vec<Numbered<Authority>>,
+    oldest: Oldest,
+}
+
+fn damaged(error: impl std::fmt::Display) -> StoreError {
+    StoreError::Damaged(format!("a key of the gateway: {error}"))
+}
+
+fn copy(key: &SigningKey) -> SigningKey {
+    SigningKey::from_secret(&key.to_secret())
+}
+
+impl Keyring {
+    /// With the first login and alert keys alone.
+    pub(crate) fn first(identity: &Arc<GatewayIdentity>) -> Self {
+        let newest = Arc::new(Numbered { n: 0, made: None, key: Arc::clone(identity) });
+        Self {
+            logins: vec![Arc::clone(&newest)],
+            newest,
+            alerts: vec![Numbered { n: 0, made: None, key: copy(&identity.alerts) }],
+            tls: Vec::new(),
+            authorities: Vec::new(),
+            oldest: Oldest::default(),
+        }
+    }
+
+    /// With all that are kept, for these clients; `authority`: the oldest that has signed a certificate in use.
+    pub(crate) fn of(
+        first: &Arc<GatewayIdentity>,
+        kept: &[OwnKey],
+        clients: &[EnrolledClient],
+        authority: Option<u64>,
+    ) -> Result<Self, StoreError> {
+        let mut ring = Self::first(first);
+        for own in kept {
+            let (n, made) = (own.n, own.made);
+            match own.name {
+                KeyName::Alert if n > 0 => ring.alerts.push(Numbered { n, made, key: own.signing_key()? }),
+                KeyName::Login => {
+                    let key = Arc::new(ring.identity_of(&own.material.secret, first.tls_spki)?);
+                    ring.newest = Arc::new(Numbered { n, made, key });
+                    ring.logins.push(Arc::clone(&ring.newest));
+                }
+                KeyName::Tls => ring.tls.push(Numbered { n, made, key: TlsKey::of(own)? }),
+                KeyName::Devices => {
+                    let key = Authority::new(first.gateway, &own.signing_key()?).map_err(damaged)?;
+                    ring.authorities.push(Numbered { n, made, key });
+                }
+                KeyName::Alert | KeyName::Web | KeyName::Group | KeyName::Samples | KeyName::Database => {}
+            }
+        }
+        let patients = || clients.iter().filter(|client| client.id.kind() == ClientKind::Patient);
+        let unnamed = patients().filter(|client| !client.pins.takes_keys);
+        ring.oldest = Oldest {
+            login: clients.iter().map(|client| client.pins.login).min().unwrap_or(u64::MAX),
+            tls: patients().map(|client| client.pins.tls).min().unwrap_or(u64::MAX),
+            unnamed: unnamed.map(|client| client.pins.tls).min().unwrap_or(u64::MAX),
+            authority: authority.unwrap_or(u64::MAX),
+        };
+        Ok(ring)
+    }
+
+    /// The login keys of these two seeds with the newest alert key.
+    fn identity_of(&self, seeds: &[u8], tls_spki: [u8; 32]) -> Result<GatewayIdentity, StoreError> {
+        let (patients, wearables) = seeds.split_first_chunk().ok_or_else(|| damaged("it is too short"))?;
+        let wearables = Secret::<crypto::purpose::Ed25519Key>::new(wearables.try_into().map_err(damaged)?);
+        let before = &self.newest.key;
+        Ok(GatewayIdentity {
+            gateway: before.gateway,
+            doctor: before.doctor.clone(),
+            patient_login: LoginKey::from_secret(ClientKind::Patient, *patients).map_err(damaged)?,
+            wearable_login: LoginKey::Ed25519(SigningKey::from_secret(&wearables)),
+            alerts: copy(self.alerts.last().map_or(&before.alerts, |newest| &newest.key)),
+            tls_spki,
+        })
+    }
+
+    /// What signs from now on.
+    pub fn alert_key(&self) -> &SigningKey {
+        &self.newest.key.alerts
+    }
+
+    /// Every alert key that there ever was, the newest first.
+    pub fn alert_keys(&self) -> impl Iterator<Item = &SigningKey> {
+        self.alerts.iter().rev().map(|alert| &alert.key)
+    }
+
+    /// The alert key of this id.
+    pub(crate) fn signer(&self, id: KeyId) -> Option<&SigningKey> {
+        self.alert_keys().find(|key| key_id(&key.verifying_key()) == id)
+    }
+
+    /// The public halves of [`Self::alert_keys`].
+    pub(crate) fn verifiers(&self) -> Vec<VerifyingKey> {
+        self.alert_keys().map(SigningKey::verifying_key).collect()
+    }
+
+    /// Those with which somebody may still log in, the newest first.
+    pub fn served_logins(&self) -> impl Iterator<Item = &Identity> {
+        let oldest = self.oldest.login.min(self.newest.n);
+        self.logins.iter().rev().filter(move |login| login.n >= oldest)
+    }
+
+    /// Likewise.
+    pub(crate) fn served_tls(&self) -> impl Iterator<Item = &Numbered<TlsKey>> {
+        served(&self.tls, self.oldest.tls)
+    }
+
+    /// Likewise.
+    pub(crate) fn served_authorities(&self) -> impl Iterator<Item = &Numbered<Authority>> {
+        served(&self.authorities, self.oldest.authority)
+    }
+
+    /// The certificate for who asks by this name (SNI), and whether the name is one of ours.
+    pub fn tls_for(&self, name: Option<&str>) -> Option<(&Numbered<TlsKey>, bool)> {
+        let name = name.filter(|name| name.ends_with(NAME_ENDS));
+        let asked = self.served_tls().find(|tls| match name {
+            Some(name) => tls.key.name == name,
+            None => tls.n == self.oldest.unnamed,
+        });
+        Some((asked.or_else(|| self.tls.last())?, name.is_some()))
+    }
+
+    /// What a client is given that pairs now, over the certificate of this number; without one, over the newest.
+    pub(crate) fn to_grant(&self, tls: Option<u64>) -> Result<(GatewayIdentity, Pins), StoreError> {
+        let tls = self.tls.iter().find(|key| Some(key.n) == tls).or_else(|| self.tls.last());
+        let GatewayIdentity { patient_login, wearable_login, tls_spki, .. } = &*self.newest.key;
+        let identity = self
+            .identity_of(&seeds(patient_login, wearable_login), tls.map_or(*tls_spki, |tls| tls.key.spki))?;
+        Ok((identity, Pins { login: self.newest.n, tls: tls.map_or(0, |tls| tls.n), takes_keys: true }))
+    }
+
+    pub(crate) fn trusted(&self, pins: Pins) -> Trusted {
+        let login = self.logins.iter().find(|login| login.n == pins.login).unwrap_or(&self.newest);
+        Trusted { identity: Arc::clone(&login.key), signer: key_id(&login.key.alerts.verifying_key()), pins }
+    }
+
+    /// Whether there are newer keys than a client of this kind has.
+    pub(crate) fn is_behind(&self, kind: ClientKind, pins: Pins) -> bool {
+        let has_older_tls = self.tls.last().is_some_and(|newest| pins.tls != newest.n);
+        pins.login != self.newest.n || kind == ClientKind::Patient && has_older_tls
+    }
+
+    /// The newest of all, as a client of this kind pins them.
+    pub(crate) fn pinned(&self, kind: ClientKind) -> PinnedGateway {
+        let pinned = self.newest.key.pinned(kind);
+        PinnedGateway { tls_spki: self.tls.last().map_or(pinned.tls_spki, |tls| tls.key.spki), ..pinned }
+    }
+
+    /// The number of the authority that has signed a device's certificate.
+    pub(crate) fn issuer_of(&self, certificate: &[u8]) -> u64 {
+        let mut all = self.authorities.iter().rev();
+        all.find(|authority| authority.key.root().verify(certificate, UnixMillis(0)).is_ok())
+            .map_or(0, |it| it.n)
+    }
+}
+
+/// Both login keys as they are kept.
+pub(crate) fn seeds(patients: &LoginKey, wearables: &LoginKey) -> zeroize::Zeroizing<Vec<u8>> {
+    [&patients.to_secret().expose()[..], wearables.to_secret().expose()].concat().into()
+}
+
+fn served<T>(all: &[Numbered<T>], oldest: u64) -> impl Iterator<Item = &Numbered<T>> {
+    let oldest = all.last().map_or(oldest, |newest| newest.n.min(oldest));
+    all.iter().rev().filter(move |key| key.n >= oldest)
+}
+
+impl TlsKey {
+    fn of(OwnKey { material, .. }: &OwnKey) -> Result<Self, StoreError> {
+        let certificate = material.certificate.clone().unwrap_or_default().into();
+        let secret = PrivatePkcs8KeyDer::from(material.secret.to_vec()).into();
+        let certified = CertifiedKey::from_der(vec![certificate], secret, &aws_lc_rs::default_provider())
+            .map_err(damaged)?;
+        let spki =
+            Sha256::digest(certified.key.public_key().ok_or_else(|| damaged("no public half"))?).into();
+        Ok(Self { spki, name: server_name(Some(&spki)), certified: Arc::new(certified) })
+    }
+}

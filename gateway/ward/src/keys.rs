@@ -1,0 +1,219 @@
+//! Rotating the gateway's own keys: a new one is kept beside the old, handed to the clients that take it, and the list names those who
+//! still have an old one. Which key answers whom is in `keyring`.
+
+use std::sync::{Arc, PoisonError};
+
+use crypto::identity::SigningKey;
+use gateway_model::{
+    actor::By,
+    arguments::KeyName,
+    event::rfc3339,
+    journal::Happening,
+    view::{Holder, KeyState, OwnKeyView},
+};
+use gateway_reports::proof::Fingerprint;
+use gateway_store::{
+    StoreError, View,
+    certificates::Stage,
+    clients::{EnrolledClient, Standing},
+    keys::KeyMaterial,
+};
+use host::entropy::system_rng;
+use protocol::{
+    alert::key_id,
+    credential::{ClientKind, GatewayIdentity},
+    id::{ClientId, KeyId},
+    keys::NextKeys,
+};
+
+use crate::{
+    Ward,
+    devices::name_of,
+    keyring::{Keyring, Numbered, seeds},
+};
+
+/// Clients that are handed new keys each second. Each then logs in fully, and is out of reach for that moment.
+const HANDED_AT_ONCE: usize = 50;
+
+/// Those who may log in.
+fn pinning(view: &View<'_>) -> Result<Vec<EnrolledClient>, StoreError> {
+    let mut clients = view.clients()?;
+    clients.retain(|client| !client.only_sends() && !matches!(client.standing, Standing::Revoked(_)));
+    Ok(clients)
+}
+
+impl Ward {
+    /// The gateway's keys as they are now.
+    pub fn keyring(&self) -> Arc<Keyring> {
+        Arc::clone(&self.keyring.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Reads the keys, and which of them clients still have; during a rotation it leaves that to its end.
+    pub(crate) async fn learn_keys(&self) -> Result<(), StoreError> {
+        match self.rotating.try_lock() {
+            Ok(_alone) => self.read_keys().await,
+            Err(_) => Ok(()),
+        }
+    }
+
+    async fn read_keys(&self) -> Result<(), StoreError> {
+        let read = self.store.list(|view| {
+            let kept = view.own_keys()?;
+            let clients = if kept.iter().any(|key| key.n > 0) { pinning(view)? } else { Vec::new() };
+            Ok((kept, clients, view.oldest_authority()?))
+        });
+        let (kept, clients, authority) = read.await?;
+        let keyring = Keyring::of(&self.identity, &kept, &clients, authority)?;
+        *self.keyring.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(keyring);
+        Ok(())
+    }
+
+    /// Makes new keys of these names. No client hears of them before `backed_up` is done: a gateway that came back without them would be
+    /// a stranger to all.
+    pub async fn rotate_own_keys<T>(
+        &self,
+        names: &[KeyName],
+        by: &By,
+        backed_up: impl Future<Output = T>,
+    ) -> Result<T, StoreError> {
+        let _alone = self.rotating.lock().await;
+        // Only by its login key does a client show which alert key it has.
+        let is_wanted = |name: &KeyName| {
+            names.contains(name) || *name == KeyName::Login && names.contains(&KeyName::Alert)
+        };
+        let names: Vec<KeyName> = KeyName::ALL.into_iter().filter(is_wanted).collect();
+        let fresh = names.iter().map(|name| Ok((*name, self.fresh_key(*name)?)));
+        let fresh = fresh.collect::<Result<Vec<_>, StoreError>>()?;
+        let rotated = Happening::OwnKeysRotated { keys: names.clone(), by: by.clone() };
+        let (noted, now) = (rotated.clone(), self.now());
+        let kept = self.store.write(move |ledger| {
+            for (name, key) in &fresh {
+                ledger.add_key(*name, key, now.wall)?;
+                match name {
+                    KeyName::Web => ledger.forget_web_certificates()?,
+                    KeyName::Samples => ledger.rotate_sample_keys()?,
+                    _ => {}
+                }
+            }
+            ledger.note(&noted, now.wall)
+        });
+        kept.await?;
+        self.publish(rotated);
+        let backed_up = backed_up.await;
+        self.read_keys().await?;
+        if names.contains(&KeyName::Group) {
+            self.state().roster.rekey(now.mono, &mut system_rng());
+        }
+        if names.contains(&KeyName::Devices) {
+            self.state().links.values_mut().for_each(|link| link.renewal = None);
+            self.tend_certificates().await?;
+        }
+        Ok(backed_up)
+    }
+
+    /// Empty for those that are made and kept where they are used: their row says when that was.
+    fn fresh_key(&self, name: KeyName) -> Result<KeyMaterial, StoreError> {
+        let (doctor, rng) = (&self.identity.doctor, &mut system_rng());
+        let secret = match name {
+            KeyName::Alert | KeyName::Devices => {
+                SigningKey::generate(rng).to_secret().expose().to_vec().into()
+            }
+            KeyName::Login => {
+                let fresh = GatewayIdentity::generate(doctor.clone(), [0; 32], rng);
+                seeds(&fresh.patient_login, &fresh.wearable_login)
+            }
+            KeyName::Tls => {
+                let fresh = crate::identity::new_identity(doctor)
+                    .map_err(|error| StoreError::Damaged(error.to_string()))?;
+                return Ok(KeyMaterial { secret: fresh.tls_key, certificate: Some(fresh.tls_certificate) });
+            }
+            KeyName::Web | KeyName::Group | KeyName::Samples | KeyName::Database => {
+                return Ok(KeyMaterial::default());
+            }
+        };
+        Ok(KeyMaterial { secret, certificate: None })
+    }
+
+    /// Hands the newest keys to some more of the clients in session that take them; once in a session.
+    pub(crate) fn hand_over_keys(&self) {
+        let keyring = self.keyring();
+        let next = |client: &ClientId, present: &crate::keyring::Trusted| {
+            let is_due = present.pins.takes_keys && keyring.is_behind(client.kind(), present.pins);
+            is_due.then(|| NextKeys::sign(&present.identity, &keyring.pinned(client.kind())))
+        };
+        self.state().roster.hand_over(HANDED_AT_ONCE, next);
+    }
+
+    /// Login, alert and TLS keys and the devices' authority, each the newest first.
+    pub async fn own_keys(&self) -> Result<Vec<OwnKeyView>, StoreError> {
+        self.learn_keys().await?;
+        let read = self.store.list(|view| Ok((pinning(view)?, view.issued_certificates()?)));
+        let (clients, mut certificates) = read.await?;
+        certificates.retain(|issued| issued.stage == Stage::Installed);
+        let ring = self.keyring();
+        let holder = |client: &EnrolledClient| Holder {
+            client: name_of(client),
+            kind: client.id.kind().to_string(),
+            patient: client.patient.to_string(),
+            takes_keys: client.pins.takes_keys,
+        };
+        let holders = |has: &dyn Fn(&EnrolledClient) -> bool| -> Vec<Holder> {
+            clients.iter().filter(|client| has(client)).map(holder).collect()
+        };
+        let mut all = Vec::new();
+        for login in ring.logins.iter().rev() {
+            let id = login.key.patient_login.verifying_key().key_id();
+            let is_served = ring.served_logins().any(|served| served.n == login.n);
+            list(&mut all, KeyName::Login, login, id, is_served, holders(&|it| it.pins.login == login.n));
+        }
+        for alert in ring.alerts.iter().rev() {
+            let key = alert.key.verifying_key();
+            let goes_with = |login: &&crate::keyring::Identity| login.key.alerts.verifying_key() == key;
+            let logins: Vec<u64> = ring.logins.iter().filter(goes_with).map(|login| login.n).collect();
+            let is_served = ring.served_logins().any(|served| logins.contains(&served.n));
+            let holders = holders(&|it| logins.contains(&it.pins.login));
+            list(&mut all, KeyName::Alert, alert, key_id(&key), is_served, holders);
+        }
+        for tls in ring.tls.iter().rev() {
+            let is_served = ring.served_tls().any(|served| served.n == tls.n);
+            let holders = holders(&|it| it.id.kind() == ClientKind::Patient && it.pins.tls == tls.n);
+            list(&mut all, KeyName::Tls, tls, start_of(&tls.key.spki), is_served, holders);
+        }
+        for authority in ring.authorities.iter().rev() {
+            let is_served = ring.served_authorities().any(|served| served.n == authority.n);
+            let own = certificates.iter().filter(|issued| issued.authority == authority.n);
+            let own: std::collections::BTreeSet<&ClientId> = own.map(|issued| &issued.client).collect();
+            let id = start_of(&crypto::sha256("authority", &[authority.key.root().der()]));
+            list(&mut all, KeyName::Devices, authority, id, is_served, holders(&|it| own.contains(&it.id)));
+        }
+        Ok(all)
+    }
+}
+
+fn start_of(hash: &[u8; 32]) -> KeyId {
+    KeyId::from_bytes(hash.first_chunk().copied().unwrap_or_default())
+}
+
+/// The first of a name is the newest. Who has that need not be named.
+fn list<T>(
+    all: &mut Vec<OwnKeyView>,
+    name: KeyName,
+    key: &Numbered<T>,
+    id: KeyId,
+    is_served: bool,
+    holders: Vec<Holder>,
+) {
+    let status = match all.last() {
+        Some(newer) if newer.name == name.as_str() && is_served => KeyState::Old,
+        Some(newer) if newer.name == name.as_str() => KeyState::Retired,
+        _ => KeyState::Current,
+    };
+    all.push(OwnKeyView {
+        status,
+        made: key.made.map(rfc3339),
+        fingerprint: Some(Fingerprint::from(id).to_string()),
+        clients: Some(holders.len()),
+        held_by: if status == KeyState::Current { Vec::new() } else { holders },
+        ..OwnKeyView::named(name.as_str())
+    });
+}

@@ -1,0 +1,326 @@
+//! Old devices: whose keys are known, and which patient each is given to. From then on it is a wearable like any other, but for its
+//! login: how it comes into a session is in `session`.
+
+mod session;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use gateway_model::{
+    actor::By,
+    journal::{Happening, LegacyStep, Stay},
+    view::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus, RefusalView},
+};
+use gateway_store::{StoreError, clients::EnrolledClient, legacy::LegacyDevice};
+use pico::{Key, key::BadKeys, record::BadRecord};
+use protocol::{
+    id::{ClientId, DeviceId, KeyId, PatientId, WearableName},
+    time::Monotonic,
+};
+use thiserror::Error;
+use tokio::sync::watch;
+
+pub use self::session::{LegacySession, Refusal};
+use crate::{
+    State, Ward,
+    devices::name_of,
+    pairing::PeopleError,
+    people::StayError,
+    senders::{give, random},
+    snapshot::{COMING_BACK, Paired},
+};
+
+/// For so long a refused connection is shown.
+const REFUSAL_SHOWN: Duration = Duration::from_secs(600);
+/// For so long a replay is an alarm.
+const REPLAY_SHOWN: Duration = Duration::from_secs(60);
+
+/// After so many bad records in a row it is no accident.
+const UNREADABLE: u64 = 20;
+
+/// All old devices, as the disk said last.
+pub type Known = Arc<BTreeMap<DeviceId, LegacyDevice>>;
+
+/// What the ward knows of old devices.
+#[derive(Debug, Default)]
+pub(crate) struct Legacy {
+    listen: Option<SocketAddr>,
+    allows_sample_keys: bool,
+    /// It changes also when a device is given to a patient.
+    known: watch::Sender<Known>,
+    heard: BTreeMap<DeviceId, Heard>,
+    /// The oldest first.
+    refused: Vec<(Monotonic, IpAddr, Refusal, RefusalView)>,
+}
+
+/// What came from a device since the start.
+#[derive(Debug, Clone, Default)]
+struct Heard {
+    source: Option<SocketAddr>,
+    counts: Counts,
+    /// How many were refused when the last good record came.
+    refused_before_good: u64,
+    replayed_at: Option<Monotonic>,
+    /// When the journal last heard of a bad record, and that the device is nobody's.
+    bad_told: Option<Monotonic>,
+    waiting_told: Option<Monotonic>,
+}
+
+/// Records of a device since the start.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Counts {
+    pub records: u64,
+    pub replayed: u64,
+    pub refused: u64,
+    pub last_refusal: Option<BadRecord>,
+}
+
+impl Legacy {
+    pub(crate) fn has(&self, device: DeviceId) -> bool {
+        self.known.borrow().contains_key(&device)
+    }
+
+    pub(crate) fn was_just_replayed(&self, device: DeviceId, now: Monotonic) -> bool {
+        let at = self.heard.get(&device).and_then(|heard| heard.replayed_at);
+        at.is_some_and(|at| now.since(at) < REPLAY_SHOWN)
+    }
+
+    fn view(&self, device: &LegacyDevice, patient: Option<&PatientId>) -> LegacyDeviceView {
+        let Heard { source, counts, .. } = self.heard.get(&device.id).cloned().unwrap_or_default();
+        LegacyDeviceView {
+            name: device.name.to_string(),
+            id: device.id.to_string(),
+            patient: patient.map(ToString::to_string),
+            source: source.map(|source| source.to_string()),
+            sample_key: device.key.as_ref().is_some_and(Key::is_sample),
+            records: counts.records,
+            replayed: counts.replayed,
+            refused: counts.refused,
+            last_refusal: counts.last_refusal.map(|why| why.to_string()),
+        }
+    }
+}
+
+/// Why nothing was changed about old devices.
+#[derive(Debug, Error)]
+pub enum LegacyError {
+    #[error(transparent)]
+    People(#[from] PeopleError),
+    #[error("no key was taken: {0}")]
+    Keys(#[from] BadKeys),
+    #[error("no key was taken: {0} and {1} would have the same key, and their patients could be mixed up")]
+    SameKey(WearableName, WearableName),
+    #[error(
+        "there is no key for an old device {0:?}; `gateway legacy list` lists them, `gateway legacy import FILE` adds some"
+    )]
+    Unknown(String),
+}
+
+impl From<StoreError> for LegacyError {
+    fn from(error: StoreError) -> Self {
+        Self::People(error.into())
+    }
+}
+
+impl State {
+    pub(crate) fn legacy_status(&self, paired: &Paired, now: Monotonic) -> Option<LegacyStatus> {
+        let worn = || {
+            self.valid(paired)
+                .filter(|client| matches!(client.id, ClientId::Wearable(id) if self.legacy.has(id)))
+        };
+        if self.legacy.listen.is_none() && worn().next().is_none() {
+            return None;
+        }
+        let (known, given) =
+            (self.legacy.known.borrow(), worn().map(|client| &client.id).collect::<BTreeSet<_>>());
+        let waits = |(id, heard): &(&DeviceId, &Heard)| {
+            heard.source.is_some() && !given.contains(&ClientId::Wearable(**id))
+        };
+        let waiting = self.legacy.heard.iter().filter(waits).filter_map(|(id, _)| Some(&known.get(id)?.name));
+        let has_sample_key = |client: &&EnrolledClient| {
+            let ClientId::Wearable(id) = &client.id else { return false };
+            !self.legacy.allows_sample_keys
+                && known.get(id).and_then(|device| device.key.as_ref()).is_some_and(Key::is_sample)
+        };
+        let unreadable = self.legacy.heard.iter().filter(|(_, heard)| {
+            heard.source.is_some() && heard.counts.refused >= heard.refused_before_good + UNREADABLE
+        });
+        let unheard = worn().filter(|client| !has_sample_key(client)).filter(|client| {
+            now > COMING_BACK && client.last_seen.is_none() && self.roster.session(&client.id).is_none()
+        });
+        let refused = self.legacy.refused.iter().rev().filter(|(at, ..)| now.since(*at) < REFUSAL_SHOWN);
+        Some(LegacyStatus {
+            listen: self.legacy.listen.map(|listen| listen.to_string()),
+            waiting: waiting.collect::<BTreeSet<_>>().iter().map(ToString::to_string).collect(),
+            sample_keys: worn().filter(has_sample_key).map(name_of).collect(),
+            unreadable: unreadable.filter_map(|(id, _)| Some(known.get(id)?.name.to_string())).collect(),
+            unheard: unheard.map(name_of).collect(),
+            refused: refused.map(|(.., view)| view.clone()).collect(),
+        })
+    }
+}
+
+impl Ward {
+    /// Their port is open.
+    pub fn open_legacy(&self, listen: SocketAddr, allows_sample_keys: bool) {
+        let legacy = &mut self.state().legacy;
+        (legacy.listen, legacy.allows_sample_keys) = (Some(listen), allows_sample_keys);
+    }
+
+    pub fn watch_legacy(&self) -> watch::Receiver<Known> {
+        self.state().legacy.known.subscribe()
+    }
+
+    pub(crate) async fn learn_legacy(&self) -> Result<(), StoreError> {
+        let _alone = self.refreshing.lock().await;
+        let devices = self.store.read(|view| view.legacy_devices()).await?;
+        let known = Arc::new(devices.into_iter().map(|device| (device.id, device)).collect());
+        self.state().legacy.known.send_replace(known);
+        Ok(())
+    }
+
+    pub async fn legacy_devices(&self) -> Result<LegacyList, StoreError> {
+        let paired = self.paired().await?;
+        let state = self.state();
+        let status = state.legacy_status(&paired, self.now().mono).unwrap_or_default();
+        let wearers: BTreeMap<_, _> =
+            state.valid(&paired).map(|client| (&client.id, &client.patient)).collect();
+        let view = |device: &LegacyDevice| {
+            state.legacy.view(device, wearers.get(&ClientId::Wearable(device.id)).copied())
+        };
+        let mut devices: Vec<_> =
+            state.legacy.known.borrow().values().filter(|device| device.key.is_some()).map(view).collect();
+        devices.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(LegacyList { status, devices })
+    }
+
+    /// Takes keys, all or none; devices that are not among them stay. Those in `patients` are given to them, who are entered if they
+    /// were never here.
+    pub async fn import_legacy(
+        &self,
+        keys: BTreeMap<WearableName, Key>,
+        patients: BTreeMap<WearableName, PatientId>,
+        by: &By,
+    ) -> Result<ImportView, LegacyError> {
+        let (now, by, allowed) = (self.now().wall, by.clone(), self.state().legacy.allows_sample_keys);
+        let imported = self.store.write(move |ledger| {
+            let mut all: BTreeMap<_, _> =
+                ledger.legacy_devices()?.into_iter().map(|device| (device.name.clone(), device)).collect();
+            let (mut view, mut new) = (ImportView::default(), Vec::new());
+            for (name, key) in keys {
+                view.sample_keys.extend((key.is_sample() && !allowed).then(|| name.to_string()));
+                let fresh =
+                    || LegacyDevice { id: DeviceId::from_random(random()), name: name.clone(), key: None };
+                let device = all.entry(name.clone()).or_insert_with(fresh);
+                let before = device.key.replace(key);
+                if before == device.key {
+                    view.unchanged += 1;
+                } else {
+                    if before.is_some() { &mut view.changed } else { &mut view.added }.push(name.to_string());
+                    new.push(device.clone());
+                }
+            }
+            let mut telltales = BTreeMap::new();
+            for LegacyDevice { name, key, .. } in all.values() {
+                if let Some(other) = key.as_ref().and_then(|key| telltales.insert(key.telltale(), name)) {
+                    return Ok(Err(LegacyError::SameKey(other.clone(), name.clone())));
+                }
+            }
+            for patient in patients.values() {
+                if ledger.person(patient)?.is_some_and(|person| person.discharged.is_some()) {
+                    return Ok(Err(PeopleError::from(StayError::Gone { id: patient.clone() }).into()));
+                }
+            }
+            let mut happened = Vec::new();
+            for device in new {
+                ledger.keep_legacy_device(&device)?;
+                let step = LegacyStep::Imported { by: by.clone() };
+                happened.push(Happening::Legacy { step, name: device.name.clone() });
+                let Some(patient) = patients.get(&device.name) else { continue };
+                if ledger.person(patient)?.is_none() {
+                    ledger.admit(patient, now)?;
+                    happened.push(Happening::Patient {
+                        step: Stay::Admitted {},
+                        patient: patient.clone(),
+                        by: by.clone(),
+                    });
+                }
+                ledger.bind_sender(device.id, &device.name, KeyId::from_bytes(random()), patient, now)?;
+                happened.push(assigned(&device, patient, &by));
+            }
+            happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
+            Ok(Ok((view, happened)))
+        });
+        let (view, happened) = imported.await??;
+        self.learn_legacy().await?;
+        for happening in happened {
+            if let Happening::Patient { patient, .. } = &happening {
+                self.refresh(patient).await?;
+            }
+            self.publish(happening);
+        }
+        self.paired().await?;
+        Ok(view)
+    }
+
+    /// Gives a device that is nobody's to a patient.
+    pub async fn assign_legacy(
+        &self,
+        name: &str,
+        patient: &PatientId,
+        by: &By,
+    ) -> Result<LegacyDeviceView, LegacyError> {
+        let device = self.find_legacy(name)?;
+        self.write_revocations().await?;
+        let assigned = assigned(&device, patient, by);
+        let (given, to, told, now) = (device.clone(), patient.clone(), assigned.clone(), self.now().wall);
+        if self.store.write(move |ledger| give(ledger, given.id, &given.name, to, &told, now)).await?? {
+            self.with_alarms(|state, now| {
+                state.put_on(patient, device.id, Some(device.name.to_string()), now);
+            });
+            self.publish(assigned);
+            self.state().legacy.known.send_modify(|_| ());
+        }
+        Ok(self.state().legacy.view(&device, Some(patient)))
+    }
+
+    /// Forgets the key of a device that is nobody's. Its samples stay.
+    pub async fn remove_legacy(&self, name: &str, by: &By) -> Result<WearableName, LegacyError> {
+        let device = LegacyDevice { key: None, ..self.find_legacy(name)? };
+        let (name, client, now) = (device.name.clone(), ClientId::Wearable(device.id), self.now().wall);
+        let removed = Happening::Legacy { step: LegacyStep::Removed { by: by.clone() }, name: name.clone() };
+        let written = self.store.write(move |ledger| {
+            if let Some(worn) = ledger.client(&client)? {
+                return Ok(Err(PeopleError::Worn(device.name, worn.patient)));
+            }
+            ledger.keep_legacy_device(&device)?;
+            ledger.note(&removed, now)?;
+            Ok(Ok(removed))
+        });
+        let removed = written.await??;
+        self.learn_legacy().await?;
+        self.publish(removed);
+        Ok(name)
+    }
+
+    /// By its name; in other capitals, if that is only one.
+    fn find_legacy(&self, typed: &str) -> Result<LegacyDevice, LegacyError> {
+        let (known, typed) = (Arc::clone(&self.watch_legacy().borrow()), typed.trim());
+        let is_alike =
+            |device: &&LegacyDevice| device.key.is_some() && device.name.as_str().eq_ignore_ascii_case(typed);
+        let alike: Vec<_> = known.values().filter(is_alike).collect();
+        let found = alike.iter().find(|device| alike.len() == 1 || device.name.as_str() == typed);
+        found
+            .map(|device| (*device).clone())
+            .ok_or_else(|| LegacyError::Unknown(typed.chars().take(40).collect()))
+    }
+}
+
+fn assigned(device: &LegacyDevice, patient: &PatientId, by: &By) -> Happening {
+    let step = LegacyStep::Assigned { patient: patient.clone(), by: by.clone() };
+    Happening::Legacy { step, name: device.name.clone() }
+}

@@ -1,0 +1,177 @@
+//! An old device that connects: who it is, why it is refused, and its session while it is a patient's.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use gateway_model::{
+    event::rfc3339,
+    journal::{Happening, LegacyStep},
+    view::{RefusalView, SAMPLE_KEY_ADVICE},
+};
+use gateway_store::{StoreError, legacy::LegacyConnection};
+use pico::{Block, Key};
+use protocol::{
+    error::Fault,
+    id::{BootId, ClientId, DeviceId, Seq, WearableName},
+    time::Monotonic,
+};
+use thiserror::Error;
+
+use super::Counts;
+use crate::{
+    Ward,
+    senders::{Orders, Seated, random},
+};
+
+/// A device never learns that something is wrong, and goes on. The journal hears the same of it so often.
+const TOLD_AGAIN: Duration = Duration::from_secs(300);
+/// Refused connections that are shown.
+const REFUSALS: usize = 50;
+
+/// Why a connection is refused, and what a person can do.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum Refusal {
+    #[error(
+        "it does not speak the format of Pico boxes; wearables and patients have other ports, and clear JSON is not taken"
+    )]
+    Format,
+    #[error("its key is unknown; put its line into a file of keys, then: gateway legacy import FILE")]
+    UnknownKey,
+    #[error("{0} has a sample key, which everybody knows; {SAMPLE_KEY_ADVICE}")]
+    SampleKey(WearableName),
+    #[error("{0} is sending from {1} already: a second device has its key, or somebody replays its records")]
+    Second(WearableName, SocketAddr),
+    #[error("{0} is one device more than [legacy] max_connections allows")]
+    TooMany(WearableName),
+}
+
+/// A device's connection while it is one patient's.
+#[derive(Debug)]
+pub struct LegacySession {
+    pub connection: LegacyConnection,
+    pub seated: Seated,
+}
+
+impl Ward {
+    /// Whose record begins with this block: each key decrypts it once.
+    pub fn identify_legacy(&self, first: &Block) -> Result<(DeviceId, WearableName, Key), Refusal> {
+        let known = Arc::clone(&self.watch_legacy().borrow());
+        let mut keys = known.values().filter_map(|device| Some((device, device.key.as_ref()?)));
+        let (device, key) = keys.find(|(_, key)| key.opens(first)).ok_or(Refusal::UnknownKey)?;
+        if key.is_sample() && !self.state().legacy.allows_sample_keys {
+            return Err(Refusal::SampleKey(device.name.clone()));
+        }
+        Ok((device.id, device.name.clone(), key.clone()))
+    }
+
+    /// `device`: whose key it had, if that was taken.
+    pub fn refuse_legacy(&self, source: SocketAddr, device: Option<DeviceId>, why: Refusal) {
+        let (now, reason, client) = (self.now(), why.to_string(), device.map(ClientId::Wearable));
+        {
+            let mut state = self.state();
+            if let (Refusal::Second(..), Some(device)) = (&why, device) {
+                state.device(device, now.mono).copies.refuse(now.mono);
+            }
+            let refused = &mut state.legacy.refused;
+            match refused
+                .iter()
+                .enumerate()
+                .find(|(_, (_, from, known, _))| (*from, known) == (source.ip(), &why))
+            {
+                Some((_, (at, ..))) if now.mono.since(*at) < TOLD_AGAIN => return,
+                Some((place, _)) => drop(refused.remove(place)),
+                None if refused.len() >= REFUSALS => drop(refused.remove(0)),
+                None => {}
+            }
+            let view = RefusalView {
+                time: rfc3339(now.wall),
+                source: source.to_string(),
+                client: device.map(|device| device.to_string()).unwrap_or_default(),
+                reason: reason.clone(),
+            };
+            refused.push((now.mono, source.ip(), why, view));
+        }
+        self.refused_because(&source.to_string(), client.as_ref(), &Fault::DeniedUnknown, reason);
+    }
+
+    /// How a device stands: from where it is connected, if it is, and what came.
+    pub fn hear_legacy(
+        &self,
+        device: DeviceId,
+        name: &WearableName,
+        source: Option<SocketAddr>,
+        counts: Counts,
+    ) {
+        let now = self.now().mono;
+        let bad = {
+            let legacy = &mut self.state().legacy;
+            let heard = legacy.heard.entry(device).or_default();
+            if let Some(source) = source.filter(|_| heard.source.is_none()) {
+                // Somebody has seen to it.
+                legacy
+                    .refused
+                    .retain(|(_, from, why, _)| *from != source.ip() || matches!(why, Refusal::Second(..)));
+            }
+            if counts.records > heard.counts.records {
+                heard.refused_before_good = counts.refused;
+            }
+            if counts.replayed > heard.counts.replayed {
+                heard.replayed_at = Some(now);
+            }
+            let is_told = counts.refused > heard.counts.refused && is_due(&mut heard.bad_told, now);
+            let before = std::mem::replace(&mut heard.source, source);
+            heard.counts = counts;
+            counts.last_refusal.zip(source.or(before)).filter(|_| is_told)
+        };
+        if let Some((why, source)) = bad {
+            let reason = format!("a record of {name}: {why}; `gateway legacy list` counts them");
+            self.refused_because(
+                &source.to_string(),
+                Some(&ClientId::Wearable(device)),
+                &Fault::PeerLimit("record"),
+                reason,
+            );
+        }
+    }
+
+    /// Begins the session of a device that is connected; `None`: it is nobody's. Its samples are numbered from `next`, or after those
+    /// that are stored.
+    pub async fn admit_legacy(
+        self: &Arc<Self>,
+        device: DeviceId,
+        name: &WearableName,
+        (source, server): (SocketAddr, SocketAddr),
+        next: Option<Seq>,
+    ) -> Result<Option<(LegacySession, Orders)>, Fault> {
+        let Some((seated, orders)) = self.seat_sender(device, &source.to_string()).await? else {
+            if is_due(&mut self.state().legacy.heard.entry(device).or_default().waiting_told, self.now().mono)
+            {
+                let step = LegacyStep::Waiting { source: source.to_string() };
+                self.happened(Happening::Legacy { step, name: name.clone() });
+            }
+            return Ok(None);
+        };
+        self.state().legacy.heard.entry(device).or_default().waiting_told = None;
+        let (boot, first) = (BootId(u64::from_le_bytes(random())), next.unwrap_or(seated.next));
+        let connection = LegacyConnection { device, boot, first, source, server };
+        Ok(Some((LegacySession { connection, seated }, orders)))
+    }
+
+    /// Keeps where samples come from, before the first of them.
+    pub async fn keep_legacy_connection(&self, connection: LegacyConnection) -> Result<(), StoreError> {
+        let now = self.now().wall;
+        let kept = self.store.write(move |ledger| {
+            ledger.seen(&ClientId::Wearable(connection.device), None, now)?;
+            ledger.keep_legacy_connection(&connection)
+        });
+        kept.await
+    }
+}
+
+/// Whether something is told now, which was last told then.
+fn is_due(told: &mut Option<Monotonic>, now: Monotonic) -> bool {
+    let is_due = told.is_none_or(|told| now.since(told) >= TOLD_AGAIN);
+    if is_due {
+        *told = Some(now);
+    }
+    is_due
+}

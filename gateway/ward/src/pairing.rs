@@ -1,0 +1,518 @@
+//! Who belongs to the ward: inviting, revoking, lists, ending sessions. What a person asked for is in the journal with who
+//! asked.
+
+use std::time::Duration;
+
+use gateway_model::{
+    actor::By,
+    event::{SampleView, rfc3339},
+    journal::{Happening, Step},
+    observation::BadObservation,
+    text::replaced,
+    view::{OfferView, RefusalView},
+};
+use gateway_store::{
+    StoreError,
+    clients::{EnrolledClient, Standing},
+    offers::Offer,
+    unrecorded::Left,
+    vitals::StoredSample,
+};
+use host::entropy::system_rng;
+use protocol::{
+    credential::ClientKind,
+    id::{ClientId, PatientId, WearableName},
+    message::Farewell,
+    pairing::{
+        code::{PairingCode, Selector},
+        network::NetworkCredentials,
+    },
+    time::UnixMillis,
+};
+use thiserror::Error;
+
+use crate::{
+    Ward,
+    people::StayError,
+    unwritten::{DISK_LIMIT, Revoked},
+};
+
+/// Life of an offer to pair.
+pub const OFFER_LIFETIME: Duration = Duration::from_secs(10 * 60);
+/// That of one which is sent home on paper, at most. Its few guesses are all that it ever has.
+pub const LONGEST_OFFER: Duration = Duration::from_secs(7 * 86_400);
+/// Samples that are read back at once at most; released verbs ask for all that they want.
+const AT_ONCE: u32 = 5_000;
+/// Guesses of an offer.
+pub const PAIRING_TRIES: u8 = 3;
+
+/// What kind of client is invited, and whose it will be.
+#[derive(Debug, Clone)]
+pub struct Invitation {
+    /// A patient's client, or a wearable.
+    pub kind: ClientKind,
+    /// The patient.
+    pub patient: PatientId,
+    /// Whether it takes the place of the patient's present computer.
+    pub replaces: bool,
+    /// The code that a device shows; `None`: this side makes one.
+    pub code: Option<PairingCode>,
+    /// The network that a wearable is given with its grant.
+    pub network: Option<NetworkCredentials>,
+    /// Who asked.
+    pub by: By,
+    /// For how long the code works.
+    pub lifetime: Duration,
+}
+
+/// Why a person's wish was not carried out.
+#[derive(Debug, Error)]
+pub enum PeopleError {
+    /// The patient has a computer, and the invitation does not replace it.
+    #[error(
+        "{patient} is paired with another computer (since {since}, {}). If it was replaced or lost, use: gateway pair --patient {patient} --replace",
+        .last_seen.as_ref().map_or_else(|| "never seen".into(), |seen| format!("last seen {seen}"))
+    )]
+    AlreadyPaired {
+        /// The patient.
+        patient: PatientId,
+        /// When that computer was paired, RFC 3339.
+        since: String,
+        /// When it was last connected, RFC 3339.
+        last_seen: Option<String>,
+    },
+    /// The device's code starts like one that is open.
+    #[error("another open offer starts with the same three characters; let the device show a new code")]
+    SelectorTaken,
+    /// There is no such patient.
+    #[error(
+        "there is no patient {0}; `gateway patient list` lists them, and this admits somebody: gateway patient add \"NAME\""
+    )]
+    NoPatient(PatientId),
+    /// This is no patient's id.
+    #[error("{0:?} is no patient's id, such as P001; `gateway patient list` has the id of each name")]
+    Id(String),
+    /// Ids of an earlier version differ by capitals alone.
+    #[error("{typed} may be {}; type it with its capitals", .found.join(" or "))]
+    Capitals {
+        /// What was typed.
+        typed: String,
+        /// Ids that fit.
+        found: Vec<String>,
+    },
+    /// A patient's stay cannot change so.
+    #[error(transparent)]
+    Stay(#[from] StayError),
+    /// What was observed is not kept, or there is no score.
+    #[error(transparent)]
+    Observation(#[from] BadObservation),
+    /// Nothing by that name.
+    #[error("no {kind} called {name} is paired; `gateway {kind}s` lists them")]
+    NoSuchClient {
+        /// `patient` or `wearable`.
+        kind: ClientKind,
+        /// What was asked for.
+        name: String,
+    },
+    /// It only sends.
+    #[error("{0} only sends, and can be told nothing; see: gateway keys list")]
+    OnlySends(String),
+    /// It is somebody else's.
+    #[error("{0} is {1}'s. Take it from them first: gateway revoke --wearable {0}")]
+    Worn(WearableName, PatientId),
+    /// More than one wearable fits.
+    #[error("{name} fits more than one wearable; give more of its UUID: {}", .found.join(", "))]
+    Ambiguous {
+        /// What was asked for.
+        name: String,
+        /// UUIDs that fit.
+        found: Vec<String>,
+    },
+    /// More samples than are read back at once.
+    #[error(
+        "at most {AT_ONCE} samples are read at once; the `gateway vitals` of this version takes any number, in parts"
+    )]
+    TooMany,
+    /// It cannot be drawn.
+    #[error(
+        "at most 400 days are drawn, in at most {} points; of less than 10 minutes each, at most 31 days",
+        crate::trend::MOST
+    )]
+    Trend,
+    /// Not yet.
+    #[error(
+        "how the past went is still being made out, which takes some minutes; ask for a shorter time, or later"
+    )]
+    NotDrawn,
+    /// It would take too long.
+    #[error("at most 31 days are rehearsed, for example --since 31d")]
+    Rehearsal,
+    /// Done, but not on the disk.
+    #[error(
+        "{0} is revoked and out, but this is not recorded yet: the gateway's disk does not take it. It is recorded when the disk works"
+    )]
+    NotRecorded(ClientId),
+    /// The store failed.
+    #[error("not done")]
+    Store(#[from] StoreError),
+}
+
+impl PeopleError {
+    /// The cause in a word, for programs.
+    pub const fn code(&self) -> &'static str {
+        match self {
+            Self::AlreadyPaired { .. } | Self::Worn(..) => "already_paired",
+            Self::SelectorTaken => "code_taken",
+            Self::NoPatient(_) | Self::NoSuchClient { .. } => "unknown",
+            Self::OnlySends(_) => "not_supported",
+            Self::NotDrawn => "not_yet",
+            Self::Id(_)
+            | Self::Trend
+            | Self::Observation(_)
+            | Self::Rehearsal
+            | Self::Stay(StayError::Unfit(_) | StayError::Standby | StayError::Nameless) => "usage",
+            Self::Stay(StayError::Here { .. } | StayError::SomebodyElse { .. }) => "id_taken",
+            Self::Stay(StayError::Gone { .. }) => "discharged",
+            Self::Ambiguous { .. } | Self::Capitals { .. } => "ambiguous",
+            Self::TooMany => "too_many",
+            Self::NotRecorded(_) => "not_recorded",
+            Self::Store(StoreError::Erased(_)) => "erased",
+            Self::Store(_) => "storage",
+        }
+    }
+
+    /// A patient whom the store does not know is said to be unknown.
+    pub(crate) fn of_patient(error: StoreError, patient: &PatientId) -> Self {
+        match error {
+            StoreError::UnknownClient => Self::NoPatient(patient.clone()),
+            error => error.into(),
+        }
+    }
+}
+
+impl Ward {
+    /// Opens an offer to pair and shows its code.
+    ///
+    /// # Errors
+    /// [`PeopleError`]; then no offer is open.
+    pub async fn invite(&self, invitation: Invitation) -> Result<OfferView, PeopleError> {
+        let Invitation { kind, patient, replaces, code, network, lifetime, by } = invitation;
+        // Who was revoked just now holds no old key back from who pairs next.
+        self.learn_keys().await?;
+        let now = self.now().wall;
+        for _ in 0..8 {
+            let offer = Offer {
+                code: code.unwrap_or_else(|| PairingCode::generate(&mut system_rng())),
+                kind,
+                patient: patient.clone(),
+                replaces,
+                created: now,
+                expires: now + lifetime,
+                tries_left: PAIRING_TRIES,
+                network: network.clone(),
+            };
+            let network = network.as_ref().map(|network| network.ssid().to_owned());
+            let step = Step::Offered { by: Some(by.clone()), network };
+            let offered = Happening::Pairing { step, kind, patient: patient.clone() };
+            let (kept, noted) = (offer.clone(), offered.clone());
+            let created = self.store.write(move |ledger| {
+                match ledger.person(&kept.patient)? {
+                    // Somebody who has only an id left with an earlier version, and comes back as with that.
+                    Some(person) if person.discharged.is_some() && person.details.name.is_some() => {
+                        return Ok(Err(StayError::Gone { id: kept.patient }));
+                    }
+                    None if kept.kind == ClientKind::Wearable => return Err(StoreError::UnknownClient),
+                    _ => {}
+                }
+                ledger.create_offer(&kept)?;
+                ledger.note(&noted, now).map(Ok)
+            });
+            match created.await {
+                Ok(Err(gone)) => return Err(gone.into()),
+                Ok(Ok(())) => {
+                    self.publish(offered);
+                    return Ok(offer_view(&offer));
+                }
+                Err(StoreError::SelectorTaken) if code.is_none() => {}
+                Err(StoreError::SelectorTaken) => return Err(PeopleError::SelectorTaken),
+                Err(StoreError::UnknownClient) => return Err(PeopleError::NoPatient(patient)),
+                Err(StoreError::AlreadyPaired { since, last_seen }) => {
+                    let last_seen = last_seen.map(rfc3339);
+                    return Err(PeopleError::AlreadyPaired { patient, since: rfc3339(since), last_seen });
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Err(PeopleError::SelectorTaken)
+    }
+
+    /// Offers that wait for a client.
+    ///
+    /// # Errors
+    /// [`PeopleError::Store`].
+    pub async fn offers(&self) -> Result<Vec<OfferView>, PeopleError> {
+        let now = self.now().wall;
+        let offers = self.store.list(move |view| view.open_offers(now)).await?;
+        Ok(offers.iter().map(offer_view).collect())
+    }
+
+    /// Closes an open offer; false if there is none.
+    ///
+    /// # Errors
+    /// [`PeopleError::Store`].
+    pub async fn cancel_offer(&self, selector: Selector, by: &By) -> Result<bool, PeopleError> {
+        let (now, by) = (self.now().wall, by.clone());
+        let cancelled = self.store.write(move |ledger| {
+            let closed = ledger.cancel_offer(selector, now)?;
+            let told = closed.map(|(kind, patient)| Happening::Pairing {
+                step: Step::Cancelled { by },
+                kind,
+                patient,
+            });
+            told.iter().try_for_each(|told| ledger.note(told, now))?;
+            Ok(told)
+        });
+        let told = cancelled.await?;
+        Ok(told.map(|told| self.publish(told)).is_some())
+    }
+
+    /// Takes back a client's right to log in: its session ends and the group key changes before anything else is sealed. It
+    /// holds at once and is committed, or written later where the disk does not take it. A wearable is named by its name or the
+    /// start of its UUID.
+    ///
+    /// # Errors
+    /// [`PeopleError::NoSuchClient`], [`PeopleError::Ambiguous`], [`PeopleError::Store`]; [`PeopleError::NotRecorded`]: it holds.
+    pub async fn revoke(&self, kind: ClientKind, name: &str, by: &By) -> Result<ClientId, PeopleError> {
+        self.revoke_client(self.find(kind, name).await?, false, by).await
+    }
+
+    /// As [`Self::revoke`], of one that is lost: if it turns up, what it has not sent goes into no record.
+    pub async fn revoke_lost(&self, kind: ClientKind, name: &str, by: &By) -> Result<ClientId, PeopleError> {
+        self.revoke_client(self.find(kind, name).await?, true, by).await
+    }
+
+    pub(crate) async fn revoke_client(
+        &self,
+        client: EnrolledClient,
+        is_lost: bool,
+        by: &By,
+    ) -> Result<ClientId, PeopleError> {
+        let EnrolledClient { id, patient, key_id: key, .. } = client;
+        let now = self.now();
+        let revoked =
+            Revoked { client: id.clone(), patient, key, by: Some(by.clone()), at: now.wall, is_lost };
+        {
+            let mut state = self.state();
+            state.unwritten.revoke(revoked.clone());
+            state.roster.expel(&id, Farewell::Revoked);
+            state.beds.forget(&id);
+            match &id {
+                ClientId::Patient(patient) => drop(state.paired.remove(patient)),
+                // In the same breath: a device that is shut out and still worn is missed, by an alarm.
+                ClientId::Wearable(device) => state.take_off(&revoked.patient, *device, Some(by), now),
+            }
+        }
+        self.publish(revoked.happening());
+        self.tell_alarms(self.state());
+        match tokio::time::timeout(DISK_LIMIT, self.write_revocation(revoked.clone())).await {
+            Ok(Ok(())) => self.state().unwritten.revocation_is_written(&revoked),
+            Ok(Err(error)) if !error.is_of_the_disk() => {
+                self.state().unwritten.revocation_is_written(&revoked);
+                return Err(error.into());
+            }
+            Ok(Err(_)) | Err(_) => return Err(PeopleError::NotRecorded(id)),
+        }
+        self.learn_revoked(&id).await;
+        Ok(id)
+    }
+
+    /// Takes over what the last run could not record, and which life of the gateway this is. Who was revoked then is so from the first
+    /// login on, and nobody is let in if this is an old copy.
+    ///
+    /// # Errors
+    /// [`PeopleError::Store`].
+    pub async fn take_over(&self, left: &Left) -> Result<(), PeopleError> {
+        let clients =
+            if left.revoked.is_empty() { Vec::new() } else { self.store.read(|view| view.clients()).await? };
+        let lives = self.store.read(|view| view.lives()).await?;
+        self.learn_keys().await?;
+        self.learn_people().await?;
+        self.learn_staff().await?;
+        self.learn_what_waits().await?;
+        self.learn_legacy().await?;
+        self.learn_hospital().await?;
+        self.learn_paired().await;
+        // What still counts of an observation depends on what the patient wears.
+        self.paired().await?;
+        self.learn_observed().await?;
+        self.state().lives = lives;
+        // With whom they are depends on who is here.
+        self.learn_alarms().await?;
+        if let Some(since) = lives.replaced_since() {
+            tracing::error!("{}", replaced(&rfc3339(since)));
+        }
+        let at = self.now().wall;
+        let mut state = self.state();
+        state.lost_alerts = left.unrecorded.alerts > 0;
+        for client in clients.into_iter().filter(|client| left.revoked.contains(&client.key_id)) {
+            let EnrolledClient { id: client, patient, key_id: key, .. } = client;
+            state.unwritten.revoke(Revoked {
+                client,
+                patient,
+                key,
+                by: None,
+                at,
+                is_lost: left.lost.contains(&key),
+            });
+        }
+        Ok(())
+    }
+
+    /// Revokes what the client was when somebody asked for it: it may be paired anew since.
+    pub(crate) async fn write_revocation(&self, revoked: Revoked) -> Result<(), StoreError> {
+        let written = self.store.write(move |ledger| {
+            let Revoked { client, key, at, .. } = &revoked;
+            if ledger.client(client)?.is_none_or(|now| now.key_id != *key || now.standing != Standing::Active)
+            {
+                return Ok(());
+            }
+            if revoked.is_lost {
+                ledger.lose(client)?;
+            }
+            ledger.revoke(client, *at)?;
+            ledger.note(&revoked.happening(), *at)
+        });
+        written.await
+    }
+
+    /// Whose a client is that somebody named.
+    pub async fn owner_of(&self, kind: ClientKind, name: &str) -> Option<PatientId> {
+        Some(self.find(kind, name).await.ok()?.patient)
+    }
+
+    pub(crate) async fn find(&self, kind: ClientKind, name: &str) -> Result<EnrolledClient, PeopleError> {
+        // An id is found in any case.
+        let typed = match kind {
+            ClientKind::Patient => self.named_at_once(name).await.ok(),
+            ClientKind::Wearable => None,
+        };
+        let fits = |client: &EnrolledClient| match &client.id {
+            ClientId::Patient(patient) => kind == ClientKind::Patient && Some(patient) == typed.as_ref(),
+            ClientId::Wearable(device) => {
+                let named =
+                    client.name.as_ref().is_some_and(|given| given.as_str().eq_ignore_ascii_case(name));
+                let by_uuid = name.len() >= 4 && device.to_string().starts_with(&name.to_ascii_lowercase());
+                kind == ClientKind::Wearable && (named || by_uuid)
+            }
+        };
+        // Nobody who revokes a stolen computer waits behind a list.
+        let clients = self.store.read(|view| view.clients()).await?;
+        let mut found: Vec<EnrolledClient> =
+            clients.into_iter().filter(|c| c.standing == Standing::Active && fits(c)).collect();
+        // Names may differ by capitals alone, or look like the start of a UUID.
+        let is_exact =
+            |client: &EnrolledClient| client.name.as_ref().is_some_and(|given| given.as_str() == name);
+        if found.iter().any(is_exact) {
+            found.retain(is_exact);
+        }
+        match found.len() {
+            0 => Err(PeopleError::NoSuchClient { kind, name: name.to_owned() }),
+            1 => Ok(found.remove(0)),
+            _ => {
+                let found = found.iter().map(|client| client.id.to_string()).collect();
+                Err(PeopleError::Ambiguous { name: name.to_owned(), found })
+            }
+        }
+    }
+
+    /// Ends the sessions of all patients; their clients stay out until their people ask to return. Wearables go on.
+    pub fn disconnect_all(&self, by: &By) -> usize {
+        self.happened(Happening::SessionsEnded { by: by.clone() });
+        self.state().roster.end_all(Farewell::EndedByDoctor, |client| matches!(client, ClientId::Patient(_)))
+    }
+
+    /// Ends all sessions because this program ends; clients reconnect by themselves.
+    pub fn shut_down(&self, by: Option<By>) -> usize {
+        self.happened(Happening::Stopping { by });
+        self.state().stopping = true;
+        self.tell_drops();
+        self.state().roster.end_all(Farewell::Shutdown, |_| true)
+    }
+
+    /// Whether everybody has gone and was told what had to be told.
+    pub fn is_empty(&self) -> bool {
+        self.state().conversations == 0
+    }
+
+    /// The last samples of a patient that were stored before the cursor `before` (`None`: up to now), the newest first. A long
+    /// past is read in parts of [`PAGE`].
+    ///
+    /// # Errors
+    /// [`PeopleError::TooMany`], [`PeopleError::NoSuchClient`], [`PeopleError::Store`].
+    pub async fn vitals(
+        &self,
+        patient: &PatientId,
+        before: Option<u64>,
+        last: u32,
+    ) -> Result<Vec<SampleView>, PeopleError> {
+        if last > AT_ONCE {
+            return Err(PeopleError::TooMany);
+        }
+        let id = patient.clone();
+        let read = self.store.list(move |view| {
+            let known = view.is_patient(&id)?;
+            Ok((known, view.vitals_before(&id, before.unwrap_or(u64::MAX), last)?))
+        });
+        let (known, samples) = read.await?;
+        if !known && samples.is_empty() && before.is_none() {
+            return Err(PeopleError::NoPatient(patient.clone()));
+        }
+        Ok(samples.iter().map(stored_view).collect())
+    }
+
+    /// Samples of a patient that were taken since a time and come before `until`, a time and a cursor; the newest that was taken first.
+    ///
+    /// # Errors
+    /// As [`Self::vitals`].
+    pub async fn vitals_between(
+        &self,
+        patient: &PatientId,
+        since: UnixMillis,
+        until: (UnixMillis, u64),
+        last: u32,
+    ) -> Result<Vec<SampleView>, PeopleError> {
+        if last > AT_ONCE {
+            return Err(PeopleError::TooMany);
+        }
+        let id = patient.clone();
+        let read = self
+            .store
+            .list(move |view| Ok((view.is_patient(&id)?, view.vitals_between(&id, since, until, last)?)));
+        let (known, samples) = read.await?;
+        if !known && samples.is_empty() {
+            return Err(PeopleError::NoPatient(patient.clone()));
+        }
+        Ok(samples.iter().map(stored_view).collect())
+    }
+
+    /// The last refusals of this start, the newest first.
+    #[must_use]
+    pub fn refusals(&self, limit: usize) -> Vec<RefusalView> {
+        self.state().refusals.last(limit)
+    }
+}
+
+fn stored_view(stored: &StoredSample) -> SampleView {
+    let view = SampleView::new(&stored.device.to_string(), stored.received, &stored.sample, stored.dated);
+    SampleView { cursor: Some(stored.cursor), ..view }
+}
+
+fn offer_view(offer: &Offer) -> OfferView {
+    OfferView {
+        code: offer.code.to_string(),
+        kind: offer.kind.to_string(),
+        patient: offer.patient.to_string(),
+        expires: rfc3339(offer.expires),
+        tries_left: offer.tries_left,
+    }
+}

@@ -1,0 +1,96 @@
+//! Searches past alarms and events. The filter comes before any limit, so that unimportant entries cannot displace important ones.
+
+use std::collections::BTreeMap;
+
+use gateway_model::{
+    arguments::Filter,
+    journal::Happening,
+    view::{AlarmView, EntryView, EpisodeView},
+};
+use gateway_store::{StoreError, alarms::Episode};
+use protocol::{id::PatientId, time::UnixMillis};
+
+use crate::{Ward, answering::Whole};
+
+/// Alarms per query; other lists run in between.
+pub(crate) const PAGE: u32 = 500;
+/// Journal rows that are searched for a screen, which waits for the result.
+const SEARCHED: u32 = 20_000;
+
+impl Ward {
+    /// All of a patient's alarms that called a person and were open at any time since then, newest first, without their ECG.
+    /// Includes those that are not stored yet.
+    pub(crate) async fn called_since(
+        &self,
+        patient: &PatientId,
+        since: UnixMillis,
+    ) -> Result<Vec<EpisodeView>, StoreError> {
+        // First: an alarm that is stored meanwhile would be in neither.
+        let pending: Vec<_> = {
+            let state = self.state();
+            let theirs =
+                state.unnoted.alarms.values().filter(|one| one.alarm.patient.as_ref() == Some(patient));
+            theirs.map(|one| (one.alarm.number, Episode::clone(one))).collect()
+        };
+        let (mut found, mut after) = (BTreeMap::new(), 0);
+        loop {
+            let (patient, span) = (patient.clone(), since..UnixMillis(i64::MAX.unsigned_abs()));
+            let page = self.store.list(move |view| view.alarms_of(&patient, &span, after)).await?;
+            let Some((last, _)) = page.last() else { break };
+            after = *last;
+            found.extend(page.into_iter().filter_map(|(number, episode)| Some((number, episode?))));
+        }
+        found.extend(pending);
+        found.retain(|_, one| one.alarm.is_called() && one.ended.is_none_or(|ended| ended >= since));
+        let mut called = Vec::new();
+        for episode in found.into_values().rev() {
+            let whole = self.store.list(move |view| Whole::read(view, episode)).await?;
+            called.push(EpisodeView { ecg: None, ..self.whole_alarm(whole) });
+        }
+        Ok(called)
+    }
+
+    /// The last `limit` alarms of the gateway and of the patients that the caller may see, newest first.
+    pub async fn visible_alarms(
+        &self,
+        limit: u32,
+        is_visible: impl Fn(&PatientId) -> bool,
+    ) -> Result<Vec<AlarmView>, StoreError> {
+        self.written_soon().await;
+        let (mut found, mut before, limit) = (Vec::new(), u64::MAX, limit as usize);
+        while found.len() < limit {
+            let mut page = self.store.list(move |view| view.alarms_before(before, PAGE)).await?;
+            let Some(last) = page.last() else { break };
+            before = last.alarm.number;
+            page.retain(|one| one.alarm.patient.as_ref().is_none_or(&is_visible));
+            page.truncate(limit - found.len());
+            let page = self.store.list(move |view| {
+                page.into_iter()
+                    .map(|one| Ok((view.follows_mistake(&one.alarm)?, one)))
+                    .collect::<Result<Vec<_>, _>>()
+            });
+            let page = page.await?;
+            let (now, state) = (self.now(), self.state());
+            found.extend(page.iter().map(|(is_mistake, one)| state.episode_view(one, *is_mistake, now)));
+        }
+        Ok(found)
+    }
+
+    /// The last `limit` journal events that pass a filter, newest first.
+    pub async fn recent_events(
+        &self,
+        limit: u32,
+        is_wanted: impl Fn(&Happening) -> bool,
+    ) -> Result<Vec<EntryView>, StoreError> {
+        let (mut found, mut before, limit) = (Vec::new(), u64::MAX, limit as usize);
+        for _ in 0..SEARCHED / PAGE {
+            let (page, next) =
+                self.store.list(move |view| view.search(&Filter::default(), before, PAGE)).await?;
+            let wanted = page.into_iter().filter(|entry| is_wanted(&entry.happening));
+            found.extend(wanted.take(limit - found.len()).map(EntryView::new));
+            let Some(next) = next.filter(|_| found.len() < limit) else { break };
+            before = next;
+        }
+        Ok(found)
+    }
+}

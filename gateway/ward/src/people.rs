@@ -1,0 +1,504 @@
+//! Who is a patient here, and how their stay goes: admitted, moved, on standby, discharged. What the clinic knows of them stays in the
+//! encrypted store and on screens; what is told of it names ids alone.
+
+use std::collections::BTreeMap;
+
+use alarms::{Limits, Profile, Range, Sign};
+use gateway_model::{
+    actor::By,
+    event::rfc3339,
+    journal::{Happening, Stay, Step},
+    person,
+    person::{Details, LONGEST_STANDBY, Person, Unfit},
+    view::{ClinicView, PersonView},
+};
+use gateway_store::{Ledger, StoreError, clients::Standing};
+use protocol::{
+    id::{ClientId, PatientId},
+    message::Farewell,
+    own::Names,
+    time::{Readable, UnixMillis},
+};
+use thiserror::Error;
+use tokio::time::timeout;
+
+use crate::{State, Ward, pairing::PeopleError, roster::Outbound, unwritten::DISK_LIMIT};
+
+/// People that are read from the disk at once.
+const PAGE: u32 = 1_000;
+
+/// Why somebody's stay did not change.
+#[derive(Debug, Error)]
+pub enum StayError {
+    /// Their id is taken.
+    #[error("{id} is {} already; to change what is known of them: gateway patient edit {id}", .name.as_deref().unwrap_or("a patient here"))]
+    Here {
+        /// The id.
+        id: PatientId,
+        /// What people call who has it.
+        name: Option<String>,
+    },
+    /// The id was somebody else's.
+    #[error(
+        "{id} was {name}, and an id is never given to somebody else; leave it out, and they get a new one"
+    )]
+    SomebodyElse {
+        /// The id.
+        id: PatientId,
+        /// What people called who had it.
+        name: String,
+    },
+    /// They were discharged.
+    #[error("{id} was discharged; to admit them again: gateway patient add \"NAME\" --patient {id}")]
+    Gone {
+        /// Who.
+        id: PatientId,
+    },
+    /// They have no name.
+    #[error("say what people call them, for example: gateway patient add \"NAME\" --room 12")]
+    Nameless,
+    /// A standby ends, and not in the past.
+    #[error("a standby ends within {}, and not in the past", Readable(LONGEST_STANDBY))]
+    Standby,
+    /// What was typed does not fit.
+    #[error(transparent)]
+    Unfit(#[from] Unfit),
+}
+
+impl State {
+    fn is_here(&self, patient: &PatientId) -> bool {
+        self.people.contains_key(patient) || self.paired.contains(patient)
+    }
+
+    /// Who of those who are here is meant by an id that differs by capitals.
+    fn alike(&self, typed: &PatientId) -> Option<Result<PatientId, PeopleError>> {
+        let alike = self.people.keys().chain(&self.paired).filter(|id| is_alike(id, typed));
+        let mut alike: Vec<&PatientId> = alike.collect();
+        alike.sort_unstable();
+        alike.dedup();
+        chosen(typed, alike.into_iter())
+    }
+
+    /// What a patient's screen is told of names.
+    pub(crate) fn names(&self, patient: &PatientId) -> Names {
+        let known = self.people.get(patient).and_then(|person| person.details.name.clone());
+        Names {
+            clinic: self.clinic.name.clone().unwrap_or_default(),
+            phone: self.clinic.phone.clone().unwrap_or_default(),
+            patient: known.unwrap_or_default(),
+        }
+    }
+
+    pub(crate) fn tell_names(&self, patient: &PatientId) {
+        let names = Outbound::Names(self.names(patient).into());
+        self.roster.send_if_room(&ClientId::Patient(patient.clone()), names);
+    }
+}
+
+fn is_alike(id: &PatientId, typed: &PatientId) -> bool {
+    id.as_str().eq_ignore_ascii_case(typed.as_str())
+}
+
+/// Of those whose ids differ from what was typed by capitals alone.
+fn chosen<'a>(
+    typed: &PatientId,
+    mut alike: impl ExactSizeIterator<Item = &'a PatientId>,
+) -> Option<Result<PatientId, PeopleError>> {
+    match alike.len() {
+        0 => None,
+        1 => alike.next().cloned().map(Ok),
+        _ => {
+            let found = alike.map(ToString::to_string).collect();
+            Some(Err(PeopleError::Capitals { typed: typed.to_string(), found }))
+        }
+    }
+}
+
+impl Ward {
+    /// Who is meant by an id that somebody typed: who has or had exactly that one, else whose differs by capitals alone. An id that is new
+    /// stays as it is.
+    ///
+    /// # Errors
+    /// [`PeopleError::Capitals`], [`PeopleError::Id`], [`PeopleError::Store`].
+    pub async fn named(&self, typed: &str) -> Result<PatientId, PeopleError> {
+        let typed: PatientId = typed.trim().parse().map_err(|_| PeopleError::Id(typed.to_owned()))?;
+        if self.state().is_here(&typed) {
+            return Ok(typed);
+        }
+        let id = typed.clone();
+        let alike = self.store.read(move |view| view.alike(&id)).await?;
+        if alike.contains(&typed) {
+            return Ok(typed);
+        }
+        let here = self.state().alike(&typed);
+        here.or_else(|| chosen(&typed, alike.iter())).unwrap_or(Ok(typed))
+    }
+
+    /// The same for an emergency, which waits for no disk.
+    pub async fn named_at_once(&self, typed: &str) -> Result<PatientId, PeopleError> {
+        match timeout(DISK_LIMIT, self.named(typed)).await {
+            Ok(Err(PeopleError::Store(_))) | Err(_) => {
+                let typed: PatientId = typed.trim().parse().map_err(|_| PeopleError::Id(typed.to_owned()))?;
+                self.state().alike(&typed).unwrap_or(Ok(typed))
+            }
+            Ok(found) => found,
+        }
+    }
+
+    /// Reads who is here and what the clinic is called.
+    pub(crate) async fn learn_people(&self) -> Result<(), StoreError> {
+        let read = self.store.read(|view| {
+            let people = view.present_people()?.into_iter();
+            Ok((people.map(|person| (person.patient.clone(), person)).collect(), view.clinic()?))
+        });
+        let (people, (name, phone)) = read.await?;
+        let mut state = self.state();
+        (state.people, state.clinic) = (people, ClinicView { name, phone });
+        Ok(())
+    }
+
+    /// Brings what is known here of somebody up to date with the disk, after every change: of two at once the later one stays.
+    ///
+    /// # Errors
+    /// [`PeopleError::NoPatient`], [`PeopleError::Store`].
+    pub async fn refresh(&self, patient: &PatientId) -> Result<PersonView, PeopleError> {
+        self.refresh_by(patient, None).await
+    }
+
+    /// [`Self::refresh`] after a change by a person, who is named in the alarms that it interrupts.
+    pub(crate) async fn refresh_by(
+        &self,
+        patient: &PatientId,
+        by: Option<&By>,
+    ) -> Result<PersonView, PeopleError> {
+        let _alone = self.refreshing.lock().await;
+        let id = patient.clone();
+        let read = self.store.read(move |view| {
+            view.refuse_if_erased(&id)?;
+            Ok((view.person(&id)?, view.equipment(&id)?, view.last_unread(&id).ok().flatten()))
+        });
+        let (person, equipment, unread) = read.await?;
+        let person = person.ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
+        let view = person_view(&person, equipment, self.now().wall);
+        let mut state = self.state();
+        if person.discharged.is_none() {
+            // They may have been here before the gateway's start.
+            state.consultations.learn_unread(patient, unread);
+            state.update_person(&person, by, self.now());
+            state.tell_names(patient);
+        } else {
+            state.people.remove(patient);
+            state.paired.remove(patient);
+        }
+        self.tell_alarms(state);
+        Ok(view)
+    }
+
+    /// Who is a patient here, by id; `all`: or was.
+    ///
+    /// # Errors
+    /// The store's.
+    pub async fn people(&self, all: bool) -> Result<Vec<PersonView>, StoreError> {
+        let (paired, now) = (self.paired().await?, self.now().wall);
+        let equipment = self.equipment(&paired);
+        let view = |person: &Person| {
+            let equipment = equipment.get(&person.patient).cloned().unwrap_or_default();
+            person_view(person, equipment, now)
+        };
+        if !all {
+            return Ok(self.state().people.values().map(view).collect());
+        }
+        let (mut people, mut last) = (Vec::new(), String::new());
+        loop {
+            let after = last.clone();
+            let more = self.store.list(move |view| view.people_after(&after, PAGE)).await?;
+            let Some(newest) = more.last() else { return Ok(people) };
+            last = newest.patient.to_string();
+            people.extend(more.iter().map(view));
+        }
+    }
+
+    /// Enters a patient; without an id, under the next free one. Who was discharged comes back with what was known of them.
+    ///
+    /// # Errors
+    /// [`PeopleError::Stay`], [`PeopleError::Store`].
+    pub async fn admit_person(
+        &self,
+        patient: Option<PatientId>,
+        details: Details,
+        by: &By,
+    ) -> Result<PersonView, PeopleError> {
+        let now = self.now().wall;
+        let (details, by) = (details.tidied(now).map_err(StayError::from)?, by.clone());
+        if details.name.as_ref().is_none_or(String::is_empty) {
+            return Err(StayError::Nameless.into());
+        }
+        let admitted = self.store.write(move |ledger| {
+            let patient = patient.map_or_else(|| ledger.free_id(), Ok)?;
+            if let Some(known) = ledger.person(&patient)? {
+                let name = known.details.name;
+                let is_other = |name: &String| {
+                    details.name.as_ref().is_some_and(|new| new.to_lowercase() != name.to_lowercase())
+                };
+                if known.discharged.is_none() && name.is_some() {
+                    return Ok(Err(StayError::Here { id: patient, name }));
+                }
+                if let Some(name) = name.filter(is_other) {
+                    return Ok(Err(StayError::SomebodyElse { id: patient, name }));
+                }
+            }
+            let mut person = ledger.admit(&patient, now)?;
+            person.details.change(details);
+            ledger.keep_person(&person)?;
+            ledger.note(&Happening::Patient { step: Stay::Admitted {}, patient, by: by.clone() }, now)?;
+            Ok(Ok((person, by)))
+        });
+        let (person, by) = admitted.await??;
+        let view = self.refresh(&person.patient).await?;
+        self.publish(Happening::Patient { step: Stay::Admitted {}, patient: person.patient, by });
+        Ok(view)
+    }
+
+    /// Changes what is known of a patient.
+    ///
+    /// # Errors
+    /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
+    pub async fn edit_person(
+        &self,
+        patient: &PatientId,
+        details: Details,
+        by: &By,
+    ) -> Result<PersonView, PeopleError> {
+        let details = details.tidied(self.now().wall).map_err(StayError::from)?;
+        let moves =
+            details.room.is_some() && (Details { room: None, ..details.clone() } == Details::default());
+        let step = if moves { Stay::Moved {} } else { Stay::Edited {} };
+        self.change(patient, step, by, true, move |person| person.details.change(details)).await
+    }
+
+    /// Nobody needs to watch over a patient until then, or somebody does again.
+    ///
+    /// # Errors
+    /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
+    pub async fn standby(
+        &self,
+        patient: &PatientId,
+        until: Option<UnixMillis>,
+        by: &By,
+    ) -> Result<PersonView, PeopleError> {
+        let now = self.now().wall;
+        if until.is_some_and(|until| until <= now || until > now + LONGEST_STANDBY) {
+            return Err(StayError::Standby.into());
+        }
+        let step = until.map_or(Stay::Watched {}, |until| Stay::Standby { until: rfc3339(until) });
+        self.change(patient, step, by, false, move |person| person.standby = until).await
+    }
+
+    async fn change(
+        &self,
+        patient: &PatientId,
+        step: Stay,
+        by: &By,
+        also_gone: bool,
+        change: impl FnOnce(&mut Person) + Send + 'static,
+    ) -> Result<PersonView, PeopleError> {
+        let (id, now) = (patient.clone(), self.now().wall);
+        let happening = Happening::Patient { step, patient: id.clone(), by: by.clone() };
+        let noted = happening.clone();
+        let changed = self.store.write(move |ledger| {
+            let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
+            if person.discharged.is_some() && !also_gone {
+                return Ok(Err(StayError::Gone { id }));
+            }
+            change(&mut person);
+            ledger.keep_person(&person)?;
+            ledger.note(&noted, now)?;
+            Ok(Ok(()))
+        });
+        changed.await.map_err(|error| PeopleError::of_patient(error, patient))??;
+        let view = self.refresh_by(patient, Some(by)).await?;
+        self.publish(happening);
+        Ok(view)
+    }
+
+    /// A patient leaves: nothing of theirs may connect any more, and their bed is free. What was measured stays.
+    ///
+    /// # Errors
+    /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
+    pub async fn discharge(&self, patient: &PatientId, by: &By) -> Result<PersonView, PeopleError> {
+        let (id, now, author) = (patient.clone(), self.now().wall, by.clone());
+        let discharged = self.store.write(move |ledger| {
+            let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
+            if person.discharged.is_some() {
+                return Ok(Err(StayError::Gone { id }));
+            }
+            (person.discharged, person.standby) = (Some(now), None);
+            ledger.keep_person(&person)?;
+            ledger.end_duties_for(&id)?;
+            let (gone, mut happened) = shut_out(ledger, &id, &author, now)?;
+            happened.push(Happening::Patient { step: Stay::Discharged {}, patient: id, by: author });
+            happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
+            Ok(Ok((gone, happened)))
+        });
+        let (gone, happened) =
+            discharged.await.map_err(|error| PeopleError::of_patient(error, patient))??;
+        {
+            let mut state = self.state();
+            // In the same breath: whoever is still a patient when their devices are shut out is missed, by an alarm.
+            let person = state.people.remove_entry(patient);
+            state.watching.departed.extend(person);
+            state.charts.remove(patient);
+            state.unwatch(patient, Some(by), self.now());
+            gone.iter().for_each(|client| state.roster.expel(client, Farewell::Revoked));
+            gone.iter().for_each(|client| state.beds.forget(client));
+        }
+        let view = self.refresh(patient).await?;
+        self.learn_staff().await?;
+        happened.into_iter().for_each(|happening| self.publish(happening));
+        Ok(view)
+    }
+
+    /// The limits of a patient.
+    ///
+    /// # Errors
+    /// [`PeopleError::NoPatient`], [`PeopleError::Store`].
+    pub(crate) async fn limits_of(&self, patient: &PatientId) -> Result<Limits, PeopleError> {
+        let id = patient.clone();
+        let person = self.store.read(move |view| view.person(&id)).await?;
+        person.map(|person| person.limits).ok_or_else(|| PeopleError::NoPatient(patient.clone()))
+    }
+
+    /// Changes them: those of signs that are named (absent: as the profile has them), or all by a profile.
+    pub(crate) async fn change_limits(
+        &self,
+        patient: &PatientId,
+        profile: Option<Profile>,
+        own: BTreeMap<Sign, Option<Range>>,
+        by: &By,
+    ) -> Result<Limits, PeopleError> {
+        let (id, now, author) = (patient.clone(), self.now().wall, by.clone());
+        let changed = self.store.write(move |ledger| {
+            let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
+            person.limits = person.limits.changed(profile, &own);
+            ledger.keep_person(&person)?;
+            let happening = Happening::Limits { patient: id, limits: person.limits.clone(), by: author };
+            ledger.note(&happening, now)?;
+            Ok((person.limits, happening))
+        });
+        let (limits, happening) = changed.await.map_err(|error| PeopleError::of_patient(error, patient))?;
+        self.refresh_by(patient, Some(by)).await?;
+        self.publish(happening);
+        Ok(limits)
+    }
+
+    /// What the clinic is called.
+    #[must_use]
+    pub fn clinic(&self) -> ClinicView {
+        self.state().clinic.clone()
+    }
+
+    /// Changes what the clinic is called; patients' screens say so at once.
+    ///
+    /// # Errors
+    /// [`PeopleError::Stay`], [`PeopleError::Store`].
+    pub async fn name_clinic(
+        &self,
+        name: Option<String>,
+        phone: Option<String>,
+        by: &By,
+    ) -> Result<ClinicView, PeopleError> {
+        let tidied = |text: Option<String>, what| text.map(|text| person::name(&text, what)).transpose();
+        let name = tidied(name, "name").map_err(StayError::from)?;
+        let phone = tidied(phone, "telephone number").map_err(StayError::from)?;
+        let (now, happening) = (self.now().wall, Happening::ClinicNamed { by: by.clone() });
+        let noted = happening.clone();
+        let _alone = self.refreshing.lock().await;
+        let named = self.store.write(move |ledger| {
+            let (before, number) = ledger.clinic()?;
+            let changed = |change: Option<String>, before| {
+                change.map_or(before, |change| Some(change).filter(|text| !text.is_empty()))
+            };
+            let clinic = ClinicView { name: changed(name, before), phone: changed(phone, number) };
+            ledger.name_clinic(clinic.name.as_deref(), clinic.phone.as_deref())?;
+            ledger.note(&noted, now)?;
+            Ok(clinic)
+        });
+        let clinic = named.await?;
+        {
+            let mut state = self.state();
+            state.clinic = clinic.clone();
+            state.paired.iter().for_each(|patient| state.tell_names(patient));
+        }
+        self.publish(happening);
+        Ok(clinic)
+    }
+
+    /// What is known of a patient.
+    pub(crate) fn known(&self, patient: &PatientId) -> Option<Person> {
+        self.state().people.get(patient).cloned()
+    }
+
+    /// Lets browsers of the clinic's network in from now on, or shuts them out.
+    ///
+    /// # Errors
+    /// [`PeopleError::Store`].
+    pub async fn let_network_in(&self, on_network: bool, by: &By) -> Result<(), PeopleError> {
+        let (now, happening) = (self.now().wall, Happening::Pages { on_network, by: by.clone() });
+        let noted = happening.clone();
+        let kept = self.store.write(move |ledger| {
+            let is_new = Some(on_network) != ledger.is_on_network()?;
+            if is_new {
+                ledger.let_network_in(on_network)?;
+                ledger.note(&noted, now)?;
+            }
+            Ok(is_new)
+        });
+        if kept.await? {
+            self.publish(happening);
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn person_view(
+    person: &Person,
+    (has_computer, wearables): (bool, Vec<String>),
+    now: UnixMillis,
+) -> PersonView {
+    let Details { name, room, phone, born, notes } = person.details.clone();
+    PersonView {
+        id: person.patient.to_string(),
+        name,
+        room,
+        phone,
+        born,
+        notes,
+        admitted: rfc3339(person.admitted),
+        standby_until: person.on_standby(now).map(rfc3339),
+        discharged: person.discharged.map(rfc3339),
+        has_computer,
+        wearables,
+    }
+}
+
+/// Takes back the right to connect of everything that is a patient's.
+fn shut_out(
+    ledger: &Ledger<'_>,
+    patient: &PatientId,
+    by: &By,
+    now: UnixMillis,
+) -> Result<(Vec<ClientId>, Vec<Happening>), StoreError> {
+    let (mut gone, mut happened) = (Vec::new(), Vec::new());
+    for client in ledger.clients()?.into_iter().filter(|client| client.patient == *patient) {
+        if client.standing == Standing::Active {
+            let step = Step::Revoked { client: Some(client.id.clone()), by: Some(by.clone()), lost: false };
+            happened.push(Happening::Pairing { step, kind: client.id.kind(), patient: patient.clone() });
+        }
+        if !matches!(client.standing, Standing::Revoked(_)) {
+            ledger.revoke(&client.id, now)?;
+            gone.push(client.id);
+        }
+    }
+    ledger.cancel_offers_for(patient, now)?;
+    Ok((gone, happened))
+}

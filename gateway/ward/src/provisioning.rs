@@ -1,0 +1,368 @@
+//! Which device that has proved its code is taken, and for whom. It becomes a pending binding under an offer like any other, so its
+//! first login decides, in `admission`. The call itself is `net::station`.
+
+use std::sync::Arc;
+
+use gateway_model::{
+    actor::By,
+    journal::{Happening, Provisioning, ProvisioningStep},
+    view::ManifestView,
+};
+use gateway_store::{Ledger, StoreError, View, certificates::Origin, offers::Offer};
+use host::entropy::system_rng;
+use protocol::{
+    credential::ClientKind,
+    id::{ClientId, DeviceId, KeyId, PatientId},
+    pairing::{code::PairingCode, network::NetworkCredentials},
+    time::UnixMillis,
+};
+use provision::{
+    configuration::{Configuration, SignedConfiguration},
+    failure::Failure,
+    manifest::Manifest,
+    state::NotNow,
+    station::Applicant,
+};
+use thiserror::Error;
+
+use crate::{
+    Ward,
+    devices::{described, name_of},
+    keyring::Numbered,
+    pairing::{OFFER_LIFETIME, PeopleError},
+    people::StayError,
+};
+
+/// Why something that a technician asked for was not done.
+#[derive(Debug, Error)]
+pub enum ProvisionError {
+    #[error(transparent)]
+    Failed(#[from] Failure),
+    #[error(
+        "{} No device on this network shows a code that begins so; where multicast DNS does not pass, scan the QR code. A wearable that has no QR code is paired with `gateway pair --wearable --code`.",
+        Failure::CodeInvalid
+    )]
+    NotFound,
+    #[error(
+        "the device was not found, since multicast DNS is off at this gateway; its code may be right. Scan its QR code, or give the whole text of that; in a terminal its address does it, too: --at, or a table's column address"
+    )]
+    NotSought,
+    #[error(transparent)]
+    NotNow(#[from] NotNow),
+    #[error("provisioning is not started, or its time is over; start it, and say whose the device will be")]
+    NotStarted,
+    #[error("you have started for {}, perhaps in another window. Finish that, or cancel it first: gateway provision cancel", .0.as_ref().map_or("a new bed", PatientId::as_str))]
+    Started(Option<PatientId>),
+    #[error(
+        "a computer holds its patient's messages, and goes to no other; erase it by a factory reset, then provision it anew"
+    )]
+    ComputerStays,
+    #[error("there is no code that failed and could be tried again; scan or type one")]
+    NothingToRetry,
+    #[error("provisioning was cancelled")]
+    Cancelled,
+    #[error("too many wrong codes; wait a minute")]
+    Locked,
+    /// What would happen.
+    #[error("{0}")]
+    Unconfirmed(String),
+    #[error(
+        "{described} is paired already. If this is another one in its place, reset the old one first; if it is the same, re-provision it, which can also give a wearable to another patient: gateway provision reprovision {name} [--patient ID]"
+    )]
+    Paired { described: String, name: String },
+    #[error("this is {found}, not {wanted}; nothing was changed")]
+    OtherDevice { found: String, wanted: String },
+    #[error(
+        "this computer says that it is {0}'s, and would get their messages. If that is right, cancel, and start again with {0} as the patient"
+    )]
+    Claims(PatientId),
+    #[error(
+        "a maker's manifest says that {0} is device {1}, and this says otherwise; ask the maker. A manifest that is imported with --key replaces that one"
+    )]
+    Manifest(String, DeviceId),
+    #[error(
+        "the device could not reach this gateway, which listens for this machine alone. Type once: gateway --lan"
+    )]
+    OnlyHere,
+    #[error(
+        "no device called {0} is paired now (`gateway provision list`; a computer goes by its patient's id). One that is Not Provisioned is set up like a new one"
+    )]
+    NoDevice(String),
+    /// After a discharge no order reaches it.
+    #[error("no device called {0} is paired now, so it cannot be erased from here (`gateway provision list`). {next}", next = gateway_model::text::NEXT_WEARER)]
+    NoneToErase(String),
+    #[error("it was paired without a certificate; re-provision it to give it one")]
+    NoCertificate,
+    #[error(
+        "the device is not connected; switch it on first. One that is lost is revoked: gateway revoke DEVICE --lost"
+    )]
+    NotConnected,
+    #[error("the device's program cannot be told this; update it, or do it at the device")]
+    TakesNoOrders,
+    #[error("the device did not answer; try again")]
+    NoAnswer,
+    #[error(
+        "the device is revoked, but did not say that it erases itself; look at it before it is handed on"
+    )]
+    PerhapsNotErased,
+    #[error(transparent)]
+    People(#[from] PeopleError),
+    #[error("not done: {0}")]
+    Store(#[from] StoreError),
+}
+
+impl ProvisionError {
+    /// The cause in a word, for programs.
+    pub const fn code(&self) -> &'static str {
+        match self {
+            Self::Failed(failure) => failure.code(),
+            Self::NotFound | Self::NotSought => Failure::CodeInvalid.code(),
+            Self::NotNow(_) | Self::Started(_) | Self::NothingToRetry => "not_now",
+            Self::NotStarted => "not_started",
+            Self::Cancelled => "cancelled",
+            Self::Locked => "locked",
+            Self::Unconfirmed(_) => "unconfirmed",
+            Self::Paired { .. } => "already_paired",
+            Self::OtherDevice { .. } | Self::Claims(_) | Self::ComputerStays | Self::Manifest(..) => {
+                "other_device"
+            }
+            Self::OnlyHere => "not_reachable",
+            Self::NoDevice(_) | Self::NoneToErase(_) => "unknown",
+            Self::NoCertificate => "no_certificate",
+            Self::NotConnected => "not_connected",
+            Self::TakesNoOrders => "too_old",
+            Self::NoAnswer | Self::PerhapsNotErased => "no_answer",
+            Self::People(error) => error.code(),
+            Self::Store(_) => "storage",
+        }
+    }
+}
+
+/// What a technician has said before the scan.
+#[derive(Debug, Clone, Default)]
+pub struct Plan {
+    /// Whose the device will be; `None`: a new bed's, never that of somebody who is or was here.
+    pub patient: Option<PatientId>,
+    /// What a wearable is given.
+    pub network: Option<NetworkCredentials>,
+    /// The device that is provisioned again; no other is taken then.
+    pub replaces: Option<ClientId>,
+}
+
+/// A pending binding, and what its device is sent.
+#[derive(Debug)]
+pub struct Accepted {
+    pub client: ClientId,
+    pub login: KeyId,
+    pub patient: PatientId,
+    pub grant: Vec<u8>,
+    pub configuration: SignedConfiguration,
+}
+
+impl Ward {
+    /// Refuses a patient who has left.
+    pub async fn patient_to_provision(&self, typed: &str) -> Result<PatientId, ProvisionError> {
+        let patient = self.named(typed).await?;
+        let id = patient.clone();
+        match self.store.read(move |view| view.person(&id)).await? {
+            Some(person) if person.discharged.is_some() => {
+                Err(PeopleError::from(StayError::Gone { id: patient }).into())
+            }
+            _ => Ok(patient),
+        }
+    }
+
+    /// How many devices a patient wears.
+    pub fn devices_worn(&self, patient: &PatientId) -> usize {
+        self.state().worn_by(patient).len()
+    }
+
+    /// Keeps a device as pending with its certificate, in one commit, and signs its configuration. The device comes back either way.
+    pub async fn accept(
+        self: &Arc<Self>,
+        applicant: Applicant,
+        code: PairingCode,
+        plan: Plan,
+        server_url: String,
+    ) -> Result<(Applicant, Result<Accepted, ProvisionError>), StoreError> {
+        let ward = Arc::clone(self);
+        let accepted = self.store.write(move |ledger| {
+            match ward.enrol_applicant(ledger, &applicant, code, plan, server_url) {
+                Err(ProvisionError::Store(error)) => Err(error),
+                outcome => Ok((applicant, outcome)),
+            }
+        });
+        accepted.await
+    }
+
+    fn enrol_applicant(
+        &self,
+        ledger: &Ledger<'_>,
+        applicant: &Applicant,
+        code: PairingCode,
+        plan: Plan,
+        server_url: String,
+    ) -> Result<Accepted, ProvisionError> {
+        let (now, enrolment, rng) = (self.now().wall, &applicant.enrolment, &mut system_rng());
+        // An earlier attempt gives way, with the new bed that it held.
+        ledger.withdraw_code(code, now)?;
+        let (client, patient) = decide(ledger, applicant, &plan)?;
+        let pinned = enrolment.binding(client.clone()).map_err(|_| Failure::CodeInvalid)?;
+        let keyring = self.keyring();
+        let (granted, pins) = keyring.to_grant(None)?;
+        let Numbered { n: issuer, key: authority, .. } =
+            keyring.authorities.last().ok_or(Failure::Certificate)?;
+        let (login, kind) = (pinned.login.key_id(), client.kind());
+        let certificate = authority.issue(&client, login, &applicant.key, now, rng)?;
+        let room = ledger.person(&patient)?.and_then(|person| person.details.room);
+        let configuration = Configuration {
+            server_url: server_url.clone(),
+            ca_certificate: authority.root().der().to_vec(),
+            client_certificate: certificate.der.clone(),
+            device_id: client.clone(),
+            bed_id: room.unwrap_or_else(|| patient.to_string()),
+            // Its last gateway's clock may have been ahead of this one's.
+            timestamp: now.max(UnixMillis(applicant.latest.0.saturating_add(1))),
+        }
+        .sign(&granted.alerts);
+        let network = plan.network.filter(|_| kind == ClientKind::Wearable);
+        let grant =
+            enrolment.grant(client.clone(), &granted, network, rng).map_err(|_| Failure::Configuration)?;
+
+        ledger
+            .create_offer(&Offer {
+                code,
+                kind,
+                patient: patient.clone(),
+                replaces: plan.replaces.is_some(),
+                created: now,
+                expires: now + OFFER_LIFETIME,
+                // The code opens nothing at the gateway's own ports.
+                tries_left: 0,
+                network: None,
+            })
+            .map_err(|error| match error {
+                StoreError::SelectorTaken => ProvisionError::from(PeopleError::SelectorTaken),
+                other => other.into(),
+            })?;
+        ledger.drop_pending(&client)?;
+        let name = (kind == ClientKind::Wearable).then_some(&applicant.identity.serial);
+        ledger.enrol_pending(&pinned, name, code.selector, now)?;
+        ledger.pin(&client, login, pins)?;
+        let origin = Origin {
+            device_serial: applicant.identity.serial.to_string(),
+            server_url,
+            selector: code.selector.to_string(),
+            configuration: configuration.hash(),
+        };
+        ledger.keep_certificate(&certificate, *issuer, &origin)?;
+        Ok(Accepted { client, login, patient, grant, configuration })
+    }
+
+    /// What was granted for a code and has not logged in is void.
+    pub async fn withdraw_code(&self, code: PairingCode) -> Result<(), StoreError> {
+        let now = self.now().wall;
+        self.store.write(move |ledger| ledger.withdraw_code(code, now)).await
+    }
+
+    /// Whether a client may log in with this key.
+    pub async fn is_paired_with(&self, client: ClientId, login: KeyId) -> Result<bool, StoreError> {
+        self.store
+            .read(move |view| Ok(view.client(&client)?.is_some_and(|paired| paired.key_id == login)))
+            .await
+    }
+
+    /// From now on that serial number is taken from that device alone. Only with its maker's key does a manifest correct another.
+    pub async fn import_manifest(
+        &self,
+        manifest: Manifest,
+        verified: bool,
+        by: &By,
+    ) -> Result<ManifestView, ProvisionError> {
+        let (serial, device, now) = (manifest.serial.as_str().to_owned(), manifest.device, self.now().wall);
+        let imported = Happening::ManifestImported {
+            serial: serial.clone(),
+            client: ClientId::Wearable(device),
+            verified,
+            by: by.clone(),
+        };
+        let (noted, number) = (imported.clone(), serial.clone());
+        let kept = self.store.write(move |ledger| {
+            if let Some((serial, device)) = ledger.manifest_against(&number, device)?.filter(|_| !verified) {
+                return Ok(Err(ProvisionError::Manifest(serial, device)));
+            }
+            let is_new = ledger.keep_manifest(&number, device)?;
+            ledger.note(&noted, now).map(|()| Ok(is_new))
+        });
+        let is_new = kept.await??;
+        self.publish(imported);
+        Ok(ManifestView {
+            serial,
+            device: device.to_string(),
+            simulated: manifest.simulated,
+            verified,
+            is_new,
+        })
+    }
+}
+
+/// Who a device is, and whose.
+fn decide(
+    view: &View<'_>,
+    applicant: &Applicant,
+    plan: &Plan,
+) -> Result<(ClientId, PatientId), ProvisionError> {
+    let (serial, claimed) = (&applicant.identity.serial, &applicant.identity.id);
+    let patient = match (&plan.patient, claimed) {
+        (Some(named), Some(ClientId::Patient(own))) if !named.as_str().eq_ignore_ascii_case(own.as_str()) => {
+            return Err(ProvisionError::OtherDevice {
+                found: format!("{own}'s computer"),
+                wanted: format!("{named}'s"),
+            });
+        }
+        (Some(named), _) => named.clone(),
+        (None, Some(ClientId::Patient(own))) if view.alike(own)?.is_empty() => own.clone(),
+        (None, Some(ClientId::Patient(own))) => return Err(ProvisionError::Claims(own.clone())),
+        (None, _) => view.free_id()?,
+    };
+    let person = view.person(&patient)?;
+    if person.as_ref().is_some_and(|person| person.discharged.is_some()) {
+        return Err(PeopleError::from(StayError::Gone { id: patient }).into());
+    }
+    let client = match claimed {
+        Some(ClientId::Wearable(_)) if plan.patient.is_some() && person.is_none() => {
+            return Err(PeopleError::NoPatient(patient).into());
+        }
+        Some(ClientId::Wearable(device)) => match view.manifest_against(serial.as_str(), *device)? {
+            Some((serial, device)) => return Err(ProvisionError::Manifest(serial, device)),
+            None => ClientId::Wearable(*device),
+        },
+        _ => ClientId::Patient(patient.clone()),
+    };
+    match (&plan.replaces, view.client(&client)?) {
+        (Some(replaced), _) if *replaced != client || claimed.is_none() => Err(ProvisionError::OtherDevice {
+            found: serial.to_string(),
+            wanted: "the device that is being re-provisioned".into(),
+        }),
+        (None, Some(paired)) => {
+            Err(ProvisionError::Paired { described: described(&paired), name: name_of(&paired) })
+        }
+        _ => Ok((client, patient)),
+    }
+}
+
+/// With a first login: if the client was provisioned, its certificate is installed, and these steps are done. The gateway may have
+/// started again since the call.
+pub(crate) fn complete(ledger: &Ledger<'_>, client: &ClientId) -> Result<Vec<Happening>, StoreError> {
+    use ProvisioningStep::{ConfigurationApplied, ConnectionTested, ProvisioningCompleted};
+    let Some(installed) = ledger.install_certificate(client, None)? else { return Ok(Vec::new()) };
+    let done = |step| {
+        let configuration_hash = Some(installed.origin.configuration.clone());
+        Happening::Provisioning(Provisioning {
+            device: client.to_string(),
+            configuration_hash,
+            ..Provisioning::new(step, None)
+        })
+    };
+    Ok([ConfigurationApplied, ConnectionTested, ProvisioningCompleted].map(done).into())
+}

@@ -1,0 +1,199 @@
+//! How often alarms called somebody, and how soon somebody came: shift by shift, for as many days as a ward remembers.
+
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+
+use alarms::{Alarm, Condition, Priority, Standing, Step};
+use gateway_model::{
+    event::rfc3339,
+    view::{BedCallsView, CallsView, ConditionCallsView, ShiftView, ShiftsView},
+};
+use gateway_store::StoreError;
+use host::plain::local;
+use protocol::{id::PatientId, time::UnixMillis};
+
+use crate::{Ward, past::PAGE};
+
+/// When shifts begin, by the clock on the wall.
+const BEGIN: [i8; 3] = [22, 14, 6];
+const BACK_MS: u64 = 7 * 86_400_000;
+
+/// An alarm that called somebody.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Called {
+    /// When the shift began in which somebody was asked.
+    shift: UnixMillis,
+    patient: Option<PatientId>,
+    condition: Condition,
+    is_urgent: bool,
+    is_unanswered: bool,
+    taken_after: Option<Duration>,
+}
+
+impl Called {
+    fn of(alarm: &Alarm) -> Option<Self> {
+        let calls = alarm.history.iter().filter_map(|(at, step)| match step {
+            Step::Call { standing } => Some((*at, standing)),
+            _ => None,
+        });
+        let (at, _) = calls.clone().next().filter(|_| alarm.is_called())?;
+        let taken = calls.clone().find(|(_, standing)| matches!(standing, Standing::Taken { .. }));
+        Some(Self {
+            shift: shift(at),
+            patient: alarm.patient.clone(),
+            condition: alarm.condition,
+            is_urgent: alarm.priority == Priority::High,
+            is_unanswered: alarm.is_unanswered()
+                || calls.clone().any(|(_, standing)| *standing == Standing::Unanswered {}),
+            taken_after: taken.map(|(taken, _)| taken.since(at)),
+        })
+    }
+}
+
+/// When the shift began that a time is in.
+fn shift(time: UnixMillis) -> UnixMillis {
+    let begin = || {
+        let local = local(time)?;
+        let hour = BEGIN.into_iter().find(|hour| *hour <= local.hour());
+        // The night began the day before.
+        let day = if hour.is_some() { local.date() } else { local.date().yesterday().ok()? };
+        let begin = day.at(hour.unwrap_or(22), 0, 0, 0).to_zoned(local.time_zone().clone()).ok()?;
+        u64::try_from(begin.timestamp().as_millisecond()).ok().map(UnixMillis)
+    };
+    begin().unwrap_or(time)
+}
+
+fn counted(calls: &[&Called]) -> CallsView {
+    let count = |is_so: fn(&Called) -> bool| calls.iter().filter(|called| is_so(called)).count() as u64;
+    let mut after: Vec<Duration> = calls.iter().filter_map(|called| called.taken_after).collect();
+    after.sort_unstable();
+    let median = after.get(after.len() / 2);
+    CallsView {
+        alarms: count(|_| true),
+        urgent: count(|called| called.is_urgent),
+        unanswered: count(|called| called.is_unanswered),
+        taken_after_ms: median.map(|after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX)),
+    }
+}
+
+impl Ward {
+    /// How often alarms called somebody in the last 7 days.
+    ///
+    /// # Errors
+    /// The store's.
+    pub async fn shifts(&self) -> Result<ShiftsView, StoreError> {
+        self.written_soon().await;
+        let now = self.now().wall;
+        let first = shift(UnixMillis(now.0.saturating_sub(BACK_MS)));
+        let begin = |last: &UnixMillis| Some(shift(UnixMillis(last.0.checked_sub(1)?)));
+        let mut shifts: Vec<UnixMillis> =
+            std::iter::successors(Some(shift(now)), begin).take_while(|begin| *begin >= first).collect();
+        let (mut calls, mut before) = (Vec::<Called>::new(), u64::MAX);
+        loop {
+            let page = self.store.list(move |view| view.alarms_before(before, PAGE)).await?;
+            calls.extend(page.iter().filter_map(|episode| Called::of(&episode.alarm)));
+            // Late alarms began long before they were raised, so only their history says how far back the page is.
+            let is_last = !page.iter().flat_map(|episode| &episode.alarm.history).any(|(at, _)| *at >= first);
+            let Some(last) = page.last().filter(|_| !is_last) else { break };
+            before = last.alarm.number;
+        }
+        calls.retain(|called| called.shift >= first);
+        // Before the journal's first row there was no gateway, unless earlier rows have left the disk.
+        let began = self.store.list(|view| {
+            let first = view.journal_after(0, 1)?.pop().map(|first| first.time);
+            Ok(if view.archived()?.n > 0 { None } else { first })
+        });
+        let began = began.await?.map_or(first, |began| shift(began.min(now)));
+        let oldest = calls.iter().map(|called| called.shift).fold(began, Ord::min);
+        shifts.retain(|begin| *begin >= oldest);
+        Ok(self.counted(&shifts, &calls))
+    }
+
+    fn counted(&self, shifts: &[UnixMillis], calls: &[Called]) -> ShiftsView {
+        let mut names: BTreeMap<PatientId, Option<String>> = BTreeMap::new();
+        for patient in calls.iter().filter_map(|called| called.patient.as_ref()) {
+            names.entry(patient.clone()).or_default();
+        }
+        let state = self.state();
+        for (patient, person) in &state.people {
+            // Who wears a device and had no alarm counts, too.
+            if names.contains_key(patient) || !state.worn_by(patient).is_empty() {
+                names.insert(patient.clone(), person.details.name.clone());
+            }
+        }
+        drop(state);
+        let mut beds: Vec<BedCallsView> = names
+            .into_iter()
+            .map(|(patient, name)| {
+                let of_bed = calls.iter().filter(|called| called.patient.as_ref() == Some(&patient));
+                let of_bed: Vec<&Called> = of_bed.collect();
+                let count =
+                    |begin: &UnixMillis| of_bed.iter().filter(|called| called.shift == *begin).count() as u64;
+                BedCallsView {
+                    patient: patient.to_string(),
+                    name,
+                    calls: counted(&of_bed),
+                    shifts: shifts.iter().map(count).collect(),
+                }
+            })
+            .collect();
+        beds.sort_by_key(|bed| Reverse(bed.calls.alarms));
+        let mut conditions = BTreeMap::<Condition, u64>::new();
+        calls.iter().for_each(|called| *conditions.entry(called.condition).or_default() += 1);
+        let mut conditions: Vec<ConditionCallsView> = conditions
+            .into_iter()
+            .map(|(condition, alarms)| ConditionCallsView { condition, alarms })
+            .collect();
+        conditions.sort_by_key(|called| Reverse(called.alarms));
+        let of_shift = |begin: &UnixMillis| ShiftView {
+            since: rfc3339(*begin),
+            calls: counted(&calls.iter().filter(|called| called.shift == *begin).collect::<Vec<_>>()),
+        };
+        ShiftsView {
+            total: counted(&calls.iter().collect::<Vec<_>>()),
+            shifts: shifts.iter().map(of_shift).collect(),
+            beds,
+            conditions,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shift_begins_at_6_14_or_22_o_clock_and_ends_with_the_next() {
+        const HOUR: u64 = 3_600_000;
+        for hour in 0..72 {
+            let time = UnixMillis(1_795_232_000_000 + hour * HOUR);
+            let begin = shift(time);
+            assert!(BEGIN.contains(&local(begin).unwrap().hour()), "{hour}");
+            assert!(time.since(begin) < Duration::from_secs(9 * 3_600), "{hour}");
+            assert_eq!(shift(begin), begin);
+        }
+    }
+
+    #[test]
+    fn the_time_until_somebody_came_is_counted_from_the_first_who_was_asked() {
+        let asked = |who: &str| Step::Call { standing: Standing::Asked { who: who.into() } };
+        let taken = Step::Call { standing: Standing::Taken { by: "B".into() } };
+        let unanswered = Step::Call { standing: Standing::Unanswered {} };
+        let text = serde_json::json!({
+            "number": 1, "patient": "P001", "condition": "spo2_low", "priority": "medium", "began": 1_000, "gone": null,
+            "value": null, "worst": null, "limit": null, "device": null, "told": null,
+            "call": { "since": 0, "turn": 0, "last": null, "owner": null, "passed": [] },
+            "history": [
+                [2_000, Step::Began {}], [2_000, asked("A")], [32_000, asked("B")], [40_000, taken],
+                [340_000, asked("B")], [640_000, unanswered], [650_000, taken],
+            ],
+        });
+        let called = Called::of(&serde_json::from_value(text).unwrap()).unwrap();
+        assert_eq!(called.taken_after, Some(Duration::from_secs(38)));
+        let quick =
+            Called { taken_after: Some(Duration::from_secs(2)), is_unanswered: false, ..called.clone() };
+        let nobody = Called { taken_after: None, is_urgent: true, ..called.clone() };
+        let counted = counted(&[&quick, &called, &nobody]);
+        let expected = CallsView { alarms: 3, urgent: 1, unanswered: 2, taken_after_ms: Some(38_000) };
+        assert_eq!(counted, expected);
+    }
+}

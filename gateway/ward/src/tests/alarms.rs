@@ -1,0 +1,580 @@
+//! What devices tell, and what is missing, becomes alarms; people answer them.
+
+mod asystole;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use ::alarms::{Condition, Priority, Sign, Standing, State};
+use gateway_model::{
+    actor::Role,
+    pin::Hash,
+    view,
+    view::{AlarmView, PatientView},
+};
+use host::clock::{Machine, TimeSource};
+use protocol::{cadence::Cadence, reading::Reason, status::Battery, vitals::Quantity};
+
+use super::{
+    people::{beds, enter, id},
+    *,
+};
+use crate::{
+    answering::AlarmError,
+    fixtures::{DEVICE, admitted, by, here, hold_disk, pair, pair_as, proved, restarted, started},
+};
+
+/// The machine's time, and what was added to it.
+#[derive(Debug, Default)]
+struct Later(AtomicU64);
+
+impl TimeSource for Later {
+    fn age(&self) -> Duration {
+        Machine.age() + Duration::from_secs(self.0.load(Ordering::Relaxed))
+    }
+    fn wall(&self) -> UnixMillis {
+        Machine.wall() + Duration::from_secs(self.0.load(Ordering::Relaxed))
+    }
+}
+
+pub(super) const BODY: DeviceId = DeviceId::from_bytes([7; 16]);
+const DRAWER: DeviceId = DeviceId::from_bytes([1; 16]);
+pub(super) const HEART: KnownQuantity = KnownQuantity::HEART_RATE;
+const PULSE: KnownQuantity = KnownQuantity::PULSE_RATE;
+const NO_BEAT: Said = (HEART, Err(Reason::NO_BEAT));
+const NO_PULSE: Said = (PULSE, Err(Reason::LOW_PERFUSION));
+const LEAD_OFF: Said = (HEART, Err(Reason::LEAD_OFF));
+
+pub(super) type Said = (KnownQuantity, Result<i32, Reason>);
+
+/// P001 with a wearable in session.
+pub(super) struct Bed {
+    pub(super) ward: Arc<Ward>,
+    time: &'static Later,
+    seq: u64,
+    _folder: tempfile::TempDir,
+    pub(super) session: Admitted,
+}
+
+impl Bed {
+    pub(super) async fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let time: &Later = Box::leak(Box::default());
+        let first = started(folder.path()).await;
+        let ward = Ward::new(Arc::clone(&first.identity), first.store.clone(), Clock::start_by(time));
+        enter(&ward, "A").await;
+        let session = admitted(&ward, "ABC-DEF-GH2").await;
+        Self { ward, time, seq: 0, _folder: folder, session }
+    }
+
+    pub(super) fn wait(&self, seconds: u64) {
+        self.time.0.fetch_add(seconds, Ordering::Relaxed);
+    }
+
+    /// Accepts every alarm that is calling.
+    pub(super) fn accept_calls(&self) {
+        for call in self.ward.alarms().iter().filter(|alarm| alarm.call.is_some()) {
+            self.ward.with_alarms(|state, now| state.accept(call.alarm, "Nurse A", now)).unwrap();
+        }
+    }
+
+    pub(super) fn sample(&mut self, ago: u64, said: &[Said]) -> Sample {
+        self.seq += 1;
+        let quantity = |(known, said): &Said| {
+            let quantity = known.measured(said.unwrap_or_default(), 0);
+            Quantity { reading: said.and(quantity.reading), ..quantity }
+        };
+        let wall = Some(UnixMillis(self.ward.now().wall.0 - ago * 1_000));
+        let taken = SampleTime { since_boot_ms: self.seq, wall };
+        let quantities = said.iter().map(quantity).collect();
+        Sample { seq: Seq(self.seq), boot: BootId(1), taken, simulated: true, quantities }
+    }
+
+    /// What needs somebody after a device has said this.
+    pub(super) async fn hear(&mut self, device: DeviceId, said: &[Said]) -> PatientView {
+        let sample = self.sample(0, said);
+        self.ward.show_vitals(device, &id("P001"), UnixMillis(0), &[sample], true);
+        if said.contains(&NO_BEAT) {
+            // It takes a while to be sure.
+            self.wait(3);
+            let sample = self.sample(0, said);
+            self.ward.show_vitals(device, &id("P001"), UnixMillis(0), &[sample], true);
+        }
+        beds(&self.ward).await.remove(0)
+    }
+}
+
+/// What is so now and of high priority.
+fn alarms(bed: &PatientView) -> Vec<Condition> {
+    let is_on = |need: &&AlarmView| need.priority == Priority::High && need.state == State::On;
+    bed.needs.iter().filter(is_on).map(|need| need.condition).collect()
+}
+
+#[tokio::test]
+async fn nobody_is_called_to_a_bed_on_standby_and_a_standby_ends() {
+    let mut bed = Bed::new().await;
+    let (ward, patient) = (Arc::clone(&bed.ward), id("P001"));
+    bed.hear(BODY, &[NO_BEAT]).await;
+    bed.accept_calls();
+    let until = ward.now().wall + Duration::from_secs(3_600);
+    ward.standby(&patient, Some(until), &by()).await.unwrap();
+    let seen = bed.hear(BODY, &[NO_BEAT]).await;
+    assert!(seen.needs.is_empty() && seen.standby_until.is_some(), "{seen:?}");
+    ward.standby(&patient, None, &by()).await.unwrap();
+    assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF]).await), [], "what was before is dealt with");
+    bed.ward = restarted(&ward).await;
+    assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF]).await), [], "also after a start");
+    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
+    for end in [ward.now().wall, ward.now().wall + Duration::from_secs(30 * 86_400)] {
+        assert_eq!(ward.standby(&patient, Some(end), &by()).await.unwrap_err().code(), "usage");
+    }
+    // It was set while the clock was a year ahead.
+    let ahead = Some(ward.now().wall + Duration::from_secs(366 * 86_400));
+    let set = move |person: Person| Person { standby: ahead, ..person };
+    let kept = ward.store.write(move |ledger| {
+        let person = ledger.person(&id("P001"))?.unwrap();
+        ledger.keep_person(&set(person))
+    });
+    kept.await.unwrap();
+    bed.ward = restarted(&ward).await;
+    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
+}
+
+#[tokio::test]
+async fn an_alarm_whose_device_was_taken_away_ends() {
+    let mut bed = Bed::new().await;
+    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
+    bed.ward.revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
+    assert_eq!(alarms(&beds(&bed.ward).await[0]), []);
+}
+
+#[tokio::test]
+async fn a_bed_without_data_needs_somebody_also_where_the_computer_signed_out_or_the_device_is_there() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    bed.ward.state().away.insert(id("P001"));
+    bed.wait(60);
+    assert_eq!(beds(&bed.ward).await[0].needs[0].condition, Condition::NoData);
+    // In session, and nothing ever came.
+    let silent = Bed::new().await;
+    assert!(beds(&silent.ward).await[0].needs.is_empty(), "it has a moment");
+    silent.wait(60);
+    assert_eq!(beds(&silent.ward).await[0].needs[0].condition, Condition::NoData);
+}
+
+pub(super) fn status(cadence: Cadence, battery: Option<u8>) -> DeviceStatus {
+    DeviceStatus {
+        cadence,
+        battery: battery.map(|percent| Battery { percent, charging: None }),
+        link: LinkQuality::default(),
+        waiting: 0,
+        lost: 0,
+        firmware: Firmware { name: String::new(), version: 1, hardware: "board".parse().unwrap() },
+        update: None,
+    }
+}
+
+/// What there is for a patient, by condition.
+fn found(bed: &PatientView) -> Vec<(Condition, Priority, State)> {
+    bed.needs.iter().map(|need| (need.condition, need.priority, need.state)).collect()
+}
+
+pub(super) async fn works(ward: &Ward, name: &str) {
+    ward.add_member(name, Role::Nurse, Hash("a hash".into()), false, &by()).await.unwrap();
+    ward.set_duty(name, true, None, &by()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_fast_heart_is_an_alarm_after_its_while_and_asks_for_an_ecg() {
+    let mut bed = Bed::new().await;
+    for second in 0..12 {
+        let seen = bed.hear(BODY, &[(HEART, Ok(130))]).await;
+        assert_eq!(found(&seen).len(), usize::from(second >= 10), "after {second} s");
+        bed.wait(1);
+    }
+    let alarm = bed.ward.alarms().remove(0);
+    assert_eq!(
+        (alarm.condition, alarm.priority, &*alarm.text),
+        (Condition::TooHigh(Sign::HeartRate), Priority::Medium, "HR 130 > 120")
+    );
+    let asked = std::iter::from_fn(|| bed.session.queue.try_recv().ok()).map(|said| *said);
+    assert!(asked.into_iter().any(|said| {
+        matches!(said, Outbound::Instruction(Instruction::Waveform(asked)) if asked.signal == Signal::ECG)
+    }));
+}
+
+#[tokio::test]
+async fn a_patient_without_monitoring_is_an_alarm_of_low_and_then_of_high_priority() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    let lost = LeavingSession { client: DEVICE, patient: id("P001"), session: bed.session.session_id };
+    bed.ward.leave(&lost, &SessionEnd::Lost("cable".into())).await;
+    assert!(found(&beds(&bed.ward).await[0]).is_empty(), "a link may break for a moment");
+    bed.wait(5);
+    let no_data = |priority| [(Condition::NoData, priority, State::On)];
+    assert_eq!(found(&beds(&bed.ward).await[0]), no_data(Priority::Low));
+    bed.wait(110);
+    assert_eq!(found(&beds(&bed.ward).await[0]), no_data(Priority::Low));
+    // Time goes on while the gateway is off.
+    bed.ward.write_journal().await.unwrap();
+    bed.wait(10);
+    bed.ward = restarted(&bed.ward).await;
+    bed.wait(16);
+    assert_eq!(found(&beds(&bed.ward).await[0]), no_data(Priority::High));
+}
+
+#[tokio::test]
+async fn a_new_device_that_restarts_before_its_first_upload_is_not_missed_since_the_gateways_start() {
+    for is_revoked_first in [true, false] {
+        let mut bed = Bed::new().await;
+        bed.wait(360);
+        bed.hear(BODY, &[(HEART, Ok(70))]).await;
+        if is_revoked_first {
+            bed.ward.revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
+        }
+        let next = proved(&bed.ward, pair(&bed.ward, "JKM-NPQ-RS3").await).await;
+        let next = bed.ward.admit(next, here(2)).await.unwrap().0;
+        bed.ward.take_status(
+            BODY,
+            &id("P001"),
+            &status(Cadence { sample_ms: 30_000, upload_ms: 60_000 }, None),
+        );
+        let lost = LeavingSession { client: DEVICE, patient: id("P001"), session: next.session_id };
+        bed.ward.leave(&lost, &SessionEnd::Lost("an update".into())).await;
+        bed.wait(10);
+        assert_eq!(found(&beds(&bed.ward).await[0]), [], "nothing is due yet");
+        // It never comes back.
+        for (wait, priority) in [(90, Priority::Low), (120, Priority::High)] {
+            bed.wait(wait);
+            assert_eq!(found(&beds(&bed.ward).await[0]), [(Condition::NoData, priority, State::On)]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn who_is_left_with_a_silent_device_is_missed_from_then_on() {
+    let mut bed = Bed::new().await;
+    let spare = pair_as(&bed.ward, "JKM-NPQ-RS3", "P001", ClientId::Wearable(DRAWER)).await;
+    let _spare = bed.ward.admit(proved(&bed.ward, spare).await, here(2)).await.unwrap();
+    bed.wait(360);
+    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    bed.ward.revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
+    for (wait, priority) in [(10, Priority::Low), (120, Priority::High)] {
+        bed.wait(wait);
+        assert_eq!(found(&beds(&bed.ward).await[0]), [(Condition::NoData, priority, State::On)]);
+    }
+}
+
+#[tokio::test]
+async fn an_alarm_goes_from_one_to_the_next_until_a_person_has_it_and_a_restart_changes_nothing() {
+    let mut bed = Bed::new().await;
+    for name in ["Ann", "Bob"] {
+        works(&bed.ward, name).await;
+    }
+    bed.hear(BODY, &[NO_BEAT]).await;
+    let with = |ward: &Ward| ward.alarms()[0].call.clone().unwrap();
+    let asked = |who: &str| Standing::Asked { who: who.into() };
+    assert_eq!(with(&bed.ward), asked("Ann"));
+    bed.ward.pass_alarm(1, &by(), Some("ann")).await.unwrap();
+    assert_eq!(with(&bed.ward), asked("Bob"));
+    // Who is not asked has to show who they are; without a name nobody has it.
+    let refused = bed.ward.take_alarm(1, &by(), Some("Ann")).await.unwrap_err();
+    assert_eq!((refused.code(), AlarmError::Nameless.code()), ("pin_needed", "nameless"));
+    assert_eq!(bed.ward.take_alarm(1, &by(), None).await.unwrap_err().code(), "nameless");
+    bed.ward.take_alarm(1, &by(), Some("bob")).await.unwrap();
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    // No device is back yet.
+    bed.ward.watch_over();
+    assert_eq!(with(&bed.ward), Standing::Taken { by: "Bob".into() });
+    assert_eq!(bed.ward.take_alarm(1, &by(), Some("Ann")).await.unwrap_err().code(), "taken");
+    // Bob goes home, and it is Ann's turn again.
+    bed.ward.set_duty("Bob", false, None, &by()).await.unwrap();
+    assert_eq!(with(&bed.ward), asked("Ann"));
+    let steps = noted(&bed.ward, |happening| matches!(happening, Happening::Alarm { .. })).await;
+    let who: Vec<&str> = steps.iter().filter_map(|said| said.strip_prefix("P001: ")).collect();
+    assert_eq!(
+        who,
+        [
+            "ALARM: NO HEARTBEAT",
+            "Ann is asked to take it (NO HEARTBEAT)",
+            "Ann passes it on (NO HEARTBEAT)",
+            "Bob is asked to take it (NO HEARTBEAT)",
+            "Bob takes it (NO HEARTBEAT)",
+            "Bob is off duty, and has it no more (NO HEARTBEAT)",
+            "Ann is asked to take it (NO HEARTBEAT)",
+        ]
+    );
+}
+
+#[tokio::test]
+async fn one_device_without_a_heartbeat_beside_another_with_a_pulse_calls_somebody() {
+    let mut bed = Bed::new().await;
+    for _ in 0..7 {
+        bed.hear(DRAWER, &[(PULSE, Ok(70))]).await;
+        bed.hear(BODY, &[NO_BEAT]).await;
+        bed.wait(1);
+    }
+    let seen = beds(&bed.ward).await.remove(0);
+    assert_eq!(found(&seen), [(Condition::DevicesDisagree, Priority::Medium, State::On)]);
+}
+
+#[tokio::test]
+async fn alarms_go_on_while_the_disk_takes_nothing_and_are_written_afterwards() {
+    let mut bed = Bed::new().await;
+    let held = hold_disk(&bed.ward).await;
+    bed.hear(BODY, &[NO_BEAT]).await;
+    let taken = bed.ward.take_alarm(1, &by(), None).await.unwrap();
+    assert_eq!((taken.state, taken.owner.as_deref()), (State::Ack, Some("a test")));
+    drop(held);
+    bed.ward.write_journal().await.unwrap();
+    let kept = bed.ward.past_alarms(Some(id("P001")), 9).await.unwrap();
+    assert_eq!(kept[0].owner.as_deref(), Some("a test"));
+    assert_eq!(bed.ward.alarm(1).await.unwrap().history.len(), 3);
+}
+
+#[tokio::test]
+async fn a_battery_that_is_nearly_empty_is_an_alarm_until_it_is_charged() {
+    let bed = Bed::new().await;
+    for (percent, expected) in [(21, ""), (20, "battery 20 %"), (22, "battery 22 %"), (24, "")] {
+        bed.ward.take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(percent)));
+        let seen = beds(&bed.ward).await.remove(0);
+        let said: Vec<&str> = seen.needs.iter().map(|need| &*need.text).collect();
+        assert_eq!(said.concat(), expected, "{percent} %");
+    }
+}
+
+#[tokio::test]
+async fn a_heart_that_stood_still_across_a_restart_may_have_done_so_for_less_long() {
+    for is_restarted in [false, true] {
+        let mut bed = Bed::new().await;
+        bed.hear(BODY, &[NO_BEAT]).await;
+        bed.ward.write_journal().await.unwrap();
+        if is_restarted {
+            bed.ward = restarted(&bed.ward).await;
+        }
+        for _ in 0..30 {
+            bed.wait(1);
+            bed.hear(BODY, &[(HEART, Ok(70))]).await;
+        }
+        bed.ward.write_journal().await.unwrap();
+        let origin = bed.ward.alarm(1).await.unwrap().alarm.origin;
+        assert_eq!(origin.is_some_and(|origin| origin.starts_with("perhaps shorter")), is_restarted);
+    }
+}
+
+#[tokio::test]
+async fn a_restart_charges_no_battery() {
+    let mut bed = Bed::new().await;
+    let is_low =
+        async |ward: &Ward| found(&beds(ward).await[0]).iter().any(|(what, ..)| *what == Condition::Battery);
+    bed.ward.take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(8)));
+    assert!(is_low(&bed.ward).await);
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    bed.ward.watch_over();
+    assert!(is_low(&bed.ward).await);
+    bed.ward.take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(90)));
+    assert!(!is_low(&bed.ward).await);
+}
+
+#[tokio::test]
+async fn an_oximeter_alone_that_finds_no_pulse_calls_somebody_and_not_only_while_it_is_heard() {
+    let mut bed = Bed::new().await;
+    for _ in 0..12 {
+        bed.hear(BODY, &[(KnownQuantity::SPO2, Err(Reason::LOW_PERFUSION))]).await;
+        bed.wait(1);
+    }
+    let no_pulse = (Condition::NoPulse, Priority::High, State::On);
+    assert_eq!(found(&beds(&bed.ward).await[0]), [no_pulse]);
+    bed.wait(60);
+    assert!(found(&beds(&bed.ward).await[0]).contains(&no_pulse), "nobody knows that it is well again");
+}
+
+#[tokio::test]
+async fn a_pulse_of_minutes_ago_hides_no_heart_that_stops_now() {
+    let mut bed = Bed::new().await;
+    let cadence = Cadence { sample_ms: 300_000, upload_ms: 300_000 };
+    bed.ward.take_status(DRAWER, &id("P001"), &status(cadence, None));
+    bed.hear(DRAWER, &[(HEART, Ok(70)), (PULSE, Ok(70))]).await;
+    bed.wait(60);
+    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
+}
+
+#[tokio::test]
+async fn who_has_an_alarm_about_a_value_has_it_after_a_restart_and_a_device_that_was_swapped_ends_it() {
+    let mut bed = Bed::new().await;
+    for _ in 0..12 {
+        bed.hear(BODY, &[(HEART, Ok(130))]).await;
+        bed.wait(1);
+    }
+    bed.ward.take_alarm(1, &by(), None).await.unwrap();
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    let seen = bed.hear(BODY, &[(HEART, Ok(130))]).await;
+    assert_eq!(found(&seen), [(Condition::TooHigh(Sign::HeartRate), Priority::Medium, State::Ack)]);
+    bed.wait(20);
+    for _ in 0..3 {
+        bed.hear(DRAWER, &[(HEART, Ok(70))]).await;
+        bed.wait(1);
+    }
+    let left = found(&beds(&bed.ward).await[0]);
+    assert!(!left.iter().any(|found| found.0.is_of_body()), "{left:?}");
+}
+
+#[tokio::test]
+async fn a_device_that_feels_no_body_monitors_nobody() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    for _ in 0..13 {
+        bed.wait(10);
+        bed.hear(BODY, &[LEAD_OFF]).await;
+    }
+    let seen = beds(&bed.ward).await.remove(0);
+    assert_eq!(found(&seen)[0], (Condition::NoData, Priority::High, State::On));
+    assert!(seen.needs[0].for_ms >= 120_000, "since it felt one, not since its last sample");
+}
+
+#[tokio::test]
+async fn a_dead_sensor_is_an_alarm_within_seconds_and_one_that_is_not_built_in_is_none() {
+    let (ecg, oxygen) = ((HEART, Ok(70)), (KnownQuantity::SPO2, Ok(97)));
+    let skin = (KnownQuantity::SKIN_TEMPERATURE, Ok(36));
+    let dead = |(quantity, _): Said| (quantity, Err(Reason::NO_SIGNAL));
+    for (before, after, alarms) in [
+        ([ecg, oxygen], [ecg, dead(oxygen)], 1),
+        ([ecg, skin], [ecg, dead(skin)], 1),
+        ([ecg, dead(skin)], [ecg, dead(skin)], 0),
+        ([dead(ecg), oxygen], [dead(ecg), oxygen], 0),
+        ([ecg, dead(oxygen)], [dead(ecg), dead(oxygen)], 1),
+        ([dead(ecg), dead(oxygen)], [dead(ecg), dead(oxygen)], 1),
+    ] {
+        let mut bed = Bed::new().await;
+        bed.hear(BODY, &before).await;
+        bed.hear(BODY, &after).await;
+        bed.wait(6);
+        let seen = bed.hear(BODY, &after).await;
+        assert_eq!(found(&seen), [(Condition::NoSignal, Priority::Low, State::On)].repeat(alarms));
+        bed.ward.write_journal().await.unwrap();
+        bed.ward = restarted(&bed.ward).await;
+        bed.wait(1);
+        bed.ward.look_after(&[id("P001")]);
+        assert_eq!(bed.hear(BODY, &after).await.needs.len(), alarms, "after a restart");
+        // One that is not built in keeps no alarm going.
+        let is_well = before.contains(&ecg) || alarms == 0;
+        assert_eq!(bed.hear(BODY, &before).await.needs.is_empty(), is_well);
+    }
+}
+
+#[tokio::test]
+async fn a_device_that_breaks_beside_another_is_named_whichever_is_shown() {
+    let (ecg, oxygen) = ((HEART, Ok(70)), KnownQuantity::SPO2);
+    for [first, second] in [[BODY, DRAWER], [DRAWER, BODY]] {
+        let mut bed = Bed::new().await;
+        let spare = pair_as(&bed.ward, "JKM-NPQ-RS3", "P001", ClientId::Wearable(DRAWER)).await;
+        let _spare = bed.ward.admit(proved(&bed.ward, spare).await, here(2)).await.unwrap();
+        for (device, reading) in [(first, Ok(97)), (second, Ok(97)), (second, Err(Reason::NO_SIGNAL))] {
+            bed.hear(device, &[ecg, (oxygen, reading)]).await;
+        }
+        let all = bed.ward.wearables().await.unwrap().into_iter();
+        let broken: Vec<String> = all.filter(|one| one.has_dead_sensor).map(|one| one.id).collect();
+        assert_eq!(broken, [second.to_string()]);
+    }
+}
+
+#[tokio::test]
+async fn a_fast_heart_that_stops_does_not_go_on_reading_as_fast() {
+    let mut bed = Bed::new().await;
+    for said in [&[(HEART, Ok(130))][..], &[NO_BEAT, NO_PULSE]] {
+        for _ in 0..6 {
+            bed.hear(BODY, said).await;
+            bed.wait(5);
+        }
+    }
+    works(&bed.ward, "Ann").await;
+    bed.ward.take_alarm(bed.ward.alarms()[0].alarm, &by(), Some("Ann")).await.unwrap();
+    let needs = bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await.needs;
+    let texts: Vec<&str> = needs.iter().take(2).map(|need| &*need.text).collect();
+    assert_eq!(texts, ["NO HEARTBEAT", "HR 130 > 120 (last value, none now)"]);
+}
+
+#[tokio::test]
+async fn whoever_comes_back_from_a_standby_was_not_forgotten_there() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    let until = bed.ward.now().wall + Duration::from_secs(3_600);
+    bed.ward.standby(&id("P001"), Some(until), &by()).await.unwrap();
+    bed.wait(3_590);
+    assert!(found(&beds(&bed.ward).await[0]).is_empty());
+    bed.wait(20);
+    assert_eq!(found(&beds(&bed.ward).await[0]), [(Condition::NoData, Priority::Low, State::On)]);
+}
+
+#[tokio::test]
+async fn what_root_had_taken_goes_to_the_first_who_work_here() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &[NO_BEAT]).await;
+    bed.ward.take_alarm(1, &by(), None).await.unwrap();
+    works(&bed.ward, "Ann").await;
+    assert_eq!(bed.ward.alarms()[0].call, Some(Standing::Everybody {}), "she was not on duty yet");
+}
+
+#[tokio::test]
+async fn a_discharge_raises_no_alarm_whenever_the_ward_looks_meanwhile() {
+    let mut bed = Bed::new().await;
+    bed.wait(600);
+    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    let (ward, patient, by) = (&bed.ward, id("P001"), by());
+    let mut discharge = std::pin::pin!(ward.discharge(&patient, &by));
+    let looked_at = std::future::poll_fn(|context| {
+        let polled = discharge.as_mut().poll(context);
+        ward.watch_over();
+        polled
+    });
+    looked_at.await.unwrap();
+    assert_eq!(noted(ward, |h| matches!(h, Happening::Alarm { .. })).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn the_handover_has_who_has_not_confirmed_an_emergency_and_the_alarms_of_who_has_left() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await;
+    let (ward, by) = (&bed.ward, By::program("a test"));
+    ward.discharge(&id("P001"), &by).await.unwrap();
+    ward.write_journal().await.unwrap();
+    let other = enter(ward, "B").await.id;
+    let own = [(Sign::SpO2, Some("82..".parse().unwrap()))];
+    ward.limit(&id(&other), None, own.into(), &by).await.unwrap();
+    let (kind, expires_in) = (view::AlertKind::Emergency, Duration::from_secs(60));
+    ward.raise_alert(AlertRequest { kind, text: "Fire".into(), to: None, expires_in, cancels: None, by })
+        .await
+        .unwrap();
+    let page = async |sees: bool| {
+        let since = UnixMillis(ward.now().wall.0 - 3_600_000);
+        let style = gateway_reports::handover::Style::Linked;
+        handover::page(ward, |_| sees, since, false, style).await.unwrap()
+    };
+    let written = page(true).await;
+    let (here, left) = written.split_once("Discharged during this time").unwrap();
+    assert!(here.contains(": Fire</h2>") && here.contains("<li>B: has no computer</li>"), "{here}");
+    assert!(here.contains("Own limits: SpO₂ % below 82 (urgent below 77)"), "{here}");
+    assert!(left.contains("<td>NO HEARTBEAT, discharged by a test</td>"), "{left}");
+    assert!(!page(false).await.contains("<section>"), "nothing of other people's patients");
+    bed.wait(61);
+    assert!(!page(true).await.contains("Fire"), "it is too old");
+}
+
+#[tokio::test]
+async fn a_value_is_beyond_its_limit_at_once_and_before_it_is_an_alarm() {
+    use ::alarms::Sign;
+    let mut bed = Bed::new().await;
+    let seen = bed
+        .hear(
+            BODY,
+            &[(HEART, Ok(70)), (KnownQuantity::SPO2, Ok(86)), (KnownQuantity::SKIN_TEMPERATURE, Ok(31))],
+        )
+        .await;
+    assert_eq!((seen.beyond, seen.needs), (vec![Sign::SpO2], Vec::new()));
+    let seen = bed.hear(BODY, &[LEAD_OFF, (PULSE, Ok(130)), (KnownQuantity::SPO2, Ok(90))]).await;
+    assert_eq!(seen.beyond, [Sign::HeartRate]);
+    bed.wait(60);
+    assert_eq!(beds(&bed.ward).await[0].beyond, []);
+}

@@ -1,0 +1,127 @@
+//! Alerts and receipts that the disk does not take at once.
+
+use futures_util::FutureExt;
+use gateway_model::view::AlertKind;
+
+use super::*;
+use crate::{
+    fixtures::{hold_disk, offer, open_offer, started},
+    unwritten::{DISK_LIMIT, while_committing},
+};
+
+#[tokio::test]
+async fn an_alert_does_not_wait_for_the_disk_and_is_recorded_once_when_that_works() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = started(folder.path()).await;
+    let request = |text: &str, cancels| AlertRequest {
+        kind: AlertKind::Emergency,
+        text: text.into(),
+        to: None,
+        expires_in: Duration::from_secs(60),
+        cancels,
+        by: By::program("a test"),
+    };
+    let held = hold_disk(&ward).await;
+    let fire = ward.raise_alert(request("Fire", None)).await.unwrap();
+    let over = ward.raise_alert(request("It is out", Some(fire))).await.unwrap();
+    let reports = ward.alerts(10).await.unwrap();
+    assert_eq!(reports.len(), 2);
+    assert!(reports.iter().all(|report| !report.recorded), "{reports:?}");
+    assert_eq!(reports[1].cancelled_by, Some(over.to_string()));
+    assert_ne!(ward.unrecorded(), Left::default());
+
+    drop(held);
+    ward.write_late().await;
+    assert_eq!(ward.unrecorded(), Left::default());
+    ward.write_late().await;
+    let reports = ward.alerts(10).await.unwrap();
+    let said: Vec<_> = reports.iter().map(|report| (report.text.as_str(), report.recorded)).collect();
+    assert_eq!(said, [("It is out", true), ("Fire", true)]);
+    assert_eq!(noted(&ward, |h| matches!(h, Happening::Alert { .. })).await.len(), 2);
+}
+
+#[test]
+fn a_receipt_is_not_written_before_its_alert() {
+    let key = |n| SigningKey::from_secret(&Secret::new([n; 32]));
+    let draft = Draft {
+        id: AlertId::from_bytes([1; 16]),
+        sequence: 1,
+        created: UnixMillis(0),
+        expires: UnixMillis(1),
+        priority: Priority::High,
+        audience: Audience::Ward,
+        cancels: None,
+        text: "Fire".into(),
+    };
+    let (alert, patient): (_, PatientId) = (Arc::new(draft.sign(&key(1)).unwrap()), "P001".parse().unwrap());
+    let receipt =
+        Receipt::sign(&alert, Stage::Decrypted, UnixMillis(0), &patient, &key(1).verifying_key(), &key(2));
+    let mut unwritten = Unwritten::default();
+    unwritten.keep(Raised {
+        alert: Arc::clone(&alert),
+        recipients: [patient.clone()].into(),
+        without: [].into(),
+        by: None,
+    });
+    let happening = Happening::Receipt {
+        alert: alert.id(),
+        patient: patient.clone(),
+        stage: Stage::Decrypted,
+        after_ms: 0,
+    };
+    unwritten.receive(patient, Received { receipt, at: UnixMillis(0), happenings: vec![happening] });
+    assert_eq!(unwritten.receipts().len(), 0, "to the store it would be nobody's, and lost");
+    unwritten.is_written(alert.id());
+    assert_eq!(unwritten.receipts().len(), 1);
+}
+
+#[tokio::test]
+async fn a_receipt_that_is_written_late_while_the_report_is_read_is_in_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = started(folder.path()).await;
+    let (patient, now): (PatientId, _) = ("P001".parse().unwrap(), ward.now().wall);
+    let key = SigningKey::generate(&mut system_rng());
+    let login = LoginKey::generate(ClientKind::Patient, &mut system_rng()).unwrap().verifying_key();
+    let computer =
+        PinnedClient { id: ClientId::Patient(patient.clone()), login, receipts: Some(key.verifying_key()) };
+    open_offer(&ward, "ABC-DEF-GH2", ClientKind::Patient).await;
+    let paired = ward.store.write(move |ledger| {
+        ledger.enrol_pending(&computer, None, offer("ABC-DEF-GH2").code.selector, now)?;
+        ledger.confirm_enrolment(&computer.id, computer.login.key_id(), now)
+    });
+    paired.await.unwrap();
+    let (text, expires_in, by) = ("Fire".into(), Duration::from_secs(60), By::program("a test"));
+    let request = AlertRequest { kind: AlertKind::Emergency, text, to: None, expires_in, cancels: None, by };
+    let id = ward.raise_alert(request).await.unwrap();
+    ward.write_late().await;
+    let alert = ward.store.read(move |view| view.alert(id)).await.unwrap().unwrap();
+    let receipt =
+        Receipt::sign(&alert, Stage::Decrypted, now, &patient, &ward.identity().alerts.verifying_key(), &key);
+    ward.state().unwritten.receive(patient, Received { receipt, at: now, happenings: Vec::new() });
+
+    // The store answers the report before the receipt is written, and the report goes on after that.
+    let (hold, held) = std::sync::mpsc::channel::<()>();
+    let mut busy = Box::pin(ward.store.read(move |_| Ok(held.recv().is_err())));
+    let mut report = Box::pin(ward.report(id));
+    assert!((&mut busy).now_or_never().is_none() && (&mut report).now_or_never().is_none());
+    drop(hold);
+    ward.store.read(|_| Ok(())).await.unwrap();
+    ward.write_late().await;
+    assert_eq!(ward.unrecorded(), Left::default());
+    assert_eq!(report.await.unwrap().decrypted, 1);
+}
+
+/// In simulated time.
+#[tokio::test(start_paused = true)]
+async fn a_receipt_waits_in_a_long_queue_but_not_for_a_disk_that_stands_still() {
+    for (commits, expected) in [(true, Some(())), (false, None)] {
+        let (committed, seen) = tokio::sync::watch::channel(());
+        let queue = async {
+            for _ in 0..10 {
+                tokio::time::sleep(DISK_LIMIT / 3).await;
+                committed.send_if_modified(|()| commits);
+            }
+        };
+        assert_eq!(while_committing(seen, queue).await, expected);
+    }
+}

@@ -1,0 +1,45 @@
+//! Who may take an alarm by name alone, and what is told of it afterwards.
+
+use protocol::{reading::Reason, vitals::KnownQuantity};
+
+use super::alarms::{BODY, Bed, works};
+use crate::fixtures::by;
+
+/// Ann and Bob are on duty, and a heart has stopped.
+async fn stopped() -> Bed {
+    let mut bed = Bed::new().await;
+    for name in ["Ann", "Bob"] {
+        works(&bed.ward, name).await;
+    }
+    bed.hear(BODY, &[(KnownQuantity::HEART_RATE, Err(Reason::NO_BEAT))]).await;
+    bed
+}
+
+#[tokio::test]
+async fn when_all_are_asked_somebody_off_duty_needs_a_pin_and_all_who_had_it_are_named() {
+    let bed = stopped().await;
+    bed.ward.take_alarm(1, &by(), Some("Ann")).await.unwrap();
+    bed.ward.set_duty("Ann", false, None, &by()).await.unwrap();
+    bed.ward.pass_alarm(1, &by(), Some("Bob")).await.unwrap();
+    assert_eq!(bed.ward.alarms()[0].with().unwrap(), "asking everybody");
+    assert_eq!(bed.ward.take_alarm(1, &by(), Some("Ann")).await.unwrap_err().code(), "pin_needed");
+    bed.ward.take_alarm(1, &by(), Some("Bob")).await.unwrap();
+    bed.ward.write_journal().await.unwrap();
+    assert_eq!(bed.ward.alarm(1).await.unwrap().takers().unwrap().0, ["Ann", "Bob"]);
+}
+
+#[tokio::test]
+async fn a_heart_stood_still_until_it_beat_again_however_late_somebody_saw_that() {
+    let mut bed = stopped().await;
+    for _ in 0..100 {
+        bed.wait(1);
+        bed.hear(BODY, &[(KnownQuantity::HEART_RATE, Ok(70))]).await;
+    }
+    bed.ward.write_journal().await.unwrap();
+    let unseen = bed.ward.alarm(1).await.unwrap().alarm;
+    bed.ward.take_alarm(1, &by(), Some("Bob")).await.unwrap();
+    bed.ward.write_journal().await.unwrap();
+    let seen = bed.ward.alarm(1).await.unwrap().alarm;
+    assert!(unseen.ended.is_none() && seen.ended.is_some());
+    assert!(seen.for_ms == unseen.for_ms && (10_000..30_000).contains(&seen.for_ms), "{seen:?}");
+}

@@ -1,0 +1,228 @@
+//! The alarm guarantees of `docs/alarms.md`, on a real ward and store in simulated time. The tests read alarms as JSON and state
+//! their own thresholds, so they share no code with the rules.
+
+mod properties;
+mod regressions;
+mod rhythms;
+mod settings;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use host::clock::TimeSource;
+use protocol::{cadence::Cadence, reading::Reason, vitals::Quantity};
+use serde_json::Value;
+
+use super::{
+    alarms::{BODY, status, works},
+    people::{beds, enter, id},
+    *,
+};
+use crate::fixtures::{admitted, by, started};
+
+const HR: KnownQuantity = KnownQuantity::HEART_RATE;
+const SPO2: KnownQuantity = KnownQuantity::SPO2;
+const RESP: KnownQuantity = KnownQuantity::RESPIRATION;
+const TEMP: KnownQuantity = KnownQuantity::BODY_TEMPERATURE;
+
+#[derive(Debug, Default)]
+struct Seconds(AtomicU64);
+
+impl TimeSource for Seconds {
+    fn age(&self) -> Duration {
+        Duration::from_secs(self.0.load(Ordering::Relaxed))
+    }
+    fn wall(&self) -> UnixMillis {
+        UnixMillis(1_800_000_000_000) + self.age()
+    }
+}
+
+fn normal() -> Vec<Quantity> {
+    [(HR, 75), (SPO2, 97), (RESP, 16), (TEMP, 37)].map(|(known, value)| known.measured(value, 0)).into()
+}
+
+/// Normal values of all other signs.
+fn without(known: KnownQuantity) -> Vec<Quantity> {
+    normal().into_iter().filter(|quantity| quantity.code != known.code).collect()
+}
+
+fn with(known: KnownQuantity, value: i32) -> Vec<Quantity> {
+    [without(known), vec![known.measured(value, 0)]].concat()
+}
+
+fn failing(known: KnownQuantity, reason: Reason) -> Vec<Quantity> {
+    [without(known), vec![known.reading(Err(reason))]].concat()
+}
+
+fn arrest() -> Vec<Quantity> {
+    vec![HR.reading(Err(Reason::NO_BEAT)), SPO2.reading(Err(Reason::LOW_PERFUSION))]
+}
+
+fn cuff(systolic: i32, diastolic: i32) -> Vec<Quantity> {
+    vec![
+        KnownQuantity::SYSTOLIC.measured(systolic, 0),
+        KnownQuantity::DIASTOLIC.measured(diastolic, 0),
+        KnownQuantity::MEAN_PRESSURE.measured((systolic + 2 * diastolic + 1) / 3, 0),
+    ]
+}
+
+/// P001 with one device, and the nurses A and B on duty.
+struct Scene {
+    ward: Arc<Ward>,
+    time: &'static Seconds,
+    seq: u64,
+    /// Samples that wait on the device while its link is down.
+    backlog: Option<Vec<Sample>>,
+    _resources: (Admitted, tempfile::TempDir),
+}
+
+impl Scene {
+    /// The device has sent nothing yet.
+    async fn silent() -> Self {
+        let (folder, time): (_, &Seconds) = (tempfile::tempdir().unwrap(), Box::leak(Box::default()));
+        let first = started(folder.path()).await;
+        let ward = Ward::new(Arc::clone(&first.identity), first.store.clone(), Clock::start_by(time));
+        enter(&ward, "Patient A").await;
+        works(&ward, "A").await;
+        works(&ward, "B").await;
+        let session = admitted(&ward, "ABC-DEF-GH2").await;
+        Self { ward, time, seq: 0, backlog: None, _resources: (session, folder) }
+    }
+
+    /// The device has sent normal values for a while.
+    async fn new() -> Self {
+        let mut scene = Self::silent().await;
+        scene.run(20, &normal());
+        scene
+    }
+
+    fn sample(&mut self, age: u64, quantities: &[Quantity]) -> Sample {
+        self.seq += 1;
+        let now = self.ward.now();
+        let taken =
+            SampleTime { since_boot_ms: now.mono.0, wall: Some(UnixMillis(now.wall.0 - age * 1_000)) };
+        Sample { seq: Seq(self.seq), boot: BootId(1), taken, simulated: true, quantities: quantities.into() }
+    }
+
+    fn upload(&self, samples: &[Sample]) {
+        samples
+            .chunks(64)
+            .for_each(|batch| self.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), batch, false));
+    }
+
+    /// Sends one sample that is `age` seconds old.
+    fn send(&mut self, age: u64, quantities: &[Quantity]) {
+        let sample = self.sample(age, quantities);
+        self.upload(&[sample]);
+    }
+
+    /// The device measures this once a second, or is silent if it is empty.
+    fn run(&mut self, seconds: u64, quantities: &[Quantity]) {
+        for _ in 0..seconds {
+            self.time.0.fetch_add(1, Ordering::Relaxed);
+            let sample = self.sample(0, quantities);
+            match &mut self.backlog {
+                _ if quantities.is_empty() => {}
+                Some(backlog) => backlog.push(sample),
+                None => self.upload(&[sample]),
+            }
+            self.ward.watch_over();
+        }
+    }
+
+    fn upload_every(&self, seconds: u32) {
+        self.ward.take_status(
+            BODY,
+            &id("P001"),
+            &status(Cadence { sample_ms: 1_000, upload_ms: seconds * 1_000 }, None),
+        );
+    }
+
+    fn disconnect(&mut self) {
+        self.backlog = Some(Vec::new());
+    }
+
+    /// Uploads the backlog, after a copy of its newest sample if `newest_first`, and returns it.
+    fn reconnect(&mut self, newest_first: bool) -> Vec<Sample> {
+        let backlog = self.backlog.take().unwrap();
+        self.upload(&backlog[backlog.len() - usize::from(newest_first)..]);
+        self.upload(&backlog);
+        self.ward.watch_over();
+        backlog
+    }
+
+    async fn restart(&mut self) {
+        self.ward.write_journal().await.unwrap();
+        self.ward.save_monitoring().await.unwrap();
+        self.crash().await;
+    }
+
+    /// Restarts without the pending writes.
+    async fn crash(&mut self) {
+        self.ward =
+            Ward::new(Arc::clone(&self.ward.identity), self.ward.store.clone(), Clock::start_by(self.time));
+        self.ward.take_over(&Left::default()).await.unwrap();
+    }
+
+    fn alarms(&self) -> Vec<Value> {
+        self.ward.alarms().iter().map(|alarm| serde_json::to_value(alarm).unwrap()).collect()
+    }
+
+    /// The alarms that are calling a person.
+    fn calls(&self) -> Vec<Value> {
+        self.alarms()
+            .into_iter()
+            .filter(|alarm| !alarm["call"].is_null() && alarm["owner"].is_null())
+            .collect()
+    }
+
+    /// The one alarm that is calling.
+    #[track_caller]
+    fn call(&self) -> Value {
+        let mut calls = self.calls();
+        assert_eq!(calls.len(), 1, "{:?}", self.alarms());
+        calls.remove(0)
+    }
+
+    #[track_caller]
+    fn assert_quiet(&self) {
+        assert!(self.calls().is_empty(), "{:?}", self.calls());
+    }
+
+    /// This nurse accepts all calls.
+    fn accept(&self, name: &str) {
+        while let Some(call) = self.calls().first() {
+            let number = call["alarm"].as_u64().unwrap();
+            self.ward.with_alarms(|state, now| state.accept(number, name, now)).unwrap();
+        }
+    }
+
+    async fn observe(&self, observation: Value) {
+        self.ward.observe(&id("P001"), serde_json::from_value(observation).unwrap(), &by()).await.unwrap();
+    }
+
+    async fn limit(&self, limits: Value) {
+        self.ward.limit(&id("P001"), None, serde_json::from_value(limits).unwrap(), &by()).await.unwrap();
+    }
+
+    async fn standby(&self, seconds: Option<u64>) {
+        let until = seconds.map(|seconds| self.ward.now().wall + Duration::from_secs(seconds));
+        self.ward.standby(&id("P001"), until, &by()).await.unwrap();
+    }
+
+    async fn make_child(&self) {
+        let details = serde_json::from_str(r#"{"born": "2020-01-01"}"#).unwrap();
+        self.ward.edit_person(&id("P001"), details, &by()).await.unwrap();
+    }
+
+    async fn bed(&self) -> Value {
+        serde_json::to_value(&beds(&self.ward).await[0]).unwrap()
+    }
+}
+
+/// NEWS2 7, with every value within its limits.
+fn news2_of_7() -> Value {
+    serde_json::json!({
+        "respiration": 25, "spo2": 93, "pulse": 115, "systolic": 120, "diastolic": 80,
+        "consciousness": "A", "oxygen": false, "temperature": 36.8,
+    })
+}

@@ -1,0 +1,255 @@
+//! Rhythm alarms follow the same guarantees as all others.
+
+use protocol::rhythm::Rhythm;
+use serde_json::json;
+
+use super::{properties::seeds, *};
+
+/// Each finding that calls: its rate, condition and priority.
+const FINDINGS: [(Rhythm, i32, &str, &str); 10] = [
+    (Rhythm::VENTRICULAR_FIBRILLATION, 0, "ventricular_fibrillation", "high"),
+    (Rhythm::ASYSTOLE, 0, "no_heartbeat", "high"),
+    (Rhythm::SUSTAINED_VT, 110, "ventricular_tachycardia", "high"),
+    (Rhythm::VENTRICULAR_TACHYCARDIA, 110, "ventricular_tachycardia", "medium"),
+    (Rhythm::PULSELESS, 0, "pulse_lost", "high"),
+    (Rhythm::PULSE_LOST, 0, "pulse_lost", "medium"),
+    (Rhythm::PAUSE, 0, "pause", "medium"),
+    (Rhythm::BRADYCARDIA, 35, "extreme_bradycardia", "high"),
+    (Rhythm::TACHYCARDIA, 145, "extreme_tachycardia", "medium"),
+    (Rhythm::TACHYCARDIA, 151, "extreme_tachycardia", "high"),
+];
+
+/// A sample as the wearable sends it. A rate of 0 is absent.
+fn finding(rhythm: Rhythm, rate: i32) -> Vec<Quantity> {
+    let others = match rate {
+        _ if rhythm >= Rhythm::ASYSTOLE => arrest(),
+        0 => normal(),
+        _ => [with(HR, rate), vec![KnownQuantity::RHYTHM_RATE.measured(rate, 0)]].concat(),
+    };
+    [others, vec![rhythm.quantity()]].concat()
+}
+
+fn sinus() -> Vec<Quantity> {
+    finding(Rhythm::NO_FINDING, 0)
+}
+
+fn unreadable(reason: Reason) -> Vec<Quantity> {
+    [
+        failing(HR, reason),
+        vec![KnownQuantity::PULSE_RATE.measured(75, 0), KnownQuantity::RHYTHM.reading(Err(reason))],
+    ]
+    .concat()
+}
+
+async fn monitored() -> Scene {
+    let mut scene = Scene::silent().await;
+    scene.run(20, &sinus());
+    scene
+}
+
+#[tokio::test]
+async fn first_report_calls_and_latches_until_accepted() {
+    for (rhythm, rate, condition, priority) in FINDINGS {
+        let mut scene = monitored().await;
+        scene.run(1, &finding(rhythm, rate));
+        assert_eq!([&scene.call()["condition"], &scene.call()["priority"]], [condition, priority]);
+        scene.run(90, &sinus());
+        assert_eq!(scene.call()["state"], "latched");
+        scene.accept("A");
+        assert!(scene.alarms().is_empty(), "{:?}", scene.alarms());
+    }
+}
+
+#[tokio::test]
+async fn episode_is_one_call_whatever_the_link_and_the_staff_do() {
+    for mut dice in seeds() {
+        let ((rhythm, rate, condition, _), mut scene) = (dice.pick(&FINDINGS), monitored().await);
+        let is_late = dice.flip();
+        if is_late {
+            scene.disconnect();
+        }
+        scene.run(dice.seconds(1..=40), &finding(rhythm, rate));
+        dice.maybe_restart(&mut scene).await;
+        let afterwards = dice.pick(&[sinus(), unreadable(Reason::MOTION), finding(rhythm, rate)]);
+        scene.run(dice.seconds(1..=40), &afterwards);
+        if is_late {
+            scene.reconnect(dice.flip());
+        }
+        scene.run(20, &afterwards);
+        assert_eq!(scene.call()["condition"], condition);
+        match dice.between(0, 2) {
+            0 => scene.standby(Some(3_600)).await,
+            1 => scene.limit(json!({"heart_rate": "off"})).await,
+            _ => drop(scene.ward.revoke(ClientKind::Wearable, "0707", &by()).await.unwrap()),
+        }
+        scene.run(5, &[]);
+        assert!(scene.calls().iter().any(|call| call["condition"] == condition), "{:?}", scene.alarms());
+    }
+}
+
+#[tokio::test]
+async fn accepted_rhythm_calls_again_when_it_worsens_lasts_or_returns() {
+    let (mut scene, fibrillation) = (monitored().await, finding(Rhythm::VENTRICULAR_FIBRILLATION, 0));
+    for (seconds, sample) in [
+        (1, finding(Rhythm::VENTRICULAR_TACHYCARDIA, 110)),
+        (10, finding(Rhythm::SUSTAINED_VT, 170)),
+        (7, finding(Rhythm::SUSTAINED_VT, 200)),
+        (10, fibrillation.clone()),
+        (300, fibrillation.clone()),
+    ] {
+        scene.assert_quiet();
+        scene.run(seconds, &sample);
+        assert!(
+            scene.calls().iter().any(|call| call["condition"].as_str().unwrap().starts_with("ventricular")),
+            "{sample:?}"
+        );
+        scene.accept("A");
+        scene.restart().await;
+    }
+    scene.run(1, &sinus());
+    scene.run(1, &fibrillation);
+    assert_eq!(scene.call()["text"], "VENTRICULAR FIBRILLATION");
+    scene.run(15, &unreadable(Reason::LEAD_OFF));
+    assert_eq!(scene.call()["text"], "VENTRICULAR FIBRILLATION (earlier finding)");
+}
+
+#[tokio::test]
+async fn rate_findings_follow_the_patients_limits() {
+    for (limits, rhythm, [tolerated, alarming]) in
+        [("35..120", Rhythm::BRADYCARDIA, [36, 24]), ("60..180", Rhythm::TACHYCARDIA, [170, 205])]
+    {
+        let mut scene = monitored().await;
+        scene.limit(json!({"heart_rate": limits})).await;
+        scene.run(30, &finding(rhythm, tolerated));
+        scene.assert_quiet();
+        scene.run(1, &finding(rhythm, alarming));
+        assert_eq!(scene.call()["value"], f64::from(alarming));
+    }
+}
+
+#[tokio::test]
+async fn atrial_fibrillation_is_one_low_alarm() {
+    let mut scene = monitored().await;
+    for _ in 0..3 {
+        scene.run(200, &sinus());
+        scene.run(60, &finding(Rhythm::ATRIAL_FIBRILLATION, 0));
+    }
+    let [alarm] = &scene.alarms()[..] else { panic!("{:?}", scene.alarms()) };
+    assert_eq!([&alarm["condition"], &alarm["priority"]], ["atrial_fibrillation", "low"]);
+    assert_eq!(alarm["alarm"], 1);
+}
+
+#[tokio::test]
+async fn unreadable_ecg_escalates_despite_a_good_pulse_until_it_is_unmonitored() {
+    for reason in [Reason::LOW_QUALITY, Reason::LEAD_OFF] {
+        let mut scene = monitored().await;
+        scene.run(65, &unreadable(reason));
+        assert!(scene.alarms().iter().any(|alarm| alarm["condition"] == "cannot_analyse_ecg"));
+        scene.restart().await;
+        scene.run(230, &unreadable(reason));
+        scene.assert_quiet();
+        scene.run(10, &unreadable(reason));
+        assert_eq!(scene.call()["condition"], "cannot_analyse_ecg");
+        scene.ward.unmonitor(&id("P001"), ::alarms::Sign::HeartRate, &by()).await.unwrap();
+        scene.run(310, &unreadable(reason));
+        scene.assert_quiet();
+        scene.run(5, &sinus());
+        scene.run(310, &unreadable(reason));
+        assert_eq!(scene.call()["condition"], "cannot_analyse_ecg");
+    }
+}
+
+#[tokio::test]
+async fn second_arrest_during_an_outage_calls_again() {
+    let (mut scene, fibrillation) = (monitored().await, finding(Rhythm::VENTRICULAR_FIBRILLATION, 0));
+    scene.run(5, &fibrillation);
+    scene.accept("A");
+    scene.disconnect();
+    for sample in [sinus(), fibrillation, sinus()] {
+        scene.run(25, &sample);
+    }
+    scene.reconnect(true);
+    assert_eq!([&scene.call()["latch"], &scene.call()["priority"]], ["late", "high"]);
+}
+
+#[tokio::test]
+async fn loss_of_pulse_rings_despite_an_unanswered_call_and_ends_no_other_finding() {
+    let mut scene = monitored().await;
+    scene.run(1, &finding(Rhythm::BRADYCARDIA, 35));
+    scene.run(10, &finding(Rhythm::PULSE_LOST, 0));
+    assert_eq!([&scene.call()["state"], &scene.call()["priority"]], ["on", "high"]);
+    scene.run(1, &finding(Rhythm::PULSELESS, 0));
+    assert_eq!(scene.call()["condition"], "pulse_lost");
+}
+
+#[tokio::test]
+async fn present_rhythm_leads_when_an_arrest_changes() {
+    let mut scene = monitored().await;
+    for (rhythm, _, condition, _) in [FINDINGS[1], FINDINGS[0], FINDINGS[1]] {
+        scene.run(10, &finding(rhythm, 0));
+        assert_eq!(
+            [&scene.alarms()[0]["condition"], &scene.bed().await["needs"][0]["condition"]],
+            [condition; 2]
+        );
+    }
+}
+
+#[tokio::test]
+async fn another_devices_heart_rate_does_not_weaken_confirmed_asystole() {
+    let mut scene = monitored().await;
+    let compressions = [HR, KnownQuantity::RHYTHM].map(|known| known.reading(Err(Reason::MOTION))).to_vec();
+    let phases = [(finding(Rhythm::ASYSTOLE, 0), normal()), (compressions, without(SPO2))];
+    for (own, other) in phases.iter().flat_map(|phase| [phase; 20]) {
+        let other = [scene.sample(0, other)];
+        scene.ward.show_vitals(DeviceId::from_bytes([1; 16]), &id("P001"), UnixMillis(0), &other, false);
+        scene.run(1, own);
+        let call = scene.call();
+        assert_eq!([&call["condition"], &call["priority"], &call["state"]], ["no_heartbeat", "high", "on"]);
+    }
+    scene.run(12, &sinus());
+    assert_eq!(scene.call()["state"], "latched");
+}
+
+#[tokio::test]
+async fn fibrillation_that_ended_within_a_delayed_upload_stays_urgent() {
+    let mut scene = monitored().await;
+    scene.upload_every(60);
+    scene.disconnect();
+    scene.run(10, &finding(Rhythm::VENTRICULAR_FIBRILLATION, 0));
+    scene.run(40, &sinus());
+    scene.reconnect(false);
+    assert_eq!([&scene.call()["state"], &scene.call()["priority"]], ["latched", "high"]);
+}
+
+#[tokio::test]
+async fn medium_call_does_not_absorb_a_latched_high_alarm() {
+    let mut scene = monitored().await;
+    scene.run(1, &finding(Rhythm::SUSTAINED_VT, 110));
+    scene.run(10, &sinus());
+    scene.run(1, &finding(Rhythm::PAUSE, 0));
+    assert_eq!(scene.calls().len(), 2, "{:?}", scene.alarms());
+}
+
+#[tokio::test]
+async fn device_that_may_delay_alarms_is_marked_and_kept_live_during_one() {
+    for (extra, delay) in [(vec![], json!(61_000)), (vec![Rhythm::NO_FINDING.quantity()], Value::Null)] {
+        let mut scene = Scene::silent().await;
+        let is_kept_live = |scene: &Scene| scene.ward.state().needs_live(&id("P001"), BODY);
+        scene.run(20, &[normal(), extra.clone()].concat());
+        assert!(scene.bed().await["alarm_delay_ms"].is_null());
+        scene.upload_every(60);
+        assert_eq!(scene.bed().await["alarm_delay_ms"], delay);
+        assert!(!is_kept_live(&scene));
+        scene.run(12, &[with(SPO2, 86), extra].concat());
+        assert_eq!(is_kept_live(&scene), !delay.is_null());
+    }
+}
+
+#[tokio::test]
+async fn rollback_to_firmware_without_rhythm_analysis_is_marked() {
+    let mut scene = monitored().await;
+    scene.upload_every(60);
+    let restarted = Sample { boot: BootId(2), ..scene.sample(0, &normal()) };
+    scene.upload(&[restarted]);
+    assert_eq!(scene.bed().await["alarm_delay_ms"], 61_000);
+}

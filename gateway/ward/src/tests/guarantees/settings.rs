@@ -1,0 +1,53 @@
+//! Reminder times, changed limits, and signs that staff no longer monitor.
+
+use ::alarms::{Reminders, Sign};
+
+use super::*;
+
+#[tokio::test]
+async fn reminder_times_are_validated_and_survive_a_restart() {
+    let mut scene = Scene::new().await;
+    let after = |remind_high_ms| Reminders { remind_high_ms, ..Reminders::default() };
+    assert_eq!(scene.ward.set_alarm_reminders(after(0), &by()).await.unwrap_err().code(), "usage");
+    scene.ward.set_alarm_reminders(after(60_000), &by()).await.unwrap();
+    scene.run(6, &with(SPO2, 78));
+    scene.accept("A");
+    scene.restart().await;
+    scene.run(60, &with(SPO2, 78));
+    assert_eq!(scene.call()["reminder"], true);
+}
+
+#[tokio::test]
+async fn unmonitored_sign_is_quiet_until_it_is_measured_again() {
+    let (mut scene, off) = (
+        Scene::new().await,
+        [HR.measured(75, 0), TEMP.measured(37, 0), SPO2.reading(Err(Reason::FINGER_OFF))],
+    );
+    scene.run(260, &off);
+    assert_eq!(scene.call()["condition"], "spo2_lost");
+    scene.ward.unmonitor(&id("P001"), Sign::SpO2, &by()).await.unwrap();
+    scene.restart().await;
+    scene.run(600, &off);
+    assert!(scene.alarms().is_empty(), "{:?}", scene.alarms());
+    assert_eq!(scene.bed().await["not_monitored"][0], "sp_o2");
+    scene.run(5, &normal());
+    scene.run(260, &off);
+    assert_eq!(scene.call()["condition"], "spo2_lost");
+}
+
+#[tokio::test]
+async fn narrower_limits_apply_to_a_recent_spot_reading() {
+    for (age, restarts, calls) in [(600, false, 1), (600, true, 1), (5 * 3_600, false, 0)] {
+        let mut scene = Scene::silent().await;
+        scene.run(1, &cuff(100, 70));
+        scene.time.0.fetch_add(age, Ordering::Relaxed);
+        if restarts {
+            scene.restart().await;
+        }
+        scene.limit(serde_json::json!({"systolic": "110..160"})).await;
+        scene.run(30, &[]);
+        assert_eq!(scene.calls().iter().filter(|call| call["value"] == 100.0).count(), calls);
+        scene.run(1, &cuff(120, 80));
+        scene.assert_quiet();
+    }
+}

@@ -1,0 +1,174 @@
+//! Patients call for help, and somebody comes.
+
+use ::alarms::{Condition, Priority, Standing, State};
+use protocol::help::Help;
+
+use super::{
+    alarms::{BODY, Bed, HEART, works},
+    people::id,
+    *,
+};
+use crate::fixtures::{by, restarted};
+
+const CALL: (KnownQuantity, Result<i32, protocol::reading::Reason>) = (KnownQuantity::CALL_FOR_HELP, Ok(1));
+
+fn call(bed: &Bed, seconds_ago: u64) {
+    bed.ward.take_help(&id("P001"), Help { is_needed: true, ms_ago: seconds_ago * 1_000 });
+}
+
+fn take_back(bed: &Bed) {
+    bed.wait(2);
+    bed.ward.take_help(&id("P001"), Help { is_needed: false, ms_ago: 0 });
+}
+
+/// The call that there is: its number, how urgent it is, and how it stands.
+fn found(bed: &Bed) -> Option<(u64, Priority, State)> {
+    bed.ward.watch_over();
+    let alarms = bed.ward.alarms();
+    let call = alarms.iter().find(|alarm| alarm.condition == Condition::Help)?;
+    Some((call.alarm, call.priority, call.state))
+}
+
+async fn take(bed: &Bed, name: &str) {
+    let number = found(bed).unwrap().0;
+    bed.ward.take_alarm(number, &by(), Some(name)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_stopped_heart_stands_before_older_alarms_of_its_priority() {
+    let mut bed = Bed::new().await;
+    call(&bed, 0);
+    bed.hear(BODY, &[(HEART, Err(protocol::reading::Reason::NO_BEAT))]).await;
+    let first: Vec<_> =
+        bed.ward.alarms().iter().take(2).map(|alarm| (alarm.condition, alarm.priority)).collect();
+    assert_eq!(first, [(Condition::NoHeartbeat, Priority::High), (Condition::Help, Priority::High)]);
+}
+
+#[tokio::test]
+async fn no_standby_hides_a_call_for_help_and_no_device_ends_it() {
+    let mut bed = Bed::new().await;
+    let until = bed.ward.now().wall + Duration::from_secs(3_600);
+    bed.ward.standby(&id("P001"), Some(until), &by()).await.unwrap();
+    call(&bed, 0);
+    assert_eq!(found(&bed), Some((1, Priority::High, State::On)));
+    assert_eq!(bed.ward.alarms()[0].text, "CALLS FOR HELP");
+    let until = bed.ward.now().wall + Duration::from_secs(7_200);
+    bed.ward.standby(&id("P001"), Some(until), &by()).await.unwrap();
+    bed.ward.with_alarms(|state, now| state.take_off(&id("P001"), BODY, None, now));
+    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    assert_eq!(found(&bed), Some((1, Priority::High, State::On)));
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    assert_eq!(found(&bed), Some((1, Priority::High, State::On)), "a restart changes nothing");
+    // Who takes it back may not have meant that: somebody looks.
+    take_back(&bed);
+    assert_eq!(found(&bed), Some((1, Priority::Medium, State::Latched)));
+    call(&bed, 0);
+    assert_eq!(found(&bed), Some((1, Priority::High, State::On)));
+}
+
+#[tokio::test]
+async fn a_call_is_one_however_often_it_is_said_and_who_waits_in_vain_calls_others() {
+    let mut bed = Bed::new().await;
+    for name in ["Ann", "Bob"] {
+        works(&bed.ward, name).await;
+    }
+    call(&bed, 0);
+    let with = |bed: &Bed| bed.ward.alarms()[0].call.clone().unwrap();
+    let taken = || Standing::Taken { by: "Ann".into() };
+    take(&bed, "Ann").await;
+    bed.wait(50);
+    call(&bed, 55);
+    call(&bed, 0);
+    assert_eq!(with(&bed), taken(), "Ann is on her way");
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    bed.wait(20);
+    call(&bed, 75);
+    assert_eq!(with(&bed), taken(), "said again after both came back");
+    call(&bed, 0);
+    assert_eq!(with(&bed), Standing::Asked { who: "Bob".into() }, "Ann did not come");
+    bed.wait(1_800);
+    assert_eq!(found(&bed).unwrap().2, State::On, "nobody has taken it");
+    take(&bed, "Bob").await;
+    bed.wait(300);
+    assert_eq!(found(&bed).unwrap().2, State::On, "Bob is reminded once");
+    take(&bed, "Bob").await;
+    bed.wait(890);
+    assert_eq!(found(&bed).unwrap().2, State::Ack);
+    bed.wait(20);
+    assert_eq!(found(&bed), None, "15 minutes later it is over");
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    call(&bed, 3_000);
+    assert_eq!(found(&bed), None, "it was answered");
+    call(&bed, 0);
+    assert!(found(&bed).is_some());
+    take(&bed, "Ann").await;
+    take_back(&bed);
+    assert_eq!(found(&bed), None, "help is there");
+    call(&bed, 0);
+    assert!(found(&bed).is_some(), "and is needed again");
+}
+
+#[tokio::test]
+async fn a_call_on_a_wearable_is_heard_once_also_when_it_comes_late() {
+    let mut bed = Bed::new().await;
+    works(&bed.ward, "Ann").await;
+    let late = bed.sample(600, &[(HEART, Ok(70)), CALL]);
+    let show = |bed: &Bed, sample: &Sample| {
+        bed.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), std::slice::from_ref(sample), false);
+    };
+    show(&bed, &late);
+    assert!(found(&bed).is_some());
+    assert!(bed.ward.alarms()[0].for_ms >= 600_000, "{:?}", bed.ward.alarms());
+    take(&bed, "Ann").await;
+    take_back(&bed);
+    show(&bed, &late);
+    assert_eq!(found(&bed), None, "the device did not hear that it is stored");
+    let seen = bed.hear(BODY, &[(HEART, Ok(70)), CALL]).await;
+    assert!(found(&bed).is_some());
+    assert!(
+        !format!("{:?}{:?}", seen.readings, seen.last_vitals).contains("call for help"),
+        "it is no value of the bed"
+    );
+    // Before the patient wore it, it was somebody else's.
+    take(&bed, "Ann").await;
+    take_back(&bed);
+    let others = bed.sample(600, &[CALL]);
+    let since = bed.ward.now().wall;
+    bed.ward.show_vitals(BODY, &id("P001"), since, &[others], false);
+    assert_eq!(found(&bed), None);
+}
+
+#[tokio::test]
+async fn what_is_taken_back_late_ends_no_newer_call() {
+    let bed = Bed::new().await;
+    let take_back = |seconds: u64| {
+        let help = Help { is_needed: false, ms_ago: seconds * 1_000 };
+        bed.ward.take_help(&id("P001"), help);
+    };
+    // Made and taken back while there was no connection; the wearable called later and comes first, or last.
+    call(&bed, 60);
+    take_back(300);
+    assert_eq!(found(&bed).unwrap().2, State::On);
+    take_back(30);
+    assert_eq!(found(&bed).unwrap().2, State::Latched);
+    call(&bed, 10);
+    assert_eq!(found(&bed).unwrap().2, State::On);
+}
+
+#[tokio::test]
+async fn an_alarm_has_the_telephone_number_of_who_calls_or_has_no_room() {
+    let mut bed = Bed::new().await;
+    call(&bed, 0);
+    bed.hear(BODY, &[(HEART, Err(protocol::reading::Reason::NO_BEAT))]).await;
+    for (room, of_the_heart) in [("", Some("030 1234")), ("12", None)] {
+        let change =
+            serde_json::from_value(serde_json::json!({ "room": room, "phone": "030 1234" })).unwrap();
+        bed.ward.edit_person(&id("P001"), change, &by()).await.unwrap();
+        let alarms = bed.ward.alarms();
+        let phones: Vec<_> = alarms.iter().take(2).map(|alarm| alarm.phone.as_deref()).collect();
+        assert_eq!(phones, [of_the_heart, Some("030 1234")]);
+    }
+}

@@ -1,0 +1,80 @@
+//! The ward by its own functions, without connections: what the tests share.
+
+mod alarms;
+mod alerts;
+mod answering;
+mod consultation;
+mod guarantees;
+mod help;
+mod hospital;
+mod legacy;
+mod lives;
+mod logins;
+mod observing;
+mod pairing;
+mod past;
+mod pending;
+mod people;
+mod reach;
+pub(crate) mod rota;
+mod staff;
+mod strips;
+mod vitals;
+mod wearables;
+
+use std::path::Path;
+
+use crypto::{Secret, identity::SigningKey};
+use gateway_model::{
+    actor::By,
+    journal::{Entry, Step},
+};
+use gateway_store::{Ledger, offers::Offer};
+use protocol::{
+    alert::{Audience, Draft, Priority, Receipt, Stage},
+    cadence::{Interval, Settings},
+    credential::{ClientIdentity, ClientKind, LoginKey, PinnedClient},
+    firmware::{Firmware, FirmwareStatus, UpdateState},
+    handshake::resume::token_hash,
+    id::{AlertId, BootId, HardwareId, Seq},
+    image::{Header, Refusal as Unfit},
+    life::Life,
+    message::{Farewell, Instruction},
+    pairing::{code::Selector, network::NetworkCredentials},
+    status::{DeviceStatus, LinkQuality},
+    time::UnixMillis,
+    vitals::{KnownQuantity, Sample, SampleTime, VitalsBatch},
+    waveform::Signal,
+};
+
+use super::{
+    alerts::AlertRequest,
+    pairing::{Invitation, OFFER_LIFETIME, PeopleError},
+    unwritten::{Raised, Received},
+    *,
+};
+use crate::fixtures::ward;
+
+/// The events so far of one kind.
+fn told(events: &mut broadcast::Receiver<WardEvent>, wanted: impl Fn(&WardEvent) -> bool) -> usize {
+    std::iter::from_fn(|| events.try_recv().ok()).filter(wanted).count()
+}
+
+/// Every so many seconds a sample and an upload.
+fn every(seconds: u32) -> Settings {
+    let interval = Interval::try_from(seconds * 1_000).unwrap();
+    Settings::new(interval, interval).unwrap()
+}
+
+const fn is_about_samples(happening: &Happening) -> bool {
+    use Happening::*;
+    matches!(happening, NobodysSamples { .. } | LateSamples { .. } | Renumbered { .. } | BrokenChain { .. })
+}
+
+/// What the journal says of some happenings, the oldest first.
+async fn noted(ward: &Ward, wanted: impl Fn(&Happening) -> bool) -> Vec<String> {
+    ward.write_journal().await.unwrap();
+    let entries = ward.store.read(|view| view.journal_after(0, 99)).await.unwrap().into_iter();
+    let said = |entry: Entry| entry.happening.sentence(|_| "W1".into()).1;
+    entries.filter(|entry| wanted(&entry.happening)).map(said).collect()
+}

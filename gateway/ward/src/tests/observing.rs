@@ -1,0 +1,473 @@
+//! The score of what devices measure and people observe.
+
+use std::time::Duration;
+
+use ::alarms::{Condition, Priority as Urgency};
+use gateway_model::{
+    news2::{Consciousness, Part, Risk},
+    observation::Observation,
+    view::{AlarmView, News2View},
+};
+use protocol::{reading::Reason, vitals::KnownQuantity};
+
+use super::{
+    alarms::{BODY, Bed, Said},
+    people::id,
+    *,
+};
+use crate::fixtures::restarted;
+
+const WELL: [Said; 3] = [
+    (KnownQuantity::HEART_RATE, Ok(75)),
+    (KnownQuantity::SPO2, Ok(97)),
+    (KnownQuantity::RESPIRATION, Ok(16)),
+];
+/// 2 + 2 + 2: each within its limits.
+const ILL: [Said; 3] = [
+    (KnownQuantity::HEART_RATE, Ok(115)),
+    (KnownQuantity::SPO2, Ok(93)),
+    (KnownQuantity::RESPIRATION, Ok(22)),
+];
+
+fn at_the_bed() -> Observation {
+    Observation {
+        systolic: Some(105.0),
+        diastolic: Some(70.0),
+        oxygen: Some(false),
+        consciousness: Some(Consciousness::Alert),
+        temperature: Some(37.0),
+        ..Observation::default()
+    }
+}
+
+async fn observe(ward: &Ward, observation: Observation) -> News2View {
+    ward.observe(&id("P001"), observation, &By::program("Nurse A")).await.unwrap()
+}
+
+#[tokio::test]
+async fn a_score_that_rises_while_every_value_is_within_its_limits_calls_somebody() {
+    let mut bed = Bed::new().await;
+    let seen = bed.hear(BODY, &WELL).await;
+    assert!(seen.news2.is_none(), "nobody has observed anything");
+    let score = bed.ward.news2(Some(&id("P001"))).unwrap().remove(0);
+    assert_eq!(
+        (score.total, &*score.missing),
+        (None, &[Part::Oxygen, Part::Systolic, Part::Consciousness, Part::Temperature][..])
+    );
+    let score = observe(&bed.ward, at_the_bed()).await;
+    assert_eq!((score.total, score.risk), (Some(1), Risk::Low));
+    let by = score.parts.iter().map(|part| part.by.is_some()).collect::<Vec<_>>();
+    assert_eq!(by, [false, false, true, true, false, true, true]);
+    let mut seen = bed.hear(BODY, &ILL).await;
+    assert_eq!(seen.news2.as_ref().map(|score| (score.total, score.risk)), Some((Some(7), Risk::High)));
+    assert!(seen.needs.is_empty(), "{:?}", seen.needs);
+    for _ in 0..31 {
+        bed.wait(10);
+        seen = bed.hear(BODY, &ILL).await;
+    }
+    let need = &seen.needs[0];
+    assert_eq!((need.condition, need.priority), (Condition::Score, Urgency::High));
+    assert_eq!(need.text, "NEWS2 7: critical care NOW");
+    // Its sensor slips, and the gateway starts again: what was so stays until somebody knows better.
+    let slipped = ILL.map(|(known, _)| (known, Err(Reason::LEAD_OFF)));
+    assert_eq!(bed.hear(BODY, &slipped).await.news2.unwrap().shown, 7);
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    let seen = bed.hear(BODY, &slipped).await;
+    let score = seen.news2.unwrap();
+    assert_eq!((score.total, score.risk), (None, Risk::Incomplete));
+    assert_eq!((score.shown, score.shown_risk), (7, Risk::High));
+    assert!(seen.needs.iter().any(|need| need.condition == Condition::Score));
+    let seen = bed.hear(BODY, &WELL).await;
+    assert_eq!(seen.news2.unwrap().total, Some(1));
+    assert!(has_alarm_after(&mut bed, &WELL, 60).await, "it is latched");
+    bed.accept_calls();
+    assert!(!has_alarm_after(&mut bed, &WELL, 60).await);
+}
+
+/// Whether the score's alarm stands after so many seconds of this.
+async fn has_alarm_after(bed: &mut Bed, said: &[Said], seconds: u64) -> bool {
+    let mut seen = bed.hear(BODY, said).await;
+    for _ in 0..seconds / 10 {
+        bed.wait(10);
+        seen = bed.hear(BODY, said).await;
+    }
+    seen.needs.iter().any(|need| need.condition == Condition::Score)
+}
+
+#[tokio::test]
+async fn a_score_that_dips_for_seconds_keeps_its_alarm_unless_somebody_has_observed_that() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &ILL).await;
+    observe(&bed.ward, Observation { systolic: Some(120.0), ..at_the_bed() }).await;
+    for _dip in 0..2 {
+        assert!(has_alarm_after(&mut bed, &ILL, 10).await);
+        assert!(has_alarm_after(&mut bed, &WELL, 40).await);
+        assert_eq!(bed.hear(BODY, &WELL).await.needs[0].text, "NEWS2 0, was 6: over if this lasts a minute");
+    }
+    observe(&bed.ward, at_the_bed()).await;
+    assert!(!has_alarm_after(&mut bed, &WELL, 0).await);
+}
+
+#[tokio::test]
+async fn what_somebody_has_just_observed_is_an_alarm_at_once() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &WELL).await;
+    observe(&bed.ward, Observation { systolic: Some(85.0), ..at_the_bed() }).await;
+    let need = |needs: &[AlarmView]| needs.iter().map(|need| (need.condition, need.priority)).next();
+    let seen = bed.hear(BODY, &WELL).await;
+    assert_eq!(need(&seen.needs), Some((Condition::Score, Urgency::Low)), "3 for one sign");
+    let confused = Observation { consciousness: Some(Consciousness::Confusion), ..Observation::default() };
+    observe(&bed.ward, confused).await;
+    let seen = bed.hear(BODY, &WELL).await;
+    assert_eq!(need(&seen.needs), Some((Condition::Score, Urgency::Medium)), "{:?}", seen.news2);
+}
+
+#[tokio::test]
+async fn what_was_observed_is_due_again_and_says_so() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &WELL).await;
+    let due = |ward: &Ward| event::rfc3339(ward.now().wall + Duration::from_secs(6 * 3_600));
+    let before = due(&bed.ward);
+    let next = observe(&bed.ward, at_the_bed()).await.next.unwrap();
+    assert!((before..=due(&bed.ward)).contains(&next), "{next}");
+    bed.wait(6 * 3_600);
+    let seen = bed.hear(BODY, &WELL).await;
+    assert_eq!(
+        seen.news2.as_ref().unwrap().due,
+        [Part::Oxygen, Part::Systolic, Part::Consciousness, Part::Temperature]
+    );
+    let need = seen.needs.iter().find(|need| need.condition == Condition::ObservationDue).unwrap();
+    assert_eq!((need.priority, need.call.as_ref()), (Urgency::Low, None));
+    observe(&bed.ward, at_the_bed()).await;
+    assert!(bed.hear(BODY, &WELL).await.needs.is_empty());
+}
+
+#[tokio::test]
+async fn the_second_oxygen_scale_is_an_order_with_a_name() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &[(KnownQuantity::SPO2, Ok(90))]).await;
+    let oxygen = |score: News2View| (score.scale, score.parts[1].points, score.ordered_by);
+    let (patient, by) = (id("P001"), By::program("Doctor B"));
+    assert_eq!(oxygen(bed.ward.news2(Some(&patient)).unwrap().remove(0)), (1, Some(3), None));
+    let ordered = bed.ward.order_scale(&patient, true, &by).await.unwrap();
+    assert_eq!(oxygen(ordered), (2, Some(0), Some("Doctor B".into())));
+    bed.ward = restarted(&bed.ward).await;
+    assert_eq!(bed.ward.news2(Some(&patient)).unwrap()[0].scale, 2);
+    let said = noted(&bed.ward, |happening| matches!(happening, Happening::OxygenScale { .. })).await;
+    assert_eq!(said, ["P001's oxygen is judged by scale 2 of NEWS2, by order of Doctor B"]);
+    assert_eq!(oxygen(bed.ward.order_scale(&patient, false, &by).await.unwrap()).0, 1);
+}
+
+/// The whole score and what is shown, of somebody who is well but for this.
+async fn scored(bed: &mut Bed, known: KnownQuantity, value: i32) -> (Option<u8>, u8) {
+    let score = bed.hear(BODY, &[&WELL[..], &[(known, Ok(value))]].concat()).await.news2.unwrap();
+    (score.total, score.shown)
+}
+
+#[tokio::test]
+async fn a_measured_pressure_counts_while_it_is_current_unless_a_person_found_a_worse_one() {
+    let mut bed = Bed::new().await;
+    observe(&bed.ward, at_the_bed()).await;
+    assert_eq!(scored(&mut bed, KnownQuantity::SYSTOLIC, 120).await, (Some(1), 1));
+    assert_eq!(scored(&mut bed, KnownQuantity::SYSTOLIC, 88).await, (Some(3), 3));
+    assert_eq!(scored(&mut bed, KnownQuantity::SYSTOLIC, 25).await, (Some(3), 3));
+    bed.wait(4 * 3_600 + 1);
+    observe(&bed.ward, Observation { systolic: None, diastolic: None, ..at_the_bed() }).await;
+    let score = bed.hear(BODY, &WELL).await.news2.unwrap();
+    assert_eq!((score.total, score.shown, score.missing), (None, 3, vec![Part::Systolic]));
+}
+
+#[tokio::test]
+async fn a_device_can_say_that_oxygen_is_given_and_only_a_person_that_it_is_not() {
+    let mut bed = Bed::new().await;
+    observe(&bed.ward, at_the_bed()).await;
+    assert_eq!(scored(&mut bed, KnownQuantity::FIO2, 21).await, (Some(1), 1));
+    assert_eq!(scored(&mut bed, KnownQuantity::FIO2, 28).await, (Some(3), 3));
+    assert_eq!(scored(&mut bed, KnownQuantity::FIO2, 21).await, (None, 3));
+    assert_eq!(observe(&bed.ward, at_the_bed()).await.total, Some(1));
+}
+
+#[tokio::test]
+async fn the_anomaly_score_reaches_neither_news2_nor_an_alarm_nor_the_patient() {
+    let (mut bed, anomaly) = (Bed::new().await, KnownQuantity::ANOMALY_SCORE);
+    observe(&bed.ward, at_the_bed()).await;
+    assert_eq!(scored(&mut bed, anomaly, 1).await, (Some(1), 1));
+    assert!(!::alarms::is_judged(&anomaly.code.into()));
+    let now = bed.ward.now();
+    let own = bed.ward.state().own_vitals(&id("P001"), now).unwrap().quantities;
+    assert!(!own.is_empty() && own.iter().all(|quantity| quantity.code != anomaly.code));
+}
+
+#[tokio::test]
+async fn the_words_of_a_scores_alarm_ask_for_what_the_score_does_whatever_its_mark() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &WELL).await;
+    observe(&bed.ward, Observation { systolic: Some(85.0), ..at_the_bed() }).await;
+    let fast = [(KnownQuantity::HEART_RATE, Ok(115)), WELL[1], WELL[2]];
+    for (wait, said, priority, text) in [
+        (0, WELL, Urgency::Low, "NEWS2 3: ask a doctor"),
+        (0, fast, Urgency::Low, "NEWS2 5, rising: doctor NOW"),
+        (31, fast, Urgency::Medium, "NEWS2 5: doctor NOW"),
+        (0, ILL, Urgency::Medium, "NEWS2 9, rising: critical care NOW"),
+        (0, WELL, Urgency::Medium, "NEWS2 3, was 9: ask a doctor"),
+    ] {
+        for _ in 0..wait {
+            bed.hear(BODY, &said).await;
+            bed.wait(10);
+        }
+        let need = bed.hear(BODY, &said).await.needs.remove(0);
+        assert_eq!((need.priority, &*need.text), (priority, text));
+    }
+}
+
+#[tokio::test]
+async fn the_handover_has_what_was_observed_last_of_each_sign_however_overdue_it_is() {
+    let bed = Bed::new().await;
+    observe(&bed.ward, Observation { temperature: Some(36.1), ..Observation::default() }).await;
+    let ill = Observation { temperature: Some(38.4), oxygen: Some(true), ..at_the_bed() };
+    observe(&bed.ward, ill).await;
+    bed.wait(13 * 3_600);
+    observe(&bed.ward, Observation { pulse: Some(80.0), ..Observation::default() }).await;
+    let (since, style) =
+        (UnixMillis(bed.ward.now().wall.0 - 3_600_000), gateway_reports::handover::Style::Linked);
+    let page = handover::page(&bed.ward, |_| true, since, false, style).await.unwrap();
+    for said in [
+        "NEWS2: 4 by what is known",
+        "OVERDUE, and counted as last observed: air or oxygen, systolic blood pressure, consciousness, body temperature.",
+        "It still needs: breaths, SpO₂.",
+        "<td>blood pressure 105/70, A: alert, on oxygen, 38.4 °C</td>",
+        "<td>pulse 80</td>",
+    ] {
+        assert!(page.contains(said), "{said}: {page}");
+    }
+    assert!(!page.contains("36.1"), "a newer temperature is known, and it is of an earlier shift");
+}
+
+#[tokio::test]
+async fn breaths_that_a_nurse_found_worse_than_the_device_still_count_after_a_restart() {
+    for (counted, seconds, points) in [(&[23.0][..], 1, 2), (&[23.0, 16.0], 1, 0), (&[23.0], 7 * 3_600, 0)] {
+        let mut bed = Bed::new().await;
+        bed.hear(BODY, &WELL).await;
+        for breaths in counted {
+            observe(&bed.ward, Observation { respiration: Some(*breaths), ..at_the_bed() }).await;
+            bed.wait(seconds);
+        }
+        bed.ward = restarted(&bed.ward).await;
+        let score = bed.ward.news2(Some(&id("P001"))).unwrap().remove(0);
+        let breaths = score.parts.iter().find(|part| part.part == Part::Respiration).unwrap();
+        assert_eq!(breaths.points.unwrap_or_default(), points, "{counted:?}");
+        assert!(!score.due.contains(&Part::Respiration), "the device has had its turn since");
+    }
+}
+
+#[tokio::test]
+async fn a_high_score_is_an_alarm_again_as_soon_as_a_standby_is_over() {
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &ILL).await;
+    observe(&bed.ward, at_the_bed()).await;
+    bed.accept_calls();
+    let (until, by) = (bed.ward.now().wall + Duration::from_secs(20), By::program("Nurse A"));
+    bed.ward.standby(&id("P001"), Some(until), &by).await.unwrap();
+    assert_eq!(bed.hear(BODY, &ILL).await.needs, []);
+    bed.wait(21);
+    assert_eq!(bed.hear(BODY, &ILL).await.needs[0].text, "NEWS2 7: critical care NOW");
+    let (since, style) = (UnixMillis(until.0 - 3_600_000), gateway_reports::handover::Style::Linked);
+    bed.ward.write_journal().await.unwrap();
+    let page = handover::page(&bed.ward, |_| true, since, false, style).await.unwrap();
+    assert_eq!(page.matches(", ended by a standby</td>").count(), 1, "{page}");
+}
+
+#[tokio::test]
+async fn an_observation_of_the_wrong_patient_is_withdrawn_and_counts_no_more_also_after_a_restart() {
+    let (mut bed, patient, by) = (Bed::new().await, id("P001"), By::program("Nurse B"));
+    bed.hear(BODY, &WELL).await;
+    observe(&bed.ward, at_the_bed()).await;
+    bed.wait(5);
+    bed.hear(BODY, &WELL).await;
+    let collapsed = Observation {
+        systolic: Some(70.0),
+        pulse: Some(140.0),
+        consciousness: "U".parse().ok(),
+        ..Observation::default()
+    };
+    assert_eq!(observe(&bed.ward, collapsed).await.total, Some(9));
+    let numbers: Vec<u64> = bed.ward.observed(&patient).await.unwrap().iter().map(|one| one.number).collect();
+
+    let after = bed.ward.withdraw_observation(&patient, numbers[0], &by).await.unwrap();
+    assert_eq!(after.total, Some(1));
+    bed.accept_calls();
+    assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
+    let kept = bed.ward.observed(&patient).await.unwrap();
+    assert_eq!(
+        kept.iter().map(|one| one.withdrawn_by.clone()).collect::<Vec<_>>(),
+        [Some(by.to_string()), None]
+    );
+    for number in [numbers[0], 99] {
+        let refused = bed.ward.withdraw_observation(&patient, number, &by).await.unwrap_err();
+        assert!(refused.to_string().contains("no such observation"), "{refused}");
+    }
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    assert_eq!(bed.hear(BODY, &WELL).await.news2.unwrap().total, Some(1));
+
+    bed.ward.withdraw_observation(&patient, numbers[1], &by).await.unwrap();
+    assert!(bed.hear(BODY, &WELL).await.news2.is_none(), "as if nobody had observed anything");
+}
+
+#[tokio::test]
+async fn a_fever_that_somebody_measured_stands_at_the_bed_until_it_is_measured_again_or_due() {
+    let mut bed = Bed::new().await;
+    let fever = Observation { temperature: Some(39.6), ..at_the_bed() };
+    let said =
+        |needs: Vec<AlarmView>| needs.into_iter().map(|need| (need.priority, need.text)).collect::<Vec<_>>();
+    bed.hear(BODY, &WELL).await;
+    observe(&bed.ward, fever.clone()).await;
+    assert_eq!(
+        said(bed.hear(BODY, &WELL).await.needs),
+        [(Urgency::Medium, "observed TEMP 39.6: beyond its limit".into())]
+    );
+    observe(&bed.ward, at_the_bed()).await;
+    assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
+    observe(&bed.ward, fever).await;
+    bed.accept_calls();
+    bed.wait(6 * 3_600);
+    assert_eq!(said(bed.hear(BODY, &WELL).await.needs), [(Urgency::Low, "observation due".into())]);
+}
+
+/// Observes this a moment later, and withdraws it.
+async fn mistake(bed: &mut Bed, observation: Observation) -> News2View {
+    bed.wait(1);
+    observe(&bed.ward, observation).await;
+    let number = bed.ward.observed(&id("P001")).await.unwrap()[0].number;
+    bed.ward.withdraw_observation(&id("P001"), number, &By::program("Nurse B")).await.unwrap()
+}
+
+#[tokio::test]
+async fn withdrawing_a_good_value_brings_back_the_bad_one_that_it_replaced() {
+    let good = Observation {
+        respiration: Some(16.0),
+        spo2: Some(97.0),
+        pulse: Some(75.0),
+        ..Observation::default()
+    };
+    // Of a person, against a device that finds nothing.
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &WELL).await;
+    observe(&bed.ward, Observation { respiration: Some(26.0), ..at_the_bed() }).await;
+    assert_eq!(mistake(&mut bed, good.clone()).await.total, Some(4));
+    // Of a device whose sensor has slipped since.
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &ILL).await;
+    observe(&bed.ward, at_the_bed()).await;
+    let slipped = ILL.map(|(known, _)| (known, Err(Reason::LEAD_OFF)));
+    bed.hear(BODY, &slipped).await;
+    assert_eq!(mistake(&mut bed, good).await.shown, 7);
+    assert!(has_alarm_after(&mut bed, &slipped, 0).await);
+    // Of which only an alarm knows, after a restart.
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    assert_eq!(
+        mistake(&mut bed, Observation { temperature: Some(36.8), ..Observation::default() }).await.shown,
+        7
+    );
+}
+
+#[tokio::test]
+async fn an_observed_value_is_held_against_its_limit_whatever_a_device_says() {
+    let mut bed = Bed::new().await;
+    let device = [(KnownQuantity::SPO2, Ok(91))];
+    bed.hear(BODY, &device).await;
+    observe(
+        &bed.ward,
+        Observation {
+            spo2: Some(85.0),
+            systolic: Some(70.0),
+            diastolic: Some(40.0),
+            ..Observation::default()
+        },
+    )
+    .await;
+    let texts: Vec<String> = bed.hear(BODY, &device).await.needs.into_iter().map(|need| need.text).collect();
+    assert_eq!(
+        texts[1..],
+        [
+            "observed SpO2 85: beyond its limit",
+            "observed SYS 70: beyond its limit",
+            "observed MAP 50: beyond its limit"
+        ]
+    );
+}
+
+#[tokio::test]
+async fn what_a_withdrawn_observation_caused_does_not_read_as_true_afterwards() {
+    let (mut bed, patient) = (Bed::new().await, id("P001"));
+    let collapsed = Observation {
+        systolic: Some(70.0),
+        diastolic: None,
+        consciousness: "U".parse().ok(),
+        ..at_the_bed()
+    };
+    for observation in
+        [collapsed, Observation { temperature: Some(37.5), ..Observation::default() }, at_the_bed()]
+    {
+        bed.hear(BODY, &WELL).await;
+        observe(&bed.ward, observation).await;
+        bed.wait(6);
+    }
+    let told = async || {
+        bed.ward.write_journal().await.unwrap();
+        let totals: Vec<_> = bed.ward.observed(&patient).await.unwrap().iter().map(|one| one.total).collect();
+        let alarms = bed.ward.past_alarms(Some(patient.clone()), 9).await.unwrap();
+        (totals, alarms.into_iter().find(|alarm| alarm.condition == Condition::Score).unwrap().origin)
+    };
+    assert_eq!(told().await, (vec![Some(1), Some(6), Some(6)], None));
+    bed.ward.withdraw_observation(&patient, 1, &By::program("Nurse B")).await.unwrap();
+    assert_eq!(told().await, (vec![Some(1), None, Some(6)], Some("after a mistaken observation".into())));
+}
+
+#[tokio::test]
+async fn a_mistake_leaves_neither_its_urgency_nor_its_deadline_and_takes_no_true_alarm_with_it() {
+    let collapsed =
+        Observation { systolic: Some(70.0), consciousness: "U".parse().ok(), ..Observation::default() };
+    let urgencies = |needs: Vec<AlarmView>| {
+        needs.into_iter().map(|need| (need.condition, need.priority)).collect::<Vec<_>>()
+    };
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &WELL).await;
+    observe(&bed.ward, Observation { systolic: Some(120.0), respiration: Some(26.0), ..at_the_bed() }).await;
+    bed.wait(2_400);
+    bed.accept_calls();
+    let before = urgencies(bed.hear(BODY, &WELL).await.needs);
+    assert_eq!((before.len(), before[1]), (2, (Condition::Score, Urgency::Low)));
+    mistake(&mut bed, collapsed).await;
+    bed.accept_calls();
+    assert_eq!(urgencies(bed.hear(BODY, &WELL).await.needs), before);
+
+    let mut bed = Bed::new().await;
+    bed.hear(BODY, &ILL).await;
+    mistake(&mut bed, Observation { temperature: Some(37.0), ..Observation::default() }).await;
+    assert_eq!(
+        urgencies(bed.hear(BODY, &ILL).await.needs),
+        [(Condition::Score, Urgency::Medium)],
+        "of devices alone"
+    );
+    bed.ward.write_journal().await.unwrap();
+    assert_eq!(bed.ward.alarm(1).await.unwrap().alarm.origin, None);
+}
+
+#[tokio::test]
+async fn a_mistake_from_before_a_restart_takes_its_alarm_with_it() {
+    let mut bed = Bed::new().await;
+    observe(
+        &bed.ward,
+        Observation { systolic: Some(70.0), consciousness: "U".parse().ok(), ..Observation::default() },
+    )
+    .await;
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    assert!(has_alarm_after(&mut bed, &WELL, 0).await);
+    bed.ward.withdraw_observation(&id("P001"), 1, &By::program("Nurse B")).await.unwrap();
+    bed.accept_calls();
+    assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
+}

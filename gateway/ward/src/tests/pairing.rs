@@ -1,0 +1,159 @@
+//! Offers, new pairings and settings.
+
+use super::*;
+use crate::fixtures::{DEVICE, admitted, here, offer, pair_as, proved, restarted, started};
+
+#[tokio::test]
+async fn the_code_and_network_of_an_offer_are_forgotten_when_it_has_expired() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let network = NetworkCredentials::new("Ward 7".into(), "correct horse".to_owned().into()).unwrap();
+    let (created, expires) = (UnixMillis(1), UnixMillis(2));
+    let old = Offer { created, expires, network: Some(network), ..offer("ABC-DEF-GH2") };
+    ward.store.write(move |ledger| ledger.create_offer(&old)).await.unwrap();
+    let open = async || ward.store.read(move |view| view.open_offers(created)).await.unwrap().len();
+    assert_eq!(open().await, 1);
+    let forgotten = async {
+        while open().await > 0 {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        () = ward.run() => {}
+        done = tokio::time::timeout(Duration::from_secs(30), forgotten) => done.unwrap(),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn of_settings_that_two_people_make_at_once_the_device_is_told_last_what_is_kept() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let mut device = admitted(&ward, "ABC-DEF-GH2").await;
+    let ClientId::Wearable(id) = DEVICE else { unreachable!() };
+    for _ in 0..50 {
+        let people: Vec<_> = (30..40)
+            .map(|seconds| {
+                let ward = Arc::clone(&ward);
+                tokio::spawn(async move {
+                    ward.set(&DEVICE.to_string(), every(seconds), &By::program("a test")).await
+                })
+            })
+            .collect();
+        for person in people {
+            assert!(person.await.unwrap().unwrap().told);
+        }
+        let mut told = None;
+        while let Ok(Outbound::Instruction(Instruction::Settings(settings))) =
+            device.queue.try_recv().map(|said| *said)
+        {
+            told = Some(settings);
+        }
+        let kept = ward.store.read(move |view| view.settings(id)).await.unwrap();
+        assert_eq!(told, kept);
+    }
+}
+
+#[tokio::test]
+async fn a_wearable_that_is_paired_anew_begins_with_the_default_intervals() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(id) = DEVICE else { unreachable!() };
+    let _first = admitted(&ward, "ABC-DEF-GH2").await;
+    let default = Ok(Some(Instruction::Settings(Settings::LIVE)));
+    assert_eq!(ward.standing_instruction(id).await, default, "another gateway may have set it");
+    ward.set(&DEVICE.to_string(), every(300), &By::program("a test")).await.unwrap();
+    let _next = admitted(&ward, "BCD-EFG-HJ3").await;
+    assert_eq!(ward.standing_instruction(id).await, default, "the device may have kept the others");
+    assert_eq!(
+        noted(&ward, |h| matches!(h, Happening::Settings { .. })).await,
+        [
+            "W1 measures every 300 s and sends every 300 s, by a test",
+            "W1 measures every 1 s and sends every 1 s, after a new pairing"
+        ]
+    );
+}
+
+#[tokio::test]
+async fn a_wearable_has_the_intervals_of_the_one_that_it_replaces_and_of_no_other() {
+    let folder = tempfile::tempdir().unwrap();
+    let (ward, by) = (started(folder.path()).await, fixtures::by());
+    let device = |n| DeviceId::from_bytes([n; 16]);
+    // What it begins with; then it is slowed.
+    let comes = async |n: u8| {
+        let client = pair_as(&ward, &format!("AB{n}-DEF-GH2"), "P001", ClientId::Wearable(device(n))).await;
+        ward.admit(proved(&ward, client).await, here(1)).await.unwrap();
+        let told = ward.store.read(move |view| view.settings(device(n))).await.unwrap().unwrap();
+        ward.set(&device(n).to_string(), every(60), &by).await.unwrap();
+        told
+    };
+    comes(2).await;
+    ward.revoke(ClientKind::Wearable, &device(2).to_string(), &by).await.unwrap();
+    assert_eq!(comes(3).await, every(60));
+    ward.set(&device(3).to_string(), every(300), &by).await.unwrap();
+    let again = pair_as(&ward, "BCD-EFG-HJ3", "P001", ClientId::Wearable(device(3))).await;
+    ward.admit(proved(&ward, again).await, here(2)).await.unwrap();
+    let told = ward.store.read(move |view| view.settings(device(3))).await.unwrap();
+    assert_eq!(told, Some(Settings::LIVE), "paired again, it replaces only itself");
+    assert_eq!(comes(4).await, Settings::LIVE, "beside another, it replaces none");
+    ward.discharge(&people::id("P001"), &by).await.unwrap();
+    assert_eq!(comes(5).await, Settings::LIVE, "of another stay");
+}
+
+#[tokio::test]
+async fn who_is_paired_and_offline_is_not_called_unpaired_when_old_keys_knock() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = started(folder.path()).await;
+    let computer = |id| ClientId::Patient(people::id(id));
+    people::pair_computer(&ward, "P001").await;
+    drop(admitted(&ward, "BCD-EFG-HJ3").await);
+    let ward = restarted(&ward).await;
+    for client in [computer("P001"), DEVICE, computer("P002")] {
+        ward.refused("here", Some(&client), &Fault::DeniedKey);
+    }
+    let now = ward.now().mono;
+    let named = ward.state().refusals.not_paired(now);
+    assert_eq!(named.iter().map(|named| named.id.as_str()).collect::<Vec<_>>(), ["P002"]);
+}
+
+#[tokio::test]
+async fn an_offer_is_audited_with_its_network_but_no_passphrase_and_its_end_only_if_it_was_open() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let login = LoginKey::generate(ClientKind::Patient, &mut system_rng()).unwrap().verifying_key();
+    let receipts = Some(SigningKey::generate(&mut system_rng()).verifying_key());
+    let client = PinnedClient { id: ClientId::Patient("P001".parse().unwrap()), login, receipts };
+    let now = ward.now().wall;
+    let open = Offer {
+        kind: ClientKind::Patient,
+        created: now,
+        expires: now + OFFER_LIFETIME,
+        ..offer("ABC-DEF-GH2")
+    };
+    let paired = ward.store.write(move |ledger| {
+        ledger.create_offer(&open)?;
+        ledger.enrol_pending(&client, None, open.code.selector, now)?;
+        ledger.confirm_enrolment(&client.id, client.login.key_id(), now)
+    });
+    paired.await.unwrap();
+    let network = NetworkCredentials::new("Ward 7".into(), "correct horse".to_owned().into()).unwrap();
+    let invitation = Invitation {
+        kind: ClientKind::Wearable,
+        patient: "P001".parse().unwrap(),
+        replaces: false,
+        code: Some("BCD-EFG-HJ3".parse().unwrap()),
+        network: Some(network),
+        lifetime: OFFER_LIFETIME,
+        by: By::program("a test"),
+    };
+    ward.invite(invitation).await.unwrap();
+    let said = "a code for P001's device is open, with the network Ward 7, by a test";
+    assert_eq!(
+        noted(&ward, |h| matches!(h, Happening::Pairing { step: Step::Offered { .. }, .. })).await,
+        [said]
+    );
+    let selector = Selector::from_bytes(*b"BCD").unwrap();
+    assert!(ward.cancel_offer(selector, &By::program("a test")).await.unwrap());
+    assert!(!ward.cancel_offer(selector, &By::program("a test")).await.unwrap());
+    let cancelled = |h: &Happening| matches!(h, Happening::Pairing { step: Step::Cancelled { .. }, .. });
+    assert_eq!(noted(&ward, cancelled).await, ["the code for P001's device was taken back, by a test"]);
+}

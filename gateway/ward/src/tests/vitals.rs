@@ -1,0 +1,241 @@
+//! Samples: the picture of a bed, the past, and what is said of them.
+
+use super::*;
+use crate::fixtures::{DEVICE, admitted, here, pair_for, proved};
+
+#[tokio::test]
+async fn a_bed_stays_while_a_wearable_sends_for_it_though_the_patient_s_computer_is_revoked() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(device) = DEVICE else { unreachable!() };
+    let _session = admitted(&ward, "ABC-DEF-GH2").await;
+    let taken = SampleTime { since_boot_ms: 1, wall: Some(ward.now().wall) };
+    let sample = Sample {
+        seq: Seq(1),
+        boot: BootId(1),
+        taken,
+        simulated: true,
+        quantities: vec![KnownQuantity::HEART_RATE.measured(72, 0)],
+    };
+    let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
+    ward.take_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
+    let beds = ward.patients().await.unwrap();
+    assert_eq!((beds.len(), beds[0].has_computer, beds[0].readings[0].current), (1, false, true));
+    assert_eq!(beds[0].without, None, "one is current");
+}
+
+#[tokio::test]
+async fn a_sample_without_a_time_of_a_device_that_was_lost_is_in_no_record_until_a_day_after_it_was_found() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(device) = DEVICE else { unreachable!() };
+    let _before = admitted(&ward, "ABC-DEF-GH2").await;
+    ward.revoke_lost(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test")).await.unwrap();
+    let _found = [admitted(&ward, "BCD-EFG-HJ3").await, admitted(&ward, "CDE-FGH-JK4").await];
+    for (seq, hours, unworn) in [(1, 1, 1), (2, 25, 0)] {
+        let taken = SampleTime { since_boot_ms: seq, wall: None };
+        let sample =
+            Sample { seq: Seq(seq), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
+        let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
+        let received = ward.now().wall + Duration::from_secs(hours * 3_600);
+        let appended = ward.store.write(move |ledger| ledger.append_vitals(device, &batch, None, received));
+        let appended = appended.await.unwrap();
+        assert_eq!((appended.unworn, appended.stored.len()), (unworn, 1 - unworn));
+    }
+}
+
+#[tokio::test]
+async fn a_gateway_that_has_just_started_deletes_nothing_by_a_clock_that_nobody_has_seen() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(device) = DEVICE else { unreachable!() };
+    let _session = admitted(&ward, "ABC-DEF-GH2").await;
+    let taken = SampleTime { since_boot_ms: 1, wall: None };
+    let sample = Sample { seq: Seq(1), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
+    let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
+    // Its clock is 50 years ahead now.
+    let then = UnixMillis(1);
+    ward.store.write(move |ledger| ledger.append_vitals(device, &batch, None, then)).await.unwrap();
+    while ward.store.keep_up(then, true).await.unwrap() {}
+    let measured = async {
+        while ward.state().stored.bytes == 0 {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        () = ward.keep_store() => unreachable!("it never returns"),
+        () = measured => {}
+    }
+    assert_eq!(ward.state().stored.samples, 1);
+}
+
+#[tokio::test]
+async fn compacting_ends_though_samples_keep_coming() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(device) = DEVICE else { unreachable!() };
+    let _session = admitted(&ward, "ABC-DEF-GH2").await;
+    let come = async {
+        for seq in 1.. {
+            let taken = SampleTime { since_boot_ms: seq, wall: None };
+            let sample =
+                Sample { seq: Seq(seq), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
+            let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
+            let now = ward.now().wall;
+            let append = move |ledger: &Ledger<'_>| ledger.append_vitals(device, &batch, None, now);
+            ward.store.write(append).await.unwrap();
+        }
+    };
+    let compacted = tokio::select! {
+        () = come => unreachable!("they keep coming"),
+        compacted = ward.compact() => compacted.unwrap(),
+    };
+    assert!(compacted.done);
+    assert!(std::fs::read_dir(folder.path().join("samples")).unwrap().count() <= 2);
+}
+
+#[test]
+fn whoever_pages_through_the_past_gets_on_beyond_a_time_that_no_calendar_has() {
+    for wild in [UnixMillis(u64::MAX), UnixMillis(1 << 60), UnixMillis(1_790_000_000_123)] {
+        let taken = SampleTime { since_boot_ms: 1, wall: Some(wild) };
+        let sample = Sample { seq: Seq(1), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
+        let view = event::SampleView::new("W", UnixMillis(1), &sample, None);
+        assert_eq!(view.taken_ms(), Some(wild.0));
+    }
+}
+
+#[tokio::test]
+async fn a_long_past_is_read_in_parts_and_never_all_at_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(device) = DEVICE else { unreachable!() };
+    let _session = admitted(&ward, "ABC-DEF-GH2").await;
+    let sample = |seq| Sample {
+        seq: Seq(seq),
+        boot: BootId(1),
+        taken: SampleTime { since_boot_ms: seq, wall: None },
+        simulated: true,
+        quantities: Vec::new(),
+    };
+    let batch = VitalsBatch { previous: [0; 32], samples: (1..=8).map(sample).collect() };
+    ward.take_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
+    let patient = "P001".parse().unwrap();
+    let (mut parts, mut before) = (Vec::new(), None);
+    while parts.len() < 3 {
+        let part = ward.vitals(&patient, before, 3).await.unwrap();
+        before = part.last().unwrap().cursor;
+        parts.push(part.iter().map(|sample| sample.seq).collect::<Vec<_>>());
+    }
+    assert_eq!(parts, [&[8, 7, 6][..], &[5, 4, 3], &[2, 1]]);
+    assert!(matches!(ward.vitals(&patient, None, 100_000).await, Err(PeopleError::TooMany)));
+}
+
+#[tokio::test]
+async fn samples_that_are_late_or_discarded_are_told_and_audited_once_for_each_batch() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(device) = DEVICE else { unreachable!() };
+    let _first = admitted(&ward, "ABC-DEF-GH2").await;
+    let handed_on = ward.now().wall;
+    let next = pair_for(&ward, "BCD-EFG-HJ3", "P002").await;
+    ward.admit(proved(&ward, next).await, here(1)).await.unwrap();
+    let sample = |seq, wall, since_boot_ms| Sample {
+        seq: Seq(seq),
+        boot: BootId(1),
+        taken: SampleTime { since_boot_ms, wall },
+        simulated: true,
+        quantities: Vec::new(),
+    };
+    let late = UnixMillis(handed_on.0 - 1);
+    let (gone, taken) = (sample(1, Some(late), 1), sample(2, None, 2));
+    let conflict = sample(1, Some(late), 99);
+    let mut events = ward.subscribe();
+    for _ in 0..2 {
+        for samples in [vec![gone.clone(), taken.clone()], vec![conflict.clone()]] {
+            let batch = VitalsBatch { previous: [0; 32], samples };
+            ward.take_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
+        }
+    }
+    let said = noted(&ward, is_about_samples).await;
+    assert_eq!(
+        said,
+        [
+            "1 sample of W1 NOT stored: without a time, and worn by others than P002; reset it before it changes hands",
+            "1 late sample of W1 stored for P001, who wore it then",
+            "P002: W1 began its sample numbers again (its memory is an older copy, or was wiped); nothing is lost",
+            "1 late sample of W1 stored for P001, who wore it then",
+        ]
+    );
+    let late = |event: &WardEvent| matches!(event, WardEvent::Happened(Happening::LateSamples { patient, count: 1, .. }) if patient.as_str() == "P001");
+    assert_eq!(told(&mut events, late), 2, "the one that was counted anew, too");
+    assert!(ward.refusals(9)[0].reason.contains("numbers began again"));
+}
+
+#[tokio::test]
+async fn a_batch_that_does_not_follow_the_one_before_is_told() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(device) = DEVICE else { unreachable!() };
+    let _admitted = admitted(&ward, "ABC-DEF-GH2").await;
+    let mut events = ward.subscribe();
+    for _ in 0..2 {
+        let taken = SampleTime { since_boot_ms: 1, wall: Some(ward.now().wall) };
+        let sample = Sample { seq: Seq(1), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
+        let batch = VitalsBatch { previous: [9; 32], samples: vec![sample] };
+        ward.take_vitals(device, Arc::new(vec![batch.clone()])).await.unwrap().unwrap();
+        ward.take_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
+    }
+    let is_told = |event: &WardEvent| matches!(event, WardEvent::Happened(Happening::BrokenChain { .. }));
+    assert_eq!(told(&mut events, is_told), 1, "once, however often it is sent");
+    let [listed] = &ward.refusals(9)[..] else { panic!("whoever makes the device is told, too") };
+    assert!(listed.reason.contains("hash") && listed.client == DEVICE.to_string(), "{listed:?}");
+    assert_eq!(noted(&ward, is_about_samples).await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_year_is_drawn_from_what_the_store_keeps_of_each_hour_and_a_late_sample_changes_it() {
+    const HOUR: u64 = 3_600_000;
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(device) = DEVICE else { unreachable!() };
+    let _session = admitted(&ward, "ABC-DEF-GH2").await;
+    let patient: PatientId = "P001".parse().unwrap();
+    // Whole hours, a month ago.
+    let began = (ward.now().wall.0 / HOUR - 720) * HOUR;
+    let keep = async |seqs: std::ops::Range<u64>, rate: fn(u64) -> i32| {
+        let sample = |seq: u64| Sample {
+            seq: Seq(seq),
+            boot: BootId(1),
+            taken: SampleTime {
+                since_boot_ms: seq,
+                wall: Some(UnixMillis(began + seq * 60_000 % (3 * HOUR))),
+            },
+            simulated: true,
+            quantities: vec![KnownQuantity::HEART_RATE.measured(rate(seq), 0)],
+        };
+        let batch = VitalsBatch { previous: [0; 32], samples: seqs.map(sample).collect() };
+        let now = ward.now().wall;
+        ward.store.write(move |ledger| ledger.append_vitals(device, &batch, None, now)).await.unwrap();
+        while ward.store.keep_up(now, true).await.unwrap() {}
+    };
+    let heart = async |step: u64| {
+        let (since, until) = (UnixMillis(began), UnixMillis(began + 3 * HOUR));
+        let trend = ward.trend(&patient, since, until, Duration::from_millis(step)).await.unwrap();
+        trend.signs[0].points.clone()
+    };
+    for first in (1..180).step_by(50) {
+        keep(first..180.min(first + 50), |seq| 60 + i32::try_from(seq % 50).unwrap()).await;
+    }
+    let read = heart(600_000).await;
+    ward.draw_hours().await.unwrap();
+    assert_eq!(heart(600_000).await, read, "as it is read from samples");
+    assert_eq!(read[..3], [Some((61.0, 69.0)), Some((70.0, 79.0)), Some((80.0, 89.0))]);
+    keep(180..181, |_| 200).await;
+    assert_eq!(heart(600_000).await[0], Some((61.0, 200.0)), "it came late, and is there at once");
+    ward.draw_hours().await.unwrap();
+    assert_eq!(heart(600_000).await[0], Some((61.0, 200.0)));
+    let year = ward
+        .trend(&patient, UnixMillis(began - 365 * 24 * HOUR), ward.now().wall, Duration::from_hours(12))
+        .await;
+    assert_eq!(year.unwrap().signs[0].points.iter().flatten().count(), 1);
+}

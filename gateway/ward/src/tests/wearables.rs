@@ -1,0 +1,268 @@
+//! What wearables tell of themselves, updates and signals.
+
+use super::*;
+use crate::fixtures::{DEVICE, admitted, here, pair_as, proved, started};
+
+#[tokio::test]
+async fn a_flood_of_updates_is_told_once_a_second_with_the_last_in_any_case() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let mut events = ward.subscribe();
+    let ClientId::Wearable(device) = DEVICE else { unreachable!() };
+    let update = |received| FirmwareStatus {
+        state: UpdateState::RECEIVING,
+        version: 2,
+        received,
+        length: 9_999,
+        refusal: None,
+    };
+    let of = |received| move |event: &WardEvent| matches!(event, WardEvent::Happened(Happening::Firmware { update, .. }) if update.received == received);
+    let begin = ward.now().mono;
+    for received in 1..=1_000 {
+        ward.take_firmware_status(device, update(received));
+        ward.tell_updates(begin).await;
+    }
+    assert_eq!(told(&mut events, |_| true), 1);
+    ward.tell_updates(begin + Duration::from_secs(1)).await;
+    assert_eq!(told(&mut events, of(1_000)), 1);
+    ward.tell_updates(begin + Duration::from_secs(9)).await;
+    assert_eq!(told(&mut events, |_| true), 0);
+}
+
+#[tokio::test]
+async fn a_wearable_that_says_nothing_after_its_login_is_told_to_be_overdue() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let _device = admitted(&ward, "ABC-DEF-GH2").await;
+    let mut events = ward.subscribe();
+    let overdue = |event: &WardEvent| matches!(event, WardEvent::Happened(Happening::Overdue { .. }));
+    ward.find_overdue(ward.now().mono);
+    assert_eq!(told(&mut events, overdue), 0);
+    for _ in 0..2 {
+        ward.find_overdue(ward.now().mono + Duration::from_secs(13));
+    }
+    assert_eq!(told(&mut events, overdue), 1, "once");
+}
+
+#[tokio::test]
+async fn how_an_update_ended_is_audited_once_however_often_the_device_says_so() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(device) = DEVICE else { unreachable!() };
+    let mut now = ward.now().mono;
+    let mut tell = async |state, refusal| {
+        let update = FirmwareStatus { state, version: 2, received: 0, length: 9, refusal };
+        ward.take_firmware_status(device, update);
+        now = now + Duration::from_secs(1);
+        ward.tell_updates(now).await;
+    };
+    for _ in 0..3 {
+        tell(UpdateState::RECEIVING, None).await;
+        tell(UpdateState::REFUSED, Some(Unfit::BATTERY)).await;
+    }
+    tell(UpdateState::TRYING, None).await;
+    tell(UpdateState::CONFIRMED, None).await;
+    let refused = format!("W1: firmware 2 refused: the image {}", Unfit::BATTERY);
+    assert_eq!(
+        noted(&ward, |h| matches!(h, Happening::Firmware { .. })).await,
+        [&refused[..], "W1: firmware 2 confirmed"]
+    );
+}
+
+#[tokio::test]
+async fn an_end_that_could_not_be_audited_is_told_and_audited_later() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(device) = DEVICE else { unreachable!() };
+    let mut events = ward.subscribe();
+    let update = |state, version| FirmwareStatus { state, version, received: 0, length: 9, refusal: None };
+    ward.take_firmware_status(device, update(UpdateState::ROLLED_BACK, 2));
+    ward.take_firmware_status(device, update(UpdateState::RECEIVING, 3));
+    ward.tell_updates(ward.now().mono).await;
+    assert_eq!(
+        noted(&ward, |h| matches!(h, Happening::Firmware { .. })).await,
+        ["W1: firmware 2 rolled back"]
+    );
+    assert_eq!(
+        told(&mut events, |event| matches!(event, WardEvent::Happened(Happening::Firmware { .. }))),
+        2,
+        "both, in one tick"
+    );
+    ward.store.clone().close().await;
+    ward.take_firmware_status(device, update(UpdateState::CONFIRMED, 3));
+    ward.tell_updates(ward.now().mono + Duration::from_secs(2)).await;
+    assert_eq!(told(&mut events, |_| true), 0);
+    let again = ward.state().device(device, Monotonic(0)).update.poll_news(Monotonic(u64::MAX));
+    assert_eq!(again, [update(UpdateState::CONFIRMED, 3)]);
+}
+
+#[tokio::test]
+async fn a_signal_is_audited_as_asked_for_only_if_the_device_was_asked() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let device = admitted(&ward, "ABC-DEF-GH2").await;
+    let ask = async |seconds| {
+        ward.ask_waveform(&DEVICE.to_string(), Signal::ECG, seconds, &By::program("a test")).await
+    };
+    ask(10).await.unwrap();
+    ask(0).await.unwrap();
+    for _renewed in 0..2 {
+        ask(10).await.unwrap();
+    }
+    let leaving = LeavingSession { client: DEVICE, patient: device.patient, session: device.session_id };
+    ward.leave(&leaving, &SessionEnd::Lost("gone".into())).await;
+    ask(10).await.unwrap_err();
+    assert_eq!(
+        noted(&ward, |h| matches!(h, Happening::WaveformAsked { .. })).await,
+        [
+            "a test watched the ECG of P001",
+            "a test stopped watching the ECG of P001",
+            "a test watched the ECG of P001"
+        ]
+    );
+    assert_eq!(noted(&ward, |h| h.shown_to().is_some()).await.len(), 1, "the patient gets a row an hour");
+    // An auditor who asks for the patient finds who watched.
+    let filter = gateway_model::arguments::Filter {
+        patient: Some("P001".into()),
+        readings: true,
+        ..Default::default()
+    };
+    let rows = ward.store().list(move |view| view.search(&filter, u64::MAX >> 1, 9)).await.unwrap();
+    assert_eq!(format!("{rows:?}").matches("WaveformAsked").count(), 2, "{rows:?}");
+}
+
+#[tokio::test]
+async fn an_image_that_found_the_battery_low_is_offered_again_while_the_device_is_there() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let ClientId::Wearable(id) = DEVICE else { unreachable!() };
+    let mut device = admitted(&ward, "ABC-DEF-GH2").await;
+    let hardware: HardwareId = "board".parse().unwrap();
+    let refused = FirmwareStatus {
+        state: UpdateState::REFUSED,
+        version: 2,
+        received: 0,
+        length: 0,
+        refusal: Some(Unfit::BATTERY),
+    };
+    let status = DeviceStatus {
+        cadence: Settings::LIVE.cadence(),
+        battery: None,
+        link: LinkQuality::default(),
+        waiting: 0,
+        lost: 0,
+        firmware: Firmware { name: String::new(), version: 1, hardware: hardware.clone() },
+        update: Some(refused),
+    };
+    ward.take_status(id, &"P001".parse().unwrap(), &status);
+    assert_eq!(ward.firmware_offer(id, status.firmware).await, Ok(None));
+    let maker = SigningKey::generate(&mut system_rng());
+    let header = Header::sign(&[1, 2, 3], &hardware, 2, &maker).unwrap();
+    ward.publish_firmware(&[&header.bytes()[..], &[1, 2, 3]].concat(), None, &[], &By::program("a test"))
+        .await
+        .unwrap();
+    let mut offers = || {
+        let queued = std::iter::from_fn(|| device.queue.try_recv().ok()).map(|said| *said);
+        queued.filter(|said| matches!(said, Outbound::Instruction(Instruction::Offer(_)))).count()
+    };
+    assert_eq!(offers(), 1, "when it is published");
+    let now = ward.now().mono;
+    ward.offer_again(now + Duration::from_secs(590)).await;
+    assert_eq!(offers(), 0);
+    ward.offer_again(now + Duration::from_secs(601)).await;
+    assert_eq!(offers(), 1);
+}
+
+#[tokio::test]
+async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_for_all() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = started(folder.path()).await;
+    let (named, other) = (DeviceId::from_bytes([7; 16]), DeviceId::from_bytes([8; 16]));
+    let runs = Firmware { name: String::new(), version: 1, hardware: "board".parse().unwrap() };
+    let mut sessions = Vec::new();
+    for (device, code) in [(named, "ABC-DEF-GH2"), (other, "JKM-NPQ-RS3")] {
+        let client = pair_as(&ward, code, "P001", ClientId::Wearable(device)).await;
+        sessions.push(ward.admit(proved(&ward, client).await, here(1)).await.unwrap().0);
+        let status = DeviceStatus {
+            cadence: Settings::LIVE.cadence(),
+            battery: None,
+            link: LinkQuality::default(),
+            waiting: 0,
+            lost: 0,
+            firmware: runs.clone(),
+            update: None,
+        };
+        ward.take_status(device, &"P001".parse().unwrap(), &status);
+    }
+    let mut offers = || -> Vec<usize> {
+        let is_offer = |said: &Outbound| matches!(said, Outbound::Instruction(Instruction::Offer(_)));
+        let count = |session: &mut Admitted| {
+            std::iter::from_fn(|| session.queue.try_recv().ok()).filter(|said| is_offer(said)).count()
+        };
+        sessions.iter_mut().map(count).collect()
+    };
+    let (maker, by) = (SigningKey::generate(&mut system_rng()), By::program("a test"));
+    let publish = async |body: &[u8], only: &[&str]| {
+        let header = Header::sign(body, &runs.hardware, 2, &maker).unwrap();
+        let only: Vec<String> = only.iter().map(ToString::to_string).collect();
+        ward.publish_firmware(&[&header.bytes()[..], body].concat(), None, &only, &by).await
+    };
+    let is_offered =
+        async |ward: &Ward, device| ward.firmware_offer(device, runs.clone()).await.unwrap().is_some();
+
+    publish(b"new", &["0707", "nobody"]).await.unwrap_err();
+    let image = publish(b"new", &["0707"]).await.unwrap().image;
+    assert_eq!(offers(), [1, 0]);
+    assert_eq!([is_offered(&ward, named).await, is_offered(&ward, other).await], [true, false]);
+    for (device, wanted) in [(named, &b"ew"[..]), (other, b"")] {
+        let request = protocol::firmware::FirmwareRequest { image, offset: 1, length: 9 };
+        let Ok(Instruction::Chunk(piece)) = ward.firmware_piece(device, request).await else { panic!() };
+        assert_eq!(piece.bytes, wanted);
+    }
+    publish(b"another of that version", &[]).await.unwrap_err();
+    assert_eq!(ward.store.list(|view| view.firmware()).await.unwrap(), [], "no later start knows it");
+    ward.withdraw_firmware(image, &by).await.unwrap();
+    assert!(!is_offered(&ward, named).await);
+
+    let newer = Header::sign(b"bad", &runs.hardware, 5, &maker).unwrap();
+    let newer = ward.publish_firmware(&[&newer.bytes()[..], b"bad"].concat(), None, &[], &by).await.unwrap();
+    offers();
+    assert_eq!(publish(b"new", &["0707"]).await.unwrap().behind, Some(newer.image));
+    assert_eq!(offers(), [0, 0]);
+    ward.withdraw_firmware(newer.image, &by).await.unwrap();
+    assert_eq!(offers(), [1, 0], "what waited behind it");
+    assert_eq!(publish(b"new", &["0808"]).await.unwrap().only.len(), 2, "a few more");
+    offers();
+    publish(b"new", &[]).await.unwrap();
+    assert_eq!(offers(), [1, 1]);
+    assert_eq!(ward.firmware().await.unwrap().len(), 1);
+    assert!(publish(b"new", &["0707"]).await.unwrap_err().to_string().contains("offered to all already"));
+    let said = noted(&ward, |h| matches!(h, Happening::FirmwarePublished { .. })).await;
+    assert!(said[0].contains("is published to W1 only"), "{said:?}");
+}
+
+#[tokio::test]
+async fn a_wearable_is_kept_live_while_its_patients_limits_are_narrower() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let mut device = admitted(&ward, "ABC-DEF-GH2").await;
+    let ClientId::Wearable(id) = DEVICE else { unreachable!() };
+    let (by, patient) = (By::program("a test"), "P001".parse().unwrap());
+    ward.paired().await.unwrap();
+    let mut sent = || match *device.queue.try_recv().ok()? {
+        Outbound::Instruction(Instruction::Settings(settings)) => Some(settings),
+        _ => None,
+    };
+    assert!(!ward.set(&DEVICE.to_string(), every(300), &by).await.unwrap().kept_live);
+    assert_eq!(sent(), Some(every(300)));
+    for (range, expected) in [("60..100", Settings::LIVE), ("40..130", every(300))] {
+        let own = [(::alarms::Sign::HeartRate, Some(range.parse().unwrap()))];
+        ward.limit(&patient, None, own.into(), &by).await.unwrap();
+        ward.follow_limits().await;
+        ward.follow_limits().await;
+        assert_eq!([sent(), sent()], [Some(expected), None]);
+        assert_eq!(ward.standing_instruction(id).await, Ok(Some(Instruction::Settings(expected))));
+        let set = ward.set(&DEVICE.to_string(), every(300), &by).await.unwrap();
+        assert_eq!((sent(), set.kept_live), (Some(expected), expected == Settings::LIVE));
+    }
+}

@@ -1,0 +1,253 @@
+//! How a patient's vital signs went over a time, small enough to be drawn: the least and the greatest value of each stretch, and
+//! nothing where nothing was measured. It is read from the store hour by hour, so that other lists come between.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use gateway_model::view::{SignTrend, TrendView};
+use gateway_reports::signs::{SIGNS, value};
+use gateway_store::{StoreError, drawn::Undrawn, vitals::StoredSample};
+use protocol::{
+    id::PatientId,
+    reading::{Measurement, Method},
+    time::UnixMillis,
+};
+
+use crate::{Ward, pairing::PeopleError};
+
+/// Most points that are drawn.
+pub(crate) const MOST: u64 = 2_000;
+/// What is read at once, and what the store keeps how it went.
+const HOUR: u64 = 3_600_000;
+/// Samples that are read at once: an hour of an old device has 69 000.
+const PAGE: u32 = 25_000;
+/// Longest time that is drawn, in points of at least as much as the store keeps one for; and in shorter ones, for which samples are read: a
+/// day of one wearable takes about half a second of a processor.
+const LONGEST: Duration = Duration::from_secs(400 * 86_400);
+const LONGEST_OF_SAMPLES: Duration = Duration::from_secs(31 * 86_400);
+/// How much time a point that the store keeps stands for, in milliseconds.
+const KEPT_MS: u64 = 600_000;
+/// Hours that are so young are still changing: they are read, and made out later.
+const YOUNG: u64 = 2 * HOUR;
+/// Hours that are read though the store has yet to make out how they went.
+const BEHIND: usize = 800;
+/// Hours that are made out before others wait no longer, and hours of a patient: more than a year.
+const AT_ONCE: usize = 50;
+const ALL: usize = 10_000;
+
+impl Ward {
+    /// A patient's vital signs from `since` to `until`, a point for each `step`.
+    ///
+    /// # Errors
+    /// [`PeopleError::Trend`], [`PeopleError::NoPatient`], [`PeopleError::Store`].
+    pub async fn trend(
+        &self,
+        patient: &PatientId,
+        since: UnixMillis,
+        until: UnixMillis,
+        step: Duration,
+    ) -> Result<TrendView, PeopleError> {
+        let step_ms = u64::try_from(step.as_millis()).unwrap_or(u64::MAX);
+        let length = until.0.saturating_sub(since.0);
+        let points = length.checked_div(step_ms).filter(|points| *points <= MOST);
+        let longest = if step_ms >= KEPT_MS { LONGEST } else { LONGEST_OF_SAMPLES };
+        let points = points.filter(|_| until.since(since) <= longest).ok_or(PeopleError::Trend)?;
+        let id = patient.clone();
+        if !self.store.list(move |view| view.is_patient(&id)).await? {
+            return Err(PeopleError::NoPatient(patient.clone()));
+        }
+        let count = usize::try_from(points).unwrap_or_default() + 1;
+        let mut drawn = Drawn::new(since.0, step_ms, count);
+        let hours = since.0 / HOUR..until.0.div_ceil(HOUR);
+        // What the store has yet to make out is read, and so is all where the points are shorter than those that it keeps.
+        let mut to_read: BTreeSet<u64> = hours.clone().collect();
+        if step_ms >= KEPT_MS {
+            let id = patient.clone();
+            let known = self.store.list(move |view| {
+                let fresh = view.hours_in_no_file(&id, hours.start)?;
+                Ok((view.drawn(&id, &hours)?, view.undrawn(&id, &hours, BEHIND)?, fresh))
+            });
+            let (kept, undrawn, fresh) = known.await?;
+            if undrawn.len() >= BEHIND {
+                self.state().year_wanted = Some(patient.clone());
+                return Err(PeopleError::NotDrawn);
+            }
+            let young = self.now().wall.0.saturating_sub(YOUNG) / HOUR;
+            let undrawn: BTreeSet<u64> = undrawn.iter().map(|undrawn| undrawn.hour).chain(fresh).collect();
+            to_read.retain(|hour| *hour >= young || undrawn.contains(hour));
+            for (hour, points) in kept.iter().filter(|(hour, _)| !to_read.contains(hour)) {
+                drawn.take_kept(hour * HOUR, points);
+            }
+        }
+        let mut damaged = false;
+        for hour in to_read {
+            let (from, to) = (since.0.max(hour * HOUR), until.0.min((hour + 1) * HOUR));
+            let read = self.samples_of(patient, UnixMillis(from), UnixMillis(to), |at, sign, value| {
+                drawn.measure(at, sign, value);
+            });
+            match read.await {
+                // One file must not hide all others.
+                Err(StoreError::Corrupt(_)) => damaged = true,
+                read => read?,
+            }
+        }
+        let Drawn { signs, insecure, .. } = drawn;
+        let signs =
+            SIGNS.iter().enumerate().zip(signs).filter(|(_, points)| points.iter().any(Option::is_some));
+        let signs = signs.map(|((at, (sign, _)), points)| SignTrend {
+            name: sign.name.into(),
+            unit: sign.unit.into(),
+            origin: (insecure & (1 << at) != 0).then(|| Method::INSECURE_LINK.to_string()),
+            points,
+        });
+        Ok(TrendView { since_ms: since.0, step_ms, damaged, signs: signs.collect() })
+    }
+
+    /// Gives `take` each value of a time: when it was taken, of which sign, and what.
+    async fn samples_of(
+        &self,
+        patient: &PatientId,
+        from: UnixMillis,
+        to: UnixMillis,
+        mut take: impl FnMut(u64, usize, Measurement),
+    ) -> Result<(), StoreError> {
+        let mut next = Some((to, 0));
+        while let Some(until) = next {
+            let id = patient.clone();
+            let read = self.store.list(move |view| view.vitals_between(&id, from, until, PAGE)).await?;
+            // What nobody knows the time of has no place.
+            let dated = |stored: &&StoredSample| stored.sample.taken.wall.or(stored.dated).is_some();
+            for stored in read.iter().filter(dated) {
+                for (at, sign) in SIGNS.iter().enumerate() {
+                    if let Some(value) = value(&stored.sample, sign) {
+                        take(stored.taken().0, at, value);
+                    }
+                }
+            }
+            next = read.get(PAGE as usize - 1).map(|last| (last.taken(), last.cursor));
+        }
+        Ok(())
+    }
+
+    /// Makes out how hours went whose samples are in files, the newest first; before them those of whom somebody wants to see a year.
+    /// What cannot be read has its turn again the next time.
+    pub(crate) async fn draw_hours(&self) -> Result<(), StoreError> {
+        let young = self.now().wall.0.saturating_sub(YOUNG) / HOUR;
+        let mut before = young;
+        loop {
+            let wanted = self.state().year_wanted.take();
+            let next = match wanted {
+                Some(patient) => {
+                    self.store.list(move |view| view.undrawn(&patient, &(0..young), ALL)).await?
+                }
+                None => {
+                    let next = self.store.list(move |view| view.undrawn_before(before)).await?;
+                    let Some(first) = next.first() else { return Ok(()) };
+                    before = first.hour;
+                    next
+                }
+            };
+            for some in next.chunks(AT_ONCE) {
+                let (began, mut drawn) = (self.now().mono, Vec::new());
+                for undrawn in some {
+                    match self.draw(undrawn).await {
+                        Ok(points) => drawn.push((undrawn.clone(), points)),
+                        Err(error) => tracing::warn!(%error, "an hour is not drawn yet"),
+                    }
+                }
+                self.store
+                    .write(move |ledger| {
+                        drawn.iter().try_for_each(|(hour, points)| ledger.draw(hour, points))
+                    })
+                    .await?;
+                // Half of the time is the ward's.
+                tokio::time::sleep(self.now().mono.since(began)).await;
+            }
+        }
+    }
+
+    async fn draw(&self, Undrawn { patient, hour, .. }: &Undrawn) -> Result<Vec<u8>, StoreError> {
+        let since = hour * HOUR;
+        let count = usize::try_from(HOUR / KEPT_MS).unwrap_or_default();
+        let mut drawn = Drawn::new(since, KEPT_MS, count);
+        let (from, to) = (UnixMillis(since), UnixMillis(since + HOUR));
+        self.samples_of(patient, from, to, |at, sign, value| drawn.measure(at, sign, value)).await?;
+        Ok(drawn.kept())
+    }
+}
+
+/// Points of all signs, each the least and the greatest value of its time.
+struct Drawn {
+    since: u64,
+    step_ms: u64,
+    signs: Vec<Vec<Option<(f32, f32)>>>,
+    /// A bit for each sign of which a value came over an insecure link.
+    insecure: u8,
+}
+
+impl Drawn {
+    fn new(since: u64, step_ms: u64, points: usize) -> Self {
+        Self { since, step_ms, signs: vec![vec![None; points]; SIGNS.len()], insecure: 0 }
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "it is drawn")]
+    fn measure(&mut self, at: u64, sign: usize, Measurement { value, method, .. }: Measurement) {
+        let value = value.to_f64() as f32;
+        self.insecure |= u8::from(method.is_insecure()) << sign;
+        self.take(at, sign, (value, value));
+    }
+
+    fn take(&mut self, at: u64, sign: usize, (least, most): (f32, f32)) {
+        let place = at.checked_sub(self.since).and_then(|after| usize::try_from(after / self.step_ms).ok());
+        let points = self.signs.get_mut(sign);
+        if let Some(place) = points.zip(place).and_then(|(points, place)| points.get_mut(place)) {
+            let (low, high) = place.unwrap_or((least, most));
+            *place = Some((low.min(least), high.max(most)));
+        }
+    }
+
+    /// As the store keeps them: of each sign in turn the two values of each point, in four bytes each; no number where there is none.
+    /// Then `insecure`, unless it is 0.
+    fn kept(&self) -> Vec<u8> {
+        let points = self.signs.iter().flatten().map(|point| point.unwrap_or((f32::NAN, f32::NAN)));
+        let points = points.flat_map(|(least, most)| [least, most]).flat_map(f32::to_le_bytes);
+        points.chain((self.insecure != 0).then_some(self.insecure)).collect()
+    }
+
+    fn take_kept(&mut self, since: u64, kept: &[u8]) {
+        let (values, insecure) = kept.as_chunks::<4>();
+        self.insecure |= insecure.first().copied().unwrap_or_default();
+        let values: Vec<f32> = values.iter().copied().map(f32::from_le_bytes).collect();
+        let in_an_hour = usize::try_from(HOUR / KEPT_MS).unwrap_or(1);
+        for (at, point) in
+            values.as_chunks::<2>().0.iter().enumerate().filter(|(_, [least, _])| !least.is_nan())
+        {
+            let [least, most] = *point;
+            self.take(since + (at % in_an_hour) as u64 * KEPT_MS, at / in_an_hour, (least, most));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::vitals::KnownQuantity;
+
+    use super::*;
+
+    #[test]
+    fn an_hour_that_was_kept_with_four_signs_is_read_without_a_pressure() {
+        let mut read = Drawn::new(0, KEPT_MS, 6);
+        read.take_kept(0, &[37_f32.to_le_bytes().repeat(4 * 6 * 2), vec![0b1000]].concat());
+        assert_eq!((read.signs[3][5], read.signs[4][0], read.insecure), (Some((37.0, 37.0)), None, 0b1000));
+    }
+
+    #[test]
+    fn an_hour_that_is_kept_remembers_an_insecure_link() {
+        let measured = KnownQuantity::BODY_TEMPERATURE.measured(366, -1).reading.unwrap();
+        for (method, insecure) in [(measured.method, 0), (Method::REPLAYED, 0b1000)] {
+            let (mut hour, mut read) = (Drawn::new(0, KEPT_MS, 6), Drawn::new(0, KEPT_MS, 6));
+            hour.measure(HOUR - 1, 3, Measurement { method, ..measured });
+            read.take_kept(0, &hour.kept());
+            assert_eq!((read.signs, read.insecure), (hour.signs, insecure));
+        }
+    }
+}

@@ -1,0 +1,266 @@
+//! Samples that come: shown at once, stored, then acknowledged and told. What was not stored as it came, or not for the present
+//! wearer, is in the journal, once for each batch.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use gateway_model::{
+    event::{SampleView, WardEvent, rfc3339},
+    journal::Happening,
+    view::RefusalView,
+};
+use gateway_store::{Ledger, StoreError, alarms::Episode, vitals::Appended};
+use host::Clock;
+use protocol::{
+    error::Fault,
+    id::{ClientId, DeviceId, PatientId, Seq},
+    time::{Now, UnixMillis},
+    vitals::{Sample, VitalsBatch},
+};
+
+use crate::{State, Ward, help, local};
+
+/// How long samples may wait for others to share their commit: it is most of what is written for them. Nobody misses the
+/// acknowledgement meanwhile, and screens have them already.
+const PATIENCE: Duration = Duration::from_millis(250);
+/// A commit that takes longer is told: some wearables send nothing new before it.
+const SLOW: Duration = Duration::from_secs(1);
+
+/// Brings a sample into the picture of its bed; gives when it was taken as the gateway reckons, if the device had no time.
+fn show(
+    state: &mut State,
+    device: DeviceId,
+    patient: &PatientId,
+    newest: &Sample,
+    now: Now,
+) -> Option<UnixMillis> {
+    let sender = state.device(device, now.mono);
+    let (cadence, dated) = (sender.cadence(), sender.date(newest, now));
+    state.beds.update(patient, device, &help::without_call(newest), dated, cadence, now);
+    dated
+}
+
+/// Evaluates the samples that only the store can assign to a patient: a previous wearer's, and those without a time. Returns these
+/// patients' alarms, to be stored in the same transaction. Evaluating a sample twice does no harm.
+fn evaluate_assigned(
+    state: &Mutex<State>,
+    device: DeviceId,
+    batch: &VitalsBatch,
+    appended: &Appended,
+    clock: Clock,
+) -> Vec<Episode> {
+    let lock = || state.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut patients = BTreeSet::new();
+    for sample in &batch.samples {
+        let former = appended.earlier_wearers.get(&sample.seq);
+        if former.is_none() && (sample.taken.wall.is_some() || !appended.stored.contains(&sample.seq)) {
+            continue;
+        }
+        let (mut state, now, patient) = (lock(), clock.now(), former.unwrap_or(&appended.patient));
+        if former.is_some() {
+            state.judge_former(device, patient, sample, now);
+        } else {
+            let dated = state.device(device, now.mono).date(sample, now);
+            state.judge(device, patient, sample, dated, now);
+        }
+        patients.extend(state.watching.alarms.has_news().then_some(patient));
+    }
+    let alarms = |patient| lock().watching.alarms.of(patient).cloned().collect::<Vec<_>>();
+    patients.into_iter().flat_map(alarms).map(|alarm| Episode { alarm, ended: None }).collect()
+}
+
+impl Ward {
+    /// Shows what has just come, whatever the disk does; `worn`: since when the patient wears the device, `is_live`: a device sent
+    /// it at once, ahead of what waits.
+    pub fn show_vitals(
+        &self,
+        device: DeviceId,
+        patient: &PatientId,
+        worn: UnixMillis,
+        samples: &[Sample],
+        is_live: bool,
+    ) {
+        let now = self.now();
+        let mut state = self.state();
+        let sender = state.device(device, now.mono);
+        sender.upload(samples, is_live, now.mono);
+        // What was taken before, nobody knows when, may be another patient's; the store knows.
+        let is_theirs = |sample: &&Sample| {
+            let taken = sample.taken.wall.or_else(|| sender.date(sample, now));
+            taken.is_some_and(|taken| taken >= worn || worn > now.wall)
+        };
+        let theirs: Vec<&Sample> = samples.iter().filter(is_theirs).collect();
+        if let Some([_, later]) =
+            state.fresh.as_mut().filter(|fresh| fresh.iter().all(|some| !some.contains(patient)))
+        {
+            later.insert(patient.clone());
+        }
+        state.hear_calls(device, patient, worn, samples, now);
+        for sample in theirs {
+            let dated = show(&mut state, device, patient, sample, now);
+            state.judge(device, patient, sample, dated, now);
+        }
+        if state.watching.alarms.has_news() {
+            self.publish_alarms(state, Some(patient), now);
+        }
+    }
+
+    /// Stores what a device has sent, in one commit; when this returns it is on the disk and may be acknowledged up to the
+    /// number returned. `None`: the disk does not take it now; nothing may be acknowledged, and the same may be tried again.
+    ///
+    /// # Errors
+    /// [`Fault::LocalStorage`]: the store fails, not its disk.
+    pub async fn take_vitals(
+        &self,
+        device: DeviceId,
+        batches: Arc<Vec<VitalsBatch>>,
+    ) -> Result<Option<Seq>, Fault> {
+        self.store_vitals(device, batches, PATIENCE, |_| Ok(())).await
+    }
+
+    /// The same, and something else that is written with them or not at all.
+    pub(crate) async fn store_vitals(
+        &self,
+        device: DeviceId,
+        batches: Arc<Vec<VitalsBatch>>,
+        patience: Duration,
+        with_them: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
+    ) -> Result<Option<Seq>, Fault> {
+        let now = self.now();
+        let (switched_on, has_unsaved_spot, write_alarms) = {
+            let mut state = self.state();
+            let sender = state.device(device, now.mono);
+            sender.late_from.get_or_insert(now.mono + SLOW);
+            (
+                sender.uptime.switched_on(now),
+                std::mem::take(&mut sender.has_unsaved_spot),
+                state.pending_alarms_write(device),
+            )
+        };
+        if has_unsaved_spot && self.save_monitoring().await.is_err_and(|error| error.is_of_the_disk()) {
+            self.state().device(device, now.mono).has_unsaved_spot = true;
+            return Ok(None);
+        }
+        let (written, state, clock) = (Arc::clone(&batches), Arc::clone(&self.state), self.clock);
+        let appended = self.store.write_within(patience, move |ledger| {
+            ledger.leave_reserve()?;
+            with_them(ledger)?;
+            write_alarms(ledger)?;
+            let append = |batch: &VitalsBatch| {
+                let appended = ledger.append_vitals(device, batch, switched_on, now.wall)?;
+                let remarks = if appended.is_new { remarks(device, &appended) } else { Vec::new() };
+                remarks.iter().try_for_each(|remark| ledger.note(remark, now.wall))?;
+                for episode in evaluate_assigned(&state, device, batch, &appended, clock) {
+                    ledger.save_alarm_copy(&episode, i64::MAX)?;
+                }
+                Ok(appended)
+            };
+            written.iter().map(append).collect::<Result<Vec<_>, _>>()
+        });
+        let appended = appended.await;
+        let is_refused = appended.as_ref().is_err_and(StoreError::is_of_the_disk);
+        self.state().device(device, now.mono).late_from = is_refused.then_some(now.mono);
+        self.tell_alarms(self.state());
+        if is_refused {
+            return Ok(None);
+        }
+        let appended = appended.map_err(|error| local(&error))?;
+        for (batch, appended) in batches.iter().zip(&appended) {
+            self.tell_vitals(device, batch, appended, self.now());
+        }
+        Ok(Some(appended.iter().map(|appended| appended.acknowledged).max().unwrap_or(Seq(0))))
+    }
+
+    fn remark(&self, device: DeviceId, mistake: &str, now: Now) {
+        let client = ClientId::Wearable(device);
+        let mut state = self.state();
+        let source = state.roster.session(&client).map(|session| session.source.clone());
+        state.refusals.remark(RefusalView {
+            time: rfc3339(now.wall),
+            source: source.unwrap_or_default(),
+            client: client.to_string(),
+            reason: mistake.to_owned(),
+        });
+    }
+
+    /// Samples that are stored are told.
+    fn tell_vitals(&self, device: DeviceId, batch: &VitalsBatch, appended: &Appended, now: Now) {
+        for remark in remarks(device, appended) {
+            tracing::warn!(?remark, "samples");
+            if let Some(mistake) = mistake(&remark) {
+                self.remark(device, mistake, now);
+            }
+            if let Happening::Gap { patient, .. } = &remark {
+                self.state().watching.gaps.insert(patient.clone(), now.mono);
+            }
+            self.publish(remark);
+        }
+        if let Some(newest) = batch.samples.iter().rfind(|sample| appended.stored.last() == Some(&sample.seq))
+        {
+            let dated = {
+                let mut state = self.state();
+                state.samples_stored += u64::try_from(appended.stored.len()).unwrap_or(u64::MAX);
+                show(&mut state, device, &appended.patient, newest, now)
+            };
+            // It takes longer to word than to store.
+            if self.events.receiver_count() > 0 {
+                let device = device.to_string();
+                self.publish(WardEvent::Vitals {
+                    patient: appended.patient.to_string(),
+                    sample: SampleView::new(&device, now.wall, newest, dated),
+                    device,
+                    count: appended.stored.len(),
+                });
+            }
+        }
+    }
+}
+
+/// What whoever makes the device may have done wrong.
+const fn mistake(remark: &Happening) -> Option<&'static str> {
+    match remark {
+        Happening::Renumbered { .. } => {
+            Some("samples taken, but their numbers began again: a device keeps its number over resets")
+        }
+        Happening::BrokenChain { .. } => {
+            Some("samples taken, but VITALS does not name the batch before by its hash")
+        }
+        _ => None,
+    }
+}
+
+/// What is to be said of a batch besides its samples.
+fn remarks(device: DeviceId, appended: &Appended) -> Vec<Happening> {
+    let patient = || appended.patient.clone();
+    let mut remarks = Vec::new();
+    if appended.is_new && !appended.chain_ok {
+        remarks.push(Happening::BrokenChain { patient: patient(), device });
+    }
+    if appended.counted_anew > 0 {
+        remarks.push(Happening::Renumbered { patient: patient(), device, count: appended.counted_anew });
+    }
+    if appended.nobodys > 0 {
+        remarks.push(Happening::NobodysSamples { patient: patient(), device, count: appended.nobodys });
+    }
+    if appended.unworn > 0 {
+        remarks.push(Happening::UnwornSamples { device, count: appended.unworn });
+    }
+    let late = appended.earlier.iter();
+    remarks.extend(late.map(|(patient, count)| Happening::LateSamples {
+        patient: patient.clone(),
+        device,
+        count: *count,
+    }));
+    let gaps = appended.gaps.iter();
+    remarks.extend(gaps.map(|(Seq(first), Seq(last))| Happening::Gap {
+        patient: patient(),
+        device,
+        first: *first,
+        last: *last,
+        between: appended.gap_times.get(&Seq(*first)).map(|times| times.map(rfc3339)),
+    }));
+    remarks
+}

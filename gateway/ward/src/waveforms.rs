@@ -1,0 +1,162 @@
+//! Signals that people asked a wearable for: by whom, until when they are taken, and how much of them. A value; it knows no session.
+//! Who has seen enough does not take the signal from the others.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use gateway_model::actor::By;
+use protocol::{
+    error::Fault,
+    opcode::Opcode,
+    time::Monotonic,
+    waveform::{Signal, Waveform, WaveformRequest},
+};
+
+/// How much later than asked for, and how much ahead of its rate, a signal may come.
+const SLACK: Duration = Duration::from_secs(5);
+/// A sensor's own clock may be fast by a tenth.
+const FAST: u32 = 10;
+/// A batch counts as at least so much of its signal: many small ones are a flood, too. At the highest rate the largest is longer.
+const SHORTEST: Duration = Duration::from_millis(50);
+
+#[derive(Debug)]
+struct Asked {
+    /// Who waits for it, and until when.
+    viewers: Vec<(By, Monotonic)>,
+    since: Monotonic,
+    until: Monotonic,
+    /// How much of the signal came.
+    taken: Duration,
+}
+
+/// The signals of one wearable that were asked for in this session.
+#[derive(Debug, Default)]
+pub(crate) struct Waveforms(BTreeMap<Signal, Asked>);
+
+impl Waveforms {
+    /// Somebody asks for a signal, or for no more of it; what the device is to be told for all who wait. What is on its way may still
+    /// come. Who has asked for nothing ends what the same person asked for from elsewhere.
+    pub(crate) fn ask(
+        &mut self,
+        WaveformRequest { signal, seconds }: WaveformRequest,
+        by: &By,
+        now: Monotonic,
+    ) -> WaveformRequest {
+        let none = Asked { viewers: Vec::new(), since: now, until: now, taken: Duration::ZERO };
+        let asked = self.0.entry(signal).or_insert(none);
+        let has_asked = asked.viewers.iter().any(|(viewer, _)| viewer == by);
+        let is_same = |viewer: &By| viewer == by || (!has_asked && viewer.is_person_of(by));
+        asked.viewers.retain(|(viewer, until)| {
+            *until > now && !(if seconds == 0 { is_same(viewer) } else { viewer == by })
+        });
+        if seconds > 0 {
+            asked.viewers.push((by.clone(), now + Duration::from_secs(seconds.into())));
+        }
+        let until = asked.viewers.iter().map(|(_, until)| *until).max().unwrap_or(now);
+        (asked.since, asked.until, asked.taken) = (now, until, Duration::ZERO);
+        let seconds = u16::try_from(until.since(now).as_millis().div_ceil(1_000)).unwrap_or(u16::MAX);
+        WaveformRequest { signal, seconds }
+    }
+
+    /// Whether somebody waits for a signal already.
+    pub(crate) fn are_watched_by(&self, signal: Signal, by: &By, now: Monotonic) -> bool {
+        let viewers = self.0.get(&signal).into_iter().flat_map(|asked| &asked.viewers);
+        viewers.into_iter().any(|(viewer, until)| viewer == by && *until > now)
+    }
+
+    /// Whether a batch may be shown.
+    ///
+    /// # Errors
+    /// [`Fault::PeerOutOfOrder`] if nobody waits for it, [`Fault::PeerLimit`] if its signal comes faster than it is sampled.
+    pub(crate) fn take(&mut self, waveform: &Waveform, now: Monotonic) -> Result<(), Fault> {
+        const UNASKED: Fault = Fault::PeerOutOfOrder {
+            opcode: Opcode::Waveform,
+            state: "in session, where nobody asked for this signal",
+        };
+        let asked = self.0.get_mut(&waveform.signal).filter(|asked| now <= asked.until + SLACK);
+        let asked = asked.ok_or(UNASKED)?;
+        let samples = u64::from(u32::try_from(waveform.samples.len()).unwrap_or(u32::MAX));
+        let length = samples * 1_000_000_000 / u64::from(waveform.rate_millihertz.max(1));
+        let taken = asked.taken + Duration::from_micros(length).max(SHORTEST);
+        let elapsed = now.since(asked.since);
+        if taken > elapsed + elapsed / FAST + SLACK {
+            return Err(Fault::PeerLimit("a signal comes faster than it is sampled"));
+        }
+        asked.taken = taken;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::{
+        id::BootId,
+        vitals::{Decimal, SampleTime},
+        waveform::Packed,
+    };
+
+    use super::*;
+
+    fn batch(signal: Signal, samples: usize) -> Waveform {
+        Waveform {
+            signal,
+            boot: BootId(1),
+            first: 0,
+            taken: SampleTime { since_boot_ms: 0, wall: None },
+            rate_millihertz: 100_000,
+            scale: Decimal { mantissa: 1, exponent: 0 },
+            unit: "mV".into(),
+            simulated: true,
+            samples: Packed::pack(&vec![0; samples]).0,
+        }
+    }
+
+    fn asked(seconds: u16) -> Waveforms {
+        let mut waveforms = Waveforms::default();
+        waveforms.ask(WaveformRequest { signal: Signal::ECG, seconds }, &By::program("a"), Monotonic(0));
+        waveforms
+    }
+
+    #[test]
+    fn a_signal_is_taken_as_long_as_it_was_asked_for_and_no_other_is() {
+        let mut waveforms = asked(10);
+        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(1_000)).is_ok());
+        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(15_000)).is_ok(), "on its way");
+        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(15_001)).is_err());
+        assert!(waveforms.take(&batch(Signal::PPG_RED, 100), Monotonic(1_000)).is_err());
+        waveforms.ask(
+            WaveformRequest { signal: Signal::ECG, seconds: 0 },
+            &By::program("a"),
+            Monotonic(20_000),
+        );
+        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(21_000)).is_ok(), "on its way");
+        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(25_001)).is_err());
+    }
+
+    #[test]
+    fn who_has_seen_enough_does_not_stop_the_others() {
+        let mut waveforms = Waveforms::default();
+        let mut ask = |who, seconds, now| {
+            let request = WaveformRequest { signal: Signal::ECG, seconds };
+            waveforms.ask(request, &By::program(who), Monotonic(now)).seconds
+        };
+        assert_eq!(ask("a nurse", 60, 0), 60);
+        assert_eq!(ask("a doctor", 10, 1_000), 59, "the device goes on for who waits longest");
+        assert_eq!(ask("a doctor", 0, 2_000), 58);
+        assert_eq!(ask("a nurse", 0, 3_000), 0);
+    }
+
+    #[test]
+    fn a_signal_that_comes_faster_than_it_is_sampled_is_not_taken() {
+        let mut waveforms = asked(600);
+        let taken = |waveforms: &mut Waveforms, samples, now| {
+            (0..1_000)
+                .filter(|_| waveforms.take(&batch(Signal::ECG, samples), Monotonic(now)).is_ok())
+                .count()
+        };
+        assert_eq!(taken(&mut waveforms, 100, 0), 5);
+        assert_eq!(taken(&mut waveforms, 100, 60_000), 66);
+        let mut waveforms = asked(600);
+        assert_eq!(taken(&mut waveforms, 1, 0), 100, "small batches are no way around it");
+        assert_eq!(taken(&mut waveforms, 0, 1_000), 22);
+    }
+}

@@ -1,0 +1,49 @@
+//! The file of a message. A picture is drawn, a document is saved; nothing in either is run.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Query, State},
+    http::header::{CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE},
+    response::{IntoResponse, Response},
+};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use gateway_api::Api;
+use gateway_model::{request::Request, view::PieceView};
+use serde::Deserialize;
+
+use crate::request::{Refusal, Visitor, wrong};
+
+/// Whose, and the number of its message.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Wanted {
+    patient: String,
+    message: u64,
+}
+
+pub(crate) async fn attachment(
+    State(api): State<Arc<Api>>,
+    mut visitor: Visitor,
+    Query(Wanted { patient, message }): Query<Wanted>,
+) -> Result<Response, Refusal> {
+    let mut bytes = Vec::new();
+    let file = loop {
+        let offset = u32::try_from(bytes.len()).map_err(|error| wrong(&error))?;
+        let request = Request::Attachment { patient: patient.clone(), message, offset };
+        let piece = api.carry_out_for(request, &mut visitor.session, visitor.ends.source).await?;
+        let PieceView { of, data } = serde_json::from_value(piece).map_err(|error| wrong(&error))?;
+        STANDARD.decode_vec(&data, &mut bytes).map_err(|error| wrong(&error))?;
+        if bytes.len() >= of.size as usize || data.is_empty() {
+            break of;
+        }
+    };
+    let name: String = form_urlencoded::byte_serialize(file.name.as_bytes()).collect();
+    let how = if file.kind.is_drawn() { "inline" } else { "attachment" };
+    let head = [
+        (CONTENT_TYPE, file.kind.media_type().to_owned()),
+        (CONTENT_DISPOSITION, format!("{how}; filename*=UTF-8''{name}")),
+        (CONTENT_SECURITY_POLICY, "sandbox".into()),
+    ];
+    Ok((head, bytes).into_response())
+}

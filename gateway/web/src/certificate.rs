@@ -1,0 +1,210 @@
+//! The certificate that browsers are shown, and the authority that vouches for it: devices that trust that one once need not be asked again
+//! when this machine has another address. Both are kept: a browser that was told to go on goes on for as long as it sees the same one.
+
+use std::{
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    sync::Arc,
+};
+
+use anyhow::Context;
+use gateway_model::certificate::{Certificate, Certificates};
+use host::nearby;
+use jiff::{Timestamp, tz::TimeZone};
+use protocol::{id::DoctorId, time::UnixMillis};
+use rcgen::{
+    BasicConstraints, CertificateParams, CidrSubnet, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
+    GeneralSubtree, IsCa, KeyPair, KeyUsagePurpose, NameConstraints, PKCS_ECDSA_P256_SHA256, SanType,
+    date_time_ymd,
+};
+use rustls::{
+    ServerConfig,
+    crypto::aws_lc_rs,
+    pki_types::{CertificateDer, PrivatePkcs8KeyDer},
+    version::TLS13,
+};
+use tokio_rustls::TlsAcceptor;
+use zeroize::Zeroizing;
+
+const DAY: u64 = 86_400_000;
+/// For how long an authority vouches.
+const OF_AUTHORITY: u64 = 20 * 365 * DAY;
+/// For how long a certificate is good, and how long before its end there is another one. Browsers take none that is good for longer than
+/// some 13 months.
+const OF_PAGES: u64 = 390 * DAY;
+const SPARE: u64 = 30 * DAY;
+/// No clock that is right says an earlier time: 1 January 2026.
+const EARLIEST: u64 = 1_767_225_600_000;
+/// Where the authority may vouch, besides the names that this machine has: in networks of a house, and on the machine itself. Whoever
+/// steals it can pretend to be no other website to those who trust it.
+const OF_THE_HOUSE: [(IpAddr, u8); 8] = [
+    (IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0)), 8),
+    (IpAddr::V4(Ipv4Addr::new(10, 0, 0, 0)), 8),
+    (IpAddr::V4(Ipv4Addr::new(172, 16, 0, 0)), 12),
+    (IpAddr::V4(Ipv4Addr::new(192, 168, 0, 0)), 16),
+    (IpAddr::V4(Ipv4Addr::new(169, 254, 0, 0)), 16),
+    (IpAddr::V6(Ipv6Addr::LOCALHOST), 128),
+    (IpAddr::V6(Ipv6Addr::new(0xfc00, 0, 0, 0, 0, 0, 0, 0)), 7),
+    (IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0)), 10),
+];
+
+fn is_of_the_house(name: &str) -> bool {
+    match name.parse() {
+        Ok(IpAddr::V4(address)) => address.is_private() || address.is_loopback() || address.is_link_local(),
+        Ok(IpAddr::V6(address)) => {
+            address.is_loopback() || address.is_unique_local() || address.is_unicast_link_local()
+        }
+        Err(_) => name == "localhost" || name.ends_with(".local"),
+    }
+}
+
+/// Under which names and addresses browsers find this machine, in order; `names`: what others call it.
+pub(crate) fn found_at(listen: SocketAddr, names: Vec<String>) -> Vec<String> {
+    let own = [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()].into_iter();
+    let mut addresses: Vec<IpAddr> = own.collect();
+    if listen.ip().is_unspecified() {
+        // Addresses in the internet that a provider changes daily would need another authority each time.
+        let is_lasting = |address: &IpAddr| address.is_ipv4() || is_of_the_house(&address.to_string());
+        addresses.extend(nearby::addresses().into_iter().filter(is_lasting));
+    } else {
+        addresses.push(listen.ip());
+    }
+    let addresses = addresses.iter().map(ToString::to_string);
+    let mut found: Vec<String> = names.into_iter().chain(addresses).chain(["localhost".into()]).collect();
+    found.sort_unstable();
+    found.dedup();
+    found
+}
+
+/// What browsers are shown now: the same as before for as long as it is good under these names.
+///
+/// # Errors
+/// If a certificate cannot be made.
+pub(crate) fn renewed(
+    before: Option<&Certificates>,
+    doctor: &DoctorId,
+    names: &[String],
+    now: UnixMillis,
+) -> anyhow::Result<Certificates> {
+    let now = now.0.max(EARLIEST);
+    let is_good = |kept: &&Certificate| now + SPARE < kept.until && kept.since <= now;
+    let foreign: Vec<String> = names.iter().filter(|name| !is_of_the_house(name)).cloned().collect();
+    let vouches = |kept: &&Certificate| foreign.iter().all(|name| kept.names.contains(name));
+    let authority = before.map(|before| &before.authority).filter(is_good).filter(vouches);
+    let page = before.map(|before| &before.page).filter(is_good).filter(|page| page.names == *names);
+    if let Some((authority, page)) = authority.zip(page) {
+        return Ok(Certificates { authority: authority.clone(), page: page.clone() });
+    }
+    let authority = authority.map_or_else(|| new_authority(doctor, foreign, now), |kept| Ok(kept.clone()))?;
+    let page = new_page(&authority, doctor, names, now)?;
+    Ok(Certificates { authority, page })
+}
+
+fn authority_params(doctor: &DoctorId, names: &[String]) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, format!("Vitalward gateway {doctor}"));
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    let network = |(address, bits)| GeneralSubtree::IpAddress(CidrSubnet::from_addr_prefix(address, bits));
+    let name = |name: &String| match name.parse::<IpAddr>() {
+        Ok(address) => network((address, if address.is_ipv4() { 32 } else { 128 })),
+        Err(_) => GeneralSubtree::DnsName(name.clone()),
+    };
+    let own = ["localhost", "local"].map(|name| GeneralSubtree::DnsName(name.into()));
+    let permitted = OF_THE_HOUSE.into_iter().map(network).chain(own).chain(names.iter().map(name));
+    params.name_constraints =
+        Some(NameConstraints { permitted_subtrees: permitted.collect(), excluded_subtrees: Vec::new() });
+    params
+}
+
+/// Good from some days before on, as other clocks see it; gives that time, too.
+fn last(params: &mut CertificateParams, now: u64, length: u64) -> (u64, u64) {
+    let date = |time: u64| {
+        let time = i64::try_from(time).ok().and_then(|time| Timestamp::from_millisecond(time).ok());
+        let date = time.unwrap_or_default().to_zoned(TimeZone::UTC).date();
+        date_time_ymd(date.year().into(), date.month().unsigned_abs(), date.day().unsigned_abs())
+    };
+    let (since, until) = (now - 2 * DAY, now + length);
+    (params.not_before, params.not_after) = (date(since), date(until));
+    (since, until)
+}
+
+fn new_authority(doctor: &DoctorId, names: Vec<String>, now: u64) -> anyhow::Result<Certificate> {
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
+    let mut params = authority_params(doctor, &names);
+    let (since, until) = last(&mut params, now, OF_AUTHORITY);
+    let made = params.self_signed(&key).context("cannot make the authority")?;
+    Ok(Certificate {
+        der: made.der().to_vec(),
+        key: Zeroizing::new(key.serialize_der()),
+        names,
+        since,
+        until,
+    })
+}
+
+fn new_page(
+    authority: &Certificate,
+    doctor: &DoctorId,
+    names: &[String],
+    now: u64,
+) -> anyhow::Result<Certificate> {
+    let key = KeyPair::try_from(authority.key.as_slice()).context("the authority's key is damaged")?;
+    let issuer = rcgen::Issuer::new(authority_params(doctor, &authority.names), key);
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, "Vitalward");
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    params.use_authority_key_identifier_extension = true;
+    for name in names {
+        params.subject_alt_names.push(match name.parse() {
+            Ok(address) => SanType::IpAddress(address),
+            Err(_) => SanType::DnsName(name.as_str().try_into()?),
+        });
+    }
+    let (since, until) = last(&mut params, now, OF_PAGES);
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
+    let made = params.signed_by(&key, &issuer)?;
+    let (der, key) = (made.der().to_vec(), Zeroizing::new(key.serialize_der()));
+    Ok(Certificate { der, key, names: names.to_vec(), since, until })
+}
+
+/// What speaks TLS with browsers.
+pub(crate) fn acceptor(Certificates { authority, page }: &Certificates) -> anyhow::Result<TlsAcceptor> {
+    let chain = [page, authority].map(|one| CertificateDer::from(one.der.clone())).to_vec();
+    let mut config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+        .with_protocol_versions(&[&TLS13])?
+        .with_no_client_auth()
+        .with_single_cert(chain, PrivatePkcs8KeyDer::from(page.key.to_vec()).into())?;
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    Ok(TlsAcceptor::from(Arc::new(config)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_browser_was_told_to_trust_stays_until_it_says_something_wrong() {
+        let (doctor, names) = ("D001".parse().unwrap(), |names: &[&str]| {
+            names.iter().map(ToString::to_string).collect::<Vec<_>>()
+        });
+        let home = names(&["127.0.0.1", "localhost", "ward.local"]);
+        let renewed = |before: Option<&Certificates>, names: &[String], day: u64| {
+            renewed(before, &doctor, names, UnixMillis(EARLIEST + day * DAY)).unwrap()
+        };
+        let same = |a: &Certificates, b: &Certificates| {
+            (a.authority.der == b.authority.der, a.page.der == b.page.der)
+        };
+        // The machine was switched on with a clock that nobody had set.
+        let first = super::renewed(None, &doctor, &home, UnixMillis(5)).unwrap();
+        assert_eq!(same(&first, &renewed(Some(&first), &home, 300)), (true, true));
+        assert_eq!(same(&first, &renewed(Some(&first), &home, 370)), (true, false), "it would end soon");
+        let moved = renewed(Some(&first), &names(&["192.168.1.7", "localhost"]), 1);
+        assert_eq!(same(&first, &moved), (true, false));
+        let named = renewed(Some(&moved), &names(&["clinic.example", "localhost"]), 2);
+        assert_eq!(same(&moved, &named), (false, false), "the authority did not vouch for that name");
+        assert_eq!(same(&named, &renewed(Some(&named), &home, 3)), (true, false));
+        acceptor(&named).unwrap();
+    }
+}

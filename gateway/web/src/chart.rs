@@ -1,0 +1,71 @@
+//! Serves a patient's trend as an SVG chart.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Query, State},
+    http::header::CONTENT_TYPE,
+    response::{IntoResponse, Response},
+};
+use gateway_api::Api;
+use gateway_model::{request::Request, view::AlarmView};
+use gateway_reports::{chart::draw, handover::translated};
+use host::exit::{Exit, Stop};
+use serde::Deserialize;
+
+use crate::request::{Refusal, Visitor};
+
+/// Points that are drawn at most: more than a screen shows.
+const POINTS: u64 = 600;
+/// Alarms that are looked through for those of the time.
+const ALARMS: u32 = 1_000;
+
+/// What somebody wants to see.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Wanted {
+    patient: String,
+    since: u64,
+    until: u64,
+    width: u32,
+    height: u32,
+    /// For a light page.
+    #[serde(default)]
+    light: bool,
+    #[serde(default)]
+    german: bool,
+}
+
+pub(crate) async fn chart(
+    State(api): State<Arc<Api>>,
+    mut visitor: Visitor,
+    Query(wanted): Query<Wanted>,
+) -> Result<Response, Refusal> {
+    let Wanted { patient, since, until, width, height, light, german } = wanted;
+    let wrong = |said: &str| Stop::new(Exit::Usage, said).coded("usage");
+    if since >= until || !(200..=4_000).contains(&width) || !(80..=4_000).contains(&height) {
+        return Err(wrong("a chart has a time, and a size of 200 x 80 to 4000 x 4000").into());
+    }
+    let source = visitor.ends.source;
+    let step_ms = ((until - since) / POINTS).max(1_000);
+    let trend = Request::Trend {
+        patient: patient.clone(),
+        since_ms: since,
+        until_ms: until,
+        step_ms,
+        overview: false,
+    };
+    let trend = api.carry_out_for(trend, &mut visitor.session, source).await?;
+    let alarms = Request::Alarms { past: Some(ALARMS), patient: Some(patient) };
+    let alarms = api.carry_out_for(alarms, &mut visitor.session, source).await?;
+    let broken = |error: serde_json::Error| Stop::new(Exit::Failed, error.to_string());
+    let trend = translated(serde_json::from_value(trend).map_err(broken)?, german);
+    let alarms: Vec<AlarmView> = serde_json::from_value(alarms).map_err(broken)?;
+    let drawn = tokio::task::spawn_blocking(move || {
+        draw(&trend, &alarms, since..until, (width, height), light, german)
+    });
+    let drawn = drawn.await.map_err(|error| error.to_string()).and_then(|drawn| drawn);
+    let drawn =
+        drawn.map_err(|error| Stop::new(Exit::Failed, format!("the chart cannot be drawn: {error}")))?;
+    Ok(([(CONTENT_TYPE, "image/svg+xml")], drawn).into_response())
+}

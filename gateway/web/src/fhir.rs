@@ -1,0 +1,194 @@
+//! FHIR R4 under `/fhir`, to be read: addresses, Bundles, ETags, and an OperationOutcome for whatever goes wrong. A read is a search
+//! for one id, and a search is a request of `api`.
+
+use std::{fmt::Write, sync::Arc};
+
+use axum::{
+    RequestPartsExt,
+    body::{Body, to_bytes},
+    extract::{Query as Form, Request as Http, State},
+    http::{
+        HeaderMap, HeaderValue, Method, StatusCode,
+        header::{ACCEPT, ALLOW, CONTENT_TYPE, ETAG, HOST, IF_NONE_MATCH, WWW_AUTHENTICATE},
+        request::Parts,
+    },
+    response::{IntoResponse, Response},
+};
+use gateway_api::Api;
+use gateway_model::{arguments::Kind, request::Request};
+use gateway_reports::fhir::{
+    query::{Found, Query, capabilities},
+    resources::outcome,
+};
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use crate::{
+    PATIENCE,
+    request::{Refusal, Visitor, wrong},
+};
+
+const JSON: &str = "application/fhir+json; charset=utf-8";
+/// Bytes of the form of a search.
+const LONGEST: usize = 16 << 10;
+
+type Parameters = Vec<(String, String)>;
+
+/// Why there is no answer: a status, a sentence, and the gateway's code if it has one.
+pub(crate) struct Failure(pub(crate) StatusCode, pub(crate) String, pub(crate) Option<String>);
+
+fn failure(status: StatusCode, said: impl Into<String>) -> Failure {
+    Failure(status, said.into(), None)
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        let (status, code) = refusal.coded();
+        let mut said = refusal.0.to_string();
+        if status == StatusCode::UNAUTHORIZED {
+            said += "; send Authorization: Bearer with a token of: gateway token create --role nurse --expires 30d";
+        }
+        Self(if code == "erased" { StatusCode::GONE } else { status }, said, Some(code.into()))
+    }
+}
+
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        let Self(status, said, code) = self;
+        let (issue, header) = match status {
+            StatusCode::UNAUTHORIZED => ("login", Some([(WWW_AUTHENTICATE, "Bearer")])),
+            StatusCode::METHOD_NOT_ALLOWED => ("not-supported", Some([(ALLOW, "GET, HEAD")])),
+            StatusCode::NOT_ACCEPTABLE => ("not-supported", None),
+            StatusCode::BAD_REQUEST => ("invalid", None),
+            StatusCode::FORBIDDEN | StatusCode::MISDIRECTED_REQUEST => ("forbidden", None),
+            StatusCode::NOT_FOUND => ("not-found", None),
+            StatusCode::GONE => ("deleted", None),
+            StatusCode::SERVICE_UNAVAILABLE => ("transient", None),
+            _ => ("processing", None),
+        };
+        let body = outcome(issue, said.trim_end(), code.as_deref()).to_string();
+        (status, header, [(CONTENT_TYPE, JSON)], body).into_response()
+    }
+}
+
+pub(crate) async fn fhir(State(api): State<Arc<Api>>, request: Http) -> Result<Response, Failure> {
+    let (mut parts, body) = request.into_parts();
+    let body = Box::pin(answer(&api, &mut parts, body)).await?.to_string();
+    let hash = crypto::sha256("fhir etag", &[body.as_bytes()]);
+    let tag = format!("\"{}\"", hex::encode(hash.split_at(16).0));
+    let is_known = words(&parts.headers, IF_NONE_MATCH.as_str())
+        .any(|known| known == "*" || known.trim_start_matches("W/") == tag);
+    let tag = [(ETAG, format!("W/{tag}"))];
+    Ok(if is_known && parts.method != Method::POST {
+        (StatusCode::NOT_MODIFIED, tag).into_response()
+    } else {
+        (tag, [(CONTENT_TYPE, JSON)], body).into_response()
+    })
+}
+
+async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, Failure> {
+    let path = parts.uri.path().to_owned();
+    let path: Vec<&str> = path.split('/').skip(2).filter(|name| !name.is_empty()).collect();
+    let is_form = parts.method == Method::POST && matches!(path[..], [_, "_search"]);
+    if !is_form && !matches!(parts.method, Method::GET | Method::HEAD) {
+        return Err(failure(StatusCode::METHOD_NOT_ALLOWED, "this gateway's FHIR is only read: use GET"));
+    }
+    // `guard` has seen to it that this machine is called so.
+    let host = parts.uri.authority().map(ToString::to_string);
+    let host = host.or_else(|| Some(parts.headers.get(HOST)?.to_str().ok()?.to_owned()));
+    let base = format!("https://{}/fhir", host.unwrap_or_default());
+    let mut parameters = form(parts.uri.query().unwrap_or_default())?;
+    let format = parameters.iter().find(|(name, _)| name == "_format").map(|(_, format)| format.as_str());
+    let accepted: Vec<&str> =
+        format.map_or_else(|| words(&parts.headers, ACCEPT.as_str()).collect(), |one| vec![one]);
+    if !accepted.is_empty() && !accepted.iter().any(|one| one.contains("json") || one.contains('*')) {
+        return Err(failure(StatusCode::NOT_ACCEPTABLE, "there is only JSON: accept application/fhir+json"));
+    }
+    if path == ["metadata"] {
+        return Ok(capabilities(&base));
+    }
+    let visitor: Visitor = parts.extract_with_state(api).await?;
+    let absent =
+        || failure(StatusCode::NOT_FOUND, "there is no such resource; /fhir/metadata says what there is");
+    let kind = path.first().and_then(|name| Kind::named(name)).ok_or_else(absent)?;
+    match path[..] {
+        [_] | [_, "_search"] => {}
+        [_, id] if id.len() <= 64 && !id.contains(',') => {
+            let parameters = vec![("_id".into(), id.into())];
+            let query = Query::read(kind, &parameters).map_err(usage)?;
+            return search(api, visitor, kind, &query).await?.resources.pop().ok_or_else(absent);
+        }
+        _ => return Err(absent()),
+    }
+    if is_form {
+        let body = timeout(PATIENCE, to_bytes(body, LONGEST)).await.ok().and_then(Result::ok);
+        let body = body.ok_or_else(|| usage("send the search as a form of at most 16 KiB"))?;
+        parameters.extend(form(&String::from_utf8_lossy(&body))?);
+    }
+    let query = Query::read(kind, &parameters).map_err(usage)?;
+    if !query.ignored.is_empty() && words(&parts.headers, "prefer").any(|wish| wish == "handling=strict") {
+        let unknown = query.ignored.join(", ");
+        return Err(usage(format!("not supported: {unknown}; /fhir/metadata says what is")));
+    }
+    let found = match search(api, visitor, kind, &query).await {
+        // Of a patient who never was here, nothing is found.
+        Err(Failure(StatusCode::NOT_FOUND, ..)) => Found::default(),
+        found => found?,
+    };
+    Ok(bundle(&format!("{base}/{kind:?}"), &query, found))
+}
+
+async fn search(api: &Api, mut visitor: Visitor, kind: Kind, query: &Query) -> Result<Found, Failure> {
+    let request = Request::Fhir { kind, patient: query.patient.clone(), parameters: query.used.clone() };
+    let found =
+        api.carry_out_for(request, &mut visitor.session, visitor.ends.source).await.map_err(Refusal)?;
+    serde_json::from_value(found).map_err(usage)
+}
+
+/// Its link to itself has the parameters that counted: by that FHIR tells which were ignored.
+fn bundle(url: &str, query: &Query, Found { resources, next }: Found) -> Value {
+    let link = |relation, page: Option<&String>| {
+        let kept = query.used.iter().filter(|(name, _)| name != "_page");
+        let all = kept.map(|(name, value)| (name.as_str(), value)).chain(page.map(|page| ("_page", page)));
+        let all: Vec<_> = all.map(|(name, value)| format!("{name}={}", escaped(value))).collect();
+        json!({ "relation": relation, "url": format!("{url}?{}", all.join("&")).trim_end_matches('?') })
+    };
+    let mut links = vec![link("self", query.page.as_ref())];
+    links.extend(next.map(|next| link("next", Some(&next))));
+    let entries = resources.into_iter().map(|resource| {
+        let id = resource.get("id").and_then(Value::as_str).unwrap_or_default();
+        json!({ "fullUrl": format!("{url}/{id}"), "resource": resource, "search": { "mode": "match" } })
+    });
+    let entries: Vec<Value> = entries.collect();
+    let entries = (!entries.is_empty()).then(|| ("entry", entries.into()));
+    let head =
+        [("resourceType", "Bundle".into()), ("type", "searchset".into()), ("link", Value::Array(links))];
+    head.into_iter().chain(entries).collect()
+}
+
+fn escaped(text: &str) -> String {
+    text.bytes().fold(String::new(), |mut all, byte| {
+        if byte.is_ascii_alphanumeric() || b"-._:".contains(&byte) {
+            all.push(byte.into());
+        } else {
+            write!(all, "%{byte:02X}").ok();
+        }
+        all
+    })
+}
+
+fn form(text: &str) -> Result<Parameters, Failure> {
+    let read = format!("/?{text}").parse().ok().and_then(|uri| Form::try_from_uri(&uri).ok());
+    read.map(|Form(all)| all).ok_or_else(|| usage("write the search as name=value&name=value, escaped"))
+}
+
+/// What headers of a name list.
+fn words<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    let lines = headers.get_all(name).into_iter().map(HeaderValue::to_str).filter_map(Result::ok);
+    lines.flat_map(|line| line.split([',', ';'])).map(str::trim)
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
+fn usage(error: impl ToString) -> Failure {
+    Refusal(wrong(&error)).into()
+}

@@ -1,0 +1,137 @@
+//! Who may speak to the port: pages of this gateway alone. A page from elsewhere that a browser on this network has open, also one whose
+//! name was made to mean this machine, is refused before anything is looked at.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{
+    body::{Body, to_bytes},
+    extract::{Request, State},
+    http::{
+        HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version, header,
+        header::{HOST, ORIGIN, UPGRADE},
+    },
+    middleware::Next,
+    response::{IntoResponse, Response},
+};
+use futures_util::{StreamExt, stream};
+use gateway_api::Api;
+use host::command_line::parse_address;
+use tokio::{sync::Mutex, time::timeout};
+
+use crate::Ends;
+
+/// What browsers are told of every answer: only files of this gateway, and nobody's page around it.
+const HEADERS: [(HeaderName, &str); 6] = [
+    (
+        header::CONTENT_SECURITY_POLICY,
+        "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; object-src 'none'",
+    ),
+    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    (header::REFERRER_POLICY, "no-referrer"),
+    (HeaderName::from_static("permissions-policy"), "camera=(self), microphone=()"),
+    (HeaderName::from_static("cross-origin-opener-policy"), "same-origin"),
+    (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
+];
+
+/// For how long, and for how many bytes, a stranger's body may still come before the refusal goes out.
+const LINGER: Duration = Duration::from_secs(1);
+const DISCARDED: usize = 16 << 10;
+
+pub(crate) async fn guard(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
+    let mut response = match refusal(&api, &request) {
+        Some((status, said)) if request.uri().path().starts_with("/fhir") => {
+            crate::fhir::Failure(status, said, None).into_response()
+        }
+        Some(refusal) => refusal.into_response(),
+        None if request.version() == Version::HTTP_2 && request.method() == Method::POST => {
+            hear_out(request, next).await
+        }
+        None => next.run(request).await,
+    };
+    let headers = response.headers_mut();
+    for (name, value) in HEADERS {
+        // Beside a stricter one, both hold.
+        headers.append(name, HeaderValue::from_static(value));
+    }
+    headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+    response
+}
+
+/// Throws the body of a request away that was refused unread. HTTP/2 resets a stream that is answered before its end, and curl 7.88 then
+/// shows that instead of the 401.
+async fn hear_out(request: Request, next: Next) -> Response {
+    let (parts, body) = request.into_parts();
+    let body = Arc::new(Mutex::new(body.into_data_stream().fuse()));
+    let rest = || {
+        let pieces = stream::unfold(Arc::clone(&body), |body| async move {
+            let piece = body.lock().await.next().await?;
+            Some((piece, body))
+        });
+        Body::from_stream(pieces.fuse())
+    };
+    let response = next.run(Request::from_parts(parts, rest())).await;
+    if response.status() == StatusCode::UNAUTHORIZED {
+        timeout(LINGER, to_bytes(rest(), DISCARDED)).await.ok();
+    }
+    response
+}
+
+fn refusal(api: &Api, request: &Request) -> Option<(StatusCode, String)> {
+    let Some(ends) = request.extensions().get::<Ends>() else {
+        return Some((StatusCode::FORBIDDEN, "nobody knows where this comes from\n".into()));
+    };
+    let headers = request.headers();
+    // HTTP/2 has it in the request's address.
+    let host = request.uri().authority().map(ToString::to_string);
+    let host = host.or_else(|| text(headers, &HOST).map(str::to_owned)).unwrap_or_default();
+    if !is_ours(&host, ends, &api.reached_names()) {
+        let said = format!("this gateway is not called {host:?}; its address stands in: gateway status\n");
+        return Some((StatusCode::MISDIRECTED_REQUEST, said));
+    }
+    let changes = !matches!(*request.method(), Method::GET | Method::HEAD) || headers.contains_key(UPGRADE);
+    let own = format!("https://{host}");
+    if changes && text(headers, &ORIGIN).is_some_and(|origin| !origin.eq_ignore_ascii_case(&own)) {
+        return Some((StatusCode::FORBIDDEN, "only this gateway's own pages may ask this\n".into()));
+    }
+    None
+}
+
+fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
+}
+
+/// Whether this machine is called so, as seen from this connection.
+fn is_ours(host: &str, ends: &Ends, names: &[String]) -> bool {
+    let bare = parse_address(host).ok();
+    let bare = bare.as_deref().and_then(|whole| whole.rsplit_once(':')).map_or(host, |(name, _)| name);
+    let bare = bare.trim_matches(['[', ']']).to_ascii_lowercase();
+    let local = ends.local.ip().to_canonical();
+    bare.parse().is_ok_and(|ip: std::net::IpAddr| ip == local)
+        || (local.is_loopback() && bare == "localhost")
+        || names.iter().any(|name| name.eq_ignore_ascii_case(&bare))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_that_was_made_to_mean_this_machine_is_not_its_name() {
+        let names = ["clinic.example".to_owned()];
+        let is_ours = |host, local: &str| {
+            let ends = Ends {
+                source: "192.0.2.9".parse().unwrap(),
+                local: local.parse().unwrap(),
+                is_known: Arc::default(),
+            };
+            is_ours(host, &ends, &names)
+        };
+        for host in ["127.0.0.1:8443", "127.0.0.1", "localhost:8443", "LOCALHOST", "clinic.example"] {
+            assert!(is_ours(host, "127.0.0.1:8443"), "{host}");
+        }
+        assert!(is_ours("192.0.2.7:8443", "192.0.2.7:8443") && is_ours("[::1]:8443", "[::1]:8443"));
+        for host in ["rebound.example:8443", "localhost.example", "192.0.2.8:8443", "localhost:8443", ""] {
+            assert!(!is_ours(host, "192.0.2.7:8443"), "{host}");
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! How everything stands, told to a page as it changes, and in any case once a second: a page that hears nothing for longer says so.
+
+use std::{convert::Infallible, sync::Arc, time::Duration};
+
+use axum::{
+    extract::State,
+    response::sse::{Event, Sse},
+};
+use futures_util::{Stream, stream};
+use gateway_api::{Api, Values, Viewer};
+use gateway_model::{
+    event::{Latest, WardEvent},
+    journal::Happening,
+    text::Tone,
+};
+use serde_json::{Value, json};
+use tokio::{
+    sync::broadcast::{Receiver, error::RecvError},
+    time::{Instant, Interval, interval_at},
+};
+
+use crate::request::{Refusal, Visitor, said, signed_out};
+
+/// How often it is looked whether somebody still may see.
+const LOOKED: Duration = Duration::from_secs(30);
+
+/// Things that happened before a page was opened and that it is told.
+const LATELY: u32 = 200;
+
+struct Told {
+    api: Arc<Api>,
+    visitor: Visitor,
+    viewer: Viewer,
+    events: Receiver<WardEvent>,
+    values: Receiver<Latest<Values>>,
+    looks: Interval,
+}
+
+pub(crate) async fn live(
+    State(api): State<Arc<Api>>,
+    visitor: Visitor,
+) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, Refusal> {
+    let by = visitor.by(&api).ok_or_else(signed_out)?;
+    api.is_watched_by(&by);
+    let (events, values) = (api.watch_picture(), api.watch_values());
+    // Whoever comes now sees what the others have seen.
+    let past = api.lately(LATELY, &by).await.unwrap_or_default();
+    let past = json!({ "event": "past", "entries": said(past) }).to_string();
+    let looks = interval_at(Instant::now() + LOOKED, LOOKED);
+    let told = Told { api, visitor, viewer: Viewer::new(by), events, values, looks };
+    Ok(Sse::new(stream::unfold((Some(past), told), async |(past, mut told)| {
+        let text = match past {
+            Some(past) => past,
+            None => told.next().await?,
+        };
+        Some((Ok(Event::default().data(text)), (None, told)))
+    })))
+}
+
+impl Told {
+    /// The next event; `None`: whoever sat there is signed out, or the gateway ends.
+    async fn next(&mut self) -> Option<String> {
+        loop {
+            let text = tokio::select! {
+                event = self.events.recv() => match event {
+                    Ok(event) => self.viewer.event(&self.api, event).as_ref().and_then(text),
+                    Err(RecvError::Lagged(count)) => text(&WardEvent::LinesLost { count }),
+                    Err(RecvError::Closed) => return None,
+                },
+                values = self.values.recv() => match values {
+                    // One that was not read in time is over.
+                    Ok(values) => values.get().map(|values| self.viewer.values(&self.api, values)).map(|values| json!({ "event": "values", "uptime_ms": values.uptime_ms, "patients": values.patients }).to_string()),
+                    Err(RecvError::Lagged(_)) => None,
+                    Err(RecvError::Closed) => return None,
+                },
+                _ = self.looks.tick() => {
+                    self.visitor.by(&self.api)?;
+                    None
+                }
+            };
+            if text.is_some() {
+                return text;
+            }
+        }
+    }
+}
+
+/// An event as its line, with a sentence where something happened. One that is over is none.
+fn text(event: &WardEvent) -> Option<String> {
+    let WardEvent::Happened(happening) = event else { return serde_json::to_string(event).ok() };
+    let mut told = serde_json::to_value(event).ok()?;
+    say(happening, &mut told);
+    Some(told.to_string())
+}
+
+/// Adds to what happened how people say it, and how loudly; `care`: as nurses do, if it concerns them.
+pub(crate) fn say(happening: &Happening, told: &mut Value) {
+    let (tone, said) = happening.sentence(ToString::to_string);
+    let tone = match tone {
+        Tone::Plain => "plain",
+        Tone::Good => "good",
+        Tone::Warning => "warning",
+        Tone::Severe => "severe",
+    };
+    if let Value::Object(fields) = told {
+        fields.extend([("said".into(), said.into()), ("tone".into(), tone.into())]);
+        fields.extend(happening.for_nurses(ToString::to_string).map(|care| ("care".into(), care.into())));
+    }
+}

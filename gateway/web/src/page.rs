@@ -1,0 +1,92 @@
+//! The page and its files. It is the same for everybody and shows nothing until somebody has signed in.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{
+    extract::{Path, Query, State},
+    http::{HeaderMap, StatusCode, header},
+    response::{Html, IntoResponse, Response},
+};
+use gateway_api::Api;
+use gateway_reports::handover::SharedFiles;
+use maud::{DOCTYPE, html};
+use rust_embed::Embed;
+use serde::Deserialize;
+
+use crate::request::{Refusal, Visitor};
+
+/// What the page is made of.
+#[derive(Embed)]
+#[folder = "files"]
+pub(crate) struct Files;
+
+pub(crate) async fn page() -> Html<String> {
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta name="color-scheme" content="dark light";
+                title { "Vitalward" }
+                link rel="icon" href="/files/icon.svg";
+                link rel="stylesheet" href="/files/style.css";
+                script type="module" src="/files/main.js" {}
+            }
+            body {
+                noscript { "This page needs JavaScript. Everything can also be done in a terminal: gateway console" }
+            }
+        }
+    };
+    Html(page.into_string())
+}
+
+pub(crate) async fn file(Path(name): Path<String>, headers: HeaderMap) -> Response {
+    let Some(file) = Files::get(&name).or_else(|| SharedFiles::get(&name)) else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    let tag = format!("\"{}\"", hex::encode(file.metadata.sha256_hash()));
+    let kind = match name.rsplit_once('.').map_or("", |(_, end)| end) {
+        "js" => "text/javascript; charset=utf-8",
+        "css" => "text/css; charset=utf-8",
+        "svg" => "image/svg+xml",
+        "json" => "application/json",
+        _ => "application/octet-stream",
+    };
+    // Whoever has it asks only whether it is still so: a new gateway may come with another one.
+    let known = [(header::CACHE_CONTROL, "no-cache".to_owned()), (header::ETAG, tag.clone())];
+    if headers.get(header::IF_NONE_MATCH).is_some_and(|held| held.as_bytes() == tag.as_bytes()) {
+        return (StatusCode::NOT_MODIFIED, known).into_response();
+    }
+    (known, [(header::CONTENT_TYPE, kind)], file.data).into_response()
+}
+
+/// The certificate that other devices are to trust, for them to keep.
+pub(crate) async fn authority(State(api): State<Arc<Api>>) -> Response {
+    let certificate = api.served().borrow().authority.clone();
+    ([(header::CONTENT_TYPE, "application/x-x509-ca-cert")], certificate).into_response()
+}
+
+/// Since how many hours, and in which language.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Wanted {
+    hours: u64,
+    #[serde(default)]
+    german: bool,
+}
+
+/// What the next shift has to know, to be printed.
+pub(crate) async fn handover(
+    State(api): State<Arc<Api>>,
+    visitor: Visitor,
+    Query(Wanted { hours, german }): Query<Wanted>,
+) -> Result<Html<String>, Refusal> {
+    let page = api.handover(
+        &visitor.session,
+        visitor.ends.source,
+        Duration::from_secs(hours.min(24 * 31) * 3_600),
+        german,
+    );
+    Ok(Html(page.await?))
+}

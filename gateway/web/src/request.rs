@@ -1,0 +1,251 @@
+//! Who sits before a browser, and what they ask for.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use axum::{
+    Json, RequestExt,
+    body::{Body, to_bytes},
+    extract::{FromRequestParts, Path, State},
+    http::{
+        StatusCode,
+        header::{AUTHORIZATION, COOKIE, SET_COOKIE},
+        request::Parts,
+    },
+    response::{AppendHeaders, IntoResponse, Response},
+};
+use gateway_api::{Api, Entry, Session};
+use gateway_model::{actor::By, request::Request, view::EntryView};
+use host::exit::{Exit, Stop};
+use serde_json::{Map, Value, json};
+use tokio::time::timeout;
+
+use crate::{Ends, PATIENCE, live};
+
+/// Longest way of showing who somebody is.
+const LONGEST_ENTRY: usize = 4_096;
+/// For how long they keep it; what it is worth is decided here.
+const KEPT_SECONDS: u32 = 400 * 24 * 3_600;
+
+/// Longest that an answer is waited for: a page asks again.
+const LONGEST_WAIT_MS: u64 = 60_000;
+
+/// Where a station's own program pairs a device.
+pub(crate) const PAIR: &str = "/api/provisioning/pair";
+
+/// Somebody who has shown who they are.
+#[derive(Debug, Clone)]
+pub(crate) struct Visitor {
+    pub(crate) session: Session,
+    pub(crate) ends: Ends,
+}
+
+impl Visitor {
+    /// Who they are, if they still are.
+    pub(crate) fn by(&self, api: &Api) -> Option<By> {
+        api.visitor(&self.session, self.ends.source)
+    }
+}
+
+impl FromRequestParts<Arc<Api>> for Visitor {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, Refusal> {
+        let ends = parts.extensions.get::<Ends>().ok_or_else(signed_out)?.clone();
+        let cookies = parts.headers.get_all(COOKIE).iter().filter_map(|cookies| cookies.to_str().ok());
+        let mut cookies = cookies.flat_map(|cookies| cookies.split(';'));
+        let name = cookie_name(api);
+        let kept = cookies.find_map(|cookie| cookie.trim().strip_prefix(&name)?.strip_prefix('='));
+        let session = match kept.and_then(|kept| api.session(kept)) {
+            Some(session) => session,
+            None => api.enter_once(bearer(parts).ok_or_else(signed_out)?, ends.source).await?,
+        };
+        let visitor = Self { session, ends };
+        visitor.by(api).ok_or_else(signed_out)?;
+        visitor.ends.is_known.store(true, Ordering::Relaxed);
+        Ok(visitor)
+    }
+}
+
+pub(crate) fn signed_out() -> Refusal {
+    Refusal(Stop::new(Exit::Failed, "sign in first").coded("signed_out"))
+}
+
+/// The token of `Authorization: Bearer`.
+pub(crate) fn bearer(parts: &Parts) -> Option<&str> {
+    let (scheme, token) = parts.headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    (scheme.eq_ignore_ascii_case("bearer") && token.len() <= LONGEST_ENTRY).then(|| token.trim())
+}
+
+/// Why something was not done.
+#[derive(Debug)]
+pub(crate) struct Refusal(pub(crate) Stop);
+
+impl From<Stop> for Refusal {
+    fn from(stop: Stop) -> Self {
+        Self(stop)
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        let (status, code) = self.coded();
+        (status, Json(json!({ "code": code, "error": self.0.to_string() }))).into_response()
+    }
+}
+
+impl Refusal {
+    pub(crate) fn coded(&self) -> (StatusCode, &str) {
+        let Self(stop) = self;
+        let code = stop.code().unwrap_or("failed");
+        let status = match code {
+            "signed_out" | "show_again" | "wrong_pin" | "token_expired" | "link_used" => {
+                StatusCode::UNAUTHORIZED
+            }
+            "locked" => StatusCode::TOO_MANY_REQUESTS,
+            "not_allowed" | "no_access" | "not_here" | "only_shown" | "old_copy" => StatusCode::FORBIDDEN,
+            "unknown" | "no_such_staff" => StatusCode::NOT_FOUND,
+            "storage" => StatusCode::SERVICE_UNAVAILABLE,
+            _ if Stop::exit_of(stop) == Exit::Usage => StatusCode::BAD_REQUEST,
+            _ => StatusCode::CONFLICT,
+        };
+        (status, code)
+    }
+}
+
+/// What a browser keeps from now on.
+fn keep(api: &Api, session: &Session) -> AppendHeaders<Option<(axum::http::HeaderName, String)>> {
+    let kept = api.remember(session);
+    AppendHeaders(kept.map(|kept| (SET_COOKIE, cookie(api, &kept, KEPT_SECONDS))))
+}
+
+/// Browsers give it back to this machine alone, over HTTPS, and to no script. They do not tell ports apart: each gateway has its own.
+fn cookie_name(api: &Api) -> String {
+    format!("__Host-vitalward-{}", api.gateway())
+}
+
+fn cookie(api: &Api, value: &str, seconds: u32) -> String {
+    let name = cookie_name(api);
+    format!("{name}={value}; Path=/; Max-Age={seconds}; Secure; HttpOnly; SameSite=Strict")
+}
+
+/// Does something to its end, also if the browser goes away meanwhile: what is stored must also be told.
+async fn to_its_end<T: Send + 'static>(
+    work: impl Future<Output = Result<T, Stop>> + Send + 'static,
+) -> Result<T, Stop> {
+    tokio::spawn(work).await.map_err(|error| Stop::new(Exit::Failed, error.to_string()))?
+}
+
+pub(crate) fn wrong(error: &impl ToString) -> Stop {
+    Stop::new(Exit::Usage, error.to_string()).coded("usage")
+}
+
+pub(crate) async fn enter(
+    State(api): State<Arc<Api>>,
+    axum::Extension(ends): axum::Extension<Ends>,
+    body: Body,
+) -> Result<Response, Refusal> {
+    // Nobody knows yet who that is: they get little room, and little time.
+    let body = timeout(PATIENCE, to_bytes(body, LONGEST_ENTRY)).await.map_err(|late| wrong(&late))?;
+    let entry: Entry =
+        serde_json::from_slice(&body.map_err(|error| wrong(&error))?).map_err(|error| wrong(&error))?;
+    let (own, source) = (Arc::clone(&api), ends.source);
+    let session = to_its_end(async move { own.enter(&entry, source).await }).await?;
+    let visitor = Visitor { session, ends };
+    Ok((keep(&api, &visitor.session), Json(who(&api, &visitor))).into_response())
+}
+
+pub(crate) async fn leave(State(api): State<Arc<Api>>, visitor: Visitor) -> Response {
+    api.leave(&visitor.session);
+    (AppendHeaders([(SET_COOKIE, cookie(&api, "", 0))]), StatusCode::NO_CONTENT).into_response()
+}
+
+/// Who is signed in. A page that is open asks now and then, and so stays so.
+pub(crate) async fn me(State(api): State<Arc<Api>>, visitor: Visitor) -> Response {
+    (keep(&api, &visitor.session), Json(who(&api, &visitor))).into_response()
+}
+
+fn who(api: &Api, visitor: &Visitor) -> Value {
+    let by = visitor.by(api);
+    let may: Vec<_> = by.iter().flat_map(|by| by.role().rights()).collect();
+    json!({ "name": by.as_ref().map(ToString::to_string), "role": by.map(|by| by.role()), "may": may })
+}
+
+/// A request of `api`: its verb is in the address, its fields are the body.
+pub(crate) async fn ask(
+    State(api): State<Arc<Api>>,
+    visitor: Visitor,
+    Path(verb): Path<String>,
+    Json(fields): Json<Map<String, Value>>,
+) -> Result<Response, Refusal> {
+    let (done, session) = carry_out(&api, visitor, &verb, fields).await?;
+    Ok((keep(&api, &session), Json(done)).into_response())
+}
+
+/// [`Request::ProvisionPair`] at [`PAIR`], where each answer says whether it is a `success`.
+pub(crate) async fn pair(State(api): State<Arc<Api>>, mut request: axum::extract::Request) -> Response {
+    let paired = async {
+        // A stranger's body is not read.
+        let visitor: Visitor = request.extract_parts_with_state(&api).await?;
+        let fields = request.extract::<Json<Map<String, Value>>, _>().await;
+        let Json(mut fields) = fields.map_err(|error| wrong(&error.body_text()))?;
+        // All that a QR code says may be sent as it is: its token holds these, too.
+        for repeated in ["deviceSerial", "ipAddress", "expiresAt", "firmwareVersion"] {
+            fields.remove(repeated);
+        }
+        carry_out(&api, visitor, "provision_pair", fields).await
+    };
+    match paired.await {
+        Ok((job, session)) => {
+            let said = json!({ "success": true, "configuration": job.get("configuration") });
+            (keep(&api, &session), Json(said)).into_response()
+        }
+        Err(refusal) => {
+            let (status, code) = refusal.coded();
+            (status, Json(json!({ "success": false, "code": code, "error": refusal.0.to_string() })))
+                .into_response()
+        }
+    }
+}
+
+/// The answer, and the session as it is afterwards.
+async fn carry_out(
+    api: &Arc<Api>,
+    mut visitor: Visitor,
+    verb: &str,
+    mut fields: Map<String, Value>,
+) -> Result<(Value, Session), Refusal> {
+    // Somebody else may do something once on a screen where another one is signed in.
+    let login = fields.remove("login").map(serde_json::from_value::<Entry>).transpose();
+    let login = login.map_err(|error| wrong(&error))?;
+    fields.insert("verb".into(), verb.into());
+    if let Some(wait) =
+        fields.get_mut("wait_ms").filter(|wait| wait.as_u64().is_some_and(|ms| ms > LONGEST_WAIT_MS))
+    {
+        *wait = LONGEST_WAIT_MS.into();
+    }
+    let request: Request = serde_json::from_value(Value::Object(fields)).map_err(|error| wrong(&error))?;
+    let is_journal = matches!(request, Request::Journal { .. });
+    let (own, source) = (Arc::clone(api), visitor.ends.source);
+    let asked = async move {
+        if let Some(login) = login {
+            let done = own.carry_out_for(request, &mut own.enter(&login, source).await?, source).await?;
+            return Ok((done, visitor));
+        }
+        let done = own.carry_out_for(request, &mut visitor.session, source).await?;
+        Ok((done, visitor))
+    };
+    let (mut done, visitor) = to_its_end(asked).await?;
+    if is_journal {
+        done = said(done);
+    }
+    Ok((done, visitor.session))
+}
+
+/// Rows of the journal, each with its sentence.
+pub(crate) fn said(mut entries: Value) -> Value {
+    for entry in entries.as_array_mut().into_iter().flatten() {
+        let Ok(EntryView { happening, .. }) = serde_json::from_value(entry.clone()) else { continue };
+        live::say(&happening, entry);
+    }
+    entries
+}

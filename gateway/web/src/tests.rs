@@ -1,0 +1,313 @@
+//! What the port answers, to whom.
+
+mod access;
+mod fhir;
+
+use std::path::Path;
+
+use axum::{
+    body::{Body, to_bytes},
+    extract::Request,
+    http::{
+        HeaderMap, Method, StatusCode,
+        header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, COOKIE, HOST, ORIGIN, SET_COOKIE},
+    },
+};
+use gateway_api::fixtures::api;
+use gateway_model::{
+    actor::{By, Role},
+    request::Request as Asked,
+};
+use gateway_reports::handover;
+use gateway_ward::identity::new_identity;
+use provision::failure::Failure;
+use serde_json::{Value, json};
+
+use super::*;
+
+const HERE: &str = "127.0.0.1:8443";
+const MESSAGE: &str = "00000000-0000-4000-8000-000000000001";
+
+/// A browser with what it was given to keep.
+struct Browser {
+    routes: Router,
+    cookie: String,
+}
+
+impl Browser {
+    fn new(api: &Arc<Api>) -> Self {
+        Self { routes: routes(Arc::clone(api)), cookie: String::new() }
+    }
+
+    async fn send(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: &str,
+        host: &str,
+        origin: &str,
+    ) -> (StatusCode, HeaderMap, Value) {
+        let ends = Ends {
+            source: "127.0.0.1".parse().unwrap(),
+            local: HERE.parse().unwrap(),
+            is_known: Arc::default(),
+        };
+        let request = Request::builder().method(method).uri(path).extension(ends);
+        let request =
+            request.header(HOST, host).header(ORIGIN, origin).header(CONTENT_TYPE, "application/json");
+        let request = request.header(COOKIE, &self.cookie).body(Body::from(body.to_owned())).unwrap();
+        let response = self.routes.clone().oneshot(request).await.unwrap();
+        let (parts, body) = response.into_parts();
+        if let Some(kept) = parts.headers.get(SET_COOKIE) {
+            self.cookie = kept.to_str().unwrap().split(';').next().unwrap().to_owned();
+        }
+        if parts.headers.get(CONTENT_TYPE).is_some_and(|kind| kind == "text/event-stream") {
+            return (parts.status, parts.headers, Value::Null);
+        }
+        let body = to_bytes(body, usize::MAX).await.unwrap();
+        (parts.status, parts.headers, serde_json::from_slice(&body).unwrap_or_default())
+    }
+
+    async fn get(&mut self, path: &str) -> StatusCode {
+        self.send(Method::GET, path, "", HERE, "").await.0
+    }
+
+    async fn post(&mut self, path: &str, body: &Value) -> (StatusCode, Value) {
+        let sent = self.send(Method::POST, path, &body.to_string(), HERE, &format!("https://{HERE}")).await;
+        (sent.0, sent.2)
+    }
+}
+
+async fn do_it(api: &Api, request: Value) -> Value {
+    let request: Asked = serde_json::from_value(request).unwrap();
+    api.carry_out(request, &By::program("a test")).await.unwrap()
+}
+
+/// A ward with a patient and one of each role, all of whom have the PIN 4071; nurses and doctors are on duty.
+async fn ward(folder: &Path) -> Arc<Api> {
+    let api = Arc::new(api(folder).await);
+    do_it(&api, json!({ "verb": "admit", "person": { "name": "A" } })).await;
+    for role in Role::OF_STAFF {
+        let name = role.to_string();
+        do_it(&api, json!({ "verb": "add_staff", "name": name, "role": name, "pin": "4071" })).await;
+        if role.is_clinical() {
+            do_it(&api, json!({ "verb": "duty", "name": name, "on": true })).await;
+        }
+    }
+    api
+}
+
+/// All that can be asked, as the program itself lists it.
+fn verbs() -> Vec<String> {
+    let error = serde_json::from_value::<Asked>(json!({ "verb": "" })).err().unwrap().to_string();
+    let verbs = error.split('`').skip(3).step_by(2).map(str::to_owned).collect::<Vec<_>>();
+    assert!(verbs.len() > 50, "{error}");
+    verbs
+}
+
+/// The fields that a request must have.
+fn fields(verb: &str) -> Value {
+    match verb {
+        "person" | "discharge" | "standby" | "limits" | "preview_limits" => json!({ "patient": "P001" }),
+        "admit" => json!({ "person": { "name": "B" } }),
+        "edit_patient" => json!({ "patient": "P001", "person": {} }),
+        "clinic" => json!({ "name": "Clinic" }),
+        "add_staff" => json!({ "name": "C", "role": "nurse" }),
+        "remove_staff" | "change_pin" => json!({ "name": "nobody" }),
+        "duty" => json!({ "name": "nobody", "on": true }),
+        "add_channel" | "remove_channel" => json!({ "name": "nobody", "kind": "ntfy" }),
+        "test_channel" => json!({ "name": "nobody" }),
+        "hours" => json!({ "kind": "rota" }),
+        "rota" | "quiet_hours" => json!({ "name": "nobody", "hours": "off" }),
+        "create_token" => json!({ "role": "nurse", "valid_ms": 1_000 }),
+        "revoke_token" => json!({ "number": 9 }),
+        "trend" => json!({ "patient": "P001", "since_ms": 0, "until_ms": 9_000, "step_ms": 1_000 }),
+        "alarm" | "take_alarm" | "pass_alarm" => json!({ "alarm": 9 }),
+        "silence" => json!({ "time_ms": 0 }),
+        "observe" => json!({ "patient": "P001", "observation": {} }),
+        "withdraw_observation" => json!({ "patient": "P001", "number": 1 }),
+        "oxygen_scale" => json!({ "patient": "P001", "scale": 1 }),
+        "rehearse" => json!({ "since_ms": 0 }),
+        "alarm_reminders" => json!({ "reminders": { "remind_high_ms": 1000, "remind_medium_ms": 2000 } }),
+        "unmonitor" => json!({ "patient": "P001", "sign": "sp_o2" }),
+        "alarm_times" => json!({ "times": { "next_ms": 1, "all_ms": 2, "nobody_ms": 3, "unwatched_ms": 4 } }),
+        "handover" => json!({ "since_ms": 0 }),
+        "alerts" | "refusals" => json!({ "limit": 1 }),
+        "proof" => json!({ "alert": "0190" }),
+        "drill" => json!({ "wait_ms": 0 }),
+        "pair" => json!({ "kind": "wearable", "patient": "P001", "replace": false, "code": null }),
+        "settings" => json!({ "name": "W", "sample_ms": 1_000, "upload_ms": 1_000 }),
+        "set_clock" => json!({ "name": "W" }),
+        "waveform" => json!({ "name": "W", "signal": "ecg", "seconds": 1 }),
+        "publish_firmware" => json!({ "image": "", "key": null }),
+        "withdraw_firmware" => json!({ "image": 1 }),
+        "cancel_offer" => json!({ "code": "ABC-DEF-GH2" }),
+        "alert" => json!({ "text": "x", "to": null, "wait_ms": 0, "expires_ms": 1_000, "cancels": null }),
+        "vitals" => json!({ "patient": "P001", "last": 1 }),
+        "export" => json!({ "patient": "P001", "files": true }),
+        "export_more" => json!({ "patient": "P001", "export": 1 }),
+        "fhir" => json!({ "kind": "Patient" }),
+        "erase" => json!({ "patient": "P001", "confirmed": false }),
+        "hold" => json!({ "patient": "P001", "held": true }),
+        "revoke" => json!({ "kind": "wearable", "name": "W" }),
+        "journal" => json!({ "last": 1 }),
+        "audit_list" => json!({ "last": 1 }),
+        "audit_rows" => json!({ "after": 0 }),
+        "audit_archive" => json!({ "last": 1, "root": "" }),
+        "follow" => json!({ "reader": "r", "stream": "journal", "done": null, "limit": 1, "wait_ms": 0 }),
+        "add_second" => json!({ "address": "", "code": "" }),
+        "back_up" => json!({ "folder": null }),
+        "recovery_key" => json!({ "new": false }),
+        // None of these can be read as a code, so that nobody is looked for or called.
+        "provision_scan" => json!({ "text": "" }),
+        "provision_enter" => json!({ "code": "" }),
+        "provision_pair" => json!({ "deviceId": "", "pairingCode": "", "pairingToken": "" }),
+        "reprovision" | "provision_reset" | "factory_reset" | "rotate_certificate" => {
+            json!({ "device": "W" })
+        }
+        "keys_provision" | "keys_rotate" | "keys_revoke" | "keys_export" => json!({ "devices": ["h_p"] }),
+        "rotate_own_keys" => json!({ "keys": ["group"] }),
+        "keys_assign" => json!({ "device": "h_p", "patient": "P001" }),
+        "legacy_import" | "keys_import" => json!({ "keys": "" }),
+        "legacy_assign" => json!({ "name": "W", "patient": "P001" }),
+        "legacy_remove" => json!({ "name": "W" }),
+        "import_manifest" => json!({ "manifest": "" }),
+        "messages" => json!({ "patient": "P001", "last": 9 }),
+        "message" => json!({ "patient": "P001", "text": "x", "id": MESSAGE }),
+        "attach" => json!({ "patient": "P001", "id": MESSAGE, "size": 9, "offset": 0, "data": "" }),
+        "attachment" | "withdraw" => json!({ "patient": "P001", "message": 1 }),
+        "needs_no_answer" | "open_access" => json!({ "patient": "P001" }),
+        "grant_access" | "revoke_access" => json!({ "name": "nobody", "patient": "P001" }),
+        "emergency_access" => json!({ "patient": "P001", "reason": "" }),
+        _ => json!({}),
+    }
+}
+
+#[tokio::test]
+async fn every_route_answers_whom_the_table_of_rights_names_and_nobody_else() {
+    let folder = tempfile::tempdir().unwrap();
+    let api = ward(folder.path()).await;
+    let mut stranger = Browser::new(&api);
+    for path in [
+        "/me",
+        "/live",
+        "/chart.svg?patient=P001&since=0&until=9&width=300&height=300",
+        "/vitals.csv?patient=P001&since=0&until=9",
+    ] {
+        assert_eq!(stranger.get(path).await, StatusCode::UNAUTHORIZED, "{path}");
+    }
+    for path in ["/", "/bed/P001", "/trust", "/authority.crt", "/files/main.js", "/files/words.json"] {
+        let (status, headers, _) = stranger.send(Method::GET, path, "", HERE, "").await;
+        assert_eq!(status, StatusCode::OK, "{path}");
+        assert!(
+            headers[CONTENT_SECURITY_POLICY].to_str().unwrap().starts_with("default-src 'self';"),
+            "{path}"
+        );
+    }
+    assert_eq!(stranger.get("/files/../mod.rs").await, StatusCode::NOT_FOUND);
+    for role in Role::OF_STAFF {
+        let mut browser = Browser::new(&api);
+        let (name, pin) = (role.to_string(), "4071");
+        let entered = browser.post("/enter", &json!({ "name": name, "pin": pin })).await;
+        assert_eq!(entered.1["role"], name, "{entered:?}");
+        for verb in verbs() {
+            let fields = fields(&verb);
+            let (unsigned, _) = stranger.post(&format!("/api/{verb}"), &fields).await;
+            assert_eq!(unsigned, StatusCode::UNAUTHORIZED, "{verb}");
+            let (status, said) = browser.post(&format!("/api/{verb}"), &fields).await;
+            let mut request = fields.clone();
+            request["verb"] = verb.clone().into();
+            let request: Asked = serde_json::from_value(request).unwrap();
+            assert_eq!(
+                status == StatusCode::FORBIDDEN,
+                !request.is_for(role),
+                "{role} {verb}: {status} {said}"
+            );
+            // This ward's store has no identity, and refuses some of it.
+            let is_told = ![StatusCode::UNAUTHORIZED, StatusCode::INTERNAL_SERVER_ERROR].contains(&status);
+            assert!(is_told, "{role} {verb}: {status} {said}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_page_from_elsewhere_is_refused_also_under_a_name_that_means_this_machine() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut browser = Browser::new(&ward(folder.path()).await);
+    let mut ask =
+        async |method, host: &str, origin: &str| browser.send(method, "/enter", "{}", host, origin).await.0;
+    assert_eq!(ask(Method::GET, "rebound.example:8443", "").await, StatusCode::MISDIRECTED_REQUEST);
+    assert_eq!(
+        ask(Method::POST, "rebound.example:8443", "https://rebound.example:8443").await,
+        StatusCode::MISDIRECTED_REQUEST
+    );
+    assert_eq!(ask(Method::POST, HERE, "https://elsewhere.example").await, StatusCode::FORBIDDEN);
+    assert_eq!(ask(Method::POST, HERE, "http://127.0.0.1:8443").await, StatusCode::FORBIDDEN);
+    assert_eq!(
+        ask(Method::POST, HERE, "https://127.0.0.1:8443").await,
+        StatusCode::BAD_REQUEST,
+        "it came through"
+    );
+}
+
+#[tokio::test]
+async fn who_signs_out_is_out_and_what_is_too_long_is_not_read() {
+    let folder = tempfile::tempdir().unwrap();
+    let api = ward(folder.path()).await;
+    let mut browser = Browser::new(&api);
+    browser.post("/enter", &json!({ "name": "nurse", "pin": "4071" })).await;
+    let long = json!({ "text": "x".repeat(LARGEST) });
+    assert_eq!(browser.post("/api/alert", &long).await.0, StatusCode::PAYLOAD_TOO_LARGE);
+    let kept = browser.cookie.clone();
+    assert_eq!(browser.post("/leave", &json!({})).await.0, StatusCode::NO_CONTENT);
+    browser.cookie = kept;
+    assert_eq!(browser.get("/me").await, StatusCode::UNAUTHORIZED, "a copy of it is worth nothing");
+}
+
+#[tokio::test]
+async fn the_network_is_let_in_also_after_a_restart_and_no_address_keeps_the_gateway_from_starting() {
+    let folder = tempfile::tempdir().unwrap();
+    let api = Arc::new(api(folder.path()).await);
+    let doctor = "D001".parse().unwrap();
+    let store = api.ward.store();
+    let identity = new_identity(&doctor).unwrap();
+    store.write(move |ledger| ledger.save_identity(&identity)).await.unwrap();
+    let open = async |address: &str| {
+        let listen = Some(address.parse().unwrap());
+        Pages::open(listen, Arc::clone(&api)).await.unwrap().unwrap()
+    };
+    let is_here = || api.served().borrow().listen.unwrap().ip().is_loopback();
+    let mut pages = open("127.0.0.1:0").await;
+    assert!(is_here());
+    for on_network in [true, false] {
+        api.served().send_modify(|served| served.wants_network = on_network);
+        assert!(pages.look().await.is_some() || !on_network, "the names are others");
+        assert_eq!(is_here(), !on_network);
+    }
+    drop(pages);
+    store.write(|ledger| ledger.let_network_in(true)).await.unwrap();
+    drop(open("127.0.0.1:0").await);
+    assert!(!is_here());
+    store.write(|ledger| ledger.let_network_in(false)).await.unwrap();
+    drop(open("0.0.0.0:0").await);
+    assert!(is_here(), "what somebody said last counts");
+    // TEST-NET-1: no machine has it.
+    store.write(|ledger| ledger.let_network_in(true)).await.unwrap();
+    let mut pages = open("192.0.2.1:8443").await;
+    for _ in 0..2 {
+        assert!(is_here() && api.served().borrow().trouble.as_ref().unwrap().contains("192.0.2.1:8443"));
+        pages.settle().await;
+    }
+}
+
+#[test]
+fn the_page_knows_the_six_errors_by_their_codes_which_are_their_first_words() {
+    use Failure::{Certificate, CodeExpired, CodeInvalid, Configuration, ConnectionTest, Network};
+    let words: Value =
+        serde_json::from_slice(&handover::SharedFiles::get("words.json").unwrap().data).unwrap();
+    for failure in [CodeExpired, CodeInvalid, Configuration, ConnectionTest, Certificate, Network] {
+        let said = failure.to_string();
+        assert_eq!(said.split(':').next().unwrap().to_lowercase().replace(' ', "_"), failure.code());
+        assert_eq!(words[format!("provision.refused.{}", failure.code())][0], said);
+    }
+}
