@@ -13,6 +13,7 @@ use super::{
 /// How soon somebody must come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(feature = "described", derive(utoipa::ToSchema))]
 pub enum Priority {
     /// Somebody should know.
     Low,

@@ -55,7 +55,7 @@ impl fmt::Display for Level {
 
 /// A vital sign that has limits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "described", derive(clap::ValueEnum))]
+#[cfg_attr(feature = "described", derive(clap::ValueEnum, utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Sign {
     /// From the ECG; where that gives none, from the pulse.

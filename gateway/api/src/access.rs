@@ -163,7 +163,7 @@ impl Api {
         patient: &str,
         whom: Option<(&str, bool)>,
         by: &By,
-    ) -> Result<Value, Stop> {
+    ) -> Result<AccessView, Stop> {
         let patient = self.named(patient).await?;
         let is_sharing = by.role() == Role::Doctor && self.ward.tie(by, &patient) == Tie::Ward;
         let access = match whom {
@@ -175,7 +175,7 @@ impl Api {
             Some((name, is_given)) => self.ward.grant(name, &patient, is_given, by).await,
             None => self.ward.open_access(&patient, by).await,
         };
-        value(&self.told(by, access.map_err(staff)?))
+        Ok(self.told(by, access.map_err(staff)?))
     }
 
     /// Journals that somebody asked in vain for a conversation or a record, or to give access.

@@ -1,9 +1,8 @@
 //! Which requests read a patient's data, so that the journal says who did; and the requests of `gateway audit`.
 
-use gateway_model::{actor::By, errors::usage, journal::Shown, request::Request};
+use gateway_model::{actor::By, journal::Shown, request::Request};
 use gateway_reports::audit;
-use gateway_ward::audit::ArchiveError;
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 use serde_json::Value;
 
 use crate::{Api, errors::store};
@@ -35,29 +34,15 @@ impl Api {
         self.ward.was_read(None, Shown::Ward, by);
     }
 
-    pub(crate) async fn audit(&self, request: Request, by: &By) -> Result<Value, Stop> {
+    pub(crate) async fn read_audit(&self, request: Request) -> Result<Value, Stop> {
         let ward = &self.ward;
-        let Request::AuditArchive { last, root, even_unread } = request else {
-            return audit::answer(request, ward.store(), ward.identity().gateway, ward.now().wall)
-                .await
-                .map_err(store);
-        };
-        let mut hash = [0; 32];
-        hex::decode_to_slice(root, &mut hash).map_err(|_| usage("a root has 64 hexadecimal digits"))?;
-        ward.archive(last, hash, even_unread, by).await.map(|()| Value::Null).map_err(|error| {
-            let code = match error {
-                ArchiveError::Store(error) => return store(error),
-                ArchiveError::Another => "another_journal",
-                ArchiveError::Unread(_) => "unread",
-            };
-            Stop::new(Exit::Failed, format!("no row was removed: {error}")).coded(code)
-        })
+        audit::answer(request, ward.store(), ward.identity().gateway, ward.now().wall).await.map_err(store)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use gateway_model::{actor::Role, needs::OVERVIEW_MS};
+    use gateway_model::{actor::Role, request::OVERVIEW_MS};
     use protocol::time::UnixMillis;
 
     use super::*;

@@ -14,17 +14,16 @@ use gateway_model::{
     hours::Hours,
     journal::{ChannelStep, Happening},
     permission::{Right, Whose},
-    view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind},
+    view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
 };
 use gateway_store::staff::{Member, key};
 use gateway_ward::{channels::called, staff::StaffError};
 use host::{entropy::system_rng, exit::Stop};
 use protocol::time::{Monotonic, UnixMillis};
 use rand_core::Rng;
-use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::{Api, login::refused, staff::staff, value};
+use crate::{Api, login::refused, staff::staff};
 
 /// For how long a code signs a chat in.
 const CODE_LIFE: Duration = Duration::from_secs(600);
@@ -103,7 +102,7 @@ impl Api {
         (kind, address): (ChannelKind, Option<String>),
         names: bool,
         by: &By,
-    ) -> Result<Value, Stop> {
+    ) -> Result<AddedChannel, Stop> {
         let Member { name: who, added: member_since, .. } = self.own(name, by)?;
         let mut added =
             AddedChannel { who: who.clone(), address: None, code: None, expires: None, link: None };
@@ -136,7 +135,7 @@ impl Api {
             added.link =
                 server.address.filter(|_| kind == ChannelKind::Ntfy).map(|at| format!("{at}/{address}"));
             self.ward.add_contact(&who, (kind, address.clone()), names, by).await.map_err(staff)?;
-            return value(&added);
+            return Ok(added);
         }
         if let Some(trouble) = server.trouble {
             return Err(refused(
@@ -151,20 +150,25 @@ impl Api {
         self.ward.note_now(offered).await.map_err(crate::errors::store)?;
         self.chats.codes().insert(who, Code { hash: code_hash(&code), made: now.mono, member_since, names });
         added.link = self.chats.bot_name.get().map(|bot| format!("https://t.me/{bot}?start={code}"));
-        value(&AddedChannel { code: Some(code), expires: Some(rfc3339(now.wall + CODE_LIFE)), ..added })
+        Ok(AddedChannel { code: Some(code), expires: Some(rfc3339(now.wall + CODE_LIFE)), ..added })
     }
 
-    pub(crate) async fn remove_channel(&self, name: &str, kind: ChannelKind, by: &By) -> Result<Value, Stop> {
+    pub(crate) async fn remove_channel(
+        &self,
+        name: &str,
+        kind: ChannelKind,
+        by: &By,
+    ) -> Result<String, Stop> {
         let who = self.own(name, by)?.name;
         let had_code = kind == ChannelKind::Telegram && self.chats.codes().remove(&who).is_some();
         if self.ward.remove_contact(&who, kind, by).await.map_err(staff)? || had_code {
-            return value(&called(&who, kind));
+            return Ok(called(&who, kind));
         }
         Err(refused("unknown", format!("{who} has no {kind}; gateway channel list says what there is")))
     }
 
     /// Tries all channels of a member, or a server of the settings.
-    pub(crate) async fn test_channel(&self, name: &str, by: &By) -> Result<Value, Stop> {
+    pub(crate) async fn test_channel(&self, name: &str, by: &By) -> Result<Vec<ChannelTest>, Stop> {
         let is_it = |view: &ChannelView| {
             let names = [view.who.as_deref(), Some(&view.channel), view.channel.strip_prefix("webhook ")];
             names.into_iter().flatten().any(|known| key(known) == key(name.trim()))
@@ -207,7 +211,7 @@ impl Api {
                 after_ms,
             });
         }
-        value(&tests)
+        Ok(tests)
     }
 
     pub(crate) async fn set_hours(
@@ -216,15 +220,17 @@ impl Api {
         kind: HoursKind,
         typed: &str,
         by: &By,
-    ) -> Result<Value, Stop> {
+    ) -> Result<Option<HoursView>, Stop> {
         if kind == HoursKind::Quiet {
             self.own(name, by)?;
         }
         let hours = (!typed.trim().eq_ignore_ascii_case("off")).then(|| typed.parse::<Hours>());
         self.ward.set_hours(name, kind, hours.transpose().map_err(usage)?, by).await.map_err(staff)?;
-        value(
-            &self.ward.timetables().iter().find(|one| one.kind == kind && key(&one.who) == key(name.trim())),
-        )
+        Ok(self
+            .ward
+            .timetables()
+            .into_iter()
+            .find(|one| one.kind == kind && key(&one.who) == key(name.trim())))
     }
 }
 

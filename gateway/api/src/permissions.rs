@@ -3,11 +3,9 @@
 use gateway_model::{
     actor::{By, Role},
     permission::Whose,
-    request::Request,
+    request::{Request, Scope},
 };
-use gateway_ward::errors::people;
 use host::exit::{Exit, Stop};
-use protocol::credential::ClientKind;
 
 use crate::Api;
 
@@ -27,17 +25,14 @@ impl Api {
             let said = format!("not done: {by} has the role {role}, and this may only be done by: {who}");
             return Err(Stop::new(Exit::Failed, said).coded("not_allowed"));
         }
-        let patient = match (request, request.patient()) {
-            (Request::Revoke { kind, name, .. }, _) => match kind.parse() {
+        let patient = match request.policy().scope {
+            Scope::Ward => None,
+            Scope::Patient(patient) => Some(self.named(patient).await?),
+            Scope::Alarm(alarm) => self.ward.whose_alarm(alarm),
+            Scope::Client { kind, name } => match kind.parse() {
                 Ok(kind) => self.ward.owner_of(kind, name).await,
                 Err(_) => None,
             },
-            (Request::Waveform { name, .. }, _) => self.ward.owner_of(ClientKind::Wearable, name).await,
-            (Request::TakeAlarm { alarm, .. } | Request::PassAlarm { alarm, .. }, _) => {
-                self.ward.whose_alarm(*alarm)
-            }
-            (_, Some(patient)) => Some(self.ward.named(patient).await.map_err(people)?),
-            _ => None,
         };
         patient.iter().try_for_each(|patient| self.allow_for(patient, request, by))?;
         if role.may(right, Whose::Other) || self.ward.is_on_duty(&by.to_string(), patient.as_ref()) {

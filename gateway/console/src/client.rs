@@ -263,30 +263,7 @@ impl Client {
         if let Some(refusal) = WRONG_PIN.get().filter(|_| self.login.is_some()) {
             return Err(refusal.clone());
         }
-        let asked_for = match request {
-            Request::Alert { wait_ms, .. }
-            | Request::Message { wait_ms, .. }
-            | Request::Follow { wait_ms, .. }
-            | Request::Drill { wait_ms }
-            | Request::Backup { wait_ms, .. } => Duration::from_millis(*wait_ms),
-            // It reads all that ever happened.
-            Request::VerifyJournal {} | Request::AuditArchive { .. } => Duration::from_secs(3_600),
-            // A month of a few patients takes some seconds, and waits for others who ask.
-            Request::Rehearse { .. } | Request::Handover { .. } => Duration::from_secs(600),
-            // The backup is copied before and after.
-            Request::RotateOwnKeys { .. } => Duration::from_secs(180),
-            // They call another machine, or wait for a large copy to reach the disk.
-            Request::AddSecond { .. } | Request::RemoveSecond {} | Request::TakeOver {} => {
-                Duration::from_secs(60)
-            }
-            // They wait for other lists, and for the disks.
-            Request::Export { .. } | Request::ExportMore { .. } | Request::Erase { .. } => {
-                Duration::from_secs(600)
-            }
-            // Three attempts at a device that stalls, and its connection test.
-            _ if request.is_provisioning() => Duration::from_secs(180),
-            _ => Duration::ZERO,
-        };
+        let asked_for = Duration::from_millis(request.policy().wait_ms);
         let asked = Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request };
         let answer = self.caller.request_within(ANSWER_LIMIT.saturating_add(asked_for), &asked).await;
         let answer = answer.inspect_err(|stop| {

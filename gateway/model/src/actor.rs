@@ -7,7 +7,7 @@ use thiserror::Error;
 use tokio::net::unix::UCred;
 
 /// What somebody is at this gateway. What they may do stands in one table, in `rights`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
     /// Owns the data folder, and so may do everything. Nobody is made one.

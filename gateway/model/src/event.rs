@@ -225,7 +225,7 @@ impl From<Happening> for WardEvent {
 }
 
 /// A stored sample as scripts and screens see it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SampleView {
     /// When it was taken, RFC 3339; absent if the device had no time.
     pub time: Option<String>,
@@ -264,7 +264,7 @@ impl SampleView {
 }
 
 /// One quantity as scripts and screens see it: with a value, or with the reason why there is none.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(try_from = "QuantityFields")]
 pub struct QuantityView {
     /// `MDC n` or `LOINC n`.
@@ -319,7 +319,7 @@ impl TryFrom<QuantityFields> for QuantityView {
 pub const NO_BEAT: &str = "NO BEAT";
 
 /// What became of a quantity.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(untagged)]
 pub enum ReadingView {
     /// It was measured.
@@ -332,7 +332,7 @@ pub enum ReadingView {
 }
 
 /// A value as scripts and screens see it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct MeasurementView {
     /// The value in the quantity's unit.
     pub value: f64,

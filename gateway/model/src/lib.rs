@@ -14,7 +14,6 @@ pub mod hours;
 pub mod journal;
 pub mod limits;
 pub mod load;
-pub mod needs;
 pub mod news2;
 pub mod observation;
 pub mod permission;

@@ -14,7 +14,7 @@ const SLOW: Duration = Duration::from_secs(1);
 const LITTLE_MEMORY: u64 = 64 << 20;
 
 /// What is used and how much there is.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default)]
 pub struct Load {
     /// Places for further connections, besides one that each port holds for the next who comes.

@@ -11,7 +11,7 @@ use thiserror::Error;
 pub const ADULT: i16 = 16;
 
 /// What the score is made of.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Part {
     /// Breaths per minute.
@@ -379,7 +379,7 @@ impl PartialOrd for Total {
 pub const LONGEST: Duration = Duration::from_secs(12 * 3_600);
 
 /// What a score means.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Risk {
     /// 0 to 4.

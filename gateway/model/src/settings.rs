@@ -67,8 +67,9 @@ pub const WEB_PORT: u16 = 8443;
 pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
 
 /// What a gateway is run for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
+#[schema(as = GatewayProfile)]
 pub enum Profile {
     /// For patients: what is unfit for them is refused.
     Production,

@@ -69,7 +69,7 @@ pub(crate) const fn yes() -> bool {
 }
 
 /// An open offer to pair.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct OfferView {
     /// The code, to be carried to the client by a person.
     pub code: String,
@@ -90,7 +90,7 @@ impl fmt::Debug for OfferView {
 }
 
 /// A row of the journal.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct EntryView {
     /// Its number.
     pub n: u64,
@@ -98,6 +98,7 @@ pub struct EntryView {
     pub time: String,
     /// What happened.
     #[serde(flatten)]
+    #[schema(value_type = std::collections::BTreeMap<String, serde_json::Value>)]
     pub happening: Happening,
 }
 
@@ -108,7 +109,7 @@ impl EntryView {
 }
 
 /// Whether the journal is what was written.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct JournalProof {
     /// How many rows follow one another, from the first.
     pub rows: u64,
@@ -119,7 +120,7 @@ pub struct JournalProof {
 }
 
 /// A row of a stream that readers outside follow.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(untagged)]
 pub enum Row {
     /// Of the journal.
@@ -148,7 +149,7 @@ impl Row {
 }
 
 /// Something that was refused.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RefusalView {
     /// When, RFC 3339.
     pub time: String,
@@ -161,7 +162,7 @@ pub struct RefusalView {
 }
 
 /// A computer or wearable that came with keys which are not paired here. Nothing proves that it is who it says.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct NotPaired {
     /// `patient` or `wearable`.
     pub kind: String,
@@ -172,7 +173,7 @@ pub struct NotPaired {
 }
 
 /// How far the store is with what it does by itself.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Compacted {
     /// Whether all is done.
     pub done: bool,
@@ -185,7 +186,7 @@ pub struct Compacted {
 }
 
 /// A patient whose vitals are kept whatever their age.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct HoldView {
     /// Whose.
     pub patient: String,
@@ -197,7 +198,7 @@ pub struct HoldView {
 const SHORT_OF_ROOM: u64 = 14;
 
 /// The gateway as a whole.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Status {
     /// Its doctor.
     pub doctor: String,

@@ -1,94 +1,152 @@
-//! The requests as an OpenAPI document, made of their types: what can be asked is described, and nothing else is.
+//! The OpenAPI document, derived from the table of operations.
 
-use axum::Json;
-use gateway_model::request::Request;
+use std::sync::Arc;
+
+use axum::{Json, extract::State};
+use gateway_api::Api;
+use gateway_model::request::{Description, Exposure, Request, describe, operations::Responses};
 use serde_json::{Map, Value, json};
-use utoipa::{PartialSchema, ToSchema};
+use utoipa::ToSchema;
 
-use crate::request::PAIR;
+use crate::request::{PAIR, cookie_name};
 
-/// How an answer can be refused, and when.
-const REFUSALS: [(&str, &str); 10] = [
-    ("400", "it is not asked as it must be"),
-    ("401", "nobody is signed in, or who is must show it again"),
-    ("403", "who is signed in may not do it, or nobody may in a browser"),
-    ("404", "there is no such patient, device or person"),
-    ("409", "it cannot be done now; the answer says why"),
-    ("413", "it is too long"),
-    ("415", "it is no JSON"),
-    ("422", "it has not the form that is described"),
-    ("429", "too many wrong PINs or pairing codes"),
-    ("503", "the gateway's disk does not take it"),
+/// The error statuses. The gateway's own have a JSON body; those of the HTTP layer have plain text.
+const ERRORS: [(&str, &str, bool); 10] = [
+    ("400", "Invalid arguments", true),
+    ("401", "Not signed in, or the session must be confirmed with `login`", true),
+    ("403", "The caller lacks permission, or the operation is not available over HTTPS", true),
+    ("404", "No such patient, device or staff member", true),
+    ("409", "Not possible in the current state", true),
+    ("413", "The body is too large", false),
+    ("415", "The body is not JSON", false),
+    ("422", "The body is not a JSON object", false),
+    ("429", "Too many wrong PINs or pairing codes", true),
+    ("503", "The gateway cannot write to its disk", true),
 ];
 
-pub(crate) async fn document() -> Json<Value> {
-    Json(openapi())
+pub(crate) async fn document(State(api): State<Arc<Api>>) -> Json<Value> {
+    Json(openapi(&cookie_name(&api)))
 }
 
-fn openapi() -> Value {
-    let requests = serde_json::to_value(Request::schema()).unwrap_or_default();
-    let mut parts = Vec::new();
-    Request::schemas(&mut parts);
-    let parts: Map<String, Value> = parts
-        .into_iter()
-        .filter_map(|(name, schema)| Some((name, serde_json::to_value(schema).ok()?)))
-        .collect();
-    let paths = requests.get("oneOf").and_then(Value::as_array).into_iter().flatten().filter_map(path);
+fn openapi(cookie: &str) -> Value {
+    let mut derived = Vec::new();
+    Responses::schemas(&mut derived);
+    Request::schemas(&mut derived);
+    let mut parts: Map<String, Value> =
+        derived.into_iter().map(|(name, schema)| (name, json!(schema))).collect();
+    let logins = [("PinLogin", &["name", "pin"][..]), ("TokenLogin", &["token"]), ("LinkLogin", &["link"])];
+    parts.extend(logins.map(|(name, fields)| (name.to_owned(), texts(fields))));
+    parts.insert("Login".into(), json!({ "oneOf": logins.map(|(name, _)| reference(name)) }));
+    parts.insert("Error".into(), texts(&["code", "error"]));
+    let routes = [("/enter", sign_in()), (PAIR, pair()), ("/predict", crate::predict::described())];
     let paths =
-        paths.chain([(PAIR.to_owned(), pair()), ("/predict".to_owned(), crate::predict::described())]);
-    json!({
+        describe().into_iter().filter_map(path).chain(routes.map(|(path, item)| (path.to_owned(), item)));
+    let mut document = json!({
         "openapi": "3.1.0",
         "info": {
             "title": "Vitalward gateway",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "What the pages ask. It needs the cookie of somebody who is signed in, or a token. Each answer is that of the verb with --json.",
+            "description": "Sign in with POST /enter and send its cookie, or send a token. A token only reads and manages keys; add `login` to a request to act as a staff member.",
             "license": { "name": "MIT OR Apache-2.0" },
         },
         "paths": paths.collect::<Map<String, Value>>(),
         "components": {
             "schemas": parts,
             "securitySchemes": {
-                "session": { "type": "apiKey", "in": "cookie", "name": "__Host-vitalward-GATEWAY" },
+                "session": { "type": "apiKey", "in": "cookie", "name": cookie },
                 "token": { "type": "http", "scheme": "bearer" },
                 "scorer": { "type": "http", "scheme": "bearer", "bearerFormat": "JWT" },
             },
         },
         "security": [{ "session": [] }, { "token": [] }],
-    })
+    });
+    bound_tuples(&mut document);
+    document
 }
 
-/// A request's address, and what is sent there: its fields, without the verb.
-fn path(request: &Value) -> Option<(String, Value)> {
-    let mut body = request.clone();
-    let fields = body.as_object_mut()?;
-    let verb = fields.get_mut("properties")?.as_object_mut()?.remove("verb")?;
-    let verb = verb.pointer("/enum/0")?.as_str()?.to_owned();
-    if let Some(required) = fields.get_mut("required").and_then(Value::as_array_mut) {
-        required.retain(|field| field != "verb");
+/// Replaces `"items": false`, which client generators reject, with the equivalent length.
+fn bound_tuples(schema: &mut Value) {
+    match schema {
+        Value::Object(fields) => {
+            if let Some(length) = fields.get("prefixItems").and_then(Value::as_array).map(Vec::len) {
+                fields.remove("items");
+                fields.extend(["minItems", "maxItems"].map(|bound| (bound.to_owned(), json!(length))));
+            }
+            fields.values_mut().for_each(bound_tuples);
+        }
+        Value::Array(items) => items.iter_mut().for_each(bound_tuples),
+        _ => {}
     }
-    let said = plain(fields.remove("description")?.as_str()?);
-    fields.insert("additionalProperties".into(), false.into());
-    let refusal = |(status, said): &(&str, &str)| ((*status).to_owned(), json!({ "description": said }));
-    let mut responses: Map<String, Value> = REFUSALS.iter().map(refusal).collect();
-    responses.insert("200".into(), json!({ "description": said, "content": { "application/json": {} } }));
-    let post = json!({
-        "operationId": verb,
-        "summary": said,
-        "requestBody": { "required": true, "content": { "application/json": { "schema": body } } },
-        "responses": responses,
-    });
+}
+
+fn reference(name: &str) -> Value {
+    json!({ "$ref": format!("#/components/schemas/{name}") })
+}
+
+/// An object in which all these properties are required.
+fn object(properties: &Value) -> Value {
+    let required: Vec<_> = properties.as_object().into_iter().flat_map(Map::keys).collect();
+    json!({ "type": "object", "required": required, "properties": properties })
+}
+
+fn texts(names: &[&str]) -> Value {
+    object(&names.iter().map(|name| (*name, json!({ "type": "string" }))).collect())
+}
+
+/// A POST operation. `error` is the schema of all error responses, if they differ from the usual ones.
+fn post(
+    id: &str,
+    summary: &str,
+    body: &Value,
+    response: &Value,
+    error: Option<&Value>,
+) -> Map<String, Value> {
+    let content = |schema: &Value| json!({ "application/json": { "schema": schema } });
+    let usual = reference("Error");
+    let errors =
+        ERRORS.map(|(status, description, is_json)| match error.or_else(|| is_json.then_some(&usual)) {
+            Some(schema) => (status, json!({ "description": description, "content": content(schema) })),
+            None => (status, json!({ "description": description })),
+        });
+    let success = ("200", json!({ "description": "Success", "content": content(response) }));
+    Map::from_iter([
+        ("operationId".into(), id.into()),
+        ("summary".into(), summary.into()),
+        ("requestBody".into(), json!({ "required": true, "content": content(body) })),
+        ("responses".into(), errors.into_iter().chain([success]).collect()),
+    ])
+}
+
+/// An operation's route. The verb is in the path, so the body omits it.
+fn path(Description { verb, mut request, response, exposure, .. }: Description) -> Option<(String, Value)> {
+    let schema = request.as_object_mut()?;
+    let properties = schema.get_mut("properties")?.as_object_mut()?;
+    properties.remove("verb");
+    properties.insert("login".into(), reference("Login"));
+    schema.get_mut("required")?.as_array_mut()?.retain(|field| field != "verb");
+    schema.insert("additionalProperties".into(), false.into());
+    let summary = schema.remove("description")?;
+    let mut post = post(&verb, summary.as_str()?, &request, &response, None);
+    if exposure == Exposure::Local {
+        post.insert("x-owner-only".into(), true.into());
+        post.insert("description".into(), "Owner only: use the control socket. HTTPS returns 403.".into());
+    }
     Some((format!("/api/{verb}"), json!({ "post": post })))
 }
 
-/// The one request whose answers have a form of their own.
+fn sign_in() -> Value {
+    let text = json!({ "type": "string" });
+    let user = object(
+        &json!({ "name": text, "role": reference("Role"), "may": { "type": "array", "items": text } }),
+    );
+    let mut post = post("enter", "Signs in and sets the session cookie.", &reference("Login"), &user, None);
+    post.insert("security".into(), json!([]));
+    json!({ "post": post })
+}
+
+/// The one operation whose responses have their own format.
 fn pair() -> Value {
     let text = json!({ "type": "string" });
-    let object = |properties: Value| {
-        let required: Vec<_> = properties.as_object().into_iter().flat_map(Map::keys).collect();
-        json!({ "type": "object", "required": required, "properties": properties })
-    };
-    let texts = |names: &[&str]| object(names.iter().map(|name| (*name, text.clone())).collect());
-    let content = |schema: Value| json!({ "application/json": { "schema": schema } });
     let configuration = texts(&[
         "serverUrl",
         "caCertificate",
@@ -98,33 +156,13 @@ fn pair() -> Value {
         "timestamp",
         "signature",
     ]);
-    let done = content(object(json!({ "success": { "const": true }, "configuration": configuration })));
-    let refused = content(object(json!({ "success": { "const": false }, "code": text, "error": text })));
-    let refusal = |(status, said): &(&str, &str)| {
-        ((*status).to_owned(), json!({ "description": said, "content": refused }))
-    };
-    let mut responses: Map<String, Value> = REFUSALS.iter().map(refusal).collect();
-    responses.insert(
-        "200".into(),
-        json!({ "description": "the device has logged in with this", "content": done }),
-    );
-    json!({ "post": {
-        "operationId": "provisioning_pair",
-        "summary": "Provisions the device whose QR code says this: as provision_start said, else for a new bed.",
-        "requestBody": { "required": true, "content": content(texts(&["deviceId", "pairingCode", "pairingToken"])) },
-        "responses": responses,
-    } })
-}
-
-/// A comment without its links.
-fn plain(comment: &str) -> String {
-    let mut said = String::new();
-    let mut rest = comment;
-    while let Some((before, link)) = rest.split_once("](") {
-        said += before;
-        rest = link.split_once(')').map_or("", |(_, after)| after);
-    }
-    (said + rest).replace(['[', '`'], "")
+    json!({ "post": post(
+        "provisioning_pair",
+        "Provisions a device from its QR code; for a new bed unless provision_start was called.",
+        &texts(&["deviceId", "pairingCode", "pairingToken"]),
+        &object(&json!({ "success": { "const": true }, "configuration": configuration })),
+        Some(&object(&json!({ "success": { "const": false }, "code": text, "error": text }))),
+    ) })
 }
 
 #[cfg(test)]
@@ -160,17 +198,29 @@ mod tests {
     #[test]
     fn released_routes_and_request_fields_remain() {
         let mut facts = Vec::new();
-        describe("", &openapi(), &mut facts);
+        describe("", &openapi("session"), &mut facts);
         gateway_model::released::assert_kept("openapi.txt", &facts);
     }
 
     #[test]
+    fn schema_names_are_unique() {
+        let (mut all, mut known) = (Vec::new(), Map::new());
+        Responses::schemas(&mut all);
+        Request::schemas(&mut all);
+        for (name, schema) in all {
+            assert_eq!(*known.entry(&name).or_insert_with(|| json!(schema)), json!(schema), "{name}");
+        }
+    }
+
+    #[test]
     fn every_request_is_described_by_its_own_type() {
-        let document = openapi();
+        let document = openapi("session");
         let paths = document["paths"].as_object().unwrap();
         assert!(paths.len() > 50, "{}", paths.len());
         let take = &paths["/api/take_alarm"]["post"];
-        assert_eq!(take["summary"], "AlarmView: somebody says \"I take it\".");
+        assert_eq!(take["summary"], "Accepts an alarm.");
+        assert_eq!(take["responses"]["200"]["content"]["application/json"]["schema"], reference("AlarmView"));
+        assert!(take["x-owner-only"].is_null() && paths["/api/stop"]["post"]["x-owner-only"] == true);
         let body = &take["requestBody"]["content"]["application/json"]["schema"];
         assert_eq!(body["required"], json!(["alarm"]));
         assert_eq!(body["properties"]["alarm"]["type"], "integer");

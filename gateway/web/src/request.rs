@@ -119,7 +119,7 @@ fn keep(api: &Api, session: &Session) -> AppendHeaders<Option<(axum::http::Heade
 }
 
 /// Browsers give it back to this machine alone, over HTTPS, and to no script. They do not tell ports apart: each gateway has its own.
-fn cookie_name(api: &Api) -> String {
+pub(crate) fn cookie_name(api: &Api) -> String {
     format!("__Host-vitalward-{}", api.gateway())
 }
 

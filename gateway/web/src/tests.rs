@@ -3,7 +3,7 @@
 mod access;
 mod fhir;
 
-use std::path::Path;
+use std::{path::Path, sync::LazyLock};
 
 use axum::{
     body::{Body, to_bytes},
@@ -16,7 +16,8 @@ use axum::{
 use gateway_api::fixtures::api;
 use gateway_model::{
     actor::{By, Role},
-    request::Request as Asked,
+    permission::Whose,
+    request::{Description, Request as Asked, describe},
 };
 use gateway_reports::handover;
 use gateway_ward::identity::new_identity;
@@ -97,90 +98,14 @@ async fn ward(folder: &Path) -> Arc<Api> {
     api
 }
 
-/// All that can be asked, as the program itself lists it.
+static OPERATIONS: LazyLock<Vec<Description>> = LazyLock::new(describe);
+
 fn verbs() -> Vec<String> {
-    let error = serde_json::from_value::<Asked>(json!({ "verb": "" })).err().unwrap().to_string();
-    let verbs = error.split('`').skip(3).step_by(2).map(str::to_owned).collect::<Vec<_>>();
-    assert!(verbs.len() > 50, "{error}");
-    verbs
+    OPERATIONS.iter().map(|operation| operation.verb.clone()).collect()
 }
 
-/// The fields that a request must have.
 fn fields(verb: &str) -> Value {
-    match verb {
-        "person" | "discharge" | "standby" | "limits" | "preview_limits" => json!({ "patient": "P001" }),
-        "admit" => json!({ "person": { "name": "B" } }),
-        "edit_patient" => json!({ "patient": "P001", "person": {} }),
-        "clinic" => json!({ "name": "Clinic" }),
-        "add_staff" => json!({ "name": "C", "role": "nurse" }),
-        "remove_staff" | "change_pin" => json!({ "name": "nobody" }),
-        "duty" => json!({ "name": "nobody", "on": true }),
-        "add_channel" | "remove_channel" => json!({ "name": "nobody", "kind": "ntfy" }),
-        "test_channel" => json!({ "name": "nobody" }),
-        "hours" => json!({ "kind": "rota" }),
-        "rota" | "quiet_hours" => json!({ "name": "nobody", "hours": "off" }),
-        "create_token" => json!({ "role": "nurse", "valid_ms": 1_000 }),
-        "revoke_token" => json!({ "number": 9 }),
-        "trend" => json!({ "patient": "P001", "since_ms": 0, "until_ms": 9_000, "step_ms": 1_000 }),
-        "alarm" | "take_alarm" | "pass_alarm" => json!({ "alarm": 9 }),
-        "silence" => json!({ "time_ms": 0 }),
-        "observe" => json!({ "patient": "P001", "observation": {} }),
-        "withdraw_observation" => json!({ "patient": "P001", "number": 1 }),
-        "oxygen_scale" => json!({ "patient": "P001", "scale": 1 }),
-        "rehearse" => json!({ "since_ms": 0 }),
-        "alarm_reminders" => json!({ "reminders": { "remind_high_ms": 1000, "remind_medium_ms": 2000 } }),
-        "unmonitor" => json!({ "patient": "P001", "sign": "sp_o2" }),
-        "alarm_times" => json!({ "times": { "next_ms": 1, "all_ms": 2, "nobody_ms": 3, "unwatched_ms": 4 } }),
-        "handover" => json!({ "since_ms": 0 }),
-        "alerts" | "refusals" => json!({ "limit": 1 }),
-        "proof" => json!({ "alert": "0190" }),
-        "drill" => json!({ "wait_ms": 0 }),
-        "pair" => json!({ "kind": "wearable", "patient": "P001", "replace": false, "code": null }),
-        "settings" => json!({ "name": "W", "sample_ms": 1_000, "upload_ms": 1_000 }),
-        "set_clock" => json!({ "name": "W" }),
-        "waveform" => json!({ "name": "W", "signal": "ecg", "seconds": 1 }),
-        "publish_firmware" => json!({ "image": "", "key": null }),
-        "withdraw_firmware" => json!({ "image": 1 }),
-        "cancel_offer" => json!({ "code": "ABC-DEF-GH2" }),
-        "alert" => json!({ "text": "x", "to": null, "wait_ms": 0, "expires_ms": 1_000, "cancels": null }),
-        "vitals" => json!({ "patient": "P001", "last": 1 }),
-        "export" => json!({ "patient": "P001", "files": true }),
-        "export_more" => json!({ "patient": "P001", "export": 1 }),
-        "fhir" => json!({ "kind": "Patient" }),
-        "erase" => json!({ "patient": "P001", "confirmed": false }),
-        "hold" => json!({ "patient": "P001", "held": true }),
-        "revoke" => json!({ "kind": "wearable", "name": "W" }),
-        "journal" => json!({ "last": 1 }),
-        "audit_list" => json!({ "last": 1 }),
-        "audit_rows" => json!({ "after": 0 }),
-        "audit_archive" => json!({ "last": 1, "root": "" }),
-        "follow" => json!({ "reader": "r", "stream": "journal", "done": null, "limit": 1, "wait_ms": 0 }),
-        "add_second" => json!({ "address": "", "code": "" }),
-        "back_up" => json!({ "folder": null }),
-        "recovery_key" => json!({ "new": false }),
-        // None of these can be read as a code, so that nobody is looked for or called.
-        "provision_scan" => json!({ "text": "" }),
-        "provision_enter" => json!({ "code": "" }),
-        "provision_pair" => json!({ "deviceId": "", "pairingCode": "", "pairingToken": "" }),
-        "reprovision" | "provision_reset" | "factory_reset" | "rotate_certificate" => {
-            json!({ "device": "W" })
-        }
-        "keys_provision" | "keys_rotate" | "keys_revoke" | "keys_export" => json!({ "devices": ["h_p"] }),
-        "rotate_own_keys" => json!({ "keys": ["group"] }),
-        "keys_assign" => json!({ "device": "h_p", "patient": "P001" }),
-        "legacy_import" | "keys_import" => json!({ "keys": "" }),
-        "legacy_assign" => json!({ "name": "W", "patient": "P001" }),
-        "legacy_remove" => json!({ "name": "W" }),
-        "import_manifest" => json!({ "manifest": "" }),
-        "messages" => json!({ "patient": "P001", "last": 9 }),
-        "message" => json!({ "patient": "P001", "text": "x", "id": MESSAGE }),
-        "attach" => json!({ "patient": "P001", "id": MESSAGE, "size": 9, "offset": 0, "data": "" }),
-        "attachment" | "withdraw" => json!({ "patient": "P001", "message": 1 }),
-        "needs_no_answer" | "open_access" => json!({ "patient": "P001" }),
-        "grant_access" | "revoke_access" => json!({ "name": "nobody", "patient": "P001" }),
-        "emergency_access" => json!({ "patient": "P001", "reason": "" }),
-        _ => json!({}),
-    }
+    OPERATIONS.iter().find(|operation| operation.verb == verb).unwrap().example.clone()
 }
 
 #[tokio::test]
@@ -220,7 +145,7 @@ async fn every_route_answers_whom_the_table_of_rights_names_and_nobody_else() {
             let request: Asked = serde_json::from_value(request).unwrap();
             assert_eq!(
                 status == StatusCode::FORBIDDEN,
-                !request.is_for(role),
+                !(request.is_for_browsers() && role.may(request.right(), Whose::Own)),
                 "{role} {verb}: {status} {said}"
             );
             // This ward's store has no identity, and refuses some of it.

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// An alarm.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct AlarmView {
     /// Its number, by which it is answered.
     pub alarm: u64,
@@ -39,10 +39,12 @@ pub struct AlarmView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phone: Option<String>,
     /// What it tells of, such as `no_heartbeat` or `heart_rate_high`.
+    #[schema(value_type = String)]
     pub condition: Condition,
     /// How soon somebody must come.
     pub priority: Priority,
     /// `on`, `latched` (it is over, and nobody has seen it), `ack` (somebody has taken it, and it lasts) or `off`.
+    #[schema(value_type = String)]
     pub state: State,
     /// Since when, RFC 3339.
     pub since: String,
@@ -52,6 +54,7 @@ pub struct AlarmView {
     pub owner: Option<String>,
     /// With whom it is; null: nobody has to answer it.
     #[serde(default)]
+    #[schema(value_type = Option<Object>)]
     pub call: Option<Standing>,
     /// What people are told, without how long it has been so: `NO HEARTBEAT`, `HR 132 > 120`.
     pub text: String,
@@ -86,7 +89,7 @@ pub struct AlarmView {
 }
 
 /// How an alarm has developed. Each field is absent in JSON unless it applies.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct AlarmCourse {
@@ -101,6 +104,7 @@ pub struct AlarmCourse {
     pub reminder: bool,
     /// Why it is latched or ended although no recovery was seen.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
     pub latch: Option<Latch>,
     /// Who made that administrative change.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -138,7 +142,7 @@ impl AlarmCourse {
 }
 
 /// Everything that there is to tell of one alarm.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct EpisodeView {
     /// How it is, or was in the end.
     #[serde(flatten)]
@@ -169,17 +173,18 @@ impl EpisodeView {
 }
 
 /// A step of an alarm.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct StepView {
     /// When, RFC 3339.
     pub time: String,
     /// What.
     #[serde(flatten)]
+    #[schema(value_type = std::collections::BTreeMap<String, serde_json::Value>)]
     pub step: Step,
 }
 
 /// A signal of an alarm.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct EcgView {
     /// When the first sample was taken, RFC 3339; null: the device had no time.
     pub time: Option<String>,
@@ -198,22 +203,25 @@ pub struct EcgView {
     pub onset_s: Option<f64>,
     /// The recordings of later episodes of the same alarm.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(no_recursion)]
     pub later: Vec<Self>,
 }
 
 /// The limits of a patient.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct LimitsView {
     /// The rules that hold where nothing else is said.
     pub profile: Profile,
     /// Of each vital sign that is judged.
+    #[schema(value_type = BTreeMap<String, RuleView>)]
     pub limits: BTreeMap<Sign, RuleView>,
 }
 
 /// How a vital sign is judged.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RuleView {
     /// What is no alarm, such as `50..120`.
+    #[schema(value_type = String)]
     pub range: Range,
     /// Whether it is the patient's own.
     pub own: bool,
@@ -223,11 +231,13 @@ pub struct RuleView {
     #[serde(default)]
     pub held_barely_ms: u64,
     /// Beyond this an alarm is of high priority; null: never.
+    #[schema(value_type = Option<String>)]
     pub far: Option<Range>,
     /// For how long that has to be so, in milliseconds.
     pub held_far_ms: u64,
     /// Why these limits need a confirmation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
     pub risk: Option<LimitRisk>,
 }
 

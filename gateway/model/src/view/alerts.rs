@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::time;
 
 /// How far an alert has come.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct AlertReport {
     /// Its id.
     pub alert: String,
@@ -71,7 +71,7 @@ impl AlertReport {
 }
 
 /// Two kinds of what patients are sent.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum AlertKind {
     /// It takes the patient's whole screen.
@@ -92,7 +92,7 @@ impl AlertKind {
 }
 
 /// A recipient without a receipt.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Missing {
     /// Who.
     pub patient: String,

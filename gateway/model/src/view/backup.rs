@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 const OLD_BACKUP: Duration = Duration::from_secs(2 * 86_400);
 
 /// How the backup stands.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct BackupView {
     /// The folder that its folder is in; null: none is set up.
     pub folder: Option<String>,
@@ -41,7 +41,7 @@ pub struct BackupView {
 }
 
 /// How far a copy is.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct CopyProgress {
     /// Bytes of samples that are done.
     pub done: u64,
@@ -100,7 +100,7 @@ impl BackupView {
 }
 
 /// A recovery key, to be written down.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RecoveryKeyView {
     /// Its words.
     pub words: String,

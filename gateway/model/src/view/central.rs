@@ -6,7 +6,7 @@ use super::mqtt::FAR_BEHIND;
 use crate::text::several;
 
 /// How the bridge to the centre stands; counted once a second.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct CentralStatus {
     /// The servers that are called.
     pub nats: Vec<String>,

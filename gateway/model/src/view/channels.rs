@@ -64,7 +64,7 @@ macro_rules! by_their_names_in_json {
 by_their_names_in_json!(ChannelKind, HoursKind);
 
 /// How a server of the settings stands, or the way through it to one person.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ChannelView {
     /// `telegram`, `Ann's telegram`, `webhook archive`.
     pub channel: String,
@@ -112,7 +112,7 @@ impl ChannelView {
 }
 
 /// Gaps that staff, rota and channel settings leave between them.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Coverage {
     /// Hours that the rotas leave with no one on duty, such as `14:00-06:00`.
     pub uncovered: Option<String>,
@@ -138,7 +138,7 @@ impl Coverage {
 }
 
 /// Somebody's rota or quiet hours.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct HoursView {
     /// Whose.
     pub who: String,
@@ -155,7 +155,7 @@ pub struct HoursView {
 }
 
 /// A channel that was added, or waits for its chat.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct AddedChannel {
     /// Whose.
     pub who: String,
@@ -177,7 +177,7 @@ impl fmt::Debug for AddedChannel {
 }
 
 /// How a test message went.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ChannelTest {
     /// As in [`ChannelView`].
     pub channel: String,

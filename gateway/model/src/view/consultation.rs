@@ -6,7 +6,7 @@ use protocol::consult::FileKind;
 use serde::{Deserialize, Serialize};
 
 /// The conversation with a patient.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ConversationView {
     /// With whom.
     pub patient: String,
@@ -28,7 +28,7 @@ pub struct ConversationView {
 }
 
 /// How a patient's computer stands for a conversation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Computer {
     /// It is in session.
@@ -42,7 +42,7 @@ pub enum Computer {
 }
 
 /// An entry of a conversation. A withdrawal is told at the message that it takes back, so numbers may skip.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct MessageView {
     /// Its place in the conversation.
     pub number: u64,
@@ -80,7 +80,7 @@ impl fmt::Debug for MessageView {
 }
 
 /// What an entry is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MessageKind {
     /// A message.
@@ -90,7 +90,7 @@ pub enum MessageKind {
 }
 
 /// How far a message has come.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MessageState {
     /// The patient's computer does not have it yet.
@@ -104,11 +104,12 @@ pub enum MessageState {
 }
 
 /// The file of a message.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct AttachmentView {
     /// A name under which it is safe to save.
     pub name: String,
     /// What it is.
+    #[schema(value_type = String)]
     pub kind: FileKind,
     /// Its bytes.
     pub size: u32,
@@ -117,7 +118,7 @@ pub struct AttachmentView {
 }
 
 /// A piece of a file.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct PieceView {
     /// Of which.
     #[serde(flatten)]
@@ -133,7 +134,7 @@ impl fmt::Debug for PieceView {
 }
 
 /// Who may see a patient.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct AccessView {
     /// Which.
     pub patient: String,
@@ -146,7 +147,7 @@ pub struct AccessView {
 }
 
 /// Somebody has access to a patient.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct GrantView {
     /// Who.
     pub name: String,

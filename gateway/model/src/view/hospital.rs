@@ -10,7 +10,7 @@ use super::LegacyDeviceView;
 use crate::text::several;
 
 /// How the hospital's devices stand.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct HospitalStatus {
     /// Whether the settings name a broker to read from.
     pub subscribed: bool,
@@ -19,23 +19,28 @@ pub struct HospitalStatus {
     /// Devices whose next message is not overdue.
     pub sending: usize,
     /// Those whose last reading was too old to be shown when it came.
+    #[schema(value_type = Vec<String>)]
     pub late: Vec<WearableName>,
     /// Those whose last reading had no sealed time, or one in the future.
+    #[schema(value_type = Vec<String>)]
     pub undated: Vec<WearableName>,
     /// New devices for which no bed can be made while the disk takes nothing.
+    #[schema(value_type = Vec<String>)]
     pub without_bed: Vec<WearableName>,
     /// Since the start.
     pub dropped: Vec<DroppedView>,
 }
 
 /// Messages that were dropped for one reason.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct DroppedView {
     /// Such as `auth_failed`.
+    #[schema(value_type = String)]
     pub reason: Refusal,
     /// How many.
     pub count: u64,
     /// Under whose topic the last one came.
+    #[schema(value_type = Option<String>)]
     pub device: Option<WearableName>,
     /// Whether that was within the last minute.
     pub goes_on: bool,
@@ -101,7 +106,7 @@ impl DroppedView {
 }
 
 /// The key of a device, without its secret. Counts are since the gateway started, times are RFC 3339.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct KeyView {
     /// The device's id in a file of keys.
     pub device: String,
@@ -128,6 +133,7 @@ pub struct KeyView {
     /// Messages that were taken.
     pub taken: u64,
     /// Those under its topic that were not, by reason.
+    #[schema(value_type = BTreeMap<String, u64>)]
     pub dropped: BTreeMap<Refusal, u64>,
 }
 
@@ -140,18 +146,23 @@ impl From<LegacyDeviceView> for KeyView {
 }
 
 /// What became of a file of keys.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct KeyImportView {
     /// Devices that had no key, or a revoked one.
+    #[schema(value_type = Vec<String>)]
     pub added: Vec<WearableName>,
     /// Devices that have another key now; the one before has the usual grace.
+    #[schema(value_type = Vec<String>)]
     pub rotated: Vec<WearableName>,
     /// Devices that are revoked, because the file says so.
+    #[schema(value_type = Vec<String>)]
     pub revoked: Vec<WearableName>,
     /// Devices that stay as they are, because the file has an earlier key, or one that has ended here.
+    #[schema(value_type = Vec<String>)]
     pub outdated: Vec<WearableName>,
     /// How many were known as they are.
     pub unchanged: usize,
     /// Devices whose keys everybody can guess.
+    #[schema(value_type = Vec<String>)]
     pub sample_keys: Vec<WearableName>,
 }

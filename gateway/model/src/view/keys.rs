@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Whether a key is in use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum KeyState {
     /// The newest of its name.
@@ -15,7 +15,7 @@ pub enum KeyState {
 }
 
 /// A key of the gateway.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct OwnKeyView {
     /// What `gateway keys rotate` calls it.
     pub name: String,
@@ -51,7 +51,7 @@ impl OwnKeyView {
 }
 
 /// A client that has pinned an old key.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Holder {
     /// `patient` or `wearable`.
     pub kind: String,
@@ -64,7 +64,7 @@ pub struct Holder {
 }
 
 /// What a rotation came to.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RotationView {
     /// Why the backup does not have the new keys; null: it has, or none is set up.
     pub not_backed_up: Option<String>,

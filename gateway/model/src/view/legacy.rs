@@ -9,7 +9,7 @@ pub const SAMPLE_KEY_ADVICE: &str =
     "give it its own and import that; or set allow_sample_keys = true, then `gateway stop` and start again";
 
 /// How the port for old devices stands.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct LegacyStatus {
     /// Its address; null: it is off.
     pub listen: Option<String>,
@@ -64,7 +64,7 @@ impl LegacyStatus {
 }
 
 /// The port, and all devices whose keys are known.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct LegacyList {
     /// The port.
     #[serde(flatten)]
@@ -74,7 +74,7 @@ pub struct LegacyList {
 }
 
 /// An old device. Counts are since the gateway started.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct LegacyDeviceView {
     /// Its id in the file of keys.
     pub name: String,
@@ -97,7 +97,7 @@ pub struct LegacyDeviceView {
 }
 
 /// What became of a file of keys.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ImportView {
     /// Devices that were not known.
     pub added: Vec<String>,

@@ -8,7 +8,7 @@ use crate::text::several;
 pub(super) const FAR_BEHIND: u64 = 50_000;
 
 /// How the bridge to a broker stands.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct MqttStatus {
     /// Its address, such as `mqtts://broker.clinic:8883`.
     pub broker: String,

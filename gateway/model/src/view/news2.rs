@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// A patient's National Early Warning Score 2.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct News2View {
     /// Whose.
     pub patient: String,
@@ -72,7 +72,7 @@ impl News2View {
 }
 
 /// What somebody observed.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ObservedView {
     /// By which it is withdrawn.
     #[serde(default)]
@@ -93,7 +93,7 @@ pub struct ObservedView {
 }
 
 /// One of the seven signs.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct PartView {
     /// Which.
     pub part: Part,
@@ -108,7 +108,7 @@ pub struct PartView {
 }
 
 /// How a score goes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Trend {
     /// The patient gets worse.

@@ -10,7 +10,7 @@ use super::{AlarmView, News2View, RhythmView};
 use crate::event::{QuantityView, SampleView};
 
 /// A patient's bed: there until the patient is discharged.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct PatientView {
     /// Its id.
     pub id: String,
@@ -88,7 +88,7 @@ pub struct PatientView {
 }
 
 /// How a patient is monitored. Each field is absent in JSON unless it applies.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default)]
 pub struct MonitoringView {
     /// The newest spot reading of each sign, measured or typed.
@@ -109,7 +109,7 @@ pub struct MonitoringView {
 }
 
 /// A single measurement, always shown with its age.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SpotView {
     /// What was measured.
     pub sign: Sign,
@@ -128,18 +128,20 @@ pub struct SpotView {
 }
 
 /// Limits of one sign that differ from the defaults.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct OwnLimit {
     /// The sign.
     pub sign: Sign,
     /// The values that raise no alarm.
+    #[schema(value_type = String)]
     pub range: Range,
     /// Why they need a confirmation; null: they do not.
+    #[schema(value_type = Option<String>)]
     pub risk: Option<LimitRisk>,
 }
 
 /// The newest of a quantity.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Reading {
     /// The device that sent it.
     pub device: String,
@@ -161,7 +163,7 @@ pub struct Reading {
 }
 
 /// Why a bed has no current vitals.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Without {
     /// There should be some: nobody watches over the patient.
@@ -198,7 +200,7 @@ impl Without {
 }
 
 /// Somebody whom the clinic looks after, or did.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct PersonView {
     /// The id.
     pub id: String,
@@ -225,7 +227,7 @@ pub struct PersonView {
 }
 
 /// What the clinic is called, for its patients.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ClinicView {
     /// Its name; null: not entered.
     pub name: Option<String>,
@@ -234,7 +236,7 @@ pub struct ClinicView {
 }
 
 /// A patient's vital signs over a time, for drawing.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct TrendView {
     /// Where the first point begins, in milliseconds since 1970.
     pub since_ms: u64,
@@ -248,7 +250,7 @@ pub struct TrendView {
 }
 
 /// One vital sign over a time.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SignTrend {
     /// Its name, as that of a quantity.
     pub name: String,

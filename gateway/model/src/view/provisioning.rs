@@ -4,7 +4,7 @@ use provision::{certificate::Status, state::State};
 use serde::{Deserialize, Serialize};
 
 /// What a technician can do next; each is the request of that name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Offered {
     /// Begin, also to re-provision.
@@ -22,9 +22,10 @@ pub enum Offered {
 }
 
 /// How one person's provisioning stands.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct JobView {
     /// How far it is.
+    #[schema(value_type = String)]
     pub state: State,
     /// Whose the device will be, or is; null: a new bed's.
     pub patient: Option<String>,
@@ -45,7 +46,7 @@ pub struct JobView {
 }
 
 /// A wearable or a patient's computer, and its connection.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct DeviceView {
     /// A wearable's UUID, or the patient's id; empty while only a code waits for it.
     pub id: String,
@@ -56,6 +57,7 @@ pub struct DeviceView {
     /// Whose it is.
     pub patient: Option<String>,
     /// How far it is.
+    #[schema(value_type = String)]
     pub state: State,
     /// What it calls itself, if it was provisioned or has a manifest.
     pub serial: Option<String>,
@@ -64,6 +66,7 @@ pub struct DeviceView {
     /// Where it was told to log in.
     pub server_url: Option<String>,
     /// How its certificate stands; `none`: it was paired without one.
+    #[schema(value_type = String)]
     pub certificate_status: Status,
     /// When that ends, RFC 3339.
     pub certificate_expires: Option<String>,
@@ -80,20 +83,21 @@ pub struct DeviceView {
 }
 
 /// A certificate.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct CertificateView {
     /// What verbs call its device.
     pub name: String,
     /// Its number, in hexadecimal.
     pub serial: String,
     /// How it stands.
+    #[schema(value_type = String)]
     pub status: Status,
     /// When it ends, RFC 3339.
     pub expires: String,
 }
 
 /// A device that belongs to nobody any more.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ResetView {
     /// What verbs called it.
     pub name: String,
@@ -102,7 +106,7 @@ pub struct ResetView {
 }
 
 /// A manifest that was imported.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ManifestView {
     /// The serial number.
     pub serial: String,

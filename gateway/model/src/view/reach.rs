@@ -9,7 +9,7 @@ use super::Missing;
 use crate::event::rfc3339;
 
 /// How many patients an emergency would reach now.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ReachView {
     /// Patients here, with a computer or without.
     pub patients: usize,
@@ -49,7 +49,7 @@ impl ReachView {
 }
 
 /// How a drill went.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct DrillView {
     /// Its id.
     pub drill: String,
@@ -72,7 +72,7 @@ pub struct DrillView {
 }
 
 /// How the last drill went.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct LastDrillView {
     /// When it was held, RFC 3339.
     pub time: String,

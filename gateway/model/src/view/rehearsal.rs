@@ -17,7 +17,7 @@ use crate::{
 const LISTED: usize = 1_000;
 
 /// What other limits would have done to a patient's alarms.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RehearsalView {
     /// Whose.
     pub patient: String,
@@ -40,7 +40,7 @@ pub struct RehearsalView {
 }
 
 /// Alarms about a sign.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct CountView {
     /// Which sign.
     pub sign: Sign,
@@ -55,9 +55,10 @@ pub struct CountView {
 }
 
 /// An alarm that would have come later, or not.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SpellView {
     /// What it told of, such as `spo2_low`.
+    #[schema(value_type = String)]
     pub condition: Condition,
     /// How urgent it became.
     pub priority: Priority,

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// How the second machine stands.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SecondView {
     /// Whether it is the machine that was asked.
     pub is_this_machine: bool,
@@ -23,7 +23,7 @@ pub struct SecondView {
     pub data_dir: Option<String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SecondState {
     /// No gateway has added it yet.
@@ -41,7 +41,7 @@ pub enum SecondState {
 }
 
 /// Bytes that are copied or compared, and how many there are.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SecondProgress {
     pub done: u64,
     pub all: u64,

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub const VF: &str = "VF";
 
 /// The state of a bed's rhythm analysis.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum RhythmStatus {
@@ -32,7 +32,7 @@ pub enum RhythmStatus {
 }
 
 /// A bed's current rhythm.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[non_exhaustive]
 pub struct RhythmView {
     /// Whether it is known.

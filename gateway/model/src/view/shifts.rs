@@ -4,7 +4,7 @@ use alarms::Condition;
 use serde::{Deserialize, Serialize};
 
 /// How often alarms called somebody in the last 7 days, and how soon somebody came.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ShiftsView {
     /// In all.
     pub total: CallsView,
@@ -17,7 +17,7 @@ pub struct ShiftsView {
 }
 
 /// Alarms that called somebody.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct CallsView {
     /// How many.
     pub alarms: u64,
@@ -30,7 +30,7 @@ pub struct CallsView {
 }
 
 /// A shift.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ShiftView {
     /// When it began, RFC 3339: at 6, 14 or 22 o'clock where the gateway is.
     pub since: String,
@@ -40,7 +40,7 @@ pub struct ShiftView {
 }
 
 /// A bed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct BedCallsView {
     /// Whose.
     pub patient: String,
@@ -54,9 +54,10 @@ pub struct BedCallsView {
 }
 
 /// What alarms told of.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ConditionCallsView {
     /// Such as `spo2_low`.
+    #[schema(value_type = String)]
     pub condition: Condition,
     /// How many.
     pub alarms: u64,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::actor::Role;
 
 /// Somebody who works here.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct MemberView {
     /// What people call them.
     pub name: String,
@@ -30,7 +30,7 @@ impl fmt::Debug for MemberView {
 }
 
 /// For whom somebody answers.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct OnDuty {
     /// For whom alone; null: for the whole ward.
     pub patient: Option<String>,
@@ -39,7 +39,7 @@ pub struct OnDuty {
 }
 
 /// Who answers for a patient, or for the ward.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct DutyView {
     /// The patient; null: the whole ward.
     pub patient: Option<String>,
@@ -48,7 +48,7 @@ pub struct DutyView {
 }
 
 /// A token of another program.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct TokenView {
     /// Its number.
     pub number: u64,

@@ -8,7 +8,7 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 /// A paired wearable.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct WearableView {
     /// Its UUID.
     pub id: String,
@@ -78,7 +78,7 @@ impl WearableView {
 }
 
 /// What a wearable told of itself.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct StatusView {
     /// How often it measures, in milliseconds.
     pub sample_ms: u32,
@@ -122,7 +122,7 @@ impl StatusView {
 }
 
 /// How far a wearable is with an image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct UpdateView {
     /// Such as `receiving`.
     pub state: String,
@@ -153,7 +153,7 @@ impl UpdateView {
 }
 
 /// What a wearable is set to.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SettingsView {
     /// The wearable's UUID.
     pub wearable: String,
@@ -169,7 +169,7 @@ pub struct SettingsView {
 }
 
 /// What a wearable was told to take for the time.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ClockSet {
     /// The wearable's UUID.
     pub wearable: String,
@@ -178,7 +178,7 @@ pub struct ClockSet {
 }
 
 /// A signal that was asked for.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct WaveformAsked {
     /// The wearable's UUID.
     pub device: String,
@@ -187,7 +187,7 @@ pub struct WaveformAsked {
 }
 
 /// A published image.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ImageView {
     /// Its number.
     pub image: u32,

@@ -1,0 +1,177 @@
+//! Pairing, wearables and their firmware.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use gateway_model::{
+    actor::By,
+    errors::{no_code, usage},
+    request::{Handle, operations as op},
+    view,
+};
+use gateway_ward::{
+    errors::people,
+    pairing::{Invitation, LONGEST_OFFER, OFFER_LIFETIME},
+};
+use protocol::{
+    cadence::{Interval, Settings},
+    pairing::{code::PairingCode, network::NetworkCredentials},
+    waveform::{MAX_SECONDS, Signal},
+};
+
+use super::Reply;
+use crate::{
+    Api,
+    errors::{store, wearables},
+    legacy::legacy,
+    maker_key,
+};
+
+impl Handle<op::Wearables> for Api {
+    async fn handle(&self, _: op::Wearables, _: &By) -> Reply<Vec<view::WearableView>> {
+        // Not filtered: the list has ids, but no patient names or values.
+        self.ward.wearables().await.map_err(store)
+    }
+}
+
+impl Handle<op::DeviceNames> for Api {
+    async fn handle(&self, _: op::DeviceNames, _: &By) -> Reply<BTreeMap<String, String>> {
+        self.ward.store().list(|view| view.device_names()).await.map_err(store)
+    }
+}
+
+impl Handle<op::Refusals> for Api {
+    async fn handle(&self, op::Refusals { limit }: op::Refusals, _: &By) -> Reply<Vec<view::RefusalView>> {
+        Ok(self.ward.refusals(limit))
+    }
+}
+
+impl Handle<op::Offers> for Api {
+    async fn handle(&self, op::Offers { patient }: op::Offers, by: &By) -> Reply<Vec<view::OfferView>> {
+        let mut offers = self.ward.offers().await.map_err(people)?;
+        offers.retain(|offer| self.may_pair(by, &offer.patient));
+        if let Some(patient) = patient {
+            let patient = self.named(&patient).await?;
+            offers.retain(|offer| offer.patient == patient.as_str());
+        }
+        Ok(offers)
+    }
+}
+
+impl Handle<op::DisconnectAll> for Api {
+    async fn handle(&self, _: op::DisconnectAll, by: &By) -> Reply<usize> {
+        Ok(self.ward.disconnect_all(by))
+    }
+}
+
+impl Handle<op::Pair> for Api {
+    async fn handle(&self, op: op::Pair, by: &By) -> Reply<view::OfferView> {
+        let op::Pair { kind, patient, replace, code, network, valid_ms } = op;
+        let lifetime = valid_ms.map_or(OFFER_LIFETIME, Duration::from_millis);
+        if lifetime > LONGEST_OFFER {
+            return Err(usage("a code works for at most 7 days"));
+        }
+        let network = network.map(|(ssid, passphrase)| NetworkCredentials::new(ssid, passphrase.into()));
+        let invitation = Invitation {
+            kind: kind.parse().map_err(usage)?,
+            patient: self.named(&patient).await?,
+            replaces: replace,
+            code: code.map(|code| code.parse::<PairingCode>()).transpose().map_err(no_code)?,
+            network: network.transpose().map_err(usage)?,
+            lifetime,
+            by: by.clone(),
+        };
+        self.ward.invite(invitation).await.map_err(people)
+    }
+}
+
+impl Handle<op::CancelOffer> for Api {
+    async fn handle(&self, op::CancelOffer { code }: op::CancelOffer, by: &By) -> Reply<bool> {
+        let code: PairingCode = code.parse().map_err(no_code)?;
+        self.ward.cancel_offer(code.selector, by).await.map_err(people)
+    }
+}
+
+impl Handle<op::Revoke> for Api {
+    async fn handle(&self, op::Revoke { kind, name, lost }: op::Revoke, by: &By) -> Reply<String> {
+        let kind = kind.parse().map_err(usage)?;
+        let id = if lost {
+            self.ward.revoke_lost(kind, &name, by).await
+        } else {
+            self.ward.revoke(kind, &name, by).await
+        };
+        Ok(id.map_err(people)?.to_string())
+    }
+}
+
+impl Handle<op::Settings> for Api {
+    async fn handle(&self, op: op::Settings, by: &By) -> Reply<view::SettingsView> {
+        let interval = |ms: u32| Interval::try_from(ms).map_err(usage);
+        let settings = Settings::new(interval(op.sample_ms)?, interval(op.upload_ms)?).map_err(usage)?;
+        self.ward.set(&op.name, settings, by).await.map_err(wearables)
+    }
+}
+
+impl Handle<op::SetClock> for Api {
+    async fn handle(&self, op::SetClock { name }: op::SetClock, by: &By) -> Reply<Vec<view::ClockSet>> {
+        self.ward.set_clock(name.as_deref(), by).await.map_err(wearables)
+    }
+}
+
+impl Handle<op::Waveform> for Api {
+    async fn handle(&self, op: op::Waveform, by: &By) -> Reply<view::WaveformAsked> {
+        let op::Waveform { name, signal, seconds } = op;
+        let known = Signal::ALL.iter().find(|known| known.to_string() == signal);
+        let signal = *known.ok_or_else(|| usage("there is no signal of this name"))?;
+        if seconds > MAX_SECONDS {
+            return Err(usage(format!("a signal is asked for for at most {MAX_SECONDS} s")));
+        }
+        self.ward.ask_waveform(&name, signal, seconds, by).await.map_err(wearables)
+    }
+}
+
+impl Handle<op::PublishFirmware> for Api {
+    async fn handle(&self, op: op::PublishFirmware, by: &By) -> Reply<view::ImageView> {
+        let op::PublishFirmware { image, key, only } = op;
+        let file = hex::decode(image).map_err(usage)?;
+        let key = key.map(|key| maker_key(&key)).transpose()?;
+        self.ward.publish_firmware(&file, key.as_ref(), &only, by).await.map_err(wearables)
+    }
+}
+
+impl Handle<op::Firmware> for Api {
+    async fn handle(&self, _: op::Firmware, _: &By) -> Reply<Vec<view::ImageView>> {
+        self.ward.firmware().await.map_err(wearables)
+    }
+}
+
+impl Handle<op::WithdrawFirmware> for Api {
+    async fn handle(&self, op::WithdrawFirmware { image }: op::WithdrawFirmware, by: &By) -> Reply<u32> {
+        self.ward.withdraw_firmware(image, by).await.map_err(wearables)
+    }
+}
+
+impl Handle<op::Legacy> for Api {
+    async fn handle(&self, _: op::Legacy, _: &By) -> Reply<view::LegacyList> {
+        self.ward.legacy_devices().await.map_err(store)
+    }
+}
+
+impl Handle<op::LegacyImport> for Api {
+    async fn handle(&self, op::LegacyImport { keys }: op::LegacyImport, by: &By) -> Reply<view::ImportView> {
+        self.import_legacy(keys, by).await.map_err(legacy)
+    }
+}
+
+impl Handle<op::LegacyAssign> for Api {
+    async fn handle(&self, op: op::LegacyAssign, by: &By) -> Reply<view::LegacyDeviceView> {
+        let op::LegacyAssign { name, patient } = op;
+        let patient = self.named(&patient).await?;
+        self.ward.assign_legacy(&name, &patient, by).await.map_err(legacy)
+    }
+}
+
+impl Handle<op::LegacyRemove> for Api {
+    async fn handle(&self, op::LegacyRemove { name }: op::LegacyRemove, by: &By) -> Reply<String> {
+        Ok(self.ward.remove_legacy(&name, by).await.map_err(legacy)?.to_string())
+    }
+}

@@ -1,0 +1,123 @@
+//! Broadcasts to patients, and conversations with them.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use gateway_model::{
+    actor::By,
+    errors::usage,
+    request::{Handle, operations as op},
+    view,
+};
+use gateway_ward::{alerts::AlertRequest, errors::people};
+use host::exit::{Exit, Stop};
+
+use super::Reply;
+use crate::{
+    Api, LONGEST_WAIT,
+    consultation::{message_id, piece},
+    errors::alerts,
+};
+
+impl Handle<op::Alerts> for Api {
+    async fn handle(&self, op::Alerts { limit }: op::Alerts, by: &By) -> Reply<Vec<view::AlertReport>> {
+        let reports = self.ward.alerts(limit).await.map_err(alerts)?;
+        Ok(reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())
+    }
+}
+
+impl Handle<op::ValidAlerts> for Api {
+    async fn handle(&self, _: op::ValidAlerts, by: &By) -> Reply<Vec<view::AlertReport>> {
+        let reports = self.ward.valid_alerts().await.map_err(alerts)?;
+        Ok(reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())
+    }
+}
+
+impl Handle<op::Proof> for Api {
+    async fn handle(&self, op::Proof { alert }: op::Proof, by: &By) -> Reply<String> {
+        self.must_see_all(by)?;
+        self.ward.proof(&alert).await.map_err(alerts)
+    }
+}
+
+impl Handle<op::Drill> for Api {
+    async fn handle(&self, op::Drill { wait_ms }: op::Drill, by: &By) -> Reply<view::DrillView> {
+        let wait = Duration::from_millis(wait_ms).min(LONGEST_WAIT);
+        self.ward.drill(wait, by).await.map_err(alerts)
+    }
+}
+
+impl Handle<op::Alert> for Api {
+    async fn handle(&self, op: op::Alert, by: &By) -> Reply<view::AlertReport> {
+        let op::Alert { text, to, wait_ms, expires_ms, cancels, message } = op;
+        let to = match to {
+            None => None,
+            Some(ids) => {
+                let mut to = BTreeSet::new();
+                for id in ids {
+                    to.insert(self.ward.named_at_once(&id).await.map_err(people)?);
+                }
+                Some(to)
+            }
+        };
+        let cancels = cancels.map(|id| id.parse()).transpose();
+        let cancels = cancels.map_err(|_| usage("an alert's id looks like 0190a3c2-..."))?;
+        let expires_in = Duration::from_millis(expires_ms);
+        let kind = if message { view::AlertKind::Message } else { view::AlertKind::Emergency };
+        let id = self
+            .ward
+            .raise_alert(AlertRequest { text, kind, to, expires_in, cancels, by: by.clone() })
+            .await
+            .map_err(alerts)?;
+        let report = self.ward.await_receipts(id, Duration::from_millis(wait_ms)).await;
+        report.map(|report| self.seen_report(by, report)).map_err(|error| {
+            let said = format!("the alert was sent, but {error}; ask later with: gateway alerts");
+            Stop::new(Exit::InPart, said)
+        })
+    }
+}
+
+impl Handle<op::Conversations> for Api {
+    async fn handle(&self, _: op::Conversations, by: &By) -> Reply<Vec<view::ConversationView>> {
+        self.conversations(by).await
+    }
+}
+
+impl Handle<op::Messages> for Api {
+    async fn handle(&self, op: op::Messages, by: &By) -> Reply<view::ConversationView> {
+        Ok(self.ward.messages(&self.named(&op.patient).await?, op.last, op.before, by).await?)
+    }
+}
+
+impl Handle<op::Message> for Api {
+    async fn handle(&self, op: op::Message, by: &By) -> Reply<view::MessageView> {
+        let op::Message { patient, text, id, attachment, wait_ms } = op;
+        let (patient, wait) = (self.named(&patient).await?, Duration::from_millis(wait_ms).min(LONGEST_WAIT));
+        let sent = self.ward.send_message(&patient, message_id(&id)?, &text, attachment, by).await?;
+        Ok(self.ward.await_delivery(&patient, sent, wait).await?)
+    }
+}
+
+impl Handle<op::Attach> for Api {
+    async fn handle(&self, op::Attach { patient, id, size, offset, data }: op::Attach, _: &By) -> Reply<u32> {
+        let patient = self.named(&patient).await?;
+        Ok(self.ward.attach(&patient, message_id(&id)?, size, offset, piece(&data)?).await?)
+    }
+}
+
+impl Handle<op::Attachment> for Api {
+    async fn handle(&self, op: op::Attachment, by: &By) -> Reply<view::PieceView> {
+        Ok(self.ward.attachment(&self.named(&op.patient).await?, op.message, op.offset, by).await?)
+    }
+}
+
+impl Handle<op::Withdraw> for Api {
+    async fn handle(&self, op: op::Withdraw, by: &By) -> Reply<view::MessageView> {
+        Ok(self.ward.withdraw(&self.named(&op.patient).await?, op.message, by).await?)
+    }
+}
+
+impl Handle<op::NeedsNoAnswer> for Api {
+    async fn handle(&self, op::NeedsNoAnswer { patient }: op::NeedsNoAnswer, by: &By) -> Reply<usize> {
+        Ok(self.ward.needs_no_answer(&self.named(&patient).await?, by).await?)
+    }
+}

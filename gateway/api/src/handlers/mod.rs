@@ -1,0 +1,13 @@
+//! One handler for each operation, by area. `Api::carry_out` has authorised the caller before a handler runs.
+
+mod alarms;
+mod devices;
+mod keys;
+mod messages;
+mod patients;
+mod provisioning;
+mod records;
+mod staff;
+mod system;
+
+type Reply<T> = Result<T, host::exit::Stop>;

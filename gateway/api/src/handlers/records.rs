@@ -1,0 +1,129 @@
+//! Export, retention and erasure of records, and the journal.
+
+use std::time::Duration;
+
+use gateway_model::{
+    actor::By,
+    arguments::RECENT_EVENTS,
+    errors::usage,
+    journal::Happening,
+    request::{Handle, Request, operations as op},
+    view,
+};
+use gateway_ward::{audit::ArchiveError, errors::people};
+use host::exit::{Exit, Stop};
+use serde_json::Value;
+
+use super::Reply;
+use crate::{Api, LONGEST_WAIT, MAX_READER, MOST_ROWS, errors::store, value};
+
+impl Handle<op::Export> for Api {
+    async fn handle(&self, op: op::Export, by: &By) -> Reply<Value> {
+        value(&self.export(&op.patient, [op.since_ms, op.until_ms], op.files, by).await?)
+    }
+}
+
+impl Handle<op::ExportMore> for Api {
+    async fn handle(&self, op::ExportMore { patient, export }: op::ExportMore, by: &By) -> Reply<Value> {
+        value(&self.export_more(&patient, export, by).await?)
+    }
+}
+
+impl Handle<op::Fhir> for Api {
+    async fn handle(&self, op::Fhir { kind, patient, parameters }: op::Fhir, by: &By) -> Reply<Value> {
+        value(&self.fhir(kind, patient, &parameters, by).await?)
+    }
+}
+
+impl Handle<op::Erase> for Api {
+    async fn handle(&self, op::Erase { patient, confirmed }: op::Erase, by: &By) -> Reply<Value> {
+        value(&self.erase(&patient, confirmed, by).await?)
+    }
+}
+
+impl Handle<op::Compact> for Api {
+    async fn handle(&self, _: op::Compact, _: &By) -> Reply<view::Compacted> {
+        self.ward.compact().await.map_err(store)
+    }
+}
+
+impl Handle<op::Holds> for Api {
+    async fn handle(&self, _: op::Holds, _: &By) -> Reply<Vec<view::HoldView>> {
+        self.ward.holds().await.map_err(store)
+    }
+}
+
+impl Handle<op::Hold> for Api {
+    async fn handle(&self, op::Hold { patient, held }: op::Hold, by: &By) -> Reply<Vec<view::HoldView>> {
+        self.ward.hold(&self.named(&patient).await?, held, by).await.map_err(people)
+    }
+}
+
+impl Handle<op::Journal> for Api {
+    async fn handle(&self, op::Journal { last }: op::Journal, _: &By) -> Reply<Vec<view::EntryView>> {
+        if last > MOST_ROWS {
+            return Err(usage(format!(
+                "at most {MOST_ROWS} rows at once; all of them: gateway follow --reader NAME --after 0 --once"
+            )));
+        }
+        self.ward.journal(last).await.map_err(store)
+    }
+}
+
+impl Handle<op::RecentEvents> for Api {
+    async fn handle(&self, _: op::RecentEvents, _: &By) -> Reply<Vec<view::EntryView>> {
+        self.ward.recent_events(RECENT_EVENTS, Happening::is_for_ward).await.map_err(store)
+    }
+}
+
+impl Handle<op::VerifyJournal> for Api {
+    async fn handle(&self, _: op::VerifyJournal, _: &By) -> Reply<view::JournalProof> {
+        self.ward.verify_journal().await.map_err(store)
+    }
+}
+
+impl Handle<op::AuditList> for Api {
+    async fn handle(&self, op::AuditList { filter, before, last }: op::AuditList, _: &By) -> Reply<Value> {
+        self.read_audit(Request::AuditList { filter, before, last }).await
+    }
+}
+
+impl Handle<op::AuditRows> for Api {
+    async fn handle(&self, op::AuditRows { after }: op::AuditRows, _: &By) -> Reply<Value> {
+        self.read_audit(Request::AuditRows { after }).await
+    }
+}
+
+impl Handle<op::AuditHead> for Api {
+    async fn handle(&self, op::AuditHead { size }: op::AuditHead, _: &By) -> Reply<Value> {
+        self.read_audit(Request::AuditHead { size }).await
+    }
+}
+
+impl Handle<op::AuditArchive> for Api {
+    async fn handle(&self, op: op::AuditArchive, by: &By) -> Reply<()> {
+        let op::AuditArchive { last, root, even_unread } = op;
+        let mut hash = [0; 32];
+        hex::decode_to_slice(root, &mut hash).map_err(|_| usage("a root has 64 hexadecimal digits"))?;
+        self.ward.archive(last, hash, even_unread, by).await.map_err(|error| {
+            let code = match error {
+                ArchiveError::Store(error) => return store(error),
+                ArchiveError::Another => "another_journal",
+                ArchiveError::Unread(_) => "unread",
+            };
+            Stop::new(Exit::Failed, format!("no row was removed: {error}")).coded(code)
+        })
+    }
+}
+
+impl Handle<op::Follow> for Api {
+    async fn handle(&self, op: op::Follow, _: &By) -> Reply<Vec<view::Row>> {
+        let op::Follow { reader, stream, done, limit, wait_ms } = op;
+        let is_name = !reader.trim().is_empty() && !reader.contains(char::is_control);
+        if !is_name || reader.len() > MAX_READER {
+            return Err(usage(format!("a reader's name has 1 to {MAX_READER} bytes and no line breaks")));
+        }
+        let wait = Duration::from_millis(wait_ms).min(LONGEST_WAIT);
+        self.ward.follow(reader, stream, done, limit, wait).await.map_err(store)
+    }
+}

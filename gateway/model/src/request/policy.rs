@@ -1,0 +1,132 @@
+//! The rules that each operation declares, and what follows from them.
+
+use protocol::time::UnixMillis;
+
+use super::Request;
+use crate::{
+    actor::{By, Role},
+    arguments::Kind,
+    journal::Shown,
+    permission::Right,
+};
+
+/// The history that counts as part of the ward's overview: an hour, plus a minute for the request to arrive.
+pub const OVERVIEW_MS: u64 = 61 * 60_000;
+
+/// The rules for one request.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct Policy<'a> {
+    pub permission: Right,
+    pub scope: Scope<'a>,
+    pub audit: Audit,
+    pub exposure: Exposure,
+    /// How much longer than usual a client waits for the response. The only optional property.
+    pub wait_ms: u64,
+}
+
+/// The patient to whom the caller needs access.
+#[derive(Debug, Clone, Copy)]
+pub enum Scope<'a> {
+    /// No single patient. A handler that returns patients' data must filter it with `Api::seen`.
+    Ward,
+    /// This patient, by the id as typed.
+    Patient(&'a str),
+    /// The patient of this alarm.
+    Alarm(u64),
+    /// The patient of this computer or wearable.
+    Client { kind: &'a str, name: &'a str },
+}
+
+impl<'a> Scope<'a> {
+    pub(super) fn of(patient: Option<&'a str>) -> Self {
+        patient.map_or(Self::Ward, Self::Patient)
+    }
+}
+
+/// What the API journals about a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Audit {
+    /// Nothing. The handler journals its changes, and any patient data that it returns.
+    Handler,
+    /// That the caller read this data of the patient in scope.
+    Read(Shown),
+    /// A read of the ward's overview if the owner requests at most [`OVERVIEW_MS`]; otherwise a read of vitals.
+    Overview { since_ms: u64 },
+    /// A failed provisioning step, if the caller is not authorised.
+    Provisioning,
+}
+
+impl Audit {
+    pub(super) const fn of_fhir(kind: Kind, has_patient: bool) -> Self {
+        match kind {
+            Kind::AuditEvent => Self::Handler,
+            _ if !has_patient => Self::Read(Shown::Ward),
+            Kind::Patient | Kind::Device => Self::Read(Shown::Details),
+            Kind::Observation => Self::Read(Shown::Vitals),
+            Kind::Communication => Self::Read(Shown::Alerts),
+        }
+    }
+}
+
+/// Where a request may come from. The control socket accepts all.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exposure {
+    /// Not over HTTPS.
+    Local,
+    /// Also over HTTPS. An idle browser must sign in again, unless the permission is [`Right::See`].
+    Browser,
+    /// As `Browser`, but pages repeat it automatically, so it does not count as user activity.
+    Polled,
+    /// Also from an idle browser, because an alarm cannot wait for a PIN.
+    Unattended,
+}
+
+impl Request {
+    pub fn right(&self) -> Right {
+        self.policy().permission
+    }
+
+    /// Whether a superseded primary responds without saying that it is superseded.
+    pub fn may_be_stale(&self) -> bool {
+        self.right().only_reads() && !matches!(self, Self::Status {} | Self::Second {})
+    }
+
+    pub fn is_provisioning(&self) -> bool {
+        self.policy().audit == Audit::Provisioning
+    }
+
+    pub fn is_for_browsers(&self) -> bool {
+        self.policy().exposure != Exposure::Local
+    }
+
+    /// Whether an idle browser may send it.
+    pub fn is_for_any_time(&self) -> bool {
+        self.policy().exposure == Exposure::Unattended || self.right() == Right::See
+    }
+
+    /// Whether it counts as user activity.
+    pub fn is_by_hand(&self) -> bool {
+        !self.is_for_any_time() && self.policy().exposure != Exposure::Polled
+    }
+
+    /// The patient that it names, as typed.
+    pub fn patient(&self) -> Option<&str> {
+        if let Scope::Patient(patient) = self.policy().scope { Some(patient) } else { None }
+    }
+
+    /// The read to journal once it has succeeded, and the patient as typed.
+    pub fn shows(&self, by: &By, now: UnixMillis) -> Option<(Shown, Option<String>)> {
+        let what = match self.policy().audit {
+            Audit::Handler | Audit::Provisioning => return None,
+            Audit::Overview { since_ms }
+                if by.role() == Role::Owner && now.0.saturating_sub(since_ms) <= OVERVIEW_MS =>
+            {
+                return Some((Shown::Ward, None));
+            }
+            Audit::Overview { .. } => Shown::Vitals,
+            Audit::Read(what) => what,
+        };
+        Some((what, self.patient().map(str::to_owned)))
+    }
+}
