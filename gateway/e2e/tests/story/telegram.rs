@@ -88,7 +88,7 @@ fn the_alarm_of_the_demo_is_taken_on_a_phone_and_the_ward_says_who_has_it() {
     let spot = Spot::new();
     let (phones, settings) = bot(&spot);
     let flags = ["--json", "--patients", "1", "--seconds", "3", "--phone", &settings];
-    let demo = spot.start(env!("CARGO_BIN_EXE_demo"), &flags);
+    let demo = spot.start("demo", &flags);
     let code = demo.wait(&json!({"event": "chat_invited"}))["code"].clone();
     phones.types("message", BOB, &format!("/start {}", code.as_str().unwrap()));
     let alarm = phones.shows(BOB, "!!! room 1, P.1.: NO HEARTBEAT (SIMULATED)\nYou are asked");
