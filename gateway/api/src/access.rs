@@ -70,9 +70,7 @@ impl Api {
             let may = self.may(by, patient);
             return may.conversation || may.bed && may.give;
         }
-        let is_seen =
-            |told: Value| told.get("patient").and_then(|id| id.as_str()).is_none_or(|id| self.sees(by, id));
-        self.sees_all(by) || serde_json::to_value(happening).is_ok_and(is_seen)
+        self.sees_all(by) || happening.patient().is_none_or(|patient| self.sees(by, patient.as_str()))
     }
 
     /// Who lacks an alert is everybody's matter; who has read it is not.

@@ -1,10 +1,11 @@
-//! What happened, as values. The journal keeps them, event lines are made of them, and `sentence` says them to people; nothing
+//! What happened, as values. The journal keeps them, event lines are made of them, and `text` says them to people; nothing
 //! is read back from a text.
 
 mod audit;
 mod care;
 mod channels;
 mod consultation;
+mod policy;
 mod provisioning;
 mod replication;
 mod steps;

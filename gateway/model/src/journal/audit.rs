@@ -1,28 +1,9 @@
-//! What the journal has of who read what, and of itself; and which of its rows a patient is shown.
+//! What the journal has of who read what, and of itself.
 
 use protocol::id::PatientId;
 use serde::{Deserialize, Serialize};
 
-use super::{ConsultationStep, Happening};
 use crate::{actor::By, text::Tone};
-
-impl Happening {
-    /// The patient whose `patient audit` has this row. They get all of its text: it must say nothing of another patient. It is asked
-    /// when the row is written, so an arm that is added holds for later rows.
-    pub const fn shown_to(&self) -> Option<&PatientId> {
-        use ConsultationStep::{FileOpened, Read};
-        match self {
-            Self::Read { patient, .. } | Self::WaveformAsked { patient, seconds: 1.., again: false, .. } => {
-                patient.as_ref()
-            }
-            Self::Consultation { patient, step: Read { .. } | FileOpened { .. }, by: Some(_) } => {
-                Some(patient)
-            }
-            Self::Access { patient, .. } | Self::RecordExported { patient, .. } => Some(patient),
-            _ => None,
-        }
-    }
-}
 
 /// What somebody was shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -1,80 +1,25 @@
-//! What of all that happens concerns care. What is not named here is for whoever looks after the gateway, and stays in the journal.
+//! The wording of care events for nurses.
 
-use protocol::{alert::Stage, id::DeviceId};
+use protocol::id::DeviceId;
 
-use super::{AccessStep, AuditStep, ConsultationStep, Happening, KeyStep, LegacyStep, Step};
+use super::{ConsultationStep, Happening};
 use crate::{
     text::{patients, quoted},
     view::AlertKind,
 };
 
 impl Happening {
-    /// Whether the console lists it.
-    pub const fn is_for_ward(&self) -> bool {
-        !matches!(
-            self,
-            Self::Refused { .. }
-                | Self::MoreRefused { .. }
-                | Self::WaveformAsked { .. }
-                | Self::Renumbered { .. }
-                | Self::BrokenChain { .. }
-                | Self::Firmware { .. }
-                | Self::Pruned { .. }
-                | Self::KeyRotated {}
-                | Self::KeyProtected { .. }
-                | Self::OwnKeysRotated { .. }
-                | Self::Provisioning(_)
-                | Self::CertificateRenewed { .. }
-                | Self::ManifestImported { .. }
-                | Self::Legacy { step: LegacyStep::Imported { .. }, .. }
-                | Self::Key {
-                    step: KeyStep::Provisioned {} | KeyStep::Imported {} | KeyStep::Exported {},
-                    ..
-                }
-                | Self::Consultation {
-                    step: ConsultationStep::Delivered { .. }
-                        | ConsultationStep::Read { .. }
-                        | ConsultationStep::FileOpened { .. }
-                        | ConsultationStep::FileCame { is_good: true, .. },
-                    ..
-                }
-                | Self::Dropped { .. }
-                | Self::Audited { .. }
-                | Self::Read { .. }
-                | Self::Audit {
-                    step: AuditStep::Archived { .. } | AuditStep::Disputed { restored: true, .. }
-                }
-                | Self::Receipt { stage: Stage::Decrypted, .. }
-        )
-    }
-
     /// As a nurse says it, if it concerns care. Of a device or computer that is missed, its alarm tells.
     pub fn for_nurses(&self, name: impl Fn(&DeviceId) -> String) -> Option<String> {
-        Some(match self {
+        self.is_for_nurses().then(|| match self {
             Self::Consultation { patient, step: ConsultationStep::Written { .. }, by } => match by {
                 Some(by) => format!("{by} wrote to {patient}"),
                 None => format!("{patient} wrote to the clinic"),
             },
             Self::Alert { text, .. } => self.alert_sent(text, None),
-            Self::Alarm { .. }
-            | Self::Heartbeat { .. }
-            | Self::Silenced { .. }
-            | Self::Limits { .. }
-            | Self::Unmonitored { .. }
-            | Self::Observed { .. }
-            | Self::ObservationWithdrawn { .. }
-            | Self::OxygenScale { .. }
-            | Self::Patient { .. }
-            | Self::Duty { .. }
-            | Self::Consultation { step: ConsultationStep::NeedsNoAnswer {}, .. }
-            | Self::Access { step: AccessStep::Emergency { .. }, .. }
-            | Self::Pairing { step: Step::Enrolled { .. } | Step::Revoked { .. }, .. }
-            | Self::Legacy { step: LegacyStep::Assigned { .. }, .. }
-            | Self::Key { step: KeyStep::Assigned { .. }, .. }
-            | Self::Stopping { .. } => self.sentence(name).1,
             // Until then nobody was watched over.
             Self::Started { .. } => "the gateway started".into(),
-            _ => return None,
+            _ => self.sentence(name).1,
         })
     }
 

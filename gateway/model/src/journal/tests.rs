@@ -257,3 +257,27 @@ fn nurses_are_told_of_care_and_not_of_machines() {
         assert!(!told.contains(word), "{word} in {told}");
     }
 }
+
+/// The store's searches find a patient's rows by that field.
+#[test]
+fn declared_patient_is_the_stored_patient_field() {
+    for event in all() {
+        let stored = serde_json::to_value(&event).unwrap();
+        assert_eq!(event.patient().map(PatientId::as_str), stored["patient"].as_str(), "{stored}");
+    }
+}
+
+#[test]
+fn changes_to_who_is_called_are_backed_up_at_once() {
+    let by = || By::program("a test");
+    let channel = |step| Happening::Channel { channel: "ntfy".into(), step };
+    for event in [
+        channel(ChannelStep::Removed { by: by() }),
+        channel(ChannelStep::Added { names: false, by: by() }),
+        Happening::Hours { who: "A".into(), kind: HoursKind::Rota, hours: None, by: by() },
+        Happening::AlarmTimes { times: Times::default(), by: by() },
+    ] {
+        assert!(event.needs_backup_now(), "{event:?}");
+    }
+    assert!(!channel(ChannelStep::Works {}).needs_backup_now());
+}

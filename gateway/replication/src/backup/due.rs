@@ -56,27 +56,3 @@ pub(super) fn last_night(now: UnixMillis, zone: &TimeZone, gateway: GatewayId) -
     };
     u64::try_from(last.timestamp().as_millisecond()).ok().map(UnixMillis)
 }
-
-/// What is worth more than samples: who may log in, and what patients were told.
-pub(super) const fn matters_at_once(happening: &Happening) -> bool {
-    matches!(
-        happening,
-        Happening::Pairing { step: Step::Enrolled { .. } | Step::Revoked { .. }, .. }
-            | Happening::Alert { .. }
-            | Happening::Key { .. }
-            | Happening::OwnKeysRotated { .. }
-            | Happening::Settings { .. }
-            | Happening::Hold { .. }
-            | Happening::Staff { .. }
-            | Happening::Duty { .. }
-            | Happening::Access { .. }
-            | Happening::Patient { .. }
-            | Happening::Limits { .. }
-            | Happening::AlarmReminders { .. }
-            | Happening::Observed { .. }
-            | Happening::ObservationWithdrawn { .. }
-            | Happening::OxygenScale { .. }
-            | Happening::FirmwarePublished { .. }
-            | Happening::FirmwareWithdrawn { .. }
-    )
-}

@@ -40,7 +40,7 @@ use tokio::{
 
 pub use self::folder::Trouble;
 use self::{
-    due::{Due, matters_at_once},
+    due::Due,
     folder::{Folder, Found, Progress, Whose},
 };
 
@@ -189,7 +189,7 @@ impl Backup {
         loop {
             tokio::select! {
                 happened = happenings.recv() => match happened {
-                    Ok(happened) if !matters_at_once(&happened) => {}
+                    Ok(happened) if !happened.needs_backup_now() => {}
                     // Some of those that were missed may have mattered.
                     Ok(_) | Err(RecvError::Lagged(_)) => self.has_changed(),
                     Err(RecvError::Closed) => return,
