@@ -13,6 +13,8 @@ pub struct TelegramSettings {
     pub token_file: PathBuf,
     pub(crate) api: Option<Url>,
     pub ca: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) proxy: Option<Url>,
     #[serde(default)]
     pub(crate) allow_plain: bool,
 }
@@ -24,6 +26,8 @@ pub struct NtfySettings {
     pub(crate) server: Url,
     pub token_file: Option<PathBuf>,
     pub ca: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) proxy: Option<Url>,
     #[serde(default)]
     pub(crate) allow_plain: bool,
 }
@@ -50,6 +54,8 @@ pub struct WebhookSettings {
     pub secret_file: PathBuf,
     pub(crate) events: Vec<String>,
     pub ca: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) proxy: Option<Url>,
     #[serde(default)]
     pub(crate) allow_plain: bool,
 }

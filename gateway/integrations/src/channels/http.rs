@@ -1,45 +1,40 @@
-//! One request to a server of the settings, and its answer: bounded in time and size, to no other place than was named.
+//! HTTP requests to a configured server: bounded in time and size, without redirects, and through a proxy only if one is configured.
 
 use std::{error::Error, path::Path, sync::Arc, time::Duration};
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::{
-    Method, Request, StatusCode,
-    client::conn::http1,
-    header::{CONTENT_TYPE, HOST, RETRY_AFTER, USER_AGENT},
+use jiff::fmt::rfc2822::DateTimeParser;
+use reqwest::{
+    Client, Method, Proxy, Response, StatusCode,
+    header::{CONTENT_TYPE, DATE, HeaderMap, RETRY_AFTER},
+    redirect::Policy,
 };
-use hyper_util::rt::TokioIo;
-use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs, pki_types::ServerName};
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-    time::timeout,
-};
-use tokio_rustls::TlsConnector;
+use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 
 use super::wire::{Place, Trouble, authorities, quote};
+use crate::channel_settings::Url;
 
 /// Longest answer, in bytes: many times a page of Telegram's longest updates.
 const LONGEST: usize = 4 << 20;
 
-type Failure = Box<dyn Error + Send + Sync>;
-
 pub(super) struct Server {
-    place: Place,
+    path: String,
     /// Without the path, which may be a secret.
     pub(super) shown: String,
-    tls: Option<TlsConnector>,
+    client: Client,
 }
 
 pub(super) struct Answer {
     pub(super) status: StatusCode,
     /// In seconds.
     pub(super) retry_after: Option<u64>,
-    pub(super) body: Bytes,
+    pub(super) body: Vec<u8>,
 }
 
 impl Answer {
+    pub(super) fn without_body(response: &Response) -> Self {
+        Self { status: response.status(), retry_after: retry_after(response.headers()), body: Vec::new() }
+    }
+
     /// `more`: what else is known, or to be done.
     pub(super) fn trouble(&self, more: &str) -> Trouble {
         let more = if self.status.is_redirection() {
@@ -51,83 +46,155 @@ impl Answer {
     }
 }
 
+/// A date counts from the server's own `Date`, so the two clocks need not agree.
+fn retry_after(headers: &HeaderMap) -> Option<u64> {
+    let text = |name| headers.get(name)?.to_str().ok();
+    let second = |name| Some(DateTimeParser::new().parse_timestamp(text(name)?).ok()?.as_second());
+    text(RETRY_AFTER)?.parse().ok().or_else(|| (second(RETRY_AFTER)? - second(DATE)?).try_into().ok())
+}
+
 impl Server {
-    pub(super) fn of(setting: &str, url: &str, ca: Option<&Path>, allow_plain: bool) -> Result<Self, String> {
-        let place = Place::of(setting, url, &[("https", 443), ("http", 80)], allow_plain)?;
-        let tls = || {
-            let mut roots = RootCertStore::empty();
+    pub(super) fn of(
+        setting: &str,
+        url: &str,
+        ca: Option<&Path>,
+        proxy: Option<&Url>,
+        allow_plain: bool,
+    ) -> Result<Self, String> {
+        let Place { scheme, authority, path, .. } =
+            Place::of(setting, url, &[("https", 443), ("http", 80)], allow_plain)?;
+        let mut roots = RootCertStore::empty();
+        if scheme == "https" {
             roots.add_parsable_certificates(authorities(ca)?);
-            let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
-            let config = config.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
-            Ok::<_, String>(TlsConnector::from(Arc::new(
-                config.with_root_certificates(roots).with_no_client_auth(),
-            )))
-        };
-        let tls = (place.scheme == "https").then(tls).transpose()?;
-        Ok(Self { shown: format!("{}://{}", place.scheme, place.authority), place, tls })
+        }
+        let tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
+        let tls = tls.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
+        let mut client = Client::builder()
+            .tls_backend_preconfigured(tls.with_root_certificates(roots).with_no_client_auth())
+            .user_agent("vitalward")
+            .redirect(Policy::none())
+            // A firewall can drop an idle connection silently, which would delay the next alarm.
+            .pool_max_idle_per_host(0)
+            .no_proxy();
+        if let Some(Url(proxy)) = proxy {
+            let proxy =
+                Proxy::https(proxy).ok().filter(|_| proxy.starts_with("http://") && scheme == "https");
+            client = client
+                .proxy(proxy.ok_or("proxy: write http://HOST:PORT, and use it with an https:// server")?);
+        }
+        let client = client.build().map_err(|error| error.to_string())?;
+        Ok(Self { shown: format!("{scheme}://{authority}"), path, client })
     }
 
-    /// Posts JSON, or without a body gets. `below`: what follows the path of the settings.
+    /// Posts JSON, or sends a GET if there is no body, and waits for the response's head. `below` extends the configured path.
+    pub(super) async fn send(
+        &self,
+        below: &str,
+        headers: &[(&str, &str)],
+        body: Option<Vec<u8>>,
+        timeout: Duration,
+    ) -> Result<Response, Trouble> {
+        let path = if below.is_empty() { &self.path } else { self.path.trim_end_matches('/') };
+        let method = if body.is_some() { Method::POST } else { Method::GET };
+        let request = self.client.request(method, format!("{}{path}{below}", self.shown));
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        let request = request.header(CONTENT_TYPE, "application/json").body(body.unwrap_or_default());
+        request.timeout(timeout).send().await.map_err(|error| self.failure(error))
+    }
+
+    /// As [`Self::send`], and reads the body.
     pub(super) async fn ask(
         &self,
         below: &str,
         headers: &[(&str, &str)],
         body: Option<Vec<u8>>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Answer, Trouble> {
-        let Place { host, port, authority, path, .. } = &self.place;
-        let asked = Box::pin(async {
-            let path = if below.is_empty() {
-                path.clone()
-            } else {
-                format!("{}{below}", path.trim_end_matches('/'))
-            };
-            let request = Request::builder()
-                .method(if body.is_some() { Method::POST } else { Method::GET })
-                .uri(path)
-                .header(HOST, authority)
-                .header(USER_AGENT, "vitalward")
-                .header(CONTENT_TYPE, "application/json");
-            let request =
-                headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-            let request = request.body(Full::from(body.unwrap_or_default()))?;
-            let stream = TcpStream::connect((host.as_str(), *port)).await?;
-            stream.set_nodelay(true)?;
-            match &self.tls {
-                Some(tls) => {
-                    exchange(tls.connect(ServerName::try_from(host.clone())?, stream).await?, request).await
+        let mut response = self.send(below, headers, body, timeout).await?;
+        let mut answer = Answer::without_body(&response);
+        while answer.body.len() <= LONGEST {
+            match response.chunk().await {
+                Ok(Some(chunk)) => answer.body.extend(chunk),
+                // Some servers end a complete body without TLS close_notify.
+                Err(error) if serde_json::from_slice::<serde::de::IgnoredAny>(&answer.body).is_err() => {
+                    return Err(self.failure(error));
                 }
-                None => exchange(stream, request).await,
+                Ok(None) | Err(_) => return Ok(answer),
             }
-        });
-        timeout(patience, asked).await.map_err(|_| Trouble::silence(&self.shown))?.map_err(|error| {
-            let error = quote(&error.to_string(), &[]);
-            Trouble::new(format!(
-                "no answer from {} ({error}); check the network and the settings",
-                self.shown
-            ))
-        })
+        }
+        Err(self.no_answer("length limit exceeded"))
+    }
+
+    fn failure(&self, error: reqwest::Error) -> Trouble {
+        if error.is_timeout() {
+            return Trouble::silence(&self.shown);
+        }
+        // The URL can hold a token.
+        let mut cause: &dyn Error = &error.without_url();
+        while let Some(source) = cause.source() {
+            cause = source;
+        }
+        self.no_answer(&quote(&cause.to_string(), &[]))
+    }
+
+    fn no_answer(&self, cause: &str) -> Trouble {
+        Trouble::new(format!("no answer from {} ({cause}); check the network and the settings", self.shown))
     }
 }
 
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
-    request: Request<Full<Bytes>>,
-) -> Result<Answer, Failure> {
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    let answer = async {
-        let (head, body) = sender.send_request(request).await?.into_parts();
-        let retry_after = head.headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-        let body = Limited::new(body, LONGEST).collect().await?.to_bytes();
-        Ok(Answer { status: head.status, retry_after, body })
+#[cfg(test)]
+mod tests {
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpListener,
+        task::JoinHandle,
     };
-    // How the connection ends, the answer tells.
-    let carried = async {
-        connection.await.ok();
-        std::future::pending().await
-    };
-    tokio::select! {
-        answer = answer => answer,
-        never = carried => never,
+
+    use super::{super::wire::PATIENCE, *};
+
+    /// A server that sends this once and closes. Returns its URL and the head of the request.
+    async fn serve(response: &'static str) -> (String, JoinHandle<String>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let served = tokio::spawn(async move {
+            let (mut socket, mut head) = (listener.accept().await.unwrap().0, String::new());
+            while !head.ends_with("\r\n\r\n") {
+                head.push(socket.read_u8().await.unwrap().into());
+            }
+            socket.write_all(response.as_bytes()).await.unwrap();
+            head
+        });
+        (url, served)
+    }
+
+    async fn server(response: &'static str) -> Server {
+        Server::of("url", &serve(response).await.0, None, None, false).unwrap()
+    }
+
+    #[tokio::test]
+    async fn unclean_end_fails_only_if_the_body_is_needed_and_incomplete() {
+        let cut = "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{";
+        assert_eq!(server(cut).await.send("", &[], None, PATIENCE).await.unwrap().status(), 200);
+        assert!(server(cut).await.ask("", &[], None, PATIENCE).await.is_err());
+        let complete = server("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{}").await;
+        assert_eq!(complete.ask("", &[], None, PATIENCE).await.unwrap().body, b"{}");
+    }
+
+    #[tokio::test]
+    async fn retry_after_can_be_a_date() {
+        let busy = "HTTP/1.1 429 Busy\r\nDate: Thu, 01 Jan 2026 10:00:00 GMT\r\nRetry-After: Thu, 01 Jan 2026 10:01:30 GMT\r\n\r\n";
+        assert_eq!(server(busy).await.ask("", &[], None, PATIENCE).await.unwrap().retry_after, Some(90));
+    }
+
+    #[tokio::test]
+    async fn proxy_gets_a_tunnel_request_and_errors_omit_secrets() {
+        let (url, served) = serve("HTTP/1.1 403 Forbidden\r\n\r\n").await;
+        let (proxy, target) = (Url(url.replace("//", "//user:secret@")), url.replace("http", "https"));
+        let server = Server::of("url", &target, None, Some(&proxy), false).unwrap();
+        let trouble = server.send("/secret", &[], None, PATIENCE).await.unwrap_err();
+        let head = served.await.unwrap();
+        assert!(head.starts_with("CONNECT 127.0.0.1:") && head.contains("Basic dXNlcjpzZWNyZXQ="), "{head}");
+        assert!(!(head + &trouble.why).contains("secret"));
+        assert!(Server::of("url", &url, None, Some(&proxy), false).is_err());
     }
 }

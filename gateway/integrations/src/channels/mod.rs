@@ -131,6 +131,9 @@ pub struct Channels {
 
 impl Channels {
     /// Checks the settings and reads their files. Nobody is called yet.
+    ///
+    /// # Errors
+    /// If a setting is invalid or names an unreadable file.
     pub fn of(ChannelSettings { telegram, ntfy, mail, webhooks }: &ChannelSettings) -> Result<Self, Stop> {
         let telegram = telegram
             .iter()
@@ -153,6 +156,9 @@ impl Channels {
     }
 
     /// Finds where each was; a new webhook begins now.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn open(mut self, ward: &Ward) -> Result<Self, StoreError> {
         for server in &self.servers {
             ward.add_server(&server.called(), server.place().0, server.place().1);

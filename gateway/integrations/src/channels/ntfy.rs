@@ -17,10 +17,13 @@ pub(super) struct Ntfy {
 
 impl Ntfy {
     pub(super) fn of(
-        NtfySettings { server, token_file, ca, allow_plain }: &NtfySettings,
+        NtfySettings { server, token_file, ca, proxy, allow_plain }: &NtfySettings,
     ) -> Result<Self, String> {
         let token = token_file.as_ref().map(|path| secret("token_file", path)).transpose()?;
-        Ok(Self { server: Server::of("server", &server.0, ca.as_deref(), *allow_plain)?, token })
+        Ok(Self {
+            server: Server::of("server", &server.0, ca.as_deref(), proxy.as_ref(), *allow_plain)?,
+            token,
+        })
     }
 
     pub(super) async fn send(&self, topic: &str, note: &Note) -> Result<Sent, Trouble> {

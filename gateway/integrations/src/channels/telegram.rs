@@ -39,7 +39,7 @@ pub(super) fn quota(at_once: u32, period: Duration) -> Quota {
 
 impl Bot {
     pub(super) fn of(
-        TelegramSettings { token_file, api, ca, allow_plain }: &TelegramSettings,
+        TelegramSettings { token_file, api, ca, proxy, allow_plain }: &TelegramSettings,
     ) -> Result<Self, String> {
         let token = secret("token_file", token_file)?;
         let is_token = token.split_once(':').is_some_and(|(bot, rest)| {
@@ -51,7 +51,13 @@ impl Bot {
             return Err("token_file must have what @BotFather gave: digits, a colon, letters".into());
         }
         Ok(Self {
-            server: Server::of("api", api.as_ref().map_or(API, |api| &api.0), ca.as_deref(), *allow_plain)?,
+            server: Server::of(
+                "api",
+                api.as_ref().map_or(API, |api| &api.0),
+                ca.as_deref(),
+                proxy.as_ref(),
+                *allow_plain,
+            )?,
             token,
             of_chat: RateLimiter::keyed(quota(1, Duration::from_secs(1))),
             of_all: RateLimiter::direct(quota(1, BETWEEN_ANY)),

@@ -21,7 +21,7 @@ use tokio::{sync::watch, time::sleep};
 use zeroize::Zeroizing;
 
 use super::{
-    http::Server,
+    http::{Answer, Server},
     told::drawn,
     wire::{Note, PATIENCE, Sent, Trouble, pause, secret},
 };
@@ -46,7 +46,7 @@ pub(super) struct Webhook {
 
 impl Webhook {
     pub(super) fn of(
-        WebhookSettings { name, url, secret_file, events, ca, allow_plain }: &WebhookSettings,
+        WebhookSettings { name, url, secret_file, events, ca, proxy, allow_plain }: &WebhookSettings,
     ) -> Result<Self, String> {
         if !(1..=32).contains(&name.len())
             || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
@@ -66,7 +66,7 @@ impl Webhook {
         }
         Ok(Self {
             name: name.clone(),
-            server: Server::of("url", &url.0, ca.as_deref(), *allow_plain)?,
+            server: Server::of("url", &url.0, ca.as_deref(), proxy.as_ref(), *allow_plain)?,
             key: key(&secret("secret_file", secret_file)?)
                 .ok_or("secret_file must have 24 random bytes or more in base64; make it with: echo whsec_$(head -c 32 /dev/urandom | base64)")?,
             events: events.clone(),
@@ -101,7 +101,8 @@ impl Webhook {
         let now = (self.clock.now().wall.0 / 1_000).to_string();
         let signature = signature(&self.key, id, &now, body);
         let headers = [("webhook-id", id), ("webhook-timestamp", &now), ("webhook-signature", &signature)];
-        let answer = self.server.ask("", &headers, Some(body.into()), PATIENCE).await?;
+        let answer =
+            Answer::without_body(&self.server.send("", &headers, Some(body.into()), PATIENCE).await?);
         if !answer.status.is_success() {
             return Err(answer.trouble("look at its log; nothing is skipped, it is tried again"));
         }
