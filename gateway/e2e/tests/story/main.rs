@@ -47,6 +47,7 @@ mod lives;
 mod metrics;
 mod mqtt;
 mod night;
+mod openapi;
 mod pairing;
 mod pico;
 mod plain;

@@ -15,7 +15,7 @@ const SECRET: &str = "7Qm2xK9vLp4Rz8Tn1Wc6Yb3Hd5Fg0JsA";
 
 /// The JSON that a script prints; `None` if a package is missing.
 #[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
-fn python(spot: &Spot, packages: &str, script: &str, arguments: &[&str]) -> Option<Value> {
+pub(crate) fn python(spot: &Spot, packages: &str, script: &str, arguments: &[&str]) -> Option<Value> {
     let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
     let ran =
         spot.command(&python, &["-c", script]).args(arguments).current_dir(spot.path()).output().unwrap();
