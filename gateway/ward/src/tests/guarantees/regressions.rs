@@ -435,8 +435,33 @@ async fn backlog_gives_an_ongoing_alarm_its_real_onset() {
     scene.disconnect();
     scene.run(300, &with(SPO2, 70));
     let backlog = scene.backlog.take().unwrap();
-    scene.run(10, &with(SPO2, 80));
+    scene.run(10, &with(SPO2, 72));
     scene.upload(&backlog);
     let call = scene.call();
     assert_eq!((call["worst"].as_f64(), call["for_ms"].as_u64()), (Some(70.0), Some(309_000)));
+}
+
+#[tokio::test]
+async fn concurrent_alarm_changes_are_published_in_order() {
+    use ::alarms::{Condition, Finding, Priority};
+    let ward = &Scene::silent().await.ward;
+    let mut events = ward.happenings();
+    std::thread::scope(|threads| {
+        for thread in 0..8 {
+            threads.spawn(move || {
+                for round in 0..10 {
+                    ward.with_alarms(|state, now| {
+                        for bed in 0..40 {
+                            let (patient, low) =
+                                (id(&format!("P{thread}{round}{bed}")), Finding::of(Priority::Low));
+                            state.watching.alarms.find(Some(&patient), Condition::Question, Some(low), now);
+                        }
+                    });
+                }
+            });
+        }
+    });
+    let numbers: Vec<_> =
+        std::iter::from_fn(|| events.try_recv().ok()).map(|event| json!(event)["alarm"].as_u64()).collect();
+    assert_eq!((numbers.len(), numbers.is_sorted()), (3_200, true));
 }
