@@ -11,7 +11,6 @@ use gateway_model::{
 use gateway_ward::access::Tie;
 use host::exit::{Exit, Stop};
 use protocol::id::PatientId;
-use serde_json::Value;
 
 use crate::{Api, staff::staff, value};
 

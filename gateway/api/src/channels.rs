@@ -69,6 +69,9 @@ impl Api {
     }
 
     /// A chat becomes that of the member whose code it has sent. `Ok(None)`: it is nobody's code.
+    ///
+    /// # Errors
+    /// If the channel cannot be stored.
     pub async fn sign_in(&self, chat: i64, typed: &str) -> Result<Option<By>, Stop> {
         let (hash, now) = (code_hash(typed), self.ward.now().mono);
         let found = self.chats.codes().extract_if(.., |_, code| code.hash == hash).next();

@@ -62,6 +62,9 @@ fn hash(token: &str) -> [u8; 32] {
 
 impl Api {
     /// Takes HS256 too, if the settings say so.
+    ///
+    /// # Errors
+    /// If the configured secret is unusable.
     pub fn with_old_peer(mut self, settings: Option<&ScoreSettings>) -> Result<Self, Stop> {
         if let Some(settings) = settings {
             let key = DecodingKey::from_secret(settings.secret()?.as_bytes());
@@ -85,6 +88,9 @@ impl Api {
     }
 
     /// Whether who shows this may have values scored.
+    ///
+    /// # Errors
+    /// [`Refused`] names the cause.
     pub fn admit_scorer(&self, token: Option<&str>) -> Result<(), Refused> {
         let token = token.ok_or(Refused::Missing)?;
         let (keyring, now) = (self.ward.keyring(), self.now().wall.0 / 1_000);

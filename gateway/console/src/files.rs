@@ -39,6 +39,9 @@ pub struct Outgoing {
 
 impl Outgoing {
     /// Reads it, and refuses what the gateway would refuse only after all of it has come.
+    ///
+    /// # Errors
+    /// If the file is unreadable, too large or of an unsupported type.
     pub fn read(path: &Path) -> Result<Self, Stop> {
         let refused =
             |why: String| Stop::new(Exit::Usage, format!("{} cannot be attached: {why}", path.display()));
@@ -57,6 +60,9 @@ impl Outgoing {
     }
 
     /// Brings it to the gateway for the message of this id; `progress` hears how many bytes of how many are there. The name to send it by.
+    ///
+    /// # Errors
+    /// If the gateway rejects the upload.
     pub async fn attach(
         &self,
         client: &mut Client,
@@ -84,6 +90,9 @@ impl Outgoing {
 
 /// Saves the file of a message, for this user alone and over nothing that is there. `to`: a file or a folder; without it, under its own
 /// name where the program was started. Where it is now, and its bytes.
+///
+/// # Errors
+/// If the download or the write fails.
 pub async fn save(
     client: &mut Client,
     patient: &str,

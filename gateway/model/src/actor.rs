@@ -31,6 +31,9 @@ impl Role {
     pub const OF_STAFF: [Self; 4] = [Self::Nurse, Self::Doctor, Self::Technician, Self::Administrator];
 
     /// Reads what a token can be.
+    ///
+    /// # Errors
+    /// If the text names no role that a token can have.
     pub fn of_token(typed: &str) -> Result<Self, String> {
         if typed.trim().eq_ignore_ascii_case("scorer") {
             return Ok(Self::Scorer);

@@ -1,4 +1,5 @@
 //! Values for tests: a ward with P001, its wearable and a sample, and what it is made of.
+#![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "test helpers fail by panicking")]
 
 use std::{cmp::Reverse, sync::Arc, time::Duration};
 

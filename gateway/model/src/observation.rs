@@ -106,6 +106,9 @@ impl Observation {
     }
 
     /// As the score judges them.
+    ///
+    /// # Errors
+    /// If it is empty or a value is impossible.
     pub fn signs(&self) -> Result<Signs, BadObservation> {
         let typed = [
             (Part::Respiration, self.respiration),

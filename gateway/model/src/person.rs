@@ -67,6 +67,9 @@ fn line(text: &str, what: &'static str, most: usize) -> Result<String, Unfit> {
 }
 
 /// A name or telephone number of the clinic or of a patient.
+///
+/// # Errors
+/// If the text is not a valid name.
 pub fn name(text: &str, what: &'static str) -> Result<String, Unfit> {
     line(text, what, MAX_NAME)
 }

@@ -116,6 +116,9 @@ impl From<WebListen> for String {
 }
 
 /// A number has no unit, and is refused like a text without one: with an example.
+///
+/// # Errors
+/// If the value is neither text nor a number.
 pub fn length<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
@@ -196,6 +199,8 @@ pub fn follows(folder: &Path) -> bool {
     folder.join(FOLLOWS).exists()
 }
 
+/// # Errors
+/// If the text is not an address or port.
 pub fn address<'de, D: Deserializer<'de>, const PORT: u16>(from: D) -> Result<Option<SocketAddr>, D::Error> {
     parse_listen(&String::deserialize(from)?, PORT).map(Some).map_err(serde::de::Error::custom)
 }

@@ -55,6 +55,9 @@ fn refuse_if_replaced(ward: &Ward) -> Result<(), Stop> {
 }
 
 /// Makes the machine that shows this code the second, in the place of one that there is.
+///
+/// # Errors
+/// If the address or code is wrong, or another replica is in sync.
 pub async fn add(
     ward: &Ward,
     primary: &Primary,
@@ -95,6 +98,9 @@ pub async fn add(
 }
 
 /// Goes on without a second machine; whether that has heard of it. Where there is none, the former first is answered no more.
+///
+/// # Errors
+/// If there is no replica, or the change cannot be stored.
 pub async fn remove(ward: &Ward, primary: &Primary, by: &By) -> Result<bool, Stop> {
     let _changing = primary.changing.lock().await;
     refuse_if_replaced(ward)?;

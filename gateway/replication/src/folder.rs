@@ -44,6 +44,9 @@ pub struct Inherited {
 }
 
 /// Makes a new data folder that of a second machine; one that is already listens there from its next start.
+///
+/// # Errors
+/// If the directory holds a primary or cannot be written.
 pub fn begin_following(data_dir: &DataDir, listen: SocketAddr) -> Result<(), Stop> {
     let folder = data_dir.path();
     let follows = match read::<Follows>(folder, FOLLOWS)? {
@@ -83,10 +86,14 @@ impl Follows {
 }
 
 impl Inherited {
+    /// # Errors
+    /// If the file is unreadable or malformed.
     pub fn load(folder: &Path) -> Result<Option<Self>, Stop> {
         read(folder, INHERITED)
     }
 
+    /// # Errors
+    /// If the file cannot be accessed.
     pub fn keep(&self, folder: &Path) -> io::Result<()> {
         file::write_private(&folder.join(INHERITED), &serde_json::to_vec(self)?)
     }

@@ -80,6 +80,9 @@ fn report_sync(ward: &Ward, is_in_step: bool) {
 
 /// What a gateway has to keep running. It has asked its second machine once when this returns, so that one which was replaced while it
 /// was off serves nobody.
+///
+/// # Errors
+/// If the store fails.
 pub async fn keep(
     ward: &Arc<Ward>,
     primary: &Arc<Primary>,

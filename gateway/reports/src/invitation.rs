@@ -16,6 +16,9 @@ use crate::handover::Style;
 const TO_FILL_IN: &str = "____________________";
 
 /// Where a computer elsewhere finds the gateway.
+///
+/// # Errors
+/// If the gateway's address is unusable.
 pub fn address<'a>(status: &'a Status, patient: &str) -> Result<&'a str, Stop> {
     status.patients_address.as_deref().ok_or_else(|| {
         let said = format!(
@@ -28,6 +31,9 @@ pub fn address<'a>(status: &'a Status, patient: &str) -> Result<&'a str, Stop> {
 }
 
 /// All that the patient's program needs, in one line.
+///
+/// # Errors
+/// If the offer cannot be written as an invitation.
 pub fn line(status: &Status, offer: &OfferView) -> Result<String, Stop> {
     let broken = |error: &dyn std::fmt::Display| Stop::new(Exit::Failed, error.to_string());
     let doctor = status.doctor.parse().map_err(|error| broken(&error))?;

@@ -71,6 +71,9 @@ impl View<'_> {
     }
 
     /// A number that grows with every write of an alarm.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn alarms_version(&self) -> Result<i64, StoreError> {
         let sql = "SELECT version FROM alarms ORDER BY version DESC LIMIT 1";
         Ok(self.first(sql, [], |row| row.get("version"))?.unwrap_or_default())
@@ -90,6 +93,8 @@ impl View<'_> {
         Ok(self.first(sql, [integer(number)], |row| row.get("ecg"))?.flatten())
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn alarm_reminders(&self) -> Result<Reminders, StoreError> {
         let sql = "SELECT alarm_reminders FROM identity WHERE doctor = ?1";
         let json = self.first(sql, [Text(self.doctor)], |row| row.get::<_, Option<String>>(0))?.flatten();
@@ -129,6 +134,9 @@ impl Ledger<'_> {
     }
 
     /// Stores a copy that was taken at `version`, unless the alarm has been stored or its patient erased since then.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn save_alarm_copy(&self, episode: &Episode, version: i64) -> Result<(), StoreError> {
         let erasure = episode.alarm.patient.as_ref().map(|patient| self.erasure(patient));
         if erasure.transpose()?.flatten().is_none() && !self.alarm_is_newer(episode.alarm.number, version)? {
@@ -148,6 +156,8 @@ impl Ledger<'_> {
         Ok(())
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn save_alarm_reminders(&self, reminders: &Reminders) -> Result<(), StoreError> {
         let json = serde_json::to_string(reminders).map_err(damaged)?;
         self.execute(

@@ -81,6 +81,9 @@ impl View<'_> {
     }
 
     /// All alerts that have not expired, and those that they cancel, the newest first.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn valid_alerts(&self, now: UnixMillis) -> Result<Vec<Alert>, StoreError> {
         let sql = "SELECT signed FROM alerts INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?2";
         let mut alerts = self.verified_alerts(sql, params![Text(self.doctor), Millis(now)])?;
@@ -121,6 +124,9 @@ impl View<'_> {
     }
 
     /// The newest alerts that a patient's computer has opened and nobody has read, and that still hold; in order.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn unread(&self, patient: &PatientId, now: UnixMillis, most: u32) -> Result<Vec<Alert>, StoreError> {
         let mut unread = self.verified_alerts(
             "SELECT signed FROM alerts AS own INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?3 AND cancels IS NULL

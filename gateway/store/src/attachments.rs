@@ -45,6 +45,8 @@ impl Upload {
 }
 
 impl View<'_> {
+    /// # Errors
+    /// If the store fails.
     pub fn upload(&self, patient: &PatientId, message: MessageId) -> Result<Option<Upload>, StoreError> {
         let sql = "SELECT * FROM attachments WHERE patient = ?1 AND message = ?2";
         self.first(sql, params![Text(patient), message.as_bytes()], |row| {
@@ -59,6 +61,9 @@ impl View<'_> {
     }
 
     /// From `offset` to the end of the chunk that has the last of `most` bytes.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn file_bytes(&self, upload: &Upload, offset: u32, most: u32) -> Result<Vec<u8>, StoreError> {
         let (mut bytes, begin) = (Vec::new(), offset - offset % CHUNK);
         let sql =
@@ -72,6 +77,9 @@ impl View<'_> {
     }
 
     /// The newest files of a patient's conversation that are not whole, and how much is there of each.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn lacking_files(&self, patient: &PatientId) -> Result<Vec<(MessageId, u32)>, StoreError> {
         let sql = "SELECT message, held FROM attachments INDEXED BY open_attachments
                    WHERE patient = ?1 AND NOT given_up AND (held < size OR draft IS NOT NULL) AND draft IS NULL ORDER BY n DESC LIMIT ?2";
@@ -83,6 +91,9 @@ impl View<'_> {
 
 impl Ledger<'_> {
     /// A file will come; `draft`: before its message, from now on. A draft ends when it is expected without that.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn expect_file(
         &self,
         patient: &PatientId,
@@ -97,6 +108,9 @@ impl Ledger<'_> {
     }
 
     /// Adds bytes that it [takes](Upload::takes); gives how many it has then.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn add_to_file(&self, upload: &Upload, bytes: &[u8]) -> Result<u32, StoreError> {
         if reserve::is_short_for_files(self.path()) {
             return Err(StoreError::Reserved);
@@ -112,11 +126,16 @@ impl Ledger<'_> {
         Ok(held)
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn give_up_file(&self, upload: &Upload) -> Result<(), StoreError> {
         self.give_up(upload.n)
     }
 
     /// Deletes files whose message never came.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn give_up_drafts(&self, now: UnixMillis) -> Result<(), StoreError> {
         let sql = "SELECT n FROM attachments INDEXED BY open_attachments
                    WHERE NOT given_up AND (held < size OR draft IS NOT NULL) AND draft + ?1 < ?2";

@@ -57,6 +57,9 @@ pub struct Dispute {
 
 impl View<'_> {
     /// The last row that has left the disk.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn archived(&self) -> Result<Chain, StoreError> {
         let sql = "SELECT last, hash FROM segments WHERE last = (SELECT max(last) FROM segments)";
         let last =
@@ -126,12 +129,18 @@ impl View<'_> {
     }
 
     /// Readers outside that have not dealt with all rows up to this one.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn readers_before(&self, n: u64) -> Result<Vec<String>, StoreError> {
         let sql = "SELECT reader FROM readers WHERE doctor = ?1 AND stream = 'journal' AND cursor < ?2";
         self.all(sql, params![Text(self.doctor), integer(n)], |row| row.get(0))
     }
 
     /// Those that no restore explains.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn disputes(&self) -> Result<Vec<Dispute>, StoreError> {
         self.all("SELECT * FROM disputes WHERE NOT restored ORDER BY shown", [], |row| {
             let head = serde_json::from_str(row.get_ref("head")?.as_str()?);
@@ -141,6 +150,9 @@ impl View<'_> {
     }
 
     /// Number and time of each row that told of a restore, also if it has left the disk.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn restores(&self) -> Result<Vec<(u64, UnixMillis)>, StoreError> {
         self.all("SELECT n, time FROM restores ORDER BY n", [], |row| {
             Ok((unsigned(row, "n")?, time(row, "time")?))
@@ -148,6 +160,9 @@ impl View<'_> {
     }
 
     /// Whether rows are still on the disk that have left it by the books.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn has_archived_rows(&self) -> Result<bool, StoreError> {
         let last = self.archived()?.n;
         Ok(last > 0 && self.kept_after(0, 1)?.first().is_some_and(|first| first.n <= last))
@@ -181,6 +196,9 @@ impl Ledger<'_> {
     }
 
     /// Keeps a head that a patient has shown, unless they have shown it or a later one; whether it is new.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn keep_dispute(
         &self,
         Dispute { patient, head, shown }: &Dispute,

@@ -46,6 +46,8 @@ pub struct Timetable {
 }
 
 impl View<'_> {
+    /// # Errors
+    /// If the store fails.
     pub fn contacts(&self) -> Result<Vec<Contact>, StoreError> {
         self.all("SELECT * FROM channels ORDER BY member, kind", [], |row| {
             Ok(Contact {
@@ -60,6 +62,9 @@ impl View<'_> {
     }
 
     /// What a channel remembers; empty: nothing.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn told(&self, contact: &Contact) -> Result<String, StoreError> {
         let sql = "SELECT told FROM channels WHERE member = ?1 AND kind = ?2";
         Ok(self
@@ -67,6 +72,8 @@ impl View<'_> {
             .unwrap_or_default())
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn timetables(&self) -> Result<Vec<Timetable>, StoreError> {
         self.all("SELECT * FROM timetables ORDER BY member, kind", [], |row| {
             Ok(Timetable {
@@ -83,23 +90,33 @@ impl View<'_> {
 
 impl Ledger<'_> {
     /// In the place of the one of its kind that they had.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn keep_contact(&self, contact: &Contact) -> Result<(), StoreError> {
         let Contact { member, kind, address, names, added, added_by } = contact;
         let sql = "INSERT OR REPLACE INTO channels VALUES (?1, ?2, ?3, ?4, ?5, ?6, '')";
         self.execute(sql, params![member, Text(kind), address, names, Millis(*added), added_by]).map(drop)
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn keep_told(&self, contact: &Contact, told: &str) -> Result<(), StoreError> {
         let sql = "UPDATE channels SET told = ?4 WHERE member = ?1 AND kind = ?2 AND added = ?3";
         self.execute(sql, params![contact.member, Text(&contact.kind), Millis(contact.added), told]).map(drop)
     }
 
     /// Whether there was one.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn end_contact(&self, member: &str, kind: ChannelKind) -> Result<bool, StoreError> {
         let sql = "DELETE FROM channels WHERE member = ?1 AND kind = ?2";
         Ok(self.execute(sql, params![member, Text(&kind)])? > 0)
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn keep_timetable(&self, timetable: &Timetable) -> Result<(), StoreError> {
         let Timetable { member, kind, hours, changed, changed_by, shift } = timetable;
         let sql = "INSERT OR REPLACE INTO timetables VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
@@ -107,17 +124,24 @@ impl Ledger<'_> {
             .map(drop)
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn keep_shift(&self, member: &str, shift: Option<&str>) -> Result<(), StoreError> {
         let sql = "UPDATE timetables SET shift = ?3 WHERE member = ?1 AND kind = ?2";
         self.execute(sql, params![member, Text(&HoursKind::Rota), shift]).map(drop)
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn end_timetable(&self, member: &str, kind: HoursKind) -> Result<(), StoreError> {
         let sql = "DELETE FROM timetables WHERE member = ?1 AND kind = ?2";
         self.execute(sql, params![member, Text(&kind)]).map(drop)
     }
 
     /// Somebody leaves. Should they come back, their old phone does not.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn end_channels_of(&self, member: &str) -> Result<(), StoreError> {
         self.execute("DELETE FROM channels WHERE member = ?1", [member])?;
         self.execute("DELETE FROM timetables WHERE member = ?1", [member]).map(drop)

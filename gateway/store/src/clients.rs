@@ -175,6 +175,9 @@ impl View<'_> {
 
     /// What people call devices, by UUID: history tells of revoked ones, too. One whose name another has taken gets the beginning of
     /// its UUID beside it.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn device_names(&self) -> Result<BTreeMap<String, String>, StoreError> {
         let mut clients = self.clients()?;
         clients.retain(|client| matches!(client.id, ClientId::Wearable(_)));

@@ -31,6 +31,8 @@ pub enum Source {
 }
 
 impl Ledger<'_> {
+    /// # Errors
+    /// If the store fails.
     pub fn add_ecg(&self, source: Source, batches: &[Waveform], now: UnixMillis) -> Result<(), StoreError> {
         match source {
             Source::Live(alarm) => self.extend_ecg(alarm, batches, MOST_SAMPLES),

@@ -82,6 +82,8 @@ impl View<'_> {
         self.all("SELECT * FROM erased WHERE NOT wiped OR in_backup ORDER BY n", [], erasure)
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn refuse_if_erased(&self, patient: &PatientId) -> Result<(), StoreError> {
         self.erasure(patient)?.map_or(Ok(()), |erasure| Err(StoreError::Erased(erasure.patient)))
     }

@@ -25,6 +25,8 @@ pub struct Grant {
 }
 
 impl View<'_> {
+    /// # Errors
+    /// If the store fails.
     pub fn grants(&self) -> Result<Vec<Grant>, StoreError> {
         self.all("SELECT * FROM grants", [], |row| {
             Ok(Grant {
@@ -40,6 +42,9 @@ impl View<'_> {
 
 impl Ledger<'_> {
     /// False if they had it for good already.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn keep_grant(
         &self,
         Grant { patient, holder, since, by, until }: &Grant,
@@ -50,11 +55,16 @@ impl Ledger<'_> {
     }
 
     /// Without a holder: all of the patient. False if there was none.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn end_grant(&self, patient: &PatientId, holder: Option<&str>) -> Result<bool, StoreError> {
         let sql = "DELETE FROM grants WHERE patient = ?1 AND holder = coalesce(?2, holder)";
         Ok(self.execute(sql, params![Text(patient), holder])? > 0)
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn end_grants_of(&self, holder: &str) -> Result<(), StoreError> {
         self.execute("DELETE FROM grants WHERE holder = ?1", [holder]).map(drop)
     }

@@ -67,20 +67,30 @@ pub struct Marks {
 
 impl View<'_> {
     /// All.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn hospital_devices(&self) -> Result<Vec<HospitalDevice>, StoreError> {
         self.all("SELECT * FROM hospital_devices_with_keys", [], device)
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn hospital_device(&self, name: &WearableName) -> Result<Option<HospitalDevice>, StoreError> {
         self.first("SELECT * FROM hospital_devices_with_keys WHERE name = ?1", [Text(name)], device)
     }
 
     /// The device that has or had a key.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn holder_of(&self, key: &Key) -> Result<Option<WearableName>, StoreError> {
         let sql = "SELECT name FROM hospital_keys JOIN hospital_devices USING (device) WHERE hospital_keys.key = ?1";
         self.first(sql, [key.expose()], |row| text(row, "name"))
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn replay_windows(&self) -> Result<BTreeMap<KeyNumber, Window>, StoreError> {
         let mut marks: BTreeMap<_, Vec<Mark>> = BTreeMap::new();
         self.each("SELECT * FROM hospital_marks", [], |row| {
@@ -94,6 +104,9 @@ impl View<'_> {
     }
 
     /// Whether a device was ever given to somebody.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn was_worn(&self, device: DeviceId) -> Result<bool, StoreError> {
         Ok(!self.wearers(device)?.is_empty())
     }
@@ -101,6 +114,9 @@ impl View<'_> {
 
 impl Ledger<'_> {
     /// A key that was never there.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn add_hospital_key(&self, device: DeviceId, key: Key) -> Result<(KeyNumber, Key), StoreError> {
         let number = self
             .insert("INSERT INTO hospital_keys VALUES (NULL, ?1, ?2)", params![key.expose(), Text(device)])?;
@@ -112,6 +128,8 @@ impl Ledger<'_> {
         Ok((KeyNumber(number), key))
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn keep_hospital_device(&self, device: &HospitalDevice) -> Result<(), StoreError> {
         self.execute(
             "INSERT OR REPLACE INTO hospital_devices VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)",
@@ -131,6 +149,8 @@ impl Ledger<'_> {
         Ok(())
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn keep_marks(&self, Marks { key, new, forgotten }: &Marks) -> Result<(), StoreError> {
         if let Some((time, nonce)) = new {
             self.execute(

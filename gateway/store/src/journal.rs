@@ -135,6 +135,9 @@ impl View<'_> {
     }
 
     /// The highest number that a stream has given.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn end_of(&self, stream: Stream) -> Result<u64, StoreError> {
         Ok(match stream {
             Stream::Journal => {
@@ -146,6 +149,9 @@ impl View<'_> {
     }
 
     /// About how many samples were stored after a cursor. The numbers that the last restore skipped are not counted.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn waiting_after(&self, cursor: u64) -> Result<u64, StoreError> {
         let sql = "SELECT max(0, given - max(?1, coalesce((SELECT run FROM files WHERE run <= given ORDER BY run DESC LIMIT 1), 0),
                               coalesce((SELECT max(cursor) FROM recent WHERE cursor <= given), 0))) AS skipped FROM in_files";
@@ -220,6 +226,9 @@ impl Ledger<'_> {
     }
 
     /// How far a reader has come; a new one begins at the stream's end.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn join(&self, reader: &str, stream: Stream) -> Result<u64, StoreError> {
         let end = self.end_of(stream)?;
         let cursor = self.known_reader(reader, stream)?.map_or(end, |known| known.min(end));

@@ -39,6 +39,9 @@ pub struct LegacyConnection {
 
 impl View<'_> {
     /// All, by name.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn legacy_devices(&self) -> Result<Vec<LegacyDevice>, StoreError> {
         self.all("SELECT * FROM legacy_devices ORDER BY name", [], |row| {
             let key = Option::zip(row.get("key")?, row.get("iv")?).map(|(key, iv)| Key::new(key, iv));
@@ -47,6 +50,9 @@ impl View<'_> {
     }
 
     /// The connection on which a sample came, and its device's name; `None`: it is no old device's.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn legacy_connection(
         &self,
         device: DeviceId,
@@ -63,12 +69,17 @@ impl View<'_> {
     }
 
     /// The number after the last that is stored of a device.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn next_seq(&self, device: DeviceId) -> Result<Seq, StoreError> {
         Ok(Seq(self.sender(device)?.newest().map_or(1, |Seq(newest)| newest + 1)))
     }
 }
 
 impl Ledger<'_> {
+    /// # Errors
+    /// If the store fails.
     pub fn keep_legacy_device(&self, device: &LegacyDevice) -> Result<(), StoreError> {
         let (key, iv) = device.key.as_ref().map(Key::expose).unzip();
         self.execute(
@@ -78,6 +89,8 @@ impl Ledger<'_> {
         Ok(())
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn keep_legacy_connection(&self, connection: &LegacyConnection) -> Result<(), StoreError> {
         let LegacyConnection { device, boot, first, source, server } = connection;
         self.execute(

@@ -262,6 +262,9 @@ impl Store {
     }
 
     /// As [`Self::write`], for an emergency: it does not wait for a second machine, which gets it as soon as anything else.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn write_here<T, F>(&self, job: F) -> Result<T, StoreError>
     where
         F: FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,

@@ -44,22 +44,32 @@ pub struct Marks<'a> {
 
 impl View<'_> {
     /// Where a conversation ends.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn last_message(&self, patient: &PatientId) -> Result<Cursor, StoreError> {
         let sql = "SELECT number, chain FROM messages WHERE patient = ?1 ORDER BY number DESC LIMIT 1";
         Ok(self.first(sql, [Text(patient)], cursor)?.unwrap_or_default())
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn message(&self, patient: &PatientId, number: u64) -> Result<Option<Message>, StoreError> {
         let sql = "SELECT * FROM messages WHERE patient = ?1 AND number = ?2";
         self.first(sql, params![Text(patient), integer(number)], message)
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn message_of_id(&self, patient: &PatientId, id: MessageId) -> Result<Option<Message>, StoreError> {
         let sql = "SELECT * FROM messages WHERE patient = ?1 AND id = ?2";
         self.first(sql, params![Text(patient), id.as_bytes()], message)
     }
 
     /// The last ones before a number, the newest first.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn messages_before(
         &self,
         patient: &PatientId,
@@ -71,6 +81,9 @@ impl View<'_> {
     }
 
     /// The next ones for a computer. It gets nothing that another one has had: whoever can pair a computer must not read the past by that.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn messages_for(
         &self,
         patient: &PatientId,
@@ -84,6 +97,9 @@ impl View<'_> {
     }
 
     /// The oldest since then that is on no computer of the patient.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn undelivered_message(
         &self,
         patient: &PatientId,
@@ -95,6 +111,9 @@ impl View<'_> {
     }
 
     /// Numbers and ids of one side's entries that the other has not read, in order.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn unread_messages(
         &self,
         patient: &PatientId,
@@ -108,6 +127,9 @@ impl View<'_> {
     }
 
     /// The number of the patient's first that nobody at the clinic has read.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn first_unread(&self, patient: &PatientId) -> Result<Option<u64>, StoreError> {
         let sql = "SELECT number FROM messages INDEXED BY unread_messages
                    WHERE patient = ?1 AND from_patient = 1 AND read IS NULL AND withdrawn IS NULL ORDER BY number LIMIT 1";
@@ -115,6 +137,9 @@ impl View<'_> {
     }
 
     /// Since when patients wait for an answer: one, or all.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn open_questions(&self, of: Option<&PatientId>) -> Result<Vec<(PatientId, UnixMillis)>, StoreError> {
         let sql = "SELECT patient, min(time) AS time FROM messages INDEXED BY open_questions
                    WHERE answer IS NULL AND withdrawn IS NULL AND patient BETWEEN ?1 AND ?2 GROUP BY patient";
@@ -124,6 +149,9 @@ impl View<'_> {
 
     /// When the clinic wrote its last message, if the patient has not read that. Earlier ones are not looked for: what a replaced computer
     /// never showed would stand for good.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn last_unread(&self, patient: &PatientId) -> Result<Option<UnixMillis>, StoreError> {
         /// Entries at the end of the conversation.
         const LOOKED_AT: u32 = 20;
@@ -141,6 +169,9 @@ impl View<'_> {
     }
 
     /// How many entries a patient has sent since then, counted up to `most`, and how many bytes of files with these.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn sent_by_patient(
         &self,
         patient: &PatientId,
@@ -156,6 +187,9 @@ impl View<'_> {
     }
 
     /// Whether [`Ledger::mark`] would change something.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn lacks_marks(&self, patient: &PatientId, marks: Marks<'_>) -> Result<bool, StoreError> {
         let has = "SELECT 1 FROM messages INDEXED BY undelivered_messages
                    WHERE patient = ?1 AND number <= ?2 AND delivered IS NULL AND withdrawn IS NULL";
@@ -168,6 +202,9 @@ impl View<'_> {
 
 impl Ledger<'_> {
     /// Adds an entry that is not there, with all that follows from it; `computer`: the one that it comes from. Gives its number.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn add_message(
         &self,
         patient: &PatientId,
@@ -218,6 +255,9 @@ impl Ledger<'_> {
     }
 
     /// What was read, up to `seen`, is answered by this message; 0: it needs no answer. Gives how many.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn answer(&self, patient: &PatientId, number: u64, seen: u64) -> Result<usize, StoreError> {
         let sql = "UPDATE messages INDEXED BY open_questions SET answer = ?2, version = (SELECT max(version) + 1 FROM messages)
                    WHERE patient = ?1 AND answer IS NULL AND withdrawn IS NULL AND read IS NOT NULL AND number <= ?3";
@@ -225,6 +265,9 @@ impl Ledger<'_> {
     }
 
     /// Keeps what a patient's computer has, and what the patient has read. Gives whether either is news.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn mark(
         &self,
         patient: &PatientId,
@@ -248,6 +291,9 @@ impl Ledger<'_> {
     }
 
     /// Somebody at the clinic has read the patient's entries of these numbers; false if others had before.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn mark_read(
         &self,
         patient: &PatientId,

@@ -10,6 +10,9 @@ use crate::{
 
 impl View<'_> {
     /// The readers whose names begin so.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn readers_named(&self, begin: &str) -> Result<Vec<String>, StoreError> {
         let sql = "SELECT reader FROM readers WHERE doctor = ?1 AND stream = 'journal'";
         let mut all: Vec<String> = self.all(sql, [Text(self.doctor)], |row| row.get(0))?;
@@ -18,6 +21,9 @@ impl View<'_> {
     }
 
     /// Up to this cursor, retention may have thinned or deleted samples.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn pruned_until(&self) -> Result<u64, StoreError> {
         let sql = "SELECT max(coalesce((SELECT max(run) FROM files WHERE stage = 1), 0),
                               coalesce((SELECT max(run) FROM files WHERE stage = 2), 0),
@@ -29,6 +35,9 @@ impl View<'_> {
 
 impl Ledger<'_> {
     /// Nobody waits for this reader any more.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn forget_reader(&self, reader: &str) -> Result<(), StoreError> {
         let sql = "DELETE FROM readers WHERE doctor = ?1 AND reader = ?2";
         self.execute(sql, params![Text(self.doctor), reader]).map(drop)

@@ -33,6 +33,8 @@ pub struct Partner {
 }
 
 impl View<'_> {
+    /// # Errors
+    /// If the store fails.
     pub fn partner(&self, role: Role) -> Result<Option<Partner>, StoreError> {
         self.first("SELECT address, secret FROM partners WHERE role = ?1", [role.name()], |row| {
             Ok(Partner { address: row.get("address")?, secret: Secret::new(row.get("secret")?) })
@@ -41,11 +43,15 @@ impl View<'_> {
 }
 
 impl Ledger<'_> {
+    /// # Errors
+    /// If the store fails.
     pub fn keep_partner(&self, role: Role, partner: &Partner) -> Result<(), StoreError> {
         let sql = "INSERT OR REPLACE INTO partners VALUES (?1, ?2, ?3)";
         self.execute(sql, params![role.name(), partner.address, partner.secret.expose()]).map(drop)
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn forget_partner(&self, role: Role) -> Result<(), StoreError> {
         self.execute("DELETE FROM partners WHERE role = ?1", [role.name()]).map(drop)
     }

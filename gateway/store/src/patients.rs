@@ -30,6 +30,9 @@ impl View<'_> {
     }
 
     /// The monitoring state of the present patients. One that cannot be parsed is left out, and rebuilt from new readings.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn monitoring<T: DeserializeOwned>(&self) -> Result<BTreeMap<PatientId, T>, StoreError> {
         let sql =
             "SELECT patient, monitoring FROM patients INDEXED BY present_patients WHERE discharged IS NULL";
@@ -42,6 +45,9 @@ impl View<'_> {
     }
 
     /// Their ids alone: an emergency waits for it.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn present_patients(&self) -> Result<Vec<PatientId>, StoreError> {
         let sql = "SELECT patient FROM patients INDEXED BY present_patients WHERE discharged IS NULL";
         self.all(sql, [], |row| text(row, "patient"))
@@ -158,6 +164,8 @@ impl Ledger<'_> {
         Ok(())
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn save_monitoring(
         &self,
         patient: &PatientId,

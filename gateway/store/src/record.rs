@@ -112,6 +112,8 @@ impl View<'_> {
         Ok(Walk { patient: patient.clone(), span, after, last: self.last_cursor()?, needless: run..packed })
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn had(&self, patient: &PatientId) -> Result<Vec<Had>, StoreError> {
         let sql = "SELECT * FROM bindings INDEXED BY wearables_of_patient WHERE patient = ?2 AND kind = 'wearable' AND state != 'pending'
                    UNION ALL SELECT * FROM bindings INDEXED BY bindings_of_client
@@ -123,6 +125,9 @@ impl View<'_> {
     }
 
     /// What the journal alone knows, after a row.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn events_of(&self, patient: &PatientId, after: u64) -> Result<Vec<Entry>, StoreError> {
         let sql = "SELECT n, time, happening FROM journal INDEXED BY journal_of_records WHERE happening ->> 'patient' = ?1 AND n > ?2
                    AND happening ->> 'event' IN ('patient', 'limits', 'oxygen_scale', 'gap', 'broken_chain') ORDER BY n LIMIT ?3";
@@ -134,6 +139,9 @@ impl View<'_> {
     }
 
     /// Observations, each with its number, after one of a time and a number.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn observed_of(
         &self,
         patient: &PatientId,
@@ -147,6 +155,9 @@ impl View<'_> {
     }
 
     /// Alarms that were on in a time, after a number; `None`: it cannot be read.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn alarms_of(
         &self,
         patient: &PatientId,
@@ -160,6 +171,9 @@ impl View<'_> {
     }
 
     /// Those to a patient among the next alerts after an id and before a time, and the last of all these. Ids begin with their time.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn alerts_of(
         &self,
         patient: &PatientId,
@@ -174,6 +188,9 @@ impl View<'_> {
     }
 
     /// Those of these alerts that were for a patient.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn sent_to(&self, patient: &PatientId, ids: &[AlertId]) -> Result<Vec<Sent>, StoreError> {
         let mut sent = Vec::new();
         for id in ids {

@@ -19,6 +19,9 @@ type UpTo = (UnixMillis, u64);
 
 impl View<'_> {
     /// Observations, each with its number.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn observed_up_to(
         &self,
         patient: &PatientId,
@@ -34,6 +37,9 @@ impl View<'_> {
     }
 
     /// When alarms began that have an ECG, and their numbers.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn ecgs_up_to(
         &self,
         patient: &PatientId,
@@ -50,6 +56,9 @@ impl View<'_> {
     }
 
     /// The ids of alerts to anybody. They begin with their time.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn alerts_up_to(
         &self,
         since: UnixMillis,

@@ -91,6 +91,9 @@ impl<'a> View<'a> {
     }
 
     /// Whether a query has a row.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn exists(&self, sql: &str, params: impl Params) -> Result<bool, StoreError> {
         Ok(self.db.prepare_cached(sql)?.exists(params)?)
     }
@@ -162,11 +165,17 @@ impl<'a> Ledger<'a> {
     }
 
     /// Executes a statement; gives the number of rows that it changed.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn execute(&self, sql: &str, params: impl Params) -> Result<usize, StoreError> {
         Ok(self.db.prepare_cached(sql)?.execute(params)?)
     }
 
     /// Executes an insertion; gives the id of the new row.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn insert(&self, sql: &str, params: impl Params) -> Result<i64, StoreError> {
         Ok(self.db.prepare_cached(sql)?.insert(params)?)
     }

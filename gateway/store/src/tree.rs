@@ -47,6 +47,9 @@ impl View<'_> {
     }
 
     /// Whether the journal has rows that the tree has not taken in yet.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn is_tree_behind(&self) -> Result<bool, StoreError> {
         Ok(self.tree_size()? < self.end_of(Stream::Journal)?)
     }

@@ -37,6 +37,9 @@ impl View<'_> {
 
     /// What the wearable was set to whose place this one takes: that of its patient which was revoked last, in this stay, unless
     /// another has come since, or this one was here before.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn settings_of_replaced(&self, device: DeviceId) -> Result<Option<Settings>, StoreError> {
         let Some(client) = self.client(&ClientId::Wearable(device))? else { return Ok(None) };
         let Some(person) = self.person(&client.patient)? else { return Ok(None) };

@@ -72,6 +72,9 @@ impl Ledger<'_> {
     }
 
     /// Makes a device without a login a patient's wearable, and nobody else's; `binding` tells this time from others, as a login key would.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn bind_sender(
         &self,
         device: DeviceId,
@@ -98,6 +101,9 @@ impl Ledger<'_> {
 
 impl View<'_> {
     /// Since when a device is its present patient's, however often it got new keys meanwhile.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn worn_since(&self, device: DeviceId) -> Result<Option<UnixMillis>, StoreError> {
         let wearers = self.wearers(device)?;
         let present = wearers.chunk_by(|one, next| one.patient == next.patient).next_back();

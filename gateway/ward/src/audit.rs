@@ -173,6 +173,9 @@ impl Ward {
     }
 
     /// Lets the rows up to `last` leave the disk, for somebody who has them in a file with this root.
+    ///
+    /// # Errors
+    /// [`ArchiveError`] names the cause.
     pub async fn archive(
         &self,
         last: u64,

@@ -44,6 +44,9 @@ pub(crate) struct Certificates {
 
 impl Ward {
     /// Reads the authority, which the first start makes, and the revocation list.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn learn_authority(&self) -> Result<(), ProvisionError> {
         self.store.write(|ledger| ledger.found_authority(&SigningKey::generate(&mut system_rng()))).await?;
         self.learn_keys().await?;
@@ -61,6 +64,9 @@ impl Ward {
     }
 
     /// Checks chain, end and revocation list of a certificate that somebody shows in TLS.
+    ///
+    /// # Errors
+    /// If the certificate is not valid for this gateway.
     pub fn verify_certificate(&self, der: &[u8]) -> Result<Certificate, rustls::Error> {
         let keyring = self.keyring();
         let verdicts = keyring.served_authorities().map(|it| it.key.root().verify(der, self.grace_began()));
@@ -73,6 +79,9 @@ impl Ward {
 
     /// Refuses the login of a provisioned client without a good certificate. A computer has `shown` its own in TLS; a wearable's is
     /// of the key that it has just proved. Whether it is provisioned.
+    ///
+    /// # Errors
+    /// [`Fault`] names the cause.
     pub async fn require_certificate(
         &self,
         client: &ClientId,
@@ -107,6 +116,9 @@ impl Ward {
 
     /// A provisioned client is in: the certificate that it showed is installed, even if its word of that was lost, and one that is
     /// due is renewed.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn look_at_certificate(
         &self,
         client: &ClientId,
@@ -219,6 +231,9 @@ impl Ward {
     }
 
     /// Takes what a client says to an order. What nobody asked for is dropped, and nothing here ends a session.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn take_answer(&self, client: &ClientId, body: &[u8]) -> Result<(), ProvisionError> {
         match decode(body) {
             Some(Answer::Erasing) => self.hear_erasing(client),
@@ -240,6 +255,9 @@ impl Ward {
     }
 
     /// Gives a device in session its next certificate now, and waits until it has it.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn rotate_certificate(&self, name: &str, by: &By) -> Result<CertificateView, ProvisionError> {
         let device = self.find_device(name).await?;
         self.installed(&device.id).await?;
@@ -253,6 +271,9 @@ impl Ward {
     }
 
     /// Certificates that are in use or revoked, by device.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn certificates(&self) -> Result<Vec<CertificateView>, StoreError> {
         let all = self.store.list(|view| view.issued_certificates()).await?;
         let mut all: Vec<_> = all.iter().rev().map(|issued| view(issued, self.now().wall)).collect();

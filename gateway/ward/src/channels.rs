@@ -127,6 +127,9 @@ impl Ward {
     }
 
     /// Somebody is told there from now on, in the place of where they were by that kind. A chat is one person's.
+    ///
+    /// # Errors
+    /// [`StaffError`] names the cause.
     pub async fn add_contact(
         &self,
         name: &str,
@@ -160,6 +163,9 @@ impl Ward {
     }
 
     /// Whether there was one.
+    ///
+    /// # Errors
+    /// [`StaffError`] names the cause.
     pub async fn remove_contact(&self, name: &str, kind: ChannelKind, by: &By) -> Result<bool, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let removed = self.change_staff(move |ledger, _| {

@@ -75,6 +75,9 @@ pub fn described(client: &EnrolledClient) -> String {
 
 impl Ward {
     /// A patient's computer by their id, else a wearable by its name or the start of its UUID.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn find_device(&self, name: &str) -> Result<EnrolledClient, ProvisionError> {
         for kind in [ClientKind::Patient, ClientKind::Wearable] {
             match self.find(kind, name).await {
@@ -86,6 +89,8 @@ impl Ward {
         Err(ProvisionError::NoDevice(name.to_owned()))
     }
 
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub fn order(&self, client: &ClientId, order: &Order) -> Result<(), ProvisionError> {
         let mut state = self.state();
         state.link_for_orders(client)?;
@@ -94,6 +99,9 @@ impl Ward {
     }
 
     /// Revokes a device and its certificates. It keeps what it has not sent.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn reset_device(
         &self,
         name: &str,
@@ -113,6 +121,9 @@ impl Ward {
     }
 
     /// Tells a device in session to erase all that it keeps, and revokes it. Unconfirmed, it says what would be lost.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn factory_reset(
         &self,
         name: &str,
@@ -163,6 +174,9 @@ impl Ward {
     }
 
     /// The devices of those who are patients here, however they were paired; then codes that wait, and devices that only a manifest names.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn devices(&self) -> Result<Vec<DeviceView>, StoreError> {
         let now = self.now().wall;
         let read = self.store.list(move |view| {

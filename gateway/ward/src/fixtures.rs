@@ -1,4 +1,5 @@
 //! Wards, paired devices and a slow disk for tests.
+#![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "test helpers fail by panicking")]
 
 use std::{
     path::Path,

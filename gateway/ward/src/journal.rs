@@ -133,6 +133,9 @@ impl Ward {
     }
 
     /// The same for a step that is not taken unless it is written down.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn note_now(&self, happening: Happening) -> Result<(), StoreError> {
         let (noted, now) = (happening.clone(), self.now().wall);
         self.store.write(move |ledger| ledger.note(&noted, now)).await?;
@@ -175,6 +178,9 @@ impl Ward {
     }
 
     /// Writes all that waits, in order.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn write_journal(&self) -> Result<(), StoreError> {
         // What one writes, another must not write again.
         let _alone = self.wake.writing.lock().await;

@@ -70,6 +70,9 @@ impl Ward {
 
     /// Makes new keys of these names. No client hears of them before `backed_up` is done: a gateway that came back without them would be
     /// a stranger to all.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn rotate_own_keys<T>(
         &self,
         names: &[KeyName],
@@ -145,6 +148,9 @@ impl Ward {
     }
 
     /// Login, alert and TLS keys and the devices' authority, each the newest first.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn own_keys(&self) -> Result<Vec<OwnKeyView>, StoreError> {
         self.learn_keys().await?;
         let read = self.store.list(|view| Ok((pinning(view)?, view.issued_certificates()?)));

@@ -287,6 +287,9 @@ impl Ward {
     }
 
     /// As [`Self::revoke`], of one that is lost: if it turns up, what it has not sent goes into no record.
+    ///
+    /// # Errors
+    /// [`PeopleError`] names the cause.
     pub async fn revoke_lost(&self, kind: ClientKind, name: &str, by: &By) -> Result<ClientId, PeopleError> {
         self.revoke_client(self.find(kind, name).await?, true, by).await
     }

@@ -51,6 +51,9 @@ impl Ward {
     }
 
     /// The last `limit` alarms of the gateway and of the patients that the caller may see, newest first.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn visible_alarms(
         &self,
         limit: u32,
@@ -77,6 +80,9 @@ impl Ward {
     }
 
     /// The last `limit` journal events that pass a filter, newest first.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn recent_events(
         &self,
         limit: u32,

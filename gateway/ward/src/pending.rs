@@ -70,6 +70,9 @@ pub struct Pending(Arc<Mutex<(Reserved, Option<Snapshot>)>>);
 
 impl Pending {
     /// Brings the file up to date. Blocks on the disk.
+    ///
+    /// # Errors
+    /// If the file cannot be accessed.
     pub fn save(&self, ward: &Ward) -> io::Result<()> {
         let (file, saved) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (life, version, snapshot) = {
@@ -121,6 +124,9 @@ impl Ward {
     }
 
     /// Stores what the last run left pending. Call it before alarms are loaded.
+    ///
+    /// # Errors
+    /// If the reserved file or the database fails.
     pub async fn recover(&self, data_dir: &DataDir) -> anyhow::Result<Pending> {
         // The first signing key is in the encrypted database, and outlasts every rotation of keys.
         let secret = Prk::extract(b"pending writes", &[self.identity.alerts.to_secret().expose()]);

@@ -135,6 +135,9 @@ impl Ward {
     }
 
     /// The same for an emergency, which waits for no disk.
+    ///
+    /// # Errors
+    /// [`PeopleError`] names the cause.
     pub async fn named_at_once(&self, typed: &str) -> Result<PatientId, PeopleError> {
         match timeout(DISK_LIMIT, self.named(typed)).await {
             Ok(Err(PeopleError::Store(_))) | Err(_) => {

@@ -161,6 +161,9 @@ pub struct Accepted {
 
 impl Ward {
     /// Refuses a patient who has left.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn patient_to_provision(&self, typed: &str) -> Result<PatientId, ProvisionError> {
         let patient = self.named(typed).await?;
         let id = patient.clone();
@@ -178,6 +181,9 @@ impl Ward {
     }
 
     /// Keeps a device as pending with its certificate, in one commit, and signs its configuration. The device comes back either way.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn accept(
         self: &Arc<Self>,
         applicant: Applicant,
@@ -260,12 +266,18 @@ impl Ward {
     }
 
     /// What was granted for a code and has not logged in is void.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn withdraw_code(&self, code: PairingCode) -> Result<(), StoreError> {
         let now = self.now().wall;
         self.store.write(move |ledger| ledger.withdraw_code(code, now)).await
     }
 
     /// Whether a client may log in with this key.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn is_paired_with(&self, client: ClientId, login: KeyId) -> Result<bool, StoreError> {
         self.store
             .read(move |view| Ok(view.client(&client)?.is_some_and(|paired| paired.key_id == login)))
@@ -273,6 +285,9 @@ impl Ward {
     }
 
     /// From now on that serial number is taken from that device alone. Only with its maker's key does a manifest correct another.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn import_manifest(
         &self,
         manifest: Manifest,

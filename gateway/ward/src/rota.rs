@@ -99,6 +99,9 @@ impl Ward {
     }
 
     /// Somebody has these hours from now on, or none. Who is on duty stays so.
+    ///
+    /// # Errors
+    /// [`StaffError`] names the cause.
     pub async fn set_hours(
         &self,
         name: &str,

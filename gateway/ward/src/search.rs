@@ -90,6 +90,8 @@ fn enough(query: &Query) -> u32 {
     u32::try_from(query.count + 2).unwrap_or(ROWS)
 }
 
+/// # Errors
+/// If the store fails.
 pub fn observations(view: &View<'_>, patient: &PatientId, query: &Query) -> Result<Found, StoreError> {
     let (mut merged, whose) = (Merged::new(query), patient.as_str());
     let only = query.id.as_deref().and_then(Place::of_id).map(|(_, place)| place.source);
@@ -131,6 +133,8 @@ pub fn observations(view: &View<'_>, patient: &PatientId, query: &Query) -> Resu
     Ok(merged.page())
 }
 
+/// # Errors
+/// If the store fails.
 pub fn communications(view: &View<'_>, patient: &PatientId, query: &Query) -> Result<Found, StoreError> {
     let mut merged = Merged::new(query);
     let ids = view.alerts_up_to(merged.since, merged.up_to(id::ALERT).0.min(UnixMillis(LAST)), ALERTS)?;
@@ -144,6 +148,9 @@ pub fn communications(view: &View<'_>, patient: &PatientId, query: &Query) -> Re
 }
 
 /// Rows of the journal, the last that was written first.
+///
+/// # Errors
+/// If the store fails.
 pub fn audit_events(
     view: &View<'_>,
     patient: Option<&PatientId>,
@@ -168,6 +175,9 @@ pub fn audit_events(
 }
 
 /// One patient, or a page of all by their ids, each with the id that says who may see them.
+///
+/// # Errors
+/// If the store fails.
 pub fn patients(view: &View<'_>, patient: Option<&PatientId>, query: &Query) -> Result<Listed, StoreError> {
     let people = match patient {
         Some(patient) => Vec::from_iter(view.person(patient)?),
@@ -182,6 +192,9 @@ pub fn patients(view: &View<'_>, patient: Option<&PatientId>, query: &Query) -> 
 }
 
 /// Wearables that are or were paired, by their ids. One that is revoked is nobody's.
+///
+/// # Errors
+/// If the store fails.
 pub fn devices(view: &View<'_>, patient: Option<&PatientId>, query: &Query) -> Result<Listed, StoreError> {
     let paired = view.clients()?.into_iter().filter(|client| client.standing != Standing::Pending);
     let all = paired.filter(|client| matches!(client.id, ClientId::Wearable(_))).filter_map(|client| {

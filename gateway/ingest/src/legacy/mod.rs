@@ -56,6 +56,9 @@ struct Identified {
 
 impl LegacyPort {
     /// Binds it for so many devices at once, if the settings have one.
+    ///
+    /// # Errors
+    /// If the keys cannot be imported or the port cannot be bound.
     pub async fn open(
         settings: &LegacySettings,
         places: usize,

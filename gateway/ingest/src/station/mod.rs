@@ -119,6 +119,9 @@ impl Station {
     }
 
     /// From now on this person's next code is taken.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn start(&self, plan: Plan, by: &By) -> Result<JobView, ProvisionError> {
         self.conclude(by).await?;
         let job = self.begin(plan, false, by)?;
@@ -174,6 +177,9 @@ impl Station {
     }
 
     /// [`Self::start`] for a device that is paired, which is asked to show a code. It stays its patient's, unless the plan names another.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn reprovision(
         &self,
         name: &str,
@@ -224,6 +230,9 @@ impl Station {
 
     /// Calls a device, and returns when it has logged in or that has failed; it goes on if whoever asked goes away. With a `plan` it is
     /// started in the same step, so that two windows of one person cannot swap their patients.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn provision(
         self: &Arc<Self>,
         target: Target,
@@ -241,6 +250,9 @@ impl Station {
     }
 
     /// Tries the last code again.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn retry(self: &Arc<Self>, by: &By) -> Result<JobView, ProvisionError> {
         if self.conclude(by).await? {
             return Ok(self.view(by));
@@ -250,6 +262,9 @@ impl Station {
     }
 
     /// Gives up; a device keeps what it had.
+    ///
+    /// # Errors
+    /// [`ProvisionError`] names the cause.
     pub async fn cancel(&self, by: &By) -> Result<JobView, ProvisionError> {
         if self.conclude(by).await? || self.desk().lapsed.remove(&by.to_string()) {
             return Ok(self.view(by));

@@ -130,12 +130,18 @@ fn files_of(holder: &str) -> [String; 2] {
 
 impl Setup {
     /// Of a folder that is set up already.
+    ///
+    /// # Errors
+    /// If its files cannot be read, created or written.
     pub fn open(path: &Path) -> anyhow::Result<Self> {
         ensure!(path.join(PLAN).exists(), "no broker is set up there; first: gateway broker setup DIR");
         Self::begin(path)
     }
 
     /// Of one that may be new.
+    ///
+    /// # Errors
+    /// If its files cannot be read, created or written.
     pub fn begin(path: &Path) -> anyhow::Result<Self> {
         let folder = Folder::open(path)?;
         let plan = if let Some(text) = folder.read(PLAN)? {
@@ -153,6 +159,9 @@ impl Setup {
     }
 
     /// Gives a further certificate for the same key.
+    ///
+    /// # Errors
+    /// If its files cannot be read, created or written.
     pub fn renew(&mut self, holder: String) -> anyhow::Result<()> {
         self.knows(&holder)?;
         self.renewed.push(holder);
@@ -160,6 +169,9 @@ impl Setup {
     }
 
     /// Ends all certificates that a holder ever had, and its key.
+    ///
+    /// # Errors
+    /// If its files cannot be read, created or written.
     pub fn revoke(&mut self, holder: String) -> anyhow::Result<()> {
         ensure!(
             holder != SERVER,
@@ -179,6 +191,9 @@ impl Setup {
     }
 
     /// Makes the files agree with the plan. What is cut short is finished by the next time.
+    ///
+    /// # Errors
+    /// If its files cannot be read, created or written.
     pub fn write(mut self, now: UnixMillis) -> anyhow::Result<Outcome> {
         self.plan.check()?;
         for file in self.withdrawn.iter().flat_map(|holder| files_of(holder)) {

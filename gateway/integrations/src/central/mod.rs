@@ -45,6 +45,8 @@ pub struct Centre {
 }
 
 impl Centre {
+    /// # Errors
+    /// If a setting is invalid or names an unreadable file.
     pub fn of(settings: &CentralSettings) -> Result<Self, Stop> {
         let CentralSettings { clinic, nats, allow_plain, ca, certificate, certificate_key } =
             settings.clone();

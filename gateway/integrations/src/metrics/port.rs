@@ -51,6 +51,9 @@ struct Desk {
 
 impl MetricsPort {
     /// Listens, if the settings say where.
+    ///
+    /// # Errors
+    /// If a setting is invalid or the port cannot be bound.
     pub async fn open(settings: &MetricsSettings, ward: &Arc<Ward>) -> Result<Option<Self>, Stop> {
         let Some(listen) = settings.listen else { return Ok(None) };
         let token =

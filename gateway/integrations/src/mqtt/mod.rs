@@ -68,6 +68,9 @@ pub struct Bridge {
 
 impl Bridge {
     /// Finds where it was, or writes down that it begins now. The broker is not called yet.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn open(ward: &Arc<Ward>, broker: Broker) -> Result<Arc<Self>, StoreError> {
         // `gateway follow` takes no name with a tab.
         let reader = format!("mqtt\t{}\t{}", broker.url, broker.topics.name());

@@ -98,6 +98,8 @@ pub struct Brokers {
 }
 
 impl Brokers {
+    /// # Errors
+    /// If a setting is invalid or names an unreadable file.
     pub fn of(settings: &[MqttSettings]) -> Result<Self, Stop> {
         let mut all = Self::default();
         for (number, settings) in (1..).zip(settings) {
@@ -140,6 +142,9 @@ impl Brokers {
     }
 
     /// Takes the files of `keys` if the database never had any; later it only tells where they have more.
+    ///
+    /// # Errors
+    /// If a key file cannot be imported.
     pub async fn import_keys(&self, ward: &Ward) -> Result<(), Stop> {
         let is_first = ward.hospital().devices.is_empty();
         let mut all = keyfile::Keys::new();

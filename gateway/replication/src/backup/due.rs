@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use gateway_model::journal::{Happening, Step};
 use jiff::{Timestamp, civil, tz::TimeZone};
 use protocol::{
     id::GatewayId,

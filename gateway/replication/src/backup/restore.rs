@@ -187,6 +187,9 @@ impl Found {
     }
 
     /// Opens a copy of the backup's database in a new folder, under another key.
+    ///
+    /// # Errors
+    /// If the backup cannot be opened with this key.
     pub async fn open(
         &self,
         key: &RecoveryKey,
@@ -263,6 +266,9 @@ impl Found {
     }
 
     /// What is in a store that was made out of this backup.
+    ///
+    /// # Errors
+    /// If the restored database cannot be read.
     pub async fn tell(&self, store: &Store, data_dir: &Path, lost_files: usize) -> Result<Restored, Stop> {
         let read = store.list(|view| Ok((view.backup()?, view.samples()?, view.clients()?)));
         let (backup, samples, clients) = read.await.map_err(failed)?;
@@ -296,6 +302,9 @@ fn name_of(folder: &Path) -> Option<String> {
 }
 
 /// The folder in which a gateway is put together that shall be in `data_dir`.
+///
+/// # Errors
+/// If no working directory can be prepared.
 pub fn draft_of(data_dir: &Path) -> Result<PathBuf, Stop> {
     // With a slash at its end, it would lie in the folder whose place it takes.
     let whole = std::path::absolute(data_dir).map_err(failed)?;
@@ -315,6 +324,9 @@ fn make_room(data_dir: &Path, draft: &Path) -> Result<(), Stop> {
 }
 
 /// Refuses a folder that something is in.
+///
+/// # Errors
+/// If the directory is in use.
 pub fn refuse_taken(data_dir: &Path) -> Result<(), Stop> {
     if fs::read_dir(data_dir).is_ok_and(|mut files| files.next().is_some()) {
         let said = format!(

@@ -130,7 +130,7 @@ async fn it_is_set_up_once_and_then_goes_on_by_itself() {
     assert_eq!(copied("2"), b"the next");
     // What must not wait for that.
     let (step, by) = (gateway_model::journal::StaffStep::Removed {}, By::program("a test"));
-    assert!(matters_at_once(&Happening::Staff { step, who: "Ann".into(), by }));
+    assert!(Happening::Staff { step, who: "Ann".into(), by }.needs_backup_now());
     gateway.backup.has_changed();
     assert_eq!(gateway.after(500).await.age_ms, Some(0));
     assert_eq!(gateway.told(), []);

@@ -172,6 +172,9 @@ impl<R: BufRead + Seek> Export<R> {
     }
 
     /// Its next row, as a judge takes it.
+    ///
+    /// # Errors
+    /// If the file is unreadable or malformed.
     pub fn next_place(&mut self) -> Result<Option<Place>, Unfit> {
         Ok(self.line()?.map(|Line { n, leaf, row }| {
             let mark = row.as_ref().map(Row::mark).unwrap_or_default();

@@ -38,6 +38,9 @@ pub struct Query {
 
 impl Query {
     /// The error is a sentence for who asked.
+    ///
+    /// # Errors
+    /// If a search parameter is invalid.
     pub fn read(kind: Kind, parameters: &[(String, String)]) -> Result<Self, String> {
         if parameters.len() > PARAMETERS || parameters.iter().any(|(a, b)| a.len() + b.len() > LONGEST) {
             return Err(format!("a search has at most {PARAMETERS} parameters of {LONGEST} bytes"));

@@ -58,6 +58,9 @@ pub struct Past {
 
 impl View<'_> {
     /// `None` before there is a gateway.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn past(&self) -> Result<Option<Past>, StoreError> {
         let sql = "SELECT (SELECT gateway FROM identity), n, hash FROM journal ORDER BY n DESC LIMIT 1";
         let samples = self.last_cursor()?;
@@ -67,6 +70,9 @@ impl View<'_> {
     }
 
     /// Whether that is an earlier state of this database. Of rows that were archived, it is believed.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn has_passed(&self, other: &Past) -> Result<bool, StoreError> {
         let sql = "SELECT 1 FROM journal WHERE n = ?1 AND hash = ?2 UNION ALL SELECT 1 FROM segments WHERE last >= ?1";
         let is_later =
@@ -75,6 +81,9 @@ impl View<'_> {
     }
 
     /// How many files of samples that rows name are not there.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn lacking_samples(&self) -> Result<usize, StoreError> {
         let (folder, files) = (
             blocks::folder(self.path()),

@@ -42,10 +42,15 @@ impl Replica {
     pub const SCHEMA: usize = cipher::STEPS.len();
 
     /// Makes the tables of an empty file, and brings those of an earlier version up to date.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn prepare(path: &Path, key: &Secret<purpose::DatabaseKey>) -> Result<(), StoreError> {
         cipher::writer(path, key).map(drop)
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn open(
         path: &Path,
         key: &Secret<purpose::DatabaseKey>,
@@ -57,6 +62,9 @@ impl Replica {
     }
 
     /// Reads or writes its tables as of the last commit.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn tables<T>(&self, job: impl FnOnce(&Ledger<'_>) -> Result<T, StoreError>) -> Result<T, StoreError> {
         job(&Ledger::new(&connect(&self.path, &self.key)?, &self.doctor))
     }
@@ -65,6 +73,8 @@ impl Replica {
         self.size
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn hashes(&self, pages: RangeInclusive<u32>) -> Result<Vec<PageHash>, StoreError> {
         pages.map(|number| Ok(hash(&content(&self.db, number)?))).collect()
     }
@@ -79,17 +89,26 @@ impl Replica {
     }
 
     /// It is on the disk when this returns, and so before the row that names it.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn put_file(&self, file: u64, content: &[u8]) -> Result<(), StoreError> {
         blocks::write_file(&blocks::folder(&self.path), file, content)
             .map_err(|error| cipher::told_full(unavailable(&error), &self.path))
     }
 
     /// Removes the files of samples that no row names.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn sweep(&self) -> Result<(), StoreError> {
         View::new(&connect(&self.path, &self.key)?, &self.doctor).sweep()
     }
 
     /// A page that there is, or the next one.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn put(&mut self, number: u32, content: &[u8; CONTENT]) -> Result<(), StoreError> {
         let next = self.size.saturating_add(if self.size == LOCKS - 1 { 2 } else { 1 });
         if number == 0 || number == LOCKS || number > next {
@@ -110,6 +129,9 @@ impl Replica {
     }
 
     /// What was put is on the disk when this returns, and the database has so many pages.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn commit(&mut self, size: u32, empties_log: bool) -> Result<(), StoreError> {
         let first_page = self.first_page.take();
         if size == 0 || size > self.size || size < self.size && first_page.is_none() {

@@ -50,6 +50,8 @@ impl Store {
         &self.mirror
     }
 
+    /// # Errors
+    /// If the store fails.
     pub fn tap(&self) -> Result<Tap, StoreError> {
         let db = cipher::reader(&self.place.0, &self.place.1)?;
         Ok(Tap { db, mirror: Arc::clone(&self.mirror), samples: blocks::folder(&self.place.0), size: None })
@@ -58,11 +60,17 @@ impl Store {
 
 impl Tap {
     /// How many migrations the database has had.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn schema(&self) -> Result<u32, StoreError> {
         Ok(self.db.query_row("PRAGMA user_version", [], |row| row.get(0))?)
     }
 
     /// Numbers and sizes of the files of samples after this one, in order.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn files(&self, after: u64) -> Result<Vec<(u64, u64)>, StoreError> {
         let mut files =
             self.db.prepare_cached("SELECT file, bytes FROM files WHERE file > ?1 ORDER BY file")?;
@@ -72,6 +80,9 @@ impl Tap {
     }
 
     /// What all files of samples take: it changes when one comes or goes.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn in_files(&self) -> Result<u64, StoreError> {
         Ok(self
             .db
@@ -79,11 +90,16 @@ impl Tap {
             .query_row([], |row| unsigned(row, "bytes"))?)
     }
 
+    /// # Errors
+    /// If the file cannot be accessed.
     pub fn file(&self, file: u64) -> io::Result<Vec<u8>> {
         fs::read(self.samples.join(file.to_string()))
     }
 
     /// The database as it is when something has changed, or after `longest`.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn next(&mut self, longest: Duration) -> Result<Snapshot<'_>, StoreError> {
         let mut noted = self.mirror.changed();
         if self.size.is_none() {
@@ -126,6 +142,9 @@ impl Snapshot<'_> {
     }
 
     /// A hole cannot be read, and what is free is of no use.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub fn page(&self, number: u32) -> Result<Vec<u8>, StoreError> {
         let is_free = self.free.binary_search(&number.into()).is_ok();
         if is_free { Ok(vec![0; CONTENT]) } else { content(&self.tap.db, number) }

@@ -29,6 +29,9 @@ pub struct Reserved {
 
 impl Reserved {
     /// Opens or creates the file, and returns the value that it holds.
+    ///
+    /// # Errors
+    /// If its files cannot be read, created or written.
     pub fn open(data_dir: &DataDir, key: AeadKey) -> anyhow::Result<(Option<Vec<u8>>, Self)> {
         // Monitoring must start even without this safeguard.
         let log = |error: &dyn std::fmt::Display| tracing::error!(%error, "the reserved space for pending alarms is not usable");
@@ -53,6 +56,9 @@ impl Reserved {
     }
 
     /// Replaces the value. Returns false, and changes nothing, if it does not fit. Blocks on the disk.
+    ///
+    /// # Errors
+    /// If the file cannot be accessed.
     pub fn write(&mut self, value: &[u8]) -> io::Result<bool> {
         let mut nonce = [0; NONCE];
         system_rng().fill_bytes(&mut nonce);
@@ -64,6 +70,9 @@ impl Reserved {
     }
 
     /// Erases the value. Blocks on the disk.
+    ///
+    /// # Errors
+    /// If the file cannot be accessed.
     pub fn clear(&mut self) -> io::Result<()> {
         if self.is_clear() { Ok(()) } else { self.overwrite(Vec::new()) }
     }

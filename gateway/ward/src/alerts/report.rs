@@ -70,6 +70,9 @@ impl Ward {
     }
 
     /// All alerts that have not expired, and those that they cancel, the newest first.
+    ///
+    /// # Errors
+    /// [`AlertError`] names the cause.
     pub async fn valid_alerts(&self) -> Result<Vec<AlertReport>, AlertError> {
         let now = self.now().wall;
         self.reports(move |view| view.valid_alerts(now)).await

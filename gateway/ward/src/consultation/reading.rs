@@ -33,6 +33,9 @@ const LATE: Duration = Duration::from_secs(300);
 
 impl Ward {
     /// The conversations with these patients, without their messages; those that wait longest first, then the latest.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn conversations(&self, patients: Vec<PatientId>) -> Result<Vec<ConversationView>, StoreError> {
         let read = self.store.list(move |view| {
             let with_id = |patient: PatientId| Ok((heading(view, &patient)?, patient));

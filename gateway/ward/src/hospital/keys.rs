@@ -83,6 +83,9 @@ impl From<StoreError> for KeyError {
 
 impl Ward {
     /// All keys of devices, or one; never their secrets.
+    ///
+    /// # Errors
+    /// [`KeyError`] names the cause.
     pub async fn keys(&self, only: Option<&str>) -> Result<Vec<KeyView>, KeyError> {
         let (paired, now) = (self.paired().await?, self.now().wall);
         let wearers: BTreeMap<_, _> =
@@ -99,6 +102,9 @@ impl Ward {
     }
 
     /// For all of these devices or for none; gives their keys as they are afterwards.
+    ///
+    /// # Errors
+    /// [`KeyError`] names the cause.
     pub async fn change_keys(&self, typed: &[String], change: KeyChange, by: &By) -> Result<Keys, KeyError> {
         if !(1..=MOST).contains(&typed.len()) {
             return Err(KeyError::Count);
@@ -149,6 +155,9 @@ impl Ward {
     }
 
     /// Takes a file's keys, all or none; other devices stay. Another key for a device is a rotation.
+    ///
+    /// # Errors
+    /// [`KeyError`] names the cause.
     pub async fn import_keys(&self, keys: Keys, by: &By) -> Result<KeyImportView, KeyError> {
         let mut holders = BTreeMap::new();
         for (name, entry) in &keys {
@@ -179,6 +188,9 @@ impl Ward {
     }
 
     /// The secrets of these devices, or of all; only once the journal has it.
+    ///
+    /// # Errors
+    /// [`KeyError`] names the cause.
     pub async fn export_keys(&self, typed: &[String], by: &By) -> Result<Keys, KeyError> {
         let devices: Vec<HospitalDevice> = match typed {
             [] => self.hospital().devices.values().map(|device| device.stored.clone()).collect(),

@@ -167,6 +167,9 @@ impl Ward {
     }
 
     /// Gives a device that is nobody's to a patient, whatever its topic says.
+    ///
+    /// # Errors
+    /// [`KeyError`] names the cause.
     pub async fn assign_device(
         &self,
         name: &str,

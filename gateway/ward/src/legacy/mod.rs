@@ -183,6 +183,8 @@ impl Ward {
         Ok(())
     }
 
+    /// # Errors
+    /// If the store fails.
     pub async fn legacy_devices(&self) -> Result<LegacyList, StoreError> {
         let paired = self.paired().await?;
         let state = self.state();
@@ -200,6 +202,9 @@ impl Ward {
 
     /// Takes keys, all or none; devices that are not among them stay. Those in `patients` are given to them, who are entered if they
     /// were never here.
+    ///
+    /// # Errors
+    /// [`LegacyError`] names the cause.
     pub async fn import_legacy(
         &self,
         keys: BTreeMap<WearableName, Key>,
@@ -268,6 +273,9 @@ impl Ward {
     }
 
     /// Gives a device that is nobody's to a patient.
+    ///
+    /// # Errors
+    /// [`LegacyError`] names the cause.
     pub async fn assign_legacy(
         &self,
         name: &str,
@@ -289,6 +297,9 @@ impl Ward {
     }
 
     /// Forgets the key of a device that is nobody's. Its samples stay.
+    ///
+    /// # Errors
+    /// [`LegacyError`] names the cause.
     pub async fn remove_legacy(&self, name: &str, by: &By) -> Result<WearableName, LegacyError> {
         let device = LegacyDevice { key: None, ..self.find_legacy(name)? };
         let (name, client, now) = (device.name.clone(), ClientId::Wearable(device.id), self.now().wall);

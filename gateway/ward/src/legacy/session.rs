@@ -53,6 +53,9 @@ pub struct LegacySession {
 
 impl Ward {
     /// Whose record begins with this block: each key decrypts it once.
+    ///
+    /// # Errors
+    /// [`Refusal`] names the cause.
     pub fn identify_legacy(&self, first: &Block) -> Result<(DeviceId, WearableName, Key), Refusal> {
         let known = Arc::clone(&self.watch_legacy().borrow());
         let mut keys = known.values().filter_map(|device| Some((device, device.key.as_ref()?)));
@@ -135,6 +138,9 @@ impl Ward {
 
     /// Begins the session of a device that is connected; `None`: it is nobody's. Its samples are numbered from `next`, or after those
     /// that are stored.
+    ///
+    /// # Errors
+    /// [`Fault`] names the cause.
     pub async fn admit_legacy(
         self: &Arc<Self>,
         device: DeviceId,
@@ -157,6 +163,9 @@ impl Ward {
     }
 
     /// Keeps where samples come from, before the first of them.
+    ///
+    /// # Errors
+    /// If the store fails.
     pub async fn keep_legacy_connection(&self, connection: LegacyConnection) -> Result<(), StoreError> {
         let now = self.now().wall;
         let kept = self.store.write(move |ledger| {
