@@ -196,13 +196,44 @@ pub fn start_log(usual: LevelFilter) {
     let lines = fmt::layer().with_writer(io::stderr).with_ansi(io::stderr().is_terminal());
     // Whoever sets up a hospital's pipeline looks for its lines.
     let filter = asked
+        .map(|asked| with_moved_targets(&asked))
         .unwrap_or_else(|| Targets::new().with_default(usual).with_target("hospital", LevelFilter::INFO));
     tracing_subscriber::registry().with(lines.with_filter(filter)).init();
+}
+
+/// Released filters name modules of `gateway` that are now in other crates.
+fn with_moved_targets(asked: &Targets) -> Targets {
+    let moved = asked.iter().filter_map(|(target, level)| {
+        let mut path = target.strip_prefix("gateway::")?.split("::");
+        let place = match path.next()? {
+            "net" => "ingest".into(),
+            "second" => "replication".into(),
+            "bridge" => "integrations".into(),
+            "control" => "api::socket".into(),
+            "backup" => "replication::backup".into(),
+            module @ ("metrics" | "broker") => format!("integrations::{module}"),
+            module @ ("keyfile" | "unrecorded") => format!("store::{module}"),
+            module => module.into(),
+        };
+        Some((path.fold(format!("gateway_{place}"), |target, module| target + "::" + module), level))
+    });
+    asked.clone().with_targets(moved)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn released_log_filters_select_the_moved_modules() {
+        let filter =
+            with_moved_targets(&"gateway::net::login=debug,gateway::ward=debug,warn".parse().unwrap());
+        let targets = ["gateway_ingest::login", "gateway_ward::vitals", "gateway_ingest::tls"];
+        assert_eq!(
+            targets.map(|target| filter.would_enable(target, &tracing::Level::DEBUG)),
+            [true, true, false]
+        );
+    }
 
     #[test]
     fn a_code_is_read_from_a_line() {
