@@ -87,7 +87,7 @@ pub(crate) enum Ask {
     Discharge {
         patient: String,
     },
-    /// What somebody has typed at a bed: see [`observed::typed`].
+    /// What somebody has typed at a bed: see `observed::typed`.
     Observe {
         patient: String,
         typed: [String; 7],

@@ -199,7 +199,7 @@ pub(crate) enum Menu {
 pub(crate) struct Picker {
     pub(crate) purpose: Purpose,
     pub(crate) field: Field,
-    /// By id, as in [`Screen::Messages`].
+    /// By id, as in `Screen::Messages`.
     pub(crate) chosen: Option<String>,
     /// Ids.
     pub(crate) marked: BTreeSet<String>,

@@ -75,7 +75,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// For a row of a file what [`View::search`] asks of those on the disk.
+    /// For a row of a file what `View::search` asks of those on the disk.
     pub fn fits(&self, row: &audit::Row) -> bool {
         let happening: Value = serde_json::from_str(&row.text).unwrap_or_default();
         let names = |wanted: &Option<String>, places: [&str; 2]| {

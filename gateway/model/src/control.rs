@@ -1,5 +1,5 @@
 //! How verbs and consoles talk to the running gateway of this machine: one JSON request per line over a Unix socket, one
-//! JSON reply per line back. Only the gateway's own user and root are let in; what they may ask is in [`api`](crate::api).
+//! JSON reply per line back. Only the gateway's own user and root are let in; what they may ask is in `api`.
 
 use std::fmt;
 

@@ -32,7 +32,7 @@ pub struct Facts {
     pub key_protection: &'static str,
     /// What the last run could not record.
     pub left_unrecorded: Unrecorded,
-    /// As [`Config::is_temporary`].
+    /// As `Config::is_temporary`.
     pub is_temporary: bool,
     /// Whether it is a backup that somebody looks at: nothing may be changed.
     pub is_only_shown: bool,

@@ -6,11 +6,12 @@
 //! | the connection, and who is at its other end | `wire`, `tls` |
 //! | what is said there | `message` |
 //! | on the gateway: adding and removing a second | `change` |
-//! | on the gateway: calling it, and what people are told | `first` |
+//! | on the gateway: calling it, and what people are told | `primary` |
 //! | on the gateway: bringing it up to date and keeping it so | `feed` |
-//! | on the second: its folder and its verbs, and taking over | `follower`, `folder`, `verbs` |
+//! | on the second: its folder and its verbs, and taking over | `replica`, `folder`, `operations` |
 //! | on the second: writing what comes | `follow` |
-//! | on both, after a take-over | `replaced` |
+//! | on both, after a take-over | `superseded` |
+//! | backup and restore | [`backup`] |
 //!
 //! What pages are, and who waits for the second's disk, is in `store::mirror`.
 

@@ -1,5 +1,5 @@
 //! Opens the encrypted database: key, durability, migrations. It knows no table; from here a connection goes to a
-//! [`lane`](super::lane).
+//! `lane`.
 
 use std::{fs, io::ErrorKind, path::Path, sync::Once, time::Duration};
 

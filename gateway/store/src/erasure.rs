@@ -238,7 +238,7 @@ mod tests {
     use super::*;
     use crate::cipher;
 
-    /// Tables that are not in [`ROWS`]. Whoever adds one says here why nothing of a patient is left in it, or what is.
+    /// Tables that are not in `ROWS`. Whoever adds one says here why nothing of a patient is left in it, or what is.
     const OTHERS: [(&str, &str); 7] = [
         ("erased by other means, as far as it is theirs alone", "recent alerts recipients receipts"),
         ("an erasure waits until it has no row of the patient", "samples holds"),

@@ -7,12 +7,14 @@
 //!
 //! | for | file |
 //! |---|---|
-//! | the threads, group commit, health | `lane`, `pace` |
+//! | the threads, group commit, health | `worker`, `pace` |
 //! | what vitals leave free on the disk | `reserve` |
 //! | damage, after an end that did not close the database | `check` |
 //! | key, durability, migrations | `cipher`, `migrations/` |
+//! | the database's key, and the recovery words | [`keyfile`], [`recovery`] |
+//! | what a full disk left unwritten | [`unrecorded`] |
 //! | what the database does not use any more | `holes` |
-//! | who the gateway is, and whether another copy is it now | [`identity`], [`lives`] |
+//! | who the gateway is, and whether another copy is it now | [`identity`], [`incarnations`] |
 //! | who may log in, and how they came | [`clients`], [`offers`], [`tokens`], [`certificates`] |
 //! | old devices: their keys and connections | [`legacy`] |
 //! | a hospital's devices: their keys, and marks against replays | [`hospital`] |
@@ -22,7 +24,7 @@
 //! | samples: how an hour went, to be drawn | [`drawn`] |
 //! | samples: for how long | [`retention`] |
 //! | samples: into files, and out of the tables of earlier versions | [`upkeep`], `piece`, `blocks`, `former` |
-//! | what wearables are told: settings, firmware | [`wearables`] |
+//! | what wearables are told: settings, firmware | `wearables` |
 //! | alerts and receipts; drills | [`alerts`], [`drills`] |
 //! | alarms, and who took them | [`alarms`] |
 //! | what people observed | [`observations`] |

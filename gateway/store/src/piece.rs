@@ -126,7 +126,7 @@ impl Piece<'_> {
     }
 }
 
-/// A [`Piece`] where nobody needs its texts: they are bytes that are read over.
+/// A `Piece` where nobody needs its texts: they are bytes that are read over.
 #[derive(Deserialize)]
 pub(crate) struct Bare<'a> {
     _head: Head,

@@ -38,7 +38,7 @@ const LONGEST: Duration = Duration::from_millis(50);
 
 /// A job for the writer.
 pub(crate) struct Write {
-    /// When it has to begin, by the clock of [`Pace`]; until then others may join its transaction.
+    /// When it has to begin, by the clock of `Pace`; until then others may join its transaction.
     pub(crate) due: Duration,
     pub(crate) job: Job,
 }

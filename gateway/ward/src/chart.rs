@@ -29,7 +29,7 @@ pub(crate) struct Known {
 }
 
 impl Known {
-    /// The value of an entry in [`Chart::found`].
+    /// The value of an entry in `Chart::found`.
     pub(crate) fn level(&self) -> Level {
         Level::of(f64::from(self.value) / 10.0)
     }

@@ -1,5 +1,5 @@
 //! The ECG of an alarm: half a minute that is recorded live when it begins, and the [strips] that the device has stored
-//! around the onset. [`trace`] joins them for display.
+//! around the onset. `trace` joins them for display.
 
 mod strips;
 mod trace;

@@ -6,7 +6,7 @@
 //! - vitals come: `Ward::take_vitals`, in `vitals`
 //! - an alert goes out and its receipts come back: [`alerts`]
 //! - whether one would arrive, and files that prove it did: `reach`, `proving`
-//! - two devices have the same keys: `copies`; two gateways have: `lives`
+//! - two devices have the same keys: `copies`; two gateways have: `incarnations`
 //! - people: who is a patient here: [`people`]; pairing, revoking: [`pairing`]
 //! - a device that shows a code is taken: `provisioning`; then its `certificates`, and its connection and reset: `devices`
 //! - wearables without a login (`senders`): old devices, in `legacy`, and those behind a broker, in `hospital`
@@ -18,10 +18,10 @@
 //! - a patient's whole record: [`export`], [`erasure`]
 //! - the store's housekeeping: `upkeep`
 //! - who reads what, and proofs of the journal for patients: `audit`
-//! - how everything stands: `picture`, from `beds`; in numbers: `census`
-//! - what needs somebody, and who takes it: `watching` and [`answering`], with [`alarms`] and `help`
-//! - what people observe, and the score that comes of all: [`observing`], with [`news2`] and `chart`; what was kept, and withdrawing it: `charting`
-//! - what other limits would have changed: [`rehearsal`]; how often alarms call somebody: `shifts`; searching past alarms: `past`
+//! - how everything stands: `snapshot`, from `beds`; in numbers: `statistics`
+//! - what needs somebody, and who takes it: `monitor` and [`answering`], with [`alarms`] and `help`
+//! - what people observe, and the score that comes of all: [`observing`], with `news2` and `chart`; what was kept, and withdrawing it: `charting`
+//! - what other limits would have changed: [`backtest`]; how often alarms call somebody: `shifts`; searching past alarms: `past`
 //! - who is in session: `roster`; what they still have to get: `delivery`; whose clock is wrong: `clocks`
 //! - what waits for a disk that takes nothing: `unwritten`, `journal`; its copy for a crash: `pending`
 //! - status and settings of wearables: [`wearables`], `intervals`

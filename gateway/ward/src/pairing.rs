@@ -448,7 +448,7 @@ impl Ward {
     }
 
     /// The last samples of a patient that were stored before the cursor `before` (`None`: up to now), the newest first. A long
-    /// past is read in parts of [`PAGE`].
+    /// past is read in parts of `PAGE`.
     ///
     /// # Errors
     /// [`PeopleError::TooMany`], [`PeopleError::NoSuchClient`], [`PeopleError::Store`].

@@ -28,7 +28,7 @@ use tokio::{sync::watch, time::timeout};
 pub(crate) const DISK_LIMIT: Duration = Duration::from_millis(400);
 
 /// Waits for a write as long as the disk goes on committing: ten thousand receipts at once make a long queue, not a disk that fails.
-/// `None`: nothing was committed for [`DISK_LIMIT`].
+/// `None`: nothing was committed for `DISK_LIMIT`.
 pub(crate) async fn while_committing<T>(
     mut commits: watch::Receiver<()>,
     write: impl Future<Output = T>,

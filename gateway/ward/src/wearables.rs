@@ -208,7 +208,7 @@ impl Ward {
     /// Samples of a live signal or of a stored ECG strip.
     ///
     /// # Errors
-    /// Those of [`Waveforms::take`](super::waveforms::Waveforms::take); then they are dropped.
+    /// Those of `Waveforms::take`; then they are dropped.
     pub fn take_waveform(&self, device: DeviceId, waveform: &Waveform) -> Result<(), Fault> {
         let now = self.now().mono;
         {

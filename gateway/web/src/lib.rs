@@ -1,10 +1,10 @@
-//! The ward in a browser: pages, values and signals as they come, over HTTPS. What may be asked, and by whom, is [`api`](crate::api)'s.
+//! The ward in a browser: pages, values and signals as they come, over HTTPS. What may be asked, and by whom, is `api`'s.
 //!
 //! | for | file |
 //! |---|---|
 //! | the port, and who may speak to it | here, `guard` |
 //! | the certificate, and who vouches for it | `certificate` |
-//! | who sits there, and what they ask for | `ask` |
+//! | who sits there, and what they ask for | `request` |
 //! | what can be asked, for other programs | `openapi` |
 //! | how everything stands, as it changes | `live` |
 //! | the QR code that a phone sees | `camera` |
@@ -13,8 +13,7 @@
 //! | the file of a message | `attachment` |
 //! | signals | `signals` |
 //! | charts, and tables for spreadsheets | `chart`, `table` |
-//! | what the next shift has to know, on paper | [`handover`] |
-//! | the sheet that a patient takes home | [`invitation`] |
+//! | the sheet that a patient takes home | `invitation` |
 //! | the page and its files | `page`, `files/` |
 
 mod attachment;

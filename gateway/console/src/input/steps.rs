@@ -299,7 +299,7 @@ pub(super) fn observe(state: &State, patient: &str, now: Now) -> Screen {
     Screen::Form(Form { about: About::Observed(patient.to_owned()), lines: lines.collect(), at: 0 })
 }
 
-/// The lines in which observations are typed, in the order of [`observed::typed`].
+/// The lines in which observations are typed, in the order of `observed::typed`.
 const OBSERVED: [&str; 7] = [
     "Blood pressure (120/80)",
     "Awake (A, C, V, P, U)",

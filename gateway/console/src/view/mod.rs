@@ -1,4 +1,4 @@
-//! How the console looks: a pure drawing of a [`State`] into a frame. The head with what is worst, the beds (`ward`) and what is `below`
+//! How the console looks: a pure drawing of a `State` into a frame. The head with what is worst, the beds (`ward`) and what is `below`
 //! them, or an opened `bed`; what lies `over` these; the `foot` with the keys.
 
 mod bed;

@@ -1,4 +1,4 @@
-//! The gateway as a provisioning station: each technician has one [`job`] at a time, and [`call`] carries it out. Jobs live in
+//! The gateway as a provisioning station: each technician has one `job` at a time, and `call` carries it out. Jobs live in
 //! memory; what must outlast a power cut is the ward's pending binding.
 
 mod call;

@@ -24,7 +24,7 @@ use crate::channel_settings::MailSettings;
 
 /// Connections at once; each has a thread.
 const AT_ONCE: usize = 4;
-/// For a whole mail; each step has [`PATIENCE`]. A mail that is given up on its way still arrives, and would with every try.
+/// For a whole mail; each step has `PATIENCE`. A mail that is given up on its way still arrives, and would with every try.
 const IN_ALL: Duration = Duration::from_secs(120);
 
 pub(super) struct Mail {

@@ -4,7 +4,7 @@
 //! - programs are told every row of the journal: `webhook`
 //! - the other sides: `telegram`, `ntfy`, `mail`, over `http`; what they share is `wire`
 //!
-//! Here: the one [`Channel`] that they all are, and who runs beside whom.
+//! Here: the one `Channel` that they all are, and who runs beside whom.
 
 mod chat;
 mod http;
@@ -76,7 +76,7 @@ impl Channel {
         }
     }
 
-    /// Returns when the other side has confirmed it, or is silent for [`wire::PATIENCE`].
+    /// Returns when the other side has confirmed it, or is silent for `wire::PATIENCE`.
     async fn send(&self, to: &str, note: &Note) -> Result<Sent, Trouble> {
         match self {
             Self::Telegram(bot) => bot.send(to.parse().unwrap_or_default(), note).await,

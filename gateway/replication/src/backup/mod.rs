@@ -1,5 +1,5 @@
 //! The backup that nobody has to think of: how it stands, and what people are told. When something is copied is `due`, how is
-//! `folder`, and for the database [`copy`](crate::store::copy).
+//! `folder`, and for the database `copy`.
 //!
 //! Each job runs on a thread of its own, so a disk that hangs holds up nothing but the backup.
 

@@ -1,4 +1,4 @@
-//! The audit as `gateway audit` needs it. A gateway, running or not, only hands out what lies on its disk ([`answer`]); the [`judge`]
+//! The audit as `gateway audit` needs it. A gateway, running or not, only hands out what lies on its disk ([`answer`]); the `judge`
 //! compares that in the verb's own process with itself and with what was kept elsewhere, in a [`mod@file`].
 
 pub mod file;

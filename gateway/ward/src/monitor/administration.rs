@@ -1,4 +1,4 @@
-//! The effect of administrative changes on a patient's alarms. Each goes through [`State::administer`], which keeps unseen alarms
+//! The effect of administrative changes on a patient's alarms. Each goes through `State::administer`, which keeps unseen alarms
 //! latched.
 
 use alarms::{Condition, Coverage, Latch, Sign};
