@@ -266,9 +266,9 @@ impl Ward {
         now: Now,
     ) {
         let (happened, has_news) = (state.settle(only, now), state.unnoted.has_alarms());
-        drop(state);
-        // People first, then the disk.
+        // Under the lock, so that "accepted" cannot overtake "called". Publishing never blocks.
         happened.into_iter().for_each(|happening| self.publish(happening));
+        drop(state);
         if has_news {
             self.wake_journal();
         }
