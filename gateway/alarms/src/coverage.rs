@@ -159,6 +159,12 @@ impl Coverage {
         self.analysis.take_if(|expected| !expected.is_stopped);
     }
 
+    /// Whether one of the patient's devices provides rhythm analysis.
+    #[must_use]
+    pub fn expects_analysis(&self) -> bool {
+        self.analysis.is_some_and(|expected| !expected.is_stopped)
+    }
+
     /// Whether any sign is still expected.
     #[must_use]
     pub fn expects_any(&self) -> bool {

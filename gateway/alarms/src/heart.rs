@@ -145,6 +145,11 @@ impl Watch {
         self.reports(now).any(|(_, report)| report.has_pulse)
     }
 
+    /// Treats a restored asystole as confirmed, so that a plain heart rate does not end it.
+    pub fn confirm_asystole(&mut self) {
+        self.asystole.iter_mut().for_each(|asystole| asystole.is_confirmed = true);
+    }
+
     /// For how long the heart has not been beating.
     #[must_use]
     pub fn asystole(&self, now: Monotonic) -> Option<Duration> {

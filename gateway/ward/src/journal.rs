@@ -15,7 +15,7 @@ use gateway_model::{
     journal::Happening,
     view::{EntryView, JournalProof, Row},
 };
-use gateway_store::{Ledger, StoreError, alarms::Episode, ecg::Source, journal::Chain};
+use gateway_store::{StoreError, alarms::Episode, ecg::Source, journal::Chain};
 use protocol::{id::DeviceId, time::UnixMillis, waveform::Waveform};
 use tokio::sync::Notify;
 
@@ -91,28 +91,11 @@ impl Unnoted {
 }
 
 impl State {
-    /// A write that adds the pending alarms of a device's wearer to the transaction of its samples. A device never resends
-    /// acknowledged samples, so a crash between two transactions would lose the alarm of an episode that is over.
-    pub(crate) fn pending_alarms_write(
-        &self,
-        device: DeviceId,
-    ) -> impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + use<> {
+    /// Whether a device's wearer has a physiological alarm that is not stored yet.
+    pub(crate) fn has_pending_alarm(&self, device: DeviceId) -> bool {
         let wears_it = |patient| self.worn_by(patient).iter().any(|worn| worn.device == device);
-        let newest = self.unnoted.alarms.values().rev().take(AT_ONCE);
-        let episodes: Vec<_> = newest
-            .filter(|episode| episode.ended.is_none() && episode.alarm.condition.is_physiological())
-            .filter(|episode| episode.alarm.patient.as_ref().is_some_and(wears_it))
-            .cloned()
-            .collect();
-        let version = Arc::clone(&self.unnoted.version);
-        let copied_at = version.load(Ordering::SeqCst);
-        move |ledger| {
-            for episode in episodes {
-                ledger.save_alarm_copy(&episode, copied_at)?;
-                version.store(ledger.alarms_version()?, Ordering::SeqCst);
-            }
-            Ok(())
-        }
+        let mut newest = self.unnoted.alarms.values().rev().take(AT_ONCE).map(|episode| &episode.alarm);
+        newest.any(|alarm| alarm.condition.is_physiological() && alarm.patient.as_ref().is_some_and(wears_it))
     }
 }
 

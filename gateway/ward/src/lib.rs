@@ -390,7 +390,7 @@ impl Ward {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Keeps grace periods, resends and rekeys going, and writes down what is due, until dropped; never returns.
@@ -549,6 +549,10 @@ impl Ward {
             self.happened(Happening::Refused { source: source.to_owned(), client: client.cloned(), reason });
         }
     }
+}
+
+fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What a peer's conversation makes of a failure of the store.

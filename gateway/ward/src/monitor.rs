@@ -42,6 +42,8 @@ const EXPECTED: Duration = Duration::from_secs(300);
 const SLICES: usize = 20;
 /// Closed alarms that are loaded at a start, so that a returning condition continues its episode.
 const RECENT: u32 = 1_000;
+/// A patient's alarms that are searched at a start for one that covers their last spot reading.
+const RECENT_OF_PATIENT: u32 = 50;
 
 /// A paired wearable, as the disk said last.
 #[derive(Debug, Clone)]
@@ -406,15 +408,16 @@ impl Ward {
         let read = self.store.read(move |view| {
             let people: Vec<_> =
                 patients.iter().map(|patient| view.person(patient)).collect::<Result<_, _>>()?;
+            let monitoring: BTreeMap<PatientId, Monitoring> = view.monitoring()?;
             // Damage in the history must not keep the gateway from starting.
-            Ok((
-                people,
-                view.alarm_reminders()?,
-                view.monitoring()?,
-                view.past_alarms(None, RECENT).unwrap_or_default(),
-            ))
+            let past = |patient, limit| view.past_alarms(patient, limit).unwrap_or_default();
+            let with_spots = monitoring.iter().filter(|(_, known)| !known.spots.is_empty());
+            let of_spots: Vec<_> =
+                with_spots.flat_map(|(patient, _)| past(Some(patient), RECENT_OF_PATIENT)).collect();
+            let recent = past(None, RECENT);
+            Ok((people, view.alarm_reminders()?, monitoring, recent, of_spots))
         });
-        let (people, reminders, monitoring, recent) = read.await?;
+        let (people, reminders, monitoring, recent, of_spots) = read.await?;
         let now = self.now();
         let mut state = self.state();
         (state.watching.times, state.watching.reminders, state.watching.monitoring) =
@@ -422,7 +425,7 @@ impl Ward {
         let departed = people.into_iter().flatten().filter(|person| person.discharged.is_some());
         state.watching.departed = departed.map(|person| (person.patient.clone(), person)).collect();
         let open = alarms.iter().map(|alarm| Episode { alarm: alarm.clone(), ended: None });
-        let stored: Vec<Episode> = open.chain(recent.clone()).collect();
+        let stored: Vec<Episode> = open.chain(of_spots).collect();
         let mut resumed = Alarms::resumed(alarms, last, now);
         for episode in recent.into_iter().rev().filter(|episode| episode.ended.is_some()) {
             // A patient's program repeats its call until it learns that staff accepted it.
@@ -452,9 +455,12 @@ impl Ward {
                 condition if condition.is_of_body() => {
                     let limits =
                         state.people.get(patient).map(|person| person.limits.clone()).unwrap_or_default();
-                    let watch =
-                        state.watching.watches.entry(patient.clone()).or_insert_with(|| Watch::new(limits));
+                    let Watching { watches, monitoring, .. } = &mut state.watching;
+                    let watch = watches.entry(patient.clone()).or_insert_with(|| Watch::new(limits));
                     watch.restore(alarm, now.mono);
+                    if monitoring.get(patient).is_some_and(|known| known.coverage.expects_analysis()) {
+                        watch.confirm_asystole();
+                    }
                 }
                 _ => {}
             }

@@ -3,7 +3,7 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, atomic::Ordering},
     time::Duration,
 };
 
@@ -21,7 +21,7 @@ use protocol::{
     vitals::{Sample, VitalsBatch},
 };
 
-use crate::{State, Ward, help, local};
+use crate::{State, Ward, help, local, lock};
 
 /// How long samples may wait for others to share their commit: it is most of what is written for them. Nobody misses the
 /// acknowledgement meanwhile, and screens have them already.
@@ -43,33 +43,46 @@ fn show(
     dated
 }
 
-/// Evaluates the samples that only the store can assign to a patient: a previous wearer's, and those without a time. Returns these
-/// patients' alarms, to be stored in the same transaction. Evaluating a sample twice does no harm.
+/// Evaluates the samples that only the store can assign to a patient: a previous wearer's, and those without a time. Returns the
+/// patients whose alarms may have changed. Evaluating a sample twice does no harm.
 fn evaluate_assigned(
     state: &Mutex<State>,
     device: DeviceId,
     batch: &VitalsBatch,
     appended: &Appended,
     clock: Clock,
-) -> Vec<Episode> {
-    let lock = || state.lock().unwrap_or_else(PoisonError::into_inner);
+) -> BTreeSet<PatientId> {
     let mut patients = BTreeSet::new();
     for sample in &batch.samples {
         let former = appended.earlier_wearers.get(&sample.seq);
         if former.is_none() && (sample.taken.wall.is_some() || !appended.stored.contains(&sample.seq)) {
             continue;
         }
-        let (mut state, now, patient) = (lock(), clock.now(), former.unwrap_or(&appended.patient));
+        let (mut state, now, patient) = (lock(state), clock.now(), former.unwrap_or(&appended.patient));
         if former.is_some() {
             state.judge_former(device, patient, sample, now);
         } else {
             let dated = state.device(device, now.mono).date(sample, now);
             state.judge(device, patient, sample, dated, now);
         }
-        patients.extend(state.watching.alarms.has_news().then_some(patient));
+        patients.extend(state.watching.alarms.has_news().then(|| patient.clone()));
     }
-    let alarms = |patient| lock().watching.alarms.of(patient).cloned().collect::<Vec<_>>();
-    patients.into_iter().flat_map(alarms).map(|alarm| Episode { alarm, ended: None }).collect()
+    patients
+}
+
+/// Adds a patient's open alarms and spot readings to the transaction of their samples. A device never resends acknowledged samples,
+/// so a crash between two transactions would lose the alarm of an episode that is over.
+fn save_alarms(state: &Mutex<State>, patient: &PatientId, ledger: &Ledger<'_>) -> Result<(), StoreError> {
+    let (alarms, monitoring, version) = {
+        let State { watching, unnoted, .. } = &*lock(state);
+        let alarms: Vec<_> = watching.alarms.of(patient).cloned().collect();
+        (alarms, watching.monitoring.get(patient).cloned(), Arc::clone(&unnoted.version))
+    };
+    for alarm in alarms {
+        ledger.keep_alarm(&Episode { alarm, ended: None })?;
+    }
+    version.store(ledger.alarms_version()?, Ordering::SeqCst);
+    ledger.save_monitoring(patient, monitoring.as_ref())
 }
 
 impl Ward {
@@ -130,40 +143,40 @@ impl Ward {
         with_them: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<Option<Seq>, Fault> {
         let now = self.now();
-        let (switched_on, has_unsaved_spot, write_alarms) = {
+        let (switched_on, has_unsaved_spot, has_pending_alarm) = {
             let mut state = self.state();
             let sender = state.device(device, now.mono);
             sender.late_from.get_or_insert(now.mono + SLOW);
             (
                 sender.uptime.switched_on(now),
                 std::mem::take(&mut sender.has_unsaved_spot),
-                state.pending_alarms_write(device),
+                state.has_pending_alarm(device),
             )
         };
-        if has_unsaved_spot && self.save_monitoring().await.is_err_and(|error| error.is_of_the_disk()) {
-            self.state().device(device, now.mono).has_unsaved_spot = true;
-            return Ok(None);
-        }
         let (written, state, clock) = (Arc::clone(&batches), Arc::clone(&self.state), self.clock);
         let appended = self.store.write_within(patience, move |ledger| {
             ledger.leave_reserve()?;
             with_them(ledger)?;
-            write_alarms(ledger)?;
+            let mut patients = BTreeSet::new();
             let append = |batch: &VitalsBatch| {
                 let appended = ledger.append_vitals(device, batch, switched_on, now.wall)?;
                 let remarks = if appended.is_new { remarks(device, &appended) } else { Vec::new() };
                 remarks.iter().try_for_each(|remark| ledger.note(remark, now.wall))?;
-                for episode in evaluate_assigned(&state, device, batch, &appended, clock) {
-                    ledger.save_alarm_copy(&episode, i64::MAX)?;
-                }
+                patients.extend(evaluate_assigned(&state, device, batch, &appended, clock));
+                patients.extend((has_unsaved_spot || has_pending_alarm).then(|| appended.patient.clone()));
                 Ok(appended)
             };
-            written.iter().map(append).collect::<Result<Vec<_>, _>>()
+            let appended = written.iter().map(append).collect::<Result<Vec<_>, StoreError>>()?;
+            patients.iter().try_for_each(|patient| save_alarms(&state, patient, ledger))?;
+            Ok(appended)
         });
         let appended = appended.await;
         let is_refused = appended.as_ref().is_err_and(StoreError::is_of_the_disk);
-        self.state().device(device, now.mono).late_from = is_refused.then_some(now.mono);
-        self.tell_alarms(self.state());
+        let mut state = self.state();
+        let sender = state.device(device, now.mono);
+        sender.late_from = is_refused.then_some(now.mono);
+        sender.has_unsaved_spot |= has_unsaved_spot && appended.is_err();
+        self.tell_alarms(state);
         if is_refused {
             return Ok(None);
         }

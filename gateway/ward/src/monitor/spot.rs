@@ -114,6 +114,10 @@ impl Spots {
         true
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.newest.is_empty()
+    }
+
     pub(super) fn has_abnormal(&self, limits: &Limits) -> bool {
         self.newest.values().any(|spot| spot.breach(limits).is_some())
     }
@@ -188,7 +192,7 @@ impl State {
                 !stored.iter().any(|Episode { alarm, ended }| {
                     (alarm.patient.as_ref(), alarm.condition) == (Some(&patient), condition)
                         && alarm.priority >= priority
-                        && ended.is_none_or(|ended| ended >= spot.taken)
+                        && alarm.gone.map(|gone| gone.wall).or(*ended).is_none_or(|end| end >= spot.taken)
                 })
             });
         }

@@ -465,3 +465,16 @@ async fn concurrent_alarm_changes_are_published_in_order() {
         std::iter::from_fn(|| events.try_recv().ok()).map(|event| json!(event)["alarm"].as_u64()).collect();
     assert_eq!((numbers.len(), numbers.is_sorted()), (3_200, true));
 }
+
+#[tokio::test]
+async fn latched_alarm_does_not_hide_a_spot_reading_across_a_restart() {
+    let mut scene = Scene::silent().await;
+    scene.ward.state().brokered.insert(BODY);
+    for (value, wait) in [(78, 600), (97, 600), (78, 0)] {
+        scene.send(0, &[SPO2.measured(value, 0)]);
+        scene.run(wait, &[]);
+    }
+    scene.restart().await;
+    scene.run(10, &[]);
+    assert_eq!([&scene.call()["state"], &scene.call()["priority"]], ["on", "high"]);
+}

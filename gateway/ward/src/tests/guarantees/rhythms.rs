@@ -199,7 +199,10 @@ async fn another_devices_heart_rate_does_not_weaken_confirmed_asystole() {
     let mut scene = monitored().await;
     let compressions = [HR, KnownQuantity::RHYTHM].map(|known| known.reading(Err(Reason::MOTION))).to_vec();
     let phases = [(finding(Rhythm::ASYSTOLE, 0), normal()), (compressions, without(SPO2))];
-    for (own, other) in phases.iter().flat_map(|phase| [phase; 20]) {
+    for (second, (own, other)) in phases.iter().flat_map(|phase| [phase; 40]).enumerate() {
+        if second == 60 {
+            scene.restart().await;
+        }
         let other = [scene.sample(0, other)];
         scene.ward.show_vitals(DeviceId::from_bytes([1; 16]), &id("P001"), UnixMillis(0), &other, false);
         scene.run(1, own);
