@@ -275,12 +275,13 @@ pub struct QuantityView {
     pub unit: String,
     /// What became of it.
     #[serde(flatten)]
+    #[schema(value_type = QuantityFields)]
     pub reading: ReadingView,
 }
 
 /// The same as it is read: at once, not by trying one form after the other. Screens read thousands a second.
-#[derive(Deserialize)]
-pub(crate) struct QuantityFields {
+#[derive(Deserialize, utoipa::ToSchema)]
+struct QuantityFields {
     code: String,
     name: String,
     unit: String,
@@ -319,7 +320,7 @@ impl TryFrom<QuantityFields> for QuantityView {
 pub const NO_BEAT: &str = "NO BEAT";
 
 /// What became of a quantity.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum ReadingView {
     /// It was measured.
@@ -332,7 +333,7 @@ pub enum ReadingView {
 }
 
 /// A value as scripts and screens see it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct MeasurementView {
     /// The value in the quantity's unit.
     pub value: f64,

@@ -188,7 +188,7 @@ operations! {
         label: Option<String>,
     } -> view::TokenView {
         permission: Right::Staff, scope: Ward, audit: Handler, exposure: Browser,
-        example: { "role": "nurse", "valid_ms": 1_000 },
+        example: { "role": "nurse", "valid_ms": 1000 },
     }
     /// Revokes an access token and returns its number.
     RevokeToken { number: u64 } -> u64 {
@@ -209,7 +209,7 @@ operations! {
     } -> view::TrendView {
         permission: Right::See, scope: Patient(patient),
         audit: if *overview { Audit::Overview { since_ms: *since_ms } } else { Read(Shown::Vitals) },
-        exposure: Browser, example: { "patient": "P001", "since_ms": 0, "until_ms": 9_000, "step_ms": 1_000 },
+        exposure: Browser, example: { "patient": "P001", "since_ms": 0, "until_ms": 9000, "step_ms": 1000 },
     }
     /// Lists the wearables.
     Wearables {} -> Vec<view::WearableView> {
@@ -631,7 +631,7 @@ operations! {
         upload_ms: u32,
     } -> view::SettingsView {
         permission: Right::Equip, scope: Ward, audit: Handler, exposure: Browser,
-        example: { "name": "W", "sample_ms": 1_000, "upload_ms": 1_000 },
+        example: { "name": "W", "sample_ms": 1000, "upload_ms": 1000 },
     }
     /// Sets wearables' clocks to the gateway's time.
     SetClock {
@@ -695,7 +695,7 @@ operations! {
         message: bool,
     } -> view::AlertReport {
         permission: Right::Alert, scope: Ward, audit: Handler, exposure: Browser, wait_ms: *wait_ms,
-        example: { "text": "x", "to": null, "wait_ms": 0, "expires_ms": 1_000, "cancels": null },
+        example: { "text": "x", "to": null, "wait_ms": 0, "expires_ms": 1000, "cancels": null },
     }
     /// Lists the caller's conversations without their messages, unanswered first.
     Conversations {} -> Vec<view::ConversationView> {

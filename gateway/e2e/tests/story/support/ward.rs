@@ -61,7 +61,7 @@ impl Spot {
 
     /// A program with these arguments, not started.
     pub(crate) fn command(&self, program: &str, arguments: &[&str]) -> Command {
-        let own = ["central", "gateway", "patient", "wearable"].contains(&program);
+        let own = ["central", "demo", "gateway", "patient", "wearable"].contains(&program);
         let mut command = if own { Command::new(path_of(program)) } else { Command::new(program) };
         command
             .args(arguments)
