@@ -16,7 +16,7 @@ use gateway_store::{
     mirror::{Mirror, Step},
     partners::{Partner, Role},
 };
-use gateway_ward::{Ward, replica::ReplicaStatus};
+use gateway_ward::{Ward, health::ReplicaStatus};
 use host::Boxed;
 use tokio::{
     sync::{Notify, watch},

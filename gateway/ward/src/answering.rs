@@ -129,8 +129,8 @@ impl State {
     /// The insecure link over which the value came that an alarm rests on, or a doubt about that value.
     fn origin_of(&self, alarm: &Alarm) -> Option<String> {
         let is_of_value = alarm.condition.sign().is_some();
-        let is_old = alarm.device.is_some_and(|device| self.legacy.has(device));
-        if is_of_value && is_old {
+        let is_insecure = alarm.device.is_some_and(|device| self.capabilities(device).has_insecure_link);
+        if is_of_value && is_insecure {
             return Some(Method::INSECURE_LINK.to_string());
         }
         let (least, most) = match alarm.condition.sign()? {
@@ -140,8 +140,8 @@ impl State {
             Sign::Temperature => (25.0, 45.0),
             _ => return None,
         };
-        let is_doubtful =
-            !self.brokered.contains(&alarm.device?) && !(least..=most).contains(&alarm.value?.to_f64());
+        let is_doubtful = !self.capabilities(alarm.device?).validates_values
+            && !(least..=most).contains(&alarm.value?.to_f64());
         is_doubtful.then(|| "extreme value: check the patient, then the sensor".into())
     }
 

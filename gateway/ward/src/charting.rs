@@ -28,8 +28,8 @@ impl State {
     /// The chart that these give, the oldest first; absent: none of them counts.
     fn chart_of(&self, patient: &PatientId, observed: &[(u64, Observed)], now: Now) -> Option<Chart> {
         let worn = self.worn_by(patient);
-        let has_monitor = worn.iter().any(|worn| self.brokered.contains(&worn.device));
-        let is_measured = worn.iter().any(|worn| !self.legacy.has(worn.device));
+        let has_monitor = worn.iter().any(|worn| self.capabilities(worn.device).reports_pressure);
+        let is_measured = worn.iter().any(|worn| self.capabilities(worn.device).detects_contact);
         let (mut made, mut outdone) = (None::<Chart>, BTreeMap::new());
         for (_, Observed { at, by, observation, score, withdrawn_by, .. }) in observed {
             let (Ok(signs), None) = (observation.signs(), withdrawn_by) else { continue };

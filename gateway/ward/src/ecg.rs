@@ -77,12 +77,12 @@ impl State {
     /// Hands finished recordings and strips to the store, and requests further strips.
     pub(crate) fn collect_ecgs(&mut self, now: Now) {
         for (alarm, ecg) in self.watching.recordings.take_done(now.mono) {
-            self.unnoted.keep_ecg(Source::Live(alarm), ecg);
+            self.journal.keep_ecg(Source::Live(alarm), ecg);
         }
         for (id, device) in &mut self.devices {
             if let Some(strip) = device.strips.take_strip(now.mono) {
-                self.unnoted.keep_ecg(Source::Strip(*id), strip);
-            } else if matches!(device.strips, Transfer::Due) && !self.unnoted.has_ecg(Source::Strip(*id)) {
+                self.journal.keep_ecg(Source::Strip(*id), strip);
+            } else if matches!(device.strips, Transfer::Due) && !self.journal.has_ecg(Source::Strip(*id)) {
                 device.strips = Transfer::Receiving(Vec::new());
                 let request = WaveformRequest { signal: Signal::ECG_STRIPS, seconds: MAX_SECONDS };
                 self.roster

@@ -14,7 +14,7 @@
 //! - who works here, and who is on duty: [`staff`]
 //! - where they are told of alarms: `channels`; when: `rota`
 //! - conversations with patients: [`consultation`]; who was given which patient: [`access`]
-//! - how bridges stand with their MQTT `brokers`, and with a region's centre (`central`)
+//! - the state of brokers, the central server and the replica: [`health`]; what a kind of device can do: `source`
 //! - a patient's whole record: [`export`], [`erasure`]
 //! - the store's housekeeping: `upkeep`
 //! - who reads what, and proofs of the journal for patients: `audit`
@@ -33,8 +33,6 @@ pub mod answering;
 pub mod audit;
 pub mod backtest;
 mod beds;
-mod brokers;
-mod central;
 mod certificates;
 pub mod channels;
 mod chart;
@@ -54,6 +52,7 @@ pub mod export;
 #[cfg(any(test, feature = "test-support"))]
 pub mod fixtures;
 pub mod handover;
+pub mod health;
 mod help;
 pub mod hospital;
 pub mod identity;
@@ -74,13 +73,13 @@ mod proving;
 pub mod provisioning;
 mod reach;
 mod refusals;
-pub mod replica;
 mod roster;
 mod rota;
 pub mod search;
 pub mod senders;
 mod shifts;
 pub mod snapshot;
+mod source;
 pub mod staff;
 pub mod statistics;
 mod trend;
@@ -106,9 +105,9 @@ use gateway_model::{
     person::Person,
     settings::Profile,
     storage::StoreHealth,
-    view::{CentralStatus, ClinicView, MqttStatus, RefusalView},
+    view::{ClinicView, RefusalView},
 };
-use gateway_store::{Integrity, Store, StoreError, incarnations::Lives, unrecorded::Left, upkeep::Figures};
+use gateway_store::{Integrity, Store, StoreError, incarnations::Lives, unrecorded::Left};
 use host::{Clock, entropy::system_rng};
 use protocol::{
     credential::GatewayIdentity,
@@ -130,7 +129,7 @@ use self::{
     device::Device,
     devices::Link,
     hospital::Hospital,
-    journal::{Unnoted, Wake},
+    journal::{JournalQueue, Wake},
     keyring::Keyring,
     legacy::Legacy,
     monitor::Watching,
@@ -177,7 +176,7 @@ pub struct Ward {
     seating: tokio::sync::Mutex<()>,
     /// Places in the store's queue: the next emergency must not wait behind ten thousand receipts of the last.
     receipts: tokio::sync::Semaphore,
-    replica: Mutex<replica::ReplicaStatus>,
+    replica: Mutex<health::ReplicaStatus>,
     state: Arc<Mutex<State>>,
 }
 
@@ -196,9 +195,7 @@ struct State {
     legacy: Legacy,
     /// A hospital's devices.
     brokered: BTreeSet<DeviceId>,
-    brokers: Vec<MqttStatus>,
-    /// Whether the journal last said that the centre is connected, and how it stands.
-    central: (Option<bool>, Option<CentralStatus>),
+    health: health::Health,
     channels: channels::Channels,
     clocks: Clocks,
     lives: Lives,
@@ -207,7 +204,7 @@ struct State {
     /// Alerts and receipts that could not be written down at their time.
     unwritten: Unwritten,
     /// Alarms and journal rows that wait for the disk.
-    unnoted: Unnoted,
+    journal: JournalQueue,
     audit: audit::Audit,
     /// Clients whose tokens on the disk are worth nothing: it did not take what ended them.
     void: BTreeSet<ClientId>,
@@ -237,13 +234,10 @@ struct State {
     conversations: usize,
     /// Nobody is admitted any more.
     stopping: bool,
-    samples_stored: u64,
     /// Those to whom values came that a screen has yet to show at once: who has their turn, and who comes after them; `None`: none wants to.
     fresh: Option<[BTreeSet<PatientId>; 2]>,
     /// Of whom somebody wants to see a year that is not made out yet.
     year_wanted: Option<PatientId>,
-    /// What the store said last of itself.
-    stored: Figures,
 }
 
 impl State {
@@ -270,14 +264,13 @@ impl Ward {
             certificates: Certificates::default(),
             legacy: Legacy::default(),
             brokered: BTreeSet::new(),
-            brokers: Vec::new(),
-            central: (None, None),
+            health: health::Health::default(),
             channels: channels::Channels::default(),
             clocks: Clocks::default(),
             lives: Lives::FIRST,
             overdue: BTreeSet::new(),
             unwritten: Unwritten::default(),
-            unnoted: Unnoted::default(),
+            journal: JournalQueue::default(),
             audit: audit::Audit::default(),
             void: BTreeSet::new(),
             paired: BTreeSet::new(),
@@ -296,10 +289,8 @@ impl Ward {
             conversations: 0,
             stopping: false,
             refusals: Refusals::default(),
-            samples_stored: 0,
             fresh: None,
             year_wanted: None,
-            stored: Figures::default(),
         };
         Arc::new(Self {
             keyring: RwLock::new(Arc::new(Keyring::first(&identity))),
@@ -385,7 +376,7 @@ impl Ward {
     pub fn unrecorded(&self) -> Left {
         let state = self.state();
         let mut left = state.unwritten.left();
-        left.unrecorded.events = state.unnoted.left();
+        left.unrecorded.events = state.journal.left();
         left
     }
 

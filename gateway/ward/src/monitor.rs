@@ -138,7 +138,9 @@ impl State {
             self.watching.watches.insert(patient.clone(), Watch::new(limits));
         }
         // An old device cannot feel a body: where nothing else is worn, that it sends is all that can be known.
-        let cannot_feel = self.worn_by(patient).iter().all(|worn| self.legacy.has(worn.device));
+        let cannot_feel =
+            self.worn_by(patient).iter().all(|worn| !self.capabilities(worn.device).detects_contact);
+        let may_send_spots = self.capabilities(device).may_send_spots;
         // Else it only starts the time within which another device has to: it must not hide that one is missing.
         let is_felt = sample.insecure_origin().is_some()
             && (cannot_feel && !is_replayed(sample) || !self.watching.felt.contains_key(patient));
@@ -149,7 +151,7 @@ impl State {
         let heard = Heard { patient, device, sample, taken, limit };
         let at = alarms.hear(watch, &heard, now);
         let Some(taken) = taken else { return };
-        if monitoring.spots.add(device, self.brokered.contains(&device), sample, taken, watch) {
+        if monitoring.spots.add(device, may_send_spots, sample, taken, watch) {
             unsaved.insert(patient.clone());
             if let Some(device) = self.devices.get_mut(&device) {
                 device.has_unsaved_spot |= monitoring.spots.has_abnormal(watch.limits());
@@ -242,9 +244,9 @@ impl State {
                 priority: alarm.priority,
                 step,
             }));
-            self.unnoted.keep(Episode { alarm, ended });
+            self.journal.keep(Episode { alarm, ended });
         }
-        happened.iter().for_each(|happening| self.unnoted.note(now.wall, happening.clone()));
+        happened.iter().for_each(|happening| self.journal.note(now.wall, happening.clone()));
         happened
     }
 }
@@ -267,7 +269,7 @@ impl Ward {
         only: Option<&PatientId>,
         now: Now,
     ) {
-        let (happened, has_news) = (state.settle(only, now), state.unnoted.has_alarms());
+        let (happened, has_news) = (state.settle(only, now), state.journal.has_alarms());
         // Under the lock, so that "accepted" cannot overtake "called". Publishing never blocks.
         happened.into_iter().for_each(|happening| self.publish(happening));
         drop(state);

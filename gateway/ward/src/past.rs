@@ -28,8 +28,7 @@ impl Ward {
         // First: an alarm that is stored meanwhile would be in neither.
         let pending: Vec<_> = {
             let state = self.state();
-            let theirs =
-                state.unnoted.alarms.values().filter(|one| one.alarm.patient.as_ref() == Some(patient));
+            let theirs = state.journal.alarms().filter(|one| one.alarm.patient.as_ref() == Some(patient));
             theirs.map(|one| (one.alarm.number, Episode::clone(one))).collect()
         };
         let (mut found, mut after) = (BTreeMap::new(), 0);

@@ -77,9 +77,9 @@ impl Pending {
         let (file, saved) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (life, version, snapshot) = {
             let state = ward.state();
-            let alarms = state.unnoted.alarms.values().cloned().collect();
+            let alarms = state.journal.alarms().cloned().collect();
             let snapshot = Snapshot { alarms, alerts: state.unwritten.alerts().cloned().collect() };
-            (state.lives.own, state.unnoted.version.load(Ordering::SeqCst), snapshot)
+            (state.lives.own, state.journal.version().load(Ordering::SeqCst), snapshot)
         };
         if saved.take().as_ref() != Some(&snapshot) {
             let mut items = snapshot.items();
@@ -120,7 +120,7 @@ impl Ward {
     fn is_behind(&self) -> bool {
         let is_slow = self.store.longest_commit() > DISK_LIMIT;
         let state = self.state();
-        is_slow || state.unnoted.is_stuck || state.unwritten.alerts().next().is_some()
+        is_slow || state.journal.is_stuck() || state.unwritten.alerts().next().is_some()
     }
 
     /// Stores what the last run left pending. Call it before alarms are loaded.
@@ -138,7 +138,7 @@ impl Ward {
             None => {}
         }
         let version = self.store.read(|view| view.alarms_version()).await?;
-        self.state().unnoted.version.store(version, Ordering::SeqCst);
+        self.state().journal.version().store(version, Ordering::SeqCst);
         Ok(Pending(Arc::new(Mutex::new((file, None)))))
     }
 

@@ -15,7 +15,7 @@ use rand_core::Rng;
 use tokio::sync::{SetOnce, mpsc};
 
 use crate::{
-    End, LeavingSession, Outbound, State, Ward,
+    End, LeavingSession, Outbound, Ward,
     admission::Seat,
     local,
     pairing::PeopleError,
@@ -48,12 +48,6 @@ impl Seated {
     pub fn leaving(&self) -> LeavingSession {
         let Seat { client, patient, session, .. } = &self.seat;
         LeavingSession { client: client.clone(), patient: patient.clone(), session: *session }
-    }
-}
-
-impl State {
-    pub(crate) fn only_sends(&self, device: DeviceId) -> bool {
-        self.legacy.has(device) || self.brokered.contains(&device)
     }
 }
 

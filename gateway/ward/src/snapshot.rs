@@ -212,9 +212,10 @@ impl Ward {
     pub fn wearables_of(&self, paired: &Paired) -> Vec<WearableView> {
         let now = self.now().mono;
         let state = self.state();
-        // An old device tells of no heart.
-        let is_on_body =
-            |client: &EnrolledClient| matches!(client.id, ClientId::Wearable(id) if !state.legacy.has(id));
+        let is_on_body = |client: &EnrolledClient| match client.id {
+            ClientId::Wearable(id) => state.capabilities(id).detects_contact,
+            ClientId::Patient(_) => false,
+        };
         let mut worn = BTreeMap::<&PatientId, usize>::new();
         for client in state.valid(paired).filter(|client| is_on_body(client)) {
             *worn.entry(&client.patient).or_default() += 1;
@@ -241,7 +242,7 @@ impl Ward {
                 kept_live: state.needs_live(&client.patient, id),
                 suite: client.suite.map(Suite::number),
                 post_quantum: client.suite.map(Suite::is_post_quantum),
-                origin: state.legacy.has(id).then(|| Method::INSECURE_LINK.to_string()),
+                origin: state.capabilities(id).has_insecure_link.then(|| Method::INSECURE_LINK.to_string()),
                 brokered: state.brokered.contains(&id),
                 copied: device.is_some_and(|device| device.copies.are_known(now)),
                 has_no_time: device.is_some_and(|device| device.uptime.has_no_time()),
@@ -281,8 +282,8 @@ impl Ward {
             legacy: state.legacy_status(paired, now.mono),
             hospital,
             profile: self.profile(),
-            mqtt: state.brokers.clone(),
-            central: state.central.1.clone(),
+            mqtt: state.health.brokers(),
+            central: state.health.central(),
             channels: state.channel_views(|_| false),
             web: None,
             web_trouble: None,
@@ -302,11 +303,11 @@ impl Ward {
             storage_checking,
             storage_damaged,
             key_protection: String::new(),
-            samples_stored: state.samples_stored,
-            samples: state.stored.samples,
-            store_bytes: state.stored.bytes,
-            days_left: state.stored.days_left,
-            to_take_over: state.stored.to_take_over,
+            samples_stored: state.health.samples_stored(),
+            samples: state.health.storage().samples,
+            store_bytes: state.health.storage().bytes,
+            days_left: state.health.storage().days_left,
+            to_take_over: state.health.storage().to_take_over,
             refused: state.refusals.total(),
             refused_resumptions: state.refusals.resumptions(),
             refused_before_pairing: state.refusals.before_pairing(),

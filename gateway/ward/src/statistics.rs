@@ -57,12 +57,12 @@ impl Ward {
         let (storage, _) = self.storage();
         let state = self.state();
         Census {
-            brokers: state.brokers.clone(),
-            central: state.central.1.clone(),
+            brokers: state.health.brokers(),
+            central: state.health.central(),
             storage,
-            store_bytes: state.stored.bytes,
-            days_left: state.stored.days_left,
-            samples_stored: state.samples_stored,
+            store_bytes: state.health.storage().bytes,
+            days_left: state.health.storage().days_left,
+            samples_stored: state.health.samples_stored(),
             unanswered: state.watching.alarms.iter().filter(|alarm| alarm.is_unanswered()).count(),
             is_replaced: state.lives.replaced_since().is_some(),
             second_is_in_step: self

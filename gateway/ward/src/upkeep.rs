@@ -90,7 +90,7 @@ impl Ward {
     pub async fn measure_store(&self) {
         let now = self.now().wall;
         if let Ok(figures) = self.store.list(move |view| view.figures(now)).await {
-            self.state().stored = figures;
+            self.state().health.set_storage(figures);
         }
     }
 
@@ -110,7 +110,7 @@ impl Ward {
             while self.store.keep_up(now, false).await? {}
         }
         self.measure_store().await;
-        let Figures { samples, bytes, to_take_over, .. } = self.state().stored.clone();
+        let Figures { samples, bytes, to_take_over, .. } = self.state().health.storage().clone();
         Ok(Compacted { done, to_take_over, samples, store_bytes: bytes })
     }
 

@@ -74,9 +74,9 @@ fn evaluate_assigned(
 /// so a crash between two transactions would lose the alarm of an episode that is over.
 fn save_alarms(state: &Mutex<State>, patient: &PatientId, ledger: &Ledger<'_>) -> Result<(), StoreError> {
     let (alarms, monitoring, version) = {
-        let State { watching, unnoted, .. } = &*lock(state);
+        let State { watching, journal, .. } = &*lock(state);
         let alarms: Vec<_> = watching.alarms.of(patient).cloned().collect();
-        (alarms, watching.monitoring.get(patient).cloned(), Arc::clone(&unnoted.version))
+        (alarms, watching.monitoring.get(patient).cloned(), journal.version())
     };
     for alarm in alarms {
         ledger.keep_alarm(&Episode { alarm, ended: None })?;
@@ -215,7 +215,7 @@ impl Ward {
         {
             let dated = {
                 let mut state = self.state();
-                state.samples_stored += u64::try_from(appended.stored.len()).unwrap_or(u64::MAX);
+                state.health.count_stored(appended.stored.len());
                 show(&mut state, device, &appended.patient, newest, now)
             };
             // It takes longer to word than to store.

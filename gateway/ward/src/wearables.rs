@@ -335,7 +335,7 @@ impl Ward {
         by: &By,
     ) -> Result<WaveformAsked, WearableError> {
         let (device, patient) = self.worn(name).await?;
-        if self.state().brokered.contains(&device) {
+        if !self.state().capabilities(device).sends_waveforms {
             return Err(PeopleError::OnlySends(name.to_owned()).into());
         }
         let mut goes_on = false;

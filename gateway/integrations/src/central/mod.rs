@@ -286,7 +286,7 @@ impl Bridge {
             trouble: passes.err(),
         };
         drop(books);
-        self.ward.central_stands(status);
+        self.ward.report_health(|health| health.set_central(status));
     }
 }
 

@@ -36,7 +36,7 @@ pub(super) async fn of(ward: &Ward, life: u64, behind: Both, trouble: Option<Str
         life,
         is_replaced: ward.replaced_since().is_some(),
         clock: ward.now().wall,
-        title: ward.clinic_name(),
+        title: ward.clinic().name,
         behind,
         trouble,
         patients,

@@ -84,7 +84,7 @@ impl Bridge {
         let bridge = Self {
             confirmed: watch::Sender::new(cursors.await?),
             ward: Arc::clone(ward),
-            place: ward.add_broker(&broker.url, broker.topics.name()),
+            place: ward.report_health(|health| health.add_broker(&broker.url, broker.topics.name())),
             started: ward.store().read(|view| view.end_of(Stream::Samples)).await?,
             broker,
             reader,
@@ -169,7 +169,7 @@ impl Bridge {
         if self.follows_samples()
             && let Ok(behind) = self.ward.store().read(move |view| view.waiting_after(done)).await
         {
-            self.ward.broker_is_behind(self.place, behind);
+            self.ward.report_health(|health| health.set_broker_lag(self.place, behind));
         }
     }
 
@@ -183,6 +183,6 @@ impl Bridge {
     }
 
     fn tell(&self, connected: bool, trouble: Option<String>) {
-        self.ward.broker_stands(self.place, connected, trouble);
+        self.ward.report_health(|health| health.set_broker(self.place, connected, trouble));
     }
 }

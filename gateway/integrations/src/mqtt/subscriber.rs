@@ -59,7 +59,7 @@ impl Subscriber {
         secret: &[u8],
     ) -> Self {
         ward.open_hospital();
-        let place = ward.add_broker(&source.url, &filter);
+        let place = ward.report_health(|health| health.add_broker(&source.url, &filter));
         // Without the broker's address: what waits there is found under a corrected one.
         let [id, preview_id] =
             ["subscribe", "preview"].map(|purpose| client_id(secret, &format!("{purpose}\t{filter}")));
@@ -77,7 +77,8 @@ impl Subscriber {
             if let Err(trouble) = self.read().await
                 && !self.ward.is_stopping()
             {
-                self.ward.broker_stands(self.place, false, Some(trouble.to_string()));
+                self.ward
+                    .report_health(|health| health.set_broker(self.place, false, Some(trouble.to_string())));
             }
             pause.wait().await;
         }
@@ -96,7 +97,7 @@ impl Subscriber {
             let (batch, is_granted) = self.gather(&mut link).await?;
             refuse_if_replaced(&self.ward)?;
             if is_granted {
-                self.ward.broker_stands(self.place, true, None);
+                self.ward.report_health(|health| health.set_broker(self.place, true, None));
             }
             let messages = messages(&batch);
             let mut taking = pin!(self.ward.take_messages(&messages, &self.source));

@@ -168,10 +168,13 @@ impl Ward {
                         watching.alarms.find(Some(patient), Condition::CannotAnalyse, None, now);
                     }
                 });
+                let worn = state.worn_by(patient).iter().map(|worn| worn.device);
+                let spot_devices: Vec<_> =
+                    worn.filter(|device| state.capabilities(*device).may_send_spots).collect();
                 let Monitoring { coverage, spots, .. } = state.watching.change_monitoring(patient);
                 coverage.stop(sign);
                 if !coverage.expects_any() {
-                    spots.mark_as_spot(|device| state.brokered.contains(device));
+                    spots.mark_as_spot(|device| spot_devices.contains(device));
                 }
                 coverage.stopped().collect()
             });

@@ -53,12 +53,11 @@ pub(crate) struct Spots {
 }
 
 impl Spots {
-    /// Records a sample that `watch` has evaluated. `is_brokered`: the device is an MQTT monitor, which does not announce what it
-    /// is. Returns whether anything changed.
+    /// Records a sample that `watch` has evaluated. Returns whether anything changed.
     pub(super) fn add(
         &mut self,
         device: DeviceId,
-        is_brokered: bool,
+        may_send_spots: bool,
         sample: &Sample,
         taken: UnixMillis,
         watch: &Watch,
@@ -66,7 +65,7 @@ impl Spots {
         // A wearable's only spot readings are pressures, which come with their unit.
         let has_pressure =
             || sample.quantities.iter().any(|quantity| quantity.unit == KnownQuantity::SYSTOLIC.unit);
-        if !is_brokered
+        if !may_send_spots
             && self.newest.is_empty()
             && self.devices.contains(&(device, false))
             && !has_pressure()
@@ -84,7 +83,7 @@ impl Spots {
                 };
                 continue;
             };
-            let is_occasional = is_brokered && !matches!(sign, Sign::Respiration | Sign::EndTidalCo2);
+            let is_occasional = may_send_spots && !matches!(sign, Sign::Respiration | Sign::EndTidalCo2);
             // A cuff also reports the pulse.
             let is_cuff = || {
                 sample.quantities.iter().filter_map(Sign::measured).any(|(sign, _)| sign.is_pressure())

@@ -25,7 +25,7 @@ async fn arrest_and(count: u64, patient: &str, priority: Priority) -> Clinic {
         (alarm.patient, alarm.condition, alarm.priority) = (Some(id(patient)), Condition::Help, priority);
         for _ in 0..count {
             alarm.number += 1;
-            state.unnoted.keep(Episode { alarm: alarm.clone(), ended: Some(now.wall) });
+            state.journal.keep(Episode { alarm: alarm.clone(), ended: Some(now.wall) });
         }
     });
     clinic

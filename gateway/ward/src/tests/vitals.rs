@@ -58,7 +58,7 @@ async fn a_gateway_that_has_just_started_deletes_nothing_by_a_clock_that_nobody_
     ward.store.write(move |ledger| ledger.append_vitals(device, &batch, None, then)).await.unwrap();
     while ward.store.keep_up(then, true).await.unwrap() {}
     let measured = async {
-        while ward.state().stored.bytes == 0 {
+        while ward.state().health.storage().bytes == 0 {
             tokio::task::yield_now().await;
         }
     };
@@ -66,7 +66,7 @@ async fn a_gateway_that_has_just_started_deletes_nothing_by_a_clock_that_nobody_
         () = ward.keep_store() => unreachable!("it never returns"),
         () = measured => {}
     }
-    assert_eq!(ward.state().stored.samples, 1);
+    assert_eq!(ward.state().health.storage().samples, 1);
 }
 
 #[tokio::test]
