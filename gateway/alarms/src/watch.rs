@@ -390,6 +390,15 @@ impl Watch {
         self.channels(sign).any(|(_, limit, channel)| channel.course.is_measured(now.into(), limit))
     }
 
+    /// A device announced longer intervals, so its current values stay current for `limit`.
+    pub fn extend_age_limit(&mut self, device: DeviceId, limit: Duration, now: Monotonic) {
+        if let Some(worn) = self.devices.get_mut(&device)
+            && worn.report.is_some_and(|(at, _)| At::from(now).since(at) <= worn.limit)
+        {
+            worn.limit = worn.limit.max(limit);
+        }
+    }
+
     /// Whether a device sends a sign as a series, not as spot readings.
     #[must_use]
     pub fn streams(&self, device: DeviceId, sign: Sign) -> bool {

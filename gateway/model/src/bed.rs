@@ -199,6 +199,7 @@ impl Word {
             Condition::TooHigh(sign) => format!("{} high", sign.label()),
             Condition::Rhythm(Arrhythmia::VentricularFibrillation) if alarm.is_ongoing() => VF.into(),
             Condition::Rhythm(Arrhythmia::VentricularTachycardia) if alarm.is_ongoing() => "VT".into(),
+            Condition::Observed(sign) => format!("{} {}", sign.label(), alarm.value.unwrap_or_default()),
             Condition::Score => format!("NEWS2 {}", alarm.value.unwrap_or_default()),
             condition => condition.said(),
         };

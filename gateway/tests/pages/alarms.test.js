@@ -169,3 +169,11 @@ test("a rhythm is shown by name, and only while it is current", async () => {
     }, { rhythm, readings }), expected);
   }
 });
+
+test("the banner counts the unanswered alarms behind the first", async () => {
+  ward.ask("alarm", "times", "--next", "1s", "--all", "2s", "--nobody", "3s");
+  for (const name of ["Patient D", "Patient E"]) ward.ask("observe", json("patient", "add", name).id, "--bp", "60/30");
+  await open("/");
+  await shows(".alarm-line", /more · NOBODY ANSWERS \(\d+\)/);
+  await inspect("unanswered");
+});

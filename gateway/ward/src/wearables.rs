@@ -102,6 +102,9 @@ impl Ward {
         let now = self.now().mono;
         let mut state = self.state();
         state.beds.expect(patient, device, status.cadence, now);
+        if let Some(watch) = state.watching.watches.get_mut(patient) {
+            watch.extend_age_limit(device, status.cadence.age_limit(), now);
+        }
         state.device(device, now).tell(status.clone(), now);
     }
 

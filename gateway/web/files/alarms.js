@@ -110,7 +110,9 @@ export function alarmLine() {
     line.dataset["priority"] = next && isUrgent(next) ? (next.owner ? "accepted" : next.priority) : "";
     say(text, next ? `${place(next)}: ${said(next)}` : "");
     const age = next && isOngoing(next) ? t("for", { age: duration(next.for_ms + live.now() - live.called) }) : "";
-    say(more, next ? [term(next), age, withWhom(next), telephone(next), open.length > 1 && t("alarm.more", { count: open.length - 1 })].filter(Boolean).join(" · ") : "");
+    const unanswered = open.filter((alarm) => alarm !== next && alarm.call?.with === "unanswered").length;
+    const others = [open.length > 1 && t("alarm.more", { count: open.length - 1 }), unanswered && `${t("call.unanswered")} (${unanswered})`];
+    say(more, next ? [term(next), age, withWhom(next), telephone(next), ...others].filter(Boolean).join(" · ") : "");
     take.hold(next?.owner ? undefined : next);
     pass.hold(next?.call ? next : undefined);
     say(silence, silent ? t("alarm.sound_again", { age: duration(Math.ceil((silent - (live.now() - live.called)) / 60_000) * 60_000) }) : t("alarm.silence"));

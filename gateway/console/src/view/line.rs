@@ -1,6 +1,6 @@
 //! The line at the top that is always there: the alarm that somebody has to take, and with which keys.
 
-use alarms::Priority;
+use alarms::{Priority, Standing};
 use gateway_model::{bed::Word, text, view::AlarmView};
 use host::text::{columns, harmless};
 use protocol::time::{Now, Readable};
@@ -83,10 +83,15 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     let is_taken = alarm.owner.is_some();
     let word = Word::of_call(alarm, state.age(now));
     let with = state.with(alarm);
-    let others = state.calls.urgent().filter(|other| other.alarm != alarm.alarm).count();
-    let [long, short] = match others {
-        0 => [String::new(), String::new()],
-        count => [format!(", and {count} more"), format!("; +{count}")],
+    let others = || state.calls.urgent().filter(|other| other.alarm != alarm.alarm);
+    let unanswered = others().filter(|other| other.call == Some(Standing::Unanswered {})).count();
+    let [long, short] = match (others().count(), unanswered) {
+        (0, _) => [String::new(), String::new()],
+        (count, 0) => [format!(", and {count} more"), format!("; +{count}")],
+        (count, _) => [
+            format!(", and {count} more: NOBODY ANSWERS {unanswered}"),
+            format!("; +{unanswered} UNANSWERED"),
+        ],
     };
     let before = match &with {
         Some(with) if is_taken => format!(" {}: ", text::begin(with)),

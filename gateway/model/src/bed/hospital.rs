@@ -48,7 +48,9 @@ impl Bed<'_> {
     }
 
     pub fn has_pressure(&self) -> bool {
-        self.has(KnownQuantity::SYSTOLIC) || self.has(KnownQuantity::DIASTOLIC)
+        self.has(KnownQuantity::SYSTOLIC)
+            || self.has(KnownQuantity::DIASTOLIC)
+            || self.spot_pressure().is_some()
     }
 
     /// Whether a hospital's device sends for it: each of its samples has a score, or says that it has none.

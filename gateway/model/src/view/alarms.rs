@@ -433,7 +433,8 @@ fn said(value: Option<Level>, alarm: &Alarm) -> String {
 }
 
 fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String {
-    let value = said(alarm.value, alarm);
+    let is_over = alarm.state() == State::Latched && alarm.latch.is_none();
+    let value = said(alarm.worst.filter(|_| is_over).or(alarm.value), alarm);
     let limit = alarm.limit.map_or_else(String::new, |limit| limit.to_string());
     let whose = device.map_or_else(String::new, |device| format!("{device}: "));
     match alarm.condition {

@@ -187,6 +187,8 @@ fn reduced_monitoring_and_spot_readings_are_shown_on_the_bed() {
     });
     let mut bed = measured(named("P001", "Patient A", "1"), sample(1, START));
     bed.monitoring = serde_json::from_value(monitoring).unwrap();
+    let mut typed_only = state(picture(vec![bed.clone()], Vec::new()));
+    assert_shows(&drawn(&mut typed_only, (80, 24), START), &["36.8   60/30!"]);
     bed.readings[2].quantity = QuantityView::new(&KnownQuantity::SYSTOLIC.measured(60, 0));
     bed.readings[2].current = false;
     let mut ward = state(picture(vec![bed], Vec::new()));
@@ -252,4 +254,12 @@ fn the_banner_says_asystole_unless_it_has_turned_into_fibrillation() {
         ..alarms[0].clone()
     });
     assert!(!drawn(&mut ward, (120, 40), START).contains("asystole"));
+}
+
+#[test]
+fn banner_counts_the_unanswered_alarms_behind_the_first() {
+    let mut ward = called();
+    ward.calls.list.alarms[1].call = Some(::alarms::Standing::Unanswered {});
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["Name 3: NO HEARTBEAT", "; +1 UNANSWERED"]);
+    assert_shows(&drawn(&mut ward, (120, 40), START), &["and 1 more: NOBODY ANSWERS 1"]);
 }

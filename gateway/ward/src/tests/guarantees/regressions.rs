@@ -478,3 +478,20 @@ async fn latched_alarm_does_not_hide_a_spot_reading_across_a_restart() {
     scene.run(10, &[]);
     assert_eq!([&scene.call()["state"], &scene.call()["priority"]], ["on", "high"]);
 }
+
+#[tokio::test]
+async fn longer_upload_interval_is_no_loss_of_monitoring() {
+    let mut scene = Scene::silent().await;
+    scene.upload_every(1);
+    scene.run(20, &normal());
+    scene.upload_every(120);
+    scene.run(120, &[]);
+    assert!(scene.alarms().is_empty(), "{:?}", scene.alarms());
+}
+
+#[tokio::test]
+async fn latched_alarm_names_its_worst_value() {
+    let mut scene = Scene::new().await;
+    [75, 78, 97].into_iter().for_each(|value| scene.run(20, &with(SPO2, value)));
+    assert_eq!(scene.call()["what"], "SpO2 75 < 90");
+}
