@@ -90,7 +90,7 @@ impl Api {
     /// Whether who shows this may have values scored.
     ///
     /// # Errors
-    /// [`Refused`] names the cause.
+    /// If the token is invalid or may not score.
     pub fn admit_scorer(&self, token: Option<&str>) -> Result<(), Refused> {
         let token = token.ok_or(Refused::Missing)?;
         let (keyring, now) = (self.ward.keyring(), self.now().wall.0 / 1_000);
