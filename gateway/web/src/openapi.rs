@@ -34,6 +34,11 @@ fn openapi(cookie: &str) -> Value {
     Request::schemas(&mut derived);
     let mut parts: Map<String, Value> =
         derived.into_iter().map(|(name, schema)| (name, json!(schema))).collect();
+    // Generators reject an unnamed `allOf` inside a union.
+    if let Some(row) = parts.get_mut("Row").and_then(|row| row.pointer_mut("/oneOf/1")) {
+        let sample = std::mem::replace(row, reference("SampleRow"));
+        parts.insert("SampleRow".into(), sample);
+    }
     let logins = [("PinLogin", &["name", "pin"][..]), ("TokenLogin", &["token"]), ("LinkLogin", &["link"])];
     parts.extend(logins.map(|(name, fields)| (name.to_owned(), texts(fields))));
     parts.insert("Login".into(), json!({ "oneOf": logins.map(|(name, _)| reference(name)) }));
