@@ -16,13 +16,15 @@ pub(super) struct Spikes {
     newest: usize,
     /// The running mean of the flanks, scaled by [`NOISE_SAMPLES`]. In noise they can be flat by chance.
     noise: u32,
+    /// For this many more samples, the window holds a step that is steep enough for a spike.
+    steep_for: u32,
     /// Samples in 20 ms.
     pub(super) delay: u32,
 }
 
 impl Spikes {
     pub(super) fn new(rate_hz: u16) -> Self {
-        Self { samples: None, newest: 0, noise: 0, delay: (u32::from(rate_hz) + 25) / 50 }
+        Self { samples: None, newest: 0, noise: 0, steep_for: 0, delay: (u32::from(rate_hz) + 25) / 50 }
     }
 
     /// Takes a sample within +-1 V, and returns the one from [`Self::delay`] samples ago.
@@ -38,10 +40,16 @@ impl Spikes {
         let flanks = before.abs_diff(samples[at(self.delay + 2)]) + after.abs_diff(microvolt);
         let noise = self.noise / NOISE_SAMPLES;
         self.noise = self.noise - noise + flanks;
+        if after.abs_diff(microvolt) * (self.delay - 1) > SMALLEST {
+            self.steep_for = self.delay + 1;
+        }
+        let Some(left) = self.steep_for.checked_sub(1) else { return samples[at(self.delay)] };
+        self.steep_for = left;
         let limit = SMALLEST + noise + 2 * before.abs_diff(after) + self.delay * flanks;
         let between = 2..self.delay + 1;
         if between.clone().any(|age| samples[at(age)].abs_diff(before) > limit) {
             between.for_each(|age| samples[at(age)] = before);
+            self.steep_for = self.delay;
         }
         samples[at(self.delay)]
     }
