@@ -86,6 +86,8 @@ impl ChannelSettings {
         *self == Self::default()
     }
 
+    /// # Errors
+    /// If a channel is configured, because this build has none.
     #[cfg(not(feature = "chat"))]
     pub fn refuse(&self) -> Result<(), host::exit::Stop> {
         let said = "this program was built without Telegram, ntfy, mail and webhooks; take them out of the settings file, or build it with --features chat";
