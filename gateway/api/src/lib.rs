@@ -60,7 +60,7 @@ pub use self::{
 pub const MOST_ROWS: u32 = 10_000;
 /// Longest name of a reader.
 const MAX_READER: usize = 64;
-/// Longest that a reader may wait for what comes next, or somebody for a copy.
+/// The longest wait that a caller can request for new rows, a delivery or a backup.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 /// What is asked for is done here, whichever way it came.

@@ -1,4 +1,4 @@
-//! Who asked for something: a value that only this module makes, so that nothing changes in the ward without one.
+//! The actor of a request. Every change in the ward names one.
 
 use std::{fmt, net::IpAddr, str::FromStr};
 
