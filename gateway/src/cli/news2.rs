@@ -54,9 +54,12 @@ pub(super) async fn observe(
     let score = common.print(&request, whole).await?;
     if !common.json {
         // A single value can be an emergency, whatever the score's risk.
-        for alarm in
-            alarms_of(common, &score.patient).await.iter().filter(|alarm| alarm.priority > Priority::Low)
-        {
+        let mut alarms = alarms_of(common, &score.patient).await;
+        alarms.retain(|alarm| alarm.priority > Priority::Low);
+        if alarms.iter().any(|alarm| alarm.priority == Priority::High) {
+            line("RESPOND NOW: a high-priority alarm overrides the advice for this score.")?;
+        }
+        for alarm in alarms {
             line(&format!("ALARM {}, {} priority: {}", alarm.alarm, priority(alarm.priority), alarm.text))?;
         }
     }

@@ -305,6 +305,10 @@ fn line(
         let battery = battery.map_or_else(String::new, |percent| format!("{percent} %"));
         rest += &format!("{} {battery:>7}  ", chart::bars(&middles(points), Sign::Heart, TREND));
     }
+    // A latched alarm's text must not hide that monitoring is suspended.
+    if bed.patient.standby_until.is_some() && !bed.patient.needs.is_empty() {
+        rest += "STANDBY ";
+    }
     spans.push(Span::raw(rest));
     let used: usize = spans.iter().map(Span::width).sum();
     let (mut words, mut style) = (bed.words(now.wall), style);

@@ -263,3 +263,11 @@ fn banner_counts_the_unanswered_alarms_behind_the_first() {
     assert_shows(&drawn(&mut ward, (80, 24), START), &["Name 3: NO HEARTBEAT", "; +1 UNANSWERED"]);
     assert_shows(&drawn(&mut ward, (120, 40), START), &["and 1 more: NOBODY ANSWERS 1"]);
 }
+
+#[test]
+fn standby_is_shown_before_a_long_alarm_text() {
+    let mut ward = called();
+    ward.patients[2].standby_until = Some("2030-01-01T12:00:00.000Z".into());
+    ward.patients[2].needs[0].text += " for 20 s, put on standby by Ann";
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["STANDBY NO HEARTBEAT"]);
+}
