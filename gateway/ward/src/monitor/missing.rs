@@ -186,6 +186,12 @@ impl State {
             self.watching.rested.insert(patient.clone(), now);
             return self.look_at_score(patient, time);
         }
+        if let Some(before) =
+            self.watching.monitoring.get_mut(patient).and_then(|known| known.rated_by.take())
+        {
+            self.watching.change_monitoring(patient);
+            self.reevaluate_spots(patient, &before, time);
+        }
         self.note_sensors(patient, now);
         let dead = self.dead_sensor(patient, now);
         let without = self.without(patient, time);

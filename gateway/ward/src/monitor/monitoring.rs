@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use alarms::{Condition, Coverage, Finding, Sign};
+use alarms::{Condition, Coverage, Finding, Limits, Sign};
 use gateway_model::{
     person::Person,
     view::{MonitoringView, OwnLimit},
@@ -30,6 +30,8 @@ pub(crate) struct Monitoring {
     pub(crate) spots: Spots,
     /// The end of each standby, by its start.
     standbys: BTreeMap<u64, UnixMillis>,
+    /// The limits that last rated the spot readings, if they changed during a standby.
+    pub(super) rated_by: Option<Limits>,
 }
 
 impl Monitoring {

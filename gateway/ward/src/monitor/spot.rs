@@ -175,8 +175,11 @@ impl State {
         }
     }
 
-    /// Applies the patient's limits to the readings that the limits `before` rated better.
+    /// Applies the patient's limits to the readings that the limits `before` rated better. A standby defers this.
     pub(super) fn reevaluate_spots(&mut self, patient: &PatientId, before: &Limits, now: Now) {
+        if self.people.get(patient).is_some_and(|person| person.on_standby(now.wall).is_some()) {
+            self.watching.change_monitoring(patient).rated_by.get_or_insert_with(|| before.clone());
+        }
         self.raise_spots(patient, now, |_, spot, (side, priority)| {
             spot.breach(before).is_none_or(|known| known.0 != side || known.1 < priority)
         });

@@ -51,3 +51,16 @@ async fn narrower_limits_apply_to_a_recent_spot_reading() {
         scene.assert_quiet();
     }
 }
+
+#[tokio::test]
+async fn limits_set_on_standby_apply_to_a_spot_reading_afterwards() {
+    let mut scene = Scene::silent().await;
+    scene.run(1, &cuff(100, 70));
+    scene.standby(Some(60)).await;
+    scene.limit(serde_json::json!({"systolic": "110..160"})).await;
+    scene.run(30, &[]);
+    scene.assert_quiet();
+    scene.restart().await;
+    scene.run(40, &[]);
+    assert_eq!(scene.call()["value"], 100.0);
+}
