@@ -89,7 +89,7 @@ pub mod unrecorded;
 pub mod upkeep;
 pub mod vitals;
 mod wearables;
-mod wearers;
+pub mod wearers;
 mod wipe;
 mod worker;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use protocol::{
-    id::{ClientId, DeviceId, KeyId, PatientId, WearableName},
+    id::{ClientId, DeviceId, KeyId, PatientId, Seq, WearableName},
     time::UnixMillis,
 };
 use rusqlite::params;
@@ -15,6 +15,7 @@ use crate::{
 };
 
 /// Who wears a device, or did.
+#[derive(Debug)]
 pub(crate) struct Worn {
     since: UnixMillis,
     until: Option<UnixMillis>,
@@ -61,6 +62,37 @@ pub(crate) fn was_lost(wearers: &[Worn], taken: Option<UnixMillis>, received: Un
     )
 }
 
+/// A device's pairings, for assigning its samples before they are stored.
+#[derive(Debug, Default)]
+pub struct Wearers {
+    pairings: Vec<Worn>,
+    /// A sample of the present wearer. Numbers only grow, so later samples are theirs too.
+    present_from: Option<Seq>,
+}
+
+impl Wearers {
+    /// When the present wearer first got the device, however often it was paired again since.
+    pub fn since(&self) -> Option<UnixMillis> {
+        let present = self.pairings.chunk_by(|one, next| one.patient == next.patient).next_back();
+        present.and_then(<[_]>::first).map(|worn| worn.since)
+    }
+
+    /// Records that a sample is the present wearer's.
+    pub fn confirm(&mut self, seq: Seq) {
+        self.present_from = Some(self.present_from.map_or(seq, |known| known.min(seq)));
+    }
+
+    /// The patient from whom a sample was taken, if that is certain.
+    pub fn of(&self, seq: Seq, taken: Option<UnixMillis>, received: UnixMillis) -> Option<&PatientId> {
+        let is_unworn = taken.is_some_and(|taken| was_unworn(&self.pairings, taken, received));
+        let present = self.pairings.last().filter(|_| self.present_from.is_some_and(|from| from < seq));
+        worn_by(&self.pairings, taken, received)
+            .filter(|_| !is_unworn)
+            .or_else(|| present.map(|worn| &worn.patient))
+            .filter(|_| !was_lost(&self.pairings, taken, received))
+    }
+}
+
 impl Ledger<'_> {
     /// Notes that a device which is about to be revoked is lost.
     ///
@@ -100,14 +132,15 @@ impl Ledger<'_> {
 }
 
 impl View<'_> {
-    /// Since when a device is its present patient's, however often it got new keys meanwhile.
+    /// Loads a device's pairings.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn worn_since(&self, device: DeviceId) -> Result<Option<UnixMillis>, StoreError> {
-        let wearers = self.wearers(device)?;
-        let present = wearers.chunk_by(|one, next| one.patient == next.patient).next_back();
-        Ok(present.and_then(<[_]>::first).map(|worn| worn.since))
+    pub fn wearers_of(&self, device: DeviceId) -> Result<Wearers, StoreError> {
+        let (pairings, mut sender) = (self.wearers(device)?, self.sender(device)?);
+        let last = sender.ends.remove(&sender.series).and_then(|end| end.last);
+        let present = last.filter(|last| pairings.last().is_some_and(|worn| worn.patient == last.patient));
+        Ok(Wearers { pairings, present_from: present.map(|last| last.seq) })
     }
 
     /// All who have worn a device, in the order of their pairings.

@@ -11,6 +11,7 @@ use gateway_store::{
     keys::Pins,
     offers::Offer,
     tokens::TokenRecord,
+    wearers::Wearers,
 };
 use host::entropy::system_rng;
 use protocol::{
@@ -281,12 +282,13 @@ impl Ward {
         let paired = enrolled.paired_at;
         let name = enrolled.name.as_ref().map(ToString::to_string);
         let patient = enrolled.patient;
-        let worn = match client {
+        let wearers = match client {
             ClientId::Wearable(device) => {
-                self.store.read(move |view| view.worn_since(device)).await.ok().flatten()
+                self.store.read(move |view| view.wearers_of(device)).await.unwrap_or_default()
             }
-            ClientId::Patient(_) => None,
+            ClientId::Patient(_) => Wearers::default(),
         };
+        let worn = wearers.since();
 
         let (queue, inbox) = mpsc::channel(QUEUE);
         let ended = Arc::new(SetOnce::new());
@@ -332,6 +334,7 @@ impl Ward {
                 ClientId::Wearable(device) => {
                     let takes_clock = session.peer().takes(Opcode::Clock);
                     state.device(*device, now.mono).enter(takes_clock, now.mono);
+                    state.device(*device, now.mono).wearers = wearers;
                 }
             }
             state.conversations += 1;

@@ -2,6 +2,7 @@
 //! for. A value; it knows no session, no store and no watcher.
 
 use gateway_model::view::{StatusView, UpdateView};
+use gateway_store::wearers::Wearers;
 use protocol::{
     cadence::Cadence,
     firmware::Firmware,
@@ -44,6 +45,7 @@ pub(crate) struct Device {
     /// Whether its ECG, its oximeter and its thermometer have given a signal.
     pub(crate) has_sensed: [bool; 3],
     pub(crate) uptime: Uptime,
+    pub(crate) wearers: Wearers,
     /// From when on its last samples wait for the disk longer than they should, unless they are stored by then.
     pub(crate) late_from: Option<Monotonic>,
     pub(crate) copies: Copies,
@@ -66,6 +68,7 @@ impl Device {
             rhythm_boot: None,
             has_sensed: [false; 3],
             uptime: Uptime::new(),
+            wearers: Wearers::default(),
             late_from: None,
             copies: Copies::default(),
             update: Update::default(),

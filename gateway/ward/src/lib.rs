@@ -129,7 +129,7 @@ use self::{
     device::Device,
     devices::Link,
     hospital::Hospital,
-    journal::{JournalQueue, Wake},
+    journal::{EventBus, JournalQueue},
     keyring::Keyring,
     legacy::Legacy,
     monitor::Watching,
@@ -147,8 +147,6 @@ pub use self::{
     update::OFFER_AGAIN,
 };
 
-/// Events that a slow watcher may lag behind before it loses some.
-const EVENTS: usize = 4_096;
 /// How often grace, resends and rekeys are looked at. Merges idle-time rekeys only; no alert waits for it.
 const TICK: Duration = Duration::from_millis(250);
 
@@ -161,13 +159,11 @@ pub struct Ward {
     rotating: tokio::sync::Mutex<()>,
     store: Store,
     clock: Clock,
-    events: broadcast::Sender<WardEvent>,
-    happenings: broadcast::Sender<Happening>,
+    events: Arc<EventBus>,
     /// Held from keeping a wearable's settings, or an image, until they are on their way: what is kept last is told last.
     setting: tokio::sync::Mutex<()>,
     /// Held while what is known of people is brought up to date with the disk.
     refreshing: tokio::sync::Mutex<()>,
-    wake: Wake,
     profile: OnceLock<Profile>,
     hospital: Mutex<Hospital>,
     /// Held from numbering a hospital's readings until they are stored.
@@ -205,6 +201,7 @@ struct State {
     unwritten: Unwritten,
     /// Alarms and journal rows that wait for the disk.
     journal: JournalQueue,
+    events: Arc<EventBus>,
     audit: audit::Audit,
     /// Clients whose tokens on the disk are worth nothing: it did not take what ended them.
     void: BTreeSet<ClientId>,
@@ -271,6 +268,7 @@ impl Ward {
             overdue: BTreeSet::new(),
             unwritten: Unwritten::default(),
             journal: JournalQueue::default(),
+            events: Arc::default(),
             audit: audit::Audit::default(),
             void: BTreeSet::new(),
             paired: BTreeSet::new(),
@@ -298,11 +296,10 @@ impl Ward {
             identity,
             store,
             clock,
-            events: broadcast::channel(EVENTS).0,
-            happenings: broadcast::channel(EVENTS).0,
+            events: Arc::clone(&state.events),
             setting: tokio::sync::Mutex::default(),
             refreshing: tokio::sync::Mutex::default(),
-            wake: Wake::default(),
+
             profile: OnceLock::new(),
             hospital: Mutex::default(),
             taking: tokio::sync::Mutex::default(),
@@ -348,7 +345,7 @@ impl Ward {
 
     /// What happens from now on, without samples and signals.
     pub fn happenings(&self) -> broadcast::Receiver<Happening> {
-        self.happenings.subscribe()
+        self.events.subscribe_to_journal()
     }
 
     /// Waits for something that happens after this call.
@@ -360,12 +357,7 @@ impl Ward {
 
     /// Tells whoever watches.
     pub fn publish(&self, event: impl Into<WardEvent>) {
-        let event = event.into();
-        // Nobody watching is no fault.
-        if let WardEvent::Happened(happening) = &event {
-            self.happenings.send(happening.clone()).ok();
-        }
-        self.events.send(event).ok();
+        self.events.publish(event);
     }
 
     pub fn now(&self) -> Now {

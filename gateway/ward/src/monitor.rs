@@ -217,8 +217,9 @@ impl State {
         }
     }
 
-    /// Lets alarms go on to whom they go now, and takes down what has changed, for the disk and for whoever watches.
-    fn settle(&mut self, only: Option<&PatientId>, now: Now) -> Vec<Happening> {
+    /// Escalates, then publishes and queues the changes of alarms. `only` limits escalation to one patient, so that a sample's
+    /// alarm does not wait for all the others.
+    pub(crate) fn settle(&mut self, only: Option<&PatientId>, now: Now) {
         let mut alarms = std::mem::take(&mut self.watching.alarms);
         if alarms.iter().any(Alarm::is_called) {
             let (all, ward, own) = (self.clinicians(), self.on_duty(None), self.duties_of_patients());
@@ -246,8 +247,14 @@ impl State {
             }));
             self.journal.keep(Episode { alarm, ended });
         }
-        happened.iter().for_each(|happening| self.journal.note(now.wall, happening.clone()));
-        happened
+        // Published under the lock, so that "accepted" cannot overtake "called". Publishing never blocks.
+        for happening in happened {
+            self.journal.note(now.wall, happening.clone());
+            self.events.publish(happening);
+        }
+        if self.journal.has_alarms() {
+            self.events.wake_writer();
+        }
     }
 }
 
@@ -257,25 +264,8 @@ impl Ward {
         let now = self.now();
         let mut state = self.state();
         let done = change(&mut state, now);
-        self.publish_alarms(state, None, now);
+        state.settle(None, now);
         done
-    }
-
-    /// Releases the ward and publishes the changes of alarms. `only` limits escalation to one patient, so that a sample's alarm
-    /// does not wait for all the others.
-    pub(crate) fn publish_alarms(
-        &self,
-        mut state: MutexGuard<'_, State>,
-        only: Option<&PatientId>,
-        now: Now,
-    ) {
-        let (happened, has_news) = (state.settle(only, now), state.journal.has_alarms());
-        // Under the lock, so that "accepted" cannot overtake "called". Publishing never blocks.
-        happened.into_iter().for_each(|happening| self.publish(happening));
-        drop(state);
-        if has_news {
-            self.wake_journal();
-        }
     }
 
     /// Looks at every patient, and at the gateway itself.
@@ -363,9 +353,9 @@ impl Ward {
     }
 
     /// Lets go of the ward, and tells what is new of alarms, if anything is.
-    pub(crate) fn tell_alarms(&self, state: MutexGuard<'_, State>) {
+    pub(crate) fn tell_alarms(&self, mut state: MutexGuard<'_, State>) {
         if state.watching.alarms.has_news() {
-            self.publish_alarms(state, None, self.now());
+            state.settle(None, self.now());
         }
     }
 

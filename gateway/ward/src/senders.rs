@@ -58,10 +58,10 @@ impl Ward {
         device: DeviceId,
         source: &str,
     ) -> Result<Option<(Seated, Orders)>, Fault> {
-        let read = self
-            .store
-            .read(move |view| Ok((view.client(&ClientId::Wearable(device))?, view.next_seq(device)?)));
-        let (enrolled, next) = read.await.map_err(|error| local(&error))?;
+        let read = self.store.read(move |view| {
+            Ok((view.client(&ClientId::Wearable(device))?, view.next_seq(device)?, view.wearers_of(device)?))
+        });
+        let (enrolled, next, wearers) = read.await.map_err(|error| local(&error))?;
         let (client, now) = (ClientId::Wearable(device), self.now());
         let enrolled = enrolled.filter(|enrolled| {
             enrolled.only_sends() && !self.state().unwritten.is_revoked(&client, enrolled.key_id)
@@ -90,6 +90,7 @@ impl Ward {
             }
             state.roster.seat(client.clone(), handle)?;
             state.device(device, now.mono).enter(false, now.mono);
+            state.device(device, now.mono).wearers = wearers;
             state.conversations += 1;
             Seat {
                 ward: Arc::clone(self),

@@ -43,8 +43,25 @@ fn show(
     dated
 }
 
-/// Evaluates the samples that only the store can assign to a patient: a previous wearer's, and those without a time. Returns the
-/// patients whose alarms may have changed. Evaluating a sample twice does no harm.
+/// Evaluates a previous wearer's sample, or one without a time.
+fn evaluate_late(
+    state: &mut State,
+    device: DeviceId,
+    patient: &PatientId,
+    is_former: bool,
+    sample: &Sample,
+    now: Now,
+) {
+    if is_former {
+        state.judge_former(device, patient, sample, now);
+    } else if sample.taken.wall.is_none() {
+        let dated = state.device(device, now.mono).date(sample, now);
+        state.judge(device, patient, sample, dated, now);
+    }
+}
+
+/// Repeats [`evaluate_late`] with the store's assignment, which also follows renumbered samples. Returns the patients who have
+/// alarms. Evaluating a sample twice does no harm.
 fn evaluate_assigned(
     state: &Mutex<State>,
     device: DeviceId,
@@ -59,28 +76,27 @@ fn evaluate_assigned(
             continue;
         }
         let (mut state, now, patient) = (lock(state), clock.now(), former.unwrap_or(&appended.patient));
-        if former.is_some() {
-            state.judge_former(device, patient, sample, now);
-        } else {
-            let dated = state.device(device, now.mono).date(sample, now);
-            state.judge(device, patient, sample, dated, now);
+        evaluate_late(&mut state, device, patient, former.is_some(), sample, now);
+        if state.watching.alarms.has_news() {
+            state.settle(Some(patient), now);
         }
-        patients.extend(state.watching.alarms.has_news().then(|| patient.clone()));
+        patients.extend(state.watching.alarms.concern(patient).then(|| patient.clone()));
     }
     patients
 }
 
-/// Adds a patient's open alarms and spot readings to the transaction of their samples. A device never resends acknowledged samples,
-/// so a crash between two transactions would lose the alarm of an episode that is over.
+/// Adds a patient's open alarms, their events and the spot readings to the transaction of their samples. A device never resends
+/// acknowledged samples, so a crash between two transactions would lose the alarm of an episode that is over.
 fn save_alarms(state: &Mutex<State>, patient: &PatientId, ledger: &Ledger<'_>) -> Result<(), StoreError> {
-    let (alarms, monitoring, version) = {
+    let (alarms, events, monitoring, version) = {
         let State { watching, journal, .. } = &*lock(state);
         let alarms: Vec<_> = watching.alarms.of(patient).cloned().collect();
-        (alarms, watching.monitoring.get(patient).cloned(), journal.version())
+        (alarms, journal.alarm_events(patient), watching.monitoring.get(patient).cloned(), journal.version())
     };
     for alarm in alarms {
         ledger.keep_alarm(&Episode { alarm, ended: None })?;
     }
+    events.iter().try_for_each(|event| event.write(ledger))?;
     version.store(ledger.alarms_version()?, Ordering::SeqCst);
     ledger.save_monitoring(patient, monitoring.as_ref())
 }
@@ -98,26 +114,28 @@ impl Ward {
     ) {
         let now = self.now();
         let mut state = self.state();
-        let sender = state.device(device, now.mono);
-        sender.upload(samples, is_live, now.mono);
-        // What was taken before, nobody knows when, may be another patient's; the store knows.
-        let is_theirs = |sample: &&Sample| {
-            let taken = sample.taken.wall.or_else(|| sender.date(sample, now));
-            taken.is_some_and(|taken| taken >= worn || worn > now.wall)
-        };
-        let theirs: Vec<&Sample> = samples.iter().filter(is_theirs).collect();
+        state.device(device, now.mono).upload(samples, is_live, now.mono);
         if let Some([_, later]) =
             state.fresh.as_mut().filter(|fresh| fresh.iter().all(|some| !some.contains(patient)))
         {
             later.insert(patient.clone());
         }
         state.hear_calls(device, patient, worn, samples, now);
-        for sample in theirs {
-            let dated = show(&mut state, device, patient, sample, now);
-            state.judge(device, patient, sample, dated, now);
+        let mut only = Some(patient);
+        for sample in samples {
+            let sender = state.device(device, now.mono);
+            let taken = sample.taken.wall.or_else(|| sender.date(sample, now));
+            if taken.is_some_and(|taken| taken >= worn || worn > now.wall) {
+                sender.wearers.confirm(sample.seq);
+                let dated = show(&mut state, device, patient, sample, now);
+                state.judge(device, patient, sample, dated, now);
+            } else if let Some(wearer) = sender.wearers.of(sample.seq, taken, now.wall).cloned() {
+                only = None;
+                evaluate_late(&mut state, device, &wearer, wearer != *patient, sample, now);
+            }
         }
         if state.watching.alarms.has_news() {
-            self.publish_alarms(state, Some(patient), now);
+            state.settle(only, now);
         }
     }
 
@@ -219,7 +237,7 @@ impl Ward {
                 show(&mut state, device, &appended.patient, newest, now)
             };
             // It takes longer to word than to store.
-            if self.events.receiver_count() > 0 {
+            if self.events.has_subscribers() {
                 let device = device.to_string();
                 self.publish(WardEvent::Vitals {
                     patient: appended.patient.to_string(),

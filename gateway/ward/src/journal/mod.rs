@@ -1,6 +1,7 @@
 //! What happened reaches whoever watches at once, and the journal in the transaction of what it tells. What goes with no other
 //! change, or was done while the disk took nothing, waits here and is written as soon as that works.
 
+mod events;
 mod queue;
 
 use std::{sync::atomic::Ordering, time::Duration};
@@ -12,10 +13,9 @@ use gateway_model::{
 };
 use gateway_store::{StoreError, journal::Chain};
 use protocol::id::DeviceId;
-use tokio::sync::Notify;
 
 use self::queue::AT_ONCE;
-pub(crate) use self::queue::JournalQueue;
+pub(crate) use self::{events::EventBus, queue::JournalQueue};
 use crate::{State, Ward};
 
 /// How soon a disk that takes nothing is tried again.
@@ -30,15 +30,6 @@ impl State {
         let mut newest = self.journal.alarms().rev().take(AT_ONCE).map(|episode| &episode.alarm);
         newest.any(|alarm| alarm.condition.is_physiological() && alarm.patient.as_ref().is_some_and(wears_it))
     }
-}
-
-/// Wakes who writes the journal, one at a time.
-#[derive(Debug, Default)]
-pub(crate) struct Wake {
-    news: Notify,
-    /// All is written.
-    done: Notify,
-    writing: tokio::sync::Mutex<()>,
 }
 
 impl Ward {
@@ -67,7 +58,7 @@ impl Ward {
     }
 
     pub(crate) fn wake_journal(&self) {
-        self.wake.news.notify_one();
+        self.events.wake_writer();
     }
 
     /// Writes what waits, now and whenever something does; never returns.
@@ -76,14 +67,14 @@ impl Ward {
             if self.write_journal().await.is_err() {
                 tokio::time::sleep(AGAIN).await;
             } else {
-                self.wake.news.notified().await;
+                self.events.queued.notified().await;
             }
         }
     }
 
     /// Waits until all is on the disk.
     pub(crate) async fn journal_is_written(&self) {
-        let done = self.wake.done.notified();
+        let done = self.events.drained.notified();
         if !self.state().journal.is_empty() {
             done.await;
         }
@@ -95,10 +86,10 @@ impl Ward {
     /// If the store fails.
     pub async fn write_journal(&self) -> Result<(), StoreError> {
         // What one writes, another must not write again.
-        let _alone = self.wake.writing.lock().await;
+        let _alone = self.events.writing.lock().await;
         loop {
             let Some(batch) = self.state().journal.next_batch() else {
-                self.wake.done.notify_waiters();
+                self.events.drained.notify_waiters();
                 return Ok(());
             };
             let (version, now) = (self.state().journal.version(), self.now().wall);
@@ -106,7 +97,7 @@ impl Ward {
                 batch.alarms.iter().try_for_each(|alarm| ledger.keep_alarm(alarm))?;
                 batch.ecgs.iter().try_for_each(|(source, ecg)| ledger.add_ecg(*source, ecg, now))?;
                 version.store(ledger.alarms_version()?, Ordering::SeqCst);
-                batch.events.iter().try_for_each(|(at, happening)| ledger.note_late(happening, *at))?;
+                batch.events.iter().try_for_each(|event| event.write(ledger))?;
                 if batch.dropped > 0 {
                     ledger.note(&Happening::NotKept { count: batch.dropped }, now)?;
                 }

@@ -2,21 +2,51 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, atomic::AtomicI64},
+    sync::{
+        Arc,
+        atomic::{AtomicI64, AtomicU64, Ordering},
+    },
 };
 
-use gateway_model::journal::Happening;
-use gateway_store::{alarms::Episode, ecg::Source};
-use protocol::{time::UnixMillis, waveform::Waveform};
+use gateway_model::{arguments::Stream, journal::Happening};
+use gateway_store::{Ledger, StoreError, alarms::Episode, ecg::Source};
+use protocol::{id::PatientId, time::UnixMillis, waveform::Waveform};
 
 /// The capacity for events and for alarms: a busy day on a ward of 300.
 const MOST: usize = 20_000;
 /// Rows of each kind in one transaction.
 pub(super) const AT_ONCE: usize = 256;
 
+#[derive(Debug)]
+pub(crate) struct Queued {
+    at: UnixMillis,
+    happening: Happening,
+    /// The journal row to which an alarm's event was written, or 0. That transaction may have been rolled back.
+    row: AtomicU64,
+}
+
+impl Queued {
+    fn is_stored(&self, ledger: &Ledger<'_>) -> Result<bool, StoreError> {
+        let Some(before) = self.row.load(Ordering::Relaxed).checked_sub(1) else { return Ok(false) };
+        let found = ledger.journal_after(before, 1)?;
+        Ok(found.iter().any(|entry| entry.time == self.at && entry.happening == self.happening))
+    }
+
+    /// Writes it once, whether the queue or the transaction of its samples comes first.
+    pub(crate) fn write(&self, ledger: &Ledger<'_>) -> Result<(), StoreError> {
+        if !self.is_stored(ledger)? {
+            ledger.note_late(&self.happening, self.at)?;
+            if matches!(self.happening, Happening::Alarm { .. }) {
+                self.row.store(ledger.end_of(Stream::Journal)?, Ordering::Relaxed);
+            }
+        }
+        Ok(())
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct JournalQueue {
-    waiting: VecDeque<(UnixMillis, Happening)>,
+    waiting: VecDeque<Arc<Queued>>,
     /// The alarms whose state differs from the stored one.
     alarms: BTreeMap<u64, Arc<Episode>>,
     version: Arc<AtomicI64>,
@@ -29,7 +59,7 @@ pub(crate) struct JournalQueue {
 
 /// The content of one transaction. It stays in the queue until it is committed.
 pub(super) struct Batch {
-    pub(super) events: Vec<(UnixMillis, Happening)>,
+    pub(super) events: Vec<Arc<Queued>>,
     pub(super) alarms: Vec<Arc<Episode>>,
     pub(super) ecgs: Vec<(Source, Vec<Waveform>)>,
     pub(super) dropped: u64,
@@ -38,7 +68,7 @@ pub(super) struct Batch {
 impl JournalQueue {
     pub(crate) fn note(&mut self, at: UnixMillis, happening: Happening) {
         if self.waiting.len() < MOST {
-            self.waiting.push_back((at, happening));
+            self.waiting.push_back(Arc::new(Queued { at, happening, row: AtomicU64::new(0) }));
         } else {
             self.dropped += 1;
         }
@@ -76,6 +106,11 @@ impl JournalQueue {
     /// How many events a crash would lose because writes are failing.
     pub(crate) fn left(&self) -> usize {
         if self.is_stuck { self.waiting.len() } else { 0 }
+    }
+
+    pub(crate) fn alarm_events(&self, of: &PatientId) -> Vec<Arc<Queued>> {
+        let is_theirs = |event: &&Arc<Queued>| matches!(&event.happening, Happening::Alarm { patient: Some(patient), .. } if patient == of);
+        self.waiting.iter().filter(is_theirs).cloned().collect()
     }
 
     /// By number.
@@ -133,7 +168,7 @@ mod tests {
         assert_eq!(queue.left(), MOST);
         let (mut times, mut dropped) = (Vec::new(), 0);
         while let Some(batch) = queue.next_batch() {
-            times.extend(batch.events.iter().map(|(time, _)| time.0));
+            times.extend(batch.events.iter().map(|event| event.at.0));
             dropped += batch.dropped;
             queue.finish(Some(&batch));
         }

@@ -82,9 +82,11 @@ async fn arrest_in_samples_without_a_time_is_reported() {
         taken: SampleTime { wall: None, ..sample.taken },
         ..sample
     };
-    let samples = scene.backlog.take().unwrap().into_iter().map(undated).collect();
+    let samples: Vec<_> = scene.backlog.take().unwrap().into_iter().map(undated).collect();
+    scene.upload(&samples);
+    let before_write = scene.call();
     scene.ward.take_vitals(BODY, Arc::new(vec![VitalsBatch { previous: [0; 32], samples }])).await.unwrap();
-    assert_eq!(scene.call()["latch"], "undated");
+    assert_eq!(scene.call(), before_write);
     scene.crash().await;
     scene.run(1, &normal());
     assert_eq!(scene.call()["latch"], "undated");
@@ -265,9 +267,13 @@ async fn backlog_of_a_reassigned_device_alarms_for_its_earlier_wearer() {
     scene.run(10, &arrest());
     scene.run(20, &normal());
     let next = proved(&scene.ward, pair_for(&scene.ward, "JKM-NPQ-RS3", "P002").await).await;
-    let _session = scene.ward.admit(next, here(2)).await.unwrap();
+    let (session, _) = scene.ward.admit(next, here(2)).await.unwrap();
     let batch = VitalsBatch { previous: [0; 32], samples: scene.backlog.take().unwrap() };
+    scene.ward.show_vitals(BODY, &session.patient, session.paired, &batch.samples, false);
+    let before_write = scene.call();
     scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap();
+    assert_eq!(scene.call(), before_write);
+    scene.crash().await;
     assert_eq!([&scene.call()["patient"], &scene.call()["condition"]], ["P001", "no_heartbeat"]);
 }
 
@@ -393,15 +399,32 @@ async fn oximeter_that_sent_a_series_is_a_spot_device_again_once_unmonitored() {
 }
 
 #[tokio::test]
-async fn acknowledged_backlog_keeps_its_alarm_across_a_crash() {
-    let mut scene = Scene::new().await;
-    scene.disconnect();
-    scene.run(20, &arrest());
-    scene.run(20, &normal());
-    let batch = VitalsBatch { previous: [0; 32], samples: scene.reconnect(true) };
-    scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
-    scene.crash().await;
-    assert_eq!(scene.call()["condition"], "no_heartbeat");
+async fn acknowledged_backlog_keeps_its_alarm_and_one_journal_row() {
+    for crashes in [true, false] {
+        let mut scene = Scene::new().await;
+        scene.disconnect();
+        scene.run(20, &arrest());
+        scene.run(20, &normal());
+        let batch = VitalsBatch { previous: [0; 32], samples: scene.reconnect(true) };
+        let events = scene.ward.state().journal.alarm_events(&id("P001"));
+        let rolled_back = scene.ward.store.write(move |ledger| {
+            events.iter().try_for_each(|event| event.write(ledger))?;
+            Err::<(), _>(StoreError::UnknownClient)
+        });
+        rolled_back.await.unwrap_err();
+        scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
+        if crashes {
+            scene.crash().await
+        } else {
+            scene.restart().await
+        }
+        assert_eq!(scene.call()["condition"], "no_heartbeat");
+        let rows = scene.ward.journal(100).await.unwrap().into_iter().map(|row| json!(row));
+        assert_eq!(
+            rows.filter(|row| row["condition"] == "no_heartbeat" && row["step"] == "began").count(),
+            1
+        );
+    }
 }
 
 #[tokio::test]
