@@ -8,7 +8,7 @@ use gateway_model::{
     request::Request,
     view::{AccessView, AlertReport},
 };
-use gateway_ward::access::Tie;
+use gateway_ward::Tie;
 use host::exit::{Exit, Stop};
 use protocol::id::PatientId;
 

@@ -17,7 +17,7 @@ use gateway_model::{
     view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
 };
 use gateway_store::staff::{Member, key};
-use gateway_ward::{channels::called, staff::StaffError};
+use gateway_ward::{called, staff::StaffError};
 use host::{entropy::system_rng, exit::Stop};
 use protocol::time::{Monotonic, UnixMillis};
 use rand_core::Rng;

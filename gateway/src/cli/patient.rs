@@ -12,7 +12,7 @@ use gateway_model::{
     time,
     view::{ClinicView, PatientView, PersonView, WearableView},
 };
-use gateway_ward::observing::is_child;
+use gateway_ward::is_child;
 use host::exit::{Exit, Stop};
 use protocol::time::UnixMillis;
 

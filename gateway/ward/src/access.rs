@@ -1,6 +1,6 @@
 //! Who was given which patient. What somebody may then see or do is `api::access`'s.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use alarms::Alarm;
 use gateway_model::{
@@ -8,7 +8,7 @@ use gateway_model::{
     event::rfc3339,
     journal::{AccessStep, ConsultationStep, Happening},
     person,
-    view::{AccessView, GrantView},
+    view::AccessView,
 };
 use gateway_store::{
     Ledger, StoreError,
@@ -16,16 +16,17 @@ use gateway_store::{
     staff::{key, token_name},
 };
 use protocol::{
-    consult::{Body, Entry},
+    consult::Body,
     id::{ClientId, DeviceId, MessageId, PatientId},
 };
 
 use crate::{
-    State, Ward,
+    Ward,
     consultation::ConsultError,
     pairing::PeopleError,
     senders::random,
     staff::{StaffError, known},
+    state::directory::{Taken, Tie},
 };
 
 /// For how long an access lasts that is taken in an emergency.
@@ -33,109 +34,41 @@ const EMERGENCY: Duration = Duration::from_secs(3_600);
 /// A reason has at least so many characters: more than a key that is pressed to get on.
 const REASON: usize = 8;
 
-/// How somebody stands to a patient.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Tie {
-    /// Nobody was given the patient.
-    Ward,
-    /// They were.
-    Given,
-    /// Others were, and they have taken access in an emergency.
-    Emergency,
-    /// Others were, and an alarm calls whoever can come.
-    Alarm,
-    /// Others were.
-    None,
-}
-
-/// An emergency access, and the word of it to the patient.
-#[derive(Debug, Clone)]
-pub(crate) struct Taken {
-    grant: Grant,
-    entry: Entry,
-    by: By,
-}
-
-/// By patient and holder, as the disk had them last.
-#[derive(Debug, Default)]
-pub(crate) struct Grants(BTreeMap<PatientId, BTreeMap<String, Grant>>);
-
-impl FromIterator<Grant> for Grants {
-    fn from_iter<T: IntoIterator<Item = Grant>>(grants: T) -> Self {
-        let mut all = Self::default();
-        for grant in grants {
-            all.0.entry(grant.patient.clone()).or_default().insert(grant.holder.clone(), grant);
-        }
-        all
-    }
-}
-
 impl Ward {
     pub fn tie(&self, by: &By, patient: &PatientId) -> Tie {
-        let (now, state) = (self.now().wall, self.state());
-        let Some(grants) = state.grants.0.get(patient).filter(|grants| grants.contains_key(NOBODY)) else {
-            return Tie::Ward;
-        };
-        let holder = key(&by.to_string());
-        let mut unwritten = state.emergencies.iter().rev().map(|taken| &taken.grant);
-        let unwritten = unwritten.find(|grant| grant.patient == *patient && grant.holder == holder);
-        match unwritten.or_else(|| grants.get(&holder)).map(|grant| (grant.since, grant.until)) {
-            Some((_, None)) => Tie::Given,
-            // A clock that is set back makes it no longer.
-            Some((since, Some(until))) if (since..until).contains(&now) => Tie::Emergency,
-            _ if state.watching.alarms.of(patient).any(Alarm::is_called) => Tie::Alarm,
-            _ => Tie::None,
-        }
+        let state = self.state();
+        let is_called = || state.monitor.alarms().of(patient).any(Alarm::is_called);
+        state.directory.tie(by, patient, is_called, self.now().wall)
     }
 
     /// Whether anybody was given a patient.
     pub fn is_divided(&self) -> bool {
-        !self.state().grants.0.is_empty()
+        self.state().directory.restricted().next().is_some()
     }
 
     /// Whose an alarm is that stands.
     pub fn whose_alarm(&self, number: u64) -> Option<PatientId> {
-        self.state().watching.alarms.iter().find(|alarm| alarm.number == number)?.patient.clone()
+        self.state().monitor.alarms().iter().find(|alarm| alarm.number == number)?.patient.clone()
     }
 
     /// Who wears a device that is in session.
     pub fn wearer(&self, device: DeviceId) -> Option<PatientId> {
         let state = self.state();
-        state.roster.session(&ClientId::Wearable(device))?;
-        state
-            .people
-            .keys()
-            .find(|patient| state.worn_by(patient).iter().any(|worn| worn.device == device))
-            .cloned()
+        state.sessions.get(&ClientId::Wearable(device))?;
+        state.devices.wearer(device).filter(|patient| state.directory.contains(patient)).cloned()
     }
 
     /// Of all who are here, and of those who have left and are not the whole ward's.
     pub fn access_list(&self) -> Vec<AccessView> {
-        let mut all: Vec<PatientId> = {
-            let state = self.state();
-            state.people.keys().chain(state.grants.0.keys()).cloned().collect()
+        let all: BTreeSet<PatientId> = {
+            let directory = &self.state().directory;
+            directory.people().keys().chain(directory.restricted()).cloned().collect()
         };
-        all.sort();
-        all.dedup();
         all.iter().map(|patient| self.access_view(patient)).collect()
     }
 
     fn access_view(&self, patient: &PatientId) -> AccessView {
-        let (now, grants) =
-            (self.now().wall, self.state().grants.0.get(patient).cloned().unwrap_or_default());
-        let holds = |grant: &&Grant| grant.holder != NOBODY && grant.until.is_none_or(|until| now < until);
-        let view = |grant: &Grant| GrantView {
-            name: self.member(&grant.holder).map_or_else(|| grant.holder.clone(), |member| member.name),
-            since: rfc3339(grant.since),
-            by: grant.by.clone(),
-            emergency_until: grant.until.map(rfc3339),
-        };
-        AccessView {
-            patient: patient.to_string(),
-            name: self.known(patient).and_then(|person| person.details.name),
-            whole_ward: !grants.contains_key(NOBODY),
-            grants: grants.values().filter(holds).map(view).collect(),
-        }
+        self.state().directory.access_view(patient, self.now().wall)
     }
 
     /// Somebody is given a patient, or has them no more.
@@ -214,7 +147,7 @@ impl Ward {
         let taken = Taken { grant, entry, by: by.clone() };
         match self.keep_emergency(taken.clone(), Some(told.clone())).await {
             Err(error) if error.is_of_the_disk() => {
-                self.state().emergencies.push(taken);
+                self.state().directory.add_emergency(taken);
                 self.happened(told);
             }
             kept => kept?,
@@ -241,26 +174,13 @@ impl Ward {
 
     /// Keeps, and tells the patient of, what was taken while the disk took nothing.
     pub(crate) async fn write_emergencies(&self) {
-        let waiting = self.state().emergencies.clone();
+        let waiting = self.state().directory.pending_emergencies();
         for taken in waiting {
             let id = taken.entry.content().id;
             if !self.keep_emergency(taken, None).await.is_err_and(|error| error.is_of_the_disk()) {
-                self.state().emergencies.retain(|taken| taken.entry.content().id != id);
+                self.state().directory.emergency_is_stored(id);
             }
         }
-    }
-}
-
-impl State {
-    /// Patients who need something, and whom nobody on duty can see.
-    pub(crate) fn unattended(&self) -> Vec<String> {
-        let is_unattended = |(patient, grants): &(&PatientId, &BTreeMap<String, Grant>)| {
-            let needs = self.consultations.waits_since(patient).is_some()
-                || self.watching.alarms.of(patient).next().is_some();
-            let is_given = |name: &String| grants.get(&key(name)).is_some_and(|grant| grant.until.is_none());
-            needs && grants.contains_key(NOBODY) && !self.on_duty(Some(patient)).iter().any(is_given)
-        };
-        self.grants.0.iter().filter(is_unattended).map(|(patient, _)| patient.to_string()).collect()
     }
 }
 

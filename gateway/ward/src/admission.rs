@@ -39,10 +39,11 @@ use tokio::{
 };
 
 use crate::{
-    Ward,
-    ending::{LeavingSession, SessionEnd},
-    local, provisioning,
-    roster::{End, Outbound, QUEUE, SessionHandle},
+    Ward, local, provisioning,
+    state::sessions::{
+        LeavingSession, SessionEnd,
+        roster::{End, Outbound, QUEUE, SessionHandle},
+    },
 };
 
 /// Longest that a login waits for the disk; the client gives up after 10 s.
@@ -109,11 +110,7 @@ pub(crate) struct Seat {
 impl Drop for Seat {
     fn drop(&mut self) {
         let now = self.ward.now().mono;
-        let was_left_behind = {
-            let mut state = self.ward.state();
-            state.conversations -= 1;
-            state.roster.leave(&self.client, self.session, false, now)
-        };
+        let was_left_behind = self.ward.state().sessions.release(&self.client, self.session, now);
         if was_left_behind {
             let end = SessionEnd::Lost("its login was given up".into());
             self.ward.happened(disconnected(&self.client, &self.patient, &end));
@@ -154,7 +151,7 @@ impl Ward {
     pub async fn token(&self, hash: [u8; 32]) -> Result<Option<ResumeRecord>, Fault> {
         let now = self.now().wall;
         let record = self.store.read(move |view| view.token(&hash, now)).await.map_err(|e| local(&e))?;
-        let record = record.filter(|token| !self.state().void.contains(&token.client));
+        let record = record.filter(|token| !self.state().sessions.rejects_token(&token.client));
         Ok(record.map(|token| ResumeRecord {
             client: token.client,
             suite: token.suite,
@@ -190,7 +187,7 @@ impl Ward {
             Some(ClientId::Wearable(device)) => ClientId::Wearable(*device),
             _ => ClientId::Patient(offer.patient.clone()),
         };
-        if matches!(id, ClientId::Wearable(device) if self.state().only_sends(device)) {
+        if matches!(id, ClientId::Wearable(device) if self.state().devices.only_sends(device)) {
             return Err(Fault::DeniedUnknown);
         }
         let pinned = enrolment.binding(id.clone())?;
@@ -249,7 +246,7 @@ impl Ward {
         let abilities = session.peer().clone();
         // A patient's session has it from TLS, a wearable's from its own key exchange.
         let post_quantum = arrival.post_quantum || suite.is_post_quantum();
-        if self.state().unwritten.is_revoked(&client, key) {
+        if self.state().sessions.is_revoked(&client, key) {
             return Err(Fault::DeniedUnknown);
         }
         let now = self.now();
@@ -309,35 +306,27 @@ impl Ward {
         let session_id = session.id();
         let seat = {
             let mut state = self.state();
-            if state.stopping || state.lives.replaced_since().is_some() {
+            if state.sessions.is_stopping() || state.sessions.lives().replaced_since().is_some() {
                 return Err(Fault::DeniedBusy);
             }
             if let ClientId::Patient(patient) = &client {
-                state.paired.insert(patient.clone());
+                state.directory.set_paired(patient, true);
             }
             if first_login {
                 // A computer that was replaced may be in other hands: out before the newcomer is in.
-                state.roster.expel(&client, Farewell::Revoked);
-                state.beds.forget(&client);
+                state.expel(&client);
             }
-            state.roster.enter(client.clone(), handle, wrap, now.mono, &mut system_rng())?;
-            state.unwritten.came(&client, key);
+            state.sessions.open(&client, key, handle, Some(wrap), now.mono)?;
             state.refusals.let_in(&client);
-            state.link(&client).takes_orders = session.peer().takes(Opcode::Provision);
-            state.link(&client).converses = session.peer().takes(Opcode::Consult);
-            match &client {
-                ClientId::Patient(_) => {
-                    state.away.remove(&patient);
-                    state.ended.remove(&patient);
-                    state.watching.cut_off.remove(&patient);
-                }
-                ClientId::Wearable(device) => {
-                    let takes_clock = session.peer().takes(Opcode::Clock);
-                    state.device(*device, now.mono).enter(takes_clock, now.mono);
-                    state.device(*device, now.mono).wearers = wearers;
-                }
+            state.sessions.link_mut(&client).takes_orders = session.peer().takes(Opcode::Provision);
+            state.sessions.link_mut(&client).converses = session.peer().takes(Opcode::Consult);
+            if let ClientId::Wearable(device) = client {
+                state.devices.entry(device, now.mono).enter(
+                    session.peer().takes(Opcode::Clock),
+                    wearers,
+                    now.mono,
+                );
             }
-            state.conversations += 1;
             Seat {
                 ward: Arc::clone(self),
                 client: client.clone(),
@@ -387,8 +376,8 @@ impl Ward {
         let unread = self.store.read(move |view| view.unread(&id, now, SENT_AGAIN)).await.unwrap_or_default();
         let state = self.state();
         for alert in unread.into_iter().filter(|alert| alert.priority() == Priority::High) {
-            if !state.unwritten.is_called_off(alert.id()) {
-                state.roster.direct_if_room(patient, &Arc::new(alert));
+            if !state.broadcasts.pending().is_called_off(alert.id()) {
+                state.sessions.roster().direct_if_room(patient, &Arc::new(alert));
             }
         }
     }
@@ -398,7 +387,7 @@ impl Ward {
     pub(crate) async fn refuse_if_ended_meanwhile(&self, client: &ClientId, key: KeyId) -> Result<(), Fault> {
         let id = client.clone();
         // First: what is written down meanwhile would be in neither.
-        let is_revoked = self.state().unwritten.is_revoked(client, key);
+        let is_revoked = self.state().sessions.is_revoked(client, key);
         let read = self.store.read(move |view| view.client(&id)).await;
         let still = read.map(|found| !is_revoked && found.is_some_and(|found| found.key_id == key));
         if matches!(still, Ok(true)) {
@@ -421,7 +410,7 @@ impl Ward {
         let committed = if arrival.is_first { Ok(commit.await) } else { timeout(COMMIT_LIMIT, commit).await };
         match committed {
             Ok(Ok((enrolled, paired))) => {
-                self.state().void.remove(&client);
+                self.state().sessions.reject_token(&client, false);
                 let first_login = !paired.is_empty();
                 paired.into_iter().for_each(|paired| self.publish(paired));
                 return Ok((enrolled, first_login));
@@ -429,7 +418,7 @@ impl Ward {
             Ok(Err(error)) if !error.is_of_the_disk() => return Err(local(&error)),
             _ => {}
         }
-        self.state().void.insert(client.clone());
+        self.state().sessions.reject_token(&client, true);
         if resumes {
             return Err(Fault::DeniedToken);
         }
@@ -503,21 +492,11 @@ impl Ward {
         let deliberate = !matches!(reason, SessionEnd::Lost(_));
         let (was_current, is_back) = {
             let mut state = self.state();
-            let current = state.roster.leave(&admitted.client, admitted.session, deliberate, now.mono);
+            let current = state.sessions.close(admitted, reason, now.mono);
             let restarts = matches!(&admitted.client, ClientId::Wearable(id)
                 if state.devices.get(id).is_some_and(|device| device.update.restarts()));
-            state.link(&admitted.client).errors += u64::from(!deliberate && !restarts);
-            let left = matches!(reason, SessionEnd::ByClient(Farewell::EndedByPatient));
-            if current && left && matches!(admitted.client, ClientId::Patient(_)) {
-                state.away.insert(admitted.patient.clone());
-            }
-            if current && !deliberate && matches!(admitted.client, ClientId::Patient(_)) {
-                state.watching.cut_off.insert(admitted.patient.clone());
-            }
-            if matches!(reason, SessionEnd::ByWard(Farewell::EndedByDoctor)) {
-                state.ended.insert(admitted.patient.clone());
-            }
-            (current, state.roster.session(&admitted.client).is_some())
+            state.sessions.link_mut(&admitted.client).errors += u64::from(!deliberate && !restarts);
+            (current, state.sessions.get(&admitted.client).is_some())
         };
         self.look_after(std::slice::from_ref(&admitted.patient));
         // Who was displaced is in session.
@@ -549,7 +528,7 @@ impl Ward {
             tracing::warn!(%error, "the end of a session could not be noted with its token");
             end.into_iter().for_each(|end| self.note_later(end));
             if ends_resumption {
-                self.state().void.insert(admitted.client.clone());
+                self.state().sessions.reject_token(&admitted.client, true);
             }
         }
     }

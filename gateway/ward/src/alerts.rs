@@ -4,11 +4,7 @@
 
 mod report;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use crypto::identity::VerifyingKey;
 use gateway_model::{actor::By, journal::Happening, view::AlertKind};
@@ -23,8 +19,10 @@ use rand_core::Rng;
 use thiserror::Error;
 
 use crate::{
-    Ward, local,
-    unwritten::{DISK_LIMIT, Raised, Received, while_committing},
+    State, Ward,
+    journal::{DISK_LIMIT, while_committing},
+    local,
+    state::broadcasts::pending::{Raised, Received},
 };
 
 /// Receipts that wait for one commit.
@@ -116,11 +114,7 @@ impl Ward {
         system_rng().fill_bytes(&mut random);
         let id = AlertId::new(now.wall, random);
         let Addressed { audience, recipients, without, sequence } = self.address(to, cancels).await?;
-        let sequence = {
-            let mut state = self.state();
-            state.last_alert = sequence.max(state.last_alert + 1);
-            state.last_alert
-        };
+        let sequence = self.state().broadcasts.next_sequence(sequence);
         let draft = Draft {
             id,
             sequence,
@@ -141,7 +135,7 @@ impl Ward {
         let is_recorded = matches!(recorded, Ok(Ok(())));
         if !is_recorded {
             tracing::error!(alert = %id, ?recorded, "an alert is sent before it is recorded");
-            self.state().unwritten.keep(raised.clone());
+            self.state().broadcasts.queue(raised.clone());
         }
         self.send(raised, is_recorded)?;
         Ok(id)
@@ -171,24 +165,24 @@ impl Ward {
                     "the disk does not say who is paired; what was known last counts"
                 );
                 // Above every number that was ever drawn.
-                (state.paired.clone(), None, now.0)
+                (state.directory.paired().clone(), None, now.0)
             }
         };
         // Who logs in for the first time at this moment may not have been there for the disk.
-        let present = state.roster.sessions().filter_map(|(client, _)| match client {
+        let present = state.sessions.roster().sessions().filter_map(|(client, _)| match client {
             ClientId::Patient(patient) => Some(patient.clone()),
             ClientId::Wearable(_) => None,
         });
         paired.extend(present);
-        for revoked in state.unwritten.revoked_patients() {
+        for revoked in state.sessions.revoked_patients() {
             paired.remove(revoked);
         }
-        state.paired.clone_from(&paired);
-        let all = || paired.iter().chain(state.people.keys()).cloned().collect::<BTreeSet<_>>();
+        state.directory.load_paired(paired.clone());
+        let all = || paired.iter().chain(state.directory.people().keys()).cloned().collect::<BTreeSet<_>>();
         let (audience, concerned) = match (to, cancels) {
             (Some(chosen), _) => (Audience::Selected, chosen),
             // Calling off concerns those whom the alert concerned, and nobody else may hear of it.
-            (None, Some(id)) => match (cancelled, state.unwritten.alert(id)) {
+            (None, Some(id)) => match (cancelled, state.broadcasts.pending().alert(id)) {
                 (Some((alert, progress)), _) => {
                     // Who lost the computer since cannot hear of it.
                     let concerned = progress.recipients.into_iter();
@@ -197,11 +191,7 @@ impl Ward {
                     (alert.audience(), concerned.map(|recipient| recipient.patient).collect())
                 }
                 (None, Some(raised)) => (raised.alert.audience(), &raised.recipients | &raised.without),
-                (None, None)
-                    if state.lost_alerts || state.deliveries.audience(id) == Some(Audience::Ward) =>
-                {
-                    (Audience::Ward, all())
-                }
+                (None, None) if state.broadcasts.may_have_gone_to_all(id) => (Audience::Ward, all()),
                 (None, None) => return Err(AlertError::NoSuchAlert(id)),
             },
             (None, None) => (Audience::Ward, all()),
@@ -237,29 +227,29 @@ impl Ward {
     /// Learns who is paired, for the case that the disk does not say so when it matters.
     pub(crate) async fn learn_paired(&self) {
         if let Ok(paired) = self.store.read(|view| view.paired_patients()).await {
-            self.state().paired = paired;
+            self.state().directory.load_paired(paired);
         }
     }
 
     /// Writes what the disk did not take at its time, as far as it does now.
     pub async fn write_late(&self) {
-        let revocations = self.state().unwritten.revocations();
+        let revocations = self.state().sessions.revocations();
         for revoked in revocations {
             match self.write_revocation(revoked.clone()).await {
                 Err(error) if error.is_of_the_disk() => return,
                 Err(error) => tracing::error!(%error, "a revocation cannot be recorded"),
-                Ok(()) => self.state().unwritten.revocation_is_written(&revoked),
+                Ok(()) => self.state().sessions.revocation_is_written(&revoked),
             }
         }
-        let alerts: Vec<Raised> = self.state().unwritten.alerts().rev().cloned().collect();
+        let alerts: Vec<Raised> = self.state().broadcasts.pending().alerts().rev().cloned().collect();
         for raised in alerts {
             let id = raised.alert.id();
             if self.record(raised).await.is_ok() {
                 tracing::info!(alert = %id, "an alert that was sent before is recorded");
-                self.state().unwritten.is_written(id);
+                self.state().broadcasts.pending_mut().is_written(id);
             }
         }
-        let receipts = self.state().unwritten.receipts();
+        let receipts = self.state().broadcasts.pending().receipts();
         if receipts.is_empty() {
             return;
         }
@@ -275,7 +265,7 @@ impl Ward {
             Ok(())
         });
         if recorded.await.is_ok() {
-            self.state().unwritten.are_written(&written);
+            self.state().broadcasts.pending_mut().are_written(&written);
         }
     }
 
@@ -285,16 +275,12 @@ impl Ward {
         is_recorded: bool,
     ) -> Result<(), AlertError> {
         let now = self.now();
-        let mut state = self.state();
-        let (epoch, sent) = if alert.audience() == Audience::Ward {
-            let sent =
-                state.roster.broadcast(&alert, now.mono, &mut system_rng()).map_err(|_| AlertError::Seal)?;
-            (Some(sent.epoch), sent.members)
-        } else {
-            (None, recipients.iter().filter(|p| state.roster.direct(p, &alert)).cloned().collect())
+        let (epoch, sent) = {
+            let State { broadcasts, sessions, .. } = &mut *self.state();
+            broadcasts
+                .send(sessions.roster_mut(), &alert, &recipients, now.mono)
+                .map_err(|_| AlertError::Seal)?
         };
-        state.deliveries.raise(Arc::clone(&alert), &recipients, &sent, epoch, now.mono);
-        drop(state);
         let mut told = raised(&alert, recipients.len(), by);
         if let Happening::Alert { epoch: in_epoch, sent: to, recorded, .. } = &mut told {
             (*in_epoch, *to, *recorded) =
@@ -311,18 +297,16 @@ impl Ward {
     pub(crate) async fn catch_up(&self, patient: &PatientId) -> Result<(), Fault> {
         let (id, now) = (patient.clone(), self.now());
         // First: what is written down meanwhile would be in neither.
-        let unwritten = self.state().unwritten.undelivered(patient, now.wall);
+        let unwritten = self.state().broadcasts.pending().undelivered(patient, now.wall);
         let missed = self.store.read(move |view| view.undelivered(&id, now.wall)).await;
         let missed = missed.map_err(|error| local(&error))?;
-        let mut state = self.state();
-        let missed = missed.into_iter().map(Arc::new).chain(unwritten);
-        let missed = missed.filter(|alert| !state.unwritten.is_settled(alert.id(), patient));
-        // Each once, in the order in which they were raised.
-        let missed: BTreeMap<AlertId, Arc<Alert>> = missed.map(|alert| (alert.id(), alert)).collect();
-        for alert in missed.into_values() {
-            let sent = state.roster.direct_if_room(patient, &alert);
-            state.deliveries.catch_up(&alert, patient, sent, now);
-        }
+        let State { broadcasts, sessions, .. } = &mut *self.state();
+        broadcasts.catch_up(
+            sessions.roster(),
+            patient,
+            missed.into_iter().map(Arc::new).chain(unwritten),
+            now,
+        );
         Ok(())
     }
 
@@ -341,13 +325,13 @@ impl Ward {
         let (alert, stage) = (receipt.alert(), receipt.stage());
         let now = self.now();
         let (after, is_unwritten) = {
-            let mut state = self.state();
-            if state.hear_probe(&patient, &receipt, now.mono) {
+            let State { broadcasts, sessions, .. } = &mut *self.state();
+            if broadcasts.hear_probe(sessions.roster_mut(), &patient, &receipt, now.mono) {
                 return Ok(());
             }
-            let unwritten = state.unwritten.alert(alert);
+            let unwritten = broadcasts.pending().alert(alert);
             let is_unwritten = unwritten.map(|raised| raised.alert.content_hash() == receipt.content_hash());
-            (state.deliveries.hear(alert, &patient, now.mono), is_unwritten)
+            (broadcasts.hear(alert, &patient, now.mono), is_unwritten)
         };
         // It was delivered before this start, or long ago.
         let after = after.unwrap_or_else(|| now.wall.since(alert.made()));
@@ -369,7 +353,9 @@ impl Ward {
         };
         let outcome = match stored {
             Ok(outcome) => outcome,
-            Err(error) if error.is_of_the_disk() => self.state().unwritten.receive(patient.clone(), received),
+            Err(error) if error.is_of_the_disk() => {
+                self.state().broadcasts.pending_mut().receive(patient.clone(), received)
+            }
             // Somebody who came into the ward between recording and sending, or whom a cancellation reached who had
             // not been meant by the alert: nothing is expected of it. Or it was a message of their conversation.
             Err(StoreError::UnknownAlert) => {
@@ -378,7 +364,7 @@ impl Ward {
             }
             Err(error) => return Err(local(&error)),
         };
-        self.state().deliveries.confirm(alert, &patient, stage, self.now().mono);
+        self.state().broadcasts.confirm(alert, &patient, stage, self.now().mono);
         if outcome == ReceiptOutcome::New {
             self.publish(happening);
         }
@@ -387,9 +373,8 @@ impl Ward {
 
     /// Keeps why a patient's program gives no receipt, for the report.
     pub fn take_no_receipt(&self, alert: AlertId, patient: &PatientId, why: NoReceipt) {
-        let mut state = self.state();
-        state.deliveries.explain(alert, patient, why);
-        state.explain_probe(patient, alert, why);
+        let State { broadcasts, sessions, .. } = &mut *self.state();
+        broadcasts.explain(sessions.roster_mut(), patient, alert, why);
     }
 }
 

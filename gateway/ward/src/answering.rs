@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use alarms::{
-    Alarm, Condition, Limits, NotTaken, Profile, Range, Reminders, Senseless, Sign, Standing,
-    State as AlarmState, Step, Times,
-};
+use alarms::{Limits, NotTaken, Profile, Range, Reminders, Senseless, Sign, Standing, Times};
 use gateway_model::{
     actor::By,
     event::rfc3339,
@@ -13,16 +10,11 @@ use gateway_model::{
     view::{AlarmList, AlarmView, EpisodeView, StepView},
 };
 use gateway_store::{Ledger, StoreError, View, alarms::Episode, staff::key};
-use protocol::{id::PatientId, reading::Method, time::Now};
+use protocol::id::PatientId;
 use thiserror::Error;
 use tokio::time::timeout;
 
-use crate::{
-    State, Ward, ecg,
-    monitor::{Watching, Worn},
-    pairing::PeopleError,
-    unwritten::DISK_LIMIT,
-};
+use crate::{Ward, ecg, journal::DISK_LIMIT, pairing::PeopleError, state::monitor::Monitor};
 
 /// Why an alarm was not answered, or limits were not changed.
 #[derive(Debug, Error)]
@@ -86,144 +78,11 @@ impl Whole {
     }
 }
 
-impl State {
-    /// One that may be over, for who looks back. `is_mistake`: it got its urgency from an observation that was withdrawn.
-    pub(crate) fn episode_view(
-        &self,
-        Episode { alarm, ended }: &Episode,
-        is_mistake: bool,
-        now: Now,
-    ) -> AlarmView {
-        let live = self.watching.alarms.iter().find(|live| live.number == alarm.number);
-        let alarm = live.filter(|_| ended.is_none()).unwrap_or(alarm);
-        let mut view = ended.map_or_else(
-            || self.alarm_view(alarm, now),
-            |ended| {
-                let person = alarm.patient.as_ref().and_then(|patient| self.people.get(patient));
-                let view = AlarmView::new(alarm, person, None, ended.since(alarm.began.wall), None, None);
-                AlarmView {
-                    state: AlarmState::Off,
-                    // Nothing is to be done about it any more.
-                    text: view.plain_text().to_owned(),
-                    what: None,
-                    ended: Some(rfc3339(ended)),
-                    origin: self.origin_of(alarm),
-                    ..view
-                }
-            },
-        );
-        // A heart stood still until it beat again, not until somebody had seen the alarm.
-        if let Some(gone) = alarm.gone {
-            view.for_ms = gone.wall.0.saturating_sub(alarm.began.wall.0);
-        }
-        let was_off = alarm.history.iter().any(|(_, step)| matches!(step, Step::Resumed {}));
-        if was_off && alarm.condition.is_of_body() && alarm.gone.is_some() {
-            view.origin.get_or_insert_with(|| "perhaps shorter: the gateway was off meanwhile".into());
-        }
-        if is_mistake {
-            view.origin = Some("after a mistaken observation".into());
-        }
-        view
-    }
-
-    /// The insecure link over which the value came that an alarm rests on, or a doubt about that value.
-    fn origin_of(&self, alarm: &Alarm) -> Option<String> {
-        let is_of_value = alarm.condition.sign().is_some();
-        let is_insecure = alarm.device.is_some_and(|device| self.capabilities(device).has_insecure_link);
-        if is_of_value && is_insecure {
-            return Some(Method::INSECURE_LINK.to_string());
-        }
-        let (least, most) = match alarm.condition.sign()? {
-            Sign::HeartRate => (30.0, 250.0),
-            Sign::SpO2 => (50.0, 100.0),
-            Sign::Respiration => (5.0, 60.0),
-            Sign::Temperature => (25.0, 45.0),
-            _ => return None,
-        };
-        let is_doubtful = !self.capabilities(alarm.device?).validates_values
-            && !(least..=most).contains(&alarm.value?.to_f64());
-        is_doubtful.then(|| "extreme value: check the patient, then the sensor".into())
-    }
-
-    /// An alarm for people.
-    pub(crate) fn alarm_view(&self, alarm: &Alarm, now: Now) -> AlarmView {
-        let patient = alarm.patient.as_ref();
-        let person = patient
-            .and_then(|patient| self.people.get(patient).or_else(|| self.watching.departed.get(patient)));
-        let worn = patient.map_or(&[][..], |patient| self.worn_by(patient));
-        let device = worn.iter().find(|known| worn.len() > 1 && Some(known.device) == alarm.device);
-        let name = device.map(Worn::called);
-        let without = patient.and_then(|patient| self.without(patient, now));
-        let watch =
-            patient.and_then(|patient| self.watching.watches.get(patient)).filter(|_| alarm.gone.is_none());
-        let stopped = watch.and_then(|watch| watch.asystole(now.mono));
-        let lasts =
-            match (alarm.condition, stopped, patient.and_then(|patient| self.beds.newest(patient, now.mono)))
-            {
-                // Samples that come late say since when.
-                (Condition::NoHeartbeat, Some(stopped), _) => stopped,
-                // A device that feels no body still sends.
-                (Condition::NoData, _, Some(newest)) if alarm.is_ongoing() => {
-                    newest.age(now.mono).max(alarm.onset().elapsed(now.mono))
-                }
-                _ => alarm.began.elapsed(now.mono),
-            };
-        let with = if self.makes_call(alarm) || alarm.call.owner().is_some() {
-            let (on_duty, all) = (self.on_duty(patient), self.clinicians());
-            Some(alarm.call.standing(&on_duty, &all, &self.watching.times, now.mono))
-        } else {
-            None
-        };
-        let mut view = AlarmView::new(alarm, person, with, lasts, name.as_deref(), without);
-        // Else it stands beside a heart rate, and one of the two seems wrong. A device that has fallen silent since reassures nobody.
-        if alarm.condition == Condition::NoHeartbeat
-            && watch.is_some_and(|watch| watch.is_recovering(now.mono))
-        {
-            let text = format!("{} (beats again, not sure yet)", view.text);
-            view.what = Some(std::mem::replace(&mut view.text, text));
-        }
-        // Else a heart that has stopped since reads as one that is a little fast.
-        if let Condition::TooLow(sign) | Condition::TooHigh(sign) = alarm.condition
-            && alarm.is_ongoing()
-            && !sign.is_pressure()
-            && !watch.is_some_and(|watch| watch.is_measured(sign, now.mono))
-        {
-            let text = format!("{} (last value, none now)", view.text);
-            view.what = Some(std::mem::replace(&mut view.text, text));
-        }
-        if let Condition::Rhythm(kind) = alarm.condition
-            && alarm.is_ongoing()
-            && !watch.is_some_and(|watch| watch.is_tracked(kind, now.mono))
-        {
-            let text = format!("{} (earlier finding)", view.text);
-            view.what = Some(std::mem::replace(&mut view.text, text));
-        }
-        AlarmView { origin: self.origin_of(alarm), ..view }
-    }
-}
-
 impl Ward {
     /// All alarms that there are, the most urgent first; among equals a stopped heart, then the oldest.
     #[must_use]
     pub fn alarms(&self) -> Vec<AlarmView> {
-        let now = self.now();
-        let state = self.state();
-        let mut alarms: Vec<&Alarm> = state.watching.alarms.iter().collect();
-        alarms.sort_by_cached_key(|alarm| {
-            let can_wait = !alarm.condition.is_arrest();
-            (
-                std::cmp::Reverse(alarm.urgency()),
-                !alarm.is_ongoing(),
-                can_wait,
-                // Asystole stays open during fibrillation, but not the reverse.
-                alarm.condition == Condition::NoHeartbeat,
-                !state.makes_call(alarm),
-                alarm.call.reminded().is_some(),
-                !alarm.condition.is_physiological(),
-                alarm.number,
-            )
-        });
-        alarms.into_iter().map(|alarm| state.alarm_view(alarm, now)).collect()
+        self.read_monitor(|monitor, cx| monitor.alarm_views(cx, self.now()))
     }
 
     /// The same for screens, with what they do and show besides.
@@ -231,12 +90,12 @@ impl Ward {
         let (alarms, now) = (self.alarms(), self.now().mono);
         let staff = self.staff().into_iter().map(|member| (member.name, member.role)).collect();
         let state = self.state();
-        let silent = state.watching.alarms.silent_for(now);
+        let silent = state.monitor.alarms().silent_for(now);
         AlarmList {
             alarms,
-            sound: state.watching.alarms.loudest().filter(|_| silent.is_none() && !state.is_off()),
+            sound: state.monitor.alarms().loudest().filter(|_| silent.is_none() && !state.sessions.is_off()),
             silent_ms: silent.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
-            on_duty: state.on_duty(None),
+            on_duty: state.directory.on_duty(None),
             staff,
         }
     }
@@ -259,7 +118,12 @@ impl Ward {
         let past = past.await?;
         let now = self.now();
         let state = self.state();
-        Ok(past.iter().map(|(is_mistake, episode)| state.episode_view(episode, *is_mistake, now)).collect())
+        Ok(past
+            .iter()
+            .map(|(is_mistake, episode)| {
+                state.monitor.episode_view(state.context(), episode, *is_mistake, now)
+            })
+            .collect())
     }
 
     /// All that there is to tell of an alarm.
@@ -276,7 +140,8 @@ impl Ward {
     }
 
     pub(crate) fn whole_alarm(&self, Whole { episode, is_mistake, ecg }: Whole) -> EpisodeView {
-        let alarm = self.state().episode_view(&episode, is_mistake, self.now());
+        let alarm =
+            self.read_monitor(|monitor, cx| monitor.episode_view(cx, &episode, is_mistake, self.now()));
         let history =
             episode.alarm.history.into_iter().map(|(at, step)| StepView { time: rfc3339(at), step });
         EpisodeView {
@@ -290,7 +155,7 @@ impl Ward {
     fn answers(&self, number: u64, by: &By, name: Option<&str>) -> Result<String, AlarmError> {
         let now = self.now().mono;
         let state = self.state();
-        let all = state.clinicians();
+        let all = state.directory.clinicians();
         let own = by.to_string();
         // A token is nobody who could come.
         if all.contains(&own) || all.is_empty() && name.is_none() {
@@ -298,13 +163,14 @@ impl Ward {
         }
         let typed = name.ok_or(AlarmError::Nameless)?;
         let member = all.iter().find(|known| key(known) == key(typed));
-        let alarm = state.watching.alarms.iter().find(|alarm| alarm.number == number);
+        let alarm = state.monitor.alarms().iter().find(|alarm| alarm.number == number);
         let alarm = alarm.ok_or(NotTaken::Over(number))?;
         if let Some(owner) = alarm.call.owner().filter(|owner| key(owner) != key(typed)) {
             return Err(NotTaken::Taken { by: owner.to_owned() }.into());
         }
-        let on_duty = state.on_duty(alarm.patient.as_ref());
-        let is_asked = |name: &String| match alarm.call.standing(&on_duty, &all, &state.watching.times, now) {
+        let on_duty = state.directory.on_duty(alarm.patient.as_ref());
+        let is_asked = |name: &String| match alarm.call.standing(&on_duty, &all, &state.monitor.times(), now)
+        {
             Standing::Asked { who } => who == *name,
             Standing::Taken { by } => by == *name,
             // A slip in the list must not give it to somebody who is at home.
@@ -324,7 +190,7 @@ impl Ward {
         name: Option<&str>,
     ) -> Result<AlarmView, AlarmError> {
         let name = self.answers(number, by, name)?;
-        let view = self.with_alarms(|state, now| state.accept(number, &name, now))?;
+        let view = self.with_monitor(|monitor, cx, now| monitor.accept(cx, number, &name, now))?;
         self.written_soon().await;
         Ok(view)
     }
@@ -340,12 +206,14 @@ impl Ward {
         name: Option<&str>,
     ) -> Result<AlarmView, AlarmError> {
         let name = self.answers(number, by, name)?;
-        self.with_alarms(|state, now| state.pass(number, &name, now))?;
+        self.with_alarms(|state, now| state.monitor.pass(number, &name, now))?;
         self.written_soon().await;
         let now = self.now();
         let state = self.state();
-        let alarm = state.watching.alarms.iter().find(|alarm| alarm.number == number);
-        Ok(alarm.map(|alarm| state.alarm_view(alarm, now)).ok_or(NotTaken::Over(number))?)
+        let alarm = state.monitor.alarms().iter().find(|alarm| alarm.number == number);
+        Ok(alarm
+            .map(|alarm| state.monitor.alarm_view(state.context(), alarm, now))
+            .ok_or(NotTaken::Over(number))?)
     }
 
     pub async fn written_soon(&self) {
@@ -355,7 +223,7 @@ impl Ward {
 
     /// No sound for a while; for how long.
     pub fn silence(&self, time: Duration, by: &By) -> Duration {
-        let time = self.with_alarms(|state, now| state.watching.alarms.silence(time, now.mono));
+        let time = self.with_alarms(|state, now| state.monitor.silence(time, now.mono));
         let seconds = time.as_secs();
         self.happened(Happening::Silenced { seconds, by: by.clone() });
         time
@@ -384,7 +252,7 @@ impl Ward {
     /// When the owner of an accepted alarm is reminded.
     #[must_use]
     pub fn alarm_reminders(&self) -> Reminders {
-        self.state().watching.reminders
+        self.state().monitor.reminders()
     }
 
     /// Changes the reminder times.
@@ -399,7 +267,7 @@ impl Ward {
         self.save_setting(
             event,
             move |ledger| ledger.save_alarm_reminders(&reminders),
-            |watching| watching.reminders = reminders,
+            |monitor| monitor.set_reminders(reminders),
         )
         .await?;
         Ok(reminders)
@@ -408,7 +276,7 @@ impl Ward {
     /// After which times alarms go on.
     #[must_use]
     pub fn alarm_times(&self) -> Times {
-        self.state().watching.times
+        self.state().monitor.times()
     }
 
     /// Changes them.
@@ -423,7 +291,7 @@ impl Ward {
         self.save_setting(
             event,
             move |ledger| ledger.keep_alarm_times(&times),
-            |watching| watching.times = times,
+            |monitor| monitor.set_times(times),
         )
         .await?;
         Ok(times)
@@ -434,11 +302,11 @@ impl Ward {
         &self,
         event: Happening,
         save: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
-        apply: impl FnOnce(&mut Watching) + Send,
+        apply: impl FnOnce(&mut Monitor) + Send,
     ) -> Result<(), PeopleError> {
         let (now, recorded) = (self.now().wall, event.clone());
         self.store.write(move |ledger| save(ledger).and_then(|()| ledger.note(&recorded, now))).await?;
-        self.with_alarms(|state, _| apply(&mut state.watching));
+        self.with_alarms(|state, _| apply(&mut state.monitor));
         self.publish(event);
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! The ward's part in the audit: it journals who reads, proves its journal to patients, hears what they hold against it, and lets
 //! segments go.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use audit::{
     Head,
@@ -21,43 +21,14 @@ use protocol::{
     consult::Private,
     error::Fault,
     id::{ClientId, PatientId},
-    time::{Monotonic, UnixMillis},
-    waveform::Signal,
 };
 use thiserror::Error;
 use tokio::time::timeout;
 
-use crate::{Ward, unwritten::DISK_LIMIT};
+use crate::{Ward, journal::DISK_LIMIT, state::audit::Reading};
 
-/// Who reads the same again within this time gets no second row.
-const SAME: Duration = Duration::from_secs(3_600);
 /// How often it is looked whether the tree has all rows.
 const LOOKED: Duration = Duration::from_secs(60);
-/// For how long the status tells of a rewritten journal; `gateway audit verify` does for ever.
-const WORRIES: Duration = Duration::from_secs(30 * 86_400);
-
-/// What somebody looks at.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Reading {
-    Data(Shown),
-    Signal(Signal),
-}
-
-/// What is known of the audit besides the disk.
-#[derive(Debug, Default)]
-pub(crate) struct Audit {
-    /// When somebody's reading was last journalled.
-    read: BTreeMap<(String, Option<PatientId>, Reading), Monotonic>,
-    /// When a patient's computer last proved that the journal was rewritten.
-    disputed: Option<UnixMillis>,
-}
-
-impl Audit {
-    /// That time, RFC 3339, while the status tells it.
-    pub(crate) fn disputed(&self, now: UnixMillis) -> Option<String> {
-        self.disputed.filter(|shown| now.since(*shown) < WORRIES).map(rfc3339)
-    }
-}
 
 /// Why rows stay on the disk.
 #[derive(Debug, Error)]
@@ -80,13 +51,7 @@ impl Ward {
 
     /// Whether the journal has this reading already, of the last hour. If not, the caller writes it there.
     pub(crate) fn reads_again(&self, patient: Option<PatientId>, what: Reading, by: &By) -> bool {
-        let (key, now) = ((by.to_string(), patient, what), self.now().mono);
-        let read = &mut self.state().audit.read;
-        let again = read.get(&key).is_some_and(|at| now.since(*at) < SAME);
-        if !again {
-            read.insert(key, now);
-        }
-        again
+        self.state().audit.reads_again(patient, what, by, self.now().mono)
     }
 
     /// Answers a patient's program, which trusts this alert key. What the disk cannot give now it asks for again; its session is needed for emergencies.
@@ -165,7 +130,7 @@ impl Ward {
         });
         if let Some((happening, restored)) = told.await? {
             if !restored {
-                self.state().audit.disputed = Some(shown);
+                self.state().audit.record_dispute(Some(shown));
             }
             self.publish(happening);
         }
@@ -207,7 +172,7 @@ impl Ward {
         loop {
             tick.tick().await;
             let now = self.now().mono;
-            self.state().audit.read.retain(|_, at| now.since(*at) < SAME);
+            self.state().audit.expire(now);
             if let Err(error) = self.tend_tree().await {
                 tracing::warn!(%error, "the tree of the journal waits");
             }
@@ -218,10 +183,7 @@ impl Ward {
         let found =
             self.store.read(|view| Ok((view.is_tree_behind()?, view.has_archived_rows()?, view.disputes()?)));
         let (is_behind, has_archived, disputes) = found.await?;
-        {
-            let audit = &mut self.state().audit;
-            audit.disputed = audit.disputed.max(disputes.last().map(|dispute| dispute.shown));
-        }
+        self.state().audit.record_dispute(disputes.last().map(|dispute| dispute.shown));
         if is_behind {
             self.in_parts(|ledger| ledger.grow_tree()).await?;
         }

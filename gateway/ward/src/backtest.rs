@@ -206,8 +206,12 @@ impl Ward {
         let mut heard = JoinSet::new();
         let beds = {
             let state = self.state();
-            let whose = if patients.is_empty() { state.people.keys().cloned().collect() } else { patients };
-            let bed = |patient: PatientId| match state.people.get(&patient) {
+            let whose = if patients.is_empty() {
+                state.directory.people().keys().cloned().collect()
+            } else {
+                patients
+            };
+            let bed = |patient: PatientId| match state.directory.get(&patient) {
                 Some(person) => Ok(person.clone()),
                 None => Err(PeopleError::NoPatient(patient)),
             };

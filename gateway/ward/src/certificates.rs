@@ -1,6 +1,6 @@
 //! Devices' certificates over their life: who must show one, which are revoked, and the next one before the last ends.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use crypto::identity::{SigningKey, VerifyingKey};
 use gateway_model::{actor::By, event::rfc3339, journal::Happening, view::CertificateView};
@@ -25,22 +25,14 @@ use tokio::time::timeout;
 
 use crate::{
     Ward,
-    devices::{ANSWER_LIMIT, name_of},
+    devices::{ANSWER_LIMIT, link_for_orders, name_of},
     local,
     provisioning::ProvisionError,
+    state::sessions::Renewal,
 };
 
 /// How soon a device in session is asked again that has not taken its next certificate.
 const RENEW_AGAIN: Duration = Duration::from_secs(3_600);
-
-/// What is needed of certificates without a look at the disk.
-#[derive(Debug, Default)]
-pub(crate) struct Certificates {
-    /// For TLS. It may lag behind the disk, which each login asks.
-    revoked: BTreeSet<[u8; 16]>,
-    /// How many are in use and end soon, or have ended.
-    pub(crate) ending: usize,
-}
 
 impl Ward {
     /// Reads the authority, which the first start makes, and the revocation list.
@@ -71,7 +63,7 @@ impl Ward {
         let keyring = self.keyring();
         let verdicts = keyring.served_authorities().map(|it| it.key.root().verify(der, self.grace_began()));
         let certificate = verdicts.reduce(Result::or).ok_or(CertificateError::UnknownIssuer)??;
-        if self.state().certificates.revoked.contains(&certificate.serial) {
+        if self.state().sessions.is_certificate_revoked(&certificate.serial) {
             return Err(CertificateError::Revoked.into());
         }
         Ok(certificate)
@@ -154,7 +146,7 @@ impl Ward {
         // What cannot be read now is there within a minute.
         let own = self.certificates_of(client).await.unwrap_or_default();
         let revoked = own.iter().filter(|issued| issued.stage == Stage::Revoked);
-        self.state().certificates.revoked.extend(revoked.map(|issued| issued.serial));
+        self.state().sessions.revoke_certificates(revoked.map(|issued| issued.serial));
     }
 
     /// Renews what is due, counts what is about to end, and forgets what is long over.
@@ -166,12 +158,11 @@ impl Ward {
         let (mut due, revoked) = read.await?;
         {
             let mut state = self.state();
-            state.certificates.revoked = revoked.into_iter().collect();
-            state.certificates.ending =
-                due.iter().filter(|due| Status::at(due.expires, now.wall) != Status::Valid).count();
+            let ending = due.iter().filter(|due| Status::at(due.expires, now.wall) != Status::Valid).count();
+            state.sessions.load_certificates(revoked, ending);
             due.retain(|due| {
-                let asked = state.links.get(&due.client).and_then(|link| link.renewal.as_ref());
-                state.roster.session(&due.client).is_some()
+                let asked = state.sessions.link(&due.client).and_then(|link| link.renewal.as_ref());
+                state.sessions.get(&due.client).is_some()
                     && asked.is_none_or(|asked| now.mono.since(asked.at) >= RENEW_AGAIN)
             });
         }
@@ -186,7 +177,7 @@ impl Ward {
     async fn renew(&self, client: &ClientId, by: Option<By>) -> Result<(), ProvisionError> {
         let is_computer = matches!(client, ClientId::Patient(_));
         let renewal = Renewal { at: self.now().mono, by, awaits_request: is_computer };
-        self.state().link_for_orders(client)?.renewal = Some(renewal);
+        link_for_orders(&mut self.state().sessions, client)?.renewal = Some(renewal);
         if is_computer {
             return self.order(client, &Order::Renew);
         }
@@ -215,7 +206,8 @@ impl Ward {
     }
 
     async fn install(&self, client: &ClientId, serial: [u8; 16]) -> Result<(), ProvisionError> {
-        let by = self.state().link(client).renewal.as_mut().and_then(|renewal| renewal.by.take());
+        let by =
+            self.state().sessions.link_mut(client).renewal.as_mut().and_then(|renewal| renewal.by.take());
         let (id, now) = (client.clone(), self.now().wall);
         let installed = self.store.write(move |ledger| {
             let Some(installed) = ledger.install_certificate(&id, Some(serial))? else { return Ok(None) };
@@ -241,7 +233,8 @@ impl Ward {
             Some(Answer::SigningRequest(request)) => {
                 let is_asked = self
                     .state()
-                    .link(client)
+                    .sessions
+                    .link_mut(client)
                     .renewal
                     .as_mut()
                     .is_some_and(|asked| std::mem::take(&mut asked.awaits_request));
@@ -280,14 +273,6 @@ impl Ward {
         all.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(all)
     }
-}
-
-/// That a device was asked to take its next certificate.
-#[derive(Debug)]
-pub(crate) struct Renewal {
-    at: protocol::time::Monotonic,
-    by: Option<By>,
-    awaits_request: bool,
 }
 
 pub(crate) fn view(issued: &Issued, now: UnixMillis) -> CertificateView {

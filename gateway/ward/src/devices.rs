@@ -25,40 +25,14 @@ use provision::{
 use tokio::{sync::oneshot, time::timeout};
 
 use crate::{
-    Outbound, State, Ward, certificates, certificates::Renewal, pairing::PeopleError,
+    Ward, certificates,
+    pairing::PeopleError,
     provisioning::ProvisionError,
+    state::sessions::{Link, Sessions, roster::Outbound},
 };
 
 /// Longest wait for a device in session to answer.
 pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(8);
-
-/// A client's connections since this start.
-#[derive(Debug, Default)]
-pub(crate) struct Link {
-    /// Whether its last session announced PROVISION.
-    pub(crate) takes_orders: bool,
-    /// The same of CONSULT.
-    pub(crate) converses: bool,
-    pub(crate) bytes: u64,
-    pub(crate) errors: u64,
-    pub(crate) renewal: Option<Renewal>,
-    /// Who waits to hear how many samples it has not sent.
-    pub(crate) unsent: Option<oneshot::Sender<u64>>,
-    /// Who waits to hear that it erases itself.
-    erasing: Option<oneshot::Sender<()>>,
-}
-
-impl State {
-    /// Only for clients that have proved who they are.
-    pub(crate) fn link(&mut self, client: &ClientId) -> &mut Link {
-        self.links.entry(client.clone()).or_default()
-    }
-
-    pub(crate) fn link_for_orders(&mut self, client: &ClientId) -> Result<&mut Link, ProvisionError> {
-        self.roster.session(client).ok_or(ProvisionError::NotConnected)?;
-        Some(self.link(client)).filter(|link| link.takes_orders).ok_or(ProvisionError::TakesNoOrders)
-    }
-}
 
 /// What verbs call a client.
 pub fn name_of(client: &EnrolledClient) -> String {
@@ -93,8 +67,8 @@ impl Ward {
     /// [`ProvisionError`] names the cause.
     pub fn order(&self, client: &ClientId, order: &Order) -> Result<(), ProvisionError> {
         let mut state = self.state();
-        state.link_for_orders(client)?;
-        state.roster.send(client, Outbound::Instruction(Instruction::Provision(encode(order))));
+        link_for_orders(&mut state.sessions, client)?;
+        state.sessions.roster().send(client, Outbound::Instruction(Instruction::Provision(encode(order))));
         Ok(())
     }
 
@@ -149,7 +123,7 @@ impl Ward {
         let (client, patient) = (device.id.clone(), Some(device.patient.clone()));
         self.note_now(Happening::FactoryReset { client, patient, unsent, by: by.clone() }).await?;
         let (tell, told) = oneshot::channel();
-        self.state().link(&device.id).erasing = Some(tell);
+        self.state().sessions.link_mut(&device.id).erasing = Some(tell);
         self.order(&device.id, &Order::Erase)?;
         let heard = answered(told).await;
         self.revoke_client(device.clone(), false, by).await?;
@@ -158,7 +132,7 @@ impl Ward {
     }
 
     pub(crate) fn hear_erasing(&self, client: &ClientId) {
-        if let Some(waiting) = self.state().link(client).erasing.take() {
+        if let Some(waiting) = self.state().sessions.link_mut(client).erasing.take() {
             // They may have given up.
             waiting.send(()).ok();
         }
@@ -167,7 +141,7 @@ impl Ward {
     /// Asks the device: it does not tell by itself when that number changes, but answers its settings with its status.
     async fn unsent_samples(&self, client: &ClientId) -> Result<u64, ProvisionError> {
         let (tell, told) = oneshot::channel();
-        self.state().link_for_orders(client)?.unsent = Some(tell);
+        link_for_orders(&mut self.state().sessions, client)?.unsent = Some(tell);
         let ClientId::Wearable(device) = *client else { return Ok(0) };
         self.send_settings(device).await?;
         answered(told).await
@@ -200,7 +174,7 @@ impl Ward {
             let how_far = match client.standing {
                 Standing::Active => Provisioning::Provisioned,
                 Standing::Pending => Provisioning::Validating,
-                Standing::Revoked(_) if state.people.contains_key(&client.patient) => {
+                Standing::Revoked(_) if state.directory.contains(&client.patient) => {
                     Provisioning::NotProvisioned
                 }
                 Standing::Revoked(_) => {
@@ -208,7 +182,7 @@ impl Ward {
                     continue;
                 }
             };
-            let (session, link) = (state.roster.session(&client.id), state.links.get(&client.id));
+            let (session, link) = (state.sessions.get(&client.id), state.sessions.link(&client.id));
             let restarts = match &client.id {
                 ClientId::Wearable(id) => state.devices.get(id).map_or(0, |device| device.update.unannounced),
                 ClientId::Patient(_) => 0,
@@ -271,4 +245,13 @@ fn unknown(name: String, kind: ClientKind, state: Provisioning) -> DeviceView {
         bytes_sent: 0,
         errors: 0,
     }
+}
+
+/// The link of a connected client that accepts orders.
+pub(crate) fn link_for_orders<'a>(
+    sessions: &'a mut Sessions,
+    client: &ClientId,
+) -> Result<&'a mut Link, ProvisionError> {
+    sessions.get(client).ok_or(ProvisionError::NotConnected)?;
+    Some(sessions.link_mut(client)).filter(|link| link.takes_orders).ok_or(ProvisionError::TakesNoOrders)
 }

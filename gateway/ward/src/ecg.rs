@@ -1,187 +1,95 @@
-//! The ECG of an alarm: half a minute that is recorded live when it begins, and the [strips] that the device has stored
-//! around the onset. `trace` joins them for display.
+//! Joins the stored batches of an alarm, strips and live signal, into one recording per episode.
 
-mod strips;
-mod trace;
-
-use std::time::Duration;
-
-use alarms::{Alarm, Step};
-use gateway_model::actor::By;
-use gateway_store::ecg::Source;
+use gateway_model::{event::rfc3339, view::EcgView};
 use protocol::{
-    id::{ClientId, DeviceId},
-    message::Instruction,
-    time::{Monotonic, Now},
-    waveform::{MAX_SECONDS, Signal, Waveform, WaveformRequest},
+    time::UnixMillis,
+    waveform::{Signal, Waveform},
 };
 
-pub(crate) use self::{strips::Transfer, trace::read};
-use crate::{State, roster::Outbound};
+/// Batches that begin further apart belong to separate recordings.
+const APART_MS: u64 = 30_000;
+/// The most samples of all recordings together, whatever rates and times a device claims.
+const MOST_SAMPLES: usize = 600_000;
 
-/// For so long, in seconds.
-pub(crate) const SECONDS: u16 = 30;
-/// What is on its way may still come.
-const SLACK: Duration = Duration::from_secs(5);
-/// Recordings at once: each is some kilobytes.
-const MOST: usize = 1_000;
-
-#[derive(Debug)]
-struct Recording {
-    alarm: u64,
-    device: DeviceId,
-    until: Monotonic,
-    batches: Vec<Waveform>,
+/// Reads the stored ECG of an alarm that began at `began`.
+pub(crate) fn read(stored: &[u8], began: UnixMillis) -> Option<EcgView> {
+    let mut batches: Vec<Waveform> = postcard::from_bytes(stored).ok()?;
+    batches.retain(|batch| !batch.samples.is_empty());
+    batches.sort_by_key(|batch| (batch.boot.0, batch.taken.since_boot_ms, batch.first));
+    let mut episodes: Vec<_> = batches
+        .chunk_by(|one, next| {
+            one.boot == next.boot && next.taken.since_boot_ms - one.taken.since_boot_ms <= APART_MS
+        })
+        .collect();
+    episodes.sort_by_key(|episode| episode.first().and_then(|batch| batch.taken.wall));
+    let onset = batches.iter().any(is_strip).then_some(began);
+    let most = MOST_SAMPLES.checked_div(episodes.len())?;
+    let mut recordings = episodes.into_iter().filter_map(|episode| join(episode, onset, most));
+    let first = recordings.next()?;
+    Some(EcgView { later: recordings.collect(), ..first })
 }
 
-/// The signals that are coming for alarms.
-#[derive(Debug, Default)]
-pub(crate) struct Recordings(Vec<Recording>);
-
-impl Recordings {
-    pub(crate) fn begin(&mut self, alarm: u64, device: DeviceId, now: Monotonic) {
-        if self.0.len() < MOST {
-            let until = now + Duration::from_secs(SECONDS.into());
-            self.0.push(Recording { alarm, device, until, batches: Vec::new() });
-        }
-    }
-
-    pub(crate) fn hear(&mut self, device: DeviceId, batch: &Waveform, now: Monotonic) {
-        let wanted =
-            |recording: &&mut Recording| recording.device == device && now <= recording.until + SLACK;
-        for recording in self.0.iter_mut().filter(wanted).filter(|_| batch.signal == Signal::ECG) {
-            recording.batches.push(batch.clone());
-        }
-    }
-
-    /// Those that are over.
-    pub(crate) fn take_done(&mut self, now: Monotonic) -> Vec<(u64, Vec<Waveform>)> {
-        let done = self.0.extract_if(.., |recording| now > recording.until + SLACK);
-        let kept = done.filter(|recording| recording.batches.iter().any(|batch| !batch.samples.is_empty()));
-        kept.map(|recording| (recording.alarm, recording.batches)).collect()
-    }
+fn is_strip(batch: &Waveform) -> bool {
+    batch.signal == Signal::ECG_STRIPS
 }
 
-impl State {
-    /// Starts the recording of an alarm, if this step calls for one.
-    pub(crate) fn record_ecg(&mut self, alarm: &Alarm, step: Option<&Step>, now: Now) {
-        // The present ECG does not show an episode that is over.
-        let is_live = alarm.is_ongoing()
-            && (step == Some(&Step::Began {})
-                || step == Some(&Step::Again {}) && alarm.recurrences == 0 && alarm.is_late);
-        if is_live && alarm.condition.is_of_body() && alarm.is_called() {
-            self.ask_ecg(alarm, now);
-        }
-    }
-
-    /// Hands finished recordings and strips to the store, and requests further strips.
-    pub(crate) fn collect_ecgs(&mut self, now: Now) {
-        for (alarm, ecg) in self.watching.recordings.take_done(now.mono) {
-            self.journal.keep_ecg(Source::Live(alarm), ecg);
-        }
-        for (id, device) in &mut self.devices {
-            if let Some(strip) = device.strips.take_strip(now.mono) {
-                self.journal.keep_ecg(Source::Strip(*id), strip);
-            } else if matches!(device.strips, Transfer::Due) && !self.journal.has_ecg(Source::Strip(*id)) {
-                device.strips = Transfer::Receiving(Vec::new());
-                let request = WaveformRequest { signal: Signal::ECG_STRIPS, seconds: MAX_SECONDS };
-                self.roster
-                    .send(&ClientId::Wearable(*id), Outbound::Instruction(Instruction::Waveform(request)));
-            }
-        }
-    }
-
-    /// Requests the live ECG from a connected device of the alarm's patient.
-    fn ask_ecg(&mut self, alarm: &Alarm, now: Now) {
-        let worn = alarm
-            .patient
-            .as_ref()
-            .map_or(&[][..], |patient| self.worn_by(patient))
-            .iter()
-            .map(|worn| worn.device);
-        let here = |device: &DeviceId| {
-            !self.only_sends(*device) && self.roster.session(&ClientId::Wearable(*device)).is_some()
+/// Where both exist, the live signal replaces a strip, and it sets the rate and scale.
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_precision_loss,
+    clippy::cast_sign_loss,
+    reason = "real times and positions are exact in an f64, and the casts saturate for others"
+)]
+fn join(batches: &[Waveform], onset: Option<UnixMillis>, most: usize) -> Option<EcgView> {
+    let start = batches.first()?;
+    let (strips, live): (Vec<_>, Vec<_>) = batches.iter().partition(|batch| is_strip(batch));
+    let model = live.iter().copied().min_by_key(|batch| batch.first).unwrap_or(start);
+    let rate_hz = f64::from(model.rate_millihertz) / 1_000.0;
+    let position =
+        |batch: &Waveform| (batch.taken.since_boot_ms - start.taken.since_boot_ms) as f64 * rate_hz / 1_000.0;
+    let mut samples = Vec::new();
+    for batch in strips.into_iter().chain(live) {
+        let Some(gain) = gain(batch, model) else { continue };
+        // Live batches are dated with jitter, but numbered exactly.
+        let from = if is_strip(batch) {
+            position(batch)
+        } else {
+            position(model).floor() + (batch.first - model.first) as f64
         };
-        let Some(device) = alarm.device.into_iter().chain(worn).find(here) else { return };
-        let request = WaveformRequest { signal: Signal::ECG, seconds: SECONDS };
-        let by = By::program(&format!("alarm {}", alarm.number));
-        let request = self.device(device, now.mono).waveforms.ask(request, &by, now.mono);
-        let ask = Outbound::Instruction(Instruction::Waveform(request));
-        if self.roster.send(&ClientId::Wearable(device), ask) {
-            self.watching.recordings.begin(alarm.number, device, now.mono);
+        let stretch = f64::from(model.rate_millihertz) / f64::from(batch.rate_millihertz);
+        let values = batch.samples.unpack();
+        let (first, end) = (from as usize, (from + values.len() as f64 * stretch).ceil() as usize);
+        if end > most {
+            continue;
+        }
+        samples.resize(samples.len().max(end), None);
+        for (at, sample) in samples.iter_mut().enumerate().take(end).skip(first) {
+            let source = (at as f64 - from).max(0.0) / stretch;
+            let value = |index: usize| values.get(index).or_else(|| values.last()).copied().map(f64::from);
+            let (before, after) = (value(source as usize)?, value(source.ceil() as usize)?);
+            *sample = Some(((before + (after - before) * source.fract()) * gain).round() as i32);
         }
     }
+    Some(EcgView {
+        time: start.taken.wall.map(rfc3339),
+        rate_hz,
+        scale: model.scale.to_f64(),
+        unit: model.unit.clone(),
+        simulated: batches.iter().any(|batch| batch.simulated),
+        samples,
+        onset_s: onset
+            .zip(start.taken.wall)
+            .map(|(onset, start)| (onset.0 as f64 - start.0 as f64) / 1_000.0),
+        later: Vec::new(),
+    })
 }
 
-#[cfg(test)]
-mod tests {
-    use gateway_model::view::EcgView;
-    use protocol::{
-        id::BootId,
-        time::UnixMillis,
-        vitals::{Decimal, SampleTime},
-        waveform::Packed,
+/// The factor that converts the samples of one batch to the scale and unit of another.
+fn gain(from: &Waveform, to: &Waveform) -> Option<f64> {
+    let units = match (from.unit.as_str(), to.unit.as_str()) {
+        ("uV", "mV") => 0.001,
+        ("mV", "uV") => 1_000.0,
+        (from, to) => (from == to).then_some(1.0)?,
     };
-
-    use super::*;
-
-    const DEVICE: DeviceId = DeviceId::from_bytes([1; 16]);
-
-    fn batch(first: u64, samples: &[i32]) -> Waveform {
-        Waveform {
-            signal: Signal::ECG,
-            boot: BootId(1),
-            first,
-            taken: SampleTime { since_boot_ms: 0, wall: None },
-            rate_millihertz: 100_000,
-            scale: Decimal { mantissa: 5, exponent: -3 },
-            unit: "mV".into(),
-            simulated: true,
-            samples: Packed::pack(samples).0,
-        }
-    }
-
-    fn joined(batches: &[Waveform]) -> EcgView {
-        read(&postcard::to_allocvec(batches).unwrap(), UnixMillis(1_040)).unwrap()
-    }
-
-    #[test]
-    fn strips_and_the_live_signal_form_one_recording_for_each_episode() {
-        let at = |ms| SampleTime { since_boot_ms: ms, wall: Some(UnixMillis(1_000 + ms)) };
-        let strip = |ms, samples| Waveform {
-            signal: Signal::ECG_STRIPS,
-            taken: at(ms),
-            rate_millihertz: 50_000,
-            scale: Decimal { mantissa: 1, exponent: 0 },
-            unit: "uV".into(),
-            ..batch(0, samples)
-        };
-        let live = Waveform { taken: at(50), ..batch(900, &[7, 8]) };
-        assert_eq!(joined(std::slice::from_ref(&live)).onset_s, None);
-        let ecg = joined(&[strip(60_040, &[1, 2, 3]), live, strip(0, &[0, 100, 200])]);
-        assert_eq!((ecg.samples, ecg.onset_s), ([0, 10, 20, 30, 40, 7, 8].map(Some).to_vec(), Some(0.04)));
-        assert_eq!((ecg.later[0].samples.len(), ecg.later[0].onset_s), (3, Some(-60.0)));
-    }
-
-    #[test]
-    fn absurd_numbers_and_rates_do_not_inflate_a_recording() {
-        let slow = Waveform { rate_millihertz: 1, ..batch(1, &[0; 100]) };
-        assert_eq!(joined(&[batch(0, &[1]), batch(1 << 47, &[2]), slow]).samples, [Some(1)]);
-    }
-
-    #[test]
-    fn half_a_minute_is_kept_with_its_gaps_and_nothing_after_it() {
-        let mut recordings = Recordings::default();
-        recordings.begin(7, DEVICE, Monotonic(0));
-        recordings.hear(DEVICE, &batch(105, &[4, 5]), Monotonic(2_000));
-        recordings.hear(DEVICE, &batch(100, &[1, 2, 3]), Monotonic(3_000));
-        recordings.hear(DeviceId::from_bytes([2; 16]), &batch(103, &[9]), Monotonic(3_000));
-        recordings.hear(DEVICE, &batch(107, &[6]), Monotonic(36_000));
-        assert!(recordings.take_done(Monotonic(35_000)).is_empty());
-        let done = recordings.take_done(Monotonic(35_001));
-        assert_eq!(done[0].0, 7);
-        let ecg = joined(&done[0].1);
-        assert_eq!(ecg.samples, [Some(1), Some(2), Some(3), None, None, Some(4), Some(5)]);
-        assert_eq!((ecg.rate_hz, ecg.scale, ecg.simulated), (100.0, 0.005, true));
-    }
+    Some(units * from.scale.to_f64() / to.scale.to_f64())
 }

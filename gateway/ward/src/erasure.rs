@@ -2,7 +2,7 @@
 
 use gateway_model::{actor::By, event::rfc3339, journal::Happening, person::Person};
 use gateway_store::{StoreError, View, erasure::Amounts};
-use protocol::id::{ClientId, PatientId};
+use protocol::id::PatientId;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -85,7 +85,7 @@ impl Ward {
             Ok(erasable(view, &id).map(|person| ErasureView { name: person.details.name, amounts, ..known }))
         });
         let view = read.await??;
-        if self.state().watching.alarms.of(patient).next().is_some() {
+        if self.state().monitor.alarms().of(patient).next().is_some() {
             return Err(EraseError::Alarm(patient.clone()));
         }
         Ok(view)
@@ -125,10 +125,8 @@ impl Ward {
     async fn forget(&self, patient: &PatientId) {
         {
             let mut state = self.state();
-            state.consultations.forget(patient);
-            state.links.remove(&ClientId::Patient(patient.clone()));
-            state.away.remove(patient);
-            state.ended.remove(patient);
+            state.messaging.forget(patient);
+            state.sessions.forget(patient);
         }
         if let Err(error) = self.learn_staff().await {
             tracing::warn!(%error, "who was given an erased patient is known until the next start");

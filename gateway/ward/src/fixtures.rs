@@ -27,7 +27,13 @@ use protocol::{
     time::{ClockFlag, Monotonic, UnixMillis},
 };
 
-use crate::{Admitted, Arrival, State, Ward, identity::new_identity, pairing::OFFER_LIFETIME};
+use crate::{
+    Ward,
+    admission::{Admitted, Arrival},
+    identity::new_identity,
+    pairing::OFFER_LIFETIME,
+    state::State,
+};
 
 pub(crate) const DEVICE: ClientId = ClientId::Wearable(DeviceId::from_bytes([7; 16]));
 
@@ -230,12 +236,12 @@ impl Clinic {
     /// Raises the alarm, or ends its cause.
     pub fn find(&self, priority: Option<Priority>) {
         self.ward.with_alarms(|state, now| {
-            state.watching.alarms.find(None, Condition::Help, priority.map(Finding::of), now);
+            state.monitor.alarms_mut().find(None, Condition::Help, priority.map(Finding::of), now);
         });
     }
 
     pub fn accept(&self, name: &str) {
-        self.ward.with_alarms(|state, now| state.watching.alarms.take(1, name, now)).unwrap();
+        self.ward.with_alarms(|state, now| state.monitor.alarms_mut().take(1, name, now)).unwrap();
     }
 
     pub async fn restart(&mut self) {

@@ -3,21 +3,21 @@
 
 use crypto::identity::SigningKey;
 use gateway_model::{actor::By, event::rfc3339, journal::Happening};
-use gateway_store::StoreError;
-use protocol::{error::Fault, life::Life, message::Farewell, time::UnixMillis};
+use gateway_store::{StoreError, incarnations::Lives};
+use protocol::{error::Fault, life::Life, time::UnixMillis};
 
 use crate::Ward;
 
 impl Ward {
     /// What clients that trust this alert key are told of the life that this gateway lives.
     pub fn life(&self, key: &SigningKey) -> Life {
-        let own = self.state().lives.own;
+        let own = self.state().sessions.lives().own;
         if own > UnixMillis(0) { Life::sign(own, key) } else { Life::default() }
     }
 
     /// Since when another copy is the gateway, if one is.
     pub fn replaced_since(&self) -> Option<UnixMillis> {
-        self.state().lives.replaced_since()
+        self.state().sessions.lives().replaced_since()
     }
 
     /// A client shows a life of this gateway. If it is a later one than is lived here, nobody is served any more.
@@ -36,18 +36,13 @@ impl Ward {
 
     /// When the life began that is lived here.
     pub fn own_life(&self) -> UnixMillis {
-        self.state().lives.own
+        self.state().sessions.lives().own
     }
 
     /// Another copy has proved that it lives a life which began then.
     pub async fn yield_to(&self, began: UnixMillis) {
-        {
-            let mut state = self.state();
-            if began <= state.lives.own.max(state.lives.latest) {
-                return;
-            }
-            state.lives.latest = began;
-            state.roster.end_all(Farewell::Shutdown, |_| true);
+        if !self.state().sessions.yield_to(began) {
+            return;
         }
         let replaced = Happening::Replaced { since: rfc3339(began) };
         self.publish(replaced.clone());
@@ -75,7 +70,8 @@ impl Ward {
             Ok(began)
         });
         let began = began.await?;
-        self.state().lives.own = began;
+        let sessions = &mut self.state().sessions;
+        sessions.set_lives(Lives { own: began, ..sessions.lives() });
         self.publish(took_over);
         Ok(rfc3339(began))
     }

@@ -105,10 +105,10 @@ impl Ward {
         let backed_up = backed_up.await;
         self.read_keys().await?;
         if names.contains(&KeyName::Group) {
-            self.state().roster.rekey(now.mono, &mut system_rng());
+            self.state().sessions.roster_mut().rekey(now.mono, &mut system_rng());
         }
         if names.contains(&KeyName::Devices) {
-            self.state().links.values_mut().for_each(|link| link.renewal = None);
+            self.state().sessions.restart_renewals();
             self.tend_certificates().await?;
         }
         Ok(backed_up)
@@ -144,7 +144,7 @@ impl Ward {
             let is_due = present.pins.takes_keys && keyring.is_behind(client.kind(), present.pins);
             is_due.then(|| NextKeys::sign(&present.identity, &keyring.pinned(client.kind())))
         };
-        self.state().roster.hand_over(HANDED_AT_ONCE, next);
+        self.state().sessions.roster_mut().hand_over(HANDED_AT_ONCE, next);
     }
 
     /// Login, alert and TLS keys and the devices' authority, each the newest first.

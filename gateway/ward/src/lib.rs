@@ -32,20 +32,13 @@ pub mod alerts;
 pub mod answering;
 pub mod audit;
 pub mod backtest;
-mod beds;
 mod certificates;
 pub mod channels;
-mod chart;
 mod charting;
-mod clocks;
 mod compat;
 pub mod consultation;
-mod copies;
-mod delivery;
-mod device;
 pub mod devices;
 mod ecg;
-mod ending;
 pub mod erasure;
 pub mod errors;
 pub mod export;
@@ -53,102 +46,83 @@ pub mod export;
 pub mod fixtures;
 pub mod handover;
 pub mod health;
-mod help;
 pub mod hospital;
 pub mod identity;
 mod incarnations;
-mod intervals;
 mod journal;
 mod keyring;
 mod keys;
 pub mod legacy;
 mod monitor;
 pub mod observing;
-mod own;
 pub mod pairing;
 mod past;
 pub mod pending;
 pub mod people;
+mod presence;
 mod proving;
 pub mod provisioning;
-mod reach;
-mod refusals;
-mod roster;
 mod rota;
 pub mod search;
 pub mod senders;
 mod shifts;
 pub mod snapshot;
-mod source;
 pub mod staff;
+mod state;
 pub mod statistics;
 mod trend;
-mod trials;
-mod unwritten;
-mod update;
 mod upkeep;
-mod uptime;
 mod vitals;
-mod waveforms;
 pub mod wearables;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock},
     time::Duration,
 };
 
 use gateway_model::{
-    event,
     event::WardEvent,
     journal::Happening,
-    person::Person,
     settings::Profile,
-    storage::StoreHealth,
-    view::{ClinicView, RefusalView},
+    storage::{StoreHealth, Unrecorded},
 };
-use gateway_store::{Integrity, Store, StoreError, incarnations::Lives, unrecorded::Left};
+use gateway_store::{Integrity, Store, StoreError, unrecorded::Left};
 use host::{Clock, entropy::system_rng};
 use protocol::{
     credential::GatewayIdentity,
     error::Fault,
-    id::{ClientId, DeviceId, PatientId},
+    id::PatientId,
     mistake::Mistake,
     time::{Monotonic, Now},
 };
 use tokio::{sync::broadcast, time::MissedTickBehavior};
 
-use self::{
-    access::{Grants, Taken},
-    beds::Beds,
-    certificates::Certificates,
-    chart::Chart,
-    clocks::Clocks,
-    consultation::Consultations,
-    delivery::Deliveries,
-    device::Device,
-    devices::Link,
-    hospital::Hospital,
-    journal::{EventBus, JournalQueue},
-    keyring::Keyring,
-    legacy::Legacy,
-    monitor::Watching,
-    reach::Reach,
-    refusals::Refusals,
-    roster::Roster,
-    staff::Staff,
-    unwritten::Unwritten,
-};
 pub use self::{
     admission::{Admitted, Arrival, Welcome},
-    ending::{LeavingSession, SessionEnd},
-    monitor::BATTERY_LOW,
-    roster::{End, Outbound},
-    update::OFFER_AGAIN,
+    state::{
+        devices::update::OFFER_AGAIN,
+        directory::{Tie, is_child},
+        health::{Health, called},
+        monitor::{BATTERY_LOW, Calling, CountedBed, Value},
+        sessions::{
+            LeavingSession, SessionEnd,
+            roster::{End, Outbound},
+        },
+    },
 };
+use self::{
+    hospital::Hospital,
+    keyring::Keyring,
+    legacy::Legacy,
+    state::{State, sessions::roster::Roster},
+};
+use crate::state::{context::Context, journal::EventBus, monitor::Monitor};
 
 /// How often grace, resends and rekeys are looked at. Merges idle-time rekeys only; no alert waits for it.
 const TICK: Duration = Duration::from_millis(250);
+
+/// How often a patient's screen receives their own vitals.
+const OWN_VITALS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// One doctor's ward.
 #[derive(Debug)]
@@ -165,6 +139,9 @@ pub struct Ward {
     /// Held while what is known of people is brought up to date with the disk.
     refreshing: tokio::sync::Mutex<()>,
     profile: OnceLock<Profile>,
+    /// The patient whose one-year trend has been requested but not yet computed.
+    year_wanted: Mutex<Option<PatientId>>,
+    legacy: Mutex<Legacy>,
     hospital: Mutex<Hospital>,
     /// Held from numbering a hospital's readings until they are stored.
     taking: tokio::sync::Mutex<()>,
@@ -176,73 +153,6 @@ pub struct Ward {
     state: Arc<Mutex<State>>,
 }
 
-/// All that the ward has in memory, under one lock.
-#[derive(Debug)]
-struct State {
-    roster: Roster,
-    beds: Beds,
-    deliveries: Deliveries,
-    reach: Reach,
-    devices: BTreeMap<DeviceId, Device>,
-    /// Images that only some of them are offered.
-    trials: trials::Trials,
-    links: BTreeMap<ClientId, Link>,
-    certificates: Certificates,
-    legacy: Legacy,
-    /// A hospital's devices.
-    brokered: BTreeSet<DeviceId>,
-    health: health::Health,
-    channels: channels::Channels,
-    clocks: Clocks,
-    lives: Lives,
-    /// Those whose upload is overdue, and was told to be.
-    overdue: BTreeSet<DeviceId>,
-    /// Alerts and receipts that could not be written down at their time.
-    unwritten: Unwritten,
-    /// Alarms and journal rows that wait for the disk.
-    journal: JournalQueue,
-    events: Arc<EventBus>,
-    audit: audit::Audit,
-    /// Clients whose tokens on the disk are worth nothing: it did not take what ended them.
-    void: BTreeSet<ClientId>,
-    /// Patients with a computer, as the disk said last.
-    paired: BTreeSet<PatientId>,
-    /// Who is a patient here, and what the clinic is called.
-    people: BTreeMap<PatientId, Person>,
-    clinic: ClinicView,
-    staff: Staff,
-    grants: Grants,
-    /// Emergency accesses that the disk has not taken yet.
-    emergencies: Vec<Taken>,
-    consultations: Consultations,
-    watching: Watching,
-    /// Of patients of whom people observe something.
-    charts: BTreeMap<PatientId, Chart>,
-    /// The number of the last alert of this start.
-    last_alert: u64,
-    /// Whether there are alerts that only patients know, because the last run could not record them.
-    lost_alerts: bool,
-    /// Patients who left on purpose and are not back.
-    away: BTreeSet<PatientId>,
-    /// Those whose sessions the clinic ended, and who are not back.
-    ended: BTreeSet<PatientId>,
-    refusals: Refusals,
-    /// How many [`Admitted`] there are; some may have left the roster before.
-    conversations: usize,
-    /// Nobody is admitted any more.
-    stopping: bool,
-    /// Those to whom values came that a screen has yet to show at once: who has their turn, and who comes after them; `None`: none wants to.
-    fresh: Option<[BTreeSet<PatientId>; 2]>,
-    /// Of whom somebody wants to see a year that is not made out yet.
-    year_wanted: Option<PatientId>,
-}
-
-impl State {
-    fn device(&mut self, id: DeviceId, now: Monotonic) -> &mut Device {
-        self.devices.entry(id).or_insert_with(|| Device::new(now))
-    }
-}
-
 impl Ward {
     /// A ward with nobody in session.
     #[must_use]
@@ -250,57 +160,20 @@ impl Ward {
         let now = clock.now();
         // Wall-clock milliseconds: above the generation of any earlier start.
         let roster = Roster::new(identity.gateway, now.wall.0, now.mono, &mut system_rng());
-        let state = State {
-            roster,
-            beds: Beds::default(),
-            deliveries: Deliveries::default(),
-            reach: Reach::default(),
-            devices: BTreeMap::new(),
-            trials: trials::Trials::default(),
-            links: BTreeMap::new(),
-            certificates: Certificates::default(),
-            legacy: Legacy::default(),
-            brokered: BTreeSet::new(),
-            health: health::Health::default(),
-            channels: channels::Channels::default(),
-            clocks: Clocks::default(),
-            lives: Lives::FIRST,
-            overdue: BTreeSet::new(),
-            unwritten: Unwritten::default(),
-            journal: JournalQueue::default(),
-            events: Arc::default(),
-            audit: audit::Audit::default(),
-            void: BTreeSet::new(),
-            paired: BTreeSet::new(),
-            people: BTreeMap::new(),
-            clinic: ClinicView::default(),
-            staff: Staff::default(),
-            grants: Grants::default(),
-            emergencies: Vec::new(),
-            consultations: Consultations::default(),
-            watching: Watching::default(),
-            charts: BTreeMap::new(),
-            last_alert: 0,
-            lost_alerts: false,
-            away: BTreeSet::new(),
-            ended: BTreeSet::new(),
-            conversations: 0,
-            stopping: false,
-            refusals: Refusals::default(),
-            fresh: None,
-            year_wanted: None,
-        };
+        let state = State::new(roster);
         Arc::new(Self {
             keyring: RwLock::new(Arc::new(Keyring::first(&identity))),
             rotating: tokio::sync::Mutex::default(),
             identity,
             store,
             clock,
-            events: Arc::clone(&state.events),
+            events: Arc::clone(state.journal.bus()),
             setting: tokio::sync::Mutex::default(),
             refreshing: tokio::sync::Mutex::default(),
 
             profile: OnceLock::new(),
+            year_wanted: Mutex::default(),
+            legacy: Mutex::default(),
             hospital: Mutex::default(),
             taking: tokio::sync::Mutex::default(),
             seating: tokio::sync::Mutex::default(),
@@ -330,7 +203,7 @@ impl Ward {
     }
 
     pub fn is_stopping(&self) -> bool {
-        self.state().stopping
+        self.state().sessions.is_stopping()
     }
 
     pub const fn store(&self) -> &Store {
@@ -367,13 +240,52 @@ impl Ward {
     /// What was done that the disk does not have.
     pub fn unrecorded(&self) -> Left {
         let state = self.state();
-        let mut left = state.unwritten.left();
-        left.unrecorded.events = state.journal.left();
-        left
+        let revoked = state.sessions.revocations();
+        Left {
+            unrecorded: Unrecorded { events: state.journal.left(), ..state.broadcasts.pending().counts() },
+            revoked: revoked.iter().map(|revoked| revoked.key).collect(),
+            lost: revoked.iter().filter(|revoked| revoked.is_lost).map(|revoked| revoked.key).collect(),
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         lock(&self.state)
+    }
+
+    /// Changes something about alarms, and tells what came of it.
+    pub(crate) fn with_alarms<T>(&self, change: impl FnOnce(&mut State, Now) -> T) -> T {
+        let now = self.now();
+        let mut state = self.state();
+        let done = change(&mut state, now);
+        state.settle(None, now);
+        done
+    }
+
+    /// Lets go of the ward, and tells what is new of alarms, if anything is.
+    pub(crate) fn tell_alarms(&self, mut state: MutexGuard<'_, State>) {
+        if state.monitor.alarms().has_news() {
+            state.settle(None, self.now());
+        }
+    }
+
+    /// [`Self::with_alarms`] for a change of the monitor alone.
+    fn with_monitor<T>(&self, change: impl FnOnce(&mut Monitor, Context<'_>, Now) -> T) -> T {
+        self.with_alarms(|state, now| {
+            let (monitor, cx) = state.split();
+            change(monitor, cx, now)
+        })
+    }
+
+    /// Changes the monitor without publishing yet.
+    fn change_monitor(&self, change: impl FnOnce(&mut Monitor, Context<'_>)) {
+        let mut state = self.state();
+        let (monitor, cx) = state.split();
+        change(monitor, cx);
+    }
+
+    fn read_monitor<T>(&self, read: impl FnOnce(&Monitor, Context<'_>) -> T) -> T {
+        let state = self.state();
+        read(&state.monitor, state.context())
     }
 
     /// Keeps grace periods, resends and rekeys going, and writes down what is due, until dropped; never returns.
@@ -393,7 +305,7 @@ impl Ward {
         let mut tick = tokio::time::interval(TICK);
         let mut second = tokio::time::interval(Duration::from_secs(1));
         second.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut own = tokio::time::interval(own::INTERVAL);
+        let mut own = tokio::time::interval(OWN_VITALS_INTERVAL);
         own.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
@@ -487,55 +399,17 @@ impl Ward {
         let now = self.now();
         let mut state = self.state();
         state.clocks.watch(now);
-        let State { roster, deliveries, .. } = &mut *state;
-        roster.tick(now.mono, &mut system_rng());
-        deliveries.send_due(now.mono, now.wall, |patient, alert| roster.direct_if_room(patient, alert));
+        let State { sessions, broadcasts, .. } = &mut *state;
+        sessions.roster_mut().tick(now.mono, &mut system_rng());
+        broadcasts.resend_due(sessions.roster(), now);
         drop(state);
         self.probe(now);
         self.find_overdue(now.mono);
     }
-
-    /// Notes a refusal: for the `refusals` verb and, unless they flood, for the journal and whoever watches.
-    pub fn refused(&self, source: &str, client: Option<&ClientId>, fault: &Fault) {
-        self.refused_because(source, client, fault, self.reason(client, fault));
-    }
-
-    fn refused_because(&self, source: &str, client: Option<&ClientId>, fault: &Fault, reason: String) {
-        let now = self.now().wall;
-        let view = RefusalView {
-            time: event::rfc3339(now),
-            source: source.to_owned(),
-            client: client.map(ToString::to_string).unwrap_or_default(),
-            reason: reason.clone(),
-        };
-        if let Some(client) = client {
-            let (at, mut state) = (self.now().mono, self.state());
-            if matches!(fault, Fault::DeniedUnknown | Fault::DeniedKey)
-                && state.roster.session(client).is_none()
-                // Old keys may knock while the device that is paired is off.
-                && !state.is_paired(client)
-            {
-                state.refusals.turn_away(client, source, at);
-            }
-            // A session's end is counted when it leaves, and a name that was never in is nobody's.
-            if state.roster.session(client).is_none()
-                && let Some(link) = state.links.get_mut(client)
-            {
-                link.errors += 1;
-            }
-        }
-        if *fault == Fault::DeniedCodeUnknown {
-            let at = self.now().mono;
-            self.state().refusals.came_early(source, at);
-        }
-        if self.state().refusals.note(view, fault) {
-            self.happened(Happening::Refused { source: source.to_owned(), client: client.cloned(), reason });
-        }
-    }
 }
 
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What a peer's conversation makes of a failure of the store.

@@ -9,7 +9,7 @@ use gateway_model::{
     journal::{Happening, Step},
     observation::BadObservation,
     text::replaced,
-    view::{OfferView, RefusalView},
+    view::OfferView,
 };
 use gateway_store::{
     StoreError,
@@ -22,7 +22,6 @@ use host::entropy::system_rng;
 use protocol::{
     credential::ClientKind,
     id::{ClientId, PatientId, WearableName},
-    message::Farewell,
     pairing::{
         code::{PairingCode, Selector},
         network::NetworkCredentials,
@@ -31,11 +30,7 @@ use protocol::{
 };
 use thiserror::Error;
 
-use crate::{
-    Ward,
-    people::StayError,
-    unwritten::{DISK_LIMIT, Revoked},
-};
+use crate::{Ward, journal::DISK_LIMIT, people::StayError, state::sessions::Revoked};
 
 /// Life of an offer to pair.
 pub const OFFER_LIFETIME: Duration = Duration::from_secs(10 * 60);
@@ -304,23 +299,13 @@ impl Ward {
         let now = self.now();
         let revoked =
             Revoked { client: id.clone(), patient, key, by: Some(by.clone()), at: now.wall, is_lost };
-        {
-            let mut state = self.state();
-            state.unwritten.revoke(revoked.clone());
-            state.roster.expel(&id, Farewell::Revoked);
-            state.beds.forget(&id);
-            match &id {
-                ClientId::Patient(patient) => drop(state.paired.remove(patient)),
-                // In the same breath: a device that is shut out and still worn is missed, by an alarm.
-                ClientId::Wearable(device) => state.take_off(&revoked.patient, *device, Some(by), now),
-            }
-        }
+        self.state().revoke(&revoked, now);
         self.publish(revoked.happening());
         self.tell_alarms(self.state());
         match tokio::time::timeout(DISK_LIMIT, self.write_revocation(revoked.clone())).await {
-            Ok(Ok(())) => self.state().unwritten.revocation_is_written(&revoked),
+            Ok(Ok(())) => self.state().sessions.revocation_is_written(&revoked),
             Ok(Err(error)) if !error.is_of_the_disk() => {
-                self.state().unwritten.revocation_is_written(&revoked);
+                self.state().sessions.revocation_is_written(&revoked);
                 return Err(error.into());
             }
             Ok(Err(_)) | Err(_) => return Err(PeopleError::NotRecorded(id)),
@@ -348,7 +333,7 @@ impl Ward {
         // What still counts of an observation depends on what the patient wears.
         self.paired().await?;
         self.learn_observed().await?;
-        self.state().lives = lives;
+        self.state().sessions.set_lives(lives);
         // With whom they are depends on who is here.
         self.learn_alarms().await?;
         if let Some(since) = lives.replaced_since() {
@@ -356,10 +341,10 @@ impl Ward {
         }
         let at = self.now().wall;
         let mut state = self.state();
-        state.lost_alerts = left.unrecorded.alerts > 0;
+        state.broadcasts.set_lost_alerts(left.unrecorded.alerts > 0);
         for client in clients.into_iter().filter(|client| left.revoked.contains(&client.key_id)) {
             let EnrolledClient { id: client, patient, key_id: key, .. } = client;
-            state.unwritten.revoke(Revoked {
+            state.sessions.revoke(Revoked {
                 client,
                 patient,
                 key,
@@ -428,25 +413,6 @@ impl Ward {
         }
     }
 
-    /// Ends the sessions of all patients; their clients stay out until their people ask to return. Wearables go on.
-    pub fn disconnect_all(&self, by: &By) -> usize {
-        self.happened(Happening::SessionsEnded { by: by.clone() });
-        self.state().roster.end_all(Farewell::EndedByDoctor, |client| matches!(client, ClientId::Patient(_)))
-    }
-
-    /// Ends all sessions because this program ends; clients reconnect by themselves.
-    pub fn shut_down(&self, by: Option<By>) -> usize {
-        self.happened(Happening::Stopping { by });
-        self.state().stopping = true;
-        self.tell_drops();
-        self.state().roster.end_all(Farewell::Shutdown, |_| true)
-    }
-
-    /// Whether everybody has gone and was told what had to be told.
-    pub fn is_empty(&self) -> bool {
-        self.state().conversations == 0
-    }
-
     /// The last samples of a patient that were stored before the cursor `before` (`None`: up to now), the newest first. A long
     /// past is read in parts of `PAGE`.
     ///
@@ -496,12 +462,6 @@ impl Ward {
             return Err(PeopleError::NoPatient(patient.clone()));
         }
         Ok(samples.iter().map(stored_view).collect())
-    }
-
-    /// The last refusals of this start, the newest first.
-    #[must_use]
-    pub fn refusals(&self, limit: usize) -> Vec<RefusalView> {
-        self.state().refusals.last(limit)
     }
 }
 

@@ -73,7 +73,11 @@ impl Ward {
             });
             let page = page.await?;
             let (now, state) = (self.now(), self.state());
-            found.extend(page.iter().map(|(is_mistake, one)| state.episode_view(one, *is_mistake, now)));
+            found.extend(
+                page.iter().map(|(is_mistake, one)| {
+                    state.monitor.episode_view(state.context(), one, *is_mistake, now)
+                }),
+            );
         }
         Ok(found)
     }

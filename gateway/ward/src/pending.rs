@@ -15,10 +15,7 @@ use host::datadir::DataDir;
 use protocol::{alert::UnverifiedAlert, id::PatientId, time::UnixMillis};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    Ward,
-    unwritten::{DISK_LIMIT, Raised},
-};
+use crate::{Ward, journal::DISK_LIMIT, state::broadcasts::pending::Raised};
 
 /// Pause between two updates of the copy.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -78,8 +75,9 @@ impl Pending {
         let (life, version, snapshot) = {
             let state = ward.state();
             let alarms = state.journal.alarms().cloned().collect();
-            let snapshot = Snapshot { alarms, alerts: state.unwritten.alerts().cloned().collect() };
-            (state.lives.own, state.journal.version().load(Ordering::SeqCst), snapshot)
+            let snapshot =
+                Snapshot { alarms, alerts: state.broadcasts.pending().alerts().cloned().collect() };
+            (state.sessions.lives().own, state.journal.version().load(Ordering::SeqCst), snapshot)
         };
         if saved.take().as_ref() != Some(&snapshot) {
             let mut items = snapshot.items();
@@ -120,7 +118,7 @@ impl Ward {
     fn is_behind(&self) -> bool {
         let is_slow = self.store.longest_commit() > DISK_LIMIT;
         let state = self.state();
-        is_slow || state.journal.is_stuck() || state.unwritten.alerts().next().is_some()
+        is_slow || state.journal.is_stuck() || state.broadcasts.pending().alerts().next().is_some()
     }
 
     /// Stores what the last run left pending. Call it before alarms are loaded.
@@ -171,9 +169,7 @@ impl Ward {
             Ok(alerts)
         });
         for raised in replayed.await? {
-            let mut state = self.state();
-            state.last_alert = state.last_alert.max(raised.alert.sequence());
-            state.unwritten.keep(raised);
+            self.state().broadcasts.queue(raised);
         }
         self.write_late().await;
         Ok(())

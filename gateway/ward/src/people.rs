@@ -15,14 +15,12 @@ use gateway_model::{
 use gateway_store::{Ledger, StoreError, clients::Standing};
 use protocol::{
     id::{ClientId, PatientId},
-    message::Farewell,
-    own::Names,
     time::{Readable, UnixMillis},
 };
 use thiserror::Error;
 use tokio::time::timeout;
 
-use crate::{State, Ward, pairing::PeopleError, roster::Outbound, unwritten::DISK_LIMIT};
+use crate::{Ward, journal::DISK_LIMIT, pairing::PeopleError};
 
 /// People that are read from the disk at once.
 const PAGE: u32 = 1_000;
@@ -65,40 +63,6 @@ pub enum StayError {
     Unfit(#[from] Unfit),
 }
 
-impl State {
-    fn is_here(&self, patient: &PatientId) -> bool {
-        self.people.contains_key(patient) || self.paired.contains(patient)
-    }
-
-    /// Who of those who are here is meant by an id that differs by capitals.
-    fn alike(&self, typed: &PatientId) -> Option<Result<PatientId, PeopleError>> {
-        let alike = self.people.keys().chain(&self.paired).filter(|id| is_alike(id, typed));
-        let mut alike: Vec<&PatientId> = alike.collect();
-        alike.sort_unstable();
-        alike.dedup();
-        chosen(typed, alike.into_iter())
-    }
-
-    /// What a patient's screen is told of names.
-    pub(crate) fn names(&self, patient: &PatientId) -> Names {
-        let known = self.people.get(patient).and_then(|person| person.details.name.clone());
-        Names {
-            clinic: self.clinic.name.clone().unwrap_or_default(),
-            phone: self.clinic.phone.clone().unwrap_or_default(),
-            patient: known.unwrap_or_default(),
-        }
-    }
-
-    pub(crate) fn tell_names(&self, patient: &PatientId) {
-        let names = Outbound::Names(self.names(patient).into());
-        self.roster.send_if_room(&ClientId::Patient(patient.clone()), names);
-    }
-}
-
-fn is_alike(id: &PatientId, typed: &PatientId) -> bool {
-    id.as_str().eq_ignore_ascii_case(typed.as_str())
-}
-
 /// Of those whose ids differ from what was typed by capitals alone.
 fn chosen<'a>(
     typed: &PatientId,
@@ -122,7 +86,7 @@ impl Ward {
     /// [`PeopleError::Capitals`], [`PeopleError::Id`], [`PeopleError::Store`].
     pub async fn named(&self, typed: &str) -> Result<PatientId, PeopleError> {
         let typed: PatientId = typed.trim().parse().map_err(|_| PeopleError::Id(typed.to_owned()))?;
-        if self.state().is_here(&typed) {
+        if self.state().directory.is_here(&typed) {
             return Ok(typed);
         }
         let id = typed.clone();
@@ -130,7 +94,7 @@ impl Ward {
         if alike.contains(&typed) {
             return Ok(typed);
         }
-        let here = self.state().alike(&typed);
+        let here = chosen(&typed, self.state().directory.alike(&typed).into_iter());
         here.or_else(|| chosen(&typed, alike.iter())).unwrap_or(Ok(typed))
     }
 
@@ -142,7 +106,7 @@ impl Ward {
         match timeout(DISK_LIMIT, self.named(typed)).await {
             Ok(Err(PeopleError::Store(_))) | Err(_) => {
                 let typed: PatientId = typed.trim().parse().map_err(|_| PeopleError::Id(typed.to_owned()))?;
-                self.state().alike(&typed).unwrap_or(Ok(typed))
+                chosen(&typed, self.state().directory.alike(&typed).into_iter()).unwrap_or(Ok(typed))
             }
             Ok(found) => found,
         }
@@ -150,13 +114,11 @@ impl Ward {
 
     /// Reads who is here and what the clinic is called.
     pub(crate) async fn learn_people(&self) -> Result<(), StoreError> {
-        let read = self.store.read(|view| {
-            let people = view.present_people()?.into_iter();
-            Ok((people.map(|person| (person.patient.clone(), person)).collect(), view.clinic()?))
-        });
-        let (people, (name, phone)) = read.await?;
-        let mut state = self.state();
-        (state.people, state.clinic) = (people, ClinicView { name, phone });
+        let (people, (name, phone)) =
+            self.store.read(|view| Ok((view.present_people()?, view.clinic()?))).await?;
+        let directory = &mut self.state().directory;
+        people.into_iter().for_each(|person| drop(directory.insert(person)));
+        directory.set_clinic(ClinicView { name, phone });
         Ok(())
     }
 
@@ -186,12 +148,11 @@ impl Ward {
         let mut state = self.state();
         if person.discharged.is_none() {
             // They may have been here before the gateway's start.
-            state.consultations.learn_unread(patient, unread);
+            state.messaging.learn_unread(patient, unread);
             state.update_person(&person, by, self.now());
             state.tell_names(patient);
         } else {
-            state.people.remove(patient);
-            state.paired.remove(patient);
+            state.directory.remove(patient);
         }
         self.tell_alarms(state);
         Ok(view)
@@ -209,7 +170,7 @@ impl Ward {
             person_view(person, equipment, now)
         };
         if !all {
-            return Ok(self.state().people.values().map(view).collect());
+            return Ok(self.state().directory.people().values().map(view).collect());
         }
         let (mut people, mut last) = (Vec::new(), String::new());
         loop {
@@ -345,16 +306,7 @@ impl Ward {
         });
         let (gone, happened) =
             discharged.await.map_err(|error| PeopleError::of_patient(error, patient))??;
-        {
-            let mut state = self.state();
-            // In the same breath: whoever is still a patient when their devices are shut out is missed, by an alarm.
-            let person = state.people.remove_entry(patient);
-            state.watching.departed.extend(person);
-            state.charts.remove(patient);
-            state.unwatch(patient, Some(by), self.now());
-            gone.iter().for_each(|client| state.roster.expel(client, Farewell::Revoked));
-            gone.iter().for_each(|client| state.beds.forget(client));
-        }
+        self.state().discharge(patient, &gone, by, self.now());
         let view = self.refresh(patient).await?;
         self.learn_staff().await?;
         happened.into_iter().for_each(|happening| self.publish(happening));
@@ -397,7 +349,7 @@ impl Ward {
     /// What the clinic is called.
     #[must_use]
     pub fn clinic(&self) -> ClinicView {
-        self.state().clinic.clone()
+        self.state().directory.clinic().clone()
     }
 
     /// Changes what the clinic is called; patients' screens say so at once.
@@ -429,8 +381,8 @@ impl Ward {
         let clinic = named.await?;
         {
             let mut state = self.state();
-            state.clinic = clinic.clone();
-            state.paired.iter().for_each(|patient| state.tell_names(patient));
+            state.directory.set_clinic(clinic.clone());
+            state.directory.paired().iter().for_each(|patient| state.tell_names(patient));
         }
         self.publish(happening);
         Ok(clinic)
@@ -438,7 +390,7 @@ impl Ward {
 
     /// What is known of a patient.
     pub(crate) fn known(&self, patient: &PatientId) -> Option<Person> {
-        self.state().people.get(patient).cloned()
+        self.state().directory.get(patient).cloned()
     }
 
     /// Lets browsers of the clinic's network in from now on, or shuts them out.

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
@@ -10,23 +11,29 @@ use gateway_model::{
     actor::By,
     event::rfc3339,
     journal::Happening,
-    view::{DrillView, Missing},
+    view::{DrillView, Missing, reach::PROVED_FOR},
 };
 use gateway_reports::{
     proof,
     proof::{Entry, Proved},
 };
 use gateway_store::{clients::Computer, drills::DrillRecord};
+use host::entropy::system_rng;
 use protocol::{
-    alert::UnverifiedReceipt,
-    id::{ClientId, PatientId},
+    alert::{Alert, Audience, Draft, Priority, UnverifiedReceipt},
+    id::{AlertId, ClientId, PatientId},
+    time::Now,
 };
-use tokio::time::timeout;
+use rand_core::Rng;
+use tokio::{sync::Notify, time::timeout};
 
 use crate::{
     Ward,
     alerts::{Addressed, AlertError},
-    delivery::Latencies,
+    state::{
+        State,
+        broadcasts::{Broadcasts, delivery::Latencies},
+    },
 };
 
 /// Longest wait for the disk to keep a drill: it was held all the same.
@@ -51,7 +58,7 @@ impl Ward {
             let file = self.store.list(move |view| view.drill(id)).await?;
             return file.ok_or_else(|| AlertError::NotFound(typed.to_owned()));
         }
-        if self.state().unwritten.holds(id) {
+        if self.state().broadcasts.pending().holds(id) {
             return Err(AlertError::NotRecorded);
         }
         let report = self.report(id).await?;
@@ -100,7 +107,7 @@ impl Ward {
         let (probe, answered) = self.begin_drill(self.now()).ok_or(AlertError::Seal)?;
         // Late or complete, the result says which.
         timeout(wait, answered.notified()).await.ok();
-        let drill = self.state().reach.end_drill(probe.id()).ok_or(AlertError::Seal)?;
+        let drill = self.state().broadcasts.end_drill(probe.id()).ok_or(AlertError::Seal)?;
         let all: BTreeSet<PatientId> = &recipients | &without;
         let concerned = all.clone();
         let read = self.store.read(move |view| view.computers(concerned.iter()));
@@ -111,7 +118,7 @@ impl Ward {
         };
         let missing = |patient: &PatientId| {
             let state = self.state();
-            let session = state.roster.session(&ClientId::Patient(patient.clone()));
+            let session = state.sessions.get(&ClientId::Patient(patient.clone()));
             let seen = of(patient).iter().filter_map(|computer| computer.last_seen).max();
             match session {
                 _ if without.contains(patient) => "has no computer".into(),
@@ -197,6 +204,39 @@ impl Ward {
             last_ms: latencies.last,
             recorded,
         })
+    }
+
+    /// Asks those whose turn it is.
+    pub(crate) fn probe(&self, now: Now) -> Option<Alert> {
+        let due = Broadcasts::can_answer(self.state().sessions.roster(), Some(now.mono));
+        let probe = if due.is_empty() { None } else { self.sign_probe(Priority::Low, now) }?;
+        let State { broadcasts, sessions, .. } = &mut *self.state();
+        broadcasts.ask(sessions.roster_mut(), &probe, &due, now.mono);
+        Some(probe)
+    }
+
+    /// Asks all who can answer, whose disks are tried as well, and tells when they have.
+    pub(crate) fn begin_drill(&self, now: Now) -> Option<(Alert, Arc<Notify>)> {
+        let probe = self.sign_probe(Priority::High, now)?;
+        let State { broadcasts, sessions, .. } = &mut *self.state();
+        let answered = broadcasts.begin_drill(sessions.roster_mut(), &probe, now);
+        Some((probe, answered))
+    }
+
+    fn sign_probe(&self, priority: Priority, now: Now) -> Option<Alert> {
+        let mut random = [0; 10];
+        system_rng().fill_bytes(&mut random);
+        let draft = Draft {
+            id: AlertId::new(now.wall, random),
+            sequence: 0,
+            created: now.wall,
+            expires: now.wall + PROVED_FOR,
+            priority,
+            audience: Audience::Drill,
+            cancels: None,
+            text: "a drill, shown to nobody".into(),
+        };
+        draft.sign(self.keyring().alert_key()).ok()
     }
 }
 

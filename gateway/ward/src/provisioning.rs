@@ -177,7 +177,7 @@ impl Ward {
 
     /// How many devices a patient wears.
     pub fn devices_worn(&self, patient: &PatientId) -> usize {
-        self.state().worn_by(patient).len()
+        self.state().devices.worn_by(patient).len()
     }
 
     /// Keeps a device as pending with its certificate, in one commit, and signs its configuration. The device comes back either way.

@@ -5,80 +5,20 @@ use gateway_model::{
     event::rfc3339,
     hours::Hours,
     journal::Happening,
-    view::{ChannelKind, Coverage, HoursKind, HoursView},
+    view::{HoursKind, HoursView},
 };
-use gateway_store::{
-    channels::Timetable,
-    staff::{Duty, key},
-};
-use host::plain::local;
-use jiff::civil::DateTime;
-use protocol::time::{Now, UnixMillis};
+use gateway_store::{channels::Timetable, staff::key};
 
 use crate::{
-    State, Ward,
+    Ward,
     staff::{StaffError, known},
+    state::directory::began,
 };
-
-/// When the hours began that it is in now.
-fn began(timetable: &Timetable, now: UnixMillis) -> Option<DateTime> {
-    timetable.hours.began(local(now)?.datetime())
-}
-
-impl State {
-    fn rotas(&self) -> impl Iterator<Item = &Timetable> {
-        self.channels.timetables.iter().filter(|timetable| timetable.kind == HoursKind::Rota)
-    }
-
-    /// Each rota with the shift that it is in now. A superseded gateway follows none.
-    fn shifts(&self, now: UnixMillis) -> impl Iterator<Item = (&Timetable, Option<String>)> {
-        let rotas = self.rotas().filter(|_| !self.is_off());
-        rotas.map(move |rota| (rota, began(rota, now).map(|began| began.to_string())))
-    }
-
-    /// Applies shift changes in memory, so that alarms go to the new shift even while the disk is full or stalled.
-    pub(crate) fn change_shifts(&mut self, now: Now) {
-        let changed = self
-            .shifts(now.wall)
-            .filter(|(rota, shift)| shift != self.staff.shifts.get(&rota.member).unwrap_or(&rota.shift));
-        let changed: Vec<_> = changed.map(|(rota, shift)| (rota.member.clone(), shift)).collect();
-        for (member, shift) in changed {
-            let duties = &mut self.staff.duties;
-            if shift.is_none() {
-                duties.retain(|duty| duty.member != member);
-                if let Some(name) = self.name_of(&member).map(str::to_owned) {
-                    self.release(&name, now);
-                }
-            } else if !duties.iter().any(|duty| duty.member == member && duty.patient.is_none()) {
-                duties.push(Duty { member: member.clone(), patient: None, since: now.wall });
-            }
-            self.staff.shifts.insert(member, shift);
-        }
-    }
-
-    pub(crate) fn coverage(&self) -> Coverage {
-        let mut for_ward = self.staff.duties.iter().filter(|duty| duty.patient.is_none()).peekable();
-        let is_vacant = for_ward.peek().is_none();
-        // A member without a rota stays on duty at all hours.
-        let is_covered = for_ward.any(|duty| self.rotas().all(|rota| rota.member != duty.member));
-        let uncovered = Hours::uncovered(self.rotas().map(|rota| &rota.hours)).filter(|_| !is_covered);
-        let has_phones = self.channels.servers.iter().any(|(_, kind, _)| *kind != ChannelKind::Webhook);
-        let clinicians = self.clinicians();
-        let has_channel =
-            |name: &String| self.channels.contacts.iter().any(|contact| contact.member == key(name));
-        Coverage {
-            uncovered: uncovered.map(|hours| hours.to_string()),
-            // A ward without rotas and quiet hours may not use duty at all.
-            none_on_duty: is_vacant && !self.channels.timetables.is_empty(),
-            no_phone: has_phones && !clinicians.iter().any(has_channel),
-        }
-    }
-}
 
 impl Ward {
     /// All rotas and quiet hours.
     pub fn timetables(&self) -> Vec<HoursView> {
-        let (now, all) = (self.now().wall, self.state().channels.timetables.clone());
+        let (now, all) = (self.now().wall, self.state().directory.staff().timetables.clone());
         let view = |timetable: Timetable| {
             Some(HoursView {
                 who: self.member(&timetable.member)?.name,
@@ -94,7 +34,8 @@ impl Ward {
 
     pub fn has_quiet_hours_now(&self, member: &str) -> bool {
         let (now, state) = (self.now().wall, self.state());
-        let mut theirs = state.channels.timetables.iter().filter(|timetable| timetable.member == member);
+        let mut theirs =
+            state.directory.staff().timetables.iter().filter(|timetable| timetable.member == member);
         theirs.any(|timetable| timetable.kind == HoursKind::Quiet && began(timetable, now).is_some())
     }
 
@@ -138,7 +79,10 @@ impl Ward {
     pub(crate) async fn follow_rotas(&self) {
         let mut due: Vec<(String, Option<String>)> = {
             let (now, state) = (self.now().wall, self.state());
-            let due = state.shifts(now).filter(|(rota, shift)| *shift != rota.shift);
+            let due = state
+                .directory
+                .shifts(now)
+                .filter(|(rota, shift)| *shift != rota.shift && !state.sessions.is_off());
             due.map(|(rota, shift)| (rota.member.clone(), shift)).collect()
         };
         // Who comes is there before who goes gives their alarms back.

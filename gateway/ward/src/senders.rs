@@ -15,12 +15,15 @@ use rand_core::Rng;
 use tokio::sync::{SetOnce, mpsc};
 
 use crate::{
-    End, LeavingSession, Outbound, Ward,
+    Ward,
     admission::Seat,
     local,
     pairing::PeopleError,
     people::StayError,
-    roster::{QUEUE, SessionHandle},
+    state::sessions::{
+        LeavingSession,
+        roster::{End, Outbound, QUEUE, SessionHandle},
+    },
 };
 
 /// One that is in session. A gateway that stops waits until this is dropped.
@@ -64,7 +67,7 @@ impl Ward {
         let (enrolled, next, wearers) = read.await.map_err(|error| local(&error))?;
         let (client, now) = (ClientId::Wearable(device), self.now());
         let enrolled = enrolled.filter(|enrolled| {
-            enrolled.only_sends() && !self.state().unwritten.is_revoked(&client, enrolled.key_id)
+            enrolled.only_sends() && !self.state().sessions.is_revoked(&client, enrolled.key_id)
         });
         let Some(enrolled) = enrolled else { return Ok(None) };
         let ((queue, inbox), ended) = (mpsc::channel(QUEUE), Arc::new(SetOnce::new()));
@@ -85,13 +88,11 @@ impl Ward {
         };
         let seat = {
             let mut state = self.state();
-            if state.stopping || state.is_off() {
+            if state.sessions.is_stopping() || state.sessions.is_off() {
                 return Err(Fault::DeniedBusy);
             }
-            state.roster.seat(client.clone(), handle)?;
-            state.device(device, now.mono).enter(false, now.mono);
-            state.device(device, now.mono).wearers = wearers;
-            state.conversations += 1;
+            state.sessions.open(&client, enrolled.key_id, handle, None, now.mono)?;
+            state.devices.entry(device, now.mono).enter(false, wearers, now.mono);
             Seat {
                 ward: Arc::clone(self),
                 client: client.clone(),
@@ -112,7 +113,7 @@ impl Ward {
 
     /// Before one is given to somebody: the disk may not know yet that it was taken from somebody else.
     pub(crate) async fn write_revocations(&self) -> Result<(), StoreError> {
-        let revocations = self.state().unwritten.revocations();
+        let revocations = self.state().sessions.revocations();
         for revoked in revocations {
             self.write_revocation(revoked).await?;
         }

@@ -114,9 +114,9 @@ impl Ward {
             names.entry(patient.clone()).or_default();
         }
         let state = self.state();
-        for (patient, person) in &state.people {
+        for (patient, person) in state.directory.people() {
             // Who wears a device and had no alarm counts, too.
-            if names.contains_key(patient) || !state.worn_by(patient).is_empty() {
+            if names.contains_key(patient) || !state.devices.worn_by(patient).is_empty() {
                 names.insert(patient.clone(), person.details.name.clone());
             }
         }

@@ -1,7 +1,7 @@
 //! Who works here, who is on duty, and the tokens of other programs. The disk has all of it; what is asked for often or in a hurry is
 //! answered from memory.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use gateway_model::{
     actor::{By, Role},
@@ -10,7 +10,7 @@ use gateway_model::{
     person,
     person::Unfit,
     pin::Hash,
-    view::{DutyView, MemberView, OnDuty, TokenView},
+    view::{DutyView, MemberView, TokenView},
 };
 use gateway_store::{
     Ledger, StoreError,
@@ -22,21 +22,14 @@ use protocol::{
 };
 use thiserror::Error;
 
-use crate::{State, Ward, pairing::PeopleError};
+use crate::{
+    Ward,
+    pairing::PeopleError,
+    state::{directory::StaffRecords, monitor::Monitor},
+};
 
 /// Longest life of a token.
 const LONGEST_TOKEN: Duration = Duration::from_secs(366 * 86_400);
-
-/// Those who work here, as the disk had them last.
-#[derive(Debug, Default)]
-pub(crate) struct Staff {
-    members: BTreeMap<String, Member>,
-    /// In the order in which they came.
-    pub(crate) duties: Vec<Duty>,
-    /// Shift changes that are applied to `duties` but not stored yet, by member.
-    pub(crate) shifts: BTreeMap<String, Option<String>>,
-    access: Vec<Access>,
-}
 
 /// Why nothing changed in the staff.
 #[derive(Debug, Error)]
@@ -98,74 +91,30 @@ impl StaffError {
     }
 }
 
-impl State {
-    /// Nurses and doctors on duty: first those for this patient alone, then those for the ward, each in the order in which they came.
-    pub(crate) fn on_duty(&self, patient: Option<&PatientId>) -> Vec<String> {
-        let mut names = Vec::new();
-        for whose in patient.map(Some).into_iter().chain([None]) {
-            let duties = self.staff.duties.iter().filter(|duty| duty.patient.as_ref() == whose);
-            for member in duties.filter_map(|duty| self.staff.members.get(&duty.member)) {
-                if !names.contains(&member.name) {
-                    names.push(member.name.clone());
-                }
-            }
-        }
-        names
-    }
-
-    /// Those on duty for patients who have somebody of their own.
-    pub(crate) fn duties_of_patients(&self) -> BTreeMap<PatientId, Vec<String>> {
-        let patients = self.staff.duties.iter().filter_map(|duty| duty.patient.as_ref());
-        patients.map(|patient| (patient.clone(), self.on_duty(Some(patient)))).collect()
-    }
-
-    /// All nurses and doctors who work here.
-    pub(crate) fn clinicians(&self) -> Vec<String> {
-        let members = self.staff.members.values().filter(|member| member.role.is_clinical());
-        members.map(|member| member.name.clone()).collect()
-    }
-
-    /// What people call who has this key.
-    pub(crate) fn name_of(&self, member: &str) -> Option<&str> {
-        self.staff.members.get(member).map(|member| member.name.as_str())
-    }
-
-    fn member_view(&self, member: &Member) -> MemberView {
-        let duties = self.staff.duties.iter().filter(|duty| duty.member == key(&member.name));
-        let on_duty = |duty: &Duty| OnDuty {
-            patient: duty.patient.as_ref().map(ToString::to_string),
-            since: rfc3339(duty.since),
-        };
-        MemberView {
-            name: member.name.clone(),
-            role: member.role,
-            duties: duties.map(on_duty).collect(),
-            added: rfc3339(member.added),
-            pin: None,
-        }
-    }
-}
-
 impl Ward {
     /// Reads who works here, after every change: of two at once the later one stays.
     pub(crate) async fn learn_staff(&self) -> Result<(), StoreError> {
         let _alone = self.refreshing.lock().await;
-        let read =
-            self.store.read(|view| Ok((view.staff()?, view.duties()?, view.access()?, view.grants()?)));
-        let (members, duties, access, grants) = read.await?;
-        let channels = self.store.read(|view| Ok((view.contacts()?, view.timetables()?))).await?;
-        let members = members.into_iter().map(|member| (key(&member.name), member)).collect();
+        let read = self.store.read(|view| {
+            Ok(StaffRecords {
+                members: view.staff()?.into_iter().map(|member| (key(&member.name), member)).collect(),
+                duties: view.duties()?,
+                access: view.access()?,
+                grants: view.grants()?.into_iter().collect(),
+                contacts: view.contacts()?,
+                timetables: view.timetables()?,
+            })
+        });
+        let staff = read.await?;
         let mut state = self.state();
-        (state.channels.contacts, state.channels.timetables) = channels;
-        (state.staff, state.grants) =
-            (Staff { members, duties, shifts: BTreeMap::new(), access }, grants.into_iter().collect());
+        state.directory.load_staff(staff);
         state.change_shifts(self.now());
         Ok(())
     }
 
     /// Who has this name, in any case, and works here.
     pub fn member(&self, name: &str) -> Option<Member> {
-        self.state().staff.members.get(&key(name.trim())).cloned()
+        self.state().directory.staff().members.get(&key(name.trim())).cloned()
     }
 
     /// Whether somebody answers for this patient, or for the ward.
@@ -173,21 +122,27 @@ impl Ward {
         let is_so = |duty: &Duty| {
             duty.member == key(name) && (duty.patient.is_none() || duty.patient.as_ref() == patient)
         };
-        self.state().staff.duties.iter().any(is_so)
+        self.state().directory.staff().duties.iter().any(is_so)
     }
 
     /// What a token stands for, if it is worth something now.
     pub fn access(&self, hash: &[u8; 32]) -> Option<Access> {
         let now = self.now().wall;
         let state = self.state();
-        state.staff.access.iter().find(|access| access.hash == *hash && access.expires > now).cloned()
+        state
+            .directory
+            .staff()
+            .access
+            .iter()
+            .find(|access| access.hash == *hash && access.expires > now)
+            .cloned()
     }
 
     /// Who works here, by name.
     #[must_use]
     pub fn staff(&self) -> Vec<MemberView> {
         let state = self.state();
-        state.staff.members.values().map(|member| state.member_view(member)).collect()
+        state.directory.staff().members.values().map(|member| state.directory.member_view(member)).collect()
     }
 
     /// Does a change and tells of it, on the disk in one piece; then memory follows.
@@ -243,9 +198,9 @@ impl Ward {
         });
         let member = added.await?;
         if member.role.is_clinical() {
-            self.with_alarms(|state, now| state.release_strangers(now));
+            self.with_monitor(Monitor::release_strangers);
         }
-        Ok(self.state().member_view(&member))
+        Ok(self.state().directory.member_view(&member))
     }
 
     /// Somebody has another PIN from now on.
@@ -261,7 +216,7 @@ impl Ward {
             Ok((member, Some(Happening::Staff { step: StaffStep::PinChanged {}, who, by })))
         });
         let member = changed.await?;
-        Ok(self.state().member_view(&member))
+        Ok(self.state().directory.member_view(&member))
     }
 
     /// Somebody does not work here any more. Their name stays theirs, for whoever reads the journal.
@@ -280,7 +235,7 @@ impl Ward {
             Ok((member.name, Some(Happening::Staff { step: StaffStep::Removed {}, who, by })))
         });
         let name = removed.await?;
-        self.with_alarms(|state, now| state.release(&name, now));
+        self.with_monitor(|monitor, cx, now| monitor.release(cx, &name, now));
         Ok(name)
     }
 
@@ -316,16 +271,16 @@ impl Ward {
         });
         set.await?;
         if let Some(member) = self.member(name).filter(|_| !on) {
-            self.with_alarms(|state, now| state.release(&member.name, now));
+            self.with_monitor(|monitor, cx, now| monitor.release(cx, &member.name, now));
         }
-        let on_duty = self.state().on_duty(patient.as_ref());
+        let on_duty = self.state().directory.on_duty(patient.as_ref());
         Ok(DutyView { patient: patient.map(|patient| patient.to_string()), on_duty })
     }
 
     /// The tokens of other programs, the oldest first.
     #[must_use]
     pub fn tokens(&self) -> Vec<TokenView> {
-        self.state().staff.access.iter().map(token_view).collect()
+        self.state().directory.staff().access.iter().map(token_view).collect()
     }
 
     /// Whoever has the token of this hash may ask as `role` for so long.

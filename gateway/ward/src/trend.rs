@@ -12,7 +12,7 @@ use protocol::{
     time::UnixMillis,
 };
 
-use crate::{Ward, pairing::PeopleError};
+use crate::{Ward, lock, pairing::PeopleError};
 
 /// Most points that are drawn.
 pub(crate) const MOST: u64 = 2_000;
@@ -68,7 +68,7 @@ impl Ward {
             });
             let (kept, undrawn, fresh) = known.await?;
             if undrawn.len() >= BEHIND {
-                self.state().year_wanted = Some(patient.clone());
+                *lock(&self.year_wanted) = Some(patient.clone());
                 return Err(PeopleError::NotDrawn);
             }
             let young = self.now().wall.0.saturating_sub(YOUNG) / HOUR;
@@ -134,7 +134,7 @@ impl Ward {
         let young = self.now().wall.0.saturating_sub(YOUNG) / HOUR;
         let mut before = young;
         loop {
-            let wanted = self.state().year_wanted.take();
+            let wanted = lock(&self.year_wanted).take();
             let next = match wanted {
                 Some(patient) => {
                     self.store.list(move |view| view.undrawn(&patient, &(0..young), ALL)).await?

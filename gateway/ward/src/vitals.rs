@@ -21,44 +21,13 @@ use protocol::{
     vitals::{Sample, VitalsBatch},
 };
 
-use crate::{State, Ward, help, local, lock};
+use crate::{Ward, local, lock, state::State};
 
 /// How long samples may wait for others to share their commit: it is most of what is written for them. Nobody misses the
 /// acknowledgement meanwhile, and screens have them already.
 const PATIENCE: Duration = Duration::from_millis(250);
 /// A commit that takes longer is told: some wearables send nothing new before it.
 const SLOW: Duration = Duration::from_secs(1);
-
-/// Brings a sample into the picture of its bed; gives when it was taken as the gateway reckons, if the device had no time.
-fn show(
-    state: &mut State,
-    device: DeviceId,
-    patient: &PatientId,
-    newest: &Sample,
-    now: Now,
-) -> Option<UnixMillis> {
-    let sender = state.device(device, now.mono);
-    let (cadence, dated) = (sender.cadence(), sender.date(newest, now));
-    state.beds.update(patient, device, &help::without_call(newest), dated, cadence, now);
-    dated
-}
-
-/// Evaluates a previous wearer's sample, or one without a time.
-fn evaluate_late(
-    state: &mut State,
-    device: DeviceId,
-    patient: &PatientId,
-    is_former: bool,
-    sample: &Sample,
-    now: Now,
-) {
-    if is_former {
-        state.judge_former(device, patient, sample, now);
-    } else if sample.taken.wall.is_none() {
-        let dated = state.device(device, now.mono).date(sample, now);
-        state.judge(device, patient, sample, dated, now);
-    }
-}
 
 /// Repeats [`evaluate_late`] with the store's assignment, which also follows renumbered samples. Returns the patients who have
 /// alarms. Evaluating a sample twice does no harm.
@@ -76,11 +45,12 @@ fn evaluate_assigned(
             continue;
         }
         let (mut state, now, patient) = (lock(state), clock.now(), former.unwrap_or(&appended.patient));
-        evaluate_late(&mut state, device, patient, former.is_some(), sample, now);
-        if state.watching.alarms.has_news() {
+        let (monitor, cx) = state.split();
+        monitor.evaluate_late(cx, device, patient, former.is_some(), sample, now);
+        if state.monitor.alarms().has_news() {
             state.settle(Some(patient), now);
         }
-        patients.extend(state.watching.alarms.concern(patient).then(|| patient.clone()));
+        patients.extend(state.monitor.alarms().concern(patient).then(|| patient.clone()));
     }
     patients
 }
@@ -89,9 +59,9 @@ fn evaluate_assigned(
 /// acknowledged samples, so a crash between two transactions would lose the alarm of an episode that is over.
 fn save_alarms(state: &Mutex<State>, patient: &PatientId, ledger: &Ledger<'_>) -> Result<(), StoreError> {
     let (alarms, events, monitoring, version) = {
-        let State { watching, journal, .. } = &*lock(state);
-        let alarms: Vec<_> = watching.alarms.of(patient).cloned().collect();
-        (alarms, journal.alarm_events(patient), watching.monitoring.get(patient).cloned(), journal.version())
+        let State { monitor, journal, .. } = &*lock(state);
+        let alarms: Vec<_> = monitor.alarms().of(patient).cloned().collect();
+        (alarms, journal.alarm_events(patient), monitor.stored_state(patient), journal.version())
     };
     for alarm in alarms {
         ledger.keep_alarm(&Episode { alarm, ended: None })?;
@@ -112,31 +82,7 @@ impl Ward {
         samples: &[Sample],
         is_live: bool,
     ) {
-        let now = self.now();
-        let mut state = self.state();
-        state.device(device, now.mono).upload(samples, is_live, now.mono);
-        if let Some([_, later]) =
-            state.fresh.as_mut().filter(|fresh| fresh.iter().all(|some| !some.contains(patient)))
-        {
-            later.insert(patient.clone());
-        }
-        state.hear_calls(device, patient, worn, samples, now);
-        let mut only = Some(patient);
-        for sample in samples {
-            let sender = state.device(device, now.mono);
-            let taken = sample.taken.wall.or_else(|| sender.date(sample, now));
-            if taken.is_some_and(|taken| taken >= worn || worn > now.wall) {
-                sender.wearers.confirm(sample.seq);
-                let dated = show(&mut state, device, patient, sample, now);
-                state.judge(device, patient, sample, dated, now);
-            } else if let Some(wearer) = sender.wearers.of(sample.seq, taken, now.wall).cloned() {
-                only = None;
-                evaluate_late(&mut state, device, &wearer, wearer != *patient, sample, now);
-            }
-        }
-        if state.watching.alarms.has_news() {
-            state.settle(only, now);
-        }
+        self.state().receive(device, patient, worn, samples, is_live, self.now());
     }
 
     /// Stores what a device has sent, in one commit; when this returns it is on the disk and may be acknowledged up to the
@@ -163,12 +109,12 @@ impl Ward {
         let now = self.now();
         let (switched_on, has_unsaved_spot, has_pending_alarm) = {
             let mut state = self.state();
-            let sender = state.device(device, now.mono);
+            let sender = state.devices.entry(device, now.mono);
             sender.late_from.get_or_insert(now.mono + SLOW);
             (
                 sender.uptime.switched_on(now),
-                std::mem::take(&mut sender.has_unsaved_spot),
-                state.has_pending_alarm(device),
+                state.monitor.take_unsaved_spot(device),
+                state.journal.patients_in_alarm().any(|patient| state.devices.wears(patient, device)),
             )
         };
         let (written, state, clock) = (Arc::clone(&batches), Arc::clone(&self.state), self.clock);
@@ -191,9 +137,11 @@ impl Ward {
         let appended = appended.await;
         let is_refused = appended.as_ref().is_err_and(StoreError::is_of_the_disk);
         let mut state = self.state();
-        let sender = state.device(device, now.mono);
+        let sender = state.devices.entry(device, now.mono);
         sender.late_from = is_refused.then_some(now.mono);
-        sender.has_unsaved_spot |= has_unsaved_spot && appended.is_err();
+        if has_unsaved_spot && appended.is_err() {
+            state.monitor.mark_unsaved_spot(device);
+        }
         self.tell_alarms(state);
         if is_refused {
             return Ok(None);
@@ -208,7 +156,7 @@ impl Ward {
     fn remark(&self, device: DeviceId, mistake: &str, now: Now) {
         let client = ClientId::Wearable(device);
         let mut state = self.state();
-        let source = state.roster.session(&client).map(|session| session.source.clone());
+        let source = state.sessions.get(&client).map(|session| session.source.clone());
         state.refusals.remark(RefusalView {
             time: rfc3339(now.wall),
             source: source.unwrap_or_default(),
@@ -225,7 +173,7 @@ impl Ward {
                 self.remark(device, mistake, now);
             }
             if let Happening::Gap { patient, .. } = &remark {
-                self.state().watching.gaps.insert(patient.clone(), now.mono);
+                self.state().monitor.record_gap(patient, now.mono);
             }
             self.publish(remark);
         }
@@ -234,7 +182,8 @@ impl Ward {
             let dated = {
                 let mut state = self.state();
                 state.health.count_stored(appended.stored.len());
-                show(&mut state, device, &appended.patient, newest, now)
+                let (monitor, cx) = state.split();
+                monitor.show(cx, device, &appended.patient, newest, now)
             };
             // It takes longer to word than to store.
             if self.events.has_subscribers() {

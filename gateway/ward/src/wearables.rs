@@ -30,8 +30,15 @@ use protocol::{
 use thiserror::Error;
 
 use crate::{
-    State, Ward, audit::Reading, device::Device, local, pairing::PeopleError, roster::Outbound,
-    trials::Trial, update::is_end,
+    Ward, local,
+    pairing::PeopleError,
+    state::{
+        State,
+        audit::Reading,
+        devices::{device::Device, update::is_end},
+        sessions::roster::Outbound,
+        trials::Trial,
+    },
 };
 
 /// Why a wearable was not told something, or an image not published.
@@ -95,17 +102,14 @@ impl Ward {
 
     /// A wearable told about itself.
     pub fn take_status(&self, device: DeviceId, patient: &PatientId, status: &DeviceStatus) {
-        if let Some(waiting) = self.state().link(&ClientId::Wearable(device)).unsent.take() {
+        if let Some(waiting) = self.state().sessions.link_mut(&ClientId::Wearable(device)).unsent.take() {
             // They may have given up.
             waiting.send(status.waiting).ok();
         }
         let now = self.now().mono;
         let mut state = self.state();
-        state.beds.expect(patient, device, status.cadence, now);
-        if let Some(watch) = state.watching.watches.get_mut(patient) {
-            watch.extend_age_limit(device, status.cadence.age_limit(), now);
-        }
-        state.device(device, now).tell(status.clone(), now);
+        state.monitor.set_cadence(patient, device, status.cadence, now);
+        state.devices.entry(device, now).tell(status.clone(), now);
     }
 
     /// What a wearable that runs this may be offered.
@@ -127,7 +131,7 @@ impl Ward {
     /// How far a wearable is with an image.
     pub fn take_firmware_status(&self, device: DeviceId, update: FirmwareStatus) {
         let now = self.now().mono;
-        self.state().device(device, now).update.hear(Some(update), now);
+        self.state().devices.entry(device, now).update.hear(Some(update), now);
     }
 
     /// Tells of updates what is due; how one ended is written down first.
@@ -154,7 +158,7 @@ impl Ward {
             }
         }
         for (device, news) in news {
-            self.state().device(device, now).update.told(&news);
+            self.state().devices.entry(device, now).update.told(&news);
             for update in news {
                 self.publish(updated(device, update));
             }
@@ -165,9 +169,9 @@ impl Ward {
     pub(crate) async fn offer_again(&self, now: Monotonic) {
         let due: Vec<(DeviceId, Firmware)> = {
             let mut state = self.state();
-            let State { roster, devices, .. } = &mut *state;
+            let State { sessions, devices, .. } = &mut *state;
             let due = |(id, device): (&DeviceId, &mut Device)| {
-                roster.session(&ClientId::Wearable(*id))?;
+                sessions.get(&ClientId::Wearable(*id))?;
                 device.update.poll_offer(now).then(|| Some((*id, device.firmware()?.clone())))?
             };
             devices.iter_mut().filter_map(due).collect()
@@ -213,16 +217,9 @@ impl Ward {
     /// # Errors
     /// Those of `Waveforms::take`; then they are dropped.
     pub fn take_waveform(&self, device: DeviceId, waveform: &Waveform) -> Result<(), Fault> {
-        let now = self.now().mono;
-        {
-            let mut state = self.state();
-            if waveform.signal == Signal::ECG_STRIPS {
-                return state.device(device, now).strips.receive(waveform, now);
-            }
-            state.device(device, now).waveforms.take(waveform, now)?;
-            state.watching.recordings.hear(device, waveform, now);
+        if self.state().devices.receive_waveform(device, waveform, self.now().mono)? {
+            self.tell_waveform(device, waveform, None);
         }
-        self.tell_waveform(device, waveform, None);
         Ok(())
     }
 
@@ -249,7 +246,7 @@ impl Ward {
     /// [`WearableError::People`].
     pub async fn set(&self, name: &str, settings: Settings, by: &By) -> Result<SettingsView, WearableError> {
         let device = self.wearable(name).await?;
-        if self.state().only_sends(device) {
+        if self.state().devices.only_sends(device) {
             return Err(PeopleError::OnlySends(name.to_owned()).into());
         }
         let now = self.now().wall;
@@ -298,7 +295,7 @@ impl Ward {
                 Some((name, client)) if client.only_sends() => {
                     return Err(PeopleError::OnlySends(name).into());
                 }
-                Some((name, client)) if state.roster.session(&client.id).is_none() => {
+                Some((name, client)) if state.sessions.get(&client.id).is_none() => {
                     return Err(WearableError::NotConnected(name));
                 }
                 Some((name, client)) if !takes_clock(&client.id) => {
@@ -308,12 +305,12 @@ impl Ward {
                 None => {
                     let has_no_time =
                         |id: &&ClientId| device(id).is_some_and(|device| device.uptime.has_no_time());
-                    let connected = state.roster.sessions().map(|(id, _)| id);
+                    let connected = state.sessions.roster().sessions().map(|(id, _)| id);
                     connected.filter(has_no_time).filter(|id| takes_clock(id)).cloned().collect()
                 }
             };
             for id in &told {
-                state.roster.send(id, Outbound::Instruction(Instruction::Clock(now.wall)));
+                state.sessions.roster().send(id, Outbound::Instruction(Instruction::Clock(now.wall)));
             }
             told
         };
@@ -338,7 +335,7 @@ impl Ward {
         by: &By,
     ) -> Result<WaveformAsked, WearableError> {
         let (device, patient) = self.worn(name).await?;
-        if !self.state().capabilities(device).sends_waveforms {
+        if !self.state().devices.capabilities(device).sends_waveforms {
             return Err(PeopleError::OnlySends(name.to_owned()).into());
         }
         let mut goes_on = false;
@@ -346,11 +343,12 @@ impl Ward {
             let now = self.now().mono;
             let mut state = self.state();
             let client = ClientId::Wearable(device);
-            state.roster.session(&client).is_some() && {
+            state.sessions.get(&client).is_some() && {
                 let request = WaveformRequest { signal, seconds };
-                goes_on = seconds > 0 && state.device(device, now).waveforms.are_watched_by(signal, by, now);
-                let request = state.device(device, now).waveforms.ask(request, by, now);
-                state.roster.send(&client, Outbound::Instruction(Instruction::Waveform(request)))
+                goes_on =
+                    seconds > 0 && state.devices.entry(device, now).waveforms.are_watched_by(signal, by, now);
+                let request = state.devices.entry(device, now).waveforms.ask(request, by, now);
+                state.sessions.roster().send(&client, Outbound::Instruction(Instruction::Waveform(request)))
             }
         };
         if !asked {
@@ -391,7 +389,7 @@ impl Ward {
         let mut named = BTreeSet::new();
         for name in only {
             let device = self.wearable(name).await?;
-            if self.state().only_sends(device) {
+            if self.state().devices.only_sends(device) {
                 return Err(PeopleError::OnlySends(name.clone()).into());
             }
             named.insert(device);
@@ -433,9 +431,7 @@ impl Ward {
             };
             // Whom a newer image is offered has heard of that.
             if let Some(offer) = offer.filter(|offer| offer.image == published.image) {
-                state
-                    .roster
-                    .send(&ClientId::Wearable(device), Outbound::Instruction(Instruction::Offer(offer)));
+                state.sessions.instruct(device, Instruction::Offer(offer));
             }
         }
         Ok(image_view(&published, &named, &kept))
@@ -533,27 +529,55 @@ impl Ward {
 
     /// Whether the wearable is in session, and so is being told.
     pub fn instruct(&self, device: DeviceId, instruction: Instruction) -> bool {
-        self.state().roster.send(&ClientId::Wearable(device), Outbound::Instruction(instruction))
+        self.state().sessions.instruct(device, instruction)
     }
 
     /// Tells once of every wearable in session whose upload is overdue.
     pub(crate) fn find_overdue(&self, now: Monotonic) {
-        let overdue: Vec<DeviceId> = {
-            let mut state = self.state();
-            let in_session = |device: &DeviceId| {
-                let client = ClientId::Wearable(*device);
-                state.roster.session(&client).is_some()
-            };
-            let late = |(id, device): (&DeviceId, &Device)| {
-                (device.is_overdue(now) && in_session(id)).then_some(*id)
-            };
-            let late: BTreeSet<DeviceId> = state.devices.iter().filter_map(late).collect();
-            let new = late.difference(&state.overdue).copied().collect();
-            state.overdue = late;
-            new
+        let overdue = {
+            let State { devices, sessions, .. } = &mut *self.state();
+            devices.newly_overdue(sessions, now)
         };
         for device in overdue {
             self.happened(Happening::Overdue { device });
+        }
+    }
+
+    /// The settings that the caller must send to a wearable now, given the stored ones.
+    pub(crate) fn effective_settings(&self, device: DeviceId, stored: Option<Settings>) -> Option<Settings> {
+        let mut state = self.state();
+        let kept_live = state
+            .devices
+            .worn_devices()
+            .any(|(patient, id)| id == device && state.monitor.needs_live(state.context(), patient, id));
+        state.devices.set_kept_live(device, kept_live);
+        if kept_live { Some(Settings::LIVE) } else { stored }
+    }
+
+    /// Sends a wearable its effective settings, if it is connected.
+    pub(crate) async fn send_settings(&self, device: DeviceId) -> Result<(), StoreError> {
+        let _in_order = self.setting.lock().await;
+        let stored = self.store.read(move |view| view.settings(device)).await?;
+        let settings = self.effective_settings(device, stored).unwrap_or(Settings::LIVE);
+        self.instruct(device, Instruction::Settings(settings));
+        Ok(())
+    }
+
+    /// Updates the wearables whose patient, or whose patient's limits, changed.
+    pub(crate) async fn follow_limits(&self) {
+        let changed: Vec<DeviceId> = {
+            let state = self.state();
+            let changed = state.devices.worn_devices().filter(|(patient, id)| {
+                state.devices.get(id).is_some_and(|device| {
+                    device.kept_live != state.monitor.needs_live(state.context(), patient, *id)
+                })
+            });
+            changed.map(|(_, id)| id).collect()
+        };
+        for device in changed {
+            if let Err(error) = self.send_settings(device).await {
+                tracing::warn!(%error, "a wearable's intervals could not be updated; retrying");
+            }
         }
     }
 }

@@ -10,7 +10,7 @@ use gateway_model::{
     time,
     view::{AlarmView, ChannelKind, EntryView, PatientView},
 };
-use gateway_ward::channels::called;
+use gateway_ward::called;
 use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, RateLimiter};
 use host::exit::Stop;
 use serde::de::DeserializeOwned;

@@ -25,7 +25,7 @@ use std::{
 use gateway_api::{Api, channels::Trial};
 use gateway_model::{journal::Happening, view::ChannelKind};
 use gateway_store::StoreError;
-use gateway_ward::{Ward, channels::Calling};
+use gateway_ward::{Calling, Ward};
 use host::exit::{Exit, Stop};
 use tokio::{
     sync::{mpsc, watch},
@@ -161,7 +161,9 @@ impl Channels {
     /// If the store fails.
     pub async fn open(mut self, ward: &Ward) -> Result<Self, StoreError> {
         for server in &self.servers {
-            ward.add_server(&server.called(), server.place().0, server.place().1);
+            ward.report_health(|health| {
+                health.add_channel_server(&server.called(), server.place().0, server.place().1)
+            });
             if let Channel::Webhook(webhook) = server {
                 webhook.join(ward).await?;
             }

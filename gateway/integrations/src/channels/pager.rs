@@ -7,10 +7,7 @@ use std::{
 };
 
 use gateway_store::channels::Contact;
-use gateway_ward::{
-    Ward,
-    channels::{Calling, called},
-};
+use gateway_ward::{Calling, Ward, called};
 use tokio::{
     sync::watch,
     time::{Instant, sleep},

@@ -3,7 +3,7 @@
 
 use alarms::{Priority, Standing, State};
 use gateway_model::view::ChannelKind;
-use gateway_ward::channels::Calling;
+use gateway_ward::Calling;
 use host::entropy::system_rng;
 use rand_core::Rng;
 use serde::{Deserialize, Serialize};

@@ -162,7 +162,9 @@ impl Webhook {
         loop {
             let (reader, cursor) = (self.reader(), *done.borrow());
             if let Ok(end) = ward.store().read(|view| view.end_of(Stream::Journal)).await {
-                ward.channel_is_behind(&self.called(), end.saturating_sub(cursor));
+                ward.report_health(|health| {
+                    health.set_channel_lag(&self.called(), end.saturating_sub(cursor))
+                });
             }
             if cursor != kept
                 && ward

@@ -8,7 +8,7 @@ use gateway_model::{
     time,
     view::{AlarmView, ChannelKind, PatientView, Reading, Status},
 };
-use gateway_ward::channels::Calling;
+use gateway_ward::Calling;
 use host::text::harmless;
 use protocol::{
     time::{Readable, UnixMillis},

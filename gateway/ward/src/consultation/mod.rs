@@ -9,24 +9,20 @@ mod reading;
 mod sync;
 mod writing;
 
-use std::{collections::BTreeMap, time::Duration};
-
-use alarms::{Condition, Finding, Moment, Priority};
 use gateway_model::{
     actor::By,
     journal::{ConsultationStep, Happening},
-    view::Computer,
 };
 use gateway_store::{Ledger, StoreError};
 use protocol::{
     consult::{BadFile, MAX_TEXT},
     id::{ClientId, PatientId},
-    time::{Monotonic, Now, UnixMillis},
+    time::UnixMillis,
 };
 use thiserror::Error;
 
 pub(crate) use self::reading::message_view;
-use crate::{State, Ward, pairing::PeopleError, roster::Outbound};
+use crate::{Ward, pairing::PeopleError, state::sessions::roster::Outbound};
 
 /// Why nothing was done in a conversation.
 #[derive(Debug, Error)]
@@ -77,68 +73,6 @@ impl From<StoreError> for ConsultError {
     }
 }
 
-/// What the ward remembers of conversations.
-#[derive(Debug, Default)]
-pub(crate) struct Consultations {
-    /// Since when patients wait for an answer.
-    questions: BTreeMap<PatientId, Moment>,
-    /// When the clinic wrote its last message to those who have not read it.
-    unread: BTreeMap<PatientId, UnixMillis>,
-    /// What the journal was told of late that somebody was shown.
-    shown: Vec<(Monotonic, Happening)>,
-    /// Up to which message somebody was shown a conversation since the start: nobody answers what they have not seen.
-    seen: BTreeMap<(PatientId, String), u64>,
-}
-
-impl Consultations {
-    fn seen_by(&self, by: &By, patient: &PatientId) -> u64 {
-        self.seen.get(&(patient.clone(), by.to_string())).copied().unwrap_or_default()
-    }
-
-    pub(crate) fn forget(&mut self, patient: &PatientId) {
-        self.questions.remove(patient);
-        self.unread.remove(patient);
-        self.seen.retain(|(whose, _), _| whose != patient);
-    }
-
-    pub(crate) fn waits_since(&self, patient: &PatientId) -> Option<UnixMillis> {
-        self.questions.get(patient).map(|since| since.wall)
-    }
-
-    pub(crate) fn learn_unread(&mut self, patient: &PatientId, written: Option<UnixMillis>) {
-        match written {
-            Some(written) => self.unread.insert(patient.clone(), written),
-            None => self.unread.remove(patient),
-        };
-    }
-
-    pub(crate) fn last_unread(&self, patient: &PatientId) -> Option<UnixMillis> {
-        self.unread.get(patient).copied()
-    }
-}
-
-impl State {
-    pub(crate) fn look_at_question(&mut self, patient: &PatientId, now: Now) {
-        let waited = self.consultations.questions.get(patient).map(|since| since.elapsed(now.mono));
-        let waited =
-            waited.filter(|waited| *waited >= Duration::from_millis(self.watching.times.question_ms));
-        if waited.is_some() || self.watching.alarms.concern(patient) {
-            let found = waited.map(|since| Finding { since: Some(since), ..Finding::of(Priority::Low) });
-            self.watching.alarms.find(Some(patient), Condition::Question, found, now);
-        }
-    }
-
-    fn computer(&self, patient: &PatientId) -> Computer {
-        let client = ClientId::Patient(patient.clone());
-        match (self.roster.session(&client), self.links.get(&client).map(|link| link.converses)) {
-            (Some(_), Some(true)) => Computer::Connected,
-            (Some(_), _) => Computer::CannotAnswer,
-            (None, _) if self.paired.contains(patient) => Computer::Away,
-            (None, _) => Computer::None,
-        }
-    }
-}
-
 fn told(patient: &PatientId, step: ConsultationStep, by: Option<&By>) -> Happening {
     Happening::Consultation { patient: patient.clone(), step, by: by.cloned() }
 }
@@ -152,8 +86,10 @@ impl Ward {
     /// Of two at once the later one stays.
     async fn learn_what_waits_of(&self, patient: Option<&PatientId>) -> Result<(), StoreError> {
         let (_alone, of) = (self.refreshing.lock().await, patient.cloned());
-        let beds: Vec<PatientId> =
-            patient.map_or_else(|| self.state().people.keys().cloned().collect(), |one| vec![one.clone()]);
+        let beds: Vec<PatientId> = patient.map_or_else(
+            || self.state().directory.people().keys().cloned().collect(),
+            |one| vec![one.clone()],
+        );
         let read = self.store.read(move |view| {
             // A damaged entry holds up neither the start nor a question; its conversation tells of it.
             let last = |whose| (view.last_unread(&whose).ok().flatten(), whose);
@@ -162,14 +98,9 @@ impl Ward {
         let (open, last) = read.await?;
         let (now, mut state) = (self.now(), self.state());
         for (written, whose) in last {
-            state.consultations.learn_unread(&whose, written);
+            state.messaging.learn_unread(&whose, written);
         }
-        let questions = &mut state.consultations.questions;
-        let before = patient.and_then(|patient| questions.remove(patient));
-        for (patient, since) in open {
-            let known = before.filter(|before| before.wall == since);
-            questions.insert(patient, known.unwrap_or_else(|| Moment::ago(now, now.wall.since(since))));
-        }
+        state.messaging.load_questions(patient, open, now);
         Ok(())
     }
 
@@ -200,7 +131,7 @@ impl Ward {
         happened.into_iter().for_each(|happening| self.publish(happening));
         self.look_after(std::slice::from_ref(patient));
         if is_news {
-            self.state().roster.send(&ClientId::Patient(patient.clone()), Outbound::News);
+            self.state().sessions.roster().send(&ClientId::Patient(patient.clone()), Outbound::News);
             self.send_notice(patient).await;
         }
         Ok(done)

@@ -45,7 +45,7 @@ fn text(Content { author, body, .. }: &Content) -> String {
 impl Ward {
     /// Sends the next one, if the patient's program is such a one.
     pub(crate) async fn send_notice(&self, patient: &PatientId) {
-        if self.state().computer(patient) != Computer::CannotAnswer {
+        if self.state().context().computer(patient) != Computer::CannotAnswer {
             return;
         }
         let (id, since) =
@@ -67,7 +67,7 @@ impl Ward {
             text: text(content),
         };
         if let Ok(alert) = draft.sign(self.keyring().alert_key()) {
-            self.state().roster.direct(patient, &Arc::new(alert));
+            self.state().sessions.roster().direct(patient, &Arc::new(alert));
         }
     }
 

@@ -26,8 +26,6 @@ use crate::{Ward, pairing::PeopleError};
 
 /// Messages that are shown at once.
 const MOST: u32 = 200;
-/// The same that is shown to the same person within this time is in the journal once: screens ask again, and files come in pieces.
-const SAME: Duration = Duration::from_secs(60);
 /// A message that was written longer than this before it came says so.
 const LATE: Duration = Duration::from_secs(300);
 
@@ -52,14 +50,14 @@ impl Ward {
     /// Who is here, and who has left with a question open.
     pub fn correspondents(&self) -> Vec<PatientId> {
         let state = self.state();
-        let left = state.consultations.questions.keys().filter(|patient| !state.people.contains_key(patient));
-        state.people.keys().chain(left).cloned().collect()
+        let left = state.messaging.waiting().filter(|patient| !state.directory.contains(patient));
+        state.directory.people().keys().chain(left).cloned().collect()
     }
 
     fn as_it_stands(&self, heading: ConversationView, patient: &PatientId) -> ConversationView {
         let state = self.state();
-        let question_since = state.consultations.waits_since(patient).map(rfc3339);
-        ConversationView { computer: state.computer(patient), question_since, ..heading }
+        let question_since = state.messaging.waits_since(patient).map(rfc3339);
+        ConversationView { computer: state.context().computer(patient), question_since, ..heading }
     }
 
     /// Shows somebody the last messages, or those before a number.
@@ -73,7 +71,7 @@ impl Ward {
         before: Option<u64>,
         by: &By,
     ) -> Result<ConversationView, ConsultError> {
-        let (id, computer) = (patient.clone(), self.state().computer(patient));
+        let (id, computer) = (patient.clone(), self.state().context().computer(patient));
         let read = self.store.list(move |view| {
             let messages = view.messages_before(&id, before.unwrap_or(u64::MAX), last.min(MOST))?;
             let range = messages
@@ -88,9 +86,7 @@ impl Ward {
         }
         if let Some(range @ [first, last]) = range {
             self.show(patient, ConsultationStep::Read { first: Some(first), last }, Some(range), by).await?;
-            let mut state = self.state();
-            let seen = state.consultations.seen.entry((patient.clone(), by.to_string())).or_default();
-            *seen = last.max(*seen);
+            self.state().messaging.mark_seen(by, patient, last);
         }
         let ([first, last], id) = (range.unwrap_or([1, 0]), patient.clone());
         let read = self.store.list(move |view| {
@@ -111,7 +107,7 @@ impl Ward {
         patient: &PatientId,
         number: u64,
     ) -> Result<MessageView, ConsultError> {
-        let (id, computer) = (patient.clone(), self.state().computer(patient));
+        let (id, computer) = (patient.clone(), self.state().context().computer(patient));
         let read = self.store.read(move |view| {
             view.message(&id, number)?.map_or(Ok(None), |message| message_view(view, &id, &message, computer))
         });
@@ -156,12 +152,8 @@ impl Ward {
         by: &By,
     ) -> Result<(), StoreError> {
         let (happening, now) = (told(patient, step, Some(by)), self.now().mono);
-        {
-            let shown = &mut self.state().consultations.shown;
-            shown.retain(|(at, _)| now.since(*at) < SAME);
-            if shown.iter().any(|(_, before)| *before == happening) {
-                return Ok(());
-            }
+        if self.state().messaging.was_just_shown(&happening, now) {
+            return Ok(());
         }
         let (noted, who) = (happening.clone(), by.to_string());
         let marked = self.change_conversation(patient, move |ledger, patient, now| {
@@ -172,7 +164,7 @@ impl Ward {
             Err(error) if error.is_of_the_disk() => self.happened(happening.clone()),
             marked => marked?,
         }
-        self.state().consultations.shown.push((now, happening));
+        self.state().messaging.record_shown(happening, now);
         Ok(())
     }
 }

@@ -93,7 +93,7 @@ impl Ward {
             None => None,
         };
         let entry = self.sign(patient, id, Body::Text { text: text.trim().into(), attachment }, by)?;
-        let (seen, by) = (self.state().consultations.seen_by(by, patient), by.clone());
+        let (seen, by) = (self.state().messaging.seen_by(by, patient), by.clone());
         let sent = self.change_conversation(patient, move |ledger, patient, now| {
             if let Some(known) = ledger.message_of_id(patient, id)? {
                 let (said, again) = (known.entry.content(), entry.content());
@@ -137,7 +137,8 @@ impl Ward {
                 if whose == patient && *last >= number)
         });
         let message = self.message_view(patient, number).await?;
-        let is_there = matches!(self.state().computer(patient), Computer::Connected | Computer::CannotAnswer);
+        let is_there =
+            matches!(self.state().context().computer(patient), Computer::Connected | Computer::CannotAnswer);
         if message.state != MessageState::Waiting || !is_there {
             return Ok(message);
         }
@@ -180,14 +181,14 @@ impl Ward {
     /// # Errors
     /// [`ConsultError`].
     pub async fn needs_no_answer(&self, patient: &PatientId, by: &By) -> Result<usize, ConsultError> {
-        let (seen, by) = (self.state().consultations.seen_by(by, patient), by.clone());
+        let (seen, by) = (self.state().messaging.seen_by(by, patient), by.clone());
         let settled = self.change_conversation(patient, move |ledger, patient, _| {
             let count = ledger.answer(patient, 0, seen)?;
             let happened = (count > 0).then(|| told(patient, ConsultationStep::NeedsNoAnswer {}, Some(&by)));
             Ok((count, happened.into_iter().collect()))
         });
         match settled.await? {
-            0 if self.state().consultations.waits_since(patient).is_some() => {
+            0 if self.state().messaging.waits_since(patient).is_some() => {
                 Err(ConsultError::Unread(patient.clone()))
             }
             count => Ok(count),

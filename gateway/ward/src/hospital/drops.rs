@@ -71,7 +71,7 @@ impl Hospital {
 
 impl Ward {
     pub(crate) fn tell_drops(&self) {
-        let (now, is_last) = (self.now().mono, self.state().stopping);
+        let (now, is_last) = (self.now().mono, self.state().sessions.is_stopping());
         for (reason, dropped) in &mut self.hospital().drops.0 {
             if dropped.untold.0 > 0
                 && (is_last || dropped.told.is_none_or(|told| now.since(told) >= TOLD_AGAIN))

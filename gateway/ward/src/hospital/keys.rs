@@ -88,8 +88,12 @@ impl Ward {
     /// [`KeyError`] names the cause.
     pub async fn keys(&self, only: Option<&str>) -> Result<Vec<KeyView>, KeyError> {
         let (paired, now) = (self.paired().await?, self.now().wall);
-        let wearers: BTreeMap<_, _> =
-            self.state().valid(&paired).map(|client| (client.id.clone(), client.patient.clone())).collect();
+        let wearers: BTreeMap<_, _> = self
+            .state()
+            .sessions
+            .valid(&paired.clients)
+            .map(|client| (client.id.clone(), client.patient.clone()))
+            .collect();
         let view = |device: &Device| device.view(wearers.get(&ClientId::Wearable(device.stored.id)), now);
         let mut all: Vec<KeyView> = self.hospital().devices.values().map(view).collect();
         all.extend(self.legacy_devices().await?.devices.into_iter().map(KeyView::from));

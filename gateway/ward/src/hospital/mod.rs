@@ -30,7 +30,7 @@ use protocol::{
 
 pub use self::keys::{GRACE, KeyChange, KeyError};
 use self::{drops::Drops, latencies::Latencies, seating::Session};
-use crate::Ward;
+use crate::{Ward, state::devices::capabilities::MQTT_MONITOR};
 
 /// Of a device that is silent for so long, only the last mark is kept.
 const FORGOTTEN: Duration = Duration::from_secs(24 * 3_600);
@@ -139,7 +139,7 @@ impl Ward {
     }
 
     fn know_devices(&self, devices: Vec<HospitalDevice>) {
-        self.state().brokered.extend(devices.iter().map(|device| device.id));
+        self.state().devices.register(devices.iter().map(|device| device.id), MQTT_MONITOR);
         let mut hospital = self.hospital();
         devices.into_iter().for_each(|device| hospital.learn(device));
     }

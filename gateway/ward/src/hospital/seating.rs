@@ -15,10 +15,11 @@ use protocol::{
     time::{Monotonic, UnixMillis},
 };
 
-use super::{Hospital, KeyError, Source, opening::Opened};
+use super::{Hospital, Source, keys::KeyError, opening::Opened};
 use crate::{
-    End, SessionEnd, Ward,
+    Ward,
     senders::{Orders, Seated, give, random},
+    state::sessions::{SessionEnd, roster::End},
 };
 
 /// A device is away when its values have been too old for so long.
@@ -234,7 +235,7 @@ impl Ward {
                 }
             };
             let now = self.now().mono;
-            self.state().device(id, now).expected = source.cadence;
+            self.state().devices.entry(id, now).expected = source.cadence;
             let session = Session {
                 boot: BootId(u64::from_le_bytes(random())),
                 seated,
@@ -276,8 +277,8 @@ impl Ward {
     pub(super) fn is_made_up(&self, device: &HospitalDevice, patient: &PatientId) -> bool {
         let state = self.state();
         device.is_made_up
-            && state.people.get(patient).is_none_or(|person| person.details.name.is_none())
-            && state.worn_by(patient).len() <= 1
-            && !state.paired.contains(patient)
+            && state.directory.get(patient).is_none_or(|person| person.details.name.is_none())
+            && state.devices.worn_by(patient).len() <= 1
+            && !state.directory.paired().contains(patient)
     }
 }

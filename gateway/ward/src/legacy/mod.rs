@@ -6,7 +6,7 @@ mod session;
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, SocketAddr},
-    sync::Arc,
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
@@ -26,18 +26,18 @@ use tokio::sync::watch;
 
 pub use self::session::{LegacySession, Refusal};
 use crate::{
-    State, Ward,
+    Ward,
     devices::name_of,
+    lock,
     pairing::PeopleError,
     people::StayError,
     senders::{give, random},
-    snapshot::{COMING_BACK, Paired},
+    snapshot::Paired,
+    state::{devices::capabilities::LEGACY, monitor::COMING_BACK, sessions::Sessions},
 };
 
 /// For so long a refused connection is shown.
 const REFUSAL_SHOWN: Duration = Duration::from_secs(600);
-/// For so long a replay is an alarm.
-const REPLAY_SHOWN: Duration = Duration::from_secs(60);
 
 /// After so many bad records in a row it is no accident.
 const UNREADABLE: u64 = 20;
@@ -45,7 +45,7 @@ const UNREADABLE: u64 = 20;
 /// All old devices, as the disk said last.
 pub type Known = Arc<BTreeMap<DeviceId, LegacyDevice>>;
 
-/// What the ward knows of old devices.
+/// The state of the legacy input. Its lock is taken before the ward's.
 #[derive(Debug, Default)]
 pub(crate) struct Legacy {
     listen: Option<SocketAddr>,
@@ -64,7 +64,6 @@ struct Heard {
     counts: Counts,
     /// How many were refused when the last good record came.
     refused_before_good: u64,
-    replayed_at: Option<Monotonic>,
     /// When the journal last heard of a bad record, and that the device is nobody's.
     bad_told: Option<Monotonic>,
     waiting_told: Option<Monotonic>,
@@ -80,13 +79,49 @@ pub struct Counts {
 }
 
 impl Legacy {
-    pub(crate) fn has(&self, device: DeviceId) -> bool {
-        self.known.borrow().contains_key(&device)
+    pub(crate) fn status(
+        &self,
+        sessions: &Sessions,
+        paired: &Paired,
+        now: Monotonic,
+    ) -> Option<LegacyStatus> {
+        let worn = || {
+            sessions
+                .valid(&paired.clients)
+                .filter(|client| matches!(client.id, ClientId::Wearable(id) if self.has(id)))
+        };
+        if self.listen.is_none() && worn().next().is_none() {
+            return None;
+        }
+        let (known, given) = (self.known.borrow(), worn().map(|client| &client.id).collect::<BTreeSet<_>>());
+        let waits = |(id, heard): &(&DeviceId, &Heard)| {
+            heard.source.is_some() && !given.contains(&ClientId::Wearable(**id))
+        };
+        let waiting = self.heard.iter().filter(waits).filter_map(|(id, _)| Some(&known.get(id)?.name));
+        let has_sample_key = |client: &&EnrolledClient| {
+            let ClientId::Wearable(id) = &client.id else { return false };
+            !self.allows_sample_keys
+                && known.get(id).and_then(|device| device.key.as_ref()).is_some_and(Key::is_sample)
+        };
+        let unreadable = self.heard.iter().filter(|(_, heard)| {
+            heard.source.is_some() && heard.counts.refused >= heard.refused_before_good + UNREADABLE
+        });
+        let unheard = worn().filter(|client| !has_sample_key(client)).filter(|client| {
+            now > COMING_BACK && client.last_seen.is_none() && sessions.get(&client.id).is_none()
+        });
+        let refused = self.refused.iter().rev().filter(|(at, ..)| now.since(*at) < REFUSAL_SHOWN);
+        Some(LegacyStatus {
+            listen: self.listen.map(|listen| listen.to_string()),
+            waiting: waiting.collect::<BTreeSet<_>>().iter().map(ToString::to_string).collect(),
+            sample_keys: worn().filter(has_sample_key).map(name_of).collect(),
+            unreadable: unreadable.filter_map(|(id, _)| Some(known.get(id)?.name.to_string())).collect(),
+            unheard: unheard.map(name_of).collect(),
+            refused: refused.map(|(.., view)| view.clone()).collect(),
+        })
     }
 
-    pub(crate) fn was_just_replayed(&self, device: DeviceId, now: Monotonic) -> bool {
-        let at = self.heard.get(&device).and_then(|heard| heard.replayed_at);
-        at.is_some_and(|at| now.since(at) < REPLAY_SHOWN)
+    fn has(&self, device: DeviceId) -> bool {
+        self.known.borrow().contains_key(&device)
     }
 
     fn view(&self, device: &LegacyDevice, patient: Option<&PatientId>) -> LegacyDeviceView {
@@ -126,60 +161,27 @@ impl From<StoreError> for LegacyError {
     }
 }
 
-impl State {
-    pub(crate) fn legacy_status(&self, paired: &Paired, now: Monotonic) -> Option<LegacyStatus> {
-        let worn = || {
-            self.valid(paired)
-                .filter(|client| matches!(client.id, ClientId::Wearable(id) if self.legacy.has(id)))
-        };
-        if self.legacy.listen.is_none() && worn().next().is_none() {
-            return None;
-        }
-        let (known, given) =
-            (self.legacy.known.borrow(), worn().map(|client| &client.id).collect::<BTreeSet<_>>());
-        let waits = |(id, heard): &(&DeviceId, &Heard)| {
-            heard.source.is_some() && !given.contains(&ClientId::Wearable(**id))
-        };
-        let waiting = self.legacy.heard.iter().filter(waits).filter_map(|(id, _)| Some(&known.get(id)?.name));
-        let has_sample_key = |client: &&EnrolledClient| {
-            let ClientId::Wearable(id) = &client.id else { return false };
-            !self.legacy.allows_sample_keys
-                && known.get(id).and_then(|device| device.key.as_ref()).is_some_and(Key::is_sample)
-        };
-        let unreadable = self.legacy.heard.iter().filter(|(_, heard)| {
-            heard.source.is_some() && heard.counts.refused >= heard.refused_before_good + UNREADABLE
-        });
-        let unheard = worn().filter(|client| !has_sample_key(client)).filter(|client| {
-            now > COMING_BACK && client.last_seen.is_none() && self.roster.session(&client.id).is_none()
-        });
-        let refused = self.legacy.refused.iter().rev().filter(|(at, ..)| now.since(*at) < REFUSAL_SHOWN);
-        Some(LegacyStatus {
-            listen: self.legacy.listen.map(|listen| listen.to_string()),
-            waiting: waiting.collect::<BTreeSet<_>>().iter().map(ToString::to_string).collect(),
-            sample_keys: worn().filter(has_sample_key).map(name_of).collect(),
-            unreadable: unreadable.filter_map(|(id, _)| Some(known.get(id)?.name.to_string())).collect(),
-            unheard: unheard.map(name_of).collect(),
-            refused: refused.map(|(.., view)| view.clone()).collect(),
-        })
-    }
-}
-
 impl Ward {
+    pub(crate) fn legacy_state(&self) -> MutexGuard<'_, Legacy> {
+        lock(&self.legacy)
+    }
+
     /// Their port is open.
     pub fn open_legacy(&self, listen: SocketAddr, allows_sample_keys: bool) {
-        let legacy = &mut self.state().legacy;
+        let legacy = &mut self.legacy_state();
         (legacy.listen, legacy.allows_sample_keys) = (Some(listen), allows_sample_keys);
     }
 
     pub fn watch_legacy(&self) -> watch::Receiver<Known> {
-        self.state().legacy.known.subscribe()
+        self.legacy_state().known.subscribe()
     }
 
     pub(crate) async fn learn_legacy(&self) -> Result<(), StoreError> {
         let _alone = self.refreshing.lock().await;
         let devices = self.store.read(|view| view.legacy_devices()).await?;
+        self.state().devices.register(devices.iter().map(|device| device.id), LEGACY);
         let known = Arc::new(devices.into_iter().map(|device| (device.id, device)).collect());
-        self.state().legacy.known.send_replace(known);
+        self.legacy_state().known.send_replace(known);
         Ok(())
     }
 
@@ -187,15 +189,14 @@ impl Ward {
     /// If the store fails.
     pub async fn legacy_devices(&self) -> Result<LegacyList, StoreError> {
         let paired = self.paired().await?;
-        let state = self.state();
-        let status = state.legacy_status(&paired, self.now().mono).unwrap_or_default();
+        let (legacy, state) = (self.legacy_state(), self.state());
+        let status = legacy.status(&state.sessions, &paired, self.now().mono).unwrap_or_default();
         let wearers: BTreeMap<_, _> =
-            state.valid(&paired).map(|client| (&client.id, &client.patient)).collect();
-        let view = |device: &LegacyDevice| {
-            state.legacy.view(device, wearers.get(&ClientId::Wearable(device.id)).copied())
-        };
+            state.sessions.valid(&paired.clients).map(|client| (&client.id, &client.patient)).collect();
+        let view =
+            |device: &LegacyDevice| legacy.view(device, wearers.get(&ClientId::Wearable(device.id)).copied());
         let mut devices: Vec<_> =
-            state.legacy.known.borrow().values().filter(|device| device.key.is_some()).map(view).collect();
+            legacy.known.borrow().values().filter(|device| device.key.is_some()).map(view).collect();
         devices.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(LegacyList { status, devices })
     }
@@ -211,7 +212,7 @@ impl Ward {
         patients: BTreeMap<WearableName, PatientId>,
         by: &By,
     ) -> Result<ImportView, LegacyError> {
-        let (now, by, allowed) = (self.now().wall, by.clone(), self.state().legacy.allows_sample_keys);
+        let (now, by, allowed) = (self.now().wall, by.clone(), self.legacy_state().allows_sample_keys);
         let imported = self.store.write(move |ledger| {
             let mut all: BTreeMap<_, _> =
                 ledger.legacy_devices()?.into_iter().map(|device| (device.name.clone(), device)).collect();
@@ -291,9 +292,9 @@ impl Ward {
                 state.put_on(patient, device.id, Some(device.name.to_string()), now);
             });
             self.publish(assigned);
-            self.state().legacy.known.send_modify(|_| ());
+            self.legacy_state().known.send_modify(|_| ());
         }
-        Ok(self.state().legacy.view(&device, Some(patient)))
+        Ok(self.legacy_state().view(&device, Some(patient)))
     }
 
     /// Forgets the key of a device that is nobody's. Its samples stay.

@@ -60,7 +60,7 @@ impl Ward {
         let known = Arc::clone(&self.watch_legacy().borrow());
         let mut keys = known.values().filter_map(|device| Some((device, device.key.as_ref()?)));
         let (device, key) = keys.find(|(_, key)| key.opens(first)).ok_or(Refusal::UnknownKey)?;
-        if key.is_sample() && !self.state().legacy.allows_sample_keys {
+        if key.is_sample() && !self.legacy_state().allows_sample_keys {
             return Err(Refusal::SampleKey(device.name.clone()));
         }
         Ok((device.id, device.name.clone(), key.clone()))
@@ -70,11 +70,10 @@ impl Ward {
     pub fn refuse_legacy(&self, source: SocketAddr, device: Option<DeviceId>, why: Refusal) {
         let (now, reason, client) = (self.now(), why.to_string(), device.map(ClientId::Wearable));
         {
-            let mut state = self.state();
             if let (Refusal::Second(..), Some(device)) = (&why, device) {
-                state.device(device, now.mono).copies.refuse(now.mono);
+                self.state().devices.entry(device, now.mono).copies.refuse(now.mono);
             }
-            let refused = &mut state.legacy.refused;
+            let refused = &mut self.legacy_state().refused;
             match refused
                 .iter()
                 .enumerate()
@@ -106,7 +105,7 @@ impl Ward {
     ) {
         let now = self.now().mono;
         let bad = {
-            let legacy = &mut self.state().legacy;
+            let legacy = &mut *self.legacy_state();
             let heard = legacy.heard.entry(device).or_default();
             if let Some(source) = source.filter(|_| heard.source.is_none()) {
                 // Somebody has seen to it.
@@ -118,7 +117,7 @@ impl Ward {
                 heard.refused_before_good = counts.refused;
             }
             if counts.replayed > heard.counts.replayed {
-                heard.replayed_at = Some(now);
+                self.state().devices.entry(device, now).replayed_at = Some(now);
             }
             let is_told = counts.refused > heard.counts.refused && is_due(&mut heard.bad_told, now);
             let before = std::mem::replace(&mut heard.source, source);
@@ -149,14 +148,14 @@ impl Ward {
         next: Option<Seq>,
     ) -> Result<Option<(LegacySession, Orders)>, Fault> {
         let Some((seated, orders)) = self.seat_sender(device, &source.to_string()).await? else {
-            if is_due(&mut self.state().legacy.heard.entry(device).or_default().waiting_told, self.now().mono)
+            if is_due(&mut self.legacy_state().heard.entry(device).or_default().waiting_told, self.now().mono)
             {
                 let step = LegacyStep::Waiting { source: source.to_string() };
                 self.happened(Happening::Legacy { step, name: name.clone() });
             }
             return Ok(None);
         };
-        self.state().legacy.heard.entry(device).or_default().waiting_told = None;
+        self.legacy_state().heard.entry(device).or_default().waiting_told = None;
         let (boot, first) = (BootId(u64::from_le_bytes(random())), next.unwrap_or(seated.next));
         let connection = LegacyConnection { device, boot, first, source, server };
         Ok(Some((LegacySession { connection, seated }, orders)))

@@ -73,7 +73,9 @@ impl Bed {
     /// Accepts every alarm that is calling.
     pub(super) fn accept_calls(&self) {
         for call in self.ward.alarms().iter().filter(|alarm| alarm.call.is_some()) {
-            self.ward.with_alarms(|state, now| state.accept(call.alarm, "Nurse A", now)).unwrap();
+            self.ward
+                .with_monitor(|monitor, cx, now| monitor.accept(cx, call.alarm, "Nurse A", now))
+                .unwrap();
         }
     }
 
@@ -151,7 +153,7 @@ async fn an_alarm_whose_device_was_taken_away_ends() {
 async fn a_bed_without_data_needs_somebody_also_where_the_computer_signed_out_or_the_device_is_there() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
-    bed.ward.state().away.insert(id("P001"));
+    bed.ward.state().sessions.mark_absent(&id("P001"), state::sessions::Absence::SignedOut);
     bed.wait(60);
     assert_eq!(beds(&bed.ward).await[0].needs[0].condition, Condition::NoData);
     // In session, and nothing ever came.

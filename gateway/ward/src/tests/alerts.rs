@@ -6,7 +6,8 @@ use gateway_model::view::AlertKind;
 use super::*;
 use crate::{
     fixtures::{hold_disk, offer, open_offer, started},
-    unwritten::{DISK_LIMIT, while_committing},
+    journal::{DISK_LIMIT, while_committing},
+    state::broadcasts::pending::Unwritten,
 };
 
 #[tokio::test]
@@ -97,7 +98,10 @@ async fn a_receipt_that_is_written_late_while_the_report_is_read_is_in_it() {
     let alert = ward.store.read(move |view| view.alert(id)).await.unwrap().unwrap();
     let receipt =
         Receipt::sign(&alert, Stage::Decrypted, now, &patient, &ward.identity().alerts.verifying_key(), &key);
-    ward.state().unwritten.receive(patient, Received { receipt, at: now, happenings: Vec::new() });
+    ward.state()
+        .broadcasts
+        .pending_mut()
+        .receive(patient, Received { receipt, at: now, happenings: Vec::new() });
 
     // The store answers the report before the receipt is written, and the report goes on after that.
     let (hold, held) = std::sync::mpsc::channel::<()>();

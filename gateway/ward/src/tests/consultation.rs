@@ -13,10 +13,10 @@ use super::{
     *,
 };
 use crate::{
-    access::Tie,
     consultation::ConsultError,
     fixtures::{DEVICE, by, restarted},
     senders::random,
+    state::directory::Tie,
 };
 
 const HOUR: u64 = 3_600;
@@ -113,7 +113,7 @@ async fn who_is_admitted_again_after_a_restart_still_has_their_unread_message() 
         )
         .await
         .unwrap();
-    assert!(bed.ward.state().consultations.last_unread(&patient).is_some());
+    assert!(bed.ward.state().messaging.last_unread(&patient).is_some());
 }
 
 #[tokio::test]

@@ -19,7 +19,7 @@ async fn a_login_overtaken_by_its_own_replacement_is_refused() {
     let (current, _) = ward.admit(replacing, here(3)).await.unwrap();
 
     assert_eq!(ward.admit(overtaken, here(2)).await.err(), Some(Fault::DeniedUnknown));
-    let session = ward.state().roster.session(&DEVICE).unwrap().session;
+    let session = ward.state().sessions.get(&DEVICE).unwrap().session;
     assert_eq!(session, current.session_id, "the new one is not displaced");
 }
 
@@ -35,7 +35,7 @@ async fn a_login_overtaken_by_its_revocation_is_refused() {
     let overtaken = proved(&ward, ClientIdentity { id: DEVICE, login: again, receipts: None }).await;
     ward.revoke(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test")).await.unwrap();
     assert_eq!(ward.admit(overtaken, here(2)).await.err(), Some(Fault::DeniedUnknown));
-    assert!(ward.state().roster.session(&DEVICE).is_none());
+    assert!(ward.state().sessions.get(&DEVICE).is_none());
 }
 
 #[tokio::test]
@@ -44,9 +44,9 @@ async fn no_session_stays_behind_when_its_connection_is_dropped() {
     let ward = ward(folder.path());
     let mut events = ward.subscribe();
     let admitted = admitted(&ward, "ABC-DEF-GH2").await;
-    assert!(ward.state().roster.session(&DEVICE).is_some() && !ward.is_empty());
+    assert!(ward.state().sessions.get(&DEVICE).is_some() && !ward.is_empty());
     drop(admitted);
-    assert!(ward.state().roster.session(&DEVICE).is_none() && ward.is_empty());
+    assert!(ward.state().sessions.get(&DEVICE).is_none() && ward.is_empty());
     assert_eq!(
         told(&mut events, |event| matches!(event, WardEvent::Happened(Happening::Disconnected { .. }))),
         1
@@ -135,7 +135,7 @@ async fn a_disk_that_stalls_keeps_nobody_out_who_is_paired_and_voids_old_tokens_
     assert_eq!(resumed.err(), Some(Fault::DeniedToken), "it goes on with a full login");
     assert!(ward.token(token).await.unwrap().is_none(), "though the disk still has it");
     let (second, _) = ward.admit(full, here(2)).await.unwrap();
-    assert!(ward.state().roster.session(&second.client).is_some());
+    assert!(ward.state().sessions.get(&second.client).is_some());
     drop(held);
 }
 

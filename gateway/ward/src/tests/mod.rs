@@ -27,7 +27,9 @@ use std::path::Path;
 use crypto::{Secret, identity::SigningKey};
 use gateway_model::{
     actor::By,
+    event,
     journal::{Entry, Step},
+    person::Person,
 };
 use gateway_store::{Ledger, offers::Offer};
 use protocol::{
@@ -36,7 +38,7 @@ use protocol::{
     credential::{ClientIdentity, ClientKind, LoginKey, PinnedClient},
     firmware::{Firmware, FirmwareStatus, UpdateState},
     handshake::resume::token_hash,
-    id::{AlertId, BootId, HardwareId, Seq},
+    id::{AlertId, BootId, ClientId, DeviceId, HardwareId, Seq},
     image::{Header, Refusal as Unfit},
     life::Life,
     message::{Farewell, Instruction},
@@ -47,13 +49,13 @@ use protocol::{
     waveform::Signal,
 };
 
-use super::{
+use super::*;
+use crate::{
     alerts::AlertRequest,
+    fixtures::ward,
     pairing::{Invitation, OFFER_LIFETIME, PeopleError},
-    unwritten::{Raised, Received},
-    *,
+    state::broadcasts::pending::{Raised, Received},
 };
-use crate::fixtures::ward;
 
 /// The events so far of one kind.
 fn told(events: &mut broadcast::Receiver<WardEvent>, wanted: impl Fn(&WardEvent) -> bool) -> usize {

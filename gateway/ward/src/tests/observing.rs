@@ -195,7 +195,8 @@ async fn the_anomaly_score_reaches_neither_news2_nor_an_alarm_nor_the_patient() 
     assert_eq!(scored(&mut bed, anomaly, 1).await, (Some(1), 1));
     assert!(!::alarms::is_judged(&anomaly.code.into()));
     let now = bed.ward.now();
-    let own = bed.ward.state().own_vitals(&id("P001"), now).unwrap().quantities;
+    let own =
+        bed.ward.read_monitor(|monitor, cx| monitor.own_vitals(cx, &id("P001"), now)).unwrap().quantities;
     assert!(!own.is_empty() && own.iter().all(|quantity| quantity.code != anomaly.code));
 }
 

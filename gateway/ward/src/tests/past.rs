@@ -16,12 +16,12 @@ async fn arrest_and(count: u64, patient: &str, priority: Priority) -> Clinic {
     enter(&clinic.ward, "A").await;
     let found = Finding { since: Some(Duration::from_secs(10 * 86_400)), ..Finding::of(Priority::High) };
     clinic.ward.with_alarms(|state, now| {
-        state.watching.alarms.find(Some(&id("P001")), Condition::NoHeartbeat, Some(found), now);
+        state.monitor.alarms_mut().find(Some(&id("P001")), Condition::NoHeartbeat, Some(found), now);
     });
     clinic.wait(7).await;
     clinic.accept("Ann");
     clinic.ward.with_alarms(|state, now| {
-        let mut alarm = state.watching.alarms.iter().next().unwrap().clone();
+        let mut alarm = state.monitor.alarms().iter().next().unwrap().clone();
         (alarm.patient, alarm.condition, alarm.priority) = (Some(id(patient)), Condition::Help, priority);
         for _ in 0..count {
             alarm.number += 1;

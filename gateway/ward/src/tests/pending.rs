@@ -26,19 +26,19 @@ fn raise(ward: &Ward, count: usize, priority: Priority) {
             let patient = id(&format!("P{}", hex::encode(senders::random::<6>())));
             let found =
                 Finding { device: Some(DeviceId::from_bytes(senders::random())), ..Finding::of(priority) };
-            state.watching.alarms.find(Some(&patient), Condition::Help, Some(found), now);
+            state.monitor.alarms_mut().find(Some(&patient), Condition::Help, Some(found), now);
         }
     });
 }
 
 fn accept(ward: &Ward, number: u64) {
-    ward.with_alarms(|state, now| state.watching.alarms.take(number, "Ann", now)).unwrap();
+    ward.with_alarms(|state, now| state.monitor.alarms_mut().take(number, "Ann", now)).unwrap();
 }
 
 /// Numbers, owners and timers of the alarms that call.
 fn calls(ward: &Ward) -> Vec<String> {
     let state = ward.state();
-    let called = state.watching.alarms.iter().filter(|alarm| alarm.is_called());
+    let called = state.monitor.alarms().iter().filter(|alarm| alarm.is_called());
     called.map(|alarm| serde_json::to_string(&(alarm.number, alarm.began, &alarm.call)).unwrap()).collect()
 }
 

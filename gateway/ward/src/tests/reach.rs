@@ -8,7 +8,10 @@ use protocol::{
 use tokio::sync::mpsc;
 
 use super::*;
-use crate::{fixtures::started, reach::Drill, roster::SessionHandle};
+use crate::{
+    fixtures::started,
+    state::{broadcasts::reach::Drill, sessions::roster::SessionHandle},
+};
 
 /// A computer in session, without its connection.
 struct Computer {
@@ -33,12 +36,12 @@ async fn enter(ward: &Ward, id: &str, session: u8, takes_probes: bool, now: Mono
         end: Arc::default(),
     };
     let patient: PatientId = id.parse().unwrap();
-    if !ward.state().people.contains_key(&patient) {
+    if !ward.state().directory.contains(&patient) {
         let details = Details { name: Some("A".into()), ..Details::default() };
         ward.admit_person(Some(patient.clone()), details, &By::program("a test")).await.unwrap();
     }
     let (client, rng) = (ClientId::Patient(patient.clone()), &mut system_rng());
-    ward.state().roster.enter(client, handle, Secret::generate(rng), now, rng).unwrap();
+    ward.state().sessions.roster_mut().enter(client, handle, Secret::generate(rng), now, rng).unwrap();
     Computer { patient, key: SigningKey::generate(rng), queue: inbox }
 }
 
@@ -51,12 +54,14 @@ impl Computer {
         let gateway = ward.identity.alerts.verifying_key();
         let stage = Stage::Decrypted;
         let receipt = Receipt::sign(probe, stage, UnixMillis(0), &self.patient, &gateway, &self.key);
-        ward.state().hear_probe(&self.patient, &receipt, now)
+        let State { broadcasts, sessions, .. } = &mut *ward.state();
+        broadcasts.hear_probe(sessions.roster_mut(), &self.patient, &receipt, now)
     }
 }
 
 fn counts(ward: &Ward, now: Monotonic) -> (usize, usize, usize) {
-    let ReachView { patients, proved, unproved, .. } = ward.state().reach(now);
+    let ReachView { patients, proved, unproved, .. } =
+        state::broadcasts::Broadcasts::reach(ward.state().context(), now);
     (patients, proved, unproved)
 }
 
@@ -101,7 +106,7 @@ async fn a_drill_ends_when_all_have_answered_and_names_who_has_not() {
     assert!(good.was_asked() && good.answer(&ward, &probe, now));
     ward.take_no_receipt(probe.id(), &"P002".parse().unwrap(), NoReceipt::NOT_KEPT);
     answered.notified().await;
-    let Drill { receipts, cannot_keep, .. } = ward.state().reach.end_drill(probe.id()).unwrap();
+    let Drill { receipts, cannot_keep, .. } = ward.state().broadcasts.end_drill(probe.id()).unwrap();
     assert!(receipts.keys().map(PatientId::as_str).eq(["P001"]));
     assert!(cannot_keep.iter().map(PatientId::as_str).eq(["P002"]));
     assert_eq!(counts(&ward, now), (2, 1, 1), "a full disk keeps no emergency off the screen");

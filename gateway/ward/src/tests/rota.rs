@@ -31,7 +31,7 @@ async fn status_warns_of_settings_that_leave_no_one_to_call() {
     clinic.hire("Ann").await;
     assert_eq!(warnings().await, "");
     clinic.set_hours("Ann", HoursKind::Rota, "6-14").await;
-    ward.add_server("ntfy", ChannelKind::Ntfy, "localhost");
+    ward.report_health(|health| health.add_channel_server("ntfy", ChannelKind::Ntfy, "localhost"));
     for part in ["no rota covers 14:00-06:00", "no one is on duty now", "alarms reach no phone"] {
         assert!(warnings().await.contains(part), "{part}");
     }

@@ -37,14 +37,14 @@ async fn those_for_one_patient_are_asked_first_and_then_those_for_the_ward_in_th
     assert!(matches!(duty(&ward, "A", true, Some("P009")).await, Err(StaffError::People(_))));
     let on_duty = |ward: &Ward, patient: Option<&str>| {
         let patient = patient.map(|patient| patient.parse().unwrap());
-        ward.state().on_duty(patient.as_ref()).join(" ")
+        ward.state().directory.on_duty(patient.as_ref()).join(" ")
     };
     // The next start knows it, too.
     let restarted = Ward::new(Arc::clone(&ward.identity), ward.store.clone(), Clock::start());
     restarted.take_over(&Default::default()).await.unwrap();
     for ward in [&ward, &restarted] {
         assert_eq!([Some("P001"), Some("P002"), None].map(|who| on_duty(ward, who)), ["C B A", "B A", "B A"]);
-        assert_eq!(ward.state().clinicians(), ["A", "B", "C"]);
+        assert_eq!(ward.state().directory.clinicians(), ["A", "B", "C"]);
     }
 
     duty(&ward, "B", false, None).await.unwrap();

@@ -29,7 +29,7 @@ fn episode(bed: &mut Bed, patient: &str, ago: u64) -> u64 {
         bed.ward.show_vitals(BODY, &id(patient), UnixMillis(0), &[sample], false);
     }
     let state = bed.ward.state();
-    let mut alarms = state.watching.alarms.iter();
+    let mut alarms = state.monitor.alarms().iter();
     alarms.find(|alarm| alarm.condition.is_cardiac() && alarm.patient == Some(id(patient))).unwrap().number
 }
 

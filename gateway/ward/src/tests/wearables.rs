@@ -92,7 +92,7 @@ async fn an_end_that_could_not_be_audited_is_told_and_audited_later() {
     ward.take_firmware_status(device, update(UpdateState::CONFIRMED, 3));
     ward.tell_updates(ward.now().mono + Duration::from_secs(2)).await;
     assert_eq!(told(&mut events, |_| true), 0);
-    let again = ward.state().device(device, Monotonic(0)).update.poll_news(Monotonic(u64::MAX));
+    let again = ward.state().devices.entry(device, Monotonic(0)).update.poll_news(Monotonic(u64::MAX));
     assert_eq!(again, [update(UpdateState::CONFIRMED, 3)]);
 }
 

@@ -192,7 +192,7 @@ impl Scene {
     fn accept(&self, name: &str) {
         while let Some(call) = self.calls().first() {
             let number = call["alarm"].as_u64().unwrap();
-            self.ward.with_alarms(|state, now| state.accept(number, name, now)).unwrap();
+            self.ward.with_monitor(|monitor, cx, now| monitor.accept(cx, number, name, now)).unwrap();
         }
     }
 

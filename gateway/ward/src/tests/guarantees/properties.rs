@@ -1,6 +1,6 @@
 //! One property per guarantee, over generated courses. `VITALWARD_SEED` replays one, and `VITALWARD_SIM_RUNS` sets how many run.
 
-use std::ops::RangeInclusive;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};

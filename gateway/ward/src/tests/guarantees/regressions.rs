@@ -3,7 +3,10 @@
 use serde_json::json;
 
 use super::*;
-use crate::fixtures::{here, pair_for, proved};
+use crate::{
+    fixtures::{here, pair_for, proved},
+    state::devices::capabilities::MQTT_MONITOR,
+};
 
 #[tokio::test]
 async fn extreme_bradycardia_is_urgent_and_scored() {
@@ -120,7 +123,7 @@ async fn cuff_pressure_of_60_over_30_calls_and_is_scored() {
 async fn single_low_spo2_followed_by_silence_calls() {
     for age in [0, 900] {
         let mut scene = Scene::silent().await;
-        scene.ward.state().brokered.insert(BODY);
+        scene.ward.state().devices.register([BODY], MQTT_MONITOR);
         scene.send(age, &[SPO2.measured(78, 0)]);
         for seconds in [5, 200] {
             scene.run(seconds, &[]);
@@ -191,7 +194,7 @@ async fn interrupted_alarm_names_the_change_and_stays_urgent() {
 #[tokio::test]
 async fn repeated_spot_reading_calls_and_a_normal_recheck_ends_it() {
     let mut scene = Scene::silent().await;
-    scene.ward.state().brokered.insert(BODY);
+    scene.ward.state().devices.register([BODY], MQTT_MONITOR);
     for (value, wait) in [(37, 10), (40, 10)] {
         scene.send(0, &[TEMP.measured(value, 0)]);
         scene.run(wait, &[]);
@@ -322,7 +325,7 @@ async fn unresponsive_patient_calls_at_any_age() {
 async fn one_call_names_and_accepts_a_whole_set() {
     for is_typed in [false, true] {
         let mut scene = Scene::silent().await;
-        scene.ward.state().brokered.insert(BODY);
+        scene.ward.state().devices.register([BODY], MQTT_MONITOR);
         if is_typed {
             scene.observe(json!({"pulse": 160, "spo2": 70})).await;
         } else {
@@ -356,7 +359,7 @@ async fn arrest_that_ends_just_before_the_reconnect_stays_urgent() {
 #[tokio::test]
 async fn worse_reading_calls_without_cancelling_the_earlier_call() {
     let mut scene = Scene::silent().await;
-    scene.ward.state().brokered.insert(BODY);
+    scene.ward.state().devices.register([BODY], MQTT_MONITOR);
     for (reading, wait) in [(TEMP.measured(40, 0), 100), (SPO2.measured(70, 0), 5)] {
         scene.send(0, &[reading]);
         scene.run(wait, &[]);
@@ -374,7 +377,7 @@ async fn high_score_during_an_outage_is_reported_late() {
     for (seconds, expected) in [(200, None), (320, Some(9.0))] {
         let mut scene = Scene::new().await;
         scene.observe(json!({"oxygen": true})).await;
-        assert!(scene.ward.state().needs_live(&id("P001"), BODY));
+        assert!(scene.ward.read_monitor(|monitor, cx| monitor.needs_live(cx, &id("P001"), BODY)));
         scene.disconnect();
         scene.run(seconds, &[HR.measured(115, 0), SPO2.measured(93, 0), RESP.measured(25, 0)]);
         scene.run(60, &normal());
@@ -388,7 +391,7 @@ async fn high_score_during_an_outage_is_reported_late() {
 #[tokio::test]
 async fn oximeter_that_sent_a_series_is_a_spot_device_again_once_unmonitored() {
     let mut scene = Scene::silent().await;
-    scene.ward.state().brokered.insert(BODY);
+    scene.ward.state().devices.register([BODY], MQTT_MONITOR);
     scene.run(5, &[SPO2.measured(97, 0)]);
     scene.run(150, &[]);
     assert_eq!(scene.call()["condition"], "no_data");
@@ -430,7 +433,7 @@ async fn acknowledged_backlog_keeps_its_alarm_and_one_journal_row() {
 #[tokio::test]
 async fn spot_reading_calls_once_despite_a_crash_within_its_delay() {
     let mut scene = Scene::silent().await;
-    scene.ward.state().brokered.insert(BODY);
+    scene.ward.state().devices.register([BODY], MQTT_MONITOR);
     let batch = VitalsBatch { previous: [0; 32], samples: vec![scene.sample(0, &[SPO2.measured(78, 0)])] };
     scene.upload(&batch.samples);
     scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
@@ -477,7 +480,12 @@ async fn concurrent_alarm_changes_are_published_in_order() {
                         for bed in 0..40 {
                             let (patient, low) =
                                 (id(&format!("P{thread}{round}{bed}")), Finding::of(Priority::Low));
-                            state.watching.alarms.find(Some(&patient), Condition::Question, Some(low), now);
+                            state.monitor.alarms_mut().find(
+                                Some(&patient),
+                                Condition::Question,
+                                Some(low),
+                                now,
+                            );
                         }
                     });
                 }
@@ -492,7 +500,7 @@ async fn concurrent_alarm_changes_are_published_in_order() {
 #[tokio::test]
 async fn latched_alarm_does_not_hide_a_spot_reading_across_a_restart() {
     let mut scene = Scene::silent().await;
-    scene.ward.state().brokered.insert(BODY);
+    scene.ward.state().devices.register([BODY], MQTT_MONITOR);
     for (value, wait) in [(78, 600), (97, 600), (78, 0)] {
         scene.send(0, &[SPO2.measured(value, 0)]);
         scene.run(wait, &[]);

@@ -237,7 +237,8 @@ async fn medium_call_does_not_absorb_a_latched_high_alarm() {
 async fn device_that_may_delay_alarms_is_marked_and_kept_live_during_one() {
     for (extra, delay) in [(vec![], json!(61_000)), (vec![Rhythm::NO_FINDING.quantity()], Value::Null)] {
         let mut scene = Scene::silent().await;
-        let is_kept_live = |scene: &Scene| scene.ward.state().needs_live(&id("P001"), BODY);
+        let is_kept_live =
+            |scene: &Scene| scene.ward.read_monitor(|monitor, cx| monitor.needs_live(cx, &id("P001"), BODY));
         scene.run(20, &[normal(), extra.clone()].concat());
         assert!(scene.bed().await["alarm_delay_ms"].is_null());
         scene.upload_every(60);

@@ -1,0 +1,68 @@
+//! The status that integrations and replication report to the ward.
+
+use std::sync::{MutexGuard, PoisonError};
+
+use gateway_model::{
+    event::rfc3339,
+    view::{SecondProgress, SecondState, SecondView},
+};
+use gateway_store::mirror::Step;
+use protocol::time::UnixMillis;
+
+use crate::{Ward, state::health::Health};
+
+#[derive(Debug, Default)]
+pub struct ReplicaStatus {
+    /// Absent if there is no replica.
+    pub address: Option<String>,
+    pub whole_until: Option<UnixMillis>,
+    pub trouble: Option<String>,
+    pub copying: Option<SecondProgress>,
+    pub lacks: Vec<String>,
+    /// The state that was last journalled.
+    pub reported_in_sync: Option<bool>,
+}
+
+impl ReplicaStatus {
+    /// The replica has every commit up to this time.
+    pub fn confirm(&mut self, time: UnixMillis) {
+        (self.whole_until, self.copying, self.trouble) = (Some(time), None, None);
+    }
+}
+
+impl Ward {
+    pub fn replica_status(&self) -> MutexGuard<'_, ReplicaStatus> {
+        self.replica.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The replica's status, if there is a replica.
+    pub fn second_view(&self) -> Option<SecondView> {
+        let state = match self.store().mirror().step() {
+            Step::Together => SecondState::InStep,
+            Step::Alone | Step::Joining => SecondState::Behind,
+            Step::Held => SecondState::TakingOver,
+            Step::Refused => SecondState::Replaced,
+        };
+        let status = self.replica_status();
+        Some(SecondView {
+            is_this_machine: false,
+            address: status.address.clone()?,
+            state,
+            whole_until: status.whole_until.map(rfc3339),
+            trouble: status.trouble.clone(),
+            copying: status.copying,
+            lacks: status.lacks.clone(),
+            data_dir: None,
+        })
+    }
+
+    /// Changes the health state, and journals the events that result.
+    pub fn report_health<T>(&self, report: impl FnOnce(&mut Health) -> T) -> T {
+        let (result, events) = {
+            let health = &mut self.state().health;
+            (report(health), health.take_events())
+        };
+        events.into_iter().for_each(|event| self.happened(event));
+        result
+    }
+}

@@ -1,0 +1,123 @@
+//! Alerts to patients: their delivery and receipts, and probes of who can be reached.
+
+pub(crate) mod delivery;
+pub(crate) mod pending;
+pub(crate) mod reach;
+pub(crate) mod report;
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use host::entropy::system_rng;
+use protocol::{
+    alert::{Alert, Audience, Stage},
+    error::Fault,
+    group::Epoch,
+    id::{AlertId, PatientId},
+    time::{Monotonic, Now},
+};
+
+use self::{
+    delivery::Deliveries,
+    pending::{Raised, Unwritten},
+    reach::{Drill, Probe},
+};
+use super::sessions::roster::Roster;
+
+#[derive(Debug, Default)]
+pub(crate) struct Broadcasts {
+    deliveries: Deliveries,
+    pending: Unwritten,
+    /// The newest last.
+    probes: VecDeque<Probe>,
+    drills: BTreeMap<AlertId, Drill>,
+    last_sequence: u64,
+    /// Whether the last run sent alerts that it could not store.
+    has_lost_alerts: bool,
+}
+
+impl Broadcasts {
+    pub(crate) fn next_sequence(&mut self, at_least: u64) -> u64 {
+        self.last_sequence = at_least.max(self.last_sequence + 1);
+        self.last_sequence
+    }
+
+    /// Sends an alert to the connected recipients. Returns the group's epoch, if it was used, and the patients it was sent to.
+    pub(crate) fn send(
+        &mut self,
+        roster: &mut Roster,
+        alert: &Arc<Alert>,
+        recipients: &BTreeSet<PatientId>,
+        now: Monotonic,
+    ) -> Result<(Option<Epoch>, BTreeSet<PatientId>), Fault> {
+        let (epoch, sent) = if alert.audience() == Audience::Ward {
+            let sent = roster.broadcast(alert, now, &mut system_rng())?;
+            (Some(sent.epoch), sent.members)
+        } else {
+            (None, recipients.iter().filter(|patient| roster.direct(patient, alert)).cloned().collect())
+        };
+        self.deliveries.raise(Arc::clone(alert), recipients, &sent, epoch, now);
+        Ok((epoch, sent))
+    }
+
+    /// Sends a patient who has just connected the alerts that they missed.
+    pub(crate) fn catch_up(
+        &mut self,
+        roster: &Roster,
+        patient: &PatientId,
+        missed: impl Iterator<Item = Arc<Alert>>,
+        now: Now,
+    ) {
+        let missed = missed.filter(|alert| !self.pending.is_settled(alert.id(), patient));
+        // Each once, in the order in which they were raised.
+        let missed: BTreeMap<AlertId, Arc<Alert>> = missed.map(|alert| (alert.id(), alert)).collect();
+        for alert in missed.into_values() {
+            let sent = roster.direct_if_room(patient, &alert);
+            self.deliveries.catch_up(&alert, patient, sent, now);
+        }
+    }
+
+    pub(crate) fn resend_due(&mut self, roster: &Roster, now: Now) {
+        self.deliveries.send_due(now.mono, now.wall, |patient, alert| roster.direct_if_room(patient, alert));
+    }
+
+    /// A receipt has arrived. Returns the time since the alert was sent, if that is known.
+    pub(crate) fn hear(&mut self, alert: AlertId, patient: &PatientId, now: Monotonic) -> Option<Duration> {
+        self.deliveries.hear(alert, patient, now)
+    }
+
+    /// A receipt is stored or queued.
+    pub(crate) fn confirm(&mut self, alert: AlertId, patient: &PatientId, stage: Stage, now: Monotonic) {
+        self.deliveries.confirm(alert, patient, stage, now);
+    }
+
+    pub(crate) fn is_complete(&self, alert: AlertId) -> bool {
+        self.deliveries.is_complete(alert)
+    }
+
+    pub(crate) const fn set_lost_alerts(&mut self, has_lost_alerts: bool) {
+        self.has_lost_alerts = has_lost_alerts;
+    }
+
+    /// Whether an alert that the store does not know may have been sent to the whole ward.
+    pub(crate) fn may_have_gone_to_all(&self, alert: AlertId) -> bool {
+        self.has_lost_alerts || self.deliveries.audience(alert) == Some(Audience::Ward)
+    }
+
+    /// Holds an alert until it is stored.
+    pub(crate) fn queue(&mut self, raised: Raised) {
+        self.last_sequence = self.last_sequence.max(raised.alert.sequence());
+        self.pending.keep(raised);
+    }
+
+    pub(crate) const fn pending(&self) -> &Unwritten {
+        &self.pending
+    }
+
+    pub(crate) const fn pending_mut(&mut self) -> &mut Unwritten {
+        &mut self.pending
+    }
+}

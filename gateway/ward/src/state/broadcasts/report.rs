@@ -1,0 +1,136 @@
+//! The delivery report of an alert.
+
+use gateway_model::{
+    event::rfc3339,
+    view::{AlertKind, AlertReport, Missing},
+};
+use gateway_store::alerts::{AlertProgress, RecipientProgress};
+use protocol::{
+    alert::{Alert, Priority},
+    id::{AlertId, ClientId},
+    time::Now,
+};
+
+use super::Broadcasts;
+use crate::state::{context::Context, sessions::Absence};
+
+/// What the store knows of an alert.
+pub(crate) struct History {
+    pub(crate) alert: Alert,
+    pub(crate) progress: AlertProgress,
+    pub(crate) cancelled_by: Option<AlertId>,
+}
+
+impl Broadcasts {
+    pub(crate) fn report(
+        &self,
+        cx: Context<'_>,
+        History { alert, mut progress, cancelled_by }: History,
+        time: Now,
+    ) -> AlertReport {
+        let now = time.wall;
+
+        self.pending.complete(alert.id(), &mut progress);
+        let is_recorded = self.pending.alert(alert.id()).is_none();
+        let later = self.pending.alerts().find(|later| later.alert.cancels() == Some(alert.id()));
+        let cancelled_by = cancelled_by.or_else(|| later.map(|later| later.alert.id()));
+        let is_valid = alert.expires() > now && cancelled_by.is_none();
+        // A clock that fell back puts the pairing after the end of the alert.
+        let gets_it = |recipient: &&RecipientProgress| {
+            recipient.had_computer || recipient.is_paired && alert.expires() > now
+        };
+        let (recipients, without): (Vec<_>, Vec<_>) = progress.recipients.iter().partition(gets_it);
+        let is_here = |recipient: &&RecipientProgress| cx.directory.contains(&recipient.patient);
+        let without = without.into_iter().filter(is_here).filter(|_| is_valid);
+        let missing = |recipient: &&RecipientProgress| Missing {
+            patient: recipient.patient.to_string(),
+            reason: if cancelled_by.is_some() {
+                "called off before it was delivered".into()
+            } else if alert.expires() <= now {
+                "expired before it was delivered".into()
+            } else if !recipient.is_paired {
+                "no longer paired".into()
+            } else if let Some(why) = self.deliveries.no_receipt(alert.id(), &recipient.patient) {
+                why.to_string()
+            } else if cx.sessions.get(&ClientId::Patient(recipient.patient.clone())).is_some() {
+                "connected, no receipt yet".into()
+            } else {
+                recipient.last_seen.map_or_else(
+                    || if is_recorded { "never connected".into() } else { "not connected".into() },
+                    |seen| format!("not connected since {}", rfc3339(seen)),
+                )
+            },
+        };
+        let unread = |recipient: &&RecipientProgress| Missing {
+            patient: recipient.patient.to_string(),
+            reason: match cancelled_by {
+                Some(_) => "called off".into(),
+                None => self.why_unread(cx, &alert, recipient),
+            },
+        };
+        let latencies = self.deliveries.latencies(alert.id());
+        let read = recipients.iter().filter(|recipient| recipient.acknowledged.is_some());
+        let read: Vec<String> = read.map(|recipient| recipient.patient.to_string()).collect();
+        AlertReport {
+            alert: alert.id().to_string(),
+            text: alert.text().to_owned(),
+            created: rfc3339(alert.created()),
+            expires: rfc3339(alert.expires()),
+            epoch: self.deliveries.epoch(alert.id()).map(|epoch| epoch.to_string()),
+            recipients: recipients.len(),
+            decrypted: recipients.iter().filter(|recipient| recipient.decrypted.is_some()).count(),
+            acknowledged: read.len(),
+            read,
+            missing: recipients
+                .iter()
+                .filter(|recipient| recipient.decrypted.is_none())
+                .map(missing)
+                .collect(),
+            kind: AlertKind::of(alert.priority()),
+            unread: recipients
+                .iter()
+                .copied()
+                .filter(|recipient| recipient.acknowledged.is_none() && is_here(recipient))
+                .map(|recipient| unread(&recipient))
+                .collect(),
+            no_computer: without.map(|recipient| recipient.patient.to_string()).collect(),
+            addressed: Some(progress.recipients.len()).filter(|all| *all > recipients.len()),
+            p50_ms: latencies.p50,
+            p99_ms: latencies.p99,
+            last_ms: latencies.last,
+            cancels: alert.cancels().map(|id| id.to_string()),
+            cancelled_by: cancelled_by.map(|id| id.to_string()),
+            recorded: is_recorded,
+            gateway_clock_ahead_ms: cx.clocks.own_error(time),
+        }
+    }
+
+    /// Why somebody has not confirmed to have read an alert, in the words of who asks for it.
+    fn why_unread(&self, cx: Context<'_>, alert: &Alert, recipient: &RecipientProgress) -> String {
+        let RecipientProgress { patient, decrypted, is_paired, last_seen, .. } = recipient;
+        if !is_paired {
+            return "has no computer any more".into();
+        }
+        let is_on = cx.sessions.get(&ClientId::Patient(patient.clone())).is_some();
+        let since = last_seen.map_or_else(String::new, |seen| format!(" since {}", rfc3339(seen)));
+        // What calls another one off waits as a message does.
+        let takes_the_screen = alert.priority() == Priority::High && alert.cancels().is_none();
+        let is_out = cx.sessions.absence(patient) > Some(Absence::LinkLost);
+        match (is_on, decrypted) {
+            (true, Some(_)) if takes_the_screen && self.deliveries.is_behind(alert.id(), patient) => {
+                "waits behind another emergency, no answer".into()
+            }
+            (true, Some(_)) if takes_the_screen => "on the screen, no answer".into(),
+            (true, Some(_)) => "arrived, not opened".into(),
+            (true, None) => match self.deliveries.no_receipt(alert.id(), patient) {
+                Some(why) => why.to_string(),
+                None => "on its way".into(),
+            },
+            (false, _) if is_out => format!("signed out{since}"),
+            (false, Some(_)) if takes_the_screen => format!("was on the screen, computer off{since}"),
+            (false, Some(_)) => format!("arrived, not opened; computer off{since}"),
+            (false, None) if last_seen.is_none() => "computer was never on".into(),
+            (false, None) => format!("computer off{since}"),
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Sources of readings: what each has reported about itself, what it can do, and which patient wears it.
+
+pub(crate) mod capabilities;
+mod copies;
+pub(crate) mod device;
+pub(crate) mod ecg;
+mod strips;
+pub(crate) mod update;
+mod uptime;
+mod waveforms;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use gateway_store::clients::EnrolledClient;
+use protocol::{
+    cadence::Cadence,
+    id::{ClientId, DeviceId, PatientId},
+    time::{Monotonic, Now, UnixMillis},
+    vitals::Sample,
+};
+
+use self::{
+    capabilities::{Capabilities, WEARABLE},
+    device::Device,
+    ecg::Recordings,
+};
+use super::sessions::Sessions;
+
+/// So long after it was given to a patient, a device without a login that never sent is missed.
+const EXPECTED: Duration = Duration::from_secs(300);
+
+/// A device that is assigned to a patient.
+#[derive(Debug, Clone)]
+pub(crate) struct Worn {
+    pub(crate) device: DeviceId,
+    name: Option<String>,
+    /// Whether it has ever been connected, or should have been.
+    pub(crate) was_here: bool,
+}
+
+impl Worn {
+    pub(crate) fn called(&self) -> String {
+        self.name.clone().unwrap_or_else(|| self.device.to_string().chars().take(8).collect())
+    }
+}
+
+type Assignments = BTreeSet<(PatientId, DeviceId)>;
+
+#[derive(Debug, Default)]
+pub(crate) struct Devices {
+    known: BTreeMap<DeviceId, Device>,
+    /// Of all sources but our own wearables.
+    capabilities: BTreeMap<DeviceId, Capabilities>,
+    worn: BTreeMap<PatientId, Vec<Worn>>,
+    is_loaded: bool,
+    overdue: BTreeSet<DeviceId>,
+    recordings: Recordings,
+}
+
+impl Devices {
+    pub(crate) fn get(&self, device: &DeviceId) -> Option<&Device> {
+        self.known.get(device)
+    }
+
+    pub(crate) fn entry(&mut self, device: DeviceId, now: Monotonic) -> &mut Device {
+        self.known.entry(device).or_insert_with(|| Device::new(now))
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&DeviceId, &Device)> {
+        self.known.iter()
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&DeviceId, &mut Device)> {
+        self.known.iter_mut()
+    }
+
+    pub(crate) fn register(
+        &mut self,
+        devices: impl IntoIterator<Item = DeviceId>,
+        capabilities: Capabilities,
+    ) {
+        self.capabilities.extend(devices.into_iter().map(|device| (device, capabilities)));
+    }
+
+    pub(crate) fn capabilities(&self, device: DeviceId) -> Capabilities {
+        self.capabilities.get(&device).copied().unwrap_or(WEARABLE)
+    }
+
+    pub(crate) fn only_sends(&self, device: DeviceId) -> bool {
+        !self.capabilities(device).accepts_commands
+    }
+
+    pub(crate) fn cadence(&self, device: DeviceId) -> Cadence {
+        self.get(&device).map_or(Cadence::UNTOLD, Device::cadence)
+    }
+
+    /// The time of a sample that has none, from its device's uptime.
+    pub(crate) fn date(&self, device: DeviceId, sample: &Sample, now: Now) -> Option<UnixMillis> {
+        self.get(&device)?.date(sample, now)
+    }
+
+    pub(crate) fn set_kept_live(&mut self, device: DeviceId, kept_live: bool) {
+        self.known.entry(device).and_modify(|device| device.kept_live = kept_live);
+    }
+
+    /// The connected devices whose upload has become overdue since the last call.
+    pub(crate) fn newly_overdue(&mut self, sessions: &Sessions, now: Monotonic) -> BTreeSet<DeviceId> {
+        let late = self.iter().filter(|(id, device)| device.is_overdue(now) && sessions.is_connected(**id));
+        let late = late.map(|(id, _)| *id).collect();
+        let before = std::mem::replace(&mut self.overdue, late);
+        &self.overdue - &before
+    }
+
+    pub(crate) fn worn_by(&self, patient: &PatientId) -> &[Worn] {
+        self.worn.get(patient).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn wears(&self, patient: &PatientId, device: DeviceId) -> bool {
+        self.worn_by(patient).iter().any(|worn| worn.device == device)
+    }
+
+    pub(crate) fn worn_devices(&self) -> impl Iterator<Item = (&PatientId, DeviceId)> {
+        self.worn.iter().flat_map(|(patient, worn)| worn.iter().map(move |worn| (patient, worn.device)))
+    }
+
+    pub(crate) fn wearer(&self, device: DeviceId) -> Option<&PatientId> {
+        self.worn_devices().find(|(_, worn)| *worn == device).map(|(patient, _)| patient)
+    }
+
+    pub(super) fn assign(&mut self, patient: &PatientId, device: DeviceId, name: Option<String>) {
+        if !self.wears(patient, device) {
+            self.worn.entry(patient.clone()).or_default().push(Worn { device, name, was_here: false });
+        }
+    }
+
+    pub(super) fn unassign(&mut self, patient: &PatientId, device: DeviceId) {
+        self.worn.get_mut(patient).into_iter().for_each(|worn| worn.retain(|worn| worn.device != device));
+    }
+
+    /// Replaces the assignments. Returns the added and the removed ones; the first load adds none.
+    pub(super) fn load<'a>(
+        &mut self,
+        clients: impl Iterator<Item = &'a EnrolledClient>,
+        now: UnixMillis,
+    ) -> [Assignments; 2] {
+        let mut removed: Assignments =
+            self.worn_devices().map(|(patient, device)| (patient.clone(), device)).collect();
+        let mut added = Assignments::new();
+        self.worn.clear();
+        for client in clients {
+            let ClientId::Wearable(device) = client.id else { continue };
+            let assignment = (client.patient.clone(), device);
+            if !removed.remove(&assignment) && self.is_loaded {
+                added.insert(assignment);
+            }
+            let was_here =
+                client.last_seen.is_some() || client.only_sends() && now.since(client.paired_at) > EXPECTED;
+            let name = client.name.as_ref().map(ToString::to_string);
+            self.worn.entry(client.patient.clone()).or_default().push(Worn { device, name, was_here });
+        }
+        self.is_loaded = true;
+        [added, removed]
+    }
+}

@@ -1,0 +1,128 @@
+//! Which staff members have access to which patients.
+
+use std::collections::BTreeMap;
+
+use gateway_model::{
+    actor::By,
+    event::rfc3339,
+    view::{AccessView, GrantView},
+};
+use gateway_store::{
+    grants::{Grant, NOBODY},
+    staff::key,
+};
+use protocol::{
+    consult::Entry,
+    id::{MessageId, PatientId},
+    time::UnixMillis,
+};
+
+use super::Directory;
+
+/// How somebody stands to a patient.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tie {
+    /// Nobody was given the patient.
+    Ward,
+    /// They were.
+    Given,
+    /// Others were, and they have taken access in an emergency.
+    Emergency,
+    /// Others were, and an alarm calls whoever can come.
+    Alarm,
+    /// Others were.
+    None,
+}
+
+/// An emergency access, and the word of it to the patient.
+#[derive(Debug, Clone)]
+pub(crate) struct Taken {
+    pub(crate) grant: Grant,
+    pub(crate) entry: Entry,
+    pub(crate) by: By,
+}
+
+/// By patient and holder, as the disk had them last.
+#[derive(Debug, Default)]
+pub(crate) struct Grants(BTreeMap<PatientId, BTreeMap<String, Grant>>);
+
+impl FromIterator<Grant> for Grants {
+    fn from_iter<T: IntoIterator<Item = Grant>>(grants: T) -> Self {
+        let mut all = Self::default();
+        for grant in grants {
+            all.0.entry(grant.patient.clone()).or_default().insert(grant.holder.clone(), grant);
+        }
+        all
+    }
+}
+
+impl Directory {
+    /// `is_called`: whether one of the patient's alarms calls staff.
+    pub(crate) fn tie(
+        &self,
+        by: &By,
+        patient: &PatientId,
+        is_called: impl Fn() -> bool,
+        now: UnixMillis,
+    ) -> Tie {
+        let Some(grants) = self.staff.grants.0.get(patient).filter(|grants| grants.contains_key(NOBODY))
+        else {
+            return Tie::Ward;
+        };
+        let holder = key(&by.to_string());
+        let mut unwritten = self.emergencies.iter().rev().map(|taken| &taken.grant);
+        let unwritten = unwritten.find(|grant| grant.patient == *patient && grant.holder == holder);
+        match unwritten.or_else(|| grants.get(&holder)).map(|grant| (grant.since, grant.until)) {
+            Some((_, None)) => Tie::Given,
+            // A clock that is set back makes it no longer.
+            Some((since, Some(until))) if (since..until).contains(&now) => Tie::Emergency,
+            _ if is_called() => Tie::Alarm,
+            _ => Tie::None,
+        }
+    }
+
+    /// The patients who are assigned to particular staff.
+    pub(crate) fn restricted(&self) -> impl Iterator<Item = &PatientId> {
+        self.staff.grants.0.keys()
+    }
+
+    pub(crate) fn access_view(&self, patient: &PatientId, now: UnixMillis) -> AccessView {
+        let grants = self.staff.grants.0.get(patient).cloned().unwrap_or_default();
+        let holds = |grant: &&Grant| grant.holder != NOBODY && grant.until.is_none_or(|until| now < until);
+        let view = |grant: &Grant| GrantView {
+            name: self.name_of(&grant.holder).unwrap_or(&grant.holder).to_owned(),
+            since: rfc3339(grant.since),
+            by: grant.by.clone(),
+            emergency_until: grant.until.map(rfc3339),
+        };
+        AccessView {
+            patient: patient.to_string(),
+            name: self.get(patient).and_then(|person| person.details.name.clone()),
+            whole_ward: !grants.contains_key(NOBODY),
+            grants: grants.values().filter(holds).map(view).collect(),
+        }
+    }
+
+    pub(crate) fn add_emergency(&mut self, taken: Taken) {
+        self.emergencies.push(taken);
+    }
+
+    pub(crate) fn pending_emergencies(&self) -> Vec<Taken> {
+        self.emergencies.clone()
+    }
+
+    pub(crate) fn emergency_is_stored(&mut self, id: MessageId) {
+        self.emergencies.retain(|taken| taken.entry.content().id != id);
+    }
+
+    /// Patients who need something, and whom nobody on duty can see.
+    pub(crate) fn unattended(&self, needs_staff: impl Fn(&PatientId) -> bool) -> Vec<String> {
+        let is_unattended = |(patient, grants): &(&PatientId, &BTreeMap<String, Grant>)| {
+            let is_given = |name: &String| grants.get(&key(name)).is_some_and(|grant| grant.until.is_none());
+            needs_staff(patient)
+                && grants.contains_key(NOBODY)
+                && !self.on_duty(Some(patient)).iter().any(is_given)
+        };
+        self.staff.grants.0.iter().filter(is_unattended).map(|(patient, _)| patient.to_string()).collect()
+    }
+}

@@ -1,0 +1,141 @@
+//! The patients and staff of the clinic, as last loaded from the store.
+
+pub(crate) mod access;
+mod rota;
+mod staff;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alarms::Limits;
+use gateway_model::{
+    news2::{ADULT, Scale},
+    person::Person,
+    view::ClinicView,
+};
+use jiff::{Timestamp, civil::Date, tz::TimeZone};
+use protocol::{
+    id::PatientId,
+    own::Names,
+    time::{Now, UnixMillis},
+};
+
+pub use self::access::Tie;
+pub(crate) use self::{access::Taken, rota::began, staff::StaffRecords};
+
+#[derive(Debug, Default)]
+pub(crate) struct Directory {
+    clinic: ClinicView,
+    people: BTreeMap<PatientId, Person>,
+    /// Patients with a paired computer.
+    paired: BTreeSet<PatientId>,
+    staff: StaffRecords,
+    /// Shift changes that are applied but not stored yet, by member.
+    shifts: BTreeMap<String, Option<String>>,
+    /// Emergency accesses that are not stored yet.
+    emergencies: Vec<Taken>,
+}
+
+impl Directory {
+    pub(crate) const fn clinic(&self) -> &ClinicView {
+        &self.clinic
+    }
+
+    pub(crate) fn set_clinic(&mut self, clinic: ClinicView) {
+        self.clinic = clinic;
+    }
+
+    /// The admitted patients.
+    pub(crate) const fn people(&self) -> &BTreeMap<PatientId, Person> {
+        &self.people
+    }
+
+    pub(crate) fn get(&self, patient: &PatientId) -> Option<&Person> {
+        self.people.get(patient)
+    }
+
+    pub(crate) fn contains(&self, patient: &PatientId) -> bool {
+        self.people.contains_key(patient)
+    }
+
+    /// Returns the previous record.
+    pub(crate) fn insert(&mut self, person: Person) -> Option<Person> {
+        self.people.insert(person.patient.clone(), person)
+    }
+
+    pub(crate) fn remove(&mut self, patient: &PatientId) -> Option<Person> {
+        self.paired.remove(patient);
+        self.people.remove(patient)
+    }
+
+    pub(crate) const fn paired(&self) -> &BTreeSet<PatientId> {
+        &self.paired
+    }
+
+    pub(crate) fn load_paired(&mut self, paired: BTreeSet<PatientId>) {
+        self.paired = paired;
+    }
+
+    pub(crate) fn set_paired(&mut self, patient: &PatientId, is_paired: bool) {
+        if is_paired {
+            self.paired.insert(patient.clone())
+        } else {
+            self.paired.remove(patient)
+        };
+    }
+
+    pub(crate) fn is_on_standby(&self, patient: &PatientId, now: UnixMillis) -> bool {
+        self.get(patient).is_some_and(|person| person.on_standby(now).is_some())
+    }
+
+    pub(crate) fn limits(&self, patient: &PatientId) -> Limits {
+        self.get(patient).map(|person| person.limits.clone()).unwrap_or_default()
+    }
+
+    /// The SpO2 scale of a patient's NEWS2.
+    pub(crate) fn scale(&self, patient: &PatientId) -> Scale {
+        if self.get(patient).is_some_and(|person| person.low_oxygen.is_some()) {
+            Scale::Two
+        } else {
+            Scale::One
+        }
+    }
+
+    /// The ids that equal this one, ignoring case.
+    pub(crate) fn alike(&self, typed: &PatientId) -> BTreeSet<&PatientId> {
+        self.people
+            .keys()
+            .chain(&self.paired)
+            .filter(|id| id.as_str().eq_ignore_ascii_case(typed.as_str()))
+            .collect()
+    }
+
+    pub(crate) fn is_here(&self, patient: &PatientId) -> bool {
+        self.people.contains_key(patient) || self.paired.contains(patient)
+    }
+
+    /// What a patient's screen is told of names.
+    pub(crate) fn names(&self, patient: &PatientId) -> Names {
+        let known = self.people.get(patient).and_then(|person| person.details.name.clone());
+        Names {
+            clinic: self.clinic.name.clone().unwrap_or_default(),
+            phone: self.clinic.phone.clone().unwrap_or_default(),
+            patient: known.unwrap_or_default(),
+        }
+    }
+
+    pub(crate) fn is_child(&self, patient: &PatientId, now: Now) -> bool {
+        self.people.get(patient).is_some_and(|person| is_child(person.details.born.as_deref(), now.wall))
+    }
+}
+
+/// Whether somebody is too young for the score; whose birthday is not known is taken for an adult.
+pub fn is_child(born: Option<&str>, now: UnixMillis) -> bool {
+    let born = born.and_then(|born| born.parse::<Date>().ok());
+    let today = i64::try_from(now.0).ok().and_then(|now| Timestamp::from_millisecond(now).ok());
+    let today = today.map(|now| now.to_zoned(TimeZone::system()).date());
+    born.zip(today).is_some_and(|(born, today)| {
+        let birthday = (born.month(), born.day());
+        let years = today.year() - born.year() - i16::from((today.month(), today.day()) < birthday);
+        years < ADULT
+    })
+}

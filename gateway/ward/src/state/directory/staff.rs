@@ -1,0 +1,84 @@
+//! Staff members, their duties and contacts, and the tokens of other programs.
+
+use std::collections::BTreeMap;
+
+use gateway_model::{
+    event::rfc3339,
+    view::{MemberView, OnDuty},
+};
+use gateway_store::{
+    channels::{Contact, Timetable},
+    staff::{Access, Duty, Member, key},
+};
+use protocol::id::PatientId;
+
+use super::{Directory, access::Grants};
+
+#[derive(Debug, Default)]
+pub(crate) struct StaffRecords {
+    /// By their key.
+    pub(crate) members: BTreeMap<String, Member>,
+    /// In the order in which they began.
+    pub(crate) duties: Vec<Duty>,
+    pub(crate) access: Vec<Access>,
+    pub(crate) grants: Grants,
+    pub(crate) contacts: Vec<Contact>,
+    pub(crate) timetables: Vec<Timetable>,
+}
+
+impl Directory {
+    pub(crate) const fn staff(&self) -> &StaffRecords {
+        &self.staff
+    }
+
+    pub(crate) fn load_staff(&mut self, staff: StaffRecords) {
+        self.staff = staff;
+        self.shifts.clear();
+    }
+
+    /// Nurses and doctors on duty: first those for this patient alone, then those for the ward, each in the order in which they came.
+    pub(crate) fn on_duty(&self, patient: Option<&PatientId>) -> Vec<String> {
+        let mut names = Vec::new();
+        for whose in patient.map(Some).into_iter().chain([None]) {
+            let duties = self.staff.duties.iter().filter(|duty| duty.patient.as_ref() == whose);
+            for member in duties.filter_map(|duty| self.staff.members.get(&duty.member)) {
+                if !names.contains(&member.name) {
+                    names.push(member.name.clone());
+                }
+            }
+        }
+        names
+    }
+
+    /// Those on duty for patients who have somebody of their own.
+    pub(crate) fn duties_of_patients(&self) -> BTreeMap<PatientId, Vec<String>> {
+        let patients = self.staff.duties.iter().filter_map(|duty| duty.patient.as_ref());
+        patients.map(|patient| (patient.clone(), self.on_duty(Some(patient)))).collect()
+    }
+
+    /// All nurses and doctors who work here.
+    pub(crate) fn clinicians(&self) -> Vec<String> {
+        let members = self.staff.members.values().filter(|member| member.role.is_clinical());
+        members.map(|member| member.name.clone()).collect()
+    }
+
+    /// What people call who has this key.
+    pub(crate) fn name_of(&self, member: &str) -> Option<&str> {
+        self.staff.members.get(member).map(|member| member.name.as_str())
+    }
+
+    pub(crate) fn member_view(&self, member: &Member) -> MemberView {
+        let duties = self.staff.duties.iter().filter(|duty| duty.member == key(&member.name));
+        let on_duty = |duty: &Duty| OnDuty {
+            patient: duty.patient.as_ref().map(ToString::to_string),
+            since: rfc3339(duty.since),
+        };
+        MemberView {
+            name: member.name.clone(),
+            role: member.role,
+            duties: duties.map(on_duty).collect(),
+            added: rfc3339(member.added),
+            pin: None,
+        }
+    }
+}

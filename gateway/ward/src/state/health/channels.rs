@@ -1,0 +1,98 @@
+//! The state of each notification channel.
+
+use std::time::Duration;
+
+use gateway_model::{
+    event::rfc3339,
+    journal::{ChannelStep, Happening},
+    view::{ChannelKind, ChannelView},
+};
+use gateway_store::channels::Contact;
+use protocol::time::{Monotonic, Now, UnixMillis};
+
+use super::Health;
+use crate::state::directory::Directory;
+
+/// The journal hears at most so often that one channel is down: a webhook is sent those rows, too, and may fail at them.
+const DOWN_NOTED_EVERY: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Default, Clone)]
+pub(super) struct ChannelHealth {
+    confirmed: Option<UnixMillis>,
+    trouble: Option<String>,
+    behind: u64,
+    /// Whether the journal's last word is that it is down, and when it last said so.
+    is_noted: bool,
+    noted: Option<Monotonic>,
+}
+
+/// What the way to one person is called.
+pub fn called(name: &str, kind: ChannelKind) -> String {
+    format!("{name}'s {kind}")
+}
+
+impl Health {
+    pub fn add_channel_server(&mut self, channel: &str, kind: ChannelKind, host: &str) {
+        self.servers.push((channel.into(), kind, host.into()));
+    }
+
+    pub fn set_channel_lag(&mut self, channel: &str, rows: u64) {
+        self.channels.entry(channel.into()).or_default().behind = rows;
+    }
+
+    pub(crate) fn set_channel(&mut self, channel: &str, trouble: Option<String>, now: Now) {
+        let health = self.channels.entry(channel.into()).or_default();
+        health.trouble.clone_from(&trouble);
+        let step = match trouble {
+            None => {
+                health.confirmed = Some(now.wall);
+                std::mem::take(&mut health.is_noted).then_some(ChannelStep::Works {})
+            }
+            Some(_) if health.is_noted => None,
+            Some(_) if health.noted.is_some_and(|at| now.mono.since(at) < DOWN_NOTED_EVERY) => None,
+            Some(trouble) => {
+                (health.is_noted, health.noted) = (true, Some(now.mono));
+                Some(ChannelStep::Down { trouble })
+            }
+        };
+        self.events.extend(step.map(|step| Happening::Channel { channel: channel.into(), step }));
+    }
+
+    pub(crate) fn reset_channel(&mut self, channel: &str) {
+        self.channels.remove(channel);
+    }
+
+    pub(crate) fn has_phones(&self) -> bool {
+        self.servers.iter().any(|(_, kind, _)| *kind != ChannelKind::Webhook)
+    }
+
+    /// Servers, then people; `is_shown`: whether somebody's address is.
+    pub(crate) fn channel_views(
+        &self,
+        directory: &Directory,
+        is_shown: impl Fn(&str) -> bool,
+    ) -> Vec<ChannelView> {
+        let Self { servers, channels: health, .. } = self;
+        let view = |channel: String, kind, address| {
+            let ChannelHealth { confirmed, trouble, behind, .. } =
+                health.get(&channel).cloned().unwrap_or_default();
+            let confirmed = confirmed.map(rfc3339);
+            ChannelView { channel, kind, who: None, address, names: false, confirmed, trouble, behind }
+        };
+        let people = directory.staff().contacts.iter().filter_map(
+            |Contact { member, kind, address, names, .. }| {
+                let who = directory.name_of(member)?;
+                let mut view = view(called(who, *kind), *kind, is_shown(who).then(|| address.clone()));
+                if !servers.iter().any(|(_, known, _)| known == kind) {
+                    view.trouble = Some(format!(
+                        "the settings have no [{kind}]; add it, or: gateway channel remove {who:?} {kind}"
+                    ));
+                }
+                Some(ChannelView { who: Some(who.to_owned()), names: *names, ..view })
+            },
+        );
+        let own =
+            servers.iter().map(|(channel, kind, host)| view(channel.clone(), *kind, Some(host.clone())));
+        own.chain(people).collect()
+    }
+}

@@ -1,0 +1,110 @@
+//! The last reported state of brokers, the central server, notification channels and the store.
+
+mod channels;
+
+use std::collections::BTreeMap;
+
+use gateway_model::{
+    journal::Happening,
+    view::{CentralStatus, ChannelKind, MqttStatus},
+};
+use gateway_store::upkeep::Figures;
+
+use self::channels::ChannelHealth;
+pub use self::channels::called;
+
+/// Journals the outcome of each link's first attempt, and after that only changes between connected and disconnected.
+#[derive(Debug, Default)]
+pub struct Health {
+    brokers: Vec<MqttStatus>,
+    central: Option<CentralStatus>,
+    central_was_connected: Option<bool>,
+    /// The name, kind and host of each configured notification server.
+    servers: Vec<(String, ChannelKind, String)>,
+    channels: BTreeMap<String, ChannelHealth>,
+    storage: Figures,
+    /// Since the gateway started.
+    samples_stored: u64,
+    events: Vec<Happening>,
+}
+
+impl Health {
+    /// Returns the broker's index.
+    pub fn add_broker(&mut self, broker: &str, topics: &str) -> usize {
+        self.brokers.push(MqttStatus {
+            broker: broker.into(),
+            topics: topics.into(),
+            ..MqttStatus::default()
+        });
+        self.brokers.len() - 1
+    }
+
+    pub fn set_broker_lag(&mut self, index: usize, samples: u64) {
+        if let Some(status) = self.brokers.get_mut(index) {
+            status.behind = samples;
+        }
+    }
+
+    pub fn set_broker(&mut self, index: usize, connected: bool, trouble: Option<String>) {
+        let Some(status) = self.brokers.get_mut(index) else { return };
+        if status.connected != connected || status.is_untried() {
+            let MqttStatus { broker, topics, .. } = status.clone();
+            self.events.push(Happening::Mqtt { broker, topics, connected, trouble: trouble.clone() });
+        }
+        (status.connected, status.trouble) = (connected, trouble);
+    }
+
+    pub fn set_central(&mut self, status: CentralStatus) {
+        let (connected, trouble) = (status.connected, status.trouble.clone());
+        if (connected || trouble.is_some())
+            && self.central_was_connected.replace(connected) != Some(connected)
+        {
+            self.events.push(Happening::Central { connected, trouble });
+        }
+        self.central = Some(status);
+    }
+
+    pub(crate) fn set_storage(&mut self, figures: Figures) {
+        self.storage = figures;
+    }
+
+    pub(crate) fn count_stored(&mut self, samples: usize) {
+        self.samples_stored += samples as u64;
+    }
+
+    pub(crate) fn brokers(&self) -> Vec<MqttStatus> {
+        self.brokers.clone()
+    }
+
+    pub(crate) fn central(&self) -> Option<CentralStatus> {
+        self.central.clone()
+    }
+
+    pub(crate) const fn storage(&self) -> &Figures {
+        &self.storage
+    }
+
+    pub(crate) const fn samples_stored(&self) -> u64 {
+        self.samples_stored
+    }
+
+    pub(crate) fn take_events(&mut self) -> Vec<Happening> {
+        std::mem::take(&mut self.events)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_attempt_and_changes_are_journalled() {
+        let mut health = Health::default();
+        let index = health.add_broker("mqtt://127.0.0.1", "ward/#");
+        let counts = [false, false, true, true, false].map(|connected| {
+            health.set_broker(index, connected, (!connected).then(|| "refused".into()));
+            health.take_events().len()
+        });
+        assert_eq!(counts, [1, 0, 1, 0, 1]);
+    }
+}

@@ -1,0 +1,58 @@
+//! Delivery of events to subscribers. It never blocks, so it may be used under the ward's lock.
+
+use gateway_model::{event::WardEvent, journal::Happening};
+use tokio::sync::{Mutex, Notify, broadcast};
+
+/// Events that a slow subscriber may lag behind before it loses some.
+const CAPACITY: usize = 4_096;
+
+#[derive(Debug)]
+pub(crate) struct EventBus {
+    all: broadcast::Sender<WardEvent>,
+    journal_only: broadcast::Sender<Happening>,
+    /// The queue has new entries.
+    pub(crate) queued: Notify,
+    /// The queue is empty.
+    pub(crate) drained: Notify,
+    /// Held while the queue is written.
+    pub(crate) writing: Mutex<()>,
+}
+
+impl Default for EventBus {
+    fn default() -> Self {
+        Self {
+            all: broadcast::Sender::new(CAPACITY),
+            journal_only: broadcast::Sender::new(CAPACITY),
+            queued: Notify::new(),
+            drained: Notify::new(),
+            writing: Mutex::default(),
+        }
+    }
+}
+
+impl EventBus {
+    pub(crate) fn publish(&self, event: impl Into<WardEvent>) {
+        let event = event.into();
+        // Sending fails only if there is no subscriber.
+        if let WardEvent::Happened(happening) = &event {
+            self.journal_only.send(happening.clone()).ok();
+        }
+        self.all.send(event).ok();
+    }
+
+    pub(crate) fn subscribe(&self) -> broadcast::Receiver<WardEvent> {
+        self.all.subscribe()
+    }
+
+    pub(crate) fn subscribe_to_journal(&self) -> broadcast::Receiver<Happening> {
+        self.journal_only.subscribe()
+    }
+
+    pub(crate) fn has_subscribers(&self) -> bool {
+        self.all.receiver_count() > 0
+    }
+
+    pub(crate) fn wake_writer(&self) {
+        self.queued.notify_one();
+    }
+}

@@ -1,0 +1,193 @@
+//! Journal events, alarms and ECG strips that wait to be written.
+
+mod events;
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::{
+        Arc,
+        atomic::{AtomicI64, AtomicU64, Ordering},
+    },
+};
+
+use gateway_model::{arguments::Stream, journal::Happening};
+use gateway_store::{Ledger, StoreError, alarms::Episode, ecg::Source};
+use protocol::{id::PatientId, time::UnixMillis, waveform::Waveform};
+
+pub(crate) use self::events::EventBus;
+
+/// The capacity for events and for alarms: a busy day on a ward of 300.
+const MOST: usize = 20_000;
+/// Rows of each kind in one transaction.
+const AT_ONCE: usize = 256;
+
+#[derive(Debug)]
+pub(crate) struct Queued {
+    at: UnixMillis,
+    happening: Happening,
+    /// The journal row to which an alarm's event was written, or 0. That transaction may have been rolled back.
+    row: AtomicU64,
+}
+
+impl Queued {
+    fn is_stored(&self, ledger: &Ledger<'_>) -> Result<bool, StoreError> {
+        let Some(before) = self.row.load(Ordering::Relaxed).checked_sub(1) else { return Ok(false) };
+        let found = ledger.journal_after(before, 1)?;
+        Ok(found.iter().any(|entry| entry.time == self.at && entry.happening == self.happening))
+    }
+
+    /// Writes it once, whether the queue or the transaction of its samples comes first.
+    pub(crate) fn write(&self, ledger: &Ledger<'_>) -> Result<(), StoreError> {
+        if !self.is_stored(ledger)? {
+            ledger.note_late(&self.happening, self.at)?;
+            if matches!(self.happening, Happening::Alarm { .. }) {
+                self.row.store(ledger.end_of(Stream::Journal)?, Ordering::Relaxed);
+            }
+        }
+        Ok(())
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct JournalQueue {
+    bus: Arc<EventBus>,
+    waiting: VecDeque<Arc<Queued>>,
+    /// The alarms whose state differs from the stored one.
+    alarms: BTreeMap<u64, Arc<Episode>>,
+    version: Arc<AtomicI64>,
+    ecgs: Vec<(Source, Vec<Waveform>)>,
+    /// Entries that were dropped because the queue was full.
+    dropped: u64,
+    /// Whether the last write failed.
+    is_stuck: bool,
+}
+
+/// The content of one transaction. It stays in the queue until it is committed.
+pub(crate) struct Batch {
+    pub(crate) events: Vec<Arc<Queued>>,
+    pub(crate) alarms: Vec<Arc<Episode>>,
+    pub(crate) ecgs: Vec<(Source, Vec<Waveform>)>,
+    pub(crate) dropped: u64,
+}
+
+impl JournalQueue {
+    pub(crate) fn bus(&self) -> &Arc<EventBus> {
+        &self.bus
+    }
+
+    /// The patients who have a physiological alarm among the newest that are not stored yet.
+    pub(crate) fn patients_in_alarm(&self) -> impl Iterator<Item = &PatientId> {
+        let newest = self.alarms().rev().take(AT_ONCE).map(|episode| &episode.alarm);
+        newest.filter(|alarm| alarm.condition.is_physiological()).filter_map(|alarm| alarm.patient.as_ref())
+    }
+
+    pub(crate) fn note(&mut self, at: UnixMillis, happening: Happening) {
+        if self.waiting.len() < MOST {
+            self.waiting.push_back(Arc::new(Queued { at, happening, row: AtomicU64::new(0) }));
+        } else {
+            self.dropped += 1;
+        }
+    }
+
+    /// The latest state of an alarm counts. Beyond the limit an ended alarm is dropped, a low one first; never an open one.
+    pub(crate) fn keep(&mut self, episode: Episode) {
+        let is_new = self.alarms.insert(episode.alarm.number, Arc::new(episode)).is_none();
+        if is_new && self.alarms.len() > MOST {
+            let ended = self.alarms.values().filter(|episode| episode.ended.is_some());
+            if let Some((_, number)) =
+                ended.map(|episode| (episode.alarm.priority, episode.alarm.number)).min()
+            {
+                self.alarms.remove(&number);
+                self.dropped += 1;
+            }
+        }
+    }
+
+    /// A long disk failure loses live recordings. Strips need no limit: each device has at most one here.
+    pub(crate) fn keep_ecg(&mut self, source: Source, ecg: Vec<Waveform>) {
+        if self.ecgs.len() < AT_ONCE || matches!(source, Source::Strip(_)) {
+            self.ecgs.push((source, ecg));
+        }
+    }
+
+    pub(crate) fn has_ecg(&self, source: Source) -> bool {
+        self.ecgs.iter().any(|(waiting, _)| *waiting == source)
+    }
+
+    pub(crate) fn has_alarms(&self) -> bool {
+        !self.alarms.is_empty() || !self.ecgs.is_empty()
+    }
+
+    /// How many events a crash would lose because writes are failing.
+    pub(crate) fn left(&self) -> usize {
+        if self.is_stuck { self.waiting.len() } else { 0 }
+    }
+
+    pub(crate) fn alarm_events(&self, of: &PatientId) -> Vec<Arc<Queued>> {
+        let is_theirs = |event: &&Arc<Queued>| matches!(&event.happening, Happening::Alarm { patient: Some(patient), .. } if patient == of);
+        self.waiting.iter().filter(is_theirs).cloned().collect()
+    }
+
+    /// By number.
+    pub(crate) fn alarms(&self) -> impl DoubleEndedIterator<Item = &Arc<Episode>> {
+        self.alarms.values()
+    }
+
+    /// The store's version of alarms after the last write, committed or not. No row up to it is newer than the queued alarms.
+    pub(crate) fn version(&self) -> Arc<AtomicI64> {
+        Arc::clone(&self.version)
+    }
+
+    pub(crate) const fn is_stuck(&self) -> bool {
+        self.is_stuck
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && !self.has_alarms()
+    }
+
+    pub(crate) fn next_batch(&self) -> Option<Batch> {
+        (!self.is_empty()).then(|| Batch {
+            events: self.waiting.iter().take(AT_ONCE).cloned().collect(),
+            alarms: self.alarms().take(AT_ONCE).cloned().collect(),
+            // An ECG is added to stored alarms, so those go first.
+            ecgs: if self.alarms.len() <= AT_ONCE { self.ecgs.clone() } else { Vec::new() },
+            dropped: self.dropped,
+        })
+    }
+
+    /// Removes a committed batch, except alarms that have changed since. `None`: the write failed.
+    pub(crate) fn finish(&mut self, committed: Option<&Batch>) {
+        self.is_stuck = committed.is_none();
+        let Some(batch) = committed else { return };
+        self.waiting.drain(..batch.events.len());
+        self.ecgs.drain(..batch.ecgs.len());
+        for episode in &batch.alarms {
+            if self.alarms.get(&episode.alarm.number) == Some(episode) {
+                self.alarms.remove(&episode.alarm.number);
+            }
+        }
+        self.dropped -= batch.dropped;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_writes_keep_the_order_and_overflow_is_counted_once() {
+        let (mut queue, most) = (JournalQueue::default(), MOST as u64);
+        (0..most + 3).for_each(|time| queue.note(UnixMillis(time), Happening::KeyRotated {}));
+        queue.finish(None);
+        assert_eq!(queue.left(), MOST);
+        let (mut times, mut dropped) = (Vec::new(), 0);
+        while let Some(batch) = queue.next_batch() {
+            times.extend(batch.events.iter().map(|event| event.at.0));
+            dropped += batch.dropped;
+            queue.finish(Some(&batch));
+        }
+        assert!(times.into_iter().eq(0..most));
+        assert_eq!((dropped, queue.is_stuck()), (3, false));
+    }
+}

@@ -1,0 +1,90 @@
+//! Open questions and unread messages in conversations with patients.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use alarms::Moment;
+use gateway_model::{actor::By, journal::Happening};
+use protocol::{
+    id::PatientId,
+    time::{Monotonic, Now, UnixMillis},
+};
+
+/// The same that is shown to the same person within this time is in the journal once: screens ask again, and files come in pieces.
+const SAME: Duration = Duration::from_secs(60);
+
+/// What the ward remembers of conversations.
+#[derive(Debug, Default)]
+pub(crate) struct Messaging {
+    /// Since when patients wait for an answer.
+    questions: BTreeMap<PatientId, Moment>,
+    /// When the clinic wrote its last message to those who have not read it.
+    unread: BTreeMap<PatientId, UnixMillis>,
+    /// What the journal was told of late that somebody was shown.
+    shown: Vec<(Monotonic, Happening)>,
+    /// Up to which message somebody was shown a conversation since the start: nobody answers what they have not seen.
+    seen: BTreeMap<(PatientId, String), u64>,
+}
+
+impl Messaging {
+    /// Replaces the open question of one patient, or loads all.
+    pub(crate) fn load_questions(
+        &mut self,
+        patient: Option<&PatientId>,
+        open: impl IntoIterator<Item = (PatientId, UnixMillis)>,
+        now: Now,
+    ) {
+        let questions = &mut self.questions;
+        let before = patient.and_then(|patient| questions.remove(patient));
+        for (patient, since) in open {
+            let known = before.filter(|before| before.wall == since);
+            questions.insert(patient, known.unwrap_or_else(|| Moment::ago(now, now.wall.since(since))));
+        }
+    }
+
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = &PatientId> {
+        self.questions.keys()
+    }
+
+    pub(crate) fn has_waited(&self, patient: &PatientId, now: Monotonic) -> Option<Duration> {
+        self.questions.get(patient).map(|since| since.elapsed(now))
+    }
+
+    pub(crate) fn was_just_shown(&mut self, event: &Happening, now: Monotonic) -> bool {
+        self.shown.retain(|(at, _)| now.since(*at) < SAME);
+        self.shown.iter().any(|(_, before)| before == event)
+    }
+
+    pub(crate) fn record_shown(&mut self, event: Happening, now: Monotonic) {
+        self.shown.push((now, event));
+    }
+
+    pub(crate) fn mark_seen(&mut self, by: &By, patient: &PatientId, last: u64) {
+        let seen = self.seen.entry((patient.clone(), by.to_string())).or_default();
+        *seen = last.max(*seen);
+    }
+
+    pub(crate) fn seen_by(&self, by: &By, patient: &PatientId) -> u64 {
+        self.seen.get(&(patient.clone(), by.to_string())).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn forget(&mut self, patient: &PatientId) {
+        self.questions.remove(patient);
+        self.unread.remove(patient);
+        self.seen.retain(|(whose, _), _| whose != patient);
+    }
+
+    pub(crate) fn waits_since(&self, patient: &PatientId) -> Option<UnixMillis> {
+        self.questions.get(patient).map(|since| since.wall)
+    }
+
+    pub(crate) fn learn_unread(&mut self, patient: &PatientId, written: Option<UnixMillis>) {
+        match written {
+            Some(written) => self.unread.insert(patient.clone(), written),
+            None => self.unread.remove(patient),
+        };
+    }
+
+    pub(crate) fn last_unread(&self, patient: &PatientId) -> Option<UnixMillis> {
+        self.unread.get(patient).copied()
+    }
+}

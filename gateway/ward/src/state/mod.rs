@@ -1,0 +1,253 @@
+//! The ward's state in memory. Each field of [`State`] is an owner: a synchronous struct with private fields that uses neither the
+//! store nor the ward. This file has the changes that span owners. They share one lock, which orders revocation, rekeying and
+//! broadcast.
+
+pub(crate) mod audit;
+pub(crate) mod broadcasts;
+pub(crate) mod clocks;
+pub(crate) mod context;
+pub(crate) mod devices;
+pub(crate) mod directory;
+pub(crate) mod health;
+pub(crate) mod journal;
+pub(crate) mod messaging;
+pub(crate) mod monitor;
+pub(crate) mod refusals;
+pub(crate) mod sessions;
+pub(crate) mod trials;
+
+use alarms::{Change, Condition, Step};
+use gateway_model::{actor::By, journal::Happening, person::Person, view::Coverage};
+use gateway_store::{alarms::Episode, clients::EnrolledClient};
+use protocol::{
+    id::{ClientId, DeviceId, PatientId},
+    message::Farewell,
+    time::{Now, UnixMillis},
+    vitals::Sample,
+};
+
+use self::{
+    audit::Audit,
+    broadcasts::Broadcasts,
+    clocks::Clocks,
+    devices::Devices,
+    directory::Directory,
+    health::Health,
+    journal::JournalQueue,
+    messaging::Messaging,
+    refusals::Refusals,
+    sessions::{
+        Absence, Sessions,
+        roster::{Outbound, Roster},
+    },
+    trials::Trials,
+};
+use crate::state::{
+    context::Context,
+    monitor::{Monitor, StoredAlarms},
+    sessions::Revoked,
+};
+
+#[derive(Debug)]
+pub(crate) struct State {
+    pub(crate) directory: Directory,
+    pub(crate) sessions: Sessions,
+    pub(crate) clocks: Clocks,
+    pub(crate) refusals: Refusals,
+    pub(crate) devices: Devices,
+    pub(crate) trials: Trials,
+    pub(crate) monitor: Monitor,
+    pub(crate) broadcasts: Broadcasts,
+    pub(crate) messaging: Messaging,
+    pub(crate) journal: JournalQueue,
+    pub(crate) audit: Audit,
+    pub(crate) health: Health,
+}
+
+impl State {
+    pub(crate) fn new(roster: Roster) -> Self {
+        Self {
+            directory: Directory::default(),
+            sessions: Sessions::new(roster),
+            clocks: Clocks::default(),
+            refusals: Refusals::default(),
+            devices: Devices::default(),
+            trials: Trials::default(),
+            monitor: Monitor::default(),
+            broadcasts: Broadcasts::default(),
+            messaging: Messaging::default(),
+            journal: JournalQueue::default(),
+            audit: Audit::default(),
+            health: Health::default(),
+        }
+    }
+
+    pub(crate) const fn context(&self) -> Context<'_> {
+        let Self { directory, sessions, clocks, devices, messaging, .. } = self;
+        Context { directory, sessions, clocks, devices, messaging }
+    }
+
+    /// The monitor, and the owners that it reads.
+    pub(crate) const fn split(&mut self) -> (&mut Monitor, Context<'_>) {
+        let Self { monitor, directory, sessions, clocks, devices, messaging, .. } = self;
+        (monitor, Context { directory, sessions, clocks, devices, messaging })
+    }
+
+    /// Shows and evaluates samples. `worn`: since when the patient wears the device. `is_live`: they were sent ahead of a backlog.
+    pub(crate) fn receive(
+        &mut self,
+        device: DeviceId,
+        patient: &PatientId,
+        worn: UnixMillis,
+        samples: &[Sample],
+        is_live: bool,
+        now: Now,
+    ) {
+        self.devices.entry(device, now.mono).upload(samples, is_live, now.mono);
+        let (monitor, cx) = self.split();
+        monitor.mark_fresh(patient);
+        monitor.hear_calls(cx, device, patient, worn, samples, now);
+        let mut only = Some(patient);
+        for sample in samples {
+            let sender = self.devices.entry(device, now.mono);
+            let taken = sample.taken.wall.or_else(|| sender.date(sample, now));
+            if taken.is_some_and(|taken| taken >= worn || worn > now.wall) {
+                sender.wearers.confirm(sample.seq);
+                let (monitor, cx) = self.split();
+                let dated = monitor.show(cx, device, patient, sample, now);
+                monitor.judge(cx, device, patient, sample, dated, now);
+            } else if let Some(wearer) = sender.wearers.of(sample.seq, taken, now.wall).cloned() {
+                let (monitor, cx) = self.split();
+                monitor.evaluate_late(cx, device, &wearer, wearer != *patient, sample, now);
+                only = None;
+            }
+        }
+        if self.monitor.alarms().has_news() {
+            self.settle(only, now);
+        }
+    }
+
+    /// Escalates, and applies the effects of changed alarms. `only` limits escalation to one patient, so that a sample's alarm does not
+    /// wait for all the others.
+    pub(crate) fn settle(&mut self, only: Option<&PatientId>, now: Now) {
+        let (monitor, cx) = self.split();
+        for Change { alarm, step } in monitor.take_changes(cx, only, now) {
+            self.devices.record_ecg(&self.sessions, &alarm, step.as_ref(), now);
+            if let (Condition::Help, Some(patient)) = (alarm.condition, &alarm.patient) {
+                self.tell_caller(patient);
+            }
+            let ended = matches!(step, Some(Step::Ended {} | Step::Dismissed {})).then_some(now.wall);
+            if let Some(step) = step {
+                let (patient, condition, priority) = (alarm.patient.clone(), alarm.condition, alarm.priority);
+                let event = Happening::Alarm { alarm: alarm.number, patient, condition, priority, step };
+                self.journal.note(now.wall, event.clone());
+                // Under the lock, so that "accepted" cannot overtake "called".
+                self.journal.bus().publish(event);
+            }
+            self.journal.keep(Episode { alarm, ended });
+        }
+        if self.journal.has_alarms() {
+            self.journal.bus().wake_writer();
+        }
+    }
+
+    pub(crate) fn restore(&mut self, stored: StoredAlarms, now: Now) {
+        let (monitor, cx) = self.split();
+        monitor.restore(cx, stored, now);
+        for alarm in self.monitor.alarms().iter().filter(|alarm| alarm.is_ongoing()) {
+            match (&alarm.patient, alarm.condition) {
+                (Some(patient), Condition::SignedOut) => {
+                    self.sessions.mark_absent(patient, Absence::SignedOut)
+                }
+                (Some(patient), Condition::ComputerLost) => {
+                    self.sessions.mark_absent(patient, Absence::LinkLost)
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(crate) fn update_person(&mut self, person: &Person, by: Option<&By>, now: Now) {
+        if let Some(before) = self.directory.insert(person.clone()) {
+            let (monitor, cx) = self.split();
+            monitor.update_person(cx, &before, person, by, now);
+        }
+    }
+
+    /// One step, because a patient whose devices are expelled first would raise a "no data" alarm.
+    pub(crate) fn discharge(&mut self, patient: &PatientId, clients: &[ClientId], by: &By, now: Now) {
+        let record = self.directory.remove(patient);
+        let (monitor, cx) = self.split();
+        monitor.discharge(cx, patient, record, by, now);
+        clients.iter().for_each(|client| self.expel(client));
+    }
+
+    /// One step, because an expelled device that is still assigned would raise a "no data" alarm.
+    pub(crate) fn revoke(&mut self, revoked: &Revoked, now: Now) {
+        self.sessions.revoke(revoked.clone());
+        self.expel(&revoked.client);
+        match &revoked.client {
+            ClientId::Patient(patient) => self.directory.set_paired(patient, false),
+            ClientId::Wearable(device) => self.take_off(&revoked.patient, *device, revoked.by.as_ref(), now),
+        }
+    }
+
+    pub(crate) fn expel(&mut self, client: &ClientId) {
+        self.sessions.roster_mut().expel(client, Farewell::Revoked);
+        self.monitor.remove_readings(client);
+    }
+
+    /// Assigns a device to a patient, and removes it from any other.
+    pub(crate) fn put_on(&mut self, patient: &PatientId, device: DeviceId, name: Option<String>, now: Now) {
+        if let Some(other) = self.devices.wearer(device).filter(|other| *other != patient).cloned() {
+            self.take_off(&other, device, None, now);
+        }
+        self.monitor.record_new_device(patient, now.mono);
+        self.devices.assign(patient, device, name);
+    }
+
+    pub(crate) fn take_off(&mut self, patient: &PatientId, device: DeviceId, by: Option<&By>, now: Now) {
+        self.devices.unassign(patient, device);
+        let (monitor, cx) = self.split();
+        monitor.take_off(cx, patient, device, by, now);
+    }
+
+    pub(crate) fn load_assignments(&mut self, clients: &[EnrolledClient], now: Now) {
+        let [added, removed] = self.devices.load(self.sessions.valid(clients), now.wall);
+        // The store may list a new device before its first login is complete.
+        added.iter().for_each(|(patient, _)| self.monitor.record_new_device(patient, now.mono));
+        removed.iter().for_each(|(patient, device)| self.take_off(patient, *device, None, now));
+    }
+
+    /// Follows the rotas, and releases the alarms of members who go off duty.
+    pub(crate) fn change_shifts(&mut self, now: Now) {
+        if !self.sessions.is_off() {
+            for name in self.directory.change_shifts(now) {
+                let (monitor, cx) = self.split();
+                monitor.release(cx, &name, now);
+            }
+        }
+    }
+
+    pub(crate) fn coverage(&self) -> Coverage {
+        self.directory.coverage(self.health.has_phones())
+    }
+
+    pub(crate) fn is_paired(&self, client: &ClientId) -> bool {
+        match client {
+            ClientId::Patient(patient) => self.directory.paired().contains(patient),
+            ClientId::Wearable(device) => self.devices.wearer(*device).is_some(),
+        }
+    }
+
+    pub(crate) fn tell_names(&self, patient: &PatientId) {
+        let names = Outbound::Names(self.directory.names(patient).into());
+        self.sessions.roster().send_if_room(&ClientId::Patient(patient.clone()), names);
+    }
+
+    /// Sends a patient the state of their call for help.
+    pub(crate) fn tell_caller(&self, patient: &PatientId) {
+        let state = Outbound::HelpState(self.monitor.help_state(self.context(), patient));
+        self.sessions.roster().send(&ClientId::Patient(patient.clone()), state);
+    }
+}

@@ -1,0 +1,207 @@
+//! The effect of administrative changes on a patient's alarms. Each goes through `Monitor::administer`, which keeps unseen alarms
+//! latched.
+
+use std::collections::BTreeSet;
+
+use alarms::{Condition, Coverage, Latch, Sign};
+use gateway_model::{actor::By, person::Person};
+use protocol::{
+    id::{DeviceId, PatientId},
+    time::Now,
+};
+
+use super::{LastSeen, monitoring::Monitoring};
+use crate::state::{context::Context, monitor::Monitor};
+
+impl Monitor {
+    /// Makes a change and evaluates the patient's values again. The alarms that this would end are interrupted instead.
+    pub(crate) fn administer(
+        &mut self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        reason: Latch,
+        by: Option<&By>,
+        now: Now,
+        change: impl FnOnce(&mut Self),
+    ) {
+        self.alarms.administer(Some((reason, by.map(ToString::to_string))));
+        change(self);
+        if let Some(person) = cx.directory.get(patient).filter(|person| person.on_standby(now.wall).is_none())
+        {
+            let Self { watches, alarms, .. } = self;
+            watches.get(patient).into_iter().for_each(|watch| alarms.update_rhythms(patient, watch, now));
+            for sign in Sign::ALL {
+                if person.limits.rule(sign).is_none() {
+                    alarms.find(Some(patient), Condition::SignLost(sign), None, now);
+                }
+                if let Some(watch) = watches
+                    .get(patient)
+                    .filter(|_| alarms.of(patient).any(|alarm| alarm.condition.sign() == Some(sign)))
+                {
+                    alarms.tell_sign(patient, watch, sign, now);
+                }
+            }
+        }
+        self.look_at_score(cx, patient, now);
+        self.alarms.administer(None);
+    }
+
+    /// Applies the changes in a patient's record to their alarms.
+    pub(crate) fn update_person(
+        &mut self,
+        cx: Context<'_>,
+        before: &Person,
+        person: &Person,
+        by: Option<&By>,
+        now: Now,
+    ) {
+        let patient = &person.patient;
+
+        if before.standby != person.standby {
+            self.change_monitoring(patient).set_standby(person.standby, now.wall);
+            if person.standby.is_some() {
+                self.unwatch(cx, patient, by, now);
+                // A high score calls again as soon as the standby is over.
+                self.alarms.expect(patient, Condition::Score, now);
+            }
+        }
+        if before.limits != person.limits {
+            self.administer(cx, patient, Latch::Limits, by, now, |monitor| {
+                monitor
+                    .watches
+                    .get_mut(patient)
+                    .into_iter()
+                    .for_each(|watch| watch.limit(person.limits.clone()));
+                monitor.reevaluate_spots(cx, patient, &before.limits, now);
+            });
+        }
+        if (&before.low_oxygen, &before.details.born) != (&person.low_oxygen, &person.details.born) {
+            self.administer(cx, patient, Latch::Edit, by, now, |_| ());
+        }
+    }
+
+    /// Stops monitoring a patient who is on standby or has been discharged.
+    pub(crate) fn unwatch(&mut self, cx: Context<'_>, patient: &PatientId, by: Option<&By>, now: Now) {
+        let has_left = !cx.directory.contains(patient);
+        self.administer(
+            cx,
+            patient,
+            if has_left { Latch::Discharge } else { Latch::Standby },
+            by,
+            now,
+            |monitor| {
+                monitor.forget(patient);
+                monitor.alarms.dismiss(patient, now);
+                if has_left {
+                    monitor.alarms.find(Some(patient), Condition::Help, None, now);
+                    monitor.alarms.find(Some(patient), Condition::Question, None, now);
+                }
+            },
+        );
+        if has_left && self.monitoring.remove(patient).is_some() {
+            self.unsaved.insert(patient.clone());
+        }
+    }
+
+    /// A device no longer belongs to a patient.
+    pub(crate) fn take_off(
+        &mut self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        device: DeviceId,
+        by: Option<&By>,
+        now: Now,
+    ) {
+        self.administer(cx, patient, Latch::DeviceRemoved, by, now, |monitor| {
+            let is_last = cx.devices.worn_by(patient).is_empty();
+            let Self { watches, last: LastSeen { changed, .. }, alarms, monitoring, unsaved, .. } = monitor;
+            watches
+                .get_mut(patient)
+                .into_iter()
+                .for_each(|watch| alarms.remove_device(patient, watch, device, now));
+            changed.insert(patient.clone(), now.mono);
+            // These may rest on the removed device. They return if they still apply.
+            for condition in [Condition::DevicesDisagree, Condition::NoPulse, Condition::CannotAnalyse] {
+                alarms.find(Some(patient), condition, None, now);
+            }
+            if let Some(monitoring) = monitoring.get_mut(patient) {
+                unsaved.insert(patient.clone());
+                monitoring.spots.remove(device);
+                monitoring.coverage.relearn_analysis();
+                if is_last {
+                    monitoring.coverage = Coverage::default();
+                }
+            }
+            if is_last {
+                changed.remove(patient);
+                alarms.leave(patient, now);
+                monitor.forget(patient);
+            }
+        });
+    }
+
+    /// Drops what devices have reported about a patient.
+    fn forget(&mut self, patient: &PatientId) {
+        let Self { watches, last: LastSeen { felt, gaps, .. }, .. } = self;
+        watches.remove(patient);
+        felt.remove(patient);
+        gaps.remove(patient);
+    }
+
+    pub(crate) fn discharge(
+        &mut self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        record: Option<Person>,
+        by: &By,
+        now: Now,
+    ) {
+        self.departed.extend(record.map(|record| (patient.clone(), record)));
+        self.charts.remove(patient);
+        self.unwatch(cx, patient, Some(by), now);
+    }
+
+    /// Stops expecting a sign. Returns all signs that are stopped.
+    pub(crate) fn unmonitor(
+        &mut self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        sign: Sign,
+        by: &By,
+        now: Now,
+    ) -> Vec<Sign> {
+        self.administer(cx, patient, Latch::Unmonitored, Some(by), now, |monitor| {
+            monitor.watches.get_mut(patient).into_iter().for_each(|watch| watch.supersede(sign, now.mono));
+            monitor.alarms.find(Some(patient), Condition::SignLost(sign), None, now);
+            if sign == Sign::HeartRate {
+                monitor.alarms.find(Some(patient), Condition::CannotAnalyse, None, now);
+            }
+        });
+        let worn = cx.devices.worn_by(patient).iter().map(|worn| worn.device);
+        let spot_devices: Vec<_> =
+            worn.filter(|device| cx.devices.capabilities(*device).may_send_spots).collect();
+        let Monitoring { coverage, spots, .. } = self.change_monitoring(patient);
+        coverage.stop(sign);
+        if !coverage.expects_any() {
+            spots.mark_as_spot(|device| spot_devices.contains(device));
+        }
+        coverage.stopped().collect()
+    }
+
+    /// Somebody answers for fewer patients than before, or for none.
+    pub(crate) fn release(&mut self, cx: Context<'_>, name: &str, now: Now) {
+        self.alarms.release(
+            name,
+            |patient| cx.directory.on_duty(patient).iter().any(|known| known == name),
+            now,
+        );
+    }
+
+    /// Somebody works here from now on: what strangers to the staff had taken goes to those who do.
+    pub(crate) fn release_strangers(&mut self, cx: Context<'_>, now: Now) {
+        let all = cx.directory.clinicians();
+        let owners = self.alarms.iter().filter_map(|alarm| alarm.call.owner().map(str::to_owned));
+        let strangers: BTreeSet<String> = owners.filter(|owner| !all.contains(owner)).collect();
+        strangers.iter().for_each(|stranger| self.alarms.release(stranger, |_| false, now));
+    }
+}

@@ -1,0 +1,549 @@
+//! The one picture of each bed: the newest of every quantity, from whichever device has it, how old it is, and whether it
+//! may be shown as what is so now. Screens, verbs and scripts only draw it; nothing is silently stale.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use alarms::{Limits, Sign, feels_body};
+use gateway_model::{
+    event::SampleView,
+    view::{RhythmStatus, RhythmView},
+};
+use protocol::{
+    cadence::Cadence,
+    id::{ClientId, DeviceId, PatientId},
+    reading::Reason,
+    rhythm::Rhythm,
+    time::{Monotonic, Now, UnixMillis},
+    vitals::{Code, KnownQuantity, Quantity, Sample},
+};
+
+/// A sample that was taken so far ahead of this clock has no time that can be believed: some gateway's clock was wrong once.
+const AHEAD: Duration = Duration::from_secs(60);
+/// Samples that are kept of a device: one, unless it measures some quantities less often than others.
+const KEPT: usize = 8;
+
+/// A sample that has the newest of some quantity of a device.
+#[derive(Debug, Clone)]
+pub(crate) struct Newest {
+    pub(crate) device: DeviceId,
+    pub(crate) sample: Sample,
+    /// When it was taken as the gateway reckons, if the device had no time.
+    dated: Option<UnixMillis>,
+    received: UnixMillis,
+    /// When it was taken, as far as that can be believed.
+    taken: Option<UnixMillis>,
+    /// When it came.
+    at: Monotonic,
+    /// How old it was when it came.
+    lag: Duration,
+    limit: Duration,
+}
+
+impl Newest {
+    /// How long ago it was taken; for a sample without a time, how long ago it came.
+    pub(crate) fn age(&self, now: Monotonic) -> Duration {
+        now.since(self.at).saturating_add(self.lag)
+    }
+
+    /// How old it may grow and still be shown as what is so now. A sample that does not know when it was taken never may.
+    pub(crate) fn limit(&self) -> Option<Duration> {
+        self.taken.map(|_| self.limit)
+    }
+
+    /// How old it grows by design: until the next one is due.
+    pub(crate) fn due(&self) -> Duration {
+        self.limit.saturating_sub(Duration::from_secs(10)) / 2
+    }
+
+    /// Whether it may be shown as what is so now.
+    pub(crate) fn is_current(&self, now: Monotonic) -> bool {
+        self.limit().is_some_and(|limit| self.age(now) <= limit)
+    }
+
+    /// For people. Many more samples come than are looked at.
+    pub(crate) fn view(&self) -> SampleView {
+        SampleView::new(&self.device.to_string(), self.received, &self.sample, self.dated)
+    }
+
+    fn codes(&self) -> impl Iterator<Item = &Code> {
+        self.sample.quantities.iter().map(|quantity| &quantity.code)
+    }
+
+    /// Whether the device is on a body: it measures what only that has.
+    pub(crate) fn is_worn(&self) -> bool {
+        feels_body(&self.sample) == Some(true)
+    }
+
+    fn rank(&self, is_worn: bool, now: Monotonic) -> (bool, bool, Reverse<Duration>) {
+        let is_current = self.is_current(now);
+        (is_current, is_current && is_worn, Reverse(if is_current { Duration::ZERO } else { self.age(now) }))
+    }
+}
+
+/// The newest of a quantity.
+pub(crate) struct Reading<'a> {
+    pub(crate) from: &'a Newest,
+    pub(crate) quantity: &'a Quantity,
+}
+
+/// What came for every patient since this start, by device, the newest first.
+#[derive(Debug, Default)]
+pub(crate) struct Beds(BTreeMap<PatientId, BTreeMap<DeviceId, Vec<Newest>>>);
+
+impl Beds {
+    pub(crate) fn update(
+        &mut self,
+        patient: &PatientId,
+        device: DeviceId,
+        sample: &Sample,
+        dated: Option<UnixMillis>,
+        cadence: Cadence,
+        now: Now,
+    ) {
+        let limit = cadence.age_limit();
+        let taken = sample.taken.wall.or(dated).filter(|taken| taken.since(now.wall) <= AHEAD);
+        let lag = taken.map_or(Duration::ZERO, |taken| now.wall.since(taken));
+        let is_current = taken.is_some() && lag <= limit;
+        // A backlog comes oldest first and after newer ones: it does not replace them. One that a fast clock dated ahead must
+        // not hide what is so now.
+        let gives_way = |newest: &Newest| {
+            taken >= newest.taken || (is_current && newest.taken.is_some_and(|ahead| ahead > now.wall))
+        };
+        if !self.0.contains_key(patient) {
+            self.0.insert(patient.clone(), BTreeMap::new());
+        }
+        let Some(kept) = self.0.get_mut(patient).map(|devices| devices.entry(device).or_default()) else {
+            return;
+        };
+        // One that is stored now was shown when it came.
+        let is_news = |newest: &Newest| newest.taken != taken || newest.sample != *sample;
+        if !kept.first().is_none_or(|newest| gives_way(newest) && is_news(newest)) {
+            return;
+        }
+        let newest =
+            |sample| Newest { device, sample, dated, received: now.wall, taken, at: now.mono, lag, limit };
+        // Most devices measure the same each time: its codes and units need not be copied.
+        if let Some(before) = kept.first_mut().filter(|before| kinds(&before.sample).eq(kinds(sample))) {
+            let mut quantities = std::mem::take(&mut before.sample.quantities);
+            quantities.iter_mut().zip(&sample.quantities).for_each(|(kept, new)| kept.reading = new.reading);
+            *before = newest(Sample { quantities, ..*sample });
+            return;
+        }
+        kept.insert(0, newest(sample.clone()));
+        let mut known = BTreeSet::new();
+        kept.retain(|newest| {
+            let codes = newest.codes().cloned();
+            codes.fold(known.is_empty(), |has_news, code| known.insert(code) || has_news)
+        });
+        kept.truncate(KEPT);
+    }
+
+    /// A wearable is nobody's any more, or somebody else's.
+    pub(crate) fn forget(&mut self, client: &ClientId) {
+        if let ClientId::Wearable(device) = client {
+            self.0.values_mut().for_each(|devices| drop(devices.remove(device)));
+        }
+    }
+
+    /// The device that a patient wears told that it measures and sends at other intervals from now on. What is stale already
+    /// stays so.
+    pub(crate) fn expect(&mut self, patient: &PatientId, device: DeviceId, cadence: Cadence, now: Monotonic) {
+        let kept = self.0.get_mut(patient).and_then(|devices| devices.get_mut(&device));
+        for newest in kept.into_iter().flatten().filter(|newest| newest.is_current(now)) {
+            newest.limit = cadence.age_limit();
+        }
+    }
+
+    /// The newest sample of a patient: of a device that is worn, else of one that is current, else the newest that came.
+    pub(crate) fn newest(&self, patient: &PatientId, now: Monotonic) -> Option<&Newest> {
+        let newest = self.0.get(patient)?.values().filter_map(|kept| kept.first());
+        newest.rev().max_by_key(|newest| newest.rank(newest.is_worn(), now))
+    }
+
+    /// Whether this device, whatever the patient's others say, tells that a sensor gives a signal now; absent: it does not tell.
+    pub(crate) fn has_signal(
+        &self,
+        patient: &PatientId,
+        device: DeviceId,
+        known: KnownQuantity,
+        now: Monotonic,
+    ) -> Option<bool> {
+        let kept = self.0.get(patient).and_then(|devices| devices.get(&device)).into_iter().flatten();
+        let mut told = kept.filter(|kept| kept.is_current(now)).flat_map(|kept| &kept.sample.quantities);
+        told.find(|told| told.code == known.code).map(|told| told.reading != Err(Reason::NO_SIGNAL))
+    }
+
+    /// The newest of each quantity of a patient, in the order in which devices send them: a current value, else why a device has
+    /// none now, else the last there was. Of several devices the one that is worn counts, and always the same.
+    pub(crate) fn readings(&self, patient: &PatientId, now: Monotonic) -> Vec<Reading<'_>> {
+        let mut readings = self.readings_of(patient, |code| *code != KnownQuantity::RHYTHM_RATE.code, now);
+        // A rhythm's rate ends with its finding, so both come from one sample.
+        if let Some(from) = rhythm_source(&readings) {
+            let rate =
+                from.sample.quantities.iter().find(|rate| rate.code == KnownQuantity::RHYTHM_RATE.code);
+            readings.extend(rate.map(|quantity| Reading { from, quantity }));
+        }
+        readings
+    }
+
+    /// The same of one quantity, if it is current.
+    pub(crate) fn current(
+        &self,
+        patient: &PatientId,
+        known: KnownQuantity,
+        now: Monotonic,
+    ) -> Option<Reading<'_>> {
+        let mut samples = self.0.get(patient)?.values().flatten();
+        // Nearly every patient has one sample of one device, which needs no ranking.
+        let reading = if let (Some(from), None) = (samples.next(), samples.next()) {
+            from.sample
+                .quantities
+                .iter()
+                .find(|quantity| quantity.code == known.code)
+                .map(|quantity| Reading { from, quantity })
+        } else {
+            self.readings_of(patient, |code| *code == known.code, now).pop()
+        };
+        reading.filter(|reading| reading.from.is_current(now))
+    }
+
+    fn readings_of(
+        &self,
+        patient: &PatientId,
+        is_wanted: impl Fn(&Code) -> bool,
+        now: Monotonic,
+    ) -> Vec<Reading<'_>> {
+        let mut best: Vec<(Rank, Reading<'_>)> = Vec::new();
+        for kept in self.0.get(patient).into_iter().flat_map(BTreeMap::values) {
+            let is_worn = kept.first().is_some_and(|newest| newest.is_current(now) && newest.is_worn());
+            let mut seen = BTreeSet::new();
+            for from in kept {
+                for quantity in from.sample.quantities.iter().filter(|quantity| is_wanted(&quantity.code)) {
+                    // What a device said before of the same is over.
+                    if kept.len() > 1 && !seen.insert(&quantity.code) {
+                        continue;
+                    }
+                    let has_value = quantity.reading.is_ok() && from.is_current(now);
+                    let finding = Rhythm::of(std::slice::from_ref(quantity)).and_then(Result::ok);
+                    let rank = (has_value, finding.filter(|_| has_value), from.rank(is_worn, now));
+                    let reading = Reading { from, quantity };
+                    match best.iter_mut().find(|(_, known)| known.quantity.code == quantity.code) {
+                        Some(known) if rank > known.0 => *known = (rank, reading),
+                        Some(_) => {}
+                        None => best.push((rank, reading)),
+                    }
+                }
+            }
+        }
+        best.into_iter().map(|(_, reading)| reading).collect()
+    }
+}
+
+fn rhythm_source<'a>(readings: &[Reading<'a>]) -> Option<&'a Newest> {
+    readings
+        .iter()
+        .find(|reading| reading.quantity.code == KnownQuantity::RHYTHM.code)
+        .map(|reading| reading.from)
+}
+
+/// The rhythm of a bed with these readings.
+pub(crate) fn rhythm(readings: &[Reading<'_>], now: Monotonic) -> RhythmView {
+    match rhythm_source(readings) {
+        Some(from) if from.is_current(now) => RhythmView::of(&from.sample.quantities),
+        Some(_) if !readings.iter().any(|reading| reading.from.is_current(now)) => {
+            RhythmView::unknown(RhythmStatus::Stale)
+        }
+        _ => RhythmView::unknown(RhythmStatus::NoAnalysis),
+    }
+}
+
+/// Which of the four numbers of a bed are beyond their limits at this moment. An alarm waits whether that lasts; a screen need not.
+pub(crate) fn beyond(readings: &[Reading<'_>], limits: &Limits, now: Monotonic) -> Vec<Sign> {
+    const SHOWN: [(Sign, &[KnownQuantity]); 4] = [
+        (Sign::HeartRate, &[KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE]),
+        (Sign::SpO2, &[KnownQuantity::SPO2]),
+        (Sign::Respiration, &[KnownQuantity::RESPIRATION]),
+        (Sign::Temperature, &[KnownQuantity::BODY_TEMPERATURE, KnownQuantity::SKIN_TEMPERATURE]),
+    ];
+    let is_beyond = |sign: Sign, known: &KnownQuantity| {
+        let Reading { from, quantity } = readings
+            .iter()
+            .find(|reading| reading.quantity.code == known.code && reading.from.is_current(now))?;
+        let (value, range) = (Sign::measured(quantity)?.1, limits.rule(sign)?.range);
+        // As for alarms: cool skin says nothing of the body, and neither does a device on a table.
+        let is_low =
+            range.low.is_some_and(|low| value < low) && quantity.code != KnownQuantity::SKIN_TEMPERATURE.code;
+        let counts = feels_body(&from.sample) != Some(false);
+        Some(counts && (is_low || range.high.is_some_and(|high| value > high)))
+    };
+    let found = SHOWN
+        .into_iter()
+        .filter(|(sign, shown)| shown.iter().find_map(|known| is_beyond(*sign, known)) == Some(true));
+    found.map(|(sign, _)| sign).collect()
+}
+
+/// What a sample measures, and in which units.
+fn kinds(sample: &Sample) -> impl Iterator<Item = (&Code, &String)> {
+    sample.quantities.iter().map(|quantity| (&quantity.code, &quantity.unit))
+}
+
+/// Has a current value; the more serious rhythm; is current, worn; how old, where that still matters.
+type Rank = (bool, Option<Rhythm>, (bool, bool, Reverse<Duration>));
+
+#[cfg(test)]
+mod tests {
+    use protocol::{
+        id::{BootId, Seq},
+        vitals::SampleTime,
+    };
+
+    use super::*;
+
+    const DEVICE: DeviceId = DeviceId::from_bytes([1; 16]);
+    const OTHER: DeviceId = DeviceId::from_bytes([2; 16]);
+
+    /// Of the only patient.
+    fn of(live: &Beds) -> &Newest {
+        live.newest(&"P1".parse().unwrap(), Monotonic(0)).unwrap()
+    }
+
+    fn sample(seq: u64, wall: Option<UnixMillis>) -> Sample {
+        let taken = SampleTime { since_boot_ms: 0, wall };
+        Sample { seq: Seq(seq), boot: BootId(1), taken, simulated: true, quantities: Vec::new() }
+    }
+
+    fn at(ms: u64) -> Now {
+        Now { wall: UnixMillis(1_000_000 + ms), mono: Monotonic(ms) }
+    }
+
+    fn live(taken: Option<UnixMillis>, cadence: Cadence, now: Now) -> (Beds, PatientId) {
+        let patient: PatientId = "P1".parse().unwrap();
+        let mut live = Beds::default();
+        live.update(&patient, DEVICE, &sample(1, taken), None, cadence, now);
+        (live, patient)
+    }
+
+    #[test]
+    fn a_value_past_its_age_limit_is_not_current() {
+        let (live, _) = live(Some(at(0).wall), Cadence { sample_ms: 30_000, upload_ms: 30_000 }, at(0));
+        let newest = of(&live);
+        assert!(newest.is_current(Monotonic(70_000)));
+        assert!(!newest.is_current(Monotonic(70_001)));
+    }
+
+    #[test]
+    fn a_backlog_is_as_old_as_it_was_taken_and_replaces_nothing_newer() {
+        let (mut live, patient) = live(Some(at(0).wall), Cadence::UNTOLD, at(600_000));
+        assert_eq!(of(&live).age(Monotonic(600_000)), Duration::from_secs(600));
+        assert!(!of(&live).is_current(Monotonic(600_000)));
+        live.update(&patient, DEVICE, &sample(1, Some(at(600_000).wall)), None, Cadence::UNTOLD, at(600_000));
+        live.update(&patient, DEVICE, &sample(1, Some(at(1_000).wall)), None, Cadence::UNTOLD, at(600_100));
+        live.update(&patient, DEVICE, &sample(1, None), None, Cadence::UNTOLD, at(600_100));
+        assert!(of(&live).is_current(Monotonic(600_200)));
+    }
+
+    #[test]
+    fn a_value_is_never_shown_in_the_unit_of_the_one_before() {
+        let (mut live, patient) = live(Some(at(0).wall), Cadence::UNTOLD, at(0));
+        for (n, value, unit) in [(2, 90, "mg/dL"), (3, 95, "mg/dL"), (4, 5, "mmol/L")] {
+            let glucose = Quantity { unit: unit.into(), ..KnownQuantity::GLUCOSE.measured(value, 0) };
+            let sample = Sample { quantities: vec![glucose], ..sample(n, Some(at(n).wall)) };
+            live.update(&patient, DEVICE, &sample, None, Cadence::UNTOLD, at(n));
+            assert_eq!(of(&live).sample, sample);
+        }
+    }
+
+    #[test]
+    fn a_sample_without_a_time_is_never_current() {
+        let (live, _) = live(None, Cadence::UNTOLD, at(0));
+        assert!(!of(&live).is_current(Monotonic(0)));
+    }
+
+    #[test]
+    fn what_came_before_a_longer_interval_was_told_is_not_stale_before_the_first_upload() {
+        let (mut live, patient) = live(Some(at(0).wall), Cadence::UNTOLD, at(0));
+        let slower = Cadence { sample_ms: 1_000, upload_ms: 30_000 };
+        live.expect(&patient, OTHER, slower, Monotonic(2_000));
+        assert!(!of(&live).is_current(Monotonic(18_000)));
+        live.expect(&patient, DEVICE, slower, Monotonic(18_000));
+        assert!(!of(&live).is_current(Monotonic(18_000)), "stale stays stale");
+        live.expect(&patient, DEVICE, slower, Monotonic(2_000));
+        assert!(of(&live).is_current(Monotonic(18_000)));
+    }
+
+    #[test]
+    fn a_sample_from_the_future_is_not_current_and_does_not_stay_the_newest() {
+        let (mut live, patient) = live(Some(at(3_600_000).wall), Cadence::UNTOLD, at(0));
+        assert!(!of(&live).is_current(Monotonic(0)));
+        live.update(&patient, DEVICE, &sample(1, Some(at(1_000).wall)), None, Cadence::UNTOLD, at(1_000));
+        assert!(of(&live).is_current(Monotonic(1_000)));
+    }
+
+    #[test]
+    fn a_sample_that_a_fast_clock_dated_ahead_does_not_hide_what_is_so_now() {
+        let (mut live, patient) = live(Some(at(50_000).wall), Cadence::UNTOLD, at(0));
+        assert!(of(&live).is_current(Monotonic(0)));
+        let mut hear = |taken, seq, now| {
+            let sample = sample(seq, Some(at(taken).wall));
+            live.update(&patient, DEVICE, &sample, None, Cadence::UNTOLD, at(now));
+            of(&live).sample.seq.0
+        };
+        assert_eq!(hear(1_000, 2, 15_000), 1, "a backlog is still none of it");
+        assert_eq!(hear(15_000, 3, 16_000), 3);
+        assert_eq!(hear(67_000, 4, 17_000), 4);
+        assert_eq!(hear(18_000, 5, 18_000), 5);
+        assert_eq!(hear(17_000, 6, 19_000), 5);
+    }
+
+    #[test]
+    fn after_the_clock_was_set_the_next_sample_with_the_right_time_is_current() {
+        for by in [20_i64, -20, -90, 3_600, -3_600, 172_800, -172_800].map(|seconds| seconds * 1_000) {
+            let wall = |ms: u64| UnixMillis(1_000_000_000 + ms);
+            let set = |ms: u64| UnixMillis(wall(ms).0.saturating_add_signed(by));
+            let (mut live, patient) =
+                live(Some(wall(0)), Cadence::UNTOLD, Now { wall: wall(0), mono: Monotonic(0) });
+            // The device has not heard the time yet when it takes the first of these.
+            for (ms, taken) in [(1_000, wall(1_000)), (2_000, set(2_000)), (3_000, set(3_000))] {
+                let now = Now { wall: set(ms), mono: Monotonic(ms) };
+                live.update(&patient, DEVICE, &sample(ms, Some(taken)), None, Cadence::UNTOLD, now);
+                let newest = of(&live);
+                let is_right = newest.sample.seq == Seq(ms) && newest.age(now.mono).is_zero();
+                assert!(
+                    ms == 1_000 || (is_right && newest.is_current(now.mono)),
+                    "{by} ms, {ms}: {newest:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_sample_that_waited_for_its_upload_is_current_until_the_next_upload_is_overdue() {
+        let told = Cadence { sample_ms: 1_000, upload_ms: 300_000 };
+        let (live, _) = live(Some(at(0).wall), told, at(1_000));
+        let newest = of(&live);
+        assert!(newest.is_current(Monotonic(301_000)), "by design");
+        assert!(!newest.is_current(Monotonic(612_001)));
+    }
+
+    /// A sample with these values, or `None` where the lead is off.
+    fn with(ms: u64, quantities: &[(&str, Option<i32>)]) -> Sample {
+        let quantity = |(name, value): &(&str, Option<i32>)| {
+            let known = KnownQuantity::ALL.iter().find(|known| known.name == *name);
+            let quantity = known.unwrap_or(&KnownQuantity::SDNN).measured(value.unwrap_or_default(), 0);
+            Quantity {
+                code: known.map_or_else(|| Code::Loinc((*name).into()), |known| known.code.into()),
+                reading: quantity
+                    .reading
+                    .and_then(|measured| value.map(|_| measured).ok_or(Reason::LEAD_OFF)),
+                ..quantity
+            }
+        };
+        Sample { quantities: quantities.iter().map(quantity).collect(), ..sample(1, Some(at(ms).wall)) }
+    }
+
+    fn shown(live: &Beds, now: Monotonic) -> Vec<(String, Option<i32>, bool)> {
+        let readings = live.readings(&"P1".parse().unwrap(), now);
+        let shown = |reading: &Reading<'_>| {
+            let code = &reading.quantity.code;
+            let name = KnownQuantity::of(code).map_or_else(|| code.to_string(), |known| known.name.into());
+            let value = reading.quantity.reading.ok().map(|measured| measured.value.mantissa);
+            (name, value, reading.from.is_current(now))
+        };
+        readings.iter().map(shown).collect()
+    }
+
+    #[test]
+    fn a_wearable_that_was_forgotten_in_a_drawer_pushes_no_value_away() {
+        let patient = "P1".parse().unwrap();
+        let worn =
+            |ms| with(ms, &[("heart rate", Some(72)), ("body temperature", Some(36)), ("respiration", None)]);
+        let forgotten =
+            |ms| with(ms, &[("heart rate", None), ("body temperature", Some(24)), ("respiration", None)]);
+        for (body, drawer) in [(DEVICE, OTHER), (OTHER, DEVICE)] {
+            let mut live = Beds::default();
+            let mut hear = |device, sample: Sample, ms| {
+                live.update(&patient, device, &sample, None, Cadence::UNTOLD, at(ms));
+            };
+            for ms in (0..5_000).step_by(1_000) {
+                hear(body, worn(ms), ms);
+                hear(drawer, forgotten(ms + 500), ms + 500);
+            }
+            let now = Monotonic(4_500);
+            let seen = [("heart rate".into(), Some(72), true), ("body temperature".into(), Some(36), true)];
+            assert_eq!(shown(&live, now)[..2], seen);
+            assert!(live.newest(&patient, now).unwrap().is_worn());
+            // When it is the only one left, its reason is what is so now.
+            live.update(&patient, drawer, &forgotten(20_000), None, Cadence::UNTOLD, at(20_000));
+            assert_eq!(shown(&live, Monotonic(20_000))[0], ("heart rate".into(), None, true));
+        }
+    }
+
+    #[test]
+    fn a_value_that_a_device_has_lost_does_not_come_back_with_what_it_measures_seldom() {
+        let (patient, mut live) = ("P1".parse().unwrap(), Beds::default());
+        for (ms, sample) in [
+            (0, with(0, &[("systolic", Some(120)), ("heart rate", Some(70))])),
+            (1_000, with(1_000, &[("heart rate", None)])),
+        ] {
+            live.update(&patient, DEVICE, &sample, None, Cadence::UNTOLD, at(ms));
+        }
+        let seen = shown(&live, Monotonic(1_000));
+        assert_eq!(seen, [("heart rate".into(), None, true), ("LOINC systolic".into(), Some(120), true)]);
+    }
+
+    #[test]
+    fn a_blood_pressure_that_comes_seldom_and_a_heart_rate_that_comes_often_stand_side_by_side() {
+        let (patient, mut live) = ("P1".parse().unwrap(), Beds::default());
+        let mut hear = |quantities: &[_], ms| {
+            live.update(&patient, DEVICE, &with(ms, quantities), None, Cadence::UNTOLD, at(ms));
+        };
+        hear(&[("systolic", Some(120)), ("heart rate", Some(70))], 0);
+        for second in 1..=5 {
+            hear(&[("heart rate", Some(71))], second * 1_000);
+        }
+        let now = Monotonic(5_000);
+        assert_eq!(
+            shown(&live, now),
+            [("heart rate".into(), Some(71), true), ("LOINC systolic".into(), Some(120), true)]
+        );
+        assert_eq!(
+            shown(&live, Monotonic(13_000))[1],
+            ("LOINC systolic".into(), Some(120), false),
+            "each is as old as it is"
+        );
+        // Whatever a device sends, it fills no memory.
+        for odd in 0..100_u64 {
+            let sample = with(odd, &[(&format!("q{odd}"), None)]);
+            live.update(&patient, DEVICE, &sample, None, Cadence::UNTOLD, at(20_000 + odd));
+        }
+        assert!(live.readings(&patient, now).len() <= KEPT + 1);
+    }
+
+    #[test]
+    fn the_most_serious_current_rhythm_is_shown_and_its_rate_ends_with_it() {
+        let (patient, mut live) = ("P1".parse().unwrap(), Beds::default());
+        let normal = [("rhythm", Some(0))];
+        for (device, ms, quantities, text, count) in [
+            (
+                OTHER,
+                0,
+                &[("rhythm", Some(6)), ("rhythm rate", Some(180))][..],
+                "rhythm: ventricular tachycardia 180 /min",
+                2,
+            ),
+            (DEVICE, 1_000, &normal, "rhythm: ventricular tachycardia 180 /min", 2),
+            (OTHER, 2_000, &normal, "rhythm: no finding", 1),
+            (DEVICE, 20_000, &[("heart rate", Some(70))], "no rhythm analysis", 2),
+        ] {
+            live.update(&patient, device, &with(ms, quantities), None, Cadence::UNTOLD, at(ms));
+            let readings = live.readings(&patient, Monotonic(ms));
+            assert_eq!((&*rhythm(&readings, Monotonic(ms)).to_string(), readings.len()), (text, count));
+        }
+        let later = Monotonic(60_000);
+        assert_eq!(rhythm(&live.readings(&patient, later), later), RhythmView::unknown(RhythmStatus::Stale));
+    }
+}

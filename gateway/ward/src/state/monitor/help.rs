@@ -1,0 +1,168 @@
+//! Patients who call for help, by a key of their computer or two presses on a wearable: an alarm of its own, which no standby hides,
+//! and the patient is told who has it.
+
+use std::{borrow::Cow, time::Duration};
+
+use alarms::{Alarm, Condition, Finding, Moment, Priority, Standing, Step};
+use protocol::{
+    help::{Help, HelpStage, HelpState},
+    id::{DeviceId, PatientId},
+    time::{Now, UnixMillis},
+    vitals::{KnownQuantity, Sample},
+};
+
+use crate::state::{context::Context, monitor::Monitor};
+
+/// Whoever has taken a call may need so long to come. Who presses again meanwhile calls nobody else.
+const ON_THE_WAY: Duration = Duration::from_secs(60);
+/// So long after somebody took it, a call is over by itself.
+const DEALT_WITH: Duration = Duration::from_secs(15 * 60);
+/// Messages may take so much longer than others. A program says again what was not heard.
+const JITTER: Duration = Duration::from_secs(2);
+/// Nobody has been calling for longer, whatever a client says.
+const LONGEST: Duration = Duration::from_secs(30 * 86_400);
+
+/// What a patient was last answered. It answers all calls before it, so what is said again, or comes late, calls nobody anew.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Answered {
+    at: Moment,
+    /// For how long it answers what comes after it.
+    covers: Duration,
+}
+
+impl Answered {
+    /// When somebody took a call, if it is still theirs.
+    pub(crate) fn of(alarm: &Alarm, now: Now) -> Option<Self> {
+        alarm.call.owner()?;
+        let is_taken = |step: &Step| matches!(step, Step::Call { standing: Standing::Taken { .. } });
+        let taken = alarm.history.iter().rev().find(|(_, step)| is_taken(step));
+        let taken = taken.map_or(now.wall, |(taken, _)| *taken);
+        Some(Self {
+            at: Moment::ago(now, now.wall.since(taken)),
+            covers: if alarm.gone.is_none() { ON_THE_WAY } else { Duration::ZERO },
+        })
+    }
+}
+
+fn is_call(sample: &Sample) -> bool {
+    sample
+        .quantities
+        .iter()
+        .any(|said| said.code == KnownQuantity::CALL_FOR_HELP.code && said.reading.is_ok())
+}
+
+/// What was measured in a sample: a call is over sooner than a value is old.
+pub(crate) fn without_call(sample: &Sample) -> Cow<'_, Sample> {
+    if !is_call(sample) {
+        return Cow::Borrowed(sample);
+    }
+    let mut measured = sample.clone();
+    measured.quantities.retain(|said| said.code != KnownQuantity::CALL_FOR_HELP.code);
+    Cow::Owned(measured)
+}
+
+impl Monitor {
+    pub(crate) fn receive_help(&mut self, patient: &PatientId, help: Help, now: Now) {
+        let ago = Duration::from_millis(help.ms_ago).min(LONGEST);
+        if help.is_needed {
+            self.call_for_help(patient, ago, None, now);
+        } else {
+            self.need_no_help(patient, ago, now);
+        }
+    }
+
+    /// Finds calls for help among samples, however late they come; `worn`: since when the patient wears the device.
+    pub(crate) fn hear_calls(
+        &mut self,
+        cx: Context<'_>,
+        device: DeviceId,
+        patient: &PatientId,
+        worn: UnixMillis,
+        samples: &[Sample],
+        now: Now,
+    ) {
+        for sample in samples.iter().filter(|sample| is_call(sample)) {
+            let taken = sample.taken.wall.or_else(|| cx.devices.date(device, sample, now));
+            // Before, it was somebody else's. One that nobody can date is better heard in vain.
+            if taken.is_none_or(|taken| taken >= worn || worn > now.wall) {
+                let ago = taken.map_or(Duration::ZERO, |taken| now.wall.since(taken));
+                self.call_for_help(patient, ago, Some(device), now);
+            }
+        }
+    }
+
+    /// The patient takes back what they called before. Keys that are pressed in turn write nothing.
+    fn need_no_help(&mut self, patient: &PatientId, ago: Duration, now: Now) {
+        let called = self.last.called.get(patient).map(|called| called.elapsed(now.mono));
+        if called.is_some_and(|called| called < JITTER) {
+            return;
+        }
+        let answered = self.last.answered.get(patient).map(|answered| answered.at.elapsed(now.mono));
+        if answered.is_none_or(|answered| answered > ago) {
+            let answered = Answered { at: Moment::ago(now, ago), covers: Duration::ZERO };
+            self.last.answered.insert(patient.clone(), answered);
+        }
+        if called.is_none_or(|called| called + JITTER >= ago) {
+            self.alarms.find(Some(patient), Condition::Help, None, now);
+        }
+    }
+
+    fn call_for_help(&mut self, patient: &PatientId, ago: Duration, device: Option<DeviceId>, now: Now) {
+        let ago = ago.min(LONGEST);
+        let answered = self.last.answered.get(patient);
+        if answered.is_some_and(|answered| answered.at.elapsed(now.mono) < ago + answered.covers) {
+            return;
+        }
+        let newest = self.last.called.entry(patient.clone()).or_insert_with(|| Moment::ago(now, ago));
+        if newest.elapsed(now.mono) > ago {
+            *newest = Moment::ago(now, ago);
+        }
+        let found = Finding { device, since: Some(ago), ..Finding::of(Priority::High) };
+        self.alarms.ask_others(patient, Condition::Help, now);
+        self.alarms.find(Some(patient), Condition::Help, Some(found), now);
+    }
+
+    /// Something has become of a call.
+    pub(crate) fn answer_call(&mut self, alarm: &Alarm, step: Option<&Step>, now: Now) {
+        let Some(patient) = &alarm.patient else { return };
+        // One that the patient had taken back is only seen to be over: the next is another one.
+        let is_on = alarm.gone.is_none();
+        if let Some(Step::Call { standing: Standing::Taken { .. } }) = step.filter(|_| is_on) {
+            let answered = Answered { at: Moment::of(now), covers: ON_THE_WAY };
+            self.last.answered.insert(patient.clone(), answered);
+        }
+    }
+
+    /// What a patient's screen shows of their call.
+    pub(crate) fn help_state(&self, cx: Context<'_>, patient: &PatientId) -> HelpState {
+        let call = self.alarms.get(Some(patient), Condition::Help);
+        // A reminder is not the patient's concern until it goes unanswered.
+        let reminded = call.filter(|call| !call.is_unanswered()).and_then(|call| call.call.reminded());
+        let (stage, by) =
+            match call.filter(|call| call.gone.is_none()).map(|call| call.call.owner().or(reminded)) {
+                None => (HelpStage::OVER, None),
+                Some(None) if call.is_some_and(Alarm::is_unanswered) => (HelpStage::UNANSWERED, None),
+                Some(None) => (HelpStage::HEARD, None),
+                // Where nobody is entered as staff, it is a computer's user, which tells a patient nothing.
+                Some(Some(by)) => {
+                    (HelpStage::COMING, cx.directory.clinicians().into_iter().find(|name| name == by))
+                }
+            };
+        HelpState { stage, by: by.unwrap_or_default() }
+    }
+
+    /// Ends the calls that somebody took long ago.
+    pub(crate) fn end_calls(&mut self, now: Now) {
+        let is_over = |call: &&Alarm| {
+            let answered = call.patient.as_ref().and_then(|patient| self.last.answered.get(patient));
+            call.condition == Condition::Help
+                && call.call.owner().is_some()
+                && answered.is_some_and(|answered| answered.at.elapsed(now.mono) >= DEALT_WITH)
+        };
+        let calls = self.alarms.iter().filter(is_over);
+        let over: Vec<PatientId> = calls.filter_map(|call| call.patient.clone()).collect();
+        for patient in over {
+            self.alarms.find(Some(&patient), Condition::Help, None, now);
+        }
+    }
+}

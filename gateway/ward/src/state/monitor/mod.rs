@@ -1,0 +1,185 @@
+//! Evaluates samples and observations, and owns the beds and their alarms. It reads the other owners through a [`Context`] and
+//! changes none of them: [`Monitor::take_changes`] returns what follows from its alarms.
+
+mod administration;
+pub(crate) mod beds;
+pub(crate) mod chart;
+pub(crate) mod help;
+mod missing;
+mod monitoring;
+mod related;
+mod samples;
+pub(crate) mod score;
+mod spot;
+mod views;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use alarms::{Alarm, Alarms, Change, Condition, Finding, Moment, Priority, Reminders, Step, Times, Watch};
+use gateway_model::person::Person;
+use protocol::{
+    id::{ClientId, DeviceId, PatientId},
+    time::{Monotonic, Now},
+};
+
+use self::{beds::Beds, chart::Chart, help::Answered};
+pub use self::{
+    missing::BATTERY_LOW,
+    related::Calling,
+    views::{CountedBed, Value},
+};
+pub(crate) use self::{
+    missing::COMING_BACK,
+    monitoring::{Monitoring, StoredAlarms},
+};
+use crate::state::context::Context;
+
+/// When each of these last applied to a patient.
+#[derive(Debug, Default)]
+struct LastSeen {
+    /// A device was assigned or removed. No data is missed from before that, unless an alarm says so.
+    changed: BTreeMap<PatientId, Monotonic>,
+    /// A device detected contact with the body.
+    felt: BTreeMap<PatientId, Monotonic>,
+    /// The patient was on standby.
+    rested: BTreeMap<PatientId, Monotonic>,
+    /// Samples were found to be lost.
+    gaps: BTreeMap<PatientId, Monotonic>,
+    /// The patient called for help.
+    called: BTreeMap<PatientId, Moment>,
+    /// That call was answered.
+    answered: BTreeMap<PatientId, Answered>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Monitor {
+    alarms: Alarms,
+    times: Times,
+    reminders: Reminders,
+    beds: Beds,
+    /// Beds with new values, in this round of screen updates and in the next. `None`: no screen is open.
+    fresh: Option<[BTreeSet<PatientId>; 2]>,
+    charts: BTreeMap<PatientId, Chart>,
+    /// Each patient's vital signs against their limits.
+    watches: BTreeMap<PatientId, Watch>,
+    /// The same for the backlog that a reassigned device still holds of an earlier wearer.
+    former: BTreeMap<DeviceId, (PatientId, Watch)>,
+    monitoring: BTreeMap<PatientId, Monitoring>,
+    /// Patients whose monitoring state has changed since it was stored.
+    unsaved: BTreeSet<PatientId>,
+    /// Devices whose abnormal spot reading must be stored before they are acknowledged.
+    unsaved_spots: BTreeSet<DeviceId>,
+    /// Discharged patients who still have an alarm, which needs their name and room.
+    departed: BTreeMap<PatientId, Person>,
+    /// Whether each device's ECG, oximeter and thermometer have given a signal.
+    sensors: BTreeMap<DeviceId, [bool; 3]>,
+    last: LastSeen,
+}
+
+impl Monitor {
+    pub(crate) const fn alarms(&self) -> &Alarms {
+        &self.alarms
+    }
+
+    #[cfg(any(test, feature = "test-support"))]
+    pub(crate) const fn alarms_mut(&mut self) -> &mut Alarms {
+        &mut self.alarms
+    }
+
+    pub(crate) const fn times(&self) -> Times {
+        self.times
+    }
+
+    pub(crate) const fn set_times(&mut self, times: Times) {
+        self.times = times;
+    }
+
+    pub(crate) const fn reminders(&self) -> Reminders {
+        self.reminders
+    }
+
+    pub(crate) const fn set_reminders(&mut self, reminders: Reminders) {
+        self.reminders = reminders;
+    }
+
+    /// Returns how long the silence lasts.
+    pub(crate) fn silence(&mut self, time: Duration, now: Monotonic) -> Duration {
+        self.alarms.silence(time, now)
+    }
+
+    /// Adds a step to an alarm's history.
+    pub(crate) fn note(&mut self, alarm: u64, step: Step, now: Now) {
+        self.alarms.note(alarm, step, now);
+    }
+
+    pub(crate) fn record_gap(&mut self, patient: &PatientId, now: Monotonic) {
+        self.last.gaps.insert(patient.clone(), now);
+    }
+
+    pub(super) fn record_new_device(&mut self, patient: &PatientId, now: Monotonic) {
+        self.last.changed.insert(patient.clone(), now);
+    }
+
+    pub(super) fn remove_readings(&mut self, client: &ClientId) {
+        self.beds.forget(client);
+    }
+
+    /// Runs reminders and expiry, and checks the gateway's own storage and clock.
+    pub(crate) fn tick(&mut self, cx: Context<'_>, is_stuck: bool, now: Now) {
+        // Whose discharge or standby a crash cut off from its alarms.
+        let is_stranded = |alarm: &&Alarm| {
+            let Some(patient) = alarm.patient.as_ref().filter(|_| alarm.gone.is_none()) else {
+                return false;
+            };
+            match (cx.directory.get(patient), alarm.condition) {
+                (None, _) => true,
+                (_, condition) if condition.is_observed() || condition == Condition::ObservationDue => {
+                    !self.observations_count(cx, patient, now.wall)
+                }
+                (Some(person), condition) => {
+                    person.on_standby(now.wall).is_some() && !condition.is_said_by_patient()
+                }
+            }
+        };
+        let left: BTreeSet<PatientId> =
+            self.alarms.iter().filter(is_stranded).filter_map(|alarm| alarm.patient.clone()).collect();
+        left.iter().for_each(|patient| self.unwatch(cx, patient, None, now));
+        self.end_calls(now);
+        let Self { alarms, reminders, departed, former, .. } = self;
+        former.retain(|_, (patient, _)| cx.directory.contains(patient));
+        former.values_mut().for_each(|(patient, watch)| alarms.advance(patient, watch, now));
+        alarms.remind(reminders, now);
+        alarms.expire(now);
+        departed.retain(|patient, _| alarms.concern(patient));
+
+        let low = |is_so: bool| is_so.then(|| Finding::of(Priority::Low));
+        let is_wrong = cx.clocks.own_error(now).is_some();
+        self.alarms.find(None, Condition::Storage, low(is_stuck), now);
+        self.alarms.find(None, Condition::Clock, low(is_wrong), now);
+    }
+
+    /// Escalates the alarms of one patient or of all, and returns the changes since the last call.
+    pub(super) fn take_changes(
+        &mut self,
+        cx: Context<'_>,
+        only: Option<&PatientId>,
+        now: Now,
+    ) -> Vec<Change> {
+        if self.alarms.iter().any(Alarm::is_called) {
+            let (all, ward, own) =
+                (cx.directory.clinicians(), cx.directory.on_duty(None), cx.directory.duties_of_patients());
+            let on_duty = |patient: Option<&PatientId>| {
+                patient.and_then(|patient| own.get(patient)).unwrap_or(&ward).as_slice()
+            };
+            self.alarms.escalate(only, on_duty, &all, &self.times, now);
+        }
+        let changes = self.alarms.take_changes();
+        for change in changes.iter().filter(|change| change.alarm.condition == Condition::Help) {
+            self.answer_call(&change.alarm, change.step.as_ref(), now);
+        }
+        changes
+    }
+}

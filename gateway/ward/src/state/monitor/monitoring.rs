@@ -1,0 +1,221 @@
+//! How each patient is monitored: which signs are expected, the last spot readings, and the standby periods. It is stored, so that
+//! a restart neither forgets a missing sign nor mistakes a silent cuff for a lost monitor.
+
+use std::collections::BTreeMap;
+
+use alarms::{Alarm, Alarms, Condition, Coverage, Finding, Limits, Reminders, Sign, Times, Watch};
+use gateway_model::{
+    news2::Total,
+    person::Person,
+    view::{MonitoringView, OwnLimit},
+};
+use gateway_store::alarms::Episode;
+use protocol::{
+    id::{DeviceId, PatientId},
+    time::{Now, UnixMillis},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{help::Answered, spot::Spots};
+use crate::state::{context::Context, monitor::Monitor};
+
+/// Standby periods that are remembered for evaluating a backlog.
+const STANDBYS: usize = 16;
+/// Patients whose changes are written in one transaction.
+const AT_ONCE: usize = 500;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Monitoring {
+    pub(crate) coverage: Coverage,
+    pub(crate) spots: Spots,
+    /// The end of each standby, by its start.
+    standbys: BTreeMap<u64, UnixMillis>,
+    /// The limits that last rated the spot readings, if they changed during a standby.
+    pub(super) rated_by: Option<Limits>,
+}
+
+impl Monitoring {
+    pub(super) fn standby_start(&self) -> Option<UnixMillis> {
+        self.standbys.last_key_value().map(|(start, _)| UnixMillis(*start))
+    }
+
+    /// Records that a standby starts, changes or ends now.
+    pub(super) fn set_standby(&mut self, until: Option<UnixMillis>, now: UnixMillis) {
+        self.standbys.values_mut().for_each(|end| *end = now.min(*end));
+        self.standbys.extend(until.map(|until| (now.0, until)));
+        if self.standbys.len() > STANDBYS {
+            self.standbys.pop_first();
+        }
+        self.coverage.reset();
+    }
+}
+
+/// What the monitor resumes from at a start.
+pub(crate) struct StoredAlarms {
+    pub(crate) alarms: Vec<Alarm>,
+    /// The highest alarm number.
+    pub(crate) last: u64,
+    pub(crate) times: Times,
+    pub(crate) reminders: Reminders,
+    pub(crate) monitoring: BTreeMap<PatientId, Monitoring>,
+    pub(crate) departed: Vec<Person>,
+    /// The newest alarms of the ward, and those of patients with spot readings.
+    pub(crate) recent: Vec<Episode>,
+    pub(crate) of_spots: Vec<Episode>,
+}
+
+impl Monitor {
+    pub(crate) fn restore(&mut self, cx: Context<'_>, loaded: StoredAlarms, now: Now) {
+        let StoredAlarms { alarms, last, times, reminders, monitoring, departed, recent, of_spots } = loaded;
+        (self.times, self.reminders, self.monitoring) = (times, reminders, monitoring);
+
+        self.departed = departed.into_iter().map(|person| (person.patient.clone(), person)).collect();
+        let open = alarms.iter().map(|alarm| Episode { alarm: alarm.clone(), ended: None });
+        let stored: Vec<Episode> = open.chain(of_spots).collect();
+        let mut resumed = Alarms::resumed(alarms, last, now);
+        for episode in recent.into_iter().rev().filter(|episode| episode.ended.is_some()) {
+            // A patient's program repeats its call until it learns that staff accepted it.
+            if episode.alarm.condition == Condition::Help {
+                self.last
+                    .answered
+                    .extend(episode.alarm.patient.clone().zip(Answered::of(&episode.alarm, now)));
+            }
+            resumed.remember(episode.alarm, now);
+        }
+        for alarm in resumed.iter().filter(|alarm| alarm.is_ongoing()) {
+            let Some(patient) = &alarm.patient else { continue };
+            // Until devices are back, what stood still does.
+            if alarm.condition.is_of_body() {
+                self.last.felt.insert(patient.clone(), now.mono);
+            }
+            match alarm.condition {
+                Condition::Help => {
+                    self.last.called.insert(patient.clone(), alarm.began);
+                    let taken = Answered::of(alarm, now);
+                    self.last.answered.extend(taken.map(|taken| (patient.clone(), taken)));
+                }
+                Condition::Score => {
+                    self.charts.entry(patient.clone()).or_default().floor = Total::of_alarm(alarm.value)
+                }
+                condition if condition.is_of_body() => {
+                    let limits = cx.directory.limits(patient);
+                    let Self { watches, monitoring, .. } = self;
+                    let watch = watches.entry(patient.clone()).or_insert_with(|| Watch::new(limits));
+                    watch.restore(alarm, now.mono);
+                    if monitoring.get(patient).is_some_and(|known| known.coverage.expects_analysis()) {
+                        watch.confirm_asystole();
+                    }
+                }
+                _ => {}
+            }
+        }
+        self.alarms = resumed;
+        if !cx.sessions.is_off() {
+            self.resume_spots(cx, &stored, now);
+        }
+    }
+
+    pub(crate) fn stored_state(&self, patient: &PatientId) -> Option<Monitoring> {
+        self.monitoring.get(patient).cloned()
+    }
+
+    /// The changed states for one transaction.
+    pub(crate) fn take_unsaved(&mut self) -> Vec<(Option<Monitoring>, PatientId)> {
+        let patients = std::iter::from_fn(|| self.unsaved.pop_first()).take(AT_ONCE);
+        patients.map(|patient| (self.monitoring.get(&patient).cloned(), patient)).collect()
+    }
+
+    pub(crate) fn mark_unsaved(&mut self, patients: Vec<PatientId>) {
+        self.unsaved.extend(patients);
+    }
+
+    pub(crate) fn take_unsaved_spot(&mut self, device: DeviceId) -> bool {
+        self.unsaved_spots.remove(&device)
+    }
+
+    pub(crate) fn mark_unsaved_spot(&mut self, device: DeviceId) {
+        self.unsaved_spots.insert(device);
+    }
+
+    /// A patient's monitoring state, marked for writing.
+    pub(super) fn change_monitoring(&mut self, patient: &PatientId) -> &mut Monitoring {
+        self.unsaved.insert(patient.clone());
+        self.monitoring.entry(patient.clone()).or_default()
+    }
+
+    pub(crate) fn monitoring_view(
+        &self,
+        cx: Context<'_>,
+        Person { patient, limits, .. }: &Person,
+        now: Now,
+    ) -> MonitoringView {
+        let own = |sign| {
+            let (range, risk) =
+                (limits.rule(sign).map(|rule| rule.range).unwrap_or_default(), limits.risk(sign));
+            (limits.own.contains_key(&sign) || risk.is_some()).then_some(OwnLimit { sign, range, risk })
+        };
+        let known = self.monitoring.get(patient);
+        MonitoringView {
+            spot: self.spot_views(cx, patient, now),
+            own_limits: Sign::ALL.into_iter().filter_map(own).collect(),
+            not_monitored: known.into_iter().flat_map(|known| known.coverage.stopped()).collect(),
+            adult_limits: limits.own.is_empty() && cx.directory.is_child(patient, now),
+            alarm_delay_ms: self.alarm_delay_ms(cx, patient),
+        }
+    }
+
+    /// Whether a sample was taken during a standby, when the device may have been on a table.
+    pub(super) fn was_on_standby(
+        &self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        taken: UnixMillis,
+        now: UnixMillis,
+    ) -> bool {
+        let periods = || self.monitoring.get(patient).into_iter().flat_map(|known| &known.standbys);
+        let is_now = cx.directory.is_on_standby(patient, now);
+        // Only a period that is over counts by itself, so a wrong clock cannot start a standby.
+        periods().any(|(start, end)| *end <= now && (*start..end.0).contains(&taken.0))
+            || is_now && periods().next_back().is_none_or(|(start, _)| taken.0 >= *start || now.0 < *start)
+    }
+
+    pub(super) fn is_spot_device(&self, patient: &PatientId, device: DeviceId) -> bool {
+        self.monitoring.get(patient).is_some_and(|known| known.spots.is_spot_device(device))
+    }
+
+    /// Adds the findings about lost signs. `is_paused`: no data or a cardiac arrest explains why values are missing.
+    pub(super) fn look_at_signs(
+        &mut self,
+        patient: &PatientId,
+        is_paused: bool,
+        now: Now,
+        found: &mut Vec<(Condition, Option<Finding>)>,
+    ) {
+        let Self { watches, monitoring, unsaved, alarms, times, .. } = self;
+        let Some((watch, Monitoring { coverage, .. })) =
+            watches.get(patient).zip(monitoring.get_mut(patient))
+        else {
+            return;
+        };
+        if coverage.learn(watch, now.mono) {
+            unsaved.insert(patient.clone());
+        }
+        if is_paused {
+            return coverage.pause();
+        }
+        let has_alarms = alarms.concern(patient);
+        for condition in Sign::ALL.map(Condition::SignLost).into_iter().chain([Condition::CannotAnalyse]) {
+            let open = has_alarms.then(|| alarms.get(Some(patient), condition)).flatten();
+            let open_for =
+                open.filter(|alarm| alarm.is_ongoing()).map(|alarm| alarm.onset().elapsed(now.mono));
+            let lost = match condition {
+                Condition::SignLost(sign) => coverage.sign(sign, watch, open_for, times, now.mono),
+                _ => coverage.analysis(watch, open_for, times, now.mono),
+            };
+            if open.is_some() || lost.is_some() {
+                found.push((condition, lost));
+            }
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! Related alarms share one call. Each keeps its own priority and number; the most urgent names the others and is answered with them.
+
+use std::{cmp::Reverse, collections::BTreeSet};
+
+use alarms::{Alarm, Arrhythmia, Condition, NotTaken, Priority, Sign, Standing};
+use gateway_model::view::AlarmView;
+use protocol::{
+    id::DeviceId,
+    time::{Now, UnixMillis},
+};
+
+use crate::state::{context::Context, monitor::Monitor};
+
+/// Alarms or calls that begin within this many milliseconds belong to one event.
+const ONE_EVENT_MS: u64 = 30_000;
+
+#[derive(PartialEq, Eq)]
+enum Group {
+    Observations,
+    SpotReadings(DeviceId),
+    Heart,
+    LostSigns,
+}
+
+fn rank(alarm: &Alarm) -> impl Ord {
+    let gravity = match alarm.condition {
+        condition if condition.is_arrest() => 3,
+        Condition::NoPulse | Condition::Rhythm(Arrhythmia::PulseLost) => 2,
+        Condition::Rhythm(Arrhythmia::VentricularTachycardia)
+        | Condition::TooLow(Sign::MeanPressure)
+        | Condition::TooHigh(Sign::MeanPressure) => 1,
+        _ => 0,
+    };
+    (alarm.urgency(), alarm.is_ongoing(), gravity, Reverse(alarm.number))
+}
+
+impl Monitor {
+    fn group(&self, alarm: &Alarm) -> Option<Group> {
+        let patient = alarm.patient.as_ref().filter(|_| alarm.is_called())?;
+        match (alarm.condition, alarm.device) {
+            (Condition::TooLow(sign) | Condition::TooHigh(sign), Some(device))
+                if sign.is_pressure() || self.is_spot_device(patient, device) =>
+            {
+                Some(Group::SpotReadings(device))
+            }
+            (Condition::SignLost(_) | Condition::CannotAnalyse, _) => Some(Group::LostSigns),
+            (condition, _) if condition.is_observed() => Some(Group::Observations),
+            (condition, _) => condition.is_cardiac().then_some(Group::Heart),
+        }
+    }
+
+    /// Whether the call of `leader` includes `other`. A cardiac arrest is never included in another call.
+    fn includes(&self, leader: &Alarm, other: &Alarm) -> bool {
+        rank(leader) > rank(other)
+            && leader.priority >= other.priority
+            && !other.condition.is_arrest()
+            && (leader.is_ongoing() || !other.is_ongoing())
+            && (leader.latch, leader.call.accepted()) == (other.latch, other.call.accepted())
+            && (leader.latch.is_none() || leader.began.wall.0.abs_diff(other.began.wall.0) <= ONE_EVENT_MS)
+            && self.group(leader).is_some_and(|group| self.group(other) == Some(group))
+    }
+
+    /// The alarms that are named in this one's call, and answered with it.
+    pub(crate) fn included_in<'a>(&'a self, alarm: &'a Alarm) -> impl Iterator<Item = &'a Alarm> {
+        alarm
+            .patient
+            .iter()
+            .flat_map(|patient| self.alarms.of(patient))
+            .filter(|other| self.includes(alarm, other))
+    }
+
+    /// Whether an alarm has a call of its own. The call of a later event never replaces it, because it has escalated further.
+    pub(crate) fn makes_call(&self, alarm: &Alarm) -> bool {
+        let replaces = |leader: &Alarm| {
+            leader.call.so_far().0.0 < alarm.call.so_far().0.0 + ONE_EVENT_MS && self.includes(leader, alarm)
+        };
+        alarm.is_called() && !alarm.patient.iter().flat_map(|patient| self.alarms.of(patient)).any(replaces)
+    }
+
+    /// An alarm whose text also names the `included` ones.
+    pub(crate) fn call_view<'a>(
+        &self,
+        cx: Context<'_>,
+        alarm: &Alarm,
+        included: impl IntoIterator<Item = &'a Alarm>,
+        now: Now,
+    ) -> AlarmView {
+        let mut view = self.alarm_view(cx, alarm, now);
+        for other in included {
+            view.what.get_or_insert_with(|| view.text.clone());
+            view.text.extend(["; ", &self.alarm_view(cx, other, now).text]);
+        }
+        view
+    }
+
+    fn included_numbers(&self, number: u64) -> Vec<u64> {
+        let alarm = self.alarms.iter().find(|alarm| alarm.number == number);
+        alarm.into_iter().flat_map(|alarm| self.included_in(alarm)).map(|other| other.number).collect()
+    }
+
+    /// Accepts an alarm, and those that its call includes.
+    pub(crate) fn accept(
+        &mut self,
+        cx: Context<'_>,
+        number: u64,
+        name: &str,
+        now: Now,
+    ) -> Result<AlarmView, NotTaken> {
+        let included = self.included_numbers(number);
+        let accepted = self.alarms.take(number, name, now)?;
+        let others: Vec<Alarm> =
+            included.into_iter().flat_map(|other| self.alarms.take(other, name, now)).collect();
+        Ok(self.call_view(cx, &accepted, &others, now))
+    }
+
+    /// Passes on an alarm, and those that its call includes.
+    pub(crate) fn pass(&mut self, number: u64, name: &str, now: Now) -> Result<(), NotTaken> {
+        let mut all = [number].into_iter().chain(self.included_numbers(number));
+        all.try_for_each(|number| self.alarms.pass(number, name, now).map(drop))
+    }
+
+    /// `None`: this gateway is off and calls no staff.
+    pub(crate) fn calls(&self, cx: Context<'_>, now: Now) -> Option<Vec<Calling>> {
+        let calling = |alarm: &Alarm| {
+            let patient = alarm.patient.as_ref();
+            let newest = patient.and_then(|patient| self.beds.newest(patient, now.mono));
+            let (asked_since, passed) = alarm.call.so_far();
+            Calling {
+                alarm: self.call_view(cx, alarm, self.included_in(alarm), now),
+                included: self.included_in(alarm).map(|other| other.number).collect(),
+                began: alarm.stamp(),
+                asked_since,
+                passed: passed.clone(),
+                on_duty: cx.directory.on_duty(patient),
+                was_high: alarm.priority == Priority::High,
+                simulated: newest.is_some_and(|newest| newest.sample.simulated),
+            }
+        };
+        let mut calls: Vec<Calling> =
+            self.alarms.iter().filter(|alarm| self.makes_call(alarm)).map(calling).collect();
+        calls.sort_by_key(|call| (Reverse(call.alarm.priority), call.alarm.alarm));
+        (!cx.sessions.is_off()).then_some(calls)
+    }
+}
+
+/// An alarm that calls somebody, or that somebody has.
+#[derive(Debug, Clone)]
+pub struct Calling {
+    pub alarm: AlarmView,
+    /// The related alarms that its text names, and that are answered with it.
+    pub included: Vec<u64>,
+    /// With its number it is one alarm: a gateway that was restored gives numbers again.
+    pub began: UnixMillis,
+    /// Since when people are asked; it changes when they are asked anew.
+    pub asked_since: UnixMillis,
+    pub passed: BTreeSet<String>,
+    pub on_duty: Vec<String>,
+    /// Whether it is or was of high priority; `alarm` shows a latched one as medium.
+    pub was_high: bool,
+    pub simulated: bool,
+}
+
+impl Calling {
+    pub fn is_unanswered(&self) -> bool {
+        self.alarm.call == Some(Standing::Unanswered {})
+    }
+
+    /// Whether it asks this nurse or doctor now.
+    pub fn asks(&self, name: &str) -> bool {
+        match &self.alarm.call {
+            Some(Standing::Asked { who }) => who == name,
+            Some(Standing::Everybody {}) => !self.passed.contains(name),
+            Some(Standing::Unanswered {}) => true,
+            Some(Standing::Taken { .. }) | None => false,
+        }
+    }
+
+    /// Quiet hours only hold back a medium alarm that asks all staff while a colleague on duty may still accept it.
+    pub fn breaks_quiet_of(&self, name: &str) -> bool {
+        self.was_high
+            || self.alarm.call != Some(Standing::Everybody {})
+            || self.on_duty.iter().any(|known| known == name)
+            || self.on_duty.iter().all(|known| self.passed.contains(known))
+    }
+}

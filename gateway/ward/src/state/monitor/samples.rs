@@ -1,0 +1,247 @@
+//! The evaluation of samples, and how promptly a wearable must send them. Firmware reports values beyond the default limits
+//! at once, but does not know a patient's own limits or observations. Where those matter, the wearable is kept live.
+
+use std::time::Duration;
+
+use alarms::{Heard, Limits, Profile, Range, Sign, Watch, is_replayed};
+use gateway_model::news2::{Scale, Signs};
+use protocol::{
+    cadence::Cadence,
+    id::{DeviceId, PatientId},
+    time::{Monotonic, Now, UnixMillis},
+    vitals::Sample,
+};
+
+use super::LastSeen;
+use crate::state::{context::Context, devices::device::Device, monitor::Monitor};
+
+/// Firmware sends at once from 4 NEWS2 points of its own. With this many from observations, a lower device score
+/// reaches the alarm threshold of 5.
+const HIDDEN_POINTS: u8 = 2;
+
+/// A shorter delay is within that of the alarms themselves.
+const NOTABLE_DELAY_MS: u64 = 5_000;
+
+/// Whether a value can be beyond these limits while it is within the defaults of every profile.
+fn is_narrower_than_default(limits: &Limits) -> bool {
+    let is_narrower = |(sign, own): (&Sign, &Range)| {
+        let defaults = [Profile::Standard, Profile::Minute].map(|profile| {
+            Limits { profile, ..Limits::default() }.rule(*sign).map(|rule| rule.range).unwrap_or_default()
+        });
+        own.low.is_some_and(|own| defaults.iter().filter_map(|range| range.low).all(|low| own > low))
+            || own
+                .high
+                .filter(|high| *sign != Sign::SpO2 || high.to_f64() < 100.0)
+                .is_some_and(|own| defaults.iter().filter_map(|range| range.high).all(|high| own < high))
+    };
+    limits.own.iter().any(is_narrower)
+}
+
+impl Monitor {
+    /// Shows a sample on its bed. Returns its estimated time, if it has none.
+    pub(crate) fn show(
+        &mut self,
+        cx: Context<'_>,
+        device: DeviceId,
+        patient: &PatientId,
+        sample: &Sample,
+        now: Now,
+    ) -> Option<UnixMillis> {
+        let dated = cx.devices.date(device, sample, now);
+        self.beds.update(
+            patient,
+            device,
+            &super::help::without_call(sample),
+            dated,
+            cx.devices.cadence(device),
+            now,
+        );
+        dated
+    }
+
+    /// Judges what a device measured; `dated`: when, if the device had no time.
+    pub(crate) fn judge(
+        &mut self,
+        cx: Context<'_>,
+        device: DeviceId,
+        patient: &PatientId,
+        sample: &Sample,
+        dated: Option<UnixMillis>,
+        now: Now,
+    ) {
+        let taken = sample.taken.wall.or(dated).map(|taken| taken.min(now.wall));
+        if self.was_on_standby(cx, patient, taken.unwrap_or(now.wall), now.wall) {
+            return;
+        }
+        // During a standby, samples from before it are late data.
+        let limit = if self.was_on_standby(cx, patient, now.wall, now.wall) {
+            Duration::ZERO
+        } else {
+            cx.devices.cadence(device).age_limit()
+        };
+        if !self.monitoring.contains_key(patient) {
+            self.change_monitoring(patient);
+        }
+        if !self.watches.contains_key(patient) {
+            let limits = cx.directory.limits(patient);
+            self.watches.insert(patient.clone(), Watch::new(limits));
+        }
+        // An old device cannot feel a body: where nothing else is worn, that it sends is all that can be known.
+        let cannot_feel = cx
+            .devices
+            .worn_by(patient)
+            .iter()
+            .all(|worn| !cx.devices.capabilities(worn.device).detects_contact);
+        let may_send_spots = cx.devices.capabilities(device).may_send_spots;
+        // Else it only starts the time within which another device has to: it must not hide that one is missing.
+        let is_felt = sample.insecure_origin().is_some()
+            && (cannot_feel && !is_replayed(sample) || !self.last.felt.contains_key(patient));
+        let Self { watches, alarms, last: LastSeen { felt, .. }, monitoring, unsaved, .. } = self;
+        let Some((watch, monitoring)) = watches.get_mut(patient).zip(monitoring.get_mut(patient)) else {
+            return;
+        };
+        let heard = Heard { patient, device, sample, taken, limit };
+        let at = alarms.hear(watch, &heard, now);
+        let Some(taken) = taken else { return };
+        if monitoring.spots.add(device, may_send_spots, sample, taken, watch) {
+            unsaved.insert(patient.clone());
+            if monitoring.spots.has_abnormal(watch.limits()) {
+                self.unsaved_spots.insert(device);
+            }
+        }
+        if let Some(at) = at.or_else(|| is_felt.then_some(now.mono)) {
+            match felt.get_mut(patient) {
+                Some(felt) => *felt = at.max(*felt),
+                None => drop(felt.insert(patient.clone(), at)),
+            }
+        }
+        self.score_sample(cx, &heard, taken, now);
+    }
+
+    /// Evaluates, as late data, a sample of a patient who no longer wears the device.
+    pub(crate) fn judge_former(
+        &mut self,
+        cx: Context<'_>,
+        device: DeviceId,
+        patient: &PatientId,
+        sample: &Sample,
+        now: Now,
+    ) {
+        if cx.directory.contains(patient) {
+            self.hear_calls(cx, device, patient, UnixMillis(0), std::slice::from_ref(sample), now);
+        }
+        let taken = sample.taken.wall;
+        let counts = !self.was_on_standby(cx, patient, taken.unwrap_or(now.wall), now.wall);
+        let Some(person) = cx.directory.get(patient).filter(|_| counts) else { return };
+        let Self { former, alarms, .. } = self;
+        let known = former.remove(&device).filter(|(wearer, _)| wearer == patient);
+        let (wearer, mut watch) =
+            known.unwrap_or_else(|| (patient.clone(), Watch::new(person.limits.clone())));
+        alarms.hear(&mut watch, &Heard { patient, device, sample, taken, limit: Duration::ZERO }, now);
+        former.insert(device, (wearer, watch));
+    }
+
+    /// Evaluates a previous wearer's sample, or one without a time.
+    pub(crate) fn evaluate_late(
+        &mut self,
+        cx: Context<'_>,
+        device: DeviceId,
+        patient: &PatientId,
+        is_former: bool,
+        sample: &Sample,
+        now: Now,
+    ) {
+        if is_former {
+            self.judge_former(cx, device, patient, sample, now);
+        } else if sample.taken.wall.is_none() {
+            let dated = cx.devices.date(device, sample, now);
+            self.judge(cx, device, patient, sample, dated, now);
+        }
+    }
+
+    pub(crate) fn set_cadence(
+        &mut self,
+        patient: &PatientId,
+        device: DeviceId,
+        cadence: Cadence,
+        now: Monotonic,
+    ) {
+        self.beds.expect(patient, device, cadence, now);
+        if let Some(watch) = self.watches.get_mut(patient) {
+            watch.extend_age_limit(device, cadence.age_limit(), now);
+        }
+    }
+
+    pub(crate) fn mark_fresh(&mut self, patient: &PatientId) {
+        if let Some([_, later]) =
+            self.fresh.as_mut().filter(|fresh| fresh.iter().all(|some| !some.contains(patient)))
+        {
+            later.insert(patient.clone());
+        }
+    }
+
+    /// Takes beds that have received samples. They are collected only while they are `wanted`.
+    pub(crate) fn fresh_beds(&mut self, wanted: bool, most: usize) -> Vec<PatientId> {
+        if !wanted {
+            self.fresh = None;
+            return Vec::new();
+        }
+        let [next, later] = self.fresh.get_or_insert_default();
+        if next.is_empty() {
+            std::mem::swap(next, later);
+        }
+        std::iter::from_fn(|| next.pop_first()).take(most).collect()
+    }
+
+    /// Whether this patient's limits, NEWS2 or alarms require live data from the wearable.
+    pub(crate) fn needs_live(&self, cx: Context<'_>, patient: &PatientId, device: DeviceId) -> bool {
+        let observed = self
+            .charts
+            .get(patient)
+            .map(|chart| chart.score_at(Signs::default(), Scale::One, UnixMillis(u64::MAX)).points);
+        let is_unwell = || {
+            self.alarms
+                .of(patient)
+                .any(|alarm| alarm.condition.is_physiological() && alarm.is_called() && alarm.is_ongoing())
+        };
+        (observed >= Some(HIDDEN_POINTS)
+            || cx.devices.get(&device).is_some_and(Device::may_delay_alarms) && is_unwell()
+            || cx.directory.get(patient).is_some_and(|person| is_narrower_than_default(&person.limits)))
+            && !cx.devices.only_sends(device)
+    }
+
+    /// The longest time for which one of a patient's wearables may hold an abnormal value, in milliseconds.
+    pub(crate) fn alarm_delay_ms(&self, cx: Context<'_>, patient: &PatientId) -> Option<u64> {
+        let worn = cx.devices.worn_by(patient).iter().filter(|worn| !cx.devices.only_sends(worn.device));
+        let devices =
+            worn.filter_map(|worn| cx.devices.get(&worn.device)).filter(|device| device.may_delay_alarms());
+        let delay = devices
+            .filter(|device| device.firmware().is_some())
+            .map(|device| device.cadence().age_by_design())
+            .max()?;
+        delay.as_millis().try_into().ok().filter(|ms| *ms > NOTABLE_DELAY_MS)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_limits_that_firmware_could_miss_are_narrower() {
+        for (sign, range, expected) in [
+            (Sign::HeartRate, "100..180", true),
+            (Sign::HeartRate, "50..119", true),
+            (Sign::HeartRate, "50..120", false),
+            (Sign::HeartRate, "off", false),
+            (Sign::SpO2, "88..92", true),
+            (Sign::SpO2, "88..100", false),
+            (Sign::SpO2, "85..", false),
+            (Sign::Systolic, "90..160", false),
+            (Sign::Systolic, "120..160", true),
+        ] {
+            let limits = Limits { own: [(sign, range.parse().unwrap())].into(), ..Limits::default() };
+            assert_eq!(is_narrower_than_default(&limits), expected, "{sign:?} {range}");
+        }
+    }
+}

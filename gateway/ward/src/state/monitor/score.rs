@@ -1,0 +1,389 @@
+//! NEWS2 and typed observations: the chart of each patient, and the alarms that it raises.
+
+use std::collections::BTreeMap;
+
+use alarms::{Condition, Finding, Heard, Level, Moment, Priority, Sign};
+use gateway_model::{
+    event::rfc3339,
+    news2::{Consciousness, Part, Risk, Signs, Total},
+    observation::Observation,
+    view::{News2View, PartView},
+};
+use gateway_store::observations::Observed;
+use protocol::{
+    id::PatientId,
+    time::{Now, UnixMillis},
+    vitals::{KnownQuantity, Quantity},
+};
+
+use super::chart::{Assessed, Chart, Known};
+use crate::state::{context::Context, monitor::Monitor};
+
+/// From this share of oxygen on, in percent, it is more than the 21 of air.
+const ENRICHED: f64 = 21.5;
+
+impl Monitor {
+    pub(super) fn look_at_score(&mut self, cx: Context<'_>, patient: &PatientId, now: Now) {
+        if !self.charts.contains_key(patient) && !self.alarms.concern(patient)
+            || !self.observations_count(cx, patient, now.wall)
+        {
+            return;
+        }
+        let (mut score, mut due) = (None, None);
+        if self.is_scored(cx, patient, now) {
+            let (measured, scale) = (self.measured(cx, patient, now), cx.directory.scale(patient));
+            if let Some(chart) = self.charts.get_mut(patient) {
+                chart.see(&measured, scale, now);
+            }
+            let assessed = self.assess(cx, patient, now);
+            let value = Level::of(assessed.shown.points.into());
+            score = priority(assessed.shown)
+                .map(|priority| Finding { value: Some(value), ..Finding::of(priority) });
+            if score.is_none() {
+                self.alarms.improve(patient, Condition::Score, value, now);
+            }
+            due = (!assessed.due.is_empty()).then(|| Finding::of(Priority::Low));
+        }
+        self.alarms.find(Some(patient), Condition::Score, score, now);
+        self.alarms.find(Some(patient), Condition::ObservationDue, due, now);
+
+        for condition in [Condition::Consciousness].into_iter().chain(Sign::ALL.map(Condition::Observed)) {
+            let found = self.abnormal(cx, patient, condition, now);
+            self.alarms.find(Some(patient), condition, found, now);
+        }
+    }
+
+    /// Scores a sample with the observations that were known when it was taken, so that late data can raise the score's alarm.
+    pub(super) fn score_sample(&mut self, cx: Context<'_>, heard: &Heard<'_>, taken: UnixMillis, now: Now) {
+        let Some(chart) = self.charts.get(heard.patient) else { return };
+        let signs = scored_signs(
+            |known| heard.sample.quantities.iter().find(|quantity| quantity.code == known.code),
+            None,
+        );
+        let score = chart.score_at(signs, cx.directory.scale(heard.patient), taken);
+        let priority = priority(score).filter(|_| !cx.directory.is_child(heard.patient, now));
+        if let Some(watch) = self.watches.get_mut(heard.patient) {
+            self.alarms.hear_score(watch, heard, Level::of(score.points.into()), priority, now);
+        }
+    }
+
+    /// A standby suspends the alarms from observations, until staff enter a new one.
+    pub(super) fn observations_count(&self, cx: Context<'_>, patient: &PatientId, now: UnixMillis) -> bool {
+        let mut typed = self.charts.get(patient).into_iter().flat_map(|chart| chart.known.values());
+        let start = || self.monitoring.get(patient)?.standby_start();
+        cx.directory.get(patient).is_some_and(|person| {
+            person.on_standby(now).is_none()
+                || typed.any(|known| known.by.is_some() && start().is_some_and(|start| known.at.wall > start))
+        })
+    }
+
+    /// A typed value takes effect at once. It replaces the last value of a silent device once that value's alarm has been seen.
+    pub(crate) fn replace_reading(&mut self, patient: &PatientId, sign: Sign, now: Now) {
+        let Self { alarms, watches, .. } = self;
+        alarms.expect(patient, Condition::Observed(sign), now);
+        let open = [Condition::TooLow(sign), Condition::TooHigh(sign)]
+            .map(|condition| alarms.get(Some(patient), condition));
+        let is_seen = open.into_iter().flatten().any(|alarm| alarm.is_seen() || !alarm.is_called());
+        if let Some(watch) = watches.get_mut(patient).filter(|_| is_seen) {
+            watch.supersede(sign, now.mono);
+            alarms.tell_sign(patient, watch, sign, now);
+        }
+    }
+
+    /// The last typed value of a condition, if it is abnormal. It expires when the next observation is due, unless
+    /// its alarm is still unanswered.
+    fn abnormal(
+        &self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        condition: Condition,
+        now: Now,
+    ) -> Option<Finding> {
+        let chart = self.charts.get(patient)?;
+        let (known, found) = if let Some(sign) = condition.sign() {
+            let known = chart.found.get(&sign)?;
+            let (value, rule) = (known.level(), cx.directory.get(patient)?.limits.rule(sign)?);
+            (
+                known,
+                Finding {
+                    value: Some(value),
+                    limit: rule.passed_by(value),
+                    ..Finding::of(rule.priority(value)?)
+                },
+            )
+        } else {
+            // NEWS2 gives an unresponsive adult only 3 points, and a child none.
+            let known = chart
+                .known
+                .get(&Part::Consciousness)
+                .filter(|known| known.value >= Consciousness::Voice.number())?;
+            (
+                known,
+                Finding::of(if known.value >= Consciousness::Pain.number() {
+                    Priority::High
+                } else {
+                    Priority::Medium
+                }),
+            )
+        };
+        let alarm = self.alarms.get(Some(patient), condition);
+        let is_unanswered = alarm.is_some_and(|alarm| alarm.is_called() && alarm.call.owner().is_none());
+        (is_unanswered || !known.is_due(now.mono)).then_some(found)
+    }
+
+    /// What devices measure now. Their thermometers feel the skin, whatever they call it.
+    pub(crate) fn measured(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Signs {
+        let is_monitored =
+            cx.directory.get(patient).is_none_or(|person| person.on_standby(now.wall).is_none());
+        let current =
+            |known| Some(self.beds.current(patient, known, now.mono).filter(|_| is_monitored)?.quantity);
+        scored_signs(current, self.cuff_pressure(patient, now.wall))
+    }
+
+    pub(crate) fn assess(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Assessed {
+        let empty = Chart::default();
+        let chart = self.charts.get(patient).unwrap_or(&empty);
+        chart.assess(&self.measured(cx, patient, now), cx.directory.scale(patient), now.mono)
+    }
+
+    /// Whether there is a score: somebody has observed something, and the patient is no child.
+    pub(crate) fn is_scored(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> bool {
+        self.charts.contains_key(patient) && !cx.directory.is_child(patient, now)
+    }
+
+    /// The score of a patient of whom something was observed, for screens.
+    pub(crate) fn score_view(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Option<News2View> {
+        self.is_scored(cx, patient, now).then(|| self.news2_view(cx, patient, now, false))
+    }
+
+    pub(crate) fn news2_view(
+        &self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        now: Now,
+        is_whole: bool,
+    ) -> News2View {
+        let person = cx.directory.get(patient);
+        let Assessed { signs, score, shown, due, next } = self.assess(cx, patient, now);
+        let (chart, measured) = (self.charts.get(patient), self.measured(cx, patient, now));
+        let measured =
+            chart.map_or(measured, |chart| chart.counted(&measured, cx.directory.scale(patient), now.mono));
+        let total = score.total();
+        let shown_risk = if total.is_some() { shown.risk() } else { shown.risk().max(Risk::Incomplete) };
+        let part = |part: Part| {
+            let value = signs.get(part);
+            let known = chart.and_then(|chart| chart.known.get(&part));
+            let observed = known.filter(|_| value.is_some() && measured.get(part).is_none());
+            PartView {
+                part,
+                value: value.map(|value| said(part, value)),
+                points: score.points(part),
+                by: observed.and_then(|known| known.by.clone()),
+                time: observed.map(|known| rfc3339(known.at.wall)),
+            }
+        };
+        let view = News2View {
+            patient: patient.to_string(),
+            name: person.and_then(|person| person.details.name.clone()),
+            total: total.map(|total| total.points),
+            shown: shown.points,
+            risk: total.map_or(Risk::Incomplete, Total::risk),
+            shown_risk,
+            response: shown_risk.response().into(),
+            missing: score.missing().collect(),
+            due,
+            trend: chart.and_then(|chart| chart.trend(total?.points, now.wall)),
+            next: next.map(rfc3339),
+            scale: cx.directory.scale(patient).number(),
+            ordered_by: person.and_then(|person| Some(person.low_oxygen.as_ref()?.by.clone())),
+            parts: Part::ALL.map(part).into_iter().filter(|part| is_whole || part.points > Some(0)).collect(),
+            observed: Vec::new(),
+            child: false,
+        };
+        if cx.directory.is_child(patient, now) { view.without_score() } else { view }
+    }
+
+    /// The chart that these give, the oldest first; absent: none of them counts.
+    fn chart_of(
+        &self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        observed: &[(u64, Observed)],
+        now: Now,
+    ) -> Option<Chart> {
+        let worn = cx.devices.worn_by(patient);
+        let has_monitor = worn.iter().any(|worn| cx.devices.capabilities(worn.device).reports_pressure);
+        let is_measured = worn.iter().any(|worn| cx.devices.capabilities(worn.device).detects_contact);
+        let (mut made, mut outdone) = (None::<Chart>, BTreeMap::new());
+        for (_, Observed { at, by, observation, score, withdrawn_by, .. }) in observed {
+            let (Ok(signs), None) = (observation.signs(), withdrawn_by) else { continue };
+            // Devices may have measured these since, and nobody knows what.
+            let is_old = |part: Part| match part {
+                Part::Respiration | Part::SpO2 | Part::Pulse => true,
+                Part::Systolic => has_monitor,
+                Part::Oxygen => has_monitor && observation.oxygen == Some(false),
+                Part::Consciousness | Part::Temperature => false,
+            };
+            let (scored, chart) = (signs.score(cx.directory.scale(patient)), made.get_or_insert_default());
+            chart.observe(observation, Moment::ago(now, now.wall.since(*at)), by);
+            chart.hurry(score.unwrap_or_else(|| scored.at_least()));
+            if let Some(score) = score {
+                chart.note(*score, *at);
+            }
+            for part in Part::ALL.into_iter().filter(|part| signs.get(*part).is_some()) {
+                let is_good = scored.points(part).is_none_or(|points| points == 0);
+                outdone.insert(part, (is_measured && is_old(part)).then_some(is_good));
+            }
+        }
+        // That they were good counts no more; that they were bad does, until that is due.
+        made.as_mut()?.known.retain(|part, known| {
+            outdone.get(part).copied().flatten().is_none_or(|is_good| !is_good && !known.is_due(now.mono))
+        });
+        made
+    }
+
+    /// Takes an observation out of a patient's chart. `all` has it as withdrawn.
+    pub(crate) fn forget_observed(
+        &mut self,
+        cx: Context<'_>,
+        wrong: &Observed,
+        all: &[(u64, Observed)],
+        now: Now,
+    ) {
+        let Observed { patient, at, observation, .. } = wrong;
+        let without = self.chart_of(cx, patient, all, now);
+        let Some(chart) = self.charts.get_mut(patient) else { return };
+        // Somebody may have observed since `all` was read.
+        let is_new = |known: &Known| known.by.is_some() && known.at.wall > *at;
+        let was_only = without.is_none() && !chart.known.values().any(is_new);
+        chart.withdraw(&observation.signs().unwrap_or_default(), *at, without.unwrap_or_default());
+        // After a start it may be all that still tells of the mistake.
+        if self.alarms.get(Some(patient), Condition::Score).is_some_and(|alarm| alarm.was_raised_at(*at)) {
+            chart.floor = Total::default();
+        }
+        let rightly = priority(self.assess(cx, patient, now).shown);
+        self.alarms.correct(patient, Condition::Score, *at, rightly, now);
+        // As if nobody had observed anything, unless devices alone call for somebody.
+        if was_only && rightly.is_none() {
+            self.charts.remove(patient);
+        }
+    }
+
+    pub(crate) fn has_chart(&self, patient: &PatientId) -> bool {
+        self.charts.contains_key(patient)
+    }
+
+    pub(crate) fn load_chart(
+        &mut self,
+        cx: Context<'_>,
+        patient: PatientId,
+        observed: &[(u64, Observed)],
+        now: Now,
+    ) {
+        self.charts.extend(self.chart_of(cx, &patient, observed, now).map(|chart| (patient, chart)));
+    }
+
+    fn chart_with(
+        &self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        observation: &Observation,
+        by: &str,
+        now: Now,
+    ) -> Chart {
+        let mut chart = self.charts.get(patient).cloned().unwrap_or_default();
+        chart.observe(observation, Moment::of(now), by);
+        chart.see(&self.measured(cx, patient, now), cx.directory.scale(patient), now);
+        chart
+    }
+
+    /// The score that an observation would give.
+    pub(crate) fn score_with(
+        &self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        observation: &Observation,
+        by: &str,
+        now: Now,
+    ) -> Option<Total> {
+        let assessed = self.chart_with(cx, patient, observation, by, now).assess(
+            &self.measured(cx, patient, now),
+            cx.directory.scale(patient),
+            now.mono,
+        );
+        assessed.score.total().filter(|_| !cx.directory.is_child(patient, now))
+    }
+
+    /// Adds an observation, unless the patient has been discharged meanwhile.
+    pub(crate) fn observe(
+        &mut self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        observation: &Observation,
+        by: &str,
+        now: Now,
+    ) {
+        if cx.directory.contains(patient) {
+            self.charts.insert(patient.clone(), self.chart_with(cx, patient, observation, by, now));
+            self.alarms.expect(patient, Condition::Score, now);
+            for (sign, _) in observation.limited() {
+                self.replace_reading(patient, sign, now);
+            }
+        }
+    }
+}
+
+/// The signs that NEWS2 takes from measured quantities and from a cuff's systolic pressure.
+pub(crate) fn scored_signs<'a>(
+    quantity: impl Fn(KnownQuantity) -> Option<&'a Quantity>,
+    cuff: Option<Level>,
+) -> Signs {
+    let value = |known| {
+        let quantity = quantity(known)?;
+        let is_possible = quantity.is_plausible() || Sign::measured(quantity).is_some();
+        Some(quantity.reading.ok().filter(|_| is_possible)?.value.to_f64())
+    };
+    // Only a person can say "air": a device does not know of a tube in the nose.
+    let has_oxygen = value(KnownQuantity::FIO2).is_some_and(|percent| percent >= ENRICHED);
+    let mut signs = Signs::default().with(Part::Oxygen, has_oxygen.then_some(1));
+    for (part, known) in [
+        (Part::Respiration, KnownQuantity::RESPIRATION),
+        (Part::SpO2, KnownQuantity::SPO2),
+        (Part::Systolic, KnownQuantity::SYSTOLIC),
+        (Part::Pulse, KnownQuantity::PULSE_RATE),
+        (Part::Pulse, KnownQuantity::HEART_RATE),
+    ] {
+        let cuff = cuff.filter(|_| part == Part::Systolic);
+        if let Some(value) = cuff.map(Level::to_f64).or_else(|| value(known)) {
+            // What would be a slip of the finger is, from a monitor, as bad as it can be.
+            let (least, most) = part.range();
+            signs.set(part, value.clamp(least.into(), most.into())).ok();
+        }
+    }
+    signs
+}
+
+/// How urgent a score is; absent: it is no alarm.
+pub(crate) fn priority(score: Total) -> Option<Priority> {
+    match score.risk() {
+        Risk::Low | Risk::Incomplete => None,
+        Risk::LowMedium => Some(Priority::Low),
+        Risk::Medium => Some(Priority::Medium),
+        Risk::High => Some(Priority::High),
+    }
+}
+
+/// A value with its unit.
+fn said(part: Part, value: i16) -> String {
+    match part {
+        Part::Respiration | Part::Pulse => format!("{value} /min"),
+        Part::SpO2 => format!("{value} %"),
+        Part::Oxygen => if value == 0 { "air" } else { "oxygen" }.into(),
+        Part::Systolic => format!("{value} mmHg"),
+        Part::Consciousness => {
+            let known = usize::try_from(value).ok().and_then(|at| Consciousness::ALL.get(at));
+            known.map_or_else(String::new, |(_, letter, word)| format!("{letter}, {word}"))
+        }
+        Part::Temperature => format!("{:.1} °C", f64::from(value) / 10.0),
+    }
+}

@@ -1,0 +1,265 @@
+//! Spot readings: cuff pressures, values that a device sends only now and then, and typed observations. They stay on the bed with
+//! their age.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use alarms::{Condition, Finding, Level, Limits, Priority, Side, Sign, Watch};
+use gateway_model::{
+    event::{QuantityView, rfc3339},
+    view::{Reading, SpotView},
+};
+use gateway_store::alarms::Episode;
+use protocol::{
+    id::{DeviceId, PatientId},
+    reading::Method,
+    time::{Now, UnixMillis},
+    vitals::{KnownQuantity, Quantity, Sample},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::state::{context::Context, monitor::Monitor};
+
+/// A spot reading counts for NEWS2 and for new limits for this long. After that it counts as the last known value.
+const SCORED_FOR: Duration = Duration::from_secs(4 * 3_600);
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Spot {
+    device: DeviceId,
+    seq: u64,
+    taken: UnixMillis,
+    simulated: bool,
+    quantity: Quantity,
+}
+
+/// The limit that a reading is beyond, and the priority of its alarm.
+type Breach = (Side, Priority);
+
+impl Spot {
+    fn breach(&self, limits: &Limits) -> Option<Breach> {
+        let (sign, value) = Sign::measured(&self.quantity)?;
+        let rule = limits.rule(sign)?;
+        let side = if value < rule.passed_by(value)? { Side::Low } else { Side::High };
+        let is_cool_skin = side == Side::Low && self.quantity.code == KnownQuantity::SKIN_TEMPERATURE.code;
+        (!is_cool_skin).then_some((side, rule.priority(value)?))
+    }
+}
+
+/// The spot readings of one patient's devices.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Spots {
+    newest: BTreeMap<Sign, Spot>,
+    /// Each device that has sent a vital sign, and whether it has sent only spot readings.
+    devices: Vec<(DeviceId, bool)>,
+}
+
+impl Spots {
+    /// Records a sample that `watch` has evaluated. Returns whether anything changed.
+    pub(super) fn add(
+        &mut self,
+        device: DeviceId,
+        may_send_spots: bool,
+        sample: &Sample,
+        taken: UnixMillis,
+        watch: &Watch,
+    ) -> bool {
+        // A wearable's only spot readings are pressures, which come with their unit.
+        let has_pressure =
+            || sample.quantities.iter().any(|quantity| quantity.unit == KnownQuantity::SYSTOLIC.unit);
+        if !may_send_spots
+            && self.newest.is_empty()
+            && self.devices.contains(&(device, false))
+            && !has_pressure()
+        {
+            return false;
+        }
+        let (mut has_changed, mut only_spots) = (false, None);
+        for quantity in &sample.quantities {
+            let Some((sign, _)) = Sign::measured(quantity) else {
+                // A sensor that reports why it has no value measures continuously.
+                only_spots = if quantity.reading.is_err() && alarms::is_judged(&quantity.code) {
+                    Some(false)
+                } else {
+                    only_spots
+                };
+                continue;
+            };
+            let is_occasional = may_send_spots && !matches!(sign, Sign::Respiration | Sign::EndTidalCo2);
+            // A cuff also reports the pulse.
+            let is_cuff = || {
+                sample.quantities.iter().filter_map(Sign::measured).any(|(sign, _)| sign.is_pressure())
+                    && self.is_spot_device(device)
+            };
+            let is_spot = (sign.is_pressure() || is_occasional)
+                && !watch.streams(
+                    device,
+                    if sign == Sign::HeartRate && is_cuff() { Sign::Systolic } else { sign },
+                );
+            only_spots = Some(is_spot && only_spots != Some(false));
+            if self.newest.get(&sign).is_some_and(|known| (known.taken, known.seq) >= (taken, sample.seq.0)) {
+                continue;
+            }
+            has_changed |= self.newest.remove(&sign).is_some() || is_spot;
+            if is_spot {
+                let Sample { seq, simulated, .. } = *sample;
+                self.newest
+                    .insert(sign, Spot { device, seq: seq.0, taken, simulated, quantity: quantity.clone() });
+            }
+        }
+        match (self.devices.iter_mut().find(|(known, _)| *known == device), only_spots) {
+            (None, Some(only_spots)) => self.devices.push((device, only_spots)),
+            (Some((_, was_spot @ true)), Some(false)) => *was_spot = false,
+            _ => return has_changed,
+        }
+        true
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.newest.is_empty()
+    }
+
+    pub(super) fn has_abnormal(&self, limits: &Limits) -> bool {
+        self.newest.values().any(|spot| spot.breach(limits).is_some())
+    }
+
+    pub(super) fn is_spot_device(&self, device: DeviceId) -> bool {
+        self.devices.contains(&(device, true))
+    }
+
+    /// Treats these devices as spot devices until they send a series again.
+    pub(super) fn mark_as_spot(&mut self, applies: impl Fn(&DeviceId) -> bool) {
+        self.devices.iter_mut().for_each(|(device, is_spot)| *is_spot |= applies(device));
+    }
+
+    pub(super) fn remove(&mut self, device: DeviceId) {
+        self.newest.retain(|_, spot| spot.device != device);
+        self.devices.retain(|(known, _)| *known != device);
+    }
+}
+
+impl Monitor {
+    fn spots(&self, patient: &PatientId) -> impl Iterator<Item = (&Sign, &Spot)> {
+        self.monitoring.get(patient).into_iter().flat_map(|known| &known.spots.newest)
+    }
+
+    /// A device's recent spot reading and its value, unless staff have typed a newer one.
+    fn recent_spot(&self, patient: &PatientId, sign: Sign, now: UnixMillis) -> Option<(&Spot, Level)> {
+        let spot = self.monitoring.get(patient)?.spots.newest.get(&sign)?;
+        let typed = self.charts.get(patient).and_then(|chart| chart.found.get(&sign));
+        let counts =
+            now.since(spot.taken) <= SCORED_FOR && typed.is_none_or(|typed| typed.at.wall <= spot.taken);
+        Sign::measured(&spot.quantity).filter(|_| counts).map(|(_, value)| (spot, value))
+    }
+
+    pub(crate) fn cuff_pressure(&self, patient: &PatientId, now: UnixMillis) -> Option<Level> {
+        self.recent_spot(patient, Sign::Systolic, now).map(|(_, value)| value)
+    }
+
+    /// Raises an alarm for each recent, abnormal spot reading that `is_new`. The next reading may be hours away.
+    fn raise_spots(
+        &mut self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        now: Now,
+        is_new: impl Fn(Sign, &Spot, Breach) -> bool,
+    ) {
+        let Some(person) = cx.directory.get(patient).filter(|person| person.on_standby(now.wall).is_none())
+        else {
+            return;
+        };
+        for sign in Sign::ALL {
+            let Some((spot, value)) = self.recent_spot(patient, sign, now.wall) else { continue };
+            let breach = spot.breach(&person.limits).filter(|breach| is_new(sign, spot, *breach));
+            let Some((side, priority)) = breach else { continue };
+            let found = Finding { value: Some(value), device: Some(spot.device), ..Finding::of(priority) };
+            let watch =
+                self.watches.entry(patient.clone()).or_insert_with(|| Watch::new(person.limits.clone()));
+            watch.resume(sign, side, found, now.mono);
+            self.alarms.tell_sign(patient, watch, sign, now);
+        }
+    }
+
+    /// Applies the patient's limits to the readings that the limits `before` rated better. A standby defers this.
+    pub(super) fn reevaluate_spots(
+        &mut self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        before: &Limits,
+        now: Now,
+    ) {
+        if cx.directory.is_on_standby(patient, now.wall) {
+            self.change_monitoring(patient).rated_by.get_or_insert_with(|| before.clone());
+        }
+        self.raise_spots(cx, patient, now, |_, spot, (side, priority)| {
+            spot.breach(before).is_none_or(|known| known.0 != side || known.1 < priority)
+        });
+    }
+
+    /// Evaluates the readings whose delay a restart interrupted: none of the `stored` alarms covers them.
+    pub(super) fn resume_spots(&mut self, cx: Context<'_>, stored: &[Episode], now: Now) {
+        for patient in self.monitoring.keys().cloned().collect::<Vec<_>>() {
+            self.raise_spots(cx, &patient, now, |sign, spot, (side, priority)| {
+                let condition =
+                    if side == Side::Low { Condition::TooLow(sign) } else { Condition::TooHigh(sign) };
+                !stored.iter().any(|Episode { alarm, ended }| {
+                    (alarm.patient.as_ref(), alarm.condition) == (Some(&patient), condition)
+                        && alarm.priority >= priority
+                        && alarm.gone.map(|gone| gone.wall).or(*ended).is_none_or(|end| end >= spot.taken)
+                })
+            });
+        }
+    }
+
+    /// Adds the spot readings that arrived out of order or before a restart.
+    pub(crate) fn add_spot_readings(&self, patient: &PatientId, readings: &mut Vec<Reading>, now: Now) {
+        for (_, spot) in self.spots(patient) {
+            let (quantity, age_ms) =
+                (QuantityView::new(&spot.quantity), now.wall.0.saturating_sub(spot.taken.0));
+            let is_same = |reading: &Reading| reading.quantity.name == quantity.name;
+            if readings.iter().any(|reading| is_same(reading) && (reading.current || reading.seq == spot.seq))
+            {
+                continue;
+            }
+            readings.retain(|reading| !is_same(reading));
+            let method = spot.quantity.reading.map_or(Method::DIRECT, |measured| measured.method);
+            readings.push(Reading {
+                device: spot.device.to_string(),
+                seq: spot.seq,
+                quantity,
+                age_ms,
+                current: false,
+                limit_ms: Some(0),
+                simulated: spot.simulated,
+                origin: method.is_insecure().then(|| method.to_string()),
+            });
+        }
+    }
+
+    /// The newest spot reading of each sign, measured or typed.
+    pub(crate) fn spot_views(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Vec<SpotView> {
+        let view = |sign, value: Level, taken: UnixMillis, by, simulated| {
+            let rule = cx.directory.get(patient).and_then(|person| person.limits.rule(sign));
+            SpotView {
+                sign,
+                value: value.to_f64(),
+                time: rfc3339(taken),
+                age_ms: now.wall.0.saturating_sub(taken.0),
+                by,
+                beyond: rule.is_some_and(|rule| rule.passed_by(value).is_some()),
+                simulated,
+            }
+        };
+        let measured = self.spots(patient).filter_map(|(sign, spot)| {
+            Some(view(*sign, Sign::measured(&spot.quantity)?.1, spot.taken, None, spot.simulated))
+        });
+        let typed = self.charts.get(patient).into_iter().flat_map(|chart| &chart.found);
+        let typed =
+            typed.map(|(sign, known)| view(*sign, known.level(), known.at.wall, known.by.clone(), false));
+        let mut all: Vec<SpotView> = measured.chain(typed).collect();
+        // A blood pressure is replaced as a whole.
+        let pressure = all.iter().filter(|spot| spot.sign.is_pressure()).map(|spot| spot.age_ms).min();
+        all.retain(|spot| !spot.sign.is_pressure() || Some(spot.age_ms) == pressure);
+        all.sort_by_key(|spot| (spot.sign, spot.age_ms));
+        all.dedup_by_key(|spot| spot.sign);
+        all
+    }
+}

@@ -1,0 +1,312 @@
+//! Beds and alarms as screens, patients and metrics see them.
+
+use std::time::Duration;
+
+use alarms::{Alarm, Condition, Priority, Sign, State as AlarmState, Step};
+use gateway_model::{
+    event::{QuantityView, rfc3339},
+    view::{AlarmView, PatientView, Reading, RhythmView, Without},
+};
+use gateway_store::{alarms::Episode, clients::EnrolledClient};
+use protocol::{
+    credential::ClientKind,
+    id::{DeviceId, PatientId},
+    own::OwnVitals,
+    reading::Method,
+    time::{Monotonic, Now},
+    vitals::KnownQuantity,
+};
+
+use super::beds::Newest;
+use crate::state::{
+    context::Context,
+    devices::Worn,
+    monitor::{Monitor, beds},
+    sessions::Absence,
+};
+
+/// The signs that say something to a patient.
+const SIGNS: [KnownQuantity; 5] = [
+    KnownQuantity::HEART_RATE,
+    KnownQuantity::PULSE_RATE,
+    KnownQuantity::SPO2,
+    KnownQuantity::BODY_TEMPERATURE,
+    KnownQuantity::SKIN_TEMPERATURE,
+];
+
+#[derive(Debug)]
+pub struct CountedBed {
+    pub patient: PatientId,
+    pub devices: Vec<DeviceId>,
+    pub is_simulated: bool,
+    pub without: Option<Without>,
+    /// What its devices have told of; empty for a bed without vitals.
+    pub values: Vec<Value>,
+    pub rhythm: Option<RhythmView>,
+    /// Those whose cause lasts.
+    pub alarms: Vec<(Condition, Priority)>,
+}
+
+#[derive(Debug)]
+pub struct Value {
+    pub of: &'static KnownQuantity,
+    /// `None`: it is stale, or there is a reason in its place.
+    pub current: Option<f64>,
+    pub is_plausible: bool,
+    pub is_simulated: bool,
+}
+impl Monitor {
+    pub(crate) fn bed(
+        &self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        clients: &[&EnrolledClient],
+        with_samples: bool,
+        time: Now,
+    ) -> PatientView {
+        let now = time.mono;
+        let person = cx.directory.get(patient);
+        let computer = clients.iter().find(|client| client.id.kind() == ClientKind::Patient);
+        let session = computer.and_then(|computer| cx.sessions.get(&computer.id));
+        let newest = self.beds.newest(patient, now);
+        let clock_was_set = cx.clocks.was_just_set(time);
+        let waits_for_disk = clients.iter().any(|client| cx.waits_for_disk(&client.id, now));
+        let away = cx.sessions.absence(patient) == Some(Absence::SignedOut);
+        let standby = person.and_then(|person| person.on_standby(time.wall));
+        let readings = self.beds.readings(patient, now);
+        // On standby a device may lie on a table.
+        let watched = person.filter(|_| standby.is_none());
+        let beyond = watched.map(|person| beds::beyond(&readings, &person.limits, now)).unwrap_or_default();
+        let rhythm = beds::rhythm(&readings, now);
+        let mut readings: Vec<Reading> = readings.iter().map(|reading| reading_view(reading, now)).collect();
+        self.add_spot_readings(patient, &mut readings, time);
+        let mut needs: Vec<_> =
+            self.alarms.of(patient).map(|alarm| self.alarm_view(cx, alarm, time)).collect();
+        needs.sort_by_key(AlarmView::place_at_bed);
+        PatientView {
+            id: patient.to_string(),
+            name: person.and_then(|person| person.details.name.clone()),
+            room: person.and_then(|person| person.details.room.clone()),
+            needs,
+            no_alarm: person.iter().flat_map(|person| person.limits.off()).collect(),
+            beyond,
+            standby_until: standby.map(rfc3339),
+            connected: session.is_some(),
+            since: session.map(|s| s.since).or_else(|| computer.and_then(|c| c.last_seen)).map(rfc3339),
+            session: session.map(|s| s.session.to_string()),
+            source: session.map(|s| s.source.clone()),
+            epoch: session.map(|_| cx.sessions.roster().epoch().to_string()),
+            has_computer: computer.is_some(),
+            without: self.without(cx, patient, time),
+            rhythm: (!readings.is_empty()).then_some(rhythm),
+            readings,
+            last_vitals: newest.filter(|_| with_samples).map(Newest::view),
+            vitals_age_ms: newest.map(|newest| millis(newest.age(now))),
+            vitals_current: newest.is_some_and(|newest| newest.is_current(now)),
+            post_quantum: session.map(|s| s.post_quantum),
+            away,
+            clock_ahead_ms: computer.and_then(|computer| cx.clocks.of(&computer.id, time)),
+            clock_was_set,
+            waits_for_disk,
+            news2: self.score_view(cx, patient, time).map(Box::new),
+            question_since: cx.messaging.waits_since(patient).map(rfc3339),
+            last_unread: cx.messaging.last_unread(patient).map(rfc3339),
+            monitoring: person.map(|person| self.monitoring_view(cx, person, time)).unwrap_or_default(),
+        }
+    }
+
+    /// The most urgent first; among equals a cardiac arrest, then the oldest.
+    pub(crate) fn alarm_views(&self, cx: Context<'_>, now: Now) -> Vec<AlarmView> {
+        let mut alarms: Vec<&Alarm> = self.alarms.iter().collect();
+        alarms.sort_by_cached_key(|alarm| {
+            let can_wait = !alarm.condition.is_arrest();
+            (
+                std::cmp::Reverse(alarm.urgency()),
+                !alarm.is_ongoing(),
+                can_wait,
+                // Asystole stays open during fibrillation, but not the reverse.
+                alarm.condition == Condition::NoHeartbeat,
+                !self.makes_call(alarm),
+                alarm.call.reminded().is_some(),
+                !alarm.condition.is_physiological(),
+                alarm.number,
+            )
+        });
+        alarms.into_iter().map(|alarm| self.alarm_view(cx, alarm, now)).collect()
+    }
+
+    /// One that may be over, for who looks back. `is_mistake`: it got its urgency from an observation that was withdrawn.
+    pub(crate) fn episode_view(
+        &self,
+        cx: Context<'_>,
+        Episode { alarm, ended }: &Episode,
+        is_mistake: bool,
+        now: Now,
+    ) -> AlarmView {
+        let live = self.alarms.iter().find(|live| live.number == alarm.number);
+        let alarm = live.filter(|_| ended.is_none()).unwrap_or(alarm);
+        let mut view = ended.map_or_else(
+            || self.alarm_view(cx, alarm, now),
+            |ended| {
+                let person = alarm.patient.as_ref().and_then(|patient| cx.directory.get(patient));
+                let view = AlarmView::new(alarm, person, None, ended.since(alarm.began.wall), None, None);
+                AlarmView {
+                    state: AlarmState::Off,
+                    // Nothing is to be done about it any more.
+                    text: view.plain_text().to_owned(),
+                    what: None,
+                    ended: Some(rfc3339(ended)),
+                    origin: self.origin_of(cx, alarm),
+                    ..view
+                }
+            },
+        );
+        // A heart stood still until it beat again, not until somebody had seen the alarm.
+        if let Some(gone) = alarm.gone {
+            view.for_ms = gone.wall.0.saturating_sub(alarm.began.wall.0);
+        }
+        let was_off = alarm.history.iter().any(|(_, step)| matches!(step, Step::Resumed {}));
+        if was_off && alarm.condition.is_of_body() && alarm.gone.is_some() {
+            view.origin.get_or_insert_with(|| "perhaps shorter: the gateway was off meanwhile".into());
+        }
+        if is_mistake {
+            view.origin = Some("after a mistaken observation".into());
+        }
+        view
+    }
+
+    /// The insecure link over which the value came that an alarm rests on, or a doubt about that value.
+    fn origin_of(&self, cx: Context<'_>, alarm: &Alarm) -> Option<String> {
+        let is_of_value = alarm.condition.sign().is_some();
+        let is_insecure =
+            alarm.device.is_some_and(|device| cx.devices.capabilities(device).has_insecure_link);
+        if is_of_value && is_insecure {
+            return Some(Method::INSECURE_LINK.to_string());
+        }
+        let (least, most) = match alarm.condition.sign()? {
+            Sign::HeartRate => (30.0, 250.0),
+            Sign::SpO2 => (50.0, 100.0),
+            Sign::Respiration => (5.0, 60.0),
+            Sign::Temperature => (25.0, 45.0),
+            _ => return None,
+        };
+        let is_doubtful = !cx.devices.capabilities(alarm.device?).validates_values
+            && !(least..=most).contains(&alarm.value?.to_f64());
+        is_doubtful.then(|| "extreme value: check the patient, then the sensor".into())
+    }
+
+    /// An alarm for people.
+    pub(crate) fn alarm_view(&self, cx: Context<'_>, alarm: &Alarm, now: Now) -> AlarmView {
+        let patient = alarm.patient.as_ref();
+        let person =
+            patient.and_then(|patient| cx.directory.get(patient).or_else(|| self.departed.get(patient)));
+        let worn = patient.map_or(&[][..], |patient| cx.devices.worn_by(patient));
+        let device = worn.iter().find(|known| worn.len() > 1 && Some(known.device) == alarm.device);
+        let name = device.map(Worn::called);
+        let without = patient.and_then(|patient| self.without(cx, patient, now));
+        let watch = patient.and_then(|patient| self.watches.get(patient)).filter(|_| alarm.gone.is_none());
+        let stopped = watch.and_then(|watch| watch.asystole(now.mono));
+        let lasts =
+            match (alarm.condition, stopped, patient.and_then(|patient| self.beds.newest(patient, now.mono)))
+            {
+                // Samples that come late say since when.
+                (Condition::NoHeartbeat, Some(stopped), _) => stopped,
+                // A device that feels no body still sends.
+                (Condition::NoData, _, Some(newest)) if alarm.is_ongoing() => {
+                    newest.age(now.mono).max(alarm.onset().elapsed(now.mono))
+                }
+                _ => alarm.began.elapsed(now.mono),
+            };
+        let with = if self.makes_call(alarm) || alarm.call.owner().is_some() {
+            let (on_duty, all) = (cx.directory.on_duty(patient), cx.directory.clinicians());
+            Some(alarm.call.standing(&on_duty, &all, &self.times, now.mono))
+        } else {
+            None
+        };
+        let mut view = AlarmView::new(alarm, person, with, lasts, name.as_deref(), without);
+        // Else it stands beside a heart rate, and one of the two seems wrong. A device that has fallen silent since reassures nobody.
+        if alarm.condition == Condition::NoHeartbeat
+            && watch.is_some_and(|watch| watch.is_recovering(now.mono))
+        {
+            let text = format!("{} (beats again, not sure yet)", view.text);
+            view.what = Some(std::mem::replace(&mut view.text, text));
+        }
+        // Else a heart that has stopped since reads as one that is a little fast.
+        if let Condition::TooLow(sign) | Condition::TooHigh(sign) = alarm.condition
+            && alarm.is_ongoing()
+            && !sign.is_pressure()
+            && !watch.is_some_and(|watch| watch.is_measured(sign, now.mono))
+        {
+            let text = format!("{} (last value, none now)", view.text);
+            view.what = Some(std::mem::replace(&mut view.text, text));
+        }
+        if let Condition::Rhythm(kind) = alarm.condition
+            && alarm.is_ongoing()
+            && !watch.is_some_and(|watch| watch.is_tracked(kind, now.mono))
+        {
+            let text = format!("{} (earlier finding)", view.text);
+            view.what = Some(std::mem::replace(&mut view.text, text));
+        }
+        AlarmView { origin: self.origin_of(cx, alarm), ..view }
+    }
+
+    /// What a patient's devices sent, if they ever did since the start.
+    pub(crate) fn own_vitals(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Option<OwnVitals> {
+        let newest = self.beds.newest(patient, now.mono)?;
+        let readings = self.beds.readings(patient, now.mono);
+        let current = readings.iter().filter(|reading| {
+            reading.from.is_current(now.mono) && SIGNS.iter().any(|sign| reading.quantity.code == sign.code)
+        });
+        let battery = |newest: &Newest| cx.devices.get(&newest.device)?.view(now.mono)?.battery;
+        Some(OwnVitals {
+            age_ms: Some(u64::try_from(newest.age(now.mono).as_millis()).unwrap_or(u64::MAX)),
+            battery: battery(newest),
+            simulated: newest.sample.simulated,
+            quantities: current.map(|reading| reading.quantity.clone()).collect(),
+        })
+    }
+
+    pub(crate) fn counted(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> CountedBed {
+        // On standby a device may lie on a table: what the ward does not judge, no rule shall.
+        let standby = cx.directory.get(patient).and_then(|person| person.on_standby(now.wall));
+        let without = standby.map(|_| Without::Standby).or_else(|| self.without(cx, patient, now));
+        let readings = if without.is_none() { self.beds.readings(patient, now.mono) } else { Vec::new() };
+        let value = |beds::Reading { from, quantity }: &beds::Reading<'_>| {
+            let measured = quantity.reading.ok().filter(|_| from.is_current(now.mono));
+            Some(Value {
+                of: KnownQuantity::of(&quantity.code)?,
+                current: measured.map(|measured| measured.value.to_f64()),
+                is_plausible: quantity.is_plausible(),
+                is_simulated: from.sample.simulated,
+            })
+        };
+        let alarms = self.alarms.of(patient).filter(|alarm| alarm.gone.is_none());
+        CountedBed {
+            patient: patient.clone(),
+            devices: cx.devices.worn_by(patient).iter().map(|worn| worn.device).collect(),
+            is_simulated: self.beds.newest(patient, now.mono).is_some_and(|newest| newest.sample.simulated)
+                && readings.iter().all(|reading| reading.from.sample.simulated),
+            without,
+            rhythm: (!readings.is_empty()).then(|| beds::rhythm(&readings, now.mono)),
+            values: readings.iter().filter_map(value).collect(),
+            alarms: alarms.map(|alarm| (alarm.condition, alarm.priority)).collect(),
+        }
+    }
+}
+
+fn reading_view(beds::Reading { from, quantity }: &beds::Reading<'_>, now: Monotonic) -> Reading {
+    Reading {
+        device: from.device.to_string(),
+        seq: from.sample.seq.0,
+        quantity: QuantityView::new(quantity),
+        age_ms: millis(from.age(now)),
+        current: from.is_current(now),
+        limit_ms: from.limit().map(millis),
+        simulated: from.sample.simulated,
+        origin: from.sample.insecure_origin().map(|origin| origin.to_string()),
+    }
+}
+
+fn millis(age: Duration) -> u64 {
+    u64::try_from(age.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,233 @@
+//! Which clients are connected, which may connect, and why the others left.
+
+mod ending;
+mod revocations;
+pub(crate) mod roster;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crypto::{Secret, purpose};
+use gateway_model::actor::By;
+use gateway_store::incarnations::Lives;
+use host::entropy::system_rng;
+use protocol::{
+    error::Fault,
+    id::{ClientId, DeviceId, KeyId, PatientId, SessionId},
+    message::{Farewell, Instruction},
+    time::{Monotonic, UnixMillis},
+};
+use tokio::sync::oneshot;
+
+pub use self::ending::{LeavingSession, SessionEnd};
+pub(crate) use self::revocations::Revoked;
+use self::roster::{Outbound, Roster, SessionHandle};
+
+/// A client's connections since this start.
+#[derive(Debug, Default)]
+pub(crate) struct Link {
+    /// Whether its last session announced PROVISION.
+    pub(crate) takes_orders: bool,
+    /// The same of CONSULT.
+    pub(crate) converses: bool,
+    pub(crate) bytes: u64,
+    pub(crate) errors: u64,
+    pub(crate) renewal: Option<Renewal>,
+    /// Who waits to hear how many samples it has not sent.
+    pub(crate) unsent: Option<oneshot::Sender<u64>>,
+    /// Who waits to hear that it erases itself.
+    pub(crate) erasing: Option<oneshot::Sender<()>>,
+}
+
+/// That a device was asked to take its next certificate.
+#[derive(Debug)]
+pub(crate) struct Renewal {
+    pub(crate) at: Monotonic,
+    pub(crate) by: Option<By>,
+    pub(crate) awaits_request: bool,
+}
+
+/// Why a patient's computer is not connected. The greater reason takes precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Absence {
+    LinkLost,
+    EndedByClinic,
+    SignedOut,
+}
+
+#[derive(Debug)]
+pub(crate) struct Sessions {
+    roster: Roster,
+    links: BTreeMap<ClientId, Link>,
+    absences: BTreeMap<PatientId, Absence>,
+    /// Connections that hold a session. Some may have left the roster already.
+    connections: usize,
+    /// Revocations that are not stored yet.
+    revoked: Vec<Revoked>,
+    /// Clients whose stored tokens are rejected because their invalidation could not be saved.
+    void_tokens: BTreeSet<ClientId>,
+    /// For TLS. It may lag behind the store, which each login checks.
+    revoked_certificates: BTreeSet<[u8; 16]>,
+    /// Installed certificates that have expired or soon will.
+    certificates_ending: usize,
+    lives: Lives,
+    is_stopping: bool,
+    /// This gateway only displays a backup.
+    is_viewer: bool,
+}
+
+impl Sessions {
+    pub(crate) const fn new(roster: Roster) -> Self {
+        Self {
+            roster,
+            links: BTreeMap::new(),
+            absences: BTreeMap::new(),
+            connections: 0,
+            revoked: Vec::new(),
+            void_tokens: BTreeSet::new(),
+            revoked_certificates: BTreeSet::new(),
+            certificates_ending: 0,
+            lives: Lives::FIRST,
+            is_stopping: false,
+            is_viewer: false,
+        }
+    }
+
+    /// Opens a session. A patient joins the broadcast group with `wrap`.
+    pub(crate) fn open(
+        &mut self,
+        client: &ClientId,
+        key: KeyId,
+        handle: SessionHandle,
+        wrap: Option<Secret<purpose::WrapKey>>,
+        now: Monotonic,
+    ) -> Result<(), Fault> {
+        match wrap {
+            Some(wrap) => self.roster.enter(client.clone(), handle, wrap, now, &mut system_rng())?,
+            None => self.roster.seat(client.clone(), handle)?,
+        }
+        // A new pairing replaces a revoked one.
+        self.revoked.retain(|revoked| revoked.client != *client || revoked.key == key);
+        if let ClientId::Patient(patient) = client {
+            self.absences.remove(patient);
+        }
+        self.connections += 1;
+        Ok(())
+    }
+
+    /// Records the end of a session. Returns whether it was the client's current one.
+    pub(crate) fn close(&mut self, session: &LeavingSession, reason: &SessionEnd, now: Monotonic) -> bool {
+        let was_current =
+            self.roster.leave(&session.client, session.session, !matches!(reason, SessionEnd::Lost(_)), now);
+        let is_computer = was_current && matches!(session.client, ClientId::Patient(_));
+        let absence = match reason {
+            SessionEnd::ByClient(Farewell::EndedByPatient) if is_computer => Absence::SignedOut,
+            SessionEnd::Lost(_) if is_computer => Absence::LinkLost,
+            SessionEnd::ByWard(Farewell::EndedByDoctor) => Absence::EndedByClinic,
+            _ => return was_current,
+        };
+        self.mark_absent(&session.patient, absence);
+        was_current
+    }
+
+    /// A connection is gone. Returns whether its session was still open.
+    pub(crate) fn release(&mut self, client: &ClientId, session: SessionId, now: Monotonic) -> bool {
+        self.connections -= 1;
+        self.roster.leave(client, session, false, now)
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.connections == 0
+    }
+
+    pub(crate) fn get(&self, client: &ClientId) -> Option<&SessionHandle> {
+        self.roster.session(client)
+    }
+
+    pub(crate) fn is_connected(&self, device: DeviceId) -> bool {
+        self.get(&ClientId::Wearable(device)).is_some()
+    }
+
+    /// Returns whether the instruction was queued.
+    pub(crate) fn instruct(&self, device: DeviceId, instruction: Instruction) -> bool {
+        self.roster.send(&ClientId::Wearable(device), Outbound::Instruction(instruction))
+    }
+
+    pub(crate) const fn roster(&self) -> &Roster {
+        &self.roster
+    }
+
+    /// For the operations of the broadcast group.
+    pub(crate) const fn roster_mut(&mut self) -> &mut Roster {
+        &mut self.roster
+    }
+
+    pub(crate) fn link(&self, client: &ClientId) -> Option<&Link> {
+        self.links.get(client)
+    }
+
+    /// Only for authenticated clients: it creates the entry.
+    pub(crate) fn link_mut(&mut self, client: &ClientId) -> &mut Link {
+        self.links.entry(client.clone()).or_default()
+    }
+
+    /// Adds to the statistics of a client that has logged in before.
+    pub(crate) fn count(&mut self, client: &ClientId, bytes: usize, errors: u64) {
+        if let Some(link) = self.links.get_mut(client) {
+            link.bytes += bytes as u64;
+            link.errors += errors;
+        }
+    }
+
+    pub(crate) fn restart_renewals(&mut self) {
+        self.links.values_mut().for_each(|link| link.renewal = None);
+    }
+
+    pub(crate) fn absence(&self, patient: &PatientId) -> Option<Absence> {
+        self.absences.get(patient).copied()
+    }
+
+    pub(crate) fn mark_absent(&mut self, patient: &PatientId, absence: Absence) {
+        let known = self.absences.entry(patient.clone()).or_insert(absence);
+        *known = absence.max(*known);
+    }
+
+    pub(crate) fn forget(&mut self, patient: &PatientId) {
+        self.links.remove(&ClientId::Patient(patient.clone()));
+        self.absences.remove(patient);
+    }
+
+    pub(crate) const fn lives(&self) -> Lives {
+        self.lives
+    }
+
+    pub(crate) const fn set_lives(&mut self, lives: Lives) {
+        self.lives = lives;
+    }
+
+    /// Ends all sessions if another gateway's incarnation is the newest so far. Returns whether it is.
+    pub(crate) fn yield_to(&mut self, began: UnixMillis) -> bool {
+        let is_newest = began > self.lives.own.max(self.lives.latest);
+        if is_newest {
+            self.lives.latest = began;
+            self.roster.end_all(Farewell::Shutdown, |_| true);
+        }
+        is_newest
+    }
+
+    pub(crate) const fn stop(&mut self) {
+        self.is_stopping = true;
+    }
+
+    pub(crate) const fn is_stopping(&self) -> bool {
+        self.is_stopping
+    }
+
+    pub(crate) const fn become_viewer(&mut self) {
+        self.is_viewer = true;
+    }
+
+    /// Whether devices cannot reach this gateway, so that their silence means nothing.
+    pub(crate) fn is_off(&self) -> bool {
+        self.is_viewer || self.lives.replaced_since().is_some()
+    }
+}
