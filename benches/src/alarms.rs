@@ -209,7 +209,7 @@ fn lose_all(clinic: &Clinic) -> [(&'static str, String); 5] {
     let times = Times { unwatched_ms: u64::try_from(UNWATCHED.as_millis()).unwrap(), ..Times::default() };
     let mut screen = watch_screen(clinic);
     clinic.run(async {
-        clinic.gateway().ward().set_alarm_times(times, &By::program("a bench")).await.unwrap();
+        clinic.gateway().ward().monitoring().set_alarm_times(times, &By::program("a bench")).await.unwrap();
         screen.recv().await.unwrap();
         sleep(Duration::from_secs(2)).await;
     });

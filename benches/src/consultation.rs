@@ -131,7 +131,11 @@ impl Computer<'_> {
             cancels: None,
             by: by(),
         };
-        let report = ward.await_receipts(ward.raise_alert(request).await.unwrap(), MINUTE).await.unwrap();
+        let report = ward
+            .broadcasts()
+            .await_receipts(ward.broadcasts().raise_alert(request).await.unwrap(), MINUTE)
+            .await
+            .unwrap();
         assert!(report.missing.is_empty());
         [alarm, stored, clock.elapsed() - begin]
     }
@@ -206,8 +210,10 @@ impl Computer<'_> {
         let mut table = String::from(
             "| messages | staff open the last 50 | ratio | the patient's program starts and shows them |\n|---:|---:|---:|---:|\n",
         );
-        let (mut count, mut shortest) =
-            (ward.messages(&self.patient, 1, None, &by()).await.unwrap().messages[0].number, None);
+        let (mut count, mut shortest) = (
+            ward.messaging().messages(&self.patient, 1, None, &by()).await.unwrap().messages[0].number,
+            None,
+        );
         for length in lengths {
             let writing = async {
                 let mut sending = JoinSet::new();
@@ -219,7 +225,9 @@ impl Computer<'_> {
                     );
                     let text = "Keep it dry, and write again tomorrow if it is still red.";
                     sending.spawn_on(
-                        async move { ward.send_message(&patient, id, text, None, &by()).await.unwrap() },
+                        async move {
+                            ward.messaging().send_message(&patient, id, text, None, &by()).await.unwrap()
+                        },
                         self.runtime.handle(),
                     );
                     if sending.len() >= 16 {
@@ -229,13 +237,14 @@ impl Computer<'_> {
                 sending.join_all().await;
             };
             writing.await;
-            let last = ward.await_delivery(&self.patient, *length, 3 * MINUTE).await.unwrap();
+            let last = ward.messaging().await_delivery(&self.patient, *length, 3 * MINUTE).await.unwrap();
             assert_eq!(last.state, MessageState::Delivered);
             count = *length;
             let mut opened = Vec::new();
             for reader in 0..21 {
                 let begin = clock.elapsed();
-                ward.messages(&self.patient, 50, None, &By::program(&format!("reader {reader}")))
+                ward.messaging()
+                    .messages(&self.patient, 50, None, &By::program(&format!("reader {reader}")))
                     .await
                     .unwrap();
                 opened.push(clock.elapsed() - begin);
@@ -287,7 +296,7 @@ pub fn measure(wearables: usize, pictures: usize, lengths: &[u64]) -> String {
         by: by(),
     };
     clinic.run(Box::pin(async {
-        let code = clinic.gateway().ward().invite(invitation).await.unwrap().code.parse().ok();
+        let code = clinic.gateway().ward().pairing().invite(invitation).await.unwrap().code.parse().ok();
         let program = computer.start(code, |event| matches!(event, AgentEvent::Session { .. })).await;
         // Until each wearable has shown a heart that beats.
         tokio::time::sleep(Duration::from_secs(5)).await;

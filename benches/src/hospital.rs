@@ -141,7 +141,7 @@ pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
         }
     });
     // Each sample is moved into a file once, and that is part of what it costs.
-    while !runtime.block_on(gateway.ward().compact()).unwrap().done {}
+    while !runtime.block_on(gateway.ward().maintenance().compact()).unwrap().done {}
     let cpu = Clinic::cpu_time().saturating_sub(before);
     runtime.block_on(gateway.stop());
     format!(

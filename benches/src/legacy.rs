@@ -173,7 +173,7 @@ pub fn measure(devices: u32, seconds: u32, has_bridge: bool) -> String {
     }
     let after = clock.now().mono.since(sent);
     // Each record is moved into a file once, and that is part of what it costs.
-    while !runtime.block_on(gateway.ward().compact()).unwrap().done {}
+    while !runtime.block_on(gateway.ward().maintenance().compact()).unwrap().done {}
     let cpu = Clinic::cpu_time().saturating_sub(before);
     let files = fs::read_dir(config.data_dir.join("samples")).unwrap();
     let bytes: u64 = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();

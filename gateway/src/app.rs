@@ -149,7 +149,7 @@ impl Gateway {
                 // A disk that does not take it is no reason to watch over nobody: the next start tries again.
                 ward.note_now(found).await.inspect(|()| keyfile::is_told(&data_dir)).ok();
             }
-            ward.learn_authority().await?;
+            ward.provisioning().learn_authority().await?;
             let tls = tls::server_config(Arc::clone(&ward), config.require_post_quantum)?;
             let context = Arc::new(Context {
                 ward: Arc::clone(&ward),
@@ -263,7 +263,10 @@ impl Gateway {
                 gateway.keep("the channels to phones", channels.run(Arc::clone(&api)));
             }
             if !subscribers.is_empty() {
-                gateway.keep("the care of the hospital's devices", Arc::clone(&gateway.ward).keep_hospital());
+                let ward = Arc::clone(&gateway.ward);
+                gateway.keep("the care of the hospital's devices", async move {
+                    ward.mqtt().keep_hospital().await
+                });
             }
             for subscriber in subscribers {
                 gateway.keep("an MQTT subscriber", subscriber.run());
@@ -364,7 +367,7 @@ impl Gateway {
             let by = self.stopping.borrow().clone();
             self.ward.shut_down(by);
             let empty = async {
-                while !self.ward.is_empty() {
+                while !self.ward.sessions().is_empty() {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
             };
@@ -372,7 +375,7 @@ impl Gateway {
                 tracing::warn!("some sessions did not end in time");
             }
             // Late or refused, what is left says so.
-            let late = async { tokio::join!(self.ward.write_late(), self.ward.write_journal()) };
+            let late = async { tokio::join!(self.ward.broadcasts().write_late(), self.ward.write_journal()) };
             tokio::time::timeout(FAREWELL_LIMIT, late).await.ok();
             let bridges = self.bridges.drain(..).map(|bridge| async move { bridge.stop().await });
             bridges.collect::<JoinSet<()>>().join_all().await;
@@ -408,7 +411,7 @@ impl Shown {
     pub async fn start(data_dir: DataDir, store: Store) -> anyhow::Result<Self> {
         let identity = store.read(|view| view.identity()).await?.context("the backup has no identity")?;
         let ward = Ward::new(Arc::new(identity.keys), store.clone(), Clock::start());
-        ward.only_show();
+        ward.monitoring().only_show();
         ward.take_over(&Left::default()).await?;
         let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
         let facts = Facts {
@@ -452,7 +455,7 @@ async fn keep_announced(ward: Arc<Ward>, patients: SocketAddr, wearables: Socket
     let mut happenings = ward.happenings();
     let mut announced = None;
     loop {
-        if ward.replaced_since().is_some() {
+        if ward.failover().replaced_since().is_some() {
             announced = None;
         } else if announced.is_none() {
             let said = nearby::announce(ward.identity().gateway, patients, wearables);

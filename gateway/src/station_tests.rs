@@ -192,7 +192,7 @@ async fn a_code_is_taken_only_after_a_start_and_within_the_gateways_own_time() {
         "the device would go on for 5 minutes"
     );
     assert_eq!(bench.station.retry(&by()).await.unwrap_err().code(), "not_now");
-    assert_eq!(bench.ward().people(true).await.unwrap().len(), 0, "no bed is left behind");
+    assert_eq!(bench.ward().admissions().people(true).await.unwrap().len(), 0, "no bed is left behind");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -214,7 +214,7 @@ async fn of_fifty_technicians_who_use_one_code_at_once_one_gets_the_device() {
         .collect();
     bench.test(&mut device).await;
     assert_eq!(all.join_all().await.into_iter().flatten().collect::<Vec<_>>(), ["invalid_pairing_code"; 49]);
-    assert_eq!(bench.ward().devices().await.unwrap().len(), 1);
+    assert_eq!(bench.ward().provisioning().devices().await.unwrap().len(), 1);
     for _ in 0..WRONG_CODES {
         assert_eq!(bench.refusal(target.clone(), new_bed()).await, "invalid_pairing_code");
     }
@@ -260,11 +260,11 @@ async fn a_device_that_kept_its_configuration_is_let_in_by_a_gateway_that_starte
     let push = device.1.recv().await.unwrap();
     assert_eq!(bench.station.view(&by()).actions, []);
     assert!(
-        bench.ward().spend_guess(selector).await.is_err(),
+        bench.ward().sessions().spend_guess(selector).await.is_err(),
         "its code opens nothing at the gateway's ports"
     );
     let bench = bench.restarted().await;
-    bench.ward().verify_certificate(&push.configuration.client_certificate).unwrap();
+    bench.ward().provisioning().verify_certificate(&push.configuration.client_certificate).unwrap();
     log_in(push, Clock::start()).await.unwrap();
     assert_eq!(
         bench.audit("SELECT event_type FROM provisioning_events").last().unwrap(),
@@ -307,21 +307,21 @@ async fn re_provisioning_needs_a_confirmation_takes_that_device_alone_and_revoke
         State::Reprovisioning
     );
     assert_eq!(bench.refusal(scanned(&other).await, None).await, "other_device");
-    bench.ward().verify_certificate(&old.client_certificate).unwrap();
+    bench.ward().provisioning().verify_certificate(&old.client_certificate).unwrap();
     let named_again = Plan { patient: "P001".parse().ok(), ..Plan::default() };
     let new = bench.provision(&mut device, Some(named_again)).await;
     assert!(new.bed_id == old.bed_id && new.timestamp > old.timestamp);
     assert_eq!(
-        bench.ward().verify_certificate(&old.client_certificate),
+        bench.ward().provisioning().verify_certificate(&old.client_certificate),
         Err(CertificateError::Revoked.into())
     );
-    bench.ward().reset_device("W1", true, &by()).await.unwrap();
+    bench.ward().provisioning().reset_device("W1", true, &by()).await.unwrap();
     assert_eq!(
-        bench.ward().verify_certificate(&new.client_certificate),
+        bench.ward().provisioning().verify_certificate(&new.client_certificate),
         Err(CertificateError::Revoked.into())
     );
     assert_eq!(
-        bench.restarted().await.ward().verify_certificate(&new.client_certificate),
+        bench.restarted().await.ward().provisioning().verify_certificate(&new.client_certificate),
         Err(CertificateError::Revoked.into())
     );
 }
@@ -339,10 +339,11 @@ async fn a_certificate_warns_30_days_before_its_end_and_lets_in_for_90_days_afte
     ] {
         bench.ahead.0.store(day * DAY, Ordering::SeqCst);
         bench = bench.restarted().await;
-        assert_eq!(bench.ward().certificates().await.unwrap()[0].status, status);
-        let is_let_in = bench.ward().require_certificate(&own.client, own.login, None).await.is_ok();
+        assert_eq!(bench.ward().provisioning().certificates().await.unwrap()[0].status, status);
+        let is_let_in =
+            bench.ward().provisioning().require_certificate(&own.client, own.login, None).await.is_ok();
         assert_eq!(
-            [is_let_in, bench.ward().verify_certificate(&own.der).is_ok()],
+            [is_let_in, bench.ward().provisioning().verify_certificate(&own.der).is_ok()],
             [status != Status::Expired; 2],
             "day {day}"
         );
@@ -363,10 +364,13 @@ async fn a_certificate_of_another_authority_or_of_none_is_refused() {
     let foreign = other
         .issue(&client, KeyId::from_bytes([1; 16]), &key.verifying_key(), now, &mut system_rng())
         .unwrap();
-    assert_eq!(bench.ward().verify_certificate(&foreign.der), Err(CertificateError::BadSignature.into()));
+    assert_eq!(
+        bench.ward().provisioning().verify_certificate(&foreign.der),
+        Err(CertificateError::BadSignature.into())
+    );
     let self_signed = rcgen::generate_simple_self_signed(["P001".to_owned()]).unwrap().cert;
     assert_eq!(
-        bench.ward().verify_certificate(self_signed.der()),
+        bench.ward().provisioning().verify_certificate(self_signed.der()),
         Err(CertificateError::UnknownIssuer.into())
     );
 }
@@ -386,11 +390,20 @@ async fn a_serial_number_is_taken_only_from_the_device_that_its_manifest_or_its_
         simulated: true,
     };
     let wrong = Manifest { device: protocol::id::DeviceId::from_bytes([1; 16]), ..manifest.clone() };
-    bench.ward().import_manifest(wrong, false, &by()).await.unwrap();
-    assert!(bench.ward().import_manifest(manifest.clone(), false, &by()).await.is_err());
-    bench.ward().import_manifest(manifest, true, &by()).await.unwrap();
-    let states =
-        async || bench.ward().devices().await.unwrap().iter().map(|device| device.state).collect::<Vec<_>>();
+    bench.ward().provisioning().import_manifest(wrong, false, &by()).await.unwrap();
+    assert!(bench.ward().provisioning().import_manifest(manifest.clone(), false, &by()).await.is_err());
+    bench.ward().provisioning().import_manifest(manifest, true, &by()).await.unwrap();
+    let states = async || {
+        bench
+            .ward()
+            .provisioning()
+            .devices()
+            .await
+            .unwrap()
+            .iter()
+            .map(|device| device.state)
+            .collect::<Vec<_>>()
+    };
     assert_eq!(states().await, [State::NotProvisioned]);
     assert_eq!(bench.refusal(scanned(&impostor).await, new_bed()).await, "other_device");
     assert_eq!(

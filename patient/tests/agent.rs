@@ -511,7 +511,8 @@ async fn a_call_for_help_is_said_until_the_clinic_hears_it_and_the_patient_reads
     patient.next_session().await;
     patient.tell(AgentCommand::Help(false)).await;
     assert_eq!(patient.next("the end", next).await, Call::Over);
-    ward.until("no call", async |ward| ward.alarms().iter().all(|alarm| alarm.owner.is_none())).await;
+    ward.until("no call", async |ward| ward.monitoring().alarms().iter().all(|alarm| alarm.owner.is_none()))
+        .await;
     patient.stop().await;
 }
 

@@ -177,7 +177,11 @@ async fn a_picture_that_comes_goes_on_after_a_restart_is_checked_and_goes_when_i
     patient.next("the damage", |event| is_damaged(event).then_some(())).await;
     patient.until(is_whole).await;
     assert!(fs::read(&path).unwrap() == bytes);
-    ward.inner().withdraw(&"P001".parse().unwrap(), number, &By::program("a test")).await.unwrap();
+    ward.inner()
+        .messaging()
+        .withdraw(&"P001".parse().unwrap(), number, &By::program("a test"))
+        .await
+        .unwrap();
     let gone = patient.until(|letter| letter.status == Status::Withdrawn).await;
     assert_eq!((gone.text(), files(&folder).len()), (None, 1), "only the log is left");
 }

@@ -239,7 +239,7 @@ async fn two_gateways_never_mix_and_one_that_revokes_does_not_stop_the_other() {
     program.type_in("help").await;
     for ward in [&first, &second] {
         ward.until("the call", async |ward| {
-            ward.alarms().iter().any(|alarm| alarm.condition == Condition::Help)
+            ward.monitoring().alarms().iter().any(|alarm| alarm.condition == Condition::Help)
         })
         .await;
     }

@@ -296,8 +296,9 @@ impl World {
             Operation::Revoke(who) => {
                 let id = &self.clients[self.who(who)].identity.id;
                 let (kind, name) = (id.kind(), id.to_string());
-                let revoked =
-                    self.node.ask(async |ward| ward.revoke(kind, &name, &By::program("fate")).await);
+                let revoked = self
+                    .node
+                    .ask(async |ward| ward.pairing().revoke(kind, &name, &By::program("fate")).await);
                 assert!(matches!(revoked, Ok(_) | Err(PeopleError::NoSuchClient { .. })), "{revoked:?}");
             }
             Operation::Enrol(who) => self.enrol(self.who(who)),
@@ -539,7 +540,7 @@ impl World {
             cancels: None,
             by: By::program("fate"),
         };
-        let raised = match self.node.ask(async |ward| ward.raise_alert(request).await) {
+        let raised = match self.node.ask(async |ward| ward.broadcasts().raise_alert(request).await) {
             Err(AlertError::Unknown(_)) => None,
             raised => Some(raised.unwrap()),
         };

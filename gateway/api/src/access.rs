@@ -44,17 +44,18 @@ impl May {
 
 impl Api {
     pub(crate) fn may(&self, by: &By, patient: &PatientId) -> May {
-        May::of(by.role(), by.is_member(), self.ward.tie(by, patient))
+        May::of(by.role(), by.is_member(), self.ward.grants().tie(by, patient))
     }
 
     /// An alarm shows the bed so that somebody comes, not so that they take years of it along.
     pub(crate) fn may_copy(&self, by: &By, patient: &PatientId) -> bool {
-        self.may(by, patient).bed && (by.role() == Role::Owner || self.ward.tie(by, patient) != Tie::Alarm)
+        self.may(by, patient).bed
+            && (by.role() == Role::Owner || self.ward.grants().tie(by, patient) != Tie::Alarm)
     }
 
     /// Whether nothing need be left out for somebody.
     pub(crate) fn sees_all(&self, by: &By) -> bool {
-        by.role() == Role::Owner || !self.ward.is_divided()
+        by.role() == Role::Owner || !self.ward.grants().is_divided()
     }
 
     /// Whether somebody may see the bed of the patient of this id.
@@ -162,15 +163,15 @@ impl Api {
         by: &By,
     ) -> Result<AccessView, Stop> {
         let patient = self.named(patient).await?;
-        let is_sharing = by.role() == Role::Doctor && self.ward.tie(by, &patient) == Tie::Ward;
+        let is_sharing = by.role() == Role::Doctor && self.ward.grants().tie(by, &patient) == Tie::Ward;
         let access = match whom {
             // A doctor who shares a patient of the ward does not lock themselves out by that.
             Some((name, true)) if is_sharing => {
-                self.ward.grant(name, &patient, true, by).await.map_err(staff)?;
-                self.ward.grant(&by.to_string(), &patient, true, by).await
+                self.ward.grants().grant(name, &patient, true, by).await.map_err(staff)?;
+                self.ward.grants().grant(&by.to_string(), &patient, true, by).await
             }
-            Some((name, is_given)) => self.ward.grant(name, &patient, is_given, by).await,
-            None => self.ward.open_access(&patient, by).await,
+            Some((name, is_given)) => self.ward.grants().grant(name, &patient, is_given, by).await,
+            None => self.ward.grants().open_access(&patient, by).await,
         };
         Ok(self.told(by, access.map_err(staff)?))
     }

@@ -12,10 +12,10 @@ impl Api {
     pub(crate) async fn has_shown(&self, shown: Option<(Shown, Option<String>)>, by: &By) {
         match shown {
             Some((what, Some(typed))) => {
-                let patient = self.ward.named(&typed).await.ok();
+                let patient = self.ward.admissions().named(&typed).await.ok();
                 self.shows(patient.as_ref().map_or(&typed, |patient| patient.as_str()), what, by);
             }
-            Some((what, None)) => self.ward.was_read(None, what, by),
+            Some((what, None)) => self.ward.audit().was_read(None, what, by),
             None => {}
         }
     }
@@ -24,14 +24,14 @@ impl Api {
     pub fn shows(&self, patient: &str, what: Shown, by: &By) -> bool {
         let sees = self.sees(by, patient);
         if sees && let Ok(patient) = patient.parse() {
-            self.ward.was_read(Some(patient), what, by);
+            self.ward.audit().was_read(Some(patient), what, by);
         }
         sees
     }
 
     /// Somebody begins to watch the ward.
     pub fn is_watched_by(&self, by: &By) {
-        self.ward.was_read(None, Shown::Ward, by);
+        self.ward.audit().was_read(None, Shown::Ward, by);
     }
 
     pub(crate) async fn read_audit(&self, request: Request) -> Result<Value, Stop> {

@@ -270,10 +270,10 @@ impl Api {
             _ if !self.is_good(session) => None,
             Who::Owner(person) => Some(By::owner(person, source)),
             Who::Member(name, pin) => {
-                let member = self.ward.member(name).filter(|member| pin_hash(member) == *pin)?;
+                let member = self.ward.personnel().member(name).filter(|member| pin_hash(member) == *pin)?;
                 Some(By::authenticated(&member.name, member.role, via))
             }
-            Who::Token(hash) => self.ward.access(hash).map(|access| {
+            Who::Token(hash) => self.ward.personnel().access(hash).map(|access| {
                 By::authenticated(&gateway_store::staff::token_name(&access), access.role, via)
             }),
         }
@@ -314,7 +314,7 @@ impl Api {
             return Err(refused("not_here", "this is only done on the gateway's own machine"));
         }
         let (is_change, now) = (!request.is_for_any_time(), self.ward.now().wall);
-        let is_alone = matches!(session.who, Who::Owner(_)) && self.ward.staff().is_empty();
+        let is_alone = matches!(session.who, Who::Owner(_)) && self.ward.personnel().staff().is_empty();
         let is_attended =
             now.since(UnixMillis(session.acted)) < ATTENDED && !matches!(session.who, Who::Token(_));
         // A program with an administrator's token reads the journal as AuditEvents.
@@ -375,7 +375,7 @@ impl Api {
 
     /// What happened last, the newest first: whoever may see it happen may see that it did.
     pub async fn lately(&self, count: u32, by: &By) -> Option<Value> {
-        let entries = self.ward.recent_events(count, |event| {
+        let entries = self.ward.records().recent_events(count, |event| {
             self.sees_happening(by, event) && event.for_nurses(ToString::to_string).is_some()
         });
         let entries = entries.await.ok()?;
@@ -418,7 +418,7 @@ impl Api {
             || refused("web_off", "browsers are not served; start the gateway with --web 127.0.0.1:8443");
         self.served().borrow().listen.ok_or_else(off)?;
         if let Some(network) = network {
-            self.ward.let_network_in(network, by).await.map_err(people)?;
+            self.ward.admissions().let_network_in(network, by).await.map_err(people)?;
             let mut served = self.served().subscribe();
             self.served().send_modify(|served| served.wants_network = network);
             let is_done =
@@ -506,7 +506,7 @@ mod tests {
             api.carry_out(duty, &By::program("a test")).await.unwrap();
         }
         let call = protocol::help::Help { is_needed: true, ms_ago: 0 };
-        api.ward.take_help(&"P001".parse().unwrap(), call);
+        api.ward.monitoring().take_help(&"P001".parse().unwrap(), call);
         let take = |name| json!({ "verb": "take_alarm", "alarm": 1, "name": name });
         assert_eq!(ask(&api, &mut session, take("Cleo")).await, Err("pin_needed".into()));
         // Who is not called has to be there: whoever stands before their old page may be anybody.

@@ -61,10 +61,10 @@ impl Api {
     /// Who is in a chat.
     pub fn in_chat(&self, chat: i64) -> Option<(By, bool)> {
         let address = chat.to_string();
-        let mut contacts = self.ward.contacts().into_iter();
+        let mut contacts = self.ward.notifications().contacts().into_iter();
         let contact =
             contacts.find(|contact| contact.kind == ChannelKind::Telegram && contact.address == address)?;
-        let member = self.ward.member(&contact.member)?;
+        let member = self.ward.personnel().member(&contact.member)?;
         Some((By::authenticated(&member.name, member.role, Via::Chat(chat)), contact.names))
     }
 
@@ -78,11 +78,14 @@ impl Api {
         let Some((name, code)) = found.filter(|(_, code)| now.since(code.made) < CODE_LIFE) else {
             return Ok(None);
         };
-        let Some(member) = self.ward.member(&name).filter(|member| member.added == code.member_since) else {
+        let Some(member) =
+            self.ward.personnel().member(&name).filter(|member| member.added == code.member_since)
+        else {
             return Ok(None);
         };
         let by = By::authenticated(&member.name, member.role, Via::Chat(chat));
         self.ward
+            .notifications()
             .add_contact(&name, (ChannelKind::Telegram, chat.to_string()), code.names, &by)
             .await
             .map_err(staff)?;
@@ -90,12 +93,13 @@ impl Api {
     }
 
     pub(crate) fn channels(&self, by: &By) -> Vec<ChannelView> {
-        self.ward.channels(|name| is_for(by, name))
+        self.ward.notifications().channels(|name| is_for(by, name))
     }
 
     /// The member whose channels somebody wants to change, if they may.
     fn own(&self, name: &str, by: &By) -> Result<Member, Stop> {
-        let member = self.ward.member(name).ok_or_else(|| staff(StaffError::Unknown(name.into())))?;
+        let member =
+            self.ward.personnel().member(name).ok_or_else(|| staff(StaffError::Unknown(name.into())))?;
         if is_for(by, &member.name) { Ok(member) } else { Err(not_theirs(&member.name)) }
     }
 
@@ -137,7 +141,11 @@ impl Api {
         if let Some(address) = &added.address {
             added.link =
                 server.address.filter(|_| kind == ChannelKind::Ntfy).map(|at| format!("{at}/{address}"));
-            self.ward.add_contact(&who, (kind, address.clone()), names, by).await.map_err(staff)?;
+            self.ward
+                .notifications()
+                .add_contact(&who, (kind, address.clone()), names, by)
+                .await
+                .map_err(staff)?;
             return Ok(added);
         }
         if let Some(trouble) = server.trouble {
@@ -164,7 +172,7 @@ impl Api {
     ) -> Result<String, Stop> {
         let who = self.own(name, by)?.name;
         let had_code = kind == ChannelKind::Telegram && self.chats.codes().remove(&who).is_some();
-        if self.ward.remove_contact(&who, kind, by).await.map_err(staff)? || had_code {
+        if self.ward.notifications().remove_contact(&who, kind, by).await.map_err(staff)? || had_code {
             return Ok(called(&who, kind));
         }
         Err(refused("unknown", format!("{who} has no {kind}; gateway channel list says what there is")))
@@ -228,9 +236,14 @@ impl Api {
             self.own(name, by)?;
         }
         let hours = (!typed.trim().eq_ignore_ascii_case("off")).then(|| typed.parse::<Hours>());
-        self.ward.set_hours(name, kind, hours.transpose().map_err(usage)?, by).await.map_err(staff)?;
+        self.ward
+            .personnel()
+            .set_hours(name, kind, hours.transpose().map_err(usage)?, by)
+            .await
+            .map_err(staff)?;
         Ok(self
             .ward
+            .personnel()
             .timetables()
             .into_iter()
             .find(|one| one.kind == kind && key(&one.who) == key(name.trim())))

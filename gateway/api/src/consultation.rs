@@ -9,9 +9,9 @@ use crate::{Api, errors::store};
 
 impl Api {
     pub(crate) async fn conversations(&self, by: &By) -> Result<Vec<ConversationView>, Stop> {
-        let mut patients = self.ward.correspondents();
+        let mut patients = self.ward.messaging().correspondents();
         patients.retain(|patient| self.may(by, patient).conversation);
-        self.ward.conversations(patients).await.map_err(store)
+        self.ward.messaging().conversations(patients).await.map_err(store)
     }
 }
 

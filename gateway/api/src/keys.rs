@@ -19,7 +19,7 @@ use crate::Api;
 
 impl Api {
     pub(crate) async fn provision_keys(&self, devices: &[String], by: &By) -> Result<Value, Stop> {
-        file(self.ward.change_keys(devices, KeyChange::Provision, by).await)
+        file(self.ward.mqtt().change_keys(devices, KeyChange::Provision, by).await)
     }
 
     pub(crate) async fn rotate_keys(
@@ -29,23 +29,23 @@ impl Api {
         by: &By,
     ) -> Result<Value, Stop> {
         let grace = grace_ms.map_or(GRACE, Duration::from_millis);
-        file(self.ward.change_keys(devices, KeyChange::Rotate { grace }, by).await)
+        file(self.ward.mqtt().change_keys(devices, KeyChange::Rotate { grace }, by).await)
     }
 
     pub(crate) async fn export_keys(&self, devices: &[String], by: &By) -> Result<Value, Stop> {
-        file(self.ward.export_keys(devices, by).await)
+        file(self.ward.mqtt().export_keys(devices, by).await)
     }
 
     pub(crate) async fn revoke_keys(&self, devices: &[String], by: &By) -> Result<Vec<KeyView>, Stop> {
-        let revoked = self.ward.change_keys(devices, KeyChange::Revoke, by).await.map_err(keys)?;
-        let mut all = self.ward.keys(None).await.map_err(keys)?;
+        let revoked = self.ward.mqtt().change_keys(devices, KeyChange::Revoke, by).await.map_err(keys)?;
+        let mut all = self.ward.mqtt().keys(None).await.map_err(keys)?;
         all.retain(|key| key.device.parse().is_ok_and(|name| revoked.contains_key(&name)));
         Ok(all)
     }
 
     pub(crate) async fn import_keys(&self, text: String, by: &By) -> Result<KeyImportView, Stop> {
         let read = keyfile::parse(&Zeroizing::new(text)).map_err(|error| keys(error.into()))?;
-        self.ward.import_keys(read, by).await.map_err(keys)
+        self.ward.mqtt().import_keys(read, by).await.map_err(keys)
     }
 }
 

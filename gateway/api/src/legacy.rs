@@ -13,12 +13,12 @@ use crate::Api;
 impl Api {
     /// Whether this is the UUID of an old device.
     pub fn is_old_device(&self, id: &str) -> bool {
-        id.parse::<DeviceId>().is_ok_and(|id| self.ward.watch_legacy().borrow().contains_key(&id))
+        id.parse::<DeviceId>().is_ok_and(|id| self.ward.legacy().watch_legacy().borrow().contains_key(&id))
     }
 
     pub(crate) async fn import_legacy(&self, file: String, by: &By) -> Result<ImportView, LegacyError> {
         let keys = pico::key::parse_file(&Zeroizing::new(file))?;
-        self.ward.import_legacy(keys, BTreeMap::new(), by).await
+        self.ward.legacy().import_legacy(keys, BTreeMap::new(), by).await
     }
 }
 

@@ -119,7 +119,7 @@ impl Api {
     }
 
     async fn named(&self, typed: &str) -> Result<PatientId, Stop> {
-        self.ward.named(typed).await.map_err(people)
+        self.ward.admissions().named(typed).await.map_err(people)
     }
 
     async fn named_if_any(&self, typed: Option<String>) -> Result<Option<PatientId>, Stop> {
@@ -150,7 +150,7 @@ impl Api {
             return Err(Stop::new(Exit::Failed, said).coded("only_shown"));
         }
         // Whatever an old copy would change or send, nobody would see it.
-        if let Some(since) = self.ward.replaced_since()
+        if let Some(since) = self.ward.failover().replaced_since()
             && request.right().is_lost_in_an_old_copy()
             && !matches!(request, Request::Offers { .. } | Request::Tokens {})
         {

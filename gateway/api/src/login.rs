@@ -116,7 +116,8 @@ impl Api {
     /// Who asks at a terminal that says who is signed in there. The name counts if that process has shown their PIN; else it is the owner.
     /// No PIN is looked at again, and nothing is refused: an emergency must not wait behind somebody's guessing, or fail with a lock.
     pub(crate) fn at_terminal(&self, caller: &UCred, name: &str) -> By {
-        let member = self.ward.member(name).filter(|member| self.proved.has(via(caller), &member.name));
+        let member =
+            self.ward.personnel().member(name).filter(|member| self.proved.has(via(caller), &member.name));
         member
             .map_or_else(|| By::process(caller), |member| By::at_terminal(&member.name, member.role, caller))
     }
@@ -142,7 +143,7 @@ impl Api {
     /// What a token is for, and its hash.
     pub(crate) fn access(&self, token: &str) -> Result<(Access, [u8; 32]), Stop> {
         let hash = token_hash(token.trim());
-        let access = self.ward.access(&hash).ok_or_else(|| {
+        let access = self.ward.personnel().access(&hash).ok_or_else(|| {
             let said = "this token has expired, was taken back, or is mistyped; make another one with: gateway token create --role ROLE --expires 30d";
             refused("token_expired", said)
         })?;
@@ -159,7 +160,7 @@ impl Api {
     ) -> Result<Member, Stop> {
         // One at a time: whoever tries many at once has no more tries, and takes no more memory.
         let mut tries = self.tries.lock().await;
-        let member = self.ward.member(name);
+        let member = self.ward.personnel().member(name);
         let account = (member.is_some(), key(member.as_ref().map_or(name, |member| &member.name)), source);
         tries.begin(&account, self.ward.now().mono).map_err(|left| locked(name, left))?;
         let kept = member.as_ref().and_then(|member| member.pin.clone());
@@ -286,7 +287,7 @@ mod tests {
         assert_eq!(code(&api, &pin("Nurse C", PIN)).await.as_deref(), Some("no_such_staff"));
         api.ward.write_journal().await.unwrap();
         let locked = |told: &Happening| matches!(told, Happening::Staff { step: StaffStep::Locked {}, who, .. } if who == "Nurse A");
-        let told = api.ward.journal(9).await.unwrap();
+        let told = api.ward.audit().journal(9).await.unwrap();
         assert_eq!(told.iter().filter(|entry| locked(&entry.happening)).count(), 1);
     }
 
@@ -432,7 +433,8 @@ mod tests {
             let admit = Request::Admit { patient: None, person };
             client.request::<serde_json::Value>(&admit).await.unwrap();
             api.ward.write_journal().await.unwrap();
-            let mut told = api.ward.journal(9).await.unwrap().into_iter().map(|entry| entry.happening);
+            let mut told =
+                api.ward.audit().journal(9).await.unwrap().into_iter().map(|entry| entry.happening);
             let newest = told.find(|told| matches!(told, Happening::Patient { .. })).unwrap();
             let by = &serde_json::to_value(newest).unwrap()["by"];
             ["person", "role"].map(|field| by[field].as_str().unwrap().to_owned())

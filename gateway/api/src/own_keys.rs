@@ -12,7 +12,7 @@ use crate::{Api, LONGEST_WAIT, errors::store};
 
 impl Api {
     pub(crate) async fn own_keys(&self) -> Result<Vec<OwnKeyView>, Stop> {
-        let mut all = self.ward.own_keys().await.map_err(store)?;
+        let mut all = self.ward.keys().own_keys().await.map_err(store)?;
         let read = self.ward.store().read(|view| Ok((view.backup()?, view.own_keys()?)));
         let (backup, kept) = read.await.map_err(store)?;
         let recovery_made = backup.map(|backup| backup.key_made).filter(|made| made.0 > 0).map(rfc3339);
@@ -56,7 +56,8 @@ impl Api {
             );
             return Err(Stop::new(Exit::Failed, said).coded("backup_folder"));
         }
-        let mut not_backed_up = self.ward.rotate_own_keys(names, by, back_up()).await.map_err(store)?;
+        let mut not_backed_up =
+            self.ward.keys().rotate_own_keys(names, by, back_up()).await.map_err(store)?;
         if is_pinned && without_backup && self.backup.ask().is_ok() {
             not_backed_up = Some("it was not waited for".into());
         }

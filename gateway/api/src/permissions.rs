@@ -28,14 +28,16 @@ impl Api {
         let patient = match request.policy().scope {
             Scope::Ward => None,
             Scope::Patient(patient) => Some(self.named(patient).await?),
-            Scope::Alarm(alarm) => self.ward.whose_alarm(alarm),
+            Scope::Alarm(alarm) => self.ward.grants().whose_alarm(alarm),
             Scope::Client { kind, name } => match kind.parse() {
-                Ok(kind) => self.ward.owner_of(kind, name).await,
+                Ok(kind) => self.ward.pairing().owner_of(kind, name).await,
                 Err(_) => None,
             },
         };
         patient.iter().try_for_each(|patient| self.allow_for(patient, request, by))?;
-        if role.may(right, Whose::Other) || self.ward.is_on_duty(&by.to_string(), patient.as_ref()) {
+        if role.may(right, Whose::Other)
+            || self.ward.personnel().is_on_duty(&by.to_string(), patient.as_ref())
+        {
             return Ok(());
         }
         let whose = patient.as_ref().map_or_else(|| "the ward".into(), ToString::to_string);

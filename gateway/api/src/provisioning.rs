@@ -32,7 +32,9 @@ impl Api {
 
     pub(crate) async fn plan(&self, Assignment { patient, network }: Assignment) -> Result<Plan, Stop> {
         let patient = match patient {
-            Some(typed) => Some(self.ward.patient_to_provision(&typed).await.map_err(provisioning)?),
+            Some(typed) => {
+                Some(self.ward.provisioning().patient_to_provision(&typed).await.map_err(provisioning)?)
+            }
             None => None,
         };
         let network = network.map(|(ssid, passphrase)| NetworkCredentials::new(ssid, passphrase.into()));
@@ -71,7 +73,7 @@ impl Api {
         let verified = given.is_some();
         let maker = given.map_or_else(|| Manifest::claimed_maker(file.as_bytes()), Ok).map_err(refused)?;
         let manifest = Manifest::verify(file.as_bytes(), &maker).map_err(refused)?;
-        self.ward.import_manifest(manifest, verified, by).await.map_err(provisioning)
+        self.ward.provisioning().import_manifest(manifest, verified, by).await.map_err(provisioning)
     }
 
     pub(crate) async fn simulate(&self, by: &By) -> Result<JobView, Stop> {

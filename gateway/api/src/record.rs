@@ -81,7 +81,7 @@ impl Api {
         }
         let conversation = self.may(by, &patient).conversation;
         let wanted = Wanted { patient, span, conversation, files };
-        let (export, part) = self.ward.export(wanted, by).await.map_err(not_begun)?;
+        let (export, part) = self.ward.records().export(wanted, by).await.map_err(not_begun)?;
         Ok(self.exports.go_on(export, by, part))
     }
 
@@ -95,22 +95,23 @@ impl Api {
         let Some((_, (_, mut export))) = found else {
             return Err(Stop::new(Exit::Failed, "this export cannot go on; begin it again").coded("unknown"));
         };
-        let part = self.ward.export_more(&mut export).await.map_err(|error| people(error.into()))?;
+        let part =
+            self.ward.records().export_more(&mut export).await.map_err(|error| people(error.into()))?;
         Ok(self.exports.go_on(export, by, part))
     }
 
     pub(crate) async fn erase(&self, patient: &str, confirmed: bool, by: &By) -> Result<ErasureView, Stop> {
         let patient = self.named(patient).await?;
         if !confirmed {
-            let view = self.ward.erasure(&patient).await?;
+            let view = self.ward.records().erasure(&patient).await?;
             return Ok(ErasureView { name: view.name.filter(|_| self.sees(by, patient.as_str())), ..view });
         }
-        let amounts = self.ward.erase(&patient, by).await?;
+        let amounts = self.ward.records().erase(&patient, by).await?;
         self.backup.learn_erased().await;
         if let Ok(copy) = self.backup.ask() {
             self.backup.wait(copy, BACKUP).await;
         }
-        Ok(ErasureView { amounts, ..self.ward.erasure(&patient).await? })
+        Ok(ErasureView { amounts, ..self.ward.records().erasure(&patient).await? })
     }
 }
 
@@ -151,11 +152,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
         ask(&api, "a", json!({"verb": "admit", "person": {"name": "Ann"}})).await.unwrap();
-        api.ward.take_help(&"P001".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
+        api.ward.monitoring().take_help(&"P001".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
         let discharge = ask(&api, "a", json!({"verb": "discharge", "patient": "P001"}));
         assert_eq!(discharge.await, Err("alarm_open".into()));
         // As if the call had come in the middle of it.
-        api.ward.discharge(&"P001".parse().unwrap(), &By::program("a test")).await.unwrap();
+        api.ward.admissions().discharge(&"P001".parse().unwrap(), &By::program("a test")).await.unwrap();
         let erase = || ask(&api, "a", json!({"verb": "erase", "patient": "P001", "confirmed": true}));
         assert_eq!(erase().await, Err("alarm_open".into()));
         ask(&api, "a", json!({"verb": "take_alarm", "alarm": 1})).await.unwrap();

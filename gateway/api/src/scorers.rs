@@ -98,7 +98,7 @@ impl Api {
         let mut verdicts =
             keyring.alert_keys().map(|key| Keys::new(key, self.old_peer.as_ref()).verify(token, now));
         match verdicts.find(|verdict| *verdict != Err(Refused::Foreign)).ok_or(Refused::Foreign)?? {
-            Signer::Gateway => self.ward.access(&hash(token)).map(drop).ok_or(Refused::Revoked),
+            Signer::Gateway => self.ward.personnel().access(&hash(token)).map(drop).ok_or(Refused::Revoked),
             Signer::OldPeer => Ok(()),
         }
     }

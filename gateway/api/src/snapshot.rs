@@ -110,7 +110,7 @@ impl Api {
                             // Whoever has to come is told at once; of many alarms at once there is one list.
                             if has_alarms && happenings.is_empty() {
                                 has_alarms = false;
-                                self.pictures.to.send(WardEvent::Alarms(self.ward.alarm_list())).ok();
+                                self.pictures.to.send(WardEvent::Alarms(self.ward.monitoring().alarm_list())).ok();
                             }
                         }
                         Err(RecvError::Lagged(count)) => drop(self.pictures.to.send(WardEvent::LinesLost { count })),
@@ -124,10 +124,10 @@ impl Api {
                 }
                 () = self.pictures.newcomer.notified() => last = None,
                 _ = values.tick() => {
-                    let fresh = self.ward.fresh_beds(self.pictures.values.receiver_count() > 0);
+                    let fresh = self.ward.overview().fresh_beds(self.pictures.values.receiver_count() > 0);
                     _values = paired.as_ref().filter(|_| !fresh.is_empty()).map(|paired| {
                         let uptime_ms = elapsed_ms(self.ward.now().mono, Monotonic(0));
-                        let values = Arc::new(Values { uptime_ms, patients: self.ward.beds_of(paired, &fresh, false) });
+                        let values = Arc::new(Values { uptime_ms, patients: self.ward.overview().beds_of(paired, &fresh, false) });
                         self.pictures.values.send(Latest::passing(&values)).ok();
                         values
                     });
@@ -142,12 +142,13 @@ impl Api {
             }
             if is_old && reading.is_empty() {
                 let ward = Arc::clone(&self.ward);
-                reading.spawn(async move { ward.paired().await.ok() });
+                reading.spawn(async move { ward.overview().paired().await.ok() });
                 is_old = false;
             }
             let Some(paired) = &paired else { continue };
             if rest.is_none() && last.is_none_or(|last| last.elapsed() >= OFTEN) {
-                (told, rest, last) = (0, Some(self.ward.all_beds(paired).into()), Some(Instant::now()));
+                (told, rest, last) =
+                    (0, Some(self.ward.overview().all_beds(paired).into()), Some(Instant::now()));
                 parts.clear();
             }
             let Some(beds) = &mut rest else { continue };
@@ -156,7 +157,7 @@ impl Api {
             }
             sent = Instant::now();
             let some: Vec<PatientId> = beds.drain(..beds.len().min(AT_ONCE)).collect();
-            let (before, patients) = (told, self.ward.beds_of(paired, &some, false));
+            let (before, patients) = (told, self.ward.overview().beds_of(paired, &some, false));
             told += patients.len();
             if !beds.is_empty() {
                 let part = Arc::new(Beds { before, patients });
@@ -168,8 +169,8 @@ impl Api {
                 status: self.status(paired),
                 patients,
                 before,
-                wearables: self.ward.wearables_of(paired),
-                calls: self.ward.alarm_list(),
+                wearables: self.ward.overview().wearables_of(paired),
+                calls: self.ward.monitoring().alarm_list(),
             });
             self.pictures.to.send(WardEvent::Picture(Latest::passing(&picture))).ok();
             (_newest, rest) = (Some(picture), None);
@@ -178,7 +179,7 @@ impl Api {
 
     /// The gateway as a whole.
     pub(crate) fn status(&self, paired: &Paired) -> Status {
-        let mut status = self.ward.status_of(paired);
+        let mut status = self.ward.overview().status_of(paired);
         status.patients_listen = self.facts.patients.to_string();
         status.wearables_listen = self.facts.wearables.to_string();
         status.patients_address = self.facts.reached_at(self.facts.patients, true);
@@ -233,7 +234,7 @@ mod tests {
         let count = 2 * AT_ONCE + 1;
         for _ in 0..count {
             let details = Details { name: Some("A".into()), ..Details::default() };
-            api.ward.admit_person(None, details, &By::program("a test")).await.unwrap();
+            api.ward.admissions().admit_person(None, details, &By::program("a test")).await.unwrap();
         }
         let keeping = Arc::clone(&api);
         let keeping = tokio::spawn(async move { keeping.keep_pictures().await });

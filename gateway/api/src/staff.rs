@@ -25,7 +25,7 @@ impl Api {
     ) -> Result<MemberView, Stop> {
         let role = role.parse().map_err(usage)?;
         let (hash, pin) = hashed(pin).await?;
-        let member = self.ward.add_member(name, role, hash, again, by).await.map_err(staff)?;
+        let member = self.ward.personnel().add_member(name, role, hash, again, by).await.map_err(staff)?;
         Ok(MemberView { pin, ..member })
     }
 
@@ -36,7 +36,7 @@ impl Api {
         by: &By,
     ) -> Result<MemberView, Stop> {
         let (hash, pin) = hashed(pin).await?;
-        let member = self.ward.change_pin(name, hash, by).await.map_err(staff)?;
+        let member = self.ward.personnel().change_pin(name, hash, by).await.map_err(staff)?;
         self.tries.lock().await.forgive(&member.name);
         Ok(MemberView { pin, ..member })
     }
@@ -50,7 +50,7 @@ impl Api {
     ) -> Result<TokenView, Stop> {
         let (role, valid) = (Role::of_token(role).map_err(usage)?, Duration::from_millis(valid_ms));
         let (token, hash) = if role == Role::Scorer { self.new_scorer(valid)? } else { new_token() };
-        let view = self.ward.create_token(hash, role, valid, label, by).await.map_err(staff)?;
+        let view = self.ward.personnel().create_token(hash, role, valid, label, by).await.map_err(staff)?;
         Ok(TokenView { token: Some(token), ..view })
     }
 }

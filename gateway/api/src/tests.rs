@@ -30,7 +30,7 @@ async fn an_old_copy_changes_and_sends_nothing_before_it_takes_over() {
     };
     assert_eq!(code(Request::TakeOver {}).await.as_deref(), Some("not_replaced"));
     let later = Life::sign(UnixMillis(9), &api.ward.identity().alerts);
-    api.ward.hear_life(&later).await.unwrap();
+    api.ward.failover().hear_life(&later).await.unwrap();
     let fire = || Request::Alert {
         text: "Fire".into(),
         to: None,

@@ -42,7 +42,7 @@ impl Viewer {
             WardEvent::Alarms(list) => return Some(WardEvent::Alarms(self.alarms(api, list))),
             WardEvent::Vitals { ref patient, .. } => api.sees(&self.by, patient),
             WardEvent::Waveform { ref device, .. } => {
-                let wearer = device.parse().ok().and_then(|device| api.ward.wearer(device));
+                let wearer = device.parse().ok().and_then(|device| api.ward.grants().wearer(device));
                 wearer.is_some_and(|patient| api.sees(&self.by, patient.as_str()))
             }
             WardEvent::Happened(ref happening) => api.sees_happening(&self.by, happening),

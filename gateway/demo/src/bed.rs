@@ -278,7 +278,7 @@ impl Door {
             lifetime: OFFER_LIFETIME,
             by: By::program("the demo"),
         };
-        let code: PairingCode = self.ward.invite(invitation).await?.code.parse()?;
+        let code: PairingCode = self.ward.pairing().invite(invitation).await?.code.parse()?;
         self.board.post(What::Invited { kind, patient: patient.clone(), code });
         Ok(code)
     }

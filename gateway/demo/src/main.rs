@@ -75,7 +75,7 @@ async fn run(args: &Args, form: Form) -> anyhow::Result<Exit> {
         Form::Screen => on_screen(&mut ward, story, &link).await?,
         Form::Plain | Form::Json => in_lines(&mut ward, story, args.length()).await?,
     };
-    let alerts = ward.gateway().alerts(ALERTS).await?;
+    let alerts = ward.gateway().broadcasts().alerts(ALERTS).await?;
     let stocks = ward.stop().await;
 
     let at = board.age();

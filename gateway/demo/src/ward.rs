@@ -85,7 +85,11 @@ impl Ward {
         let gateway = Gateway::start(&config, board.clock()).await?;
         board.post(What::Gateway(gateway.listening()));
         let by = By::program("the demo");
-        gateway.ward().name_clinic(Some("Demo clinic".into()), Some("555 0100".into()), &by).await?;
+        gateway
+            .ward()
+            .admissions()
+            .name_clinic(Some("Demo clinic".into()), Some("555 0100".into()), &by)
+            .await?;
         let mut relay = JoinSet::new();
         relay.spawn(pass_on(gateway.ward().subscribe(), board.clone()));
         Ok(Self { gateway, beds: Vec::new(), board, _relay: relay, folder })
@@ -138,7 +142,7 @@ impl Ward {
         let number = patient.as_str().trim_start_matches(['P', '0']).to_owned();
         let person =
             Details { name: Some(format!("Patient {number}")), room: Some(number), ..Details::default() };
-        self.gateway().admit_person(Some(patient), person, &By::program("the demo")).await?;
+        self.gateway().admissions().admit_person(Some(patient), person, &By::program("the demo")).await?;
         Ok(())
     }
 
@@ -207,8 +211,8 @@ impl Ward {
         let (text, by) = (text.to_owned(), By::program("the demo"));
         let request =
             AlertRequest { text, kind: AlertKind::Emergency, to: None, expires_in: LIFE, cancels, by };
-        let id = self.gateway().raise_alert(request).await?;
-        Ok(self.gateway().await_receipts(id, wait).await?)
+        let id = self.gateway().broadcasts().raise_alert(request).await?;
+        Ok(self.gateway().broadcasts().await_receipts(id, wait).await?)
     }
 
     /// Waits until all recipients have decrypted and acknowledged an alert, at most `wait`, and tells the count.
@@ -220,7 +224,7 @@ impl Ward {
         let mut events = self.gateway().subscribe();
         let complete = async {
             loop {
-                let report = self.gateway().report(id).await?;
+                let report = self.gateway().broadcasts().report(id).await?;
                 if report.missing.is_empty() && report.acknowledged == report.recipients {
                     return anyhow::Ok(());
                 }
@@ -234,7 +238,7 @@ impl Ward {
         if let Ok(completed) = tokio::time::timeout(wait, complete).await {
             completed?;
         }
-        let report = self.gateway().report(id).await?;
+        let report = self.gateway().broadcasts().report(id).await?;
         self.board.post(What::Counted(report.clone()));
         Ok(report)
     }
@@ -276,7 +280,7 @@ impl Ward {
 async fn stored_numbers(ward: &GatewayWard, patient: &PatientId) -> anyhow::Result<Vec<u64>> {
     let (mut numbers, mut before) = (Vec::new(), None);
     loop {
-        let samples = ward.vitals(patient, before, PAGE).await?;
+        let samples = ward.records().vitals(patient, before, PAGE).await?;
         let Some(last) = samples.last() else { return Ok(numbers) };
         before = last.cursor;
         numbers.extend(samples.iter().map(|sample| sample.seq));

@@ -122,7 +122,7 @@ async fn open(
         Err(error) => {
             tracing::debug!(%error, "TLS handshake failed");
             if let Some(fault) = fault_of(&error) {
-                context.ward.refused(&source.to_string(), None, &fault);
+                context.ward.sessions().refused(&source.to_string(), None, &fault);
             }
             None
         }
@@ -233,6 +233,9 @@ mod tests {
         let mut wearable = TcpStream::connect(address).await.unwrap();
         wearable.write_all(&frame::encode(Opcode::Hello, &[1; 80])).await.unwrap();
         events.recv().await.unwrap();
-        assert_eq!(ward.refusals(9)[0].reason, "no TLS on the patients' port: is this a wearable?");
+        assert_eq!(
+            ward.sessions().refusals(9)[0].reason,
+            "no TLS on the patients' port: is this a wearable?"
+        );
     }
 }

@@ -52,7 +52,7 @@ pub(crate) async fn step(
     offer: Option<Offer>,
 ) -> Result<Done, Refused> {
     let ward = &context.ward;
-    if let Some(since) = ward.replaced_since() {
+    if let Some(since) = ward.failover().replaced_since() {
         return Err(refusal_by_old_copy(&work, since).into());
     }
     match work {
@@ -71,7 +71,7 @@ pub(crate) async fn step(
         }
         Work::Proof(proof) => {
             let fingerprint = proof.fingerprint();
-            let enrolled = ward.enrolled(proof.client(), proof.key()).await?;
+            let enrolled = ward.sessions().enrolled(proof.client(), proof.key()).await?;
             let is_new = enrolled.as_ref().is_some_and(|enrolled| enrolled.standing == Standing::Pending);
             let (now, keys) = (ward.now(), Arc::clone(ward));
             let verify = move || {
@@ -92,13 +92,13 @@ pub(crate) async fn step(
                 return Err(Fault::DeniedReplay.into());
             }
             if !is_new {
-                ward.refuse_copy(&established.client, arrival.connected).await?;
+                ward.sessions().refuse_copy(&established.client, arrival.connected).await?;
             }
             Ok(admit(&context, established, Arrival { is_first: is_new, ..arrival }, frame).await?)
         }
         Work::Resume(resumption) => {
             let token = resumption.token_hash();
-            let record = ward.token(token).await?;
+            let record = ward.sessions().token(token).await?;
             let verified = resumption.verify(record)?;
             let client = Some(verified.client().clone());
             let resumed = async {
@@ -113,7 +113,7 @@ pub(crate) async fn step(
         }
         Work::Pair(pairing) => {
             context.limits.code(source).await;
-            let offer = ward.spend_guess(pairing.selector()).await?;
+            let offer = ward.sessions().spend_guess(pairing.selector()).await?;
             if offer.kind != pairing.kind() {
                 return Err(Fault::DeniedCodeForAnother.into());
             }
@@ -122,7 +122,7 @@ pub(crate) async fn step(
         }
         Work::Enrol(enrolment) => {
             let offer = offer.ok_or(Fault::DeniedCodeUnknown)?;
-            let (client, keys) = ward.enrol(&enrolment, &offer, &arrival).await?;
+            let (client, keys) = ward.sessions().enrol(&enrolment, &offer, &arrival).await?;
             let frame = enrolment.grant(client, &keys, offer.network, &mut system_rng())?;
             Ok(Done::Step(Next::Login, frame))
         }
@@ -145,21 +145,22 @@ async fn admit(
     arrival: Arrival,
     frame: Vec<u8>,
 ) -> Result<Done, Fault> {
-    let notice = context.ward.judge_clock(&established, context.clock_tolerance)?;
+    let notice = context.ward.sessions().judge_clock(&established, context.clock_tolerance)?;
     let (client, shown) = (established.client.clone(), arrival.certificate.as_deref().cloned());
-    let is_provisioned = context.ward.require_certificate(&client, established.key, shown.as_ref()).await?;
-    let (admitted, welcome) = context.ward.admit(established, arrival).await?;
+    let is_provisioned =
+        context.ward.provisioning().require_certificate(&client, established.key, shown.as_ref()).await?;
+    let (admitted, welcome) = context.ward.sessions().admit(established, arrival).await?;
     if is_provisioned {
         // The login does not wait for the disk because of this.
         let ward = Arc::clone(&context.ward);
         tokio::spawn(async move {
-            if let Err(error) = ward.look_at_certificate(&client, shown).await {
+            if let Err(error) = ward.provisioning().look_at_certificate(&client, shown).await {
                 tracing::warn!(%client, %error, "its certificate is not renewed");
             }
         });
     }
     let instruction = match &admitted.client {
-        ClientId::Wearable(device) => context.ward.standing_instruction(*device).await?,
+        ClientId::Wearable(device) => context.ward.devices().standing_instruction(*device).await?,
         ClientId::Patient(_) => None,
     };
     Ok(Done::Admitted(Box::new(Entry { admitted, welcome, frame, instruction, notice })))

@@ -169,14 +169,14 @@ async fn what_a_wearable_sends_while_the_disk_is_busy_waits_and_is_acknowledged(
     let minute = Interval::try_from(60_000).unwrap();
     let slow = Instruction::Settings(Settings::new(minute, minute).unwrap());
     let ClientId::Wearable(id) = identity.id else { panic!("a wearable") };
-    assert!(ward.instruct(id, slow.clone()));
+    assert!(ward.devices().instruct(id, slow.clone()));
     while !matches!(device.next_event().await, Event::Instruction(told) if told == slow) {}
     drop(disk);
     while !matches!(device.next_event().await, Event::VitalsAcked(Seq(100))) {}
 }
 
 async fn shown(ward: &Ward) -> (Option<u8>, Option<bool>) {
-    let wearables = ward.wearables().await.unwrap();
+    let wearables = ward.overview().wearables().await.unwrap();
     (wearables[0].suite, wearables[0].post_quantum)
 }
 
@@ -212,7 +212,7 @@ async fn a_gateway_that_requires_it_takes_only_wearables_with_suite_4() {
     // A session from before the setting is not resumed either.
     let (_, _, ticket) = log_in(&open, &identity, &small, None).await.unwrap();
     assert_eq!(refused(log_in(&strict, &identity, &small, Some(ticket)).await), Refusal::NotPostQuantum);
-    let refusals: Vec<_> = ward.refusals(9).into_iter().map(|refusal| refusal.reason).collect();
+    let refusals: Vec<_> = ward.sessions().refusals(9).into_iter().map(|refusal| refusal.reason).collect();
     assert!(refusals.iter().any(|reason| reason.contains("not post-quantum")), "{refusals:?}");
     let all = [Suite::Wearable, Suite::Ascon, Suite::Hybrid];
     let (suite, _, ticket) = log_in(&strict, &identity, &all, None).await.unwrap();
@@ -247,9 +247,9 @@ async fn an_old_copy_that_is_shown_a_later_life_refuses_each_client_in_words_tha
         assert_eq!(end, fault);
         drop(device.wire);
         device.served.await.unwrap();
-        assert_eq!(ward.replaced_since(), Some(since));
+        assert_eq!(ward.failover().replaced_since(), Some(since));
     }
-    let reasons = ward.refusals(9).into_iter().map(|refusal| refusal.reason);
+    let reasons = ward.sessions().refusals(9).into_iter().map(|refusal| refusal.reason);
     assert!(reasons.into_iter().all(|reason| reason.contains("this gateway is an old copy")));
 }
 
@@ -317,7 +317,7 @@ async fn a_device_that_is_slower_with_the_same_code_is_refused_while_it_pairs() 
     };
     let refused = try_code_slowly(&context, "ABC-DEF-GH2", second, Box::pin(pairs_and_logs_in)).await.err();
     assert_eq!(refused, Some(Fault::Refused(Refusal::CodeUnknown)));
-    assert_eq!(ward.refusals(1)[0].reason, "pairing code was used by another device");
+    assert_eq!(ward.sessions().refusals(1)[0].reason, "pairing code was used by another device");
 }
 
 #[tokio::test]
@@ -337,7 +337,7 @@ async fn one_code_typed_into_two_devices_at_once_is_granted_to_the_first_only() 
         for _ in 0..5 {
             let refused = try_code(&context, code, second.clone()).await.err();
             assert_eq!(refused, Some(Fault::Refused(refusal.clone())));
-            let is_told = ward.refusals(1)[0].reason == "pairing code was used by another device";
+            let is_told = ward.sessions().refusals(1)[0].reason == "pairing code was used by another device";
             assert_eq!(is_told, first.kind() == ClientKind::Wearable);
         }
         let again = try_code(&context, code, first.clone()).await;

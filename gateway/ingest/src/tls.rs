@@ -97,7 +97,7 @@ impl ClientCertVerifier for WardVerifier {
         _: &[CertificateDer<'_>],
         _: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.ward.verify_certificate(shown).map(|_| ClientCertVerified::assertion())
+        self.ward.provisioning().verify_certificate(shown).map(|_| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

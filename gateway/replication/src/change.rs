@@ -51,7 +51,7 @@ async fn dismiss(ward: &Ward, second: &Partner) -> bool {
 fn refuse_if_replaced(ward: &Ward) -> Result<(), Stop> {
     let refusal =
         |since| Stop::new(Exit::Failed, format!("not done: {}", replaced(&rfc3339(since)))).coded("old_copy");
-    ward.replaced_since().map(refusal).map_or(Ok(()), Err)
+    ward.failover().replaced_since().map(refusal).map_or(Ok(()), Err)
 }
 
 /// Makes the machine that shows this code the second, in the place of one that there is.

@@ -140,7 +140,7 @@ async fn keep_calling(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc<(Inher
         let Some(partner) = wanted.borrow_and_update().clone() else { continue };
         let _calling = Calling(mirror);
         while !wanted.has_changed().unwrap_or(true) {
-            if ward.replaced_since().is_some() {
+            if ward.failover().replaced_since().is_some() {
                 mirror.go(Step::Refused);
             } else {
                 if mirror.step() == Step::Refused {
@@ -167,9 +167,9 @@ async fn keep_calling(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc<(Inher
 
 async fn hear(ward: &Ward, ended: Ended) {
     let trouble = match ended {
-        Ended::Lives(began) if began > ward.own_life() => {
+        Ended::Lives(began) if began > ward.failover().own_life() => {
             ward.store().mirror().go(Step::Refused);
-            return ward.yield_to(began).await;
+            return ward.failover().yield_to(began).await;
         }
         Ended::Lives(_) => "it is an old copy of this gateway; set it up anew: gateway second follow".into(),
         Ended::HoldOn => "it has not said whether it has taken over".into(),
@@ -217,7 +217,7 @@ async fn call(
     let mut feeding = spawn_blocking(move || {
         let Met { wire, .. } = Wire::call(socket, &ward.identity().doctor, partner.secret.expose(), false)?;
         let (settings, has) = (*own).clone();
-        let hello = |schema| FromFirst::Hello { life: ward.own_life(), schema, settings, has };
+        let hello = |schema| FromFirst::Hello { life: ward.failover().own_life(), schema, settings, has };
         Ok(Feed::new(wire, &ward).run(hello, |has| {
             let mut seen = ward.replica_status();
             (seen.lacks, seen.trouble) = (Equipment::lacking(&own.1, has), None);

@@ -180,7 +180,7 @@ impl Sim {
             lifetime: OFFER_LIFETIME,
             by: By::program("a simulation"),
         };
-        let code: PairingCode = match self.node.ask(async |ward| ward.invite(invitation).await) {
+        let code: PairingCode = match self.node.ask(async |ward| ward.pairing().invite(invitation).await) {
             Ok(offer) => offer.code.parse().unwrap(),
             Err(PeopleError::NoPatient(_)) => return false,
             Err(error) => panic!("{error}"),
@@ -239,7 +239,10 @@ impl Sim {
     pub fn revoke(&mut self, client: Index) {
         self.outsiders.extend(self.clients[client].defect());
         let (kind, name) = (self.clients[client].id.kind(), self.clients[client].id.to_string());
-        match self.node.ask(async |ward| ward.revoke(kind, &name, &By::program("a simulation")).await) {
+        match self
+            .node
+            .ask(async |ward| ward.pairing().revoke(kind, &name, &By::program("a simulation")).await)
+        {
             Ok(_) | Err(PeopleError::NoSuchClient { .. }) => {}
             Err(error) => panic!("{error}"),
         }
@@ -270,7 +273,7 @@ impl Sim {
         let (text, by) = (text.to_owned(), By::program("a simulation"));
         let request =
             AlertRequest { text, kind: AlertKind::Emergency, to, expires_in: ALERT_LIFETIME, cancels, by };
-        let id = self.node.ask(async |ward| ward.raise_alert(request).await).unwrap();
+        let id = self.node.ask(async |ward| ward.broadcasts().raise_alert(request).await).unwrap();
         // Whoever is thrown out next was meant by it.
         self.node.settle();
         self.collect();

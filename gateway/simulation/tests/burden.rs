@@ -49,11 +49,14 @@ fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
             sim.run_for(SECOND);
             seconds += 1;
             sim.node.ask(async |ward| {
-                for alarm in
-                    ward.alarms().iter().filter(|alarm| alarm.call.is_some() && alarm.owner.is_none())
+                for alarm in ward
+                    .monitoring()
+                    .alarms()
+                    .iter()
+                    .filter(|alarm| alarm.call.is_some() && alarm.owner.is_none())
                 {
                     *calls.entry(format!("{} {}", found.name, alarm.condition)).or_default() += 1;
-                    ward.take_alarm(alarm.alarm, &By::program("a test"), None).await.unwrap();
+                    ward.monitoring().take_alarm(alarm.alarm, &By::program("a test"), None).await.unwrap();
                 }
             });
         }
@@ -82,7 +85,7 @@ fn unstable_links_raise_a_tenth_of_the_last_releases_alarms() {
             sim.feel(WEARABLE, vec![KnownQuantity::HEART_RATE.measured(70, 0)]);
             sim.run_for(SECOND);
         }
-        let alarms = sim.node.ask(async |ward| ward.past_alarms(None, 1_000).await.unwrap());
+        let alarms = sim.node.ask(async |ward| ward.monitoring().past_alarms(None, 1_000).await.unwrap());
         assert!(alarms.iter().all(|alarm| alarm.call.is_none()), "{alarms:?}");
         alarms.len()
     });

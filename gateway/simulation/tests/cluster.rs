@@ -142,7 +142,7 @@ fn an_alert_in_the_same_millisecond_as_a_revocation_is_not_for_the_revoked() {
 #[test]
 fn after_a_farewell_the_next_alert_is_sealed_anew_and_its_key_goes_first() {
     let mut ward = Ward::new(2_500, 3, 0);
-    let is_in = async |ward: &gateway::ward::Ward| ward.patients().await.unwrap()[1].connected;
+    let is_in = async |ward: &gateway::ward::Ward| ward.overview().patients().await.unwrap()[1].connected;
     ward.sim.leave(1);
     while ward.sim.node.ask(is_in) {
         let soon = ward.sim.time() + 1;
@@ -198,7 +198,8 @@ fn a_client_that_restarts_within_the_grace_gets_the_alert_once() {
 fn a_silent_peer_is_noticed_within_ten_seconds() {
     let mut ward = Ward::new(4_000, 1, 1);
     let connected = async |ward: &gateway::ward::Ward| {
-        ward.patients().await.unwrap()[0].connected || ward.wearables().await.unwrap()[0].connected
+        ward.overview().patients().await.unwrap()[0].connected
+            || ward.overview().wearables().await.unwrap()[0].connected
     };
     ward.apply(Operation::Swallow { who: 0 });
     ward.apply(Operation::Swallow { who: 1 });

@@ -52,9 +52,13 @@ fn staff_write(sim: &mut Sim, client: usize, id: MessageId, text: &str, file: Op
     sim.node.ask(async |ward| {
         let mut held = 0;
         for piece in file.into_iter().flat_map(|file| file.chunks(1 << 20)) {
-            held = ward.attach(&patient, id, file.unwrap().len() as u64, held, piece.into()).await.unwrap();
+            held = ward
+                .messaging()
+                .attach(&patient, id, file.unwrap().len() as u64, held, piece.into())
+                .await
+                .unwrap();
         }
-        ward.send_message(&patient, id, text, file.map(|_| "file".into()), &by()).await.unwrap();
+        ward.messaging().send_message(&patient, id, text, file.map(|_| "file".into()), &by()).await.unwrap();
     });
 }
 
@@ -62,7 +66,8 @@ fn staff_write(sim: &mut Sim, client: usize, id: MessageId, text: &str, file: Op
 fn staff_read(sim: &mut Sim, client: usize) -> Vec<MessageView> {
     let (patient, mut all, mut before) = (patient(sim, client), Vec::new(), None);
     loop {
-        let page = sim.node.ask(async |ward| ward.messages(&patient, 7, before, &by()).await.unwrap());
+        let page =
+            sim.node.ask(async |ward| ward.messaging().messages(&patient, 7, before, &by()).await.unwrap());
         all.splice(..0, page.messages);
         before = page.before;
         if before.is_none() {
@@ -75,7 +80,10 @@ fn staff_open(sim: &mut Sim, client: usize, number: u64) -> Option<Vec<u8>> {
     let (patient, mut bytes) = (patient(sim, client), Vec::new());
     loop {
         let offset = bytes.len().try_into().unwrap();
-        let piece = sim.node.ask(async |ward| ward.attachment(&patient, number, offset, &by()).await).ok()?;
+        let piece = sim
+            .node
+            .ask(async |ward| ward.messaging().attachment(&patient, number, offset, &by()).await)
+            .ok()?;
         bytes.extend(STANDARD.decode(piece.data).unwrap());
         if bytes.len() == piece.of.size as usize {
             return Some(bytes);
@@ -130,7 +138,9 @@ fn bad_days(seed: u64) -> usize {
                     staff_read(&mut sim, one.client).iter().find(|there| there.id == of.to_string())
                 {
                     let patient = patient(&sim, one.client);
-                    sim.node.ask(async |ward| ward.withdraw(&patient, there.number, &by()).await.unwrap());
+                    sim.node.ask(async |ward| {
+                        ward.messaging().withdraw(&patient, there.number, &by()).await.unwrap()
+                    });
                 } else {
                     continue;
                 }
@@ -303,7 +313,7 @@ fn what_is_withdrawn_in_time_never_arrives_and_a_new_computer_gets_nothing_that_
     staff_write(&mut sim, 0, id(4), "for somebody else", None);
     staff_write(&mut sim, 0, id(5), "new", None);
     let patient = patient(&sim, 0);
-    sim.node.ask(async |ward| ward.withdraw(&patient, 3, &by()).await.unwrap());
+    sim.node.ask(async |ward| ward.messaging().withdraw(&patient, 3, &by()).await.unwrap());
     let simulation::Role::Patient(memory) = &mut sim.clients[0].role else { unreachable!() };
     memory.conversation = None;
     sim.pair(0);

@@ -87,7 +87,7 @@ impl Clinic {
         let patient = "P001".parse().unwrap();
         let (by, network, code) = (By::program("a test"), None, None);
         let invitation = Invitation { kind, patient, replaces, code, network, lifetime: OFFER_LIFETIME, by };
-        let offer = self.node.ask(async |ward| ward.invite(invitation).await.unwrap());
+        let offer = self.node.ask(async |ward| ward.pairing().invite(invitation).await.unwrap());
         offer.code.parse().unwrap()
     }
 
@@ -280,9 +280,9 @@ fn a_late_resume_does_not_displace_the_session_that_came_after_it() {
     let held_back = clinic.connect(&identity, Some(ticket), conn).endpoint.poll_transmit().unwrap();
     let mut talk = clinic.session(&identity, None);
     clinic.send(conn, &held_back);
-    let refusals = clinic.node.ask(async |ward| ward.refusals(1));
+    let refusals = clinic.node.ask(async |ward| ward.sessions().refusals(1));
     assert_eq!(refusals[0].reason, Fault::DeniedToken.to_string(), "a newer token took its place");
     clinic.run(&mut talk);
     assert!(talk.endpoint.is_established());
-    assert!(clinic.node.ask(async |ward| ward.patients().await.unwrap()[0].connected));
+    assert!(clinic.node.ask(async |ward| ward.overview().patients().await.unwrap()[0].connected));
 }

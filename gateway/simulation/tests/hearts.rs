@@ -56,7 +56,7 @@ fn after_second(sim: &mut Sim, readings: Readings) -> Vec<AlarmView> {
     };
     sim.feel(wearable, sensing::quantities(&second));
     sim.run_for(Duration::from_secs(1));
-    sim.node.ask(async |ward| ward.alarms())
+    sim.node.ask(async |ward| ward.monitoring().alarms())
 }
 
 /// The alarms about the heart that there are after each second of a record.

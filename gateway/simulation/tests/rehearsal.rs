@@ -37,9 +37,9 @@ fn ward() -> Sim {
             sim.feel(WEARABLE, signs.map(|(sign, value)| sign.measured(value, 0)).into());
             sim.run_for(Duration::from_secs(1));
             sim.node.ask(async |ward| {
-                let open = ward.alarms().into_iter().filter(|alarm| alarm.state == State::On);
+                let open = ward.monitoring().alarms().into_iter().filter(|alarm| alarm.state == State::On);
                 for AlarmView { alarm, .. } in open {
-                    ward.take_alarm(alarm, &By::program("a test"), None).await.unwrap();
+                    ward.monitoring().take_alarm(alarm, &By::program("a test"), None).await.unwrap();
                 }
             });
         }
@@ -51,7 +51,8 @@ fn rehearsed(sim: &mut Sim, own: &[(Sign, &str)]) -> RehearsalView {
     let own = own.iter().map(|(sign, range)| (*sign, Some(range.parse::<Range>().unwrap()))).collect();
     let last = sim.node.look(|view| view.last_vitals(&"P001".parse().unwrap(), 1));
     let since = UnixMillis(last[0].received.0.saturating_sub(3_600_000));
-    sim.node.ask(async |ward| ward.rehearse(Vec::new(), since, None, &own).await.unwrap().remove(0))
+    sim.node
+        .ask(async |ward| ward.monitoring().rehearse(Vec::new(), since, None, &own).await.unwrap().remove(0))
 }
 
 #[test]
@@ -59,7 +60,7 @@ fn a_rehearsal_finds_the_alarms_that_there_were() {
     let mut sim = ward();
     let all = rehearsed(&mut sim, &[(Sign::HeartRate, "off"), (Sign::SpO2, "off")]);
     let is_by_limits = |condition| matches!(condition, Condition::TooLow(_) | Condition::TooHigh(_));
-    let journal = sim.node.ask(async |ward| ward.past_alarms(None, 100).await.unwrap());
+    let journal = sim.node.ask(async |ward| ward.monitoring().past_alarms(None, 100).await.unwrap());
     let mut there: Vec<_> = journal.iter().filter(|alarm| is_by_limits(alarm.condition)).collect();
     there.sort_by_key(|alarm| (std::cmp::Reverse(alarm.priority), std::cmp::Reverse(alarm.since.clone())));
     let told =

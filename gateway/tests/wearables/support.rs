@@ -129,7 +129,12 @@ impl Clinic {
     /// Asks the only wearable for a signal.
     pub(crate) async fn ask_waveform(&self, signal: &str, seconds: u16) {
         let signal = Signal::ALL.iter().find(|known| known.to_string() == signal).unwrap();
-        self.gateway.ward().ask_waveform("W001", *signal, seconds, &By::program("a test")).await.unwrap();
+        self.gateway
+            .ward()
+            .devices()
+            .ask_waveform("W001", *signal, seconds, &By::program("a test"))
+            .await
+            .unwrap();
     }
 
     /// What happens from now on.

@@ -21,10 +21,10 @@ use protocol::{
 };
 
 use crate::{
-    Ward,
     consultation::ConsultError,
     pairing::PeopleError,
     senders::random,
+    services::AccessService,
     staff::{StaffError, known},
     state::directory::{Taken, Tie},
 };
@@ -34,41 +34,41 @@ const EMERGENCY: Duration = Duration::from_secs(3_600);
 /// A reason has at least so many characters: more than a key that is pressed to get on.
 const REASON: usize = 8;
 
-impl Ward {
-    pub fn tie(&self, by: &By, patient: &PatientId) -> Tie {
-        let state = self.state();
+impl AccessService<'_> {
+    pub fn tie(self, by: &By, patient: &PatientId) -> Tie {
+        let state = self.ward.state();
         let is_called = || state.monitor.alarms().of(patient).any(Alarm::is_called);
-        state.directory.tie(by, patient, is_called, self.now().wall)
+        state.directory.tie(by, patient, is_called, self.ward.now().wall)
     }
 
     /// Whether anybody was given a patient.
-    pub fn is_divided(&self) -> bool {
-        self.state().directory.restricted().next().is_some()
+    pub fn is_divided(self) -> bool {
+        self.ward.state().directory.restricted().next().is_some()
     }
 
     /// Whose an alarm is that stands.
-    pub fn whose_alarm(&self, number: u64) -> Option<PatientId> {
-        self.state().monitor.alarms().iter().find(|alarm| alarm.number == number)?.patient.clone()
+    pub fn whose_alarm(self, number: u64) -> Option<PatientId> {
+        self.ward.state().monitor.alarms().iter().find(|alarm| alarm.number == number)?.patient.clone()
     }
 
     /// Who wears a device that is in session.
-    pub fn wearer(&self, device: DeviceId) -> Option<PatientId> {
-        let state = self.state();
+    pub fn wearer(self, device: DeviceId) -> Option<PatientId> {
+        let state = self.ward.state();
         state.sessions.get(&ClientId::Wearable(device))?;
         state.devices.wearer(device).filter(|patient| state.directory.contains(patient)).cloned()
     }
 
     /// Of all who are here, and of those who have left and are not the whole ward's.
-    pub fn access_list(&self) -> Vec<AccessView> {
+    pub fn access_list(self) -> Vec<AccessView> {
         let all: BTreeSet<PatientId> = {
-            let directory = &self.state().directory;
+            let directory = &self.ward.state().directory;
             directory.people().keys().chain(directory.restricted()).cloned().collect()
         };
         all.iter().map(|patient| self.access_view(patient)).collect()
     }
 
-    fn access_view(&self, patient: &PatientId) -> AccessView {
-        self.state().directory.access_view(patient, self.now().wall)
+    fn access_view(self, patient: &PatientId) -> AccessView {
+        self.ward.state().directory.access_view(patient, self.ward.now().wall)
     }
 
     /// Somebody is given a patient, or has them no more.
@@ -76,14 +76,14 @@ impl Ward {
     /// # Errors
     /// [`StaffError`].
     pub async fn grant(
-        &self,
+        self,
         name: &str,
         patient: &PatientId,
         is_given: bool,
         by: &By,
     ) -> Result<AccessView, StaffError> {
         let (name, id, by) = (name.to_owned(), patient.clone(), by.clone());
-        let changed = self.change_staff(move |ledger, since| {
+        let changed = self.ward.personnel().change_staff(move |ledger, since| {
             let who = holder(ledger, &name)?;
             ledger.person(&id)?.ok_or_else(|| PeopleError::NoPatient(id.clone()))?;
             let grant =
@@ -104,9 +104,9 @@ impl Ward {
     ///
     /// # Errors
     /// [`StaffError`].
-    pub async fn open_access(&self, patient: &PatientId, by: &By) -> Result<AccessView, StaffError> {
+    pub async fn open_access(self, patient: &PatientId, by: &By) -> Result<AccessView, StaffError> {
         let (id, by) = (patient.clone(), by.clone());
-        let changed = self.change_staff(move |ledger, _| {
+        let changed = self.ward.personnel().change_staff(move |ledger, _| {
             ledger.person(&id)?.ok_or_else(|| PeopleError::NoPatient(id.clone()))?;
             let was_given = ledger.end_grant(&id, None)?;
             Ok(((), was_given.then_some(Happening::Access { patient: id, step: AccessStep::Opened {}, by })))
@@ -121,7 +121,7 @@ impl Ward {
     /// # Errors
     /// [`ConsultError`].
     pub async fn take_emergency_access(
-        &self,
+        self,
         patient: &PatientId,
         reason: &str,
         by: &By,
@@ -131,9 +131,13 @@ impl Ward {
         if !by.is_member() || matches!(self.tie(by, patient), Tie::Ward | Tie::Given) {
             return Err(ConsultError::HasAccess(by.to_string(), patient.clone()));
         }
-        let entry =
-            self.sign(patient, MessageId::from_bytes(random()), Body::EmergencyAccess(reason.clone()), by)?;
-        let since = self.now().wall;
+        let entry = self.ward.messaging().sign(
+            patient,
+            MessageId::from_bytes(random()),
+            Body::EmergencyAccess(reason.clone()),
+            by,
+        )?;
+        let since = self.ward.now().wall;
         let until = since + EMERGENCY;
         let grant = Grant {
             patient: patient.clone(),
@@ -147,8 +151,8 @@ impl Ward {
         let taken = Taken { grant, entry, by: by.clone() };
         match self.keep_emergency(taken.clone(), Some(told.clone())).await {
             Err(error) if error.is_of_the_disk() => {
-                self.state().directory.add_emergency(taken);
-                self.happened(told);
+                self.ward.state().directory.add_emergency(taken);
+                self.ward.happened(told);
             }
             kept => kept?,
         }
@@ -156,12 +160,12 @@ impl Ward {
     }
 
     async fn keep_emergency(
-        &self,
+        self,
         Taken { grant, entry, by }: Taken,
         told: Option<Happening>,
     ) -> Result<(), StoreError> {
         let patient = grant.patient.clone();
-        let kept = self.change_conversation(&patient, move |ledger, patient, now| {
+        let kept = self.ward.messaging().change_conversation(&patient, move |ledger, patient, now| {
             ledger.keep_grant(&grant)?;
             let message = ledger.add_message(patient, &entry, None, now)?;
             let step = ConsultationStep::Notified { message };
@@ -169,16 +173,16 @@ impl Ward {
             Ok(((), told.into_iter().chain([written]).collect()))
         });
         kept.await?;
-        self.learn_staff().await
+        self.ward.personnel().learn_staff().await
     }
 
     /// Keeps, and tells the patient of, what was taken while the disk took nothing.
-    pub(crate) async fn write_emergencies(&self) {
-        let waiting = self.state().directory.pending_emergencies();
+    pub(crate) async fn write_emergencies(self) {
+        let waiting = self.ward.state().directory.pending_emergencies();
         for taken in waiting {
             let id = taken.entry.content().id;
             if !self.keep_emergency(taken, None).await.is_err_and(|error| error.is_of_the_disk()) {
-                self.state().directory.emergency_is_stored(id);
+                self.ward.state().directory.emergency_is_stored(id);
             }
         }
     }

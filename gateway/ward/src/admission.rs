@@ -40,6 +40,7 @@ use tokio::{
 
 use crate::{
     Ward, local, provisioning,
+    services::SessionService,
     state::sessions::{
         LeavingSession, SessionEnd,
         roster::{End, Outbound, QUEUE, SessionHandle},
@@ -126,15 +127,15 @@ pub struct Welcome {
     pub token_expires: UnixMillis,
 }
 
-impl Ward {
+impl SessionService<'_> {
     /// The binding with which a client of this id and key may log in: the active one, or the one that waits for its
     /// first login.
     ///
     /// # Errors
     /// [`Fault::LocalStorage`].
-    pub async fn enrolled(&self, id: &ClientId, key: KeyId) -> Result<Option<EnrolledClient>, Fault> {
+    pub async fn enrolled(self, id: &ClientId, key: KeyId) -> Result<Option<EnrolledClient>, Fault> {
         let id = id.clone();
-        let read = self.store.read(move |view| {
+        let read = self.ward.store.read(move |view| {
             let pending = view.pending_client(&id)?.filter(|client| client.key_id == key);
             Ok(match pending {
                 Some(pending) => Some(pending),
@@ -148,10 +149,10 @@ impl Ward {
     ///
     /// # Errors
     /// [`Fault::LocalStorage`].
-    pub async fn token(&self, hash: [u8; 32]) -> Result<Option<ResumeRecord>, Fault> {
-        let now = self.now().wall;
-        let record = self.store.read(move |view| view.token(&hash, now)).await.map_err(|e| local(&e))?;
-        let record = record.filter(|token| !self.state().sessions.rejects_token(&token.client));
+    pub async fn token(self, hash: [u8; 32]) -> Result<Option<ResumeRecord>, Fault> {
+        let now = self.ward.now().wall;
+        let record = self.ward.store.read(move |view| view.token(&hash, now)).await.map_err(|e| local(&e))?;
+        let record = record.filter(|token| !self.ward.state().sessions.rejects_token(&token.client));
         Ok(record.map(|token| ResumeRecord {
             client: token.client,
             suite: token.suite,
@@ -165,9 +166,9 @@ impl Ward {
     ///
     /// # Errors
     /// [`Fault::DeniedCodeUnknown`], [`Fault::LocalStorage`].
-    pub async fn spend_guess(&self, selector: Selector) -> Result<Offer, Fault> {
-        let now = self.now().wall;
-        let offer = self.store.write(move |ledger| ledger.spend_guess(selector, now)).await;
+    pub async fn spend_guess(self, selector: Selector) -> Result<Offer, Fault> {
+        let now = self.ward.now().wall;
+        let offer = self.ward.store.write(move |ledger| ledger.spend_guess(selector, now)).await;
         offer.map_err(|error| local(&error))?.ok_or(Fault::DeniedCodeUnknown)
     }
 
@@ -178,7 +179,7 @@ impl Ward {
     /// with the code, or was meanwhile: [`Mistake::CodeUsed`]; for a patient's computer, which may be the same one after its link broke,
     /// [`Fault::DeniedBusy`], so that it tries again.
     pub async fn enrol(
-        &self,
+        self,
         enrolment: &Enrolment,
         offer: &Offer,
         arrival: &Arrival,
@@ -187,16 +188,16 @@ impl Ward {
             Some(ClientId::Wearable(device)) => ClientId::Wearable(*device),
             _ => ClientId::Patient(offer.patient.clone()),
         };
-        if matches!(id, ClientId::Wearable(device) if self.state().devices.only_sends(device)) {
+        if matches!(id, ClientId::Wearable(device) if self.ward.state().devices.only_sends(device)) {
             return Err(Fault::DeniedUnknown);
         }
         let pinned = enrolment.binding(id.clone())?;
-        let granted = self.keyring().to_grant(arrival.tls_key.map(|(n, _)| n));
+        let granted = self.ward.keyring().to_grant(arrival.tls_key.map(|(n, _)| n));
         let (granted, pins) = granted.map_err(|error| local(&error))?;
         let pins = arrival.pins(pins, true);
-        let (name, selector, now) = (enrolment.name().cloned(), enrolment.selector(), self.now().wall);
+        let (name, selector, now) = (enrolment.name().cloned(), enrolment.selector(), self.ward.now().wall);
         let (replaces, wanted) = (offer.replaces, id.clone());
-        let kept = self.store.write(move |ledger| {
+        let kept = self.ward.store.write(move |ledger| {
             if let Some(active) = ledger.client(&wanted)?
                 && active.standing == Standing::Active
                 && matches!(wanted, ClientId::Patient(_))
@@ -213,13 +214,13 @@ impl Ward {
         match kept.await {
             Ok(()) => {
                 if matches!(id, ClientId::Wearable(_)) {
-                    let at = self.now().mono;
-                    self.state().refusals.has_paired(&arrival.source, at);
+                    let at = self.ward.now().mono;
+                    self.ward.state().refusals.has_paired(&arrival.source, at);
                 }
                 Ok((id, granted))
             }
             Err(StoreError::CodeInUse) => {
-                let given_back = self.store.write(move |ledger| ledger.give_back_guess(selector)).await;
+                let given_back = self.ward.store.write(move |ledger| ledger.give_back_guess(selector)).await;
                 given_back.map_err(|error| local(&error))?;
                 let tries_again = matches!(id, ClientId::Patient(_));
                 Err(if tries_again { Fault::DeniedBusy } else { Fault::Mistake(Mistake::CodeUsed) })
@@ -238,7 +239,7 @@ impl Ward {
     /// [`Fault::DeniedToken`] if the token was used or its client was revoked meanwhile, or the disk does not say so;
     /// [`Fault::DeniedUnknown`] if another client was revoked, [`Fault::DeniedOvertaken`], [`Fault::LocalStorage`].
     pub async fn admit(
-        self: &Arc<Self>,
+        self,
         established: Established,
         arrival: Arrival,
     ) -> Result<(Admitted, Welcome), Fault> {
@@ -246,10 +247,10 @@ impl Ward {
         let abilities = session.peer().clone();
         // A patient's session has it from TLS, a wearable's from its own key exchange.
         let post_quantum = arrival.post_quantum || suite.is_post_quantum();
-        if self.state().sessions.is_revoked(&client, key) {
+        if self.ward.state().sessions.is_revoked(&client, key) {
             return Err(Fault::DeniedUnknown);
         }
-        let now = self.now();
+        let now = self.ward.now();
         let mut token = [0; 16];
         system_rng().fill_bytes(&mut token);
         let token_expires = now.wall + TOKEN_LIFETIME;
@@ -274,14 +275,15 @@ impl Ward {
         let (enrolled, first_login) =
             self.keep_login(record, token, &arrival, now.wall, came.clone()).await?;
         let receipt_key = enrolled.receipt_key().map_err(|error| local(&error))?;
-        let trusts = self.keyring().trusted(arrival.pins(enrolled.pins, session.peer().takes(Opcode::Keys)));
+        let trusts =
+            self.ward.keyring().trusted(arrival.pins(enrolled.pins, session.peer().takes(Opcode::Keys)));
         let gateway = Arc::clone(&trusts.identity);
         let paired = enrolled.paired_at;
         let name = enrolled.name.as_ref().map(ToString::to_string);
         let patient = enrolled.patient;
         let wearers = match client {
             ClientId::Wearable(device) => {
-                self.store.read(move |view| view.wearers_of(device)).await.unwrap_or_default()
+                self.ward.store.read(move |view| view.wearers_of(device)).await.unwrap_or_default()
             }
             ClientId::Patient(_) => Wearers::default(),
         };
@@ -305,7 +307,7 @@ impl Ward {
         };
         let session_id = session.id();
         let seat = {
-            let mut state = self.state();
+            let mut state = self.ward.state();
             if state.sessions.is_stopping() || state.sessions.lives().replaced_since().is_some() {
                 return Err(Fault::DeniedBusy);
             }
@@ -328,7 +330,7 @@ impl Ward {
                 );
             }
             Seat {
-                ward: Arc::clone(self),
+                ward: self.ward.shared(),
                 client: client.clone(),
                 patient: patient.clone(),
                 session: session_id,
@@ -336,21 +338,21 @@ impl Ward {
         };
         self.refuse_if_ended_meanwhile(&client, key).await?;
         if first_login {
-            self.learn_revoked(&client).await;
+            self.ward.provisioning().learn_revoked(&client).await;
             // Whoever is paired is a patient here; the store has entered them.
-            self.refresh(&patient).await.map_err(|_| Fault::LocalStorage)?;
+            self.ward.admissions().refresh(&patient).await.map_err(|_| Fault::LocalStorage)?;
             if let ClientId::Wearable(device) = client {
-                self.with_alarms(|state, now| state.put_on(&patient, device, name, now));
+                self.ward.with_alarms(|state, now| state.put_on(&patient, device, name, now));
             }
         }
-        self.publish(came(patient.clone()));
+        self.ward.publish(came(patient.clone()));
         if let ClientId::Patient(patient) = &client {
             if !resumed {
                 self.send_unread(patient).await;
             }
-            self.catch_up(patient).await?;
-            self.send_notice(patient).await;
-            let state = self.state();
+            self.ward.broadcasts().catch_up(patient).await?;
+            self.ward.messaging().send_notice(patient).await;
+            let state = self.ward.state();
             state.tell_names(patient);
             state.tell_caller(patient);
         }
@@ -370,11 +372,12 @@ impl Ward {
 
     /// A computer without its token may be a new one, or put back from a copy: an emergency that it once opened, and nobody has read,
     /// would be on no screen. One that still has it does not show it again.
-    async fn send_unread(&self, patient: &PatientId) {
-        let (id, now) = (patient.clone(), self.now().wall);
+    async fn send_unread(self, patient: &PatientId) {
+        let (id, now) = (patient.clone(), self.ward.now().wall);
         // The ward names who has not read it, also if this fails.
-        let unread = self.store.read(move |view| view.unread(&id, now, SENT_AGAIN)).await.unwrap_or_default();
-        let state = self.state();
+        let unread =
+            self.ward.store.read(move |view| view.unread(&id, now, SENT_AGAIN)).await.unwrap_or_default();
+        let state = self.ward.state();
         for alert in unread.into_iter().filter(|alert| alert.priority() == Priority::High) {
             if !state.broadcasts.pending().is_called_off(alert.id()) {
                 state.sessions.roster().direct_if_room(patient, &Arc::new(alert));
@@ -384,11 +387,11 @@ impl Ward {
 
     /// A revocation or replacement that was committed after the login was, but looked into the roster before the client
     /// was in it, is carried out here. Nothing of its queue has been sent yet.
-    pub(crate) async fn refuse_if_ended_meanwhile(&self, client: &ClientId, key: KeyId) -> Result<(), Fault> {
+    pub(crate) async fn refuse_if_ended_meanwhile(self, client: &ClientId, key: KeyId) -> Result<(), Fault> {
         let id = client.clone();
         // First: what is written down meanwhile would be in neither.
-        let is_revoked = self.state().sessions.is_revoked(client, key);
-        let read = self.store.read(move |view| view.client(&id)).await;
+        let is_revoked = self.ward.state().sessions.is_revoked(client, key);
+        let read = self.ward.store.read(move |view| view.client(&id)).await;
         let still = read.map(|found| !is_revoked && found.is_some_and(|found| found.key_id == key));
         if matches!(still, Ok(true)) {
             return Ok(());
@@ -398,7 +401,7 @@ impl Ward {
 
     /// Keeps what a login leaves behind, as far as the disk takes it in time. Whose it is, and whether it is the first one.
     async fn keep_login(
-        self: &Arc<Self>,
+        self,
         record: TokenRecord,
         token: [u8; 16],
         arrival: &Arrival,
@@ -410,15 +413,15 @@ impl Ward {
         let committed = if arrival.is_first { Ok(commit.await) } else { timeout(COMMIT_LIMIT, commit).await };
         match committed {
             Ok(Ok((enrolled, paired))) => {
-                self.state().sessions.reject_token(&client, false);
+                self.ward.state().sessions.reject_token(&client, false);
                 let first_login = !paired.is_empty();
-                paired.into_iter().for_each(|paired| self.publish(paired));
+                paired.into_iter().for_each(|paired| self.ward.publish(paired));
                 return Ok((enrolled, first_login));
             }
             Ok(Err(error)) if !error.is_of_the_disk() => return Err(local(&error)),
             _ => {}
         }
-        self.state().sessions.reject_token(&client, true);
+        self.ward.state().sessions.reject_token(&client, true);
         if resumes {
             return Err(Fault::DeniedToken);
         }
@@ -427,21 +430,21 @@ impl Ward {
         if known.standing != Standing::Active {
             return Err(Fault::LocalStorage);
         }
-        self.note_later(came(known.patient.clone()));
+        self.ward.note_later(came(known.patient.clone()));
         Ok((known, false))
     }
 
     /// All that a login leaves in the store, in one transaction; with a first login, that the client is paired.
     async fn commit_login(
-        &self,
+        self,
         record: TokenRecord,
         token: [u8; 16],
         arrival: Arrival,
         now: UnixMillis,
         came: impl Fn(PatientId) -> Happening + Send + 'static,
     ) -> Result<(EnrolledClient, Vec<Happening>), StoreError> {
-        let newest = self.keyring().newest.n;
-        let committed = self.store.write_if_awaited(move |ledger| {
+        let newest = self.ward.keyring().newest.n;
+        let committed = self.ward.store.write_if_awaited(move |ledger| {
             let (id, key, resumed_with) = (&record.client, record.key_id, arrival.token);
             resumed_with.map_or(Ok(()), |hash| ledger.consume_token(&hash, now))?;
             let first_login = resumed_with.is_none()
@@ -487,22 +490,22 @@ impl Ward {
     }
 
     /// A session is over.
-    pub async fn leave(&self, admitted: &LeavingSession, reason: &SessionEnd) {
-        let now = self.now();
+    pub async fn leave(self, admitted: &LeavingSession, reason: &SessionEnd) {
+        let now = self.ward.now();
         let deliberate = !matches!(reason, SessionEnd::Lost(_));
         let (was_current, is_back) = {
-            let mut state = self.state();
+            let mut state = self.ward.state();
             let current = state.sessions.close(admitted, reason, now.mono);
             let restarts = matches!(&admitted.client, ClientId::Wearable(id)
                 if state.devices.get(id).is_some_and(|device| device.update.restarts()));
             state.sessions.link_mut(&admitted.client).errors += u64::from(!deliberate && !restarts);
             (current, state.sessions.get(&admitted.client).is_some())
         };
-        self.look_after(std::slice::from_ref(&admitted.patient));
+        self.ward.monitoring().look_after(std::slice::from_ref(&admitted.patient));
         // Who was displaced is in session.
         let is_told = was_current || !matches!(reason, SessionEnd::ByWard(Farewell::Displaced));
         let end = is_told.then(|| disconnected(&admitted.client, &admitted.patient, reason));
-        end.iter().for_each(|end| self.publish(end.clone()));
+        end.iter().for_each(|end| self.ward.publish(end.clone()));
         let noted_end = end.clone();
         let (id, ends_resumption) = (
             admitted.client.clone(),
@@ -514,7 +517,7 @@ impl Ward {
                         | SessionEnd::ByWard(Farewell::EndedByDoctor)
                 ),
         );
-        let noted = self.store.write(move |ledger| {
+        let noted = self.ward.store.write(move |ledger| {
             if ends_resumption {
                 ledger.delete_tokens(&id)?;
             }
@@ -526,9 +529,9 @@ impl Ward {
         });
         if let Err(error) = noted.await {
             tracing::warn!(%error, "the end of a session could not be noted with its token");
-            end.into_iter().for_each(|end| self.note_later(end));
+            end.into_iter().for_each(|end| self.ward.note_later(end));
             if ends_resumption {
-                self.state().sessions.reject_token(&admitted.client, true);
+                self.ward.state().sessions.reject_token(&admitted.client, true);
             }
         }
     }

@@ -19,10 +19,13 @@ use rand_core::Rng;
 use thiserror::Error;
 
 use crate::{
-    State, Ward,
     journal::{DISK_LIMIT, while_committing},
     local,
-    state::broadcasts::pending::{Raised, Received},
+    services::BroadcastService,
+    state::{
+        State,
+        broadcasts::pending::{Raised, Received},
+    },
 };
 
 /// Receipts that wait for one commit.
@@ -97,24 +100,24 @@ pub(crate) struct Addressed {
     sequence: u64,
 }
 
-impl Ward {
+impl BroadcastService<'_> {
     /// Raises an alert: recorded with its recipients, sealed once, queued for every member; the others get it when
     /// they come. Where the disk does not take it, it goes out all the same and is recorded later. Returns its id as soon as
     /// that is done; [`Self::await_receipts`] waits for the proof.
     ///
     /// # Errors
     /// [`AlertError`]; then nothing was sent.
-    pub async fn raise_alert(&self, request: AlertRequest) -> Result<AlertId, AlertError> {
+    pub async fn raise_alert(self, request: AlertRequest) -> Result<AlertId, AlertError> {
         let AlertRequest { text, kind, to, expires_in, cancels, by } = request;
         if text.trim().is_empty() {
             return Err(AlertError::Text);
         }
-        let now = self.now();
+        let now = self.ward.now();
         let mut random = [0; 10];
         system_rng().fill_bytes(&mut random);
         let id = AlertId::new(now.wall, random);
         let Addressed { audience, recipients, without, sequence } = self.address(to, cancels).await?;
-        let sequence = self.state().broadcasts.next_sequence(sequence);
+        let sequence = self.ward.state().broadcasts.next_sequence(sequence);
         let draft = Draft {
             id,
             sequence,
@@ -128,14 +131,14 @@ impl Ward {
             cancels,
             text,
         };
-        let alert = Arc::new(draft.sign(self.keyring().alert_key()).map_err(|_| AlertError::Text)?);
+        let alert = Arc::new(draft.sign(self.ward.keyring().alert_key()).map_err(|_| AlertError::Text)?);
         let raised = Raised { alert, recipients, without, by: Some(by) };
         // A record that is late may still be made: it is made once.
         let recorded = tokio::time::timeout(DISK_LIMIT, self.record(raised.clone())).await;
         let is_recorded = matches!(recorded, Ok(Ok(())));
         if !is_recorded {
             tracing::error!(alert = %id, ?recorded, "an alert is sent before it is recorded");
-            self.state().broadcasts.queue(raised.clone());
+            self.ward.state().broadcasts.queue(raised.clone());
         }
         self.send(raised, is_recorded)?;
         Ok(id)
@@ -143,11 +146,11 @@ impl Ward {
 
     /// Whom an alert concerns.
     pub(crate) async fn address(
-        &self,
+        self,
         to: Option<BTreeSet<PatientId>>,
         cancels: Option<AlertId>,
     ) -> Result<Addressed, AlertError> {
-        let looked = self.store.read(move |view| {
+        let looked = self.ward.store.read(move |view| {
             let cancelled = match cancels {
                 Some(id) => view.alert(id)?.zip(view.progress(id)?),
                 None => None,
@@ -155,8 +158,8 @@ impl Ward {
             Ok((view.paired_patients()?, cancelled, view.next_alert_sequence()?))
         });
         let looked = tokio::time::timeout(DISK_LIMIT, looked).await;
-        let now = self.now().wall;
-        let mut state = self.state();
+        let now = self.ward.now().wall;
+        let mut state = self.ward.state();
         let (mut paired, cancelled, next) = match looked {
             Ok(Ok(found)) => found,
             unanswered => {
@@ -207,8 +210,8 @@ impl Ward {
     }
 
     /// Records an alert, unless that was done.
-    async fn record(&self, Raised { alert, recipients, without, by }: Raised) -> Result<(), StoreError> {
-        let recorded = self.store.write_here(move |ledger| {
+    async fn record(self, Raised { alert, recipients, without, by }: Raised) -> Result<(), StoreError> {
+        let recorded = self.ward.store.write_here(move |ledger| {
             let id = alert.id();
             if ledger.alert(id)?.is_some() {
                 return Ok(());
@@ -225,36 +228,36 @@ impl Ward {
     }
 
     /// Learns who is paired, for the case that the disk does not say so when it matters.
-    pub(crate) async fn learn_paired(&self) {
-        if let Ok(paired) = self.store.read(|view| view.paired_patients()).await {
-            self.state().directory.load_paired(paired);
+    pub(crate) async fn learn_paired(self) {
+        if let Ok(paired) = self.ward.store.read(|view| view.paired_patients()).await {
+            self.ward.state().directory.load_paired(paired);
         }
     }
 
     /// Writes what the disk did not take at its time, as far as it does now.
-    pub async fn write_late(&self) {
-        let revocations = self.state().sessions.revocations();
+    pub async fn write_late(self) {
+        let revocations = self.ward.state().sessions.revocations();
         for revoked in revocations {
-            match self.write_revocation(revoked.clone()).await {
+            match self.ward.pairing().write_revocation(revoked.clone()).await {
                 Err(error) if error.is_of_the_disk() => return,
                 Err(error) => tracing::error!(%error, "a revocation cannot be recorded"),
-                Ok(()) => self.state().sessions.revocation_is_written(&revoked),
+                Ok(()) => self.ward.state().sessions.revocation_is_written(&revoked),
             }
         }
-        let alerts: Vec<Raised> = self.state().broadcasts.pending().alerts().rev().cloned().collect();
+        let alerts: Vec<Raised> = self.ward.state().broadcasts.pending().alerts().rev().cloned().collect();
         for raised in alerts {
             let id = raised.alert.id();
             if self.record(raised).await.is_ok() {
                 tracing::info!(alert = %id, "an alert that was sent before is recorded");
-                self.state().broadcasts.pending_mut().is_written(id);
+                self.ward.state().broadcasts.pending_mut().is_written(id);
             }
         }
-        let receipts = self.state().broadcasts.pending().receipts();
+        let receipts = self.ward.state().broadcasts.pending().receipts();
         if receipts.is_empty() {
             return;
         }
         let written = receipts.clone();
-        let recorded = self.store.write(move |ledger| {
+        let recorded = self.ward.store.write(move |ledger| {
             for (patient, received) in &receipts {
                 match record_receipt(ledger, patient, received) {
                     // Another content, or nobody's: as if it had come now, that is worth nothing.
@@ -265,18 +268,14 @@ impl Ward {
             Ok(())
         });
         if recorded.await.is_ok() {
-            self.state().broadcasts.pending_mut().are_written(&written);
+            self.ward.state().broadcasts.pending_mut().are_written(&written);
         }
     }
 
-    fn send(
-        &self,
-        Raised { alert, recipients, by, .. }: Raised,
-        is_recorded: bool,
-    ) -> Result<(), AlertError> {
-        let now = self.now();
+    fn send(self, Raised { alert, recipients, by, .. }: Raised, is_recorded: bool) -> Result<(), AlertError> {
+        let now = self.ward.now();
         let (epoch, sent) = {
-            let State { broadcasts, sessions, .. } = &mut *self.state();
+            let State { broadcasts, sessions, .. } = &mut *self.ward.state();
             broadcasts
                 .send(sessions.roster_mut(), &alert, &recipients, now.mono)
                 .map_err(|_| AlertError::Seal)?
@@ -286,7 +285,7 @@ impl Ward {
             (*in_epoch, *to, *recorded) =
                 (epoch.map(|epoch| epoch.to_string()), Some(sent.len()), is_recorded);
         }
-        self.publish(told);
+        self.ward.publish(told);
         Ok(())
     }
 
@@ -294,13 +293,13 @@ impl Ward {
     ///
     /// # Errors
     /// [`Fault::LocalStorage`]: then it must not stay in session as if it had missed nothing.
-    pub(crate) async fn catch_up(&self, patient: &PatientId) -> Result<(), Fault> {
-        let (id, now) = (patient.clone(), self.now());
+    pub(crate) async fn catch_up(self, patient: &PatientId) -> Result<(), Fault> {
+        let (id, now) = (patient.clone(), self.ward.now());
         // First: what is written down meanwhile would be in neither.
-        let unwritten = self.state().broadcasts.pending().undelivered(patient, now.wall);
-        let missed = self.store.read(move |view| view.undelivered(&id, now.wall)).await;
+        let unwritten = self.ward.state().broadcasts.pending().undelivered(patient, now.wall);
+        let missed = self.ward.store.read(move |view| view.undelivered(&id, now.wall)).await;
         let missed = missed.map_err(|error| local(&error))?;
-        let State { broadcasts, sessions, .. } = &mut *self.state();
+        let State { broadcasts, sessions, .. } = &mut *self.ward.state();
         broadcasts.catch_up(
             sessions.roster(),
             patient,
@@ -315,7 +314,7 @@ impl Ward {
     /// # Errors
     /// [`Fault::DeniedProof`], [`Fault::LocalStorage`].
     pub async fn take_receipt(
-        &self,
+        self,
         patient: PatientId,
         key: VerifyingKey,
         gateway: &VerifyingKey,
@@ -323,9 +322,9 @@ impl Ward {
     ) -> Result<(), Fault> {
         let receipt = receipt.verify(&patient, &key, gateway)?;
         let (alert, stage) = (receipt.alert(), receipt.stage());
-        let now = self.now();
+        let now = self.ward.now();
         let (after, is_unwritten) = {
-            let State { broadcasts, sessions, .. } = &mut *self.state();
+            let State { broadcasts, sessions, .. } = &mut *self.ward.state();
             if broadcasts.hear_probe(sessions.roster_mut(), &patient, &receipt, now.mono) {
                 return Ok(());
             }
@@ -344,36 +343,36 @@ impl Ward {
             None => {
                 let (id, received) = (patient.clone(), received.clone());
                 let stored = async {
-                    let _place = self.receipts.acquire().await;
-                    self.store.write(move |ledger| record_receipt(ledger, &id, &received)).await
+                    let _place = self.ward.receipts.acquire().await;
+                    self.ward.store.write(move |ledger| record_receipt(ledger, &id, &received)).await
                 };
                 // It may still be written; then it was written once.
-                while_committing(self.store.commits(), stored).await.unwrap_or(Err(StoreError::Reserved))
+                while_committing(self.ward.store.commits(), stored).await.unwrap_or(Err(StoreError::Reserved))
             }
         };
         let outcome = match stored {
             Ok(outcome) => outcome,
             Err(error) if error.is_of_the_disk() => {
-                self.state().broadcasts.pending_mut().receive(patient.clone(), received)
+                self.ward.state().broadcasts.pending_mut().receive(patient.clone(), received)
             }
             // Somebody who came into the ward between recording and sending, or whom a cancellation reached who had
             // not been meant by the alert: nothing is expected of it. Or it was a message of their conversation.
             Err(StoreError::UnknownAlert) => {
-                self.take_notice_receipt(&patient, alert, stage).await;
+                self.ward.messaging().take_notice_receipt(&patient, alert, stage).await;
                 return Ok(());
             }
             Err(error) => return Err(local(&error)),
         };
-        self.state().broadcasts.confirm(alert, &patient, stage, self.now().mono);
+        self.ward.state().broadcasts.confirm(alert, &patient, stage, self.ward.now().mono);
         if outcome == ReceiptOutcome::New {
-            self.publish(happening);
+            self.ward.publish(happening);
         }
         Ok(())
     }
 
     /// Keeps why a patient's program gives no receipt, for the report.
-    pub fn take_no_receipt(&self, alert: AlertId, patient: &PatientId, why: NoReceipt) {
-        let State { broadcasts, sessions, .. } = &mut *self.state();
+    pub fn take_no_receipt(self, alert: AlertId, patient: &PatientId, why: NoReceipt) {
+        let State { broadcasts, sessions, .. } = &mut *self.ward.state();
         broadcasts.explain(sessions.roster_mut(), patient, alert, why);
     }
 }

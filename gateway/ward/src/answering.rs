@@ -12,9 +12,8 @@ use gateway_model::{
 use gateway_store::{Ledger, StoreError, View, alarms::Episode, staff::key};
 use protocol::id::PatientId;
 use thiserror::Error;
-use tokio::time::timeout;
 
-use crate::{Ward, ecg, journal::DISK_LIMIT, pairing::PeopleError, state::monitor::Monitor};
+use crate::{ecg, pairing::PeopleError, services::MonitoringService, state::monitor::Monitor};
 
 /// Why an alarm was not answered, or limits were not changed.
 #[derive(Debug, Error)]
@@ -78,18 +77,19 @@ impl Whole {
     }
 }
 
-impl Ward {
+impl MonitoringService<'_> {
     /// All alarms that there are, the most urgent first; among equals a stopped heart, then the oldest.
     #[must_use]
-    pub fn alarms(&self) -> Vec<AlarmView> {
-        self.read_monitor(|monitor, cx| monitor.alarm_views(cx, self.now()))
+    pub fn alarms(self) -> Vec<AlarmView> {
+        self.ward.read_monitor(|monitor, cx| monitor.alarm_views(cx, self.ward.now()))
     }
 
     /// The same for screens, with what they do and show besides.
-    pub fn alarm_list(&self) -> AlarmList {
-        let (alarms, now) = (self.alarms(), self.now().mono);
-        let staff = self.staff().into_iter().map(|member| (member.name, member.role)).collect();
-        let state = self.state();
+    pub fn alarm_list(self) -> AlarmList {
+        let (alarms, now) = (self.alarms(), self.ward.now().mono);
+        let staff =
+            self.ward.personnel().staff().into_iter().map(|member| (member.name, member.role)).collect();
+        let state = self.ward.state();
         let silent = state.monitor.alarms().silent_for(now);
         AlarmList {
             alarms,
@@ -105,19 +105,19 @@ impl Ward {
     /// # Errors
     /// The store's.
     pub async fn past_alarms(
-        &self,
+        self,
         patient: Option<PatientId>,
         limit: u32,
     ) -> Result<Vec<AlarmView>, StoreError> {
-        self.written_soon().await;
-        let past = self.store.list(move |view| {
+        self.ward.written_soon().await;
+        let past = self.ward.store.list(move |view| {
             let past = view.past_alarms(patient.as_ref(), limit)?.into_iter();
             past.map(|episode| Ok((view.follows_mistake(&episode.alarm)?, episode)))
                 .collect::<Result<Vec<_>, _>>()
         });
         let past = past.await?;
-        let now = self.now();
-        let state = self.state();
+        let now = self.ward.now();
+        let state = self.ward.state();
         Ok(past
             .iter()
             .map(|(is_mistake, episode)| {
@@ -130,18 +130,20 @@ impl Ward {
     ///
     /// # Errors
     /// [`AlarmError::NotTaken`] if there never was one with this number; [`AlarmError::People`].
-    pub async fn alarm(&self, number: u64) -> Result<EpisodeView, AlarmError> {
-        self.written_soon().await;
+    pub async fn alarm(self, number: u64) -> Result<EpisodeView, AlarmError> {
+        self.ward.written_soon().await;
         let read = self
+            .ward
             .store
             .list(move |view| view.alarm(number)?.map(|episode| Whole::read(view, episode)).transpose());
         let whole = read.await.map_err(PeopleError::from)?.ok_or(NotTaken::Over(number))?;
         Ok(self.whole_alarm(whole))
     }
 
-    pub(crate) fn whole_alarm(&self, Whole { episode, is_mistake, ecg }: Whole) -> EpisodeView {
-        let alarm =
-            self.read_monitor(|monitor, cx| monitor.episode_view(cx, &episode, is_mistake, self.now()));
+    pub(crate) fn whole_alarm(self, Whole { episode, is_mistake, ecg }: Whole) -> EpisodeView {
+        let alarm = self
+            .ward
+            .read_monitor(|monitor, cx| monitor.episode_view(cx, &episode, is_mistake, self.ward.now()));
         let history =
             episode.alarm.history.into_iter().map(|(at, step)| StepView { time: rfc3339(at), step });
         EpisodeView {
@@ -152,9 +154,9 @@ impl Ward {
     }
 
     /// Who answers: a member of the staff who has shown that it is they, or who is asked at this moment.
-    fn answers(&self, number: u64, by: &By, name: Option<&str>) -> Result<String, AlarmError> {
-        let now = self.now().mono;
-        let state = self.state();
+    fn answers(self, number: u64, by: &By, name: Option<&str>) -> Result<String, AlarmError> {
+        let now = self.ward.now().mono;
+        let state = self.ward.state();
         let all = state.directory.clinicians();
         let own = by.to_string();
         // A token is nobody who could come.
@@ -183,15 +185,10 @@ impl Ward {
     ///
     /// # Errors
     /// [`AlarmError`].
-    pub async fn take_alarm(
-        &self,
-        number: u64,
-        by: &By,
-        name: Option<&str>,
-    ) -> Result<AlarmView, AlarmError> {
+    pub async fn take_alarm(self, number: u64, by: &By, name: Option<&str>) -> Result<AlarmView, AlarmError> {
         let name = self.answers(number, by, name)?;
-        let view = self.with_monitor(|monitor, cx, now| monitor.accept(cx, number, &name, now))?;
-        self.written_soon().await;
+        let view = self.ward.with_monitor(|monitor, cx, now| monitor.accept(cx, number, &name, now))?;
+        self.ward.written_soon().await;
         Ok(view)
     }
 
@@ -199,33 +196,23 @@ impl Ward {
     ///
     /// # Errors
     /// [`AlarmError`].
-    pub async fn pass_alarm(
-        &self,
-        number: u64,
-        by: &By,
-        name: Option<&str>,
-    ) -> Result<AlarmView, AlarmError> {
+    pub async fn pass_alarm(self, number: u64, by: &By, name: Option<&str>) -> Result<AlarmView, AlarmError> {
         let name = self.answers(number, by, name)?;
-        self.with_alarms(|state, now| state.monitor.pass(number, &name, now))?;
-        self.written_soon().await;
-        let now = self.now();
-        let state = self.state();
+        self.ward.with_alarms(|state, now| state.monitor.pass(number, &name, now))?;
+        self.ward.written_soon().await;
+        let now = self.ward.now();
+        let state = self.ward.state();
         let alarm = state.monitor.alarms().iter().find(|alarm| alarm.number == number);
         Ok(alarm
             .map(|alarm| state.monitor.alarm_view(state.context(), alarm, now))
             .ok_or(NotTaken::Over(number))?)
     }
 
-    pub async fn written_soon(&self) {
-        // What the disk does not take in time, it takes later.
-        timeout(DISK_LIMIT, self.journal_is_written()).await.ok();
-    }
-
     /// No sound for a while; for how long.
-    pub fn silence(&self, time: Duration, by: &By) -> Duration {
-        let time = self.with_alarms(|state, now| state.monitor.silence(time, now.mono));
+    pub fn silence(self, time: Duration, by: &By) -> Duration {
+        let time = self.ward.with_alarms(|state, now| state.monitor.silence(time, now.mono));
         let seconds = time.as_secs();
-        self.happened(Happening::Silenced { seconds, by: by.clone() });
+        self.ward.happened(Happening::Silenced { seconds, by: by.clone() });
         time
     }
 
@@ -234,7 +221,7 @@ impl Ward {
     /// # Errors
     /// [`AlarmError::Senseless`], [`AlarmError::People`].
     pub async fn limit(
-        &self,
+        self,
         patient: &PatientId,
         profile: Option<Profile>,
         own: BTreeMap<Sign, Option<Range>>,
@@ -244,22 +231,22 @@ impl Ward {
             range.map_or(Ok(()), |range| range.check(*sign))?;
         }
         if profile.is_none() && own.is_empty() {
-            return Ok(self.limits_of(patient).await?);
+            return Ok(self.ward.admissions().limits_of(patient).await?);
         }
-        Ok(self.change_limits(patient, profile, own, by).await?)
+        Ok(self.ward.admissions().change_limits(patient, profile, own, by).await?)
     }
 
     /// When the owner of an accepted alarm is reminded.
     #[must_use]
-    pub fn alarm_reminders(&self) -> Reminders {
-        self.state().monitor.reminders()
+    pub fn alarm_reminders(self) -> Reminders {
+        self.ward.state().monitor.reminders()
     }
 
     /// Changes the reminder times.
     ///
     /// # Errors
     /// [`AlarmError::Reminders`], [`AlarmError::People`].
-    pub async fn set_alarm_reminders(&self, reminders: Reminders, by: &By) -> Result<Reminders, AlarmError> {
+    pub async fn set_alarm_reminders(self, reminders: Reminders, by: &By) -> Result<Reminders, AlarmError> {
         if !reminders.are_valid() {
             return Err(AlarmError::Reminders);
         }
@@ -275,15 +262,15 @@ impl Ward {
 
     /// After which times alarms go on.
     #[must_use]
-    pub fn alarm_times(&self) -> Times {
-        self.state().monitor.times()
+    pub fn alarm_times(self) -> Times {
+        self.ward.state().monitor.times()
     }
 
     /// Changes them.
     ///
     /// # Errors
     /// [`AlarmError::Times`], [`AlarmError::People`].
-    pub async fn set_alarm_times(&self, times: Times, by: &By) -> Result<Times, AlarmError> {
+    pub async fn set_alarm_times(self, times: Times, by: &By) -> Result<Times, AlarmError> {
         if !times.are_in_order() {
             return Err(AlarmError::Times);
         }
@@ -299,15 +286,15 @@ impl Ward {
 
     /// Stores a setting with its journal entry, and then applies it.
     async fn save_setting(
-        &self,
+        self,
         event: Happening,
         save: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
         apply: impl FnOnce(&mut Monitor) + Send,
     ) -> Result<(), PeopleError> {
-        let (now, recorded) = (self.now().wall, event.clone());
-        self.store.write(move |ledger| save(ledger).and_then(|()| ledger.note(&recorded, now))).await?;
-        self.with_alarms(|state, _| apply(&mut state.monitor));
-        self.publish(event);
+        let (now, recorded) = (self.ward.now().wall, event.clone());
+        self.ward.store.write(move |ledger| save(ledger).and_then(|()| ledger.note(&recorded, now))).await?;
+        self.ward.with_alarms(|state, _| apply(&mut state.monitor));
+        self.ward.publish(event);
         Ok(())
     }
 }

@@ -12,11 +12,13 @@ use audit::{
 use crypto::identity::SigningKey;
 use gateway_model::{
     actor::By,
+    arguments::Stream,
     event::rfc3339,
     journal::{AuditStep, Happening, Shown},
+    view::{EntryView, JournalProof, Row},
 };
 use gateway_reports::audit::signer;
-use gateway_store::{Ledger, StoreError, audit::Dispute};
+use gateway_store::{Ledger, StoreError, audit::Dispute, journal::Chain};
 use protocol::{
     consult::Private,
     error::Fault,
@@ -25,10 +27,12 @@ use protocol::{
 use thiserror::Error;
 use tokio::time::timeout;
 
-use crate::{Ward, journal::DISK_LIMIT, state::audit::Reading};
+use crate::{journal::DISK_LIMIT, services::AuditService, state::audit::Reading};
 
 /// How often it is looked whether the tree has all rows.
 const LOOKED: Duration = Duration::from_secs(60);
+/// Rows that a reader gets at once at most.
+const PAGE: u32 = 1_000;
 
 /// Why rows stay on the disk.
 #[derive(Debug, Error)]
@@ -41,17 +45,17 @@ pub enum ArchiveError {
     Store(#[from] StoreError),
 }
 
-impl Ward {
+impl AuditService<'_> {
     /// Journals that somebody was shown something. It waits for no disk.
-    pub fn was_read(&self, patient: Option<PatientId>, what: Shown, by: &By) {
+    pub fn was_read(self, patient: Option<PatientId>, what: Shown, by: &By) {
         if !self.reads_again(patient.clone(), Reading::Data(what), by) {
-            self.happened(Happening::Read { patient, what, by: by.clone() });
+            self.ward.happened(Happening::Read { patient, what, by: by.clone() });
         }
     }
 
     /// Whether the journal has this reading already, of the last hour. If not, the caller writes it there.
-    pub(crate) fn reads_again(&self, patient: Option<PatientId>, what: Reading, by: &By) -> bool {
-        self.state().audit.reads_again(patient, what, by, self.now().mono)
+    pub(crate) fn reads_again(self, patient: Option<PatientId>, what: Reading, by: &By) -> bool {
+        self.ward.state().audit.reads_again(patient, what, by, self.ward.now().mono)
     }
 
     /// Answers a patient's program, which trusts this alert key. What the disk cannot give now it asks for again; its session is needed for emergencies.
@@ -59,15 +63,15 @@ impl Ward {
     /// # Errors
     /// [`Fault::PeerMalformed`].
     pub async fn prove(
-        &self,
+        self,
         patient: PatientId,
         key: &SigningKey,
         body: &Private,
     ) -> Result<Option<Private>, Fault> {
-        let (gateway, now) = (self.identity.gateway, self.now().wall);
+        let (gateway, now) = (self.ward.identity.gateway, self.ward.now().wall);
         let reply = match wire::decode(body)? {
             Request::Prove { since } => {
-                let proved = self.store.read(move |view| {
+                let proved = self.ward.store.read(move |view| {
                     let size = view.tree_size()?;
                     if since.max(1) > size && view.is_tree_behind()? {
                         return Ok(None);
@@ -78,7 +82,7 @@ impl Ward {
                 proved.await.map(|proved| proved.map(signed))
             }
             Request::Rows { after, size } => {
-                let page = self.store.list(move |view| {
+                let page = self.ward.store.list(move |view| {
                     (size <= view.tree_size()?).then(|| view.rows_about(&patient, after, size)).transpose()
                 });
                 page.await
@@ -94,20 +98,20 @@ impl Ward {
     }
 
     /// The gateway believes its own signature and its own tree, not the patient.
-    async fn hear_head(&self, patient: PatientId, head: Head) -> Result<(), StoreError> {
-        let keyring = self.keyring();
-        let Some(key) = signer(&head, self.identity.gateway, &keyring.verifiers()).cloned() else {
+    async fn hear_head(self, patient: PatientId, head: Head) -> Result<(), StoreError> {
+        let keyring = self.ward.keyring();
+        let Some(key) = signer(&head, self.ward.identity.gateway, &keyring.verifiers()).cloned() else {
             let fault = Fault::DeniedProof("signature of a head of AUDIT");
-            self.refused("its session", Some(&ClientId::Patient(patient)), &fault);
+            self.ward.sessions().refused("its session", Some(&ClientId::Patient(patient)), &fault);
             return Ok(());
         };
         // A key that was retired may have been stolen.
         if !keyring.served_logins().any(|login| login.key.alerts.verifying_key() == key) {
             return Ok(());
         }
-        let dispute = Dispute { patient, head, shown: self.now().wall };
+        let dispute = Dispute { patient, head, shown: self.ward.now().wall };
         let shown = dispute.shown;
-        let told = self.store.write(move |ledger| {
+        let told = self.ward.store.write(move |ledger| {
             let Dispute { patient, head, .. } = &dispute;
             let is_there = if head.size <= ledger.tree_size()? {
                 ledger.frontier(head.size)?.root() == head.root
@@ -130,9 +134,9 @@ impl Ward {
         });
         if let Some((happening, restored)) = told.await? {
             if !restored {
-                self.state().audit.record_dispute(Some(shown));
+                self.ward.state().audit.record_dispute(Some(shown));
             }
-            self.publish(happening);
+            self.ward.publish(happening);
         }
         Ok(())
     }
@@ -142,14 +146,14 @@ impl Ward {
     /// # Errors
     /// [`ArchiveError`] names the cause.
     pub async fn archive(
-        &self,
+        self,
         last: u64,
         root: [u8; 32],
         even_unread: bool,
         by: &By,
     ) -> Result<(), ArchiveError> {
-        let (by, now) = (by.clone(), self.now().wall);
-        let closed = self.store.write(move |ledger| {
+        let (by, now) = (by.clone(), self.ward.now().wall);
+        let closed = self.ward.store.write(move |ledger| {
             let (first, unread) = (ledger.archived()?.n + 1, ledger.readers_before(last)?);
             if last < first || last > ledger.tree_size()? || ledger.frontier(last)?.root() != root {
                 return Ok(Err(ArchiveError::Another));
@@ -162,28 +166,30 @@ impl Ward {
             ledger.note(&happening, now)?;
             Ok(Ok(happening))
         });
-        self.publish(closed.await??);
+        self.ward.publish(closed.await??);
         Ok(self.in_parts(|ledger| ledger.drop_archived()).await?)
     }
 
     /// Takes the past into the tree, and ends a removal that was cut off; never returns.
-    pub(crate) async fn keep_tree(&self) {
+    pub(crate) async fn keep_tree(self) {
         let mut tick = tokio::time::interval(LOOKED);
         loop {
             tick.tick().await;
-            let now = self.now().mono;
-            self.state().audit.expire(now);
+            let now = self.ward.now().mono;
+            self.ward.state().audit.expire(now);
             if let Err(error) = self.tend_tree().await {
                 tracing::warn!(%error, "the tree of the journal waits");
             }
         }
     }
 
-    async fn tend_tree(&self) -> Result<(), StoreError> {
-        let found =
-            self.store.read(|view| Ok((view.is_tree_behind()?, view.has_archived_rows()?, view.disputes()?)));
+    async fn tend_tree(self) -> Result<(), StoreError> {
+        let found = self
+            .ward
+            .store
+            .read(|view| Ok((view.is_tree_behind()?, view.has_archived_rows()?, view.disputes()?)));
         let (is_behind, has_archived, disputes) = found.await?;
-        self.state().audit.record_dispute(disputes.last().map(|dispute| dispute.shown));
+        self.ward.state().audit.record_dispute(disputes.last().map(|dispute| dispute.shown));
         if is_behind {
             self.in_parts(|ledger| ledger.grow_tree()).await?;
         }
@@ -194,13 +200,93 @@ impl Ward {
     }
 
     /// Does a job until it has nothing left to do. Half of the time is the ward's.
-    async fn in_parts(&self, job: fn(&Ledger<'_>) -> Result<bool, StoreError>) -> Result<(), StoreError> {
+    async fn in_parts(self, job: fn(&Ledger<'_>) -> Result<bool, StoreError>) -> Result<(), StoreError> {
         loop {
-            let began = self.now().mono;
-            if !self.store.write_alone(job).await? {
+            let began = self.ward.now().mono;
+            if !self.ward.store.write_alone(job).await? {
                 return Ok(());
             }
-            tokio::time::sleep(self.now().mono.since(began)).await;
+            tokio::time::sleep(self.ward.now().mono.since(began)).await;
+        }
+    }
+
+    /// The last `limit` rows of the journal, the newest first.
+    ///
+    /// # Errors
+    /// The store's.
+    pub async fn journal(self, limit: u32) -> Result<Vec<EntryView>, StoreError> {
+        let entries = self.ward.store.list(move |view| view.last_of_journal(limit)).await?;
+        Ok(entries.into_iter().map(EntryView::new).collect())
+    }
+
+    /// Whether the journal is what was written.
+    ///
+    /// # Errors
+    /// The store's.
+    pub async fn verify_journal(self) -> Result<JournalProof, StoreError> {
+        let mut chain = Chain::default();
+        loop {
+            match self.ward.store.list(move |view| view.verify_more(chain)).await {
+                Ok(Some(further)) => chain = further,
+                Ok(None) => {
+                    return Ok(JournalProof {
+                        rows: chain.n,
+                        hash: hex::encode(chain.hash),
+                        broken_at: None,
+                    });
+                }
+                Err(StoreError::JournalBroken(n)) => {
+                    return Ok(JournalProof { rows: n - 1, hash: String::new(), broken_at: Some(n) });
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// What comes in a stream after `done`, or after what the reader had dealt with when it last said so; where there is nothing
+    /// yet, the next within `wait`.
+    ///
+    /// # Errors
+    /// The store's.
+    pub async fn follow(
+        self,
+        reader: String,
+        stream: Stream,
+        done: Option<u64>,
+        limit: u32,
+        wait: Duration,
+    ) -> Result<Vec<Row>, StoreError> {
+        let after = match done {
+            Some(done) => {
+                let kept = self.ward.store.write(move |ledger| ledger.advance(&reader, stream, done)).await;
+                if let Err(error) = kept {
+                    if !error.is_of_the_disk() {
+                        return Err(error);
+                    }
+                    // It knows better itself. After its own end it gets some again.
+                    tracing::warn!(%error, "how far a reader is could not be kept");
+                }
+                done
+            }
+            None => self.ward.store.list(move |view| view.reader(&reader, stream)).await?,
+        };
+        let mut commits = self.ward.store.commits();
+        let end = tokio::time::Instant::now() + wait;
+        loop {
+            commits.mark_unchanged();
+            let rows = self.ward.store.list(move |view| match stream {
+                Stream::Journal => {
+                    let entries = view.journal_after(after, limit.min(PAGE))?.into_iter();
+                    Ok(entries.map(EntryView::new).map(Row::Happened).collect::<Vec<_>>())
+                }
+                Stream::Samples => {
+                    Ok(view.outbox_after(after, limit.min(PAGE))?.iter().map(Row::from).collect())
+                }
+            });
+            let rows = rows.await?;
+            if !rows.is_empty() || tokio::time::timeout_at(end, commits.changed()).await.is_err() {
+                return Ok(rows);
+            }
         }
     }
 }

@@ -22,7 +22,7 @@ use tokio::{
     task::{JoinSet, spawn_blocking},
 };
 
-use crate::{Ward, answering::AlarmError, pairing::PeopleError};
+use crate::{answering::AlarmError, pairing::PeopleError, services::MonitoringService};
 
 /// Longest time that is rehearsed: 31 days, and the hour that a large ward may take.
 const LONGEST: Duration = Duration::from_secs(31 * 86_400 + 3_600);
@@ -184,13 +184,13 @@ pub async fn rehearse(store: &Store, bed: Bed, since: UnixMillis) -> Result<Rehe
     Ok(Rehearsed { measured, spells: courses.map(Course::end) })
 }
 
-impl Ward {
+impl MonitoringService<'_> {
     /// What a change of limits would have done to the alarms of these patients, or of all, each with their own limits.
     ///
     /// # Errors
     /// [`AlarmError::Senseless`], [`AlarmError::People`].
     pub async fn rehearse(
-        &self,
+        self,
         patients: Vec<PatientId>,
         since: UnixMillis,
         profile: Option<Profile>,
@@ -199,13 +199,13 @@ impl Ward {
         for (sign, range) in own {
             range.map_or(Ok(()), |range| range.check(*sign))?;
         }
-        let now = self.now();
+        let now = self.ward.now();
         if now.wall.since(since) > LONGEST {
             return Err(PeopleError::Rehearsal.into());
         }
         let mut heard = JoinSet::new();
         let beds = {
-            let state = self.state();
+            let state = self.ward.state();
             let whose = if patients.is_empty() {
                 state.directory.people().keys().cloned().collect()
             } else {
@@ -220,7 +220,7 @@ impl Ward {
         for (place, person) in beds.into_iter().enumerate() {
             let limits = [person.limits.clone(), person.limits.clone().changed(profile, own)];
             let bed = Bed { patient: person.patient.clone(), limits };
-            let store = self.store.clone();
+            let store = self.ward.store.clone();
             heard.spawn(async move { (place, person, rehearse(&store, bed, since).await) });
         }
         let mut views = BTreeMap::new();

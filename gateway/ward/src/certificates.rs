@@ -24,46 +24,49 @@ use rustls::CertificateError;
 use tokio::time::timeout;
 
 use crate::{
-    Ward,
     devices::{ANSWER_LIMIT, link_for_orders, name_of},
     local,
     provisioning::ProvisionError,
+    services::ProvisioningService,
     state::sessions::Renewal,
 };
 
 /// How soon a device in session is asked again that has not taken its next certificate.
 const RENEW_AGAIN: Duration = Duration::from_secs(3_600);
 
-impl Ward {
+impl ProvisioningService<'_> {
     /// Reads the authority, which the first start makes, and the revocation list.
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn learn_authority(&self) -> Result<(), ProvisionError> {
-        self.store.write(|ledger| ledger.found_authority(&SigningKey::generate(&mut system_rng()))).await?;
-        self.learn_keys().await?;
+    pub async fn learn_authority(self) -> Result<(), ProvisionError> {
+        self.ward
+            .store
+            .write(|ledger| ledger.found_authority(&SigningKey::generate(&mut system_rng())))
+            .await?;
+        self.ward.keys().learn_keys().await?;
         Ok(self.tend_certificates().await?)
     }
 
     /// The number of the authority that signs today.
-    fn newest_authority(&self) -> u64 {
-        self.keyring().authorities.last().map_or(0, |newest| newest.n)
+    fn newest_authority(self) -> u64 {
+        self.ward.keyring().authorities.last().map_or(0, |newest| newest.n)
     }
 
     /// A certificate that is good, or ended within the grace, was good then.
-    fn grace_began(&self) -> UnixMillis {
-        UnixMillis(self.now().wall.0.saturating_sub(GRACE.as_secs() * 1_000))
+    fn grace_began(self) -> UnixMillis {
+        UnixMillis(self.ward.now().wall.0.saturating_sub(GRACE.as_secs() * 1_000))
     }
 
     /// Checks chain, end and revocation list of a certificate that somebody shows in TLS.
     ///
     /// # Errors
     /// If the certificate is not valid for this gateway.
-    pub fn verify_certificate(&self, der: &[u8]) -> Result<Certificate, rustls::Error> {
-        let keyring = self.keyring();
+    pub fn verify_certificate(self, der: &[u8]) -> Result<Certificate, rustls::Error> {
+        let keyring = self.ward.keyring();
         let verdicts = keyring.served_authorities().map(|it| it.key.root().verify(der, self.grace_began()));
         let certificate = verdicts.reduce(Result::or).ok_or(CertificateError::UnknownIssuer)??;
-        if self.state().sessions.is_certificate_revoked(&certificate.serial) {
+        if self.ward.state().sessions.is_certificate_revoked(&certificate.serial) {
             return Err(CertificateError::Revoked.into());
         }
         Ok(certificate)
@@ -75,7 +78,7 @@ impl Ward {
     /// # Errors
     /// [`Fault`] names the cause.
     pub async fn require_certificate(
-        &self,
+        self,
         client: &ClientId,
         login: KeyId,
         shown: Option<&Certificate>,
@@ -112,52 +115,55 @@ impl Ward {
     /// # Errors
     /// [`ProvisionError`] names the cause.
     pub async fn look_at_certificate(
-        &self,
+        self,
         client: &ClientId,
         shown: Option<Certificate>,
     ) -> Result<(), ProvisionError> {
         let mut installed = self.installed(client).await?;
         if let Some(shown) = shown.filter(|shown| shown.serial != installed.serial) {
-            let (serial, issuer) = (shown.serial, self.keyring().issuer_of(&shown.der));
-            self.store
+            let (serial, issuer) = (shown.serial, self.ward.keyring().issuer_of(&shown.der));
+            self.ward
+                .store
                 .write(move |ledger| ledger.keep_certificate(&shown, issuer, &installed.origin))
                 .await?;
             self.install(client, serial).await?;
             installed = self.installed(client).await?;
         }
-        if installed.expires <= self.now().wall + RENEWAL || installed.authority < self.newest_authority() {
+        if installed.expires <= self.ward.now().wall + RENEWAL
+            || installed.authority < self.newest_authority()
+        {
             self.renew(client, None).await?;
         }
         Ok(())
     }
 
-    async fn certificates_of(&self, client: &ClientId) -> Result<Vec<Issued>, StoreError> {
+    async fn certificates_of(self, client: &ClientId) -> Result<Vec<Issued>, StoreError> {
         let client = client.clone();
-        self.store.read(move |view| view.certificates_of(&client)).await
+        self.ward.store.read(move |view| view.certificates_of(&client)).await
     }
 
-    async fn installed(&self, client: &ClientId) -> Result<Issued, ProvisionError> {
+    async fn installed(self, client: &ClientId) -> Result<Issued, ProvisionError> {
         let mut own = self.certificates_of(client).await?.into_iter();
         own.find(|issued| issued.stage == Stage::Installed).ok_or(ProvisionError::NoCertificate)
     }
 
     /// Puts on the list at once what was revoked of a client.
-    pub(crate) async fn learn_revoked(&self, client: &ClientId) {
+    pub(crate) async fn learn_revoked(self, client: &ClientId) {
         // What cannot be read now is there within a minute.
         let own = self.certificates_of(client).await.unwrap_or_default();
         let revoked = own.iter().filter(|issued| issued.stage == Stage::Revoked);
-        self.state().sessions.revoke_certificates(revoked.map(|issued| issued.serial));
+        self.ward.state().sessions.revoke_certificates(revoked.map(|issued| issued.serial));
     }
 
     /// Renews what is due, counts what is about to end, and forgets what is long over.
-    pub(crate) async fn tend_certificates(&self) -> Result<(), StoreError> {
-        let (now, over, newest) = (self.now(), self.grace_began(), self.newest_authority());
-        let read = self.store.read(move |view| {
+    pub(crate) async fn tend_certificates(self) -> Result<(), StoreError> {
+        let (now, over, newest) = (self.ward.now(), self.grace_began(), self.newest_authority());
+        let read = self.ward.store.read(move |view| {
             Ok((view.certificates_due(now.wall + RENEWAL, newest)?, view.revoked_certificates()?))
         });
         let (mut due, revoked) = read.await?;
         {
-            let mut state = self.state();
+            let mut state = self.ward.state();
             let ending = due.iter().filter(|due| Status::at(due.expires, now.wall) != Status::Valid).count();
             state.sessions.load_certificates(revoked, ending);
             due.retain(|due| {
@@ -171,19 +177,19 @@ impl Ward {
                 tracing::warn!(%client, %error, "its certificate is not renewed");
             }
         }
-        self.store.write(move |ledger| ledger.forget_certificates(over)).await
+        self.ward.store.write(move |ledger| ledger.forget_certificates(over)).await
     }
 
-    async fn renew(&self, client: &ClientId, by: Option<By>) -> Result<(), ProvisionError> {
+    async fn renew(self, client: &ClientId, by: Option<By>) -> Result<(), ProvisionError> {
         let is_computer = matches!(client, ClientId::Patient(_));
-        let renewal = Renewal { at: self.now().mono, by, awaits_request: is_computer };
-        link_for_orders(&mut self.state().sessions, client)?.renewal = Some(renewal);
+        let renewal = Renewal { at: self.ward.now().mono, by, awaits_request: is_computer };
+        link_for_orders(&mut self.ward.state().sessions, client)?.renewal = Some(renewal);
         if is_computer {
             return self.order(client, &Order::Renew);
         }
         let id = client.clone();
         let enrolled =
-            self.store.read(move |view| view.client(&id)?.ok_or(StoreError::UnknownClient)).await?;
+            self.ward.store.read(move |view| view.client(&id)?.ok_or(StoreError::UnknownClient)).await?;
         let LoginVerifyingKey::Ed25519(key) = enrolled.pinned()?.login else {
             return Err(Failure::Certificate.into());
         };
@@ -191,25 +197,31 @@ impl Ward {
     }
 
     /// The old one stays good until the device has this one.
-    async fn send_certificate(&self, client: &ClientId, key: &VerifyingKey) -> Result<(), ProvisionError> {
+    async fn send_certificate(self, client: &ClientId, key: &VerifyingKey) -> Result<(), ProvisionError> {
         let Issued { login, origin, .. } = self.installed(client).await?;
-        let keyring = self.keyring();
+        let keyring = self.ward.keyring();
         let authority = keyring.authorities.last().ok_or(Failure::Certificate)?;
-        let next = authority.key.issue(client, login, key, self.now().wall, &mut system_rng())?;
+        let next = authority.key.issue(client, login, key, self.ward.now().wall, &mut system_rng())?;
         let (issuer, der) = (authority.n, next.der.clone());
         let order = match issuer {
             0 => Order::Certificate(der),
             _ => Order::Authority(authority.key.root().der().to_vec(), der),
         };
-        self.store.write(move |ledger| ledger.keep_certificate(&next, issuer, &origin)).await?;
+        self.ward.store.write(move |ledger| ledger.keep_certificate(&next, issuer, &origin)).await?;
         self.order(client, &order)
     }
 
-    async fn install(&self, client: &ClientId, serial: [u8; 16]) -> Result<(), ProvisionError> {
-        let by =
-            self.state().sessions.link_mut(client).renewal.as_mut().and_then(|renewal| renewal.by.take());
-        let (id, now) = (client.clone(), self.now().wall);
-        let installed = self.store.write(move |ledger| {
+    async fn install(self, client: &ClientId, serial: [u8; 16]) -> Result<(), ProvisionError> {
+        let by = self
+            .ward
+            .state()
+            .sessions
+            .link_mut(client)
+            .renewal
+            .as_mut()
+            .and_then(|renewal| renewal.by.take());
+        let (id, now) = (client.clone(), self.ward.now().wall);
+        let installed = self.ward.store.write(move |ledger| {
             let Some(installed) = ledger.install_certificate(&id, Some(serial))? else { return Ok(None) };
             let renewed =
                 Happening::CertificateRenewed { client: id, expires: rfc3339(installed.expires), by };
@@ -217,7 +229,7 @@ impl Ward {
         });
         if let Some(renewed) = installed.await? {
             self.learn_revoked(client).await;
-            self.publish(renewed);
+            self.ward.publish(renewed);
         }
         Ok(())
     }
@@ -226,12 +238,13 @@ impl Ward {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn take_answer(&self, client: &ClientId, body: &[u8]) -> Result<(), ProvisionError> {
+    pub async fn take_answer(self, client: &ClientId, body: &[u8]) -> Result<(), ProvisionError> {
         match decode(body) {
             Some(Answer::Erasing) => self.hear_erasing(client),
             Some(Answer::Installed(serial)) => self.install(client, serial).await?,
             Some(Answer::SigningRequest(request)) => {
                 let is_asked = self
+                    .ward
                     .state()
                     .sessions
                     .link_mut(client)
@@ -251,15 +264,15 @@ impl Ward {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn rotate_certificate(&self, name: &str, by: &By) -> Result<CertificateView, ProvisionError> {
+    pub async fn rotate_certificate(self, name: &str, by: &By) -> Result<CertificateView, ProvisionError> {
         let device = self.find_device(name).await?;
         self.installed(&device.id).await?;
-        let renewed = self.next_happening(|happening| matches!(happening, Happening::CertificateRenewed { client, .. } if *client == device.id));
+        let renewed = self.ward.next_happening(|happening| matches!(happening, Happening::CertificateRenewed { client, .. } if *client == device.id));
         self.renew(&device.id, Some(by.clone())).await?;
         timeout(ANSWER_LIMIT, renewed).await.map_err(|_| ProvisionError::NoAnswer)?;
         Ok(CertificateView {
             name: name_of(&device),
-            ..view(&self.installed(&device.id).await?, self.now().wall)
+            ..view(&self.installed(&device.id).await?, self.ward.now().wall)
         })
     }
 
@@ -267,9 +280,9 @@ impl Ward {
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn certificates(&self) -> Result<Vec<CertificateView>, StoreError> {
-        let all = self.store.list(|view| view.issued_certificates()).await?;
-        let mut all: Vec<_> = all.iter().rev().map(|issued| view(issued, self.now().wall)).collect();
+    pub async fn certificates(self) -> Result<Vec<CertificateView>, StoreError> {
+        let all = self.ward.store.list(|view| view.issued_certificates()).await?;
+        let mut all: Vec<_> = all.iter().rev().map(|issued| view(issued, self.ward.now().wall)).collect();
         all.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(all)
     }

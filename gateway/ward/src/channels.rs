@@ -9,19 +9,19 @@ use gateway_model::{
 use gateway_store::{channels::Contact, staff::key};
 
 use crate::{
-    Ward,
+    services::NotificationService,
     staff::{StaffError, known},
     state::{health::called, monitor::Calling},
 };
 
-impl Ward {
-    pub fn channels(&self, is_shown: impl Fn(&str) -> bool) -> Vec<ChannelView> {
-        let state = self.state();
+impl NotificationService<'_> {
+    pub fn channels(self, is_shown: impl Fn(&str) -> bool) -> Vec<ChannelView> {
+        let state = self.ward.state();
         state.health.channel_views(&state.directory, is_shown)
     }
 
-    pub fn contacts(&self) -> Vec<Contact> {
-        self.state().directory.staff().contacts.clone()
+    pub fn contacts(self) -> Vec<Contact> {
+        self.ward.state().directory.staff().contacts.clone()
     }
 
     /// Somebody is told there from now on, in the place of where they were by that kind. A chat is one person's.
@@ -29,14 +29,14 @@ impl Ward {
     /// # Errors
     /// [`StaffError`] names the cause.
     pub async fn add_contact(
-        &self,
+        self,
         name: &str,
         (kind, address): (ChannelKind, String),
         names: bool,
         by: &By,
     ) -> Result<(), StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
-        let added = self.change_staff(move |ledger, added| {
+        let added = self.ward.personnel().change_staff(move |ledger, added| {
             let who = known(ledger, &name)?.name;
             let contact =
                 Contact { member: key(&who), kind, address, names, added, added_by: by.to_string() };
@@ -56,7 +56,7 @@ impl Ward {
             Ok((channel.clone(), Some(Happening::Channel { channel, step })))
         });
         let channel = added.await?;
-        self.state().health.reset_channel(&channel);
+        self.ward.state().health.reset_channel(&channel);
         Ok(())
     }
 
@@ -64,9 +64,9 @@ impl Ward {
     ///
     /// # Errors
     /// [`StaffError`] names the cause.
-    pub async fn remove_contact(&self, name: &str, kind: ChannelKind, by: &By) -> Result<bool, StaffError> {
+    pub async fn remove_contact(self, name: &str, kind: ChannelKind, by: &By) -> Result<bool, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
-        let removed = self.change_staff(move |ledger, _| {
+        let removed = self.ward.personnel().change_staff(move |ledger, _| {
             let who = known(ledger, &name)?.name;
             let was_there = ledger.end_contact(&key(&who), kind)?;
             let told = Happening::Channel { channel: called(&who, kind), step: ChannelStep::Removed { by } };
@@ -76,22 +76,22 @@ impl Ward {
     }
 
     /// The alarms that call, the most urgent first; `None`: this copy is not the gateway, and calls nobody.
-    pub fn calls(&self) -> Option<Vec<Calling>> {
-        self.read_monitor(|monitor, cx| monitor.calls(cx, self.now()))
+    pub fn calls(self) -> Option<Vec<Calling>> {
+        self.ward.read_monitor(|monitor, cx| monitor.calls(cx, self.ward.now()))
     }
 
     /// A channel has confirmed an alarm, or `why` not.
-    pub fn note_told(&self, alarm: u64, who: &str, channel: ChannelKind, why: Option<String>) {
+    pub fn note_told(self, alarm: u64, who: &str, channel: ChannelKind, why: Option<String>) {
         let (who, channel) = (who.to_owned(), channel.to_string());
         let step = match why {
             None => Step::Told { who, channel },
             Some(why) => Step::NotTold { who, channel, why },
         };
-        self.with_alarms(|state, now| state.monitor.note(alarm, step, now));
+        self.ward.with_alarms(|state, now| state.monitor.note(alarm, step, now));
     }
 
     /// A channel has confirmed something, or has this trouble.
-    pub fn channel_stands(&self, channel: &str, trouble: Option<String>) {
-        self.report_health(|health| health.set_channel(channel, trouble, self.now()));
+    pub fn channel_stands(self, channel: &str, trouble: Option<String>) {
+        self.ward.report_health(|health| health.set_channel(channel, trouble, self.ward.now()));
     }
 }

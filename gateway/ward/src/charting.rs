@@ -12,26 +12,27 @@ use gateway_model::{
 use gateway_store::{StoreError, observations::Observed};
 use protocol::{id::PatientId, time::UnixMillis};
 
-use crate::{Ward, pairing::PeopleError};
+use crate::{pairing::PeopleError, services::ObservationService};
 
-impl Ward {
+impl ObservationService<'_> {
     /// Reads what was observed last of those who are here.
-    pub(crate) async fn learn_observed(&self) -> Result<(), StoreError> {
-        let now = self.now();
+    pub(crate) async fn learn_observed(self) -> Result<(), StoreError> {
+        let now = self.ward.now();
         let here: Vec<(PatientId, UnixMillis)> = self
+            .ward
             .state()
             .directory
             .people()
             .values()
             .map(|person| (person.patient.clone(), person.admitted))
             .collect();
-        let all = self.store.read(move |view| {
+        let all = self.ward.store.read(move |view| {
             let of = |(patient, admitted)| Ok((view.observed_since(&patient, admitted)?, patient));
             here.into_iter().map(of).collect::<Result<Vec<_>, StoreError>>()
         });
         let all = all.await?;
         for (observed, patient) in all {
-            self.change_monitor(|monitor, cx| monitor.load_chart(cx, patient, &observed, now));
+            self.ward.change_monitor(|monitor, cx| monitor.load_chart(cx, patient, &observed, now));
         }
         Ok(())
     }
@@ -40,9 +41,9 @@ impl Ward {
     ///
     /// # Errors
     /// [`PeopleError::Store`].
-    pub async fn observed(&self, patient: &PatientId) -> Result<Vec<ObservedView>, PeopleError> {
+    pub async fn observed(self, patient: &PatientId) -> Result<Vec<ObservedView>, PeopleError> {
         let (id, since) = (patient.clone(), self.admitted(patient));
-        let observed = self.store.list(move |view| view.observed_since(&id, since)).await?;
+        let observed = self.ward.store.list(move |view| view.observed_since(&id, since)).await?;
         let view = |(number, Observed { at, by, observation, score, withdrawn_by, .. })| ObservedView {
             number,
             time: rfc3339(at),
@@ -55,8 +56,8 @@ impl Ward {
         Ok(observed.into_iter().rev().map(view).collect())
     }
 
-    fn admitted(&self, patient: &PatientId) -> UnixMillis {
-        self.known(patient).map_or(UnixMillis(0), |person| person.admitted)
+    fn admitted(self, patient: &PatientId) -> UnixMillis {
+        self.ward.admissions().known(patient).map_or(UnixMillis(0), |person| person.admitted)
     }
 
     /// An observation was entered by mistake. It stays in the record, marked, and counts no more.
@@ -64,14 +65,15 @@ impl Ward {
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Observation`], [`PeopleError::Store`].
     pub async fn withdraw_observation(
-        &self,
+        self,
         patient: &PatientId,
         number: u64,
         by: &By,
     ) -> Result<News2View, PeopleError> {
         self.news2(Some(patient))?;
-        let (id, author, since, now) = (patient.clone(), by.clone(), self.admitted(patient), self.now().wall);
-        let withdrawn = self.store.write(move |ledger| {
+        let (id, author, since, now) =
+            (patient.clone(), by.clone(), self.admitted(patient), self.ward.now().wall);
+        let withdrawn = self.ward.store.write(move |ledger| {
             let is_it = |(n, one): &(u64, Observed)| *n == number && one.withdrawn_by.is_none();
             let Some((_, wrong)) = ledger.observed_since(&id, since)?.into_iter().find(is_it) else {
                 return Ok(Err(BadObservation::NoneToWithdraw(id)));
@@ -88,14 +90,14 @@ impl Ward {
             Ok(Ok((happening, wrong, left)))
         });
         let (happening, wrong, left) = withdrawn.await??;
-        let now = self.now();
-        self.change_monitor(|monitor, cx| {
+        let now = self.ward.now();
+        self.ward.change_monitor(|monitor, cx| {
             monitor.administer(cx, patient, Latch::Correction, Some(by), now, |monitor| {
                 monitor.forget_observed(cx, &wrong, &left, now)
             })
         });
-        self.publish(happening);
-        self.look_after(std::slice::from_ref(patient));
-        Ok(self.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.now(), true)))
+        self.ward.publish(happening);
+        self.ward.monitoring().look_after(std::slice::from_ref(patient));
+        Ok(self.ward.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.ward.now(), true)))
     }
 }

@@ -25,9 +25,10 @@ use provision::{
 use tokio::{sync::oneshot, time::timeout};
 
 use crate::{
-    Ward, certificates,
+    certificates,
     pairing::PeopleError,
     provisioning::ProvisionError,
+    services::ProvisioningService,
     state::sessions::{Link, Sessions, roster::Outbound},
 };
 
@@ -47,14 +48,14 @@ pub fn described(client: &EnrolledClient) -> String {
     }
 }
 
-impl Ward {
+impl ProvisioningService<'_> {
     /// A patient's computer by their id, else a wearable by its name or the start of its UUID.
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn find_device(&self, name: &str) -> Result<EnrolledClient, ProvisionError> {
+    pub async fn find_device(self, name: &str) -> Result<EnrolledClient, ProvisionError> {
         for kind in [ClientKind::Patient, ClientKind::Wearable] {
-            match self.find(kind, name).await {
+            match self.ward.pairing().find(kind, name).await {
                 Err(PeopleError::NoSuchClient { .. }) => {}
                 Ok(found) if found.only_sends() => return Err(PeopleError::OnlySends(name_of(&found)).into()),
                 found => return Ok(found?),
@@ -65,8 +66,8 @@ impl Ward {
 
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub fn order(&self, client: &ClientId, order: &Order) -> Result<(), ProvisionError> {
-        let mut state = self.state();
+    pub fn order(self, client: &ClientId, order: &Order) -> Result<(), ProvisionError> {
+        let mut state = self.ward.state();
         link_for_orders(&mut state.sessions, client)?;
         state.sessions.roster().send(client, Outbound::Instruction(Instruction::Provision(encode(order))));
         Ok(())
@@ -77,7 +78,7 @@ impl Ward {
     /// # Errors
     /// [`ProvisionError`] names the cause.
     pub async fn reset_device(
-        &self,
+        self,
         name: &str,
         confirmed: bool,
         by: &By,
@@ -90,7 +91,7 @@ impl Ward {
             );
             return Err(ProvisionError::Unconfirmed(said));
         }
-        self.revoke_client(device.clone(), false, by).await?;
+        self.ward.pairing().revoke_client(device.clone(), false, by).await?;
         Ok(ResetView { name: name_of(&device), erased_samples: None })
     }
 
@@ -99,7 +100,7 @@ impl Ward {
     /// # Errors
     /// [`ProvisionError`] names the cause.
     pub async fn factory_reset(
-        &self,
+        self,
         name: &str,
         confirmed: bool,
         by: &By,
@@ -121,29 +122,29 @@ impl Ward {
         }
         // First: a device may erase itself and not be heard.
         let (client, patient) = (device.id.clone(), Some(device.patient.clone()));
-        self.note_now(Happening::FactoryReset { client, patient, unsent, by: by.clone() }).await?;
+        self.ward.note_now(Happening::FactoryReset { client, patient, unsent, by: by.clone() }).await?;
         let (tell, told) = oneshot::channel();
-        self.state().sessions.link_mut(&device.id).erasing = Some(tell);
+        self.ward.state().sessions.link_mut(&device.id).erasing = Some(tell);
         self.order(&device.id, &Order::Erase)?;
         let heard = answered(told).await;
-        self.revoke_client(device.clone(), false, by).await?;
+        self.ward.pairing().revoke_client(device.clone(), false, by).await?;
         heard.map_err(|_| ProvisionError::PerhapsNotErased)?;
         Ok(ResetView { name: name_of(&device), erased_samples: Some(unsent) })
     }
 
-    pub(crate) fn hear_erasing(&self, client: &ClientId) {
-        if let Some(waiting) = self.state().sessions.link_mut(client).erasing.take() {
+    pub(crate) fn hear_erasing(self, client: &ClientId) {
+        if let Some(waiting) = self.ward.state().sessions.link_mut(client).erasing.take() {
             // They may have given up.
             waiting.send(()).ok();
         }
     }
 
     /// Asks the device: it does not tell by itself when that number changes, but answers its settings with its status.
-    async fn unsent_samples(&self, client: &ClientId) -> Result<u64, ProvisionError> {
+    async fn unsent_samples(self, client: &ClientId) -> Result<u64, ProvisionError> {
         let (tell, told) = oneshot::channel();
-        link_for_orders(&mut self.state().sessions, client)?.unsent = Some(tell);
+        link_for_orders(&mut self.ward.state().sessions, client)?.unsent = Some(tell);
         let ClientId::Wearable(device) = *client else { return Ok(0) };
-        self.send_settings(device).await?;
+        self.ward.devices().send_settings(device).await?;
         answered(told).await
     }
 
@@ -151,9 +152,9 @@ impl Ward {
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn devices(&self) -> Result<Vec<DeviceView>, StoreError> {
-        let now = self.now().wall;
-        let read = self.store.list(move |view| {
+    pub async fn devices(self) -> Result<Vec<DeviceView>, StoreError> {
+        let now = self.ward.now().wall;
+        let read = self.ward.store.list(move |view| {
             Ok((view.clients()?, view.issued_certificates()?, view.open_offers(now)?, view.manifests()?))
         });
         let (mut clients, issued, offers, manifests) = read.await?;
@@ -170,7 +171,7 @@ impl Ward {
             let issued = newest.get(&(&client.id, client.key_id));
             let certificate = issued.map(|issued| certificates::view(issued, now));
             // For each one anew: an alarm does not wait for a list.
-            let state = self.state();
+            let state = self.ward.state();
             let how_far = match client.standing {
                 Standing::Active => Provisioning::Provisioned,
                 Standing::Pending => Provisioning::Validating,

@@ -6,7 +6,7 @@ use protocol::id::PatientId;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::{Ward, pairing::PeopleError};
+use crate::{pairing::PeopleError, services::RecordService};
 
 /// Why a patient was not erased.
 #[derive(Debug, Error)]
@@ -63,14 +63,14 @@ fn erasable(view: &View<'_>, patient: &PatientId) -> Result<Person, EraseError> 
     Ok(person)
 }
 
-impl Ward {
+impl RecordService<'_> {
     /// What erasing a patient would take; of one who was erased, how that stands.
     ///
     /// # Errors
     /// [`EraseError`].
-    pub async fn erasure(&self, patient: &PatientId) -> Result<ErasureView, EraseError> {
+    pub async fn erasure(self, patient: &PatientId) -> Result<ErasureView, EraseError> {
         let id = patient.clone();
-        let read = self.store.list(move |view| {
+        let read = self.ward.store.list(move |view| {
             let known = ErasureView { patient: id.to_string(), ..ErasureView::default() };
             if let Some(erasure) = view.erasure(&id)? {
                 let (wiped, in_backup) = (erasure.is_wiped, erasure.is_in_backup);
@@ -85,7 +85,7 @@ impl Ward {
             Ok(erasable(view, &id).map(|person| ErasureView { name: person.details.name, amounts, ..known }))
         });
         let view = read.await??;
-        if self.state().monitor.alarms().of(patient).next().is_some() {
+        if self.ward.state().monitor.alarms().of(patient).next().is_some() {
             return Err(EraseError::Alarm(patient.clone()));
         }
         Ok(view)
@@ -95,18 +95,18 @@ impl Ward {
     ///
     /// # Errors
     /// [`EraseError`], and nothing was erased.
-    pub async fn erase(&self, patient: &PatientId, by: &By) -> Result<Amounts, EraseError> {
+    pub async fn erase(self, patient: &PatientId, by: &By) -> Result<Amounts, EraseError> {
         // What waits for the disk must not bring anything back. An alarm may end while it is looked at.
-        self.write_late().await;
-        self.write_emergencies().await;
-        self.write_journal().await?;
+        self.ward.broadcasts().write_late().await;
+        self.ward.grants().write_emergencies().await;
+        self.ward.write_journal().await?;
         let ErasureView { amounts, erased, .. } = self.erasure(patient).await?;
         if erased.is_none() {
-            self.write_journal().await?;
-            let (id, now) = (patient.clone(), self.now().wall);
+            self.ward.write_journal().await?;
+            let (id, now) = (patient.clone(), self.ward.now().wall);
             let happening = Happening::PatientErased { patient: id.clone(), by: by.clone() };
             let noted = happening.clone();
-            let erased = self.store.write_alone(move |ledger| {
+            let erased = self.ward.store.write_alone(move |ledger| {
                 if let Err(refusal) = erasable(ledger, &id) {
                     return Ok(Err(refusal));
                 }
@@ -115,27 +115,27 @@ impl Ward {
             });
             erased.await??;
             self.forget(patient).await;
-            self.publish(happening);
+            self.ward.publish(happening);
         }
         self.wipe().await;
         Ok(amounts)
     }
 
     /// Name, values and score left the memory at the discharge.
-    async fn forget(&self, patient: &PatientId) {
+    async fn forget(self, patient: &PatientId) {
         {
-            let mut state = self.state();
+            let mut state = self.ward.state();
             state.messaging.forget(patient);
             state.sessions.forget(patient);
         }
-        if let Err(error) = self.learn_staff().await {
+        if let Err(error) = self.ward.personnel().learn_staff().await {
             tracing::warn!(%error, "who was given an erased patient is known until the next start");
         }
     }
 
     /// Finishes erasures, also those that a crash cut off.
-    pub(crate) async fn wipe(&self) {
-        match self.store.wipe().await {
+    pub(crate) async fn wipe(self) {
+        match self.ward.store.wipe().await {
             Ok(true) => {}
             Ok(false) => {
                 tracing::warn!("what was erased is still in the database's log, which is being read");

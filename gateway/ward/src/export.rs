@@ -20,7 +20,7 @@ use protocol::{
     time::UnixMillis,
 };
 
-use crate::{Ward, answering::Whole, consultation::message_view, pairing::PeopleError};
+use crate::{answering::Whole, consultation::message_view, pairing::PeopleError, services::RecordService};
 
 /// Samples of a part, some 2 MB at most; and files that are opened for one.
 const SAMPLES: usize = 10_000;
@@ -70,16 +70,16 @@ impl Export {
     }
 }
 
-impl Ward {
+impl RecordService<'_> {
     /// Journals an export, and gives its first part.
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`]: nothing leaves that the journal cannot tell of.
-    pub async fn export(&self, wanted: Wanted, by: &By) -> Result<(Export, Part), PeopleError> {
-        self.written_soon().await;
+    pub async fn export(self, wanted: Wanted, by: &By) -> Result<(Export, Part), PeopleError> {
+        self.ward.written_soon().await;
         let Wanted { patient, span, conversation, .. } = wanted.clone();
         let (id, of) = (patient.clone(), span.clone());
-        let read = self.store.list(move |view| {
+        let read = self.ward.store.list(move |view| {
             view.refuse_if_erased(&id)?;
             let first = view.journal_after(0, 1)?.pop().map(|first| first.time);
             let is_archived = view.archived()?.n > 0;
@@ -87,22 +87,25 @@ impl Ward {
             Ok((view.walk(&id, of)?, view.had(&id)?, journal_since, view.lives()?.own))
         });
         let (walk, had, journal_since, restored) = read.await?;
-        let (person, limits) = (self.refresh(&patient).await?, self.limits_of(&patient).await?);
+        let (person, limits) = (
+            self.ward.admissions().refresh(&patient).await?,
+            self.ward.admissions().limits_of(&patient).await?,
+        );
         let since = (span.start.0 > 0).then(|| rfc3339(span.start));
         let until = (span.end.0 < u64::MAX).then(|| rfc3339(span.end));
         let head = Head {
             patient: patient.to_string(),
-            doctor: self.identity.doctor.to_string(),
-            clinic: self.clinic().name,
-            time: rfc3339(self.now().wall),
+            doctor: self.ward.identity.doctor.to_string(),
+            clinic: self.ward.admissions().clinic().name,
+            time: rfc3339(self.ward.now().wall),
             by: by.to_string(),
             since: since.clone(),
             until: until.clone(),
         };
         let happening = Happening::RecordExported { patient, since, until, conversation, by: by.clone() };
-        let (noted, now) = (happening.clone(), self.now().wall);
-        self.store.write(move |ledger| ledger.note(&noted, now)).await?;
-        self.publish(happening);
+        let (noted, now) = (happening.clone(), self.ward.now().wall);
+        self.ward.store.write(move |ledger| ledger.note(&noted, now)).await?;
+        self.ward.publish(happening);
         let came = had.iter().map(|had| had.since).chain(time::parsed(&person.admitted)).min();
         let was_here = restored > span.start && came.is_some_and(|came| came < restored);
         let mut entries =
@@ -135,26 +138,26 @@ impl Ward {
     ///
     /// # Errors
     /// The store's; [`StoreError::Erased`] if the patient was meanwhile.
-    pub async fn export_more(&self, export: &mut Export) -> Result<Part, StoreError> {
+    pub async fn export_more(self, export: &mut Export) -> Result<Part, StoreError> {
         let (wanted, next) = (export.wanted.clone(), export.next);
         let (part, next) = match next {
-            Next::Samples => (samples(&self.store, &mut export.walk).await?, next),
+            Next::Samples => (samples(&self.ward.store, &mut export.walk).await?, next),
             Next::Alarms(after) => self.export_alarms(wanted, after).await?,
             _ => {
-                let (entries, next) = self.store.list(move |view| entries(view, &wanted, next)).await?;
+                let (entries, next) = self.ward.store.list(move |view| entries(view, &wanted, next)).await?;
                 (Part::new(entries, &[]), next)
             }
         };
         export.next = next;
         // What an erasure has cut short must not look whole.
         let patient = export.wanted.patient.clone();
-        self.store.list(move |view| view.refuse_if_erased(&patient)).await?;
+        self.ward.store.list(move |view| view.refuse_if_erased(&patient)).await?;
         Ok(part)
     }
 
-    async fn export_alarms(&self, wanted: Wanted, after: u64) -> Result<(Part, Next), StoreError> {
+    async fn export_alarms(self, wanted: Wanted, after: u64) -> Result<(Part, Next), StoreError> {
         let alerts = Next::Alerts(AlertId::new(wanted.span.start, [0; 10]));
-        let read = self.store.list(move |view| {
+        let read = self.ward.store.list(move |view| {
             let alarms = view.alarms_of(&wanted.patient, &wanted.span, after)?.into_iter();
             alarms
                 .map(|(number, episode)| {
@@ -165,7 +168,7 @@ impl Ward {
         let alarms: Vec<_> = read.await?;
         let next = alarms.last().map_or(alerts, |(number, ..)| Next::Alarms(*number));
         let entries = alarms.into_iter().map(|(number, whole)| match whole {
-            Some(whole) => Entry::Alarm(self.whole_alarm(whole)),
+            Some(whole) => Entry::Alarm(self.ward.monitoring().whole_alarm(whole)),
             None => damaged(format!("alarm {number}"), "it cannot be read"),
         });
         Ok((Part::new(entries.collect(), &[]), next))

@@ -154,7 +154,7 @@ pub(crate) async fn proved(ward: &Ward, client: ClientIdentity) -> Established {
     let (expected, reply) = login.answer(ward.identity(), now, rng).unwrap();
     let (_, proof) = waiting.handle_reply(&body(&reply), rng).unwrap();
     let claimed = expected.open(proof).unwrap();
-    let enrolled = ward.enrolled(claimed.client(), claimed.key()).await.unwrap().unwrap();
+    let enrolled = ward.sessions().enrolled(claimed.client(), claimed.key()).await.unwrap().unwrap();
     claimed.verify(Some(&enrolled.pinned().unwrap()), now).unwrap().0
 }
 
@@ -162,7 +162,7 @@ pub(crate) async fn proved(ward: &Ward, client: ClientIdentity) -> Established {
 pub async fn admitted(ward: &Arc<Ward>, code: &str) -> Admitted {
     let client = pair(ward, code).await;
     let established = proved(ward, client).await;
-    ward.admit(established, here(1)).await.unwrap().0
+    ward.sessions().admit(established, here(1)).await.unwrap().0
 }
 
 /// A ward whose store knows who it is, as after a start.
@@ -216,11 +216,15 @@ impl Clinic {
     }
 
     pub async fn hire(&self, name: &str) {
-        self.ward.add_member(name, Role::Nurse, Hash("a hash".into()), false, &by()).await.unwrap();
+        self.ward
+            .personnel()
+            .add_member(name, Role::Nurse, Hash("a hash".into()), false, &by())
+            .await
+            .unwrap();
     }
 
     pub async fn set_hours(&self, name: &str, kind: HoursKind, hours: &str) {
-        self.ward.set_hours(name, kind, Some(hours.parse().unwrap()), &by()).await.unwrap();
+        self.ward.personnel().set_hours(name, kind, Some(hours.parse().unwrap()), &by()).await.unwrap();
     }
 
     pub(crate) fn wait_without_disk(&self, seconds: u64) {
@@ -230,7 +234,7 @@ impl Clinic {
 
     pub async fn wait(&self, seconds: u64) {
         self.wait_without_disk(seconds);
-        self.ward.follow_rotas().await;
+        self.ward.personnel().follow_rotas().await;
     }
 
     /// Raises the alarm, or ends its cause.

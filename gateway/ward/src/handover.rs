@@ -29,25 +29,26 @@ pub async fn page(
 ) -> Result<String, PeopleError> {
     let until = ward.now().wall;
     let step = Duration::from_millis((until.0.saturating_sub(since.0) / POINTS).max(1_000));
-    let alerts = ward.valid_alerts().await;
+    let alerts = ward.broadcasts().valid_alerts().await;
     let unreadable = alerts.as_ref().err().map(ToString::to_string);
     let alerts = alerts.unwrap_or_default();
     let mut beds = Vec::new();
-    let paired = ward.paired().await?;
-    let mut all = ward.all_beds(&paired);
+    let paired = ward.overview().paired().await?;
+    let mut all = ward.overview().all_beds(&paired);
     all.retain(|patient| is_seen(patient.as_str()));
-    for patient in all.chunks(AT_ONCE).flat_map(|some| ward.beds_of(&paired, some, false)) {
+    for patient in all.chunks(AT_ONCE).flat_map(|some| ward.overview().beds_of(&paired, some, false)) {
         let Ok(id) = patient.id.parse() else { continue };
         // What cannot be read of one must not keep back what is to be said of the others.
-        let trend = ward.trend(&id, since, until, step).await.map(|trend| translated(trend, german));
-        let person = ward.known(&id);
+        let trend =
+            ward.records().trend(&id, since, until, step).await.map(|trend| translated(trend, german));
+        let person = ward.admissions().known(&id);
         let admitted = person.as_ref().map_or(since, |person| person.admitted);
-        let observed = ward.observed(&id).await;
+        let observed = ward.observations().observed(&id).await;
         let oldest = observed.as_ref().ok().and_then(|all| all.get(LAST as usize - 1));
         let is_observed_cut = oldest.is_some_and(|oldest| time::parsed(&oldest.time) >= Some(since));
         let observed = observed.map(|all| still_told(all, since));
         let limits = person.as_ref().map(|person| LimitsView::new(&person.limits));
-        let alarms = ward.called_since(&id, since).await?;
+        let alarms = ward.records().called_since(&id, since).await?;
         let mut unread = unread(&alerts, &patient.id, until);
         unread.extend(unreadable.clone());
         let (notes, phone) =
@@ -65,7 +66,7 @@ pub async fn page(
             unread,
         });
     }
-    let mut people = ward.people(true).await?;
+    let mut people = ward.admissions().people(true).await?;
     people.retain(|person| {
         person.discharged.as_deref().and_then(time::parsed) >= Some(since) && is_seen(&person.id)
     });
@@ -73,9 +74,12 @@ pub async fn page(
     let mut left = Vec::new();
     for person in people {
         let Ok(id) = person.id.parse() else { continue };
-        let is_simulated =
-            ward.vitals(&id, None, 1).await.is_ok_and(|last| last.iter().any(|sample| sample.simulated));
-        left.push(Left { person, is_simulated, alarms: ward.called_since(&id, since).await? });
+        let is_simulated = ward
+            .records()
+            .vitals(&id, None, 1)
+            .await
+            .is_ok_and(|last| last.iter().any(|sample| sample.simulated));
+        left.push(Left { person, is_simulated, alarms: ward.records().called_since(&id, since).await? });
     }
     // Whoever has not heard that an emergency is over may still act on it.
     let is_emergency = |alert: &&AlertReport| {
@@ -83,7 +87,7 @@ pub async fn page(
         earlier.unwrap_or(alert).kind == AlertKind::Emergency
     };
     let emergencies: Vec<AlertReport> = alerts.iter().filter(is_emergency).cloned().collect();
-    let clinic = ward.clinic().name.unwrap_or_else(|| ward.identity().doctor.to_string());
+    let clinic = ward.admissions().clinic().name.unwrap_or_else(|| ward.identity().doctor.to_string());
     let written = tokio::task::spawn_blocking(move || {
         write(beds, &left, &emergencies, &clinic, since..until, german, style)
     });

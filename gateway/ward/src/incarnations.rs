@@ -6,26 +6,26 @@ use gateway_model::{actor::By, event::rfc3339, journal::Happening};
 use gateway_store::{StoreError, incarnations::Lives};
 use protocol::{error::Fault, life::Life, time::UnixMillis};
 
-use crate::Ward;
+use crate::services::FailoverService;
 
-impl Ward {
+impl FailoverService<'_> {
     /// What clients that trust this alert key are told of the life that this gateway lives.
-    pub fn life(&self, key: &SigningKey) -> Life {
-        let own = self.state().sessions.lives().own;
+    pub fn life(self, key: &SigningKey) -> Life {
+        let own = self.ward.state().sessions.lives().own;
         if own > UnixMillis(0) { Life::sign(own, key) } else { Life::default() }
     }
 
     /// Since when another copy is the gateway, if one is.
-    pub fn replaced_since(&self) -> Option<UnixMillis> {
-        self.state().sessions.lives().replaced_since()
+    pub fn replaced_since(self) -> Option<UnixMillis> {
+        self.ward.state().sessions.lives().replaced_since()
     }
 
     /// A client shows a life of this gateway. If it is a later one than is lived here, nobody is served any more.
     ///
     /// # Errors
     /// [`Fault::DeniedProof`] if this gateway's keys have not signed it.
-    pub async fn hear_life(&self, life: &Life) -> Result<(), Fault> {
-        let keyring = self.keyring();
+    pub async fn hear_life(self, life: &Life) -> Result<(), Fault> {
+        let keyring = self.ward.keyring();
         let verify = |key: &SigningKey| life.verify(&key.verifying_key());
         let by_older =
             |fault| keyring.served_logins().find_map(|login| verify(&login.key.alerts).ok()).ok_or(fault);
@@ -35,25 +35,25 @@ impl Ward {
     }
 
     /// When the life began that is lived here.
-    pub fn own_life(&self) -> UnixMillis {
-        self.state().sessions.lives().own
+    pub fn own_life(self) -> UnixMillis {
+        self.ward.state().sessions.lives().own
     }
 
     /// Another copy has proved that it lives a life which began then.
-    pub async fn yield_to(&self, began: UnixMillis) {
-        if !self.state().sessions.yield_to(began) {
+    pub async fn yield_to(self, began: UnixMillis) {
+        if !self.ward.state().sessions.yield_to(began) {
             return;
         }
         let replaced = Happening::Replaced { since: rfc3339(began) };
-        self.publish(replaced.clone());
-        let (noted, now) = (replaced.clone(), self.now().wall);
-        let kept = self.store.write(move |ledger| {
+        self.ward.publish(replaced.clone());
+        let (noted, now) = (replaced.clone(), self.ward.now().wall);
+        let kept = self.ward.store.write(move |ledger| {
             ledger.hear_life(began)?;
             ledger.note(&noted, now)
         });
         if let Err(error) = kept.await {
             tracing::warn!(%error, "that this gateway is an old copy could not be kept; after a restart clients say it again");
-            self.note_later(replaced);
+            self.ward.note_later(replaced);
         }
     }
 
@@ -61,18 +61,18 @@ impl Ward {
     ///
     /// # Errors
     /// The store's; then nothing has changed.
-    pub async fn begin_life(&self, by: &By) -> Result<String, StoreError> {
-        let (took_over, now) = (Happening::TookOver { by: by.clone() }, self.now().wall);
+    pub async fn begin_life(self, by: &By) -> Result<String, StoreError> {
+        let (took_over, now) = (Happening::TookOver { by: by.clone() }, self.ward.now().wall);
         let noted = took_over.clone();
-        let began = self.store.write(move |ledger| {
+        let began = self.ward.store.write(move |ledger| {
             let began = ledger.begin_life(now)?;
             ledger.note(&noted, now)?;
             Ok(began)
         });
         let began = began.await?;
-        let sessions = &mut self.state().sessions;
+        let sessions = &mut self.ward.state().sessions;
         sessions.set_lives(Lives { own: began, ..sessions.lives() });
-        self.publish(took_over);
+        self.ward.publish(took_over);
         Ok(rfc3339(began))
     }
 }

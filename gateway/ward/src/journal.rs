@@ -3,20 +3,14 @@
 
 use std::{pin::pin, sync::atomic::Ordering, time::Duration};
 
-use gateway_model::{
-    arguments::Stream,
-    journal::Happening,
-    view::{EntryView, JournalProof, Row},
-};
-use gateway_store::{StoreError, journal::Chain};
+use gateway_model::journal::Happening;
+use gateway_store::StoreError;
 use tokio::{sync::watch, time::timeout};
 
 use crate::Ward;
 
 /// How soon a disk that takes nothing is tried again.
 const AGAIN: Duration = Duration::from_secs(1);
-/// Rows that a reader gets at once at most.
-const PAGE: u32 = 1_000;
 /// Longest wait for the disk, of what must not wait for it.
 pub(crate) const DISK_LIMIT: Duration = Duration::from_millis(400);
 
@@ -97,84 +91,9 @@ impl Ward {
         }
     }
 
-    /// The last `limit` rows of the journal, the newest first.
-    ///
-    /// # Errors
-    /// The store's.
-    pub async fn journal(&self, limit: u32) -> Result<Vec<EntryView>, StoreError> {
-        let entries = self.store.list(move |view| view.last_of_journal(limit)).await?;
-        Ok(entries.into_iter().map(EntryView::new).collect())
-    }
-
-    /// Whether the journal is what was written.
-    ///
-    /// # Errors
-    /// The store's.
-    pub async fn verify_journal(&self) -> Result<JournalProof, StoreError> {
-        let mut chain = Chain::default();
-        loop {
-            match self.store.list(move |view| view.verify_more(chain)).await {
-                Ok(Some(further)) => chain = further,
-                Ok(None) => {
-                    return Ok(JournalProof {
-                        rows: chain.n,
-                        hash: hex::encode(chain.hash),
-                        broken_at: None,
-                    });
-                }
-                Err(StoreError::JournalBroken(n)) => {
-                    return Ok(JournalProof { rows: n - 1, hash: String::new(), broken_at: Some(n) });
-                }
-                Err(error) => return Err(error),
-            }
-        }
-    }
-
-    /// What comes in a stream after `done`, or after what the reader had dealt with when it last said so; where there is nothing
-    /// yet, the next within `wait`.
-    ///
-    /// # Errors
-    /// The store's.
-    pub async fn follow(
-        &self,
-        reader: String,
-        stream: Stream,
-        done: Option<u64>,
-        limit: u32,
-        wait: Duration,
-    ) -> Result<Vec<Row>, StoreError> {
-        let after = match done {
-            Some(done) => {
-                let kept = self.store.write(move |ledger| ledger.advance(&reader, stream, done)).await;
-                if let Err(error) = kept {
-                    if !error.is_of_the_disk() {
-                        return Err(error);
-                    }
-                    // It knows better itself. After its own end it gets some again.
-                    tracing::warn!(%error, "how far a reader is could not be kept");
-                }
-                done
-            }
-            None => self.store.list(move |view| view.reader(&reader, stream)).await?,
-        };
-        let mut commits = self.store.commits();
-        let end = tokio::time::Instant::now() + wait;
-        loop {
-            commits.mark_unchanged();
-            let rows = self.store.list(move |view| match stream {
-                Stream::Journal => {
-                    let entries = view.journal_after(after, limit.min(PAGE))?.into_iter();
-                    Ok(entries.map(EntryView::new).map(Row::Happened).collect::<Vec<_>>())
-                }
-                Stream::Samples => {
-                    Ok(view.outbox_after(after, limit.min(PAGE))?.iter().map(Row::from).collect())
-                }
-            });
-            let rows = rows.await?;
-            if !rows.is_empty() || tokio::time::timeout_at(end, commits.changed()).await.is_err() {
-                return Ok(rows);
-            }
-        }
+    pub async fn written_soon(&self) {
+        // What the disk does not take in time, it takes later.
+        timeout(DISK_LIMIT, self.journal_is_written()).await.ok();
     }
 }
 

@@ -27,9 +27,9 @@ use protocol::{
 };
 
 use crate::{
-    Ward,
     devices::name_of,
     keyring::{Keyring, Numbered, seeds},
+    services::KeyService,
 };
 
 /// Clients that are handed new keys each second. Each then logs in fully, and is out of reach for that moment.
@@ -42,29 +42,24 @@ fn pinning(view: &View<'_>) -> Result<Vec<EnrolledClient>, StoreError> {
     Ok(clients)
 }
 
-impl Ward {
-    /// The gateway's keys as they are now.
-    pub fn keyring(&self) -> Arc<Keyring> {
-        Arc::clone(&self.keyring.read().unwrap_or_else(PoisonError::into_inner))
-    }
-
+impl KeyService<'_> {
     /// Reads the keys, and which of them clients still have; during a rotation it leaves that to its end.
-    pub(crate) async fn learn_keys(&self) -> Result<(), StoreError> {
-        match self.rotating.try_lock() {
+    pub(crate) async fn learn_keys(self) -> Result<(), StoreError> {
+        match self.ward.rotating.try_lock() {
             Ok(_alone) => self.read_keys().await,
             Err(_) => Ok(()),
         }
     }
 
-    async fn read_keys(&self) -> Result<(), StoreError> {
-        let read = self.store.list(|view| {
+    async fn read_keys(self) -> Result<(), StoreError> {
+        let read = self.ward.store.list(|view| {
             let kept = view.own_keys()?;
             let clients = if kept.iter().any(|key| key.n > 0) { pinning(view)? } else { Vec::new() };
             Ok((kept, clients, view.oldest_authority()?))
         });
         let (kept, clients, authority) = read.await?;
-        let keyring = Keyring::of(&self.identity, &kept, &clients, authority)?;
-        *self.keyring.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(keyring);
+        let keyring = Keyring::of(&self.ward.identity, &kept, &clients, authority)?;
+        *self.ward.keyring.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(keyring);
         Ok(())
     }
 
@@ -74,12 +69,12 @@ impl Ward {
     /// # Errors
     /// If the store fails.
     pub async fn rotate_own_keys<T>(
-        &self,
+        self,
         names: &[KeyName],
         by: &By,
         backed_up: impl Future<Output = T>,
     ) -> Result<T, StoreError> {
-        let _alone = self.rotating.lock().await;
+        let _alone = self.ward.rotating.lock().await;
         // Only by its login key does a client show which alert key it has.
         let is_wanted = |name: &KeyName| {
             names.contains(name) || *name == KeyName::Login && names.contains(&KeyName::Alert)
@@ -88,8 +83,8 @@ impl Ward {
         let fresh = names.iter().map(|name| Ok((*name, self.fresh_key(*name)?)));
         let fresh = fresh.collect::<Result<Vec<_>, StoreError>>()?;
         let rotated = Happening::OwnKeysRotated { keys: names.clone(), by: by.clone() };
-        let (noted, now) = (rotated.clone(), self.now());
-        let kept = self.store.write(move |ledger| {
+        let (noted, now) = (rotated.clone(), self.ward.now());
+        let kept = self.ward.store.write(move |ledger| {
             for (name, key) in &fresh {
                 ledger.add_key(*name, key, now.wall)?;
                 match name {
@@ -101,22 +96,22 @@ impl Ward {
             ledger.note(&noted, now.wall)
         });
         kept.await?;
-        self.publish(rotated);
+        self.ward.publish(rotated);
         let backed_up = backed_up.await;
         self.read_keys().await?;
         if names.contains(&KeyName::Group) {
-            self.state().sessions.roster_mut().rekey(now.mono, &mut system_rng());
+            self.ward.state().sessions.roster_mut().rekey(now.mono, &mut system_rng());
         }
         if names.contains(&KeyName::Devices) {
-            self.state().sessions.restart_renewals();
-            self.tend_certificates().await?;
+            self.ward.state().sessions.restart_renewals();
+            self.ward.provisioning().tend_certificates().await?;
         }
         Ok(backed_up)
     }
 
     /// Empty for those that are made and kept where they are used: their row says when that was.
-    fn fresh_key(&self, name: KeyName) -> Result<KeyMaterial, StoreError> {
-        let (doctor, rng) = (&self.identity.doctor, &mut system_rng());
+    fn fresh_key(self, name: KeyName) -> Result<KeyMaterial, StoreError> {
+        let (doctor, rng) = (&self.ward.identity.doctor, &mut system_rng());
         let secret = match name {
             KeyName::Alert | KeyName::Devices => {
                 SigningKey::generate(rng).to_secret().expose().to_vec().into()
@@ -138,25 +133,25 @@ impl Ward {
     }
 
     /// Hands the newest keys to some more of the clients in session that take them; once in a session.
-    pub(crate) fn hand_over_keys(&self) {
-        let keyring = self.keyring();
+    pub(crate) fn hand_over_keys(self) {
+        let keyring = self.ward.keyring();
         let next = |client: &ClientId, present: &crate::keyring::Trusted| {
             let is_due = present.pins.takes_keys && keyring.is_behind(client.kind(), present.pins);
             is_due.then(|| NextKeys::sign(&present.identity, &keyring.pinned(client.kind())))
         };
-        self.state().sessions.roster_mut().hand_over(HANDED_AT_ONCE, next);
+        self.ward.state().sessions.roster_mut().hand_over(HANDED_AT_ONCE, next);
     }
 
     /// Login, alert and TLS keys and the devices' authority, each the newest first.
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn own_keys(&self) -> Result<Vec<OwnKeyView>, StoreError> {
+    pub async fn own_keys(self) -> Result<Vec<OwnKeyView>, StoreError> {
         self.learn_keys().await?;
-        let read = self.store.list(|view| Ok((pinning(view)?, view.issued_certificates()?)));
+        let read = self.ward.store.list(|view| Ok((pinning(view)?, view.issued_certificates()?)));
         let (clients, mut certificates) = read.await?;
         certificates.retain(|issued| issued.stage == Stage::Installed);
-        let ring = self.keyring();
+        let ring = self.ward.keyring();
         let holder = |client: &EnrolledClient| Holder {
             client: name_of(client),
             kind: client.id.kind().to_string(),

@@ -1,30 +1,8 @@
-//! The ward: what a connection, a verb or a timer may do, and in which order. Everything that must survive is committed
-//! to the store first; only then is memory changed, somebody told, or an acknowledgement sent. Only samples on a screen, alarms and
-//! emergencies do not wait for it. It names no socket, no SQL and no screen.
+//! Patients, sessions, monitoring and broadcasts, without sockets, SQL or screens.
 //!
-//! - a client comes and goes: `Ward::enrolled`, `Ward::spend_guess`, `Ward::enrol`, `Ward::admit`, `Ward::leave`, in `admission`
-//! - vitals come: `Ward::take_vitals`, in `vitals`
-//! - an alert goes out and its receipts come back: [`alerts`]
-//! - whether one would arrive, and files that prove it did: `reach`, `proving`
-//! - two devices have the same keys: `copies`; two gateways have: `incarnations`
-//! - people: who is a patient here: [`people`]; pairing, revoking: [`pairing`]
-//! - a device that shows a code is taken: `provisioning`; then its `certificates`, and its connection and reset: `devices`
-//! - wearables without a login (`senders`): old devices, in `legacy`, and those behind a broker, in `hospital`
-//! - the gateway's own `keys` change; which of them answers whom: `keyring`
-//! - who works here, and who is on duty: [`staff`]
-//! - where they are told of alarms: `channels`; when: `rota`
-//! - conversations with patients: [`consultation`]; who was given which patient: [`access`]
-//! - the state of brokers, the central server and the replica: [`health`]; what a kind of device can do: `source`
-//! - a patient's whole record: [`export`], [`erasure`]
-//! - the store's housekeeping: `upkeep`
-//! - who reads what, and proofs of the journal for patients: `audit`
-//! - how everything stands: `snapshot`, from `beds`; in numbers: `statistics`
-//! - what needs somebody, and who takes it: `monitor` and [`answering`], with [`alarms`] and `help`
-//! - what people observe, and the score that comes of all: [`observing`], with `news2` and `chart`; what was kept, and withdrawing it: `charting`
-//! - what other limits would have changed: [`backtest`]; how often alarms call somebody: `shifts`; searching past alarms: `past`
-//! - who is in session: `roster`; what they still have to get: `delivery`; whose clock is wrong: `clocks`
-//! - what waits for a disk that takes nothing: `unwritten`, `journal`; its copy for a crash: `pending`
-//! - status and settings of wearables: [`wearables`], `intervals`
+//! [`Ward`] holds the store, the clock and one lock. Behind the lock are the owners in `state`, which contain the rules. The
+//! [`services`] combine them with the store: a change is committed first, and then applied and published. Only samples, alarms and
+//! emergency broadcasts do not wait for the disk.
 
 pub mod access;
 mod admission;
@@ -42,6 +20,7 @@ mod ecg;
 pub mod erasure;
 pub mod errors;
 pub mod export;
+mod firmware;
 #[cfg(any(test, feature = "test-support"))]
 pub mod fixtures;
 pub mod handover;
@@ -53,6 +32,7 @@ mod journal;
 mod keyring;
 mod keys;
 pub mod legacy;
+mod lifecycle;
 mod monitor;
 pub mod observing;
 pub mod pairing;
@@ -65,6 +45,7 @@ pub mod provisioning;
 mod rota;
 pub mod search;
 pub mod senders;
+pub mod services;
 mod shifts;
 pub mod snapshot;
 pub mod staff;
@@ -76,7 +57,7 @@ mod vitals;
 pub mod wearables;
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, Weak},
     time::Duration,
 };
 
@@ -95,7 +76,7 @@ use protocol::{
     mistake::Mistake,
     time::{Monotonic, Now},
 };
-use tokio::{sync::broadcast, time::MissedTickBehavior};
+use tokio::sync::broadcast;
 
 pub use self::{
     admission::{Admitted, Arrival, Welcome},
@@ -114,19 +95,17 @@ use self::{
     hospital::Hospital,
     keyring::Keyring,
     legacy::Legacy,
-    state::{State, sessions::roster::Roster},
+    state::{State, context::Context, monitor::Monitor, sessions::roster::Roster},
 };
-use crate::state::{context::Context, journal::EventBus, monitor::Monitor};
+use crate::state::journal::EventBus;
 
 /// How often grace, resends and rekeys are looked at. Merges idle-time rekeys only; no alert waits for it.
 const TICK: Duration = Duration::from_millis(250);
 
-/// How often a patient's screen receives their own vitals.
-const OWN_VITALS_INTERVAL: Duration = Duration::from_secs(5);
-
 /// One doctor's ward.
 #[derive(Debug)]
 pub struct Ward {
+    this: Weak<Self>,
     identity: Arc<GatewayIdentity>,
     keyring: RwLock<Arc<Keyring>>,
     /// Held while that is read from the disk, and from making a key until it may be used.
@@ -161,7 +140,8 @@ impl Ward {
         // Wall-clock milliseconds: above the generation of any earlier start.
         let roster = Roster::new(identity.gateway, now.wall.0, now.mono, &mut system_rng());
         let state = State::new(roster);
-        Arc::new(Self {
+        Arc::new_cyclic(|this| Self {
+            this: Weak::clone(this),
             keyring: RwLock::new(Arc::new(Keyring::first(&identity))),
             rotating: tokio::sync::Mutex::default(),
             identity,
@@ -248,6 +228,11 @@ impl Ward {
         }
     }
 
+    #[expect(clippy::expect_used, reason = "`new` is the only constructor, and returns an `Arc`")]
+    fn shared(&self) -> Arc<Self> {
+        self.this.upgrade().expect("the ward is in an Arc")
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         lock(&self.state)
     }
@@ -288,74 +273,6 @@ impl Ward {
         read(&state.monitor, state.context())
     }
 
-    /// Keeps grace periods, resends and rekeys going, and writes down what is due, until dropped; never returns.
-    pub async fn run(&self) {
-        tokio::join!(
-            self.keep_time(),
-            self.keep_books(),
-            self.keep_journal(),
-            self.keep_tree(),
-            self.keep_store(),
-            self.keep_drawn()
-        );
-    }
-
-    /// Waits for nothing but the clock: a disk that is slow must not keep anybody in the group.
-    async fn keep_time(&self) {
-        let mut tick = tokio::time::interval(TICK);
-        let mut second = tokio::time::interval(Duration::from_secs(1));
-        second.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut own = tokio::time::interval(OWN_VITALS_INTERVAL);
-        own.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            tokio::select! {
-                _ = tick.tick() => self.tick(),
-                _ = second.tick() => {
-                    self.state().change_shifts(self.now());
-                    self.watch_over_in_slices().await;
-                    self.hand_over_keys();
-                }
-                _ = own.tick() => self.tell_own_vitals(),
-            }
-        }
-    }
-
-    async fn keep_books(&self) {
-        let mut tick = tokio::time::interval(TICK);
-        let mut second = tokio::time::interval(Duration::from_secs(1));
-        // The first at once.
-        let mut minute = tokio::time::interval(Duration::from_secs(60));
-        let (mut health, mut integrity) = (self.store.health(), self.store.integrity());
-        loop {
-            tokio::select! {
-                _ = tick.tick() => self.tell_updates(self.now().mono).await,
-                _ = second.tick() => {
-                    self.write_late().await;
-                    self.write_emergencies().await;
-                    self.follow_rotas().await;
-                    self.follow_limits().await;
-                    self.save_monitoring().await.ok();
-                }
-                _ = minute.tick() => self.each_minute().await,
-                Ok(()) = health.changed() => {
-                    let health = *health.borrow_and_update();
-                    tracing::warn!(?health, "storage");
-                    self.tell_storage();
-                }
-                Ok(()) = integrity.changed() => {
-                    if integrity.borrow_and_update().is_damaged() {
-                        self.tell_storage();
-                    }
-                }
-            }
-        }
-    }
-
-    fn tell_storage(&self) {
-        let (health, damaged) = self.storage();
-        self.happened(Happening::Storage { health, damaged });
-    }
-
     /// How the storage is, and where it is damaged, if that is known.
     fn storage(&self) -> (StoreHealth, Option<String>) {
         let damaged = match &*self.store.integrity().borrow() {
@@ -369,42 +286,9 @@ impl Ward {
         (health, damaged)
     }
 
-    async fn each_minute(&self) {
-        let now = self.now();
-        self.learn_paired().await;
-        if let Err(error) = self.paired().await {
-            tracing::warn!(%error, "who wears what could not be read");
-        }
-        let count = self.state().refusals.take_untold();
-        if count > 0 {
-            self.happened(Happening::MoreRefused { count });
-        }
-        self.offer_again(now.mono).await;
-        if let Err(error) = self.learn_keys().await {
-            tracing::warn!(%error, "which keys clients still have could not be read");
-        }
-        if let Err(error) = self.tend_certificates().await {
-            tracing::warn!(%error, "certificates could not be looked after");
-        }
-        if let Err(error) = self.store.write(move |ledger| ledger.give_up_drafts(now.wall)).await {
-            tracing::warn!(%error, "files that were never sent could not be deleted");
-        }
-        let closed = self.store.write(move |ledger| ledger.close_expired_offers(now.wall)).await;
-        if let Err(error) = closed {
-            tracing::warn!(%error, "expired offers could not be closed");
-        }
-    }
-
-    fn tick(&self) {
-        let now = self.now();
-        let mut state = self.state();
-        state.clocks.watch(now);
-        let State { sessions, broadcasts, .. } = &mut *state;
-        sessions.roster_mut().tick(now.mono, &mut system_rng());
-        broadcasts.resend_due(sessions.roster(), now);
-        drop(state);
-        self.probe(now);
-        self.find_overdue(now.mono);
+    /// The gateway's keys as they are now.
+    pub fn keyring(&self) -> Arc<Keyring> {
+        Arc::clone(&self.keyring.read().unwrap_or_else(PoisonError::into_inner))
     }
 }
 

@@ -12,8 +12,8 @@ use protocol::{
 };
 
 use crate::{
-    Ward,
     pairing::PeopleError,
+    services::MonitoringService,
     snapshot::{AT_ONCE, Paired},
     state::{
         monitor::{Monitoring, StoredAlarms},
@@ -28,17 +28,17 @@ const RECENT: u32 = 1_000;
 /// A patient's alarms that are searched at a start for one that covers their last spot reading.
 const RECENT_OF_PATIENT: u32 = 50;
 
-impl Ward {
+impl MonitoringService<'_> {
     /// Looks at every patient, and at the gateway itself.
-    pub fn watch_over(&self) {
-        let patients: Vec<PatientId> = self.state().directory.people().keys().cloned().collect();
+    pub fn watch_over(self) {
+        let patients: Vec<PatientId> = self.ward.state().directory.people().keys().cloned().collect();
         patients.chunks(AT_ONCE).for_each(|some| self.look_after(some));
         self.check_ward();
     }
 
     /// The same in slices, so that arriving samples do not wait for the whole round.
-    pub(crate) async fn watch_over_in_slices(&self) {
-        let patients: Vec<PatientId> = self.state().directory.people().keys().cloned().collect();
+    pub(crate) async fn watch_over_in_slices(self) {
+        let patients: Vec<PatientId> = self.ward.state().directory.people().keys().cloned().collect();
         for (index, slice) in patients.chunks(AT_ONCE.max(patients.len() / SLICES)).enumerate() {
             if index > 0 {
                 tokio::task::yield_now().await;
@@ -49,9 +49,9 @@ impl Ward {
     }
 
     /// Runs reminders and expiry, and checks the gateway's own storage and clock.
-    fn check_ward(&self) {
-        let is_stuck = *self.store.health().borrow() != StoreHealth::Ok;
-        self.with_alarms(|state, now| {
+    fn check_ward(self) {
+        let is_stuck = *self.ward.store.health().borrow() != StoreHealth::Ok;
+        self.ward.with_alarms(|state, now| {
             if state.sessions.is_off() {
                 return;
             }
@@ -62,14 +62,14 @@ impl Ward {
     }
 
     /// This is a backup that is only looked at.
-    pub fn only_show(&self) {
-        self.state().sessions.become_viewer();
+    pub fn only_show(self) {
+        self.ward.state().sessions.become_viewer();
     }
 
     /// Looks at some patients. A copy that is not the gateway watches over nobody.
-    pub(crate) fn look_after(&self, patients: &[PatientId]) {
-        let now = self.now();
-        let mut state = self.state();
+    pub(crate) fn look_after(self, patients: &[PatientId]) {
+        let now = self.ward.now();
+        let mut state = self.ward.state();
         if state.sessions.is_off() {
             return;
         }
@@ -77,20 +77,20 @@ impl Ward {
         for patient in patients.iter().filter(|patient| cx.directory.contains(patient)) {
             monitor.look_at(cx, patient, now);
         }
-        self.tell_alarms(state);
+        self.ward.tell_alarms(state);
     }
 
     /// Takes note of who wears what. Of somebody who wears nothing any more, nobody can say how they are.
-    pub(crate) fn learn_worn(&self, paired: &Paired) {
-        self.with_alarms(|state, now| state.load_assignments(&paired.clients, now));
+    pub(crate) fn learn_worn(self, paired: &Paired) {
+        self.ward.with_alarms(|state, now| state.load_assignments(&paired.clients, now));
     }
 
     /// Reads what stood when the gateway ended.
-    pub(crate) async fn learn_alarms(&self) -> Result<(), StoreError> {
-        let read = self.store.read(|view| Ok((view.active_alarms()?, view.alarm_times()?)));
+    pub(crate) async fn learn_alarms(self) -> Result<(), StoreError> {
+        let read = self.ward.store.read(|view| Ok((view.active_alarms()?, view.alarm_times()?)));
         let ((alarms, last), times) = read.await?;
         let patients: BTreeSet<PatientId> = alarms.iter().filter_map(|alarm| alarm.patient.clone()).collect();
-        let read = self.store.read(move |view| {
+        let read = self.ward.store.read(move |view| {
             let people: Vec<_> =
                 patients.iter().map(|patient| view.person(patient)).collect::<Result<_, _>>()?;
             let monitoring: BTreeMap<PatientId, Monitoring> = view.monitoring()?;
@@ -104,16 +104,17 @@ impl Ward {
         });
         let (people, reminders, monitoring, recent, of_spots) = read.await?;
         let departed = people.into_iter().flatten().filter(|person| person.discharged.is_some()).collect();
-        self.state().restore(
+        self.ward.state().restore(
             StoredAlarms { alarms, last, times, reminders, monitoring, departed, recent, of_spots },
-            self.now(),
+            self.ward.now(),
         );
         Ok(())
     }
 
     /// Whether a patient has called for help, and nobody has taken that.
-    pub fn calls_in_vain(&self, patient: &PatientId) -> bool {
-        self.state()
+    pub fn calls_in_vain(self, patient: &PatientId) -> bool {
+        self.ward
+            .state()
             .monitor
             .alarms()
             .get(Some(patient), Condition::Help)
@@ -121,8 +122,8 @@ impl Ward {
     }
 
     /// A patient's program says that the patient calls for help, or needs none any more.
-    pub fn take_help(&self, patient: &PatientId, help: Help) {
-        self.with_alarms(|state, now| {
+    pub fn take_help(self, patient: &PatientId, help: Help) {
+        self.ward.with_alarms(|state, now| {
             state.monitor.receive_help(patient, help, now);
             // Also if nothing has changed: the client waits for this.
             state.tell_caller(patient);
@@ -134,15 +135,11 @@ impl Ward {
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`].
-    pub async fn unmonitor(
-        &self,
-        patient: &PatientId,
-        sign: Sign,
-        by: &By,
-    ) -> Result<Vec<Sign>, PeopleError> {
-        self.known(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
+    pub async fn unmonitor(self, patient: &PatientId, sign: Sign, by: &By) -> Result<Vec<Sign>, PeopleError> {
+        self.ward.admissions().known(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
         // Respiration is derived from the oximeter's pulse wave, and is lost with it.
         let has_lost_respiration = self
+            .ward
             .state()
             .monitor
             .alarms()
@@ -154,8 +151,9 @@ impl Ward {
             .chain((sign == Sign::SpO2 && has_lost_respiration).then_some(Sign::Respiration))
             .rev()
         {
-            self.happened(Happening::Unmonitored { patient: patient.clone(), sign, by: by.clone() });
-            stopped = self.with_monitor(|monitor, cx, now| monitor.unmonitor(cx, patient, sign, by, now));
+            self.ward.happened(Happening::Unmonitored { patient: patient.clone(), sign, by: by.clone() });
+            stopped =
+                self.ward.with_monitor(|monitor, cx, now| monitor.unmonitor(cx, patient, sign, by, now));
         }
         // It is in effect already, and a failed write is retried.
         self.save_monitoring().await.ok();
@@ -163,22 +161,22 @@ impl Ward {
     }
 
     /// Writes the monitoring states that have changed. After a failure the next call tries again.
-    pub(crate) async fn save_monitoring(&self) -> Result<(), StoreError> {
-        let rows = self.state().monitor.take_unsaved();
+    pub(crate) async fn save_monitoring(self) -> Result<(), StoreError> {
+        let rows = self.ward.state().monitor.take_unsaved();
         let patients: Vec<_> = rows.iter().map(|(_, patient)| patient.clone()).collect();
         if rows.is_empty() {
             return Ok(());
         }
-        let written = self.store.write(move |ledger| {
+        let written = self.ward.store.write(move |ledger| {
             rows.iter()
                 .try_for_each(|(monitoring, patient)| ledger.save_monitoring(patient, monitoring.as_ref()))
         });
-        written.await.inspect_err(|_| self.state().monitor.mark_unsaved(patients))
+        written.await.inspect_err(|_| self.ward.state().monitor.mark_unsaved(patients))
     }
 
-    pub(crate) fn tell_own_vitals(&self) {
-        let now = self.now();
-        let state = self.state();
+    pub(crate) fn tell_own_vitals(self) {
+        let now = self.ward.now();
+        let state = self.ward.state();
         let present = state.sessions.roster().sessions().filter_map(|(client, _)| match client {
             ClientId::Patient(patient) => {
                 Some((client, state.monitor.own_vitals(state.context(), patient, now)?))

@@ -11,16 +11,16 @@ use gateway_model::{
 use gateway_store::{StoreError, observations::Observed};
 use protocol::id::PatientId;
 
-use crate::{Ward, pairing::PeopleError, people::StayError};
+use crate::{pairing::PeopleError, people::StayError, services::ObservationService};
 
-impl Ward {
+impl ObservationService<'_> {
     /// The score of a patient, or of all of whom something was observed.
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Observation`].
-    pub fn news2(&self, patient: Option<&PatientId>) -> Result<Vec<News2View>, PeopleError> {
-        let now = self.now();
-        let state = self.state();
+    pub fn news2(self, patient: Option<&PatientId>) -> Result<Vec<News2View>, PeopleError> {
+        let now = self.ward.now();
+        let state = self.ward.state();
         let Some(patient) = patient else {
             return Ok(state
                 .directory
@@ -44,15 +44,16 @@ impl Ward {
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Observation`], [`PeopleError::Store`].
     pub async fn observe(
-        &self,
+        self,
         patient: &PatientId,
         observation: Observation,
         by: &By,
     ) -> Result<News2View, PeopleError> {
         observation.signs()?;
-        self.known(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
-        let (now, who) = (self.now(), by.to_string());
-        let score = self.read_monitor(|monitor, cx| monitor.score_with(cx, patient, &observation, &who, now));
+        self.ward.admissions().known(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
+        let (now, who) = (self.ward.now(), by.to_string());
+        let score =
+            self.ward.read_monitor(|monitor, cx| monitor.score_with(cx, patient, &observation, &who, now));
         let observed = Observed {
             patient: patient.clone(),
             at: now.wall,
@@ -68,15 +69,15 @@ impl Ward {
             by: by.clone(),
         };
         let noted = happening.clone();
-        let kept = self.store.write(move |ledger| {
+        let kept = self.ward.store.write(move |ledger| {
             ledger.keep_observed(&observed)?;
             ledger.note(&noted, now.wall)
         });
         kept.await?;
-        self.change_monitor(|monitor, cx| monitor.observe(cx, patient, &observation, &who, now));
-        self.publish(happening);
-        self.look_after(std::slice::from_ref(patient));
-        Ok(self.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.now(), true)))
+        self.ward.change_monitor(|monitor, cx| monitor.observe(cx, patient, &observation, &who, now));
+        self.ward.publish(happening);
+        self.ward.monitoring().look_after(std::slice::from_ref(patient));
+        Ok(self.ward.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.ward.now(), true)))
     }
 
     /// By which scale a patient's oxygen is judged from now on: a clinician's order.
@@ -84,17 +85,17 @@ impl Ward {
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`].
     pub async fn order_scale(
-        &self,
+        self,
         patient: &PatientId,
         is_low: bool,
         by: &By,
     ) -> Result<News2View, PeopleError> {
-        let (id, now) = (patient.clone(), self.now().wall);
+        let (id, now) = (patient.clone(), self.ward.now().wall);
         let order = is_low.then(|| Order { by: by.to_string(), at: now });
         let happening =
             Happening::OxygenScale { patient: id.clone(), scale: if is_low { 2 } else { 1 }, by: by.clone() };
         let noted = happening.clone();
-        let changed = self.store.write(move |ledger| {
+        let changed = self.ward.store.write(move |ledger| {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
             if person.discharged.is_some() {
                 return Ok(Err(StayError::Gone { id }));
@@ -105,9 +106,9 @@ impl Ward {
             Ok(Ok(()))
         });
         changed.await.map_err(|error| PeopleError::of_patient(error, patient))??;
-        self.refresh_by(patient, Some(by)).await?;
-        self.publish(happening);
-        Ok(self.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.now(), true)))
+        self.ward.admissions().refresh_by(patient, Some(by)).await?;
+        self.ward.publish(happening);
+        Ok(self.ward.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.ward.now(), true)))
     }
 }
 

@@ -5,18 +5,15 @@ use std::time::Duration;
 
 use gateway_model::{
     actor::By,
-    event::{SampleView, rfc3339},
+    event::rfc3339,
     journal::{Happening, Step},
     observation::BadObservation,
-    text::replaced,
     view::OfferView,
 };
 use gateway_store::{
     StoreError,
     clients::{EnrolledClient, Standing},
     offers::Offer,
-    unrecorded::Left,
-    vitals::StoredSample,
 };
 use host::entropy::system_rng;
 use protocol::{
@@ -26,18 +23,17 @@ use protocol::{
         code::{PairingCode, Selector},
         network::NetworkCredentials,
     },
-    time::UnixMillis,
 };
 use thiserror::Error;
 
-use crate::{Ward, journal::DISK_LIMIT, people::StayError, state::sessions::Revoked};
+use crate::{journal::DISK_LIMIT, people::StayError, services::PairingService, state::sessions::Revoked};
 
 /// Life of an offer to pair.
 pub const OFFER_LIFETIME: Duration = Duration::from_secs(10 * 60);
 /// That of one which is sent home on paper, at most. Its few guesses are all that it ever has.
 pub const LONGEST_OFFER: Duration = Duration::from_secs(7 * 86_400);
 /// Samples that are read back at once at most; released verbs ask for all that they want.
-const AT_ONCE: u32 = 5_000;
+pub(crate) const AT_ONCE: u32 = 5_000;
 /// Guesses of an offer.
 pub const PAIRING_TRIES: u8 = 3;
 
@@ -185,16 +181,16 @@ impl PeopleError {
     }
 }
 
-impl Ward {
+impl PairingService<'_> {
     /// Opens an offer to pair and shows its code.
     ///
     /// # Errors
     /// [`PeopleError`]; then no offer is open.
-    pub async fn invite(&self, invitation: Invitation) -> Result<OfferView, PeopleError> {
+    pub async fn invite(self, invitation: Invitation) -> Result<OfferView, PeopleError> {
         let Invitation { kind, patient, replaces, code, network, lifetime, by } = invitation;
         // Who was revoked just now holds no old key back from who pairs next.
-        self.learn_keys().await?;
-        let now = self.now().wall;
+        self.ward.keys().learn_keys().await?;
+        let now = self.ward.now().wall;
         for _ in 0..8 {
             let offer = Offer {
                 code: code.unwrap_or_else(|| PairingCode::generate(&mut system_rng())),
@@ -210,7 +206,7 @@ impl Ward {
             let step = Step::Offered { by: Some(by.clone()), network };
             let offered = Happening::Pairing { step, kind, patient: patient.clone() };
             let (kept, noted) = (offer.clone(), offered.clone());
-            let created = self.store.write(move |ledger| {
+            let created = self.ward.store.write(move |ledger| {
                 match ledger.person(&kept.patient)? {
                     // Somebody who has only an id left with an earlier version, and comes back as with that.
                     Some(person) if person.discharged.is_some() && person.details.name.is_some() => {
@@ -225,7 +221,7 @@ impl Ward {
             match created.await {
                 Ok(Err(gone)) => return Err(gone.into()),
                 Ok(Ok(())) => {
-                    self.publish(offered);
+                    self.ward.publish(offered);
                     return Ok(offer_view(&offer));
                 }
                 Err(StoreError::SelectorTaken) if code.is_none() => {}
@@ -245,9 +241,9 @@ impl Ward {
     ///
     /// # Errors
     /// [`PeopleError::Store`].
-    pub async fn offers(&self) -> Result<Vec<OfferView>, PeopleError> {
-        let now = self.now().wall;
-        let offers = self.store.list(move |view| view.open_offers(now)).await?;
+    pub async fn offers(self) -> Result<Vec<OfferView>, PeopleError> {
+        let now = self.ward.now().wall;
+        let offers = self.ward.store.list(move |view| view.open_offers(now)).await?;
         Ok(offers.iter().map(offer_view).collect())
     }
 
@@ -255,9 +251,9 @@ impl Ward {
     ///
     /// # Errors
     /// [`PeopleError::Store`].
-    pub async fn cancel_offer(&self, selector: Selector, by: &By) -> Result<bool, PeopleError> {
-        let (now, by) = (self.now().wall, by.clone());
-        let cancelled = self.store.write(move |ledger| {
+    pub async fn cancel_offer(self, selector: Selector, by: &By) -> Result<bool, PeopleError> {
+        let (now, by) = (self.ward.now().wall, by.clone());
+        let cancelled = self.ward.store.write(move |ledger| {
             let closed = ledger.cancel_offer(selector, now)?;
             let told = closed.map(|(kind, patient)| Happening::Pairing {
                 step: Step::Cancelled { by },
@@ -268,7 +264,7 @@ impl Ward {
             Ok(told)
         });
         let told = cancelled.await?;
-        Ok(told.map(|told| self.publish(told)).is_some())
+        Ok(told.map(|told| self.ward.publish(told)).is_some())
     }
 
     /// Takes back a client's right to log in: its session ends and the group key changes before anything else is sealed. It
@@ -277,7 +273,7 @@ impl Ward {
     ///
     /// # Errors
     /// [`PeopleError::NoSuchClient`], [`PeopleError::Ambiguous`], [`PeopleError::Store`]; [`PeopleError::NotRecorded`]: it holds.
-    pub async fn revoke(&self, kind: ClientKind, name: &str, by: &By) -> Result<ClientId, PeopleError> {
+    pub async fn revoke(self, kind: ClientKind, name: &str, by: &By) -> Result<ClientId, PeopleError> {
         self.revoke_client(self.find(kind, name).await?, false, by).await
     }
 
@@ -285,80 +281,38 @@ impl Ward {
     ///
     /// # Errors
     /// [`PeopleError`] names the cause.
-    pub async fn revoke_lost(&self, kind: ClientKind, name: &str, by: &By) -> Result<ClientId, PeopleError> {
+    pub async fn revoke_lost(self, kind: ClientKind, name: &str, by: &By) -> Result<ClientId, PeopleError> {
         self.revoke_client(self.find(kind, name).await?, true, by).await
     }
 
     pub(crate) async fn revoke_client(
-        &self,
+        self,
         client: EnrolledClient,
         is_lost: bool,
         by: &By,
     ) -> Result<ClientId, PeopleError> {
         let EnrolledClient { id, patient, key_id: key, .. } = client;
-        let now = self.now();
+        let now = self.ward.now();
         let revoked =
             Revoked { client: id.clone(), patient, key, by: Some(by.clone()), at: now.wall, is_lost };
-        self.state().revoke(&revoked, now);
-        self.publish(revoked.happening());
-        self.tell_alarms(self.state());
+        self.ward.state().revoke(&revoked, now);
+        self.ward.publish(revoked.happening());
+        self.ward.tell_alarms(self.ward.state());
         match tokio::time::timeout(DISK_LIMIT, self.write_revocation(revoked.clone())).await {
-            Ok(Ok(())) => self.state().sessions.revocation_is_written(&revoked),
+            Ok(Ok(())) => self.ward.state().sessions.revocation_is_written(&revoked),
             Ok(Err(error)) if !error.is_of_the_disk() => {
-                self.state().sessions.revocation_is_written(&revoked);
+                self.ward.state().sessions.revocation_is_written(&revoked);
                 return Err(error.into());
             }
             Ok(Err(_)) | Err(_) => return Err(PeopleError::NotRecorded(id)),
         }
-        self.learn_revoked(&id).await;
+        self.ward.provisioning().learn_revoked(&id).await;
         Ok(id)
     }
 
-    /// Takes over what the last run could not record, and which life of the gateway this is. Who was revoked then is so from the first
-    /// login on, and nobody is let in if this is an old copy.
-    ///
-    /// # Errors
-    /// [`PeopleError::Store`].
-    pub async fn take_over(&self, left: &Left) -> Result<(), PeopleError> {
-        let clients =
-            if left.revoked.is_empty() { Vec::new() } else { self.store.read(|view| view.clients()).await? };
-        let lives = self.store.read(|view| view.lives()).await?;
-        self.learn_keys().await?;
-        self.learn_people().await?;
-        self.learn_staff().await?;
-        self.learn_what_waits().await?;
-        self.learn_legacy().await?;
-        self.learn_hospital().await?;
-        self.learn_paired().await;
-        // What still counts of an observation depends on what the patient wears.
-        self.paired().await?;
-        self.learn_observed().await?;
-        self.state().sessions.set_lives(lives);
-        // With whom they are depends on who is here.
-        self.learn_alarms().await?;
-        if let Some(since) = lives.replaced_since() {
-            tracing::error!("{}", replaced(&rfc3339(since)));
-        }
-        let at = self.now().wall;
-        let mut state = self.state();
-        state.broadcasts.set_lost_alerts(left.unrecorded.alerts > 0);
-        for client in clients.into_iter().filter(|client| left.revoked.contains(&client.key_id)) {
-            let EnrolledClient { id: client, patient, key_id: key, .. } = client;
-            state.sessions.revoke(Revoked {
-                client,
-                patient,
-                key,
-                by: None,
-                at,
-                is_lost: left.lost.contains(&key),
-            });
-        }
-        Ok(())
-    }
-
     /// Revokes what the client was when somebody asked for it: it may be paired anew since.
-    pub(crate) async fn write_revocation(&self, revoked: Revoked) -> Result<(), StoreError> {
-        let written = self.store.write(move |ledger| {
+    pub(crate) async fn write_revocation(self, revoked: Revoked) -> Result<(), StoreError> {
+        let written = self.ward.store.write(move |ledger| {
             let Revoked { client, key, at, .. } = &revoked;
             if ledger.client(client)?.is_none_or(|now| now.key_id != *key || now.standing != Standing::Active)
             {
@@ -374,14 +328,14 @@ impl Ward {
     }
 
     /// Whose a client is that somebody named.
-    pub async fn owner_of(&self, kind: ClientKind, name: &str) -> Option<PatientId> {
+    pub async fn owner_of(self, kind: ClientKind, name: &str) -> Option<PatientId> {
         Some(self.find(kind, name).await.ok()?.patient)
     }
 
-    pub(crate) async fn find(&self, kind: ClientKind, name: &str) -> Result<EnrolledClient, PeopleError> {
+    pub(crate) async fn find(self, kind: ClientKind, name: &str) -> Result<EnrolledClient, PeopleError> {
         // An id is found in any case.
         let typed = match kind {
-            ClientKind::Patient => self.named_at_once(name).await.ok(),
+            ClientKind::Patient => self.ward.admissions().named_at_once(name).await.ok(),
             ClientKind::Wearable => None,
         };
         let fits = |client: &EnrolledClient| match &client.id {
@@ -394,7 +348,7 @@ impl Ward {
             }
         };
         // Nobody who revokes a stolen computer waits behind a list.
-        let clients = self.store.read(|view| view.clients()).await?;
+        let clients = self.ward.store.read(|view| view.clients()).await?;
         let mut found: Vec<EnrolledClient> =
             clients.into_iter().filter(|c| c.standing == Standing::Active && fits(c)).collect();
         // Names may differ by capitals alone, or look like the start of a UUID.
@@ -413,61 +367,14 @@ impl Ward {
         }
     }
 
-    /// The last samples of a patient that were stored before the cursor `before` (`None`: up to now), the newest first. A long
-    /// past is read in parts of `PAGE`.
-    ///
-    /// # Errors
-    /// [`PeopleError::TooMany`], [`PeopleError::NoSuchClient`], [`PeopleError::Store`].
-    pub async fn vitals(
-        &self,
-        patient: &PatientId,
-        before: Option<u64>,
-        last: u32,
-    ) -> Result<Vec<SampleView>, PeopleError> {
-        if last > AT_ONCE {
-            return Err(PeopleError::TooMany);
+    /// Before one is given to somebody: the disk may not know yet that it was taken from somebody else.
+    pub(crate) async fn write_revocations(self) -> Result<(), StoreError> {
+        let revocations = self.ward.state().sessions.revocations();
+        for revoked in revocations {
+            self.write_revocation(revoked).await?;
         }
-        let id = patient.clone();
-        let read = self.store.list(move |view| {
-            let known = view.is_patient(&id)?;
-            Ok((known, view.vitals_before(&id, before.unwrap_or(u64::MAX), last)?))
-        });
-        let (known, samples) = read.await?;
-        if !known && samples.is_empty() && before.is_none() {
-            return Err(PeopleError::NoPatient(patient.clone()));
-        }
-        Ok(samples.iter().map(stored_view).collect())
+        Ok(())
     }
-
-    /// Samples of a patient that were taken since a time and come before `until`, a time and a cursor; the newest that was taken first.
-    ///
-    /// # Errors
-    /// As [`Self::vitals`].
-    pub async fn vitals_between(
-        &self,
-        patient: &PatientId,
-        since: UnixMillis,
-        until: (UnixMillis, u64),
-        last: u32,
-    ) -> Result<Vec<SampleView>, PeopleError> {
-        if last > AT_ONCE {
-            return Err(PeopleError::TooMany);
-        }
-        let id = patient.clone();
-        let read = self
-            .store
-            .list(move |view| Ok((view.is_patient(&id)?, view.vitals_between(&id, since, until, last)?)));
-        let (known, samples) = read.await?;
-        if !known && samples.is_empty() {
-            return Err(PeopleError::NoPatient(patient.clone()));
-        }
-        Ok(samples.iter().map(stored_view).collect())
-    }
-}
-
-fn stored_view(stored: &StoredSample) -> SampleView {
-    let view = SampleView::new(&stored.device.to_string(), stored.received, &stored.sample, stored.dated);
-    SampleView { cursor: Some(stored.cursor), ..view }
 }
 
 fn offer_view(offer: &Offer) -> OfferView {

@@ -4,37 +4,42 @@ use std::collections::BTreeMap;
 
 use gateway_model::{
     arguments::Filter,
+    event::SampleView,
     journal::Happening,
     view::{AlarmView, EntryView, EpisodeView},
 };
-use gateway_store::{StoreError, alarms::Episode};
+use gateway_store::{StoreError, alarms::Episode, vitals::StoredSample};
 use protocol::{id::PatientId, time::UnixMillis};
 
-use crate::{Ward, answering::Whole};
+use crate::{
+    answering::Whole,
+    pairing::{AT_ONCE, PeopleError},
+    services::RecordService,
+};
 
 /// Alarms per query; other lists run in between.
 pub(crate) const PAGE: u32 = 500;
 /// Journal rows that are searched for a screen, which waits for the result.
 const SEARCHED: u32 = 20_000;
 
-impl Ward {
+impl RecordService<'_> {
     /// All of a patient's alarms that called a person and were open at any time since then, newest first, without their ECG.
     /// Includes those that are not stored yet.
     pub(crate) async fn called_since(
-        &self,
+        self,
         patient: &PatientId,
         since: UnixMillis,
     ) -> Result<Vec<EpisodeView>, StoreError> {
         // First: an alarm that is stored meanwhile would be in neither.
         let pending: Vec<_> = {
-            let state = self.state();
+            let state = self.ward.state();
             let theirs = state.journal.alarms().filter(|one| one.alarm.patient.as_ref() == Some(patient));
             theirs.map(|one| (one.alarm.number, Episode::clone(one))).collect()
         };
         let (mut found, mut after) = (BTreeMap::new(), 0);
         loop {
             let (patient, span) = (patient.clone(), since..UnixMillis(i64::MAX.unsigned_abs()));
-            let page = self.store.list(move |view| view.alarms_of(&patient, &span, after)).await?;
+            let page = self.ward.store.list(move |view| view.alarms_of(&patient, &span, after)).await?;
             let Some((last, _)) = page.last() else { break };
             after = *last;
             found.extend(page.into_iter().filter_map(|(number, episode)| Some((number, episode?))));
@@ -43,8 +48,8 @@ impl Ward {
         found.retain(|_, one| one.alarm.is_called() && one.ended.is_none_or(|ended| ended >= since));
         let mut called = Vec::new();
         for episode in found.into_values().rev() {
-            let whole = self.store.list(move |view| Whole::read(view, episode)).await?;
-            called.push(EpisodeView { ecg: None, ..self.whole_alarm(whole) });
+            let whole = self.ward.store.list(move |view| Whole::read(view, episode)).await?;
+            called.push(EpisodeView { ecg: None, ..self.ward.monitoring().whole_alarm(whole) });
         }
         Ok(called)
     }
@@ -54,25 +59,25 @@ impl Ward {
     /// # Errors
     /// If the store fails.
     pub async fn visible_alarms(
-        &self,
+        self,
         limit: u32,
         is_visible: impl Fn(&PatientId) -> bool,
     ) -> Result<Vec<AlarmView>, StoreError> {
-        self.written_soon().await;
+        self.ward.written_soon().await;
         let (mut found, mut before, limit) = (Vec::new(), u64::MAX, limit as usize);
         while found.len() < limit {
-            let mut page = self.store.list(move |view| view.alarms_before(before, PAGE)).await?;
+            let mut page = self.ward.store.list(move |view| view.alarms_before(before, PAGE)).await?;
             let Some(last) = page.last() else { break };
             before = last.alarm.number;
             page.retain(|one| one.alarm.patient.as_ref().is_none_or(&is_visible));
             page.truncate(limit - found.len());
-            let page = self.store.list(move |view| {
+            let page = self.ward.store.list(move |view| {
                 page.into_iter()
                     .map(|one| Ok((view.follows_mistake(&one.alarm)?, one)))
                     .collect::<Result<Vec<_>, _>>()
             });
             let page = page.await?;
-            let (now, state) = (self.now(), self.state());
+            let (now, state) = (self.ward.now(), self.ward.state());
             found.extend(
                 page.iter().map(|(is_mistake, one)| {
                     state.monitor.episode_view(state.context(), one, *is_mistake, now)
@@ -87,14 +92,14 @@ impl Ward {
     /// # Errors
     /// If the store fails.
     pub async fn recent_events(
-        &self,
+        self,
         limit: u32,
         is_wanted: impl Fn(&Happening) -> bool,
     ) -> Result<Vec<EntryView>, StoreError> {
         let (mut found, mut before, limit) = (Vec::new(), u64::MAX, limit as usize);
         for _ in 0..SEARCHED / PAGE {
             let (page, next) =
-                self.store.list(move |view| view.search(&Filter::default(), before, PAGE)).await?;
+                self.ward.store.list(move |view| view.search(&Filter::default(), before, PAGE)).await?;
             let wanted = page.into_iter().filter(|entry| is_wanted(&entry.happening));
             found.extend(wanted.take(limit - found.len()).map(EntryView::new));
             let Some(next) = next.filter(|_| found.len() < limit) else { break };
@@ -102,4 +107,61 @@ impl Ward {
         }
         Ok(found)
     }
+
+    /// The last samples of a patient that were stored before the cursor `before` (`None`: up to now), the newest first. A long
+    /// past is read in parts of `PAGE`.
+    ///
+    /// # Errors
+    /// [`PeopleError::TooMany`], [`PeopleError::NoSuchClient`], [`PeopleError::Store`].
+    pub async fn vitals(
+        self,
+        patient: &PatientId,
+        before: Option<u64>,
+        last: u32,
+    ) -> Result<Vec<SampleView>, PeopleError> {
+        if last > AT_ONCE {
+            return Err(PeopleError::TooMany);
+        }
+        let id = patient.clone();
+        let read = self.ward.store.list(move |view| {
+            let known = view.is_patient(&id)?;
+            Ok((known, view.vitals_before(&id, before.unwrap_or(u64::MAX), last)?))
+        });
+        let (known, samples) = read.await?;
+        if !known && samples.is_empty() && before.is_none() {
+            return Err(PeopleError::NoPatient(patient.clone()));
+        }
+        Ok(samples.iter().map(stored_view).collect())
+    }
+
+    /// Samples of a patient that were taken since a time and come before `until`, a time and a cursor; the newest that was taken first.
+    ///
+    /// # Errors
+    /// As [`Self::vitals`].
+    pub async fn vitals_between(
+        self,
+        patient: &PatientId,
+        since: UnixMillis,
+        until: (UnixMillis, u64),
+        last: u32,
+    ) -> Result<Vec<SampleView>, PeopleError> {
+        if last > AT_ONCE {
+            return Err(PeopleError::TooMany);
+        }
+        let id = patient.clone();
+        let read = self
+            .ward
+            .store
+            .list(move |view| Ok((view.is_patient(&id)?, view.vitals_between(&id, since, until, last)?)));
+        let (known, samples) = read.await?;
+        if !known && samples.is_empty() {
+            return Err(PeopleError::NoPatient(patient.clone()));
+        }
+        Ok(samples.iter().map(stored_view).collect())
+    }
+}
+
+fn stored_view(stored: &StoredSample) -> SampleView {
+    let view = SampleView::new(&stored.device.to_string(), stored.received, &stored.sample, stored.dated);
+    SampleView { cursor: Some(stored.cursor), ..view }
 }

@@ -171,7 +171,7 @@ impl Ward {
         for raised in replayed.await? {
             self.state().broadcasts.queue(raised);
         }
-        self.write_late().await;
+        self.broadcasts().write_late().await;
         Ok(())
     }
 }

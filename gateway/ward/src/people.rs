@@ -20,7 +20,7 @@ use protocol::{
 use thiserror::Error;
 use tokio::time::timeout;
 
-use crate::{Ward, journal::DISK_LIMIT, pairing::PeopleError};
+use crate::{journal::DISK_LIMIT, pairing::PeopleError, services::PatientService};
 
 /// People that are read from the disk at once.
 const PAGE: u32 = 1_000;
@@ -78,23 +78,23 @@ fn chosen<'a>(
     }
 }
 
-impl Ward {
+impl PatientService<'_> {
     /// Who is meant by an id that somebody typed: who has or had exactly that one, else whose differs by capitals alone. An id that is new
     /// stays as it is.
     ///
     /// # Errors
     /// [`PeopleError::Capitals`], [`PeopleError::Id`], [`PeopleError::Store`].
-    pub async fn named(&self, typed: &str) -> Result<PatientId, PeopleError> {
+    pub async fn named(self, typed: &str) -> Result<PatientId, PeopleError> {
         let typed: PatientId = typed.trim().parse().map_err(|_| PeopleError::Id(typed.to_owned()))?;
-        if self.state().directory.is_here(&typed) {
+        if self.ward.state().directory.is_here(&typed) {
             return Ok(typed);
         }
         let id = typed.clone();
-        let alike = self.store.read(move |view| view.alike(&id)).await?;
+        let alike = self.ward.store.read(move |view| view.alike(&id)).await?;
         if alike.contains(&typed) {
             return Ok(typed);
         }
-        let here = chosen(&typed, self.state().directory.alike(&typed).into_iter());
+        let here = chosen(&typed, self.ward.state().directory.alike(&typed).into_iter());
         here.or_else(|| chosen(&typed, alike.iter())).unwrap_or(Ok(typed))
     }
 
@@ -102,21 +102,21 @@ impl Ward {
     ///
     /// # Errors
     /// [`PeopleError`] names the cause.
-    pub async fn named_at_once(&self, typed: &str) -> Result<PatientId, PeopleError> {
+    pub async fn named_at_once(self, typed: &str) -> Result<PatientId, PeopleError> {
         match timeout(DISK_LIMIT, self.named(typed)).await {
             Ok(Err(PeopleError::Store(_))) | Err(_) => {
                 let typed: PatientId = typed.trim().parse().map_err(|_| PeopleError::Id(typed.to_owned()))?;
-                chosen(&typed, self.state().directory.alike(&typed).into_iter()).unwrap_or(Ok(typed))
+                chosen(&typed, self.ward.state().directory.alike(&typed).into_iter()).unwrap_or(Ok(typed))
             }
             Ok(found) => found,
         }
     }
 
     /// Reads who is here and what the clinic is called.
-    pub(crate) async fn learn_people(&self) -> Result<(), StoreError> {
+    pub(crate) async fn learn_people(self) -> Result<(), StoreError> {
         let (people, (name, phone)) =
-            self.store.read(|view| Ok((view.present_people()?, view.clinic()?))).await?;
-        let directory = &mut self.state().directory;
+            self.ward.store.read(|view| Ok((view.present_people()?, view.clinic()?))).await?;
+        let directory = &mut self.ward.state().directory;
         people.into_iter().for_each(|person| drop(directory.insert(person)));
         directory.set_clinic(ClinicView { name, phone });
         Ok(())
@@ -126,35 +126,35 @@ impl Ward {
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`].
-    pub async fn refresh(&self, patient: &PatientId) -> Result<PersonView, PeopleError> {
+    pub async fn refresh(self, patient: &PatientId) -> Result<PersonView, PeopleError> {
         self.refresh_by(patient, None).await
     }
 
     /// [`Self::refresh`] after a change by a person, who is named in the alarms that it interrupts.
     pub(crate) async fn refresh_by(
-        &self,
+        self,
         patient: &PatientId,
         by: Option<&By>,
     ) -> Result<PersonView, PeopleError> {
-        let _alone = self.refreshing.lock().await;
+        let _alone = self.ward.refreshing.lock().await;
         let id = patient.clone();
-        let read = self.store.read(move |view| {
+        let read = self.ward.store.read(move |view| {
             view.refuse_if_erased(&id)?;
             Ok((view.person(&id)?, view.equipment(&id)?, view.last_unread(&id).ok().flatten()))
         });
         let (person, equipment, unread) = read.await?;
         let person = person.ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
-        let view = person_view(&person, equipment, self.now().wall);
-        let mut state = self.state();
+        let view = person_view(&person, equipment, self.ward.now().wall);
+        let mut state = self.ward.state();
         if person.discharged.is_none() {
             // They may have been here before the gateway's start.
             state.messaging.learn_unread(patient, unread);
-            state.update_person(&person, by, self.now());
+            state.update_person(&person, by, self.ward.now());
             state.tell_names(patient);
         } else {
             state.directory.remove(patient);
         }
-        self.tell_alarms(state);
+        self.ward.tell_alarms(state);
         Ok(view)
     }
 
@@ -162,20 +162,20 @@ impl Ward {
     ///
     /// # Errors
     /// The store's.
-    pub async fn people(&self, all: bool) -> Result<Vec<PersonView>, StoreError> {
-        let (paired, now) = (self.paired().await?, self.now().wall);
-        let equipment = self.equipment(&paired);
+    pub async fn people(self, all: bool) -> Result<Vec<PersonView>, StoreError> {
+        let (paired, now) = (self.ward.overview().paired().await?, self.ward.now().wall);
+        let equipment = self.ward.overview().equipment(&paired);
         let view = |person: &Person| {
             let equipment = equipment.get(&person.patient).cloned().unwrap_or_default();
             person_view(person, equipment, now)
         };
         if !all {
-            return Ok(self.state().directory.people().values().map(view).collect());
+            return Ok(self.ward.state().directory.people().values().map(view).collect());
         }
         let (mut people, mut last) = (Vec::new(), String::new());
         loop {
             let after = last.clone();
-            let more = self.store.list(move |view| view.people_after(&after, PAGE)).await?;
+            let more = self.ward.store.list(move |view| view.people_after(&after, PAGE)).await?;
             let Some(newest) = more.last() else { return Ok(people) };
             last = newest.patient.to_string();
             people.extend(more.iter().map(view));
@@ -187,17 +187,17 @@ impl Ward {
     /// # Errors
     /// [`PeopleError::Stay`], [`PeopleError::Store`].
     pub async fn admit_person(
-        &self,
+        self,
         patient: Option<PatientId>,
         details: Details,
         by: &By,
     ) -> Result<PersonView, PeopleError> {
-        let now = self.now().wall;
+        let now = self.ward.now().wall;
         let (details, by) = (details.tidied(now).map_err(StayError::from)?, by.clone());
         if details.name.as_ref().is_none_or(String::is_empty) {
             return Err(StayError::Nameless.into());
         }
-        let admitted = self.store.write(move |ledger| {
+        let admitted = self.ward.store.write(move |ledger| {
             let patient = patient.map_or_else(|| ledger.free_id(), Ok)?;
             if let Some(known) = ledger.person(&patient)? {
                 let name = known.details.name;
@@ -219,7 +219,7 @@ impl Ward {
         });
         let (person, by) = admitted.await??;
         let view = self.refresh(&person.patient).await?;
-        self.publish(Happening::Patient { step: Stay::Admitted {}, patient: person.patient, by });
+        self.ward.publish(Happening::Patient { step: Stay::Admitted {}, patient: person.patient, by });
         Ok(view)
     }
 
@@ -228,12 +228,12 @@ impl Ward {
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
     pub async fn edit_person(
-        &self,
+        self,
         patient: &PatientId,
         details: Details,
         by: &By,
     ) -> Result<PersonView, PeopleError> {
-        let details = details.tidied(self.now().wall).map_err(StayError::from)?;
+        let details = details.tidied(self.ward.now().wall).map_err(StayError::from)?;
         let moves =
             details.room.is_some() && (Details { room: None, ..details.clone() } == Details::default());
         let step = if moves { Stay::Moved {} } else { Stay::Edited {} };
@@ -245,12 +245,12 @@ impl Ward {
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
     pub async fn standby(
-        &self,
+        self,
         patient: &PatientId,
         until: Option<UnixMillis>,
         by: &By,
     ) -> Result<PersonView, PeopleError> {
-        let now = self.now().wall;
+        let now = self.ward.now().wall;
         if until.is_some_and(|until| until <= now || until > now + LONGEST_STANDBY) {
             return Err(StayError::Standby.into());
         }
@@ -259,17 +259,17 @@ impl Ward {
     }
 
     async fn change(
-        &self,
+        self,
         patient: &PatientId,
         step: Stay,
         by: &By,
         also_gone: bool,
         change: impl FnOnce(&mut Person) + Send + 'static,
     ) -> Result<PersonView, PeopleError> {
-        let (id, now) = (patient.clone(), self.now().wall);
+        let (id, now) = (patient.clone(), self.ward.now().wall);
         let happening = Happening::Patient { step, patient: id.clone(), by: by.clone() };
         let noted = happening.clone();
-        let changed = self.store.write(move |ledger| {
+        let changed = self.ward.store.write(move |ledger| {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
             if person.discharged.is_some() && !also_gone {
                 return Ok(Err(StayError::Gone { id }));
@@ -281,7 +281,7 @@ impl Ward {
         });
         changed.await.map_err(|error| PeopleError::of_patient(error, patient))??;
         let view = self.refresh_by(patient, Some(by)).await?;
-        self.publish(happening);
+        self.ward.publish(happening);
         Ok(view)
     }
 
@@ -289,9 +289,9 @@ impl Ward {
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
-    pub async fn discharge(&self, patient: &PatientId, by: &By) -> Result<PersonView, PeopleError> {
-        let (id, now, author) = (patient.clone(), self.now().wall, by.clone());
-        let discharged = self.store.write(move |ledger| {
+    pub async fn discharge(self, patient: &PatientId, by: &By) -> Result<PersonView, PeopleError> {
+        let (id, now, author) = (patient.clone(), self.ward.now().wall, by.clone());
+        let discharged = self.ward.store.write(move |ledger| {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
             if person.discharged.is_some() {
                 return Ok(Err(StayError::Gone { id }));
@@ -306,10 +306,10 @@ impl Ward {
         });
         let (gone, happened) =
             discharged.await.map_err(|error| PeopleError::of_patient(error, patient))??;
-        self.state().discharge(patient, &gone, by, self.now());
+        self.ward.state().discharge(patient, &gone, by, self.ward.now());
         let view = self.refresh(patient).await?;
-        self.learn_staff().await?;
-        happened.into_iter().for_each(|happening| self.publish(happening));
+        self.ward.personnel().learn_staff().await?;
+        happened.into_iter().for_each(|happening| self.ward.publish(happening));
         Ok(view)
     }
 
@@ -317,22 +317,22 @@ impl Ward {
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`].
-    pub(crate) async fn limits_of(&self, patient: &PatientId) -> Result<Limits, PeopleError> {
+    pub(crate) async fn limits_of(self, patient: &PatientId) -> Result<Limits, PeopleError> {
         let id = patient.clone();
-        let person = self.store.read(move |view| view.person(&id)).await?;
+        let person = self.ward.store.read(move |view| view.person(&id)).await?;
         person.map(|person| person.limits).ok_or_else(|| PeopleError::NoPatient(patient.clone()))
     }
 
     /// Changes them: those of signs that are named (absent: as the profile has them), or all by a profile.
     pub(crate) async fn change_limits(
-        &self,
+        self,
         patient: &PatientId,
         profile: Option<Profile>,
         own: BTreeMap<Sign, Option<Range>>,
         by: &By,
     ) -> Result<Limits, PeopleError> {
-        let (id, now, author) = (patient.clone(), self.now().wall, by.clone());
-        let changed = self.store.write(move |ledger| {
+        let (id, now, author) = (patient.clone(), self.ward.now().wall, by.clone());
+        let changed = self.ward.store.write(move |ledger| {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
             person.limits = person.limits.changed(profile, &own);
             ledger.keep_person(&person)?;
@@ -342,14 +342,14 @@ impl Ward {
         });
         let (limits, happening) = changed.await.map_err(|error| PeopleError::of_patient(error, patient))?;
         self.refresh_by(patient, Some(by)).await?;
-        self.publish(happening);
+        self.ward.publish(happening);
         Ok(limits)
     }
 
     /// What the clinic is called.
     #[must_use]
-    pub fn clinic(&self) -> ClinicView {
-        self.state().directory.clinic().clone()
+    pub fn clinic(self) -> ClinicView {
+        self.ward.state().directory.clinic().clone()
     }
 
     /// Changes what the clinic is called; patients' screens say so at once.
@@ -357,7 +357,7 @@ impl Ward {
     /// # Errors
     /// [`PeopleError::Stay`], [`PeopleError::Store`].
     pub async fn name_clinic(
-        &self,
+        self,
         name: Option<String>,
         phone: Option<String>,
         by: &By,
@@ -365,10 +365,10 @@ impl Ward {
         let tidied = |text: Option<String>, what| text.map(|text| person::name(&text, what)).transpose();
         let name = tidied(name, "name").map_err(StayError::from)?;
         let phone = tidied(phone, "telephone number").map_err(StayError::from)?;
-        let (now, happening) = (self.now().wall, Happening::ClinicNamed { by: by.clone() });
+        let (now, happening) = (self.ward.now().wall, Happening::ClinicNamed { by: by.clone() });
         let noted = happening.clone();
-        let _alone = self.refreshing.lock().await;
-        let named = self.store.write(move |ledger| {
+        let _alone = self.ward.refreshing.lock().await;
+        let named = self.ward.store.write(move |ledger| {
             let (before, number) = ledger.clinic()?;
             let changed = |change: Option<String>, before| {
                 change.map_or(before, |change| Some(change).filter(|text| !text.is_empty()))
@@ -380,27 +380,27 @@ impl Ward {
         });
         let clinic = named.await?;
         {
-            let mut state = self.state();
+            let mut state = self.ward.state();
             state.directory.set_clinic(clinic.clone());
             state.directory.paired().iter().for_each(|patient| state.tell_names(patient));
         }
-        self.publish(happening);
+        self.ward.publish(happening);
         Ok(clinic)
     }
 
     /// What is known of a patient.
-    pub(crate) fn known(&self, patient: &PatientId) -> Option<Person> {
-        self.state().directory.get(patient).cloned()
+    pub(crate) fn known(self, patient: &PatientId) -> Option<Person> {
+        self.ward.state().directory.get(patient).cloned()
     }
 
     /// Lets browsers of the clinic's network in from now on, or shuts them out.
     ///
     /// # Errors
     /// [`PeopleError::Store`].
-    pub async fn let_network_in(&self, on_network: bool, by: &By) -> Result<(), PeopleError> {
-        let (now, happening) = (self.now().wall, Happening::Pages { on_network, by: by.clone() });
+    pub async fn let_network_in(self, on_network: bool, by: &By) -> Result<(), PeopleError> {
+        let (now, happening) = (self.ward.now().wall, Happening::Pages { on_network, by: by.clone() });
         let noted = happening.clone();
-        let kept = self.store.write(move |ledger| {
+        let kept = self.ward.store.write(move |ledger| {
             let is_new = Some(on_network) != ledger.is_on_network()?;
             if is_new {
                 ledger.let_network_in(on_network)?;
@@ -409,7 +409,7 @@ impl Ward {
             Ok(is_new)
         });
         if kept.await? {
-            self.publish(happening);
+            self.ward.publish(happening);
         }
         Ok(())
     }

@@ -11,11 +11,11 @@ use protocol::{
     time::Monotonic,
 };
 
-use crate::Ward;
+use crate::services::SessionService;
 
 /// What people are told when a copy is refused.
 const REFUSED: &str = "a second device with the same keys is on (a copy of this wearable's memory): pair the one that is worn again, without a reset, which shuts the other out";
-impl Ward {
+impl SessionService<'_> {
     /// Judges the clock of a client that proved who it is. What a patient whose clock is wrong is told; it gets emergencies all the
     /// same. Nobody is told to set a clock that is right.
     ///
@@ -23,17 +23,17 @@ impl Ward {
     /// [`Fault::DeniedClock`]: a patient's program that takes no notice is refused once, so that its person reads why, and let in
     /// when it tries again.
     pub fn judge_clock(
-        &self,
+        self,
         established: &Established,
         tolerance: Duration,
     ) -> Result<Option<Refusal>, Fault> {
-        self.state().clocks.check(established, tolerance, self.now())
+        self.ward.state().clocks.check(established, tolerance, self.ward.now())
     }
 
     /// A client in session has said something.
-    pub fn hear(&self, client: &ClientId, session: SessionId, bytes: usize) {
-        let now = self.now().mono;
-        let mut state = self.state();
+    pub fn hear(self, client: &ClientId, session: SessionId, bytes: usize) {
+        let now = self.ward.now().mono;
+        let mut state = self.ward.state();
         state.sessions.count(client, bytes, 0);
         if let ClientId::Wearable(device) = client
             && state.sessions.get(client).is_some_and(|present| present.session == session)
@@ -47,11 +47,11 @@ impl Ward {
     ///
     /// # Errors
     /// [`Fault::DeniedBusy`] if there are two.
-    pub async fn refuse_copy(&self, client: &ClientId, connected: Monotonic) -> Result<(), Fault> {
+    pub async fn refuse_copy(self, client: &ClientId, connected: Monotonic) -> Result<(), Fault> {
         let ClientId::Wearable(device) = client else { return Ok(()) };
         let (queue, limit) = {
-            let now = self.now().mono;
-            let mut state = self.state();
+            let now = self.ward.now().mono;
+            let mut state = self.ward.state();
             let Some(queue) = state.sessions.get(client).map(|present| present.queue.clone()) else {
                 return Ok(());
             };
@@ -60,17 +60,17 @@ impl Ward {
         if limit.is_zero() || tokio::time::timeout(limit, queue.closed()).await.is_ok() {
             return Ok(());
         }
-        let now = self.now().mono;
-        let are_two = self.state().devices.entry(*device, now).copies.are_two(connected, now);
+        let now = self.ward.now().mono;
+        let are_two = self.ward.state().devices.entry(*device, now).copies.are_two(connected, now);
         if are_two { Err(Fault::DeniedBusy) } else { Ok(()) }
     }
 
     /// Why a client was refused, for people.
-    pub fn reason(&self, client: Option<&ClientId>, fault: &Fault) -> String {
-        let now = self.now().mono;
+    pub fn reason(self, client: Option<&ClientId>, fault: &Fault) -> String {
+        let now = self.ward.now().mono;
         let is_copy = matches!(client, Some(ClientId::Wearable(device)) if *fault == Fault::DeniedBusy
-            && self.state().devices.get(device).is_some_and(|device| device.copies.are_known(now)));
-        match (fault, self.replaced_since()) {
+            && self.ward.state().devices.get(device).is_some_and(|device| device.copies.are_known(now)));
+        match (fault, self.ward.failover().replaced_since()) {
             _ if is_copy => REFUSED.into(),
             (Fault::DeniedBusy | Fault::DeniedToken, Some(since)) => {
                 Fault::DeniedOldCopy { since }.to_string()
@@ -80,18 +80,18 @@ impl Ward {
     }
 
     /// Notes a refusal: for the `refusals` verb and, unless they flood, for the journal and whoever watches.
-    pub fn refused(&self, source: &str, client: Option<&ClientId>, fault: &Fault) {
+    pub fn refused(self, source: &str, client: Option<&ClientId>, fault: &Fault) {
         self.refused_because(source, client, fault, self.reason(client, fault));
     }
 
     pub(crate) fn refused_because(
-        &self,
+        self,
         source: &str,
         client: Option<&ClientId>,
         fault: &Fault,
         reason: String,
     ) {
-        let now = self.now().wall;
+        let now = self.ward.now().wall;
         let view = RefusalView {
             time: event::rfc3339(now),
             source: source.to_owned(),
@@ -99,7 +99,7 @@ impl Ward {
             reason: reason.clone(),
         };
         if let Some(client) = client {
-            let (at, mut state) = (self.now().mono, self.state());
+            let (at, mut state) = (self.ward.now().mono, self.ward.state());
             if matches!(fault, Fault::DeniedUnknown | Fault::DeniedKey)
                 && state.sessions.get(client).is_none()
                 // Old keys may knock while the device that is paired is off.
@@ -113,39 +113,36 @@ impl Ward {
             }
         }
         if *fault == Fault::DeniedCodeUnknown {
-            let at = self.now().mono;
-            self.state().refusals.came_early(source, at);
+            let at = self.ward.now().mono;
+            self.ward.state().refusals.came_early(source, at);
         }
-        if self.state().refusals.note(view, fault) {
-            self.happened(Happening::Refused { source: source.to_owned(), client: client.cloned(), reason });
+        if self.ward.state().refusals.note(view, fault) {
+            self.ward.happened(Happening::Refused {
+                source: source.to_owned(),
+                client: client.cloned(),
+                reason,
+            });
         }
     }
 
     /// The last refusals of this start, the newest first.
     #[must_use]
-    pub fn refusals(&self, limit: usize) -> Vec<RefusalView> {
-        self.state().refusals.last(limit)
+    pub fn refusals(self, limit: usize) -> Vec<RefusalView> {
+        self.ward.state().refusals.last(limit)
     }
 
     /// Ends the sessions of all patients; their clients stay out until their people ask to return. Wearables go on.
-    pub fn disconnect_all(&self, by: &By) -> usize {
-        self.happened(Happening::SessionsEnded { by: by.clone() });
-        self.state()
+    pub fn disconnect_all(self, by: &By) -> usize {
+        self.ward.happened(Happening::SessionsEnded { by: by.clone() });
+        self.ward
+            .state()
             .sessions
             .roster_mut()
             .end_all(Farewell::EndedByDoctor, |client| matches!(client, ClientId::Patient(_)))
     }
 
-    /// Ends all sessions because this program ends; clients reconnect by themselves.
-    pub fn shut_down(&self, by: Option<By>) -> usize {
-        self.happened(Happening::Stopping { by });
-        self.state().sessions.stop();
-        self.tell_drops();
-        self.state().sessions.roster_mut().end_all(Farewell::Shutdown, |_| true)
-    }
-
     /// Whether everybody has gone and was told what had to be told.
-    pub fn is_empty(&self) -> bool {
-        self.state().sessions.is_empty()
+    pub fn is_empty(self) -> bool {
+        self.ward.state().sessions.is_empty()
     }
 }

@@ -28,8 +28,8 @@ use rand_core::Rng;
 use tokio::{sync::Notify, time::timeout};
 
 use crate::{
-    Ward,
     alerts::{Addressed, AlertError},
+    services::BroadcastService,
     state::{
         State,
         broadcasts::{Broadcasts, delivery::Latencies},
@@ -39,14 +39,14 @@ use crate::{
 /// Longest wait for the disk to keep a drill: it was held all the same.
 const KEEP_LIMIT: Duration = Duration::from_secs(3);
 
-impl Ward {
+impl BroadcastService<'_> {
     /// The file that proves who received an alert, or how a drill went; `typed` may be the beginning of its id.
     ///
     /// # Errors
     /// [`AlertError`].
-    pub async fn proof(&self, typed: &str) -> Result<String, AlertError> {
+    pub async fn proof(self, typed: &str) -> Result<String, AlertError> {
         let start = typed.trim().to_ascii_lowercase();
-        let found = self.store.list(move |view| view.alerts_and_drills(&start)).await?;
+        let found = self.ward.store.list(move |view| view.alerts_and_drills(&start)).await?;
         let (id, is_drill) = match found.as_slice() {
             [one] => *one,
             [] => return Err(AlertError::NotFound(typed.to_owned())),
@@ -55,10 +55,10 @@ impl Ward {
             }
         };
         if is_drill {
-            let file = self.store.list(move |view| view.drill(id)).await?;
+            let file = self.ward.store.list(move |view| view.drill(id)).await?;
             return file.ok_or_else(|| AlertError::NotFound(typed.to_owned()));
         }
-        if self.state().broadcasts.pending().holds(id) {
+        if self.ward.state().broadcasts.pending().holds(id) {
             return Err(AlertError::NotRecorded);
         }
         let report = self.report(id).await?;
@@ -68,7 +68,7 @@ impl Ward {
         why.extend(without);
         why.extend(report.missing.into_iter().map(because));
         why.extend(report.unread.into_iter().map(because));
-        let read = self.store.list(move |view| {
+        let read = self.ward.store.list(move |view| {
             let receipts = view.receipts(id)?;
             let patients = receipts.iter().map(|(patient, _)| patient);
             Ok((view.alert(id)?, view.computers(patients)?, receipts))
@@ -76,12 +76,12 @@ impl Ward {
         let (alert, computers, receipts) = read.await?;
         let alert = alert.ok_or(AlertError::NoSuchAlert(id))?;
         for (patient, reason) in &mut why {
-            let known = patient.parse().ok().and_then(|patient| self.known(&patient));
+            let known = patient.parse().ok().and_then(|patient| self.ward.admissions().known(&patient));
             if known.is_some_and(|person| person.admitted > alert.created()) {
                 reason.push_str("; their present stay began after it was sent");
             }
         }
-        let (keyring, now) = (self.keyring(), self.now().wall);
+        let (keyring, now) = (self.ward.keyring(), self.ward.now().wall);
         // Of a large ward that is a second's work for a core.
         let written = tokio::task::spawn_blocking(move || {
             let key = keyring.signer(alert.signer())?;
@@ -102,22 +102,22 @@ impl Ward {
     ///
     /// # Errors
     /// [`AlertError::Seal`].
-    pub async fn drill(&self, wait: Duration, by: &By) -> Result<DrillView, AlertError> {
+    pub async fn drill(self, wait: Duration, by: &By) -> Result<DrillView, AlertError> {
         let Addressed { recipients, without, .. } = self.address(None, None).await?;
-        let (probe, answered) = self.begin_drill(self.now()).ok_or(AlertError::Seal)?;
+        let (probe, answered) = self.begin_drill(self.ward.now()).ok_or(AlertError::Seal)?;
         // Late or complete, the result says which.
         timeout(wait, answered.notified()).await.ok();
-        let drill = self.state().broadcasts.end_drill(probe.id()).ok_or(AlertError::Seal)?;
+        let drill = self.ward.state().broadcasts.end_drill(probe.id()).ok_or(AlertError::Seal)?;
         let all: BTreeSet<PatientId> = &recipients | &without;
         let concerned = all.clone();
-        let read = self.store.read(move |view| view.computers(concerned.iter()));
+        let read = self.ward.store.read(move |view| view.computers(concerned.iter()));
         let computers = timeout(KEEP_LIMIT, read).await.ok().and_then(Result::ok);
         let of = |patient: &PatientId| {
             let all = computers.as_ref().and_then(|all| all.get(patient));
             all.map(Vec::as_slice).unwrap_or_default()
         };
         let missing = |patient: &PatientId| {
-            let state = self.state();
+            let state = self.ward.state();
             let session = state.sessions.get(&ClientId::Patient(patient.clone()));
             let seen = of(patient).iter().filter_map(|computer| computer.last_seen).max();
             match session {
@@ -141,7 +141,7 @@ impl Ward {
             .filter(|patient| !drill.receipts.contains_key(*patient))
             .map(|patient| (patient.clone(), missing(patient)))
             .collect();
-        let (keyring, now, held) = (self.keyring(), self.now().wall, probe.clone());
+        let (keyring, now, held) = (self.ward.keyring(), self.ward.now().wall, probe.clone());
         let (receipts, why) = (drill.receipts.clone(), missing.clone());
         let (concerned, keys) = (all.clone(), computers.clone().unwrap_or_default());
         // Of a large ward that is a second's work for a core.
@@ -176,7 +176,7 @@ impl Ward {
             file,
         };
         let noted = happening.clone();
-        let kept = self.store.write(move |ledger| {
+        let kept = self.ward.store.write(move |ledger| {
             ledger.keep_drill(&record)?;
             ledger.note(&noted, now)
         });
@@ -185,9 +185,9 @@ impl Ward {
         let recorded = matches!(kept, Some(Ok(Ok(()))));
         if recorded || matches!(kept, Some(Err(_))) {
             // What the disk takes late is noted with it.
-            self.publish(happening);
+            self.ward.publish(happening);
         } else {
-            self.happened(happening);
+            self.ward.happened(happening);
         }
         let latencies = Latencies::of(drill.receipts.values().map(|(_, after)| *after).collect());
         Ok(DrillView {
@@ -207,23 +207,23 @@ impl Ward {
     }
 
     /// Asks those whose turn it is.
-    pub(crate) fn probe(&self, now: Now) -> Option<Alert> {
-        let due = Broadcasts::can_answer(self.state().sessions.roster(), Some(now.mono));
+    pub(crate) fn probe(self, now: Now) -> Option<Alert> {
+        let due = Broadcasts::can_answer(self.ward.state().sessions.roster(), Some(now.mono));
         let probe = if due.is_empty() { None } else { self.sign_probe(Priority::Low, now) }?;
-        let State { broadcasts, sessions, .. } = &mut *self.state();
+        let State { broadcasts, sessions, .. } = &mut *self.ward.state();
         broadcasts.ask(sessions.roster_mut(), &probe, &due, now.mono);
         Some(probe)
     }
 
     /// Asks all who can answer, whose disks are tried as well, and tells when they have.
-    pub(crate) fn begin_drill(&self, now: Now) -> Option<(Alert, Arc<Notify>)> {
+    pub(crate) fn begin_drill(self, now: Now) -> Option<(Alert, Arc<Notify>)> {
         let probe = self.sign_probe(Priority::High, now)?;
-        let State { broadcasts, sessions, .. } = &mut *self.state();
+        let State { broadcasts, sessions, .. } = &mut *self.ward.state();
         let answered = broadcasts.begin_drill(sessions.roster_mut(), &probe, now);
         Some((probe, answered))
     }
 
-    fn sign_probe(&self, priority: Priority, now: Now) -> Option<Alert> {
+    fn sign_probe(self, priority: Priority, now: Now) -> Option<Alert> {
         let mut random = [0; 10];
         system_rng().fill_bytes(&mut random);
         let draft = Draft {
@@ -236,7 +236,7 @@ impl Ward {
             cancels: None,
             text: "a drill, shown to nobody".into(),
         };
-        draft.sign(self.keyring().alert_key()).ok()
+        draft.sign(self.ward.keyring().alert_key()).ok()
     }
 }
 

@@ -1,8 +1,6 @@
 //! Which device that has proved its code is taken, and for whom. It becomes a pending binding under an offer like any other, so its
 //! first login decides, in `admission`. The call itself is `net::station`.
 
-use std::sync::Arc;
-
 use gateway_model::{
     actor::By,
     journal::{Happening, Provisioning, ProvisioningStep},
@@ -26,11 +24,11 @@ use provision::{
 use thiserror::Error;
 
 use crate::{
-    Ward,
     devices::{described, name_of},
     keyring::Numbered,
     pairing::{OFFER_LIFETIME, PeopleError},
     people::StayError,
+    services::ProvisioningService,
 };
 
 /// Why something that a technician asked for was not done.
@@ -159,15 +157,15 @@ pub struct Accepted {
     pub configuration: SignedConfiguration,
 }
 
-impl Ward {
+impl ProvisioningService<'_> {
     /// Refuses a patient who has left.
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn patient_to_provision(&self, typed: &str) -> Result<PatientId, ProvisionError> {
-        let patient = self.named(typed).await?;
+    pub async fn patient_to_provision(self, typed: &str) -> Result<PatientId, ProvisionError> {
+        let patient = self.ward.admissions().named(typed).await?;
         let id = patient.clone();
-        match self.store.read(move |view| view.person(&id)).await? {
+        match self.ward.store.read(move |view| view.person(&id)).await? {
             Some(person) if person.discharged.is_some() => {
                 Err(PeopleError::from(StayError::Gone { id: patient }).into())
             }
@@ -176,8 +174,8 @@ impl Ward {
     }
 
     /// How many devices a patient wears.
-    pub fn devices_worn(&self, patient: &PatientId) -> usize {
-        self.state().devices.worn_by(patient).len()
+    pub fn devices_worn(self, patient: &PatientId) -> usize {
+        self.ward.state().devices.worn_by(patient).len()
     }
 
     /// Keeps a device as pending with its certificate, in one commit, and signs its configuration. The device comes back either way.
@@ -185,15 +183,15 @@ impl Ward {
     /// # Errors
     /// If the store fails.
     pub async fn accept(
-        self: &Arc<Self>,
+        self,
         applicant: Applicant,
         code: PairingCode,
         plan: Plan,
         server_url: String,
     ) -> Result<(Applicant, Result<Accepted, ProvisionError>), StoreError> {
-        let ward = Arc::clone(self);
-        let accepted = self.store.write(move |ledger| {
-            match ward.enrol_applicant(ledger, &applicant, code, plan, server_url) {
+        let ward = self.ward.shared();
+        let accepted = self.ward.store.write(move |ledger| {
+            match ward.provisioning().enrol_applicant(ledger, &applicant, code, plan, server_url) {
                 Err(ProvisionError::Store(error)) => Err(error),
                 outcome => Ok((applicant, outcome)),
             }
@@ -202,19 +200,19 @@ impl Ward {
     }
 
     fn enrol_applicant(
-        &self,
+        self,
         ledger: &Ledger<'_>,
         applicant: &Applicant,
         code: PairingCode,
         plan: Plan,
         server_url: String,
     ) -> Result<Accepted, ProvisionError> {
-        let (now, enrolment, rng) = (self.now().wall, &applicant.enrolment, &mut system_rng());
+        let (now, enrolment, rng) = (self.ward.now().wall, &applicant.enrolment, &mut system_rng());
         // An earlier attempt gives way, with the new bed that it held.
         ledger.withdraw_code(code, now)?;
         let (client, patient) = decide(ledger, applicant, &plan)?;
         let pinned = enrolment.binding(client.clone()).map_err(|_| Failure::CodeInvalid)?;
-        let keyring = self.keyring();
+        let keyring = self.ward.keyring();
         let (granted, pins) = keyring.to_grant(None)?;
         let Numbered { n: issuer, key: authority, .. } =
             keyring.authorities.last().ok_or(Failure::Certificate)?;
@@ -269,17 +267,18 @@ impl Ward {
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn withdraw_code(&self, code: PairingCode) -> Result<(), StoreError> {
-        let now = self.now().wall;
-        self.store.write(move |ledger| ledger.withdraw_code(code, now)).await
+    pub async fn withdraw_code(self, code: PairingCode) -> Result<(), StoreError> {
+        let now = self.ward.now().wall;
+        self.ward.store.write(move |ledger| ledger.withdraw_code(code, now)).await
     }
 
     /// Whether a client may log in with this key.
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn is_paired_with(&self, client: ClientId, login: KeyId) -> Result<bool, StoreError> {
-        self.store
+    pub async fn is_paired_with(self, client: ClientId, login: KeyId) -> Result<bool, StoreError> {
+        self.ward
+            .store
             .read(move |view| Ok(view.client(&client)?.is_some_and(|paired| paired.key_id == login)))
             .await
     }
@@ -289,12 +288,13 @@ impl Ward {
     /// # Errors
     /// [`ProvisionError`] names the cause.
     pub async fn import_manifest(
-        &self,
+        self,
         manifest: Manifest,
         verified: bool,
         by: &By,
     ) -> Result<ManifestView, ProvisionError> {
-        let (serial, device, now) = (manifest.serial.as_str().to_owned(), manifest.device, self.now().wall);
+        let (serial, device, now) =
+            (manifest.serial.as_str().to_owned(), manifest.device, self.ward.now().wall);
         let imported = Happening::ManifestImported {
             serial: serial.clone(),
             client: ClientId::Wearable(device),
@@ -302,7 +302,7 @@ impl Ward {
             by: by.clone(),
         };
         let (noted, number) = (imported.clone(), serial.clone());
-        let kept = self.store.write(move |ledger| {
+        let kept = self.ward.store.write(move |ledger| {
             if let Some((serial, device)) = ledger.manifest_against(&number, device)?.filter(|_| !verified) {
                 return Ok(Err(ProvisionError::Manifest(serial, device)));
             }
@@ -310,7 +310,7 @@ impl Ward {
             ledger.note(&noted, now).map(|()| Ok(is_new))
         });
         let is_new = kept.await??;
-        self.publish(imported);
+        self.ward.publish(imported);
         Ok(ManifestView {
             serial,
             device: device.to_string(),

@@ -10,15 +10,15 @@ use gateway_model::{
 use gateway_store::{channels::Timetable, staff::key};
 
 use crate::{
-    Ward,
+    services::StaffService,
     staff::{StaffError, known},
     state::directory::began,
 };
 
-impl Ward {
+impl StaffService<'_> {
     /// All rotas and quiet hours.
-    pub fn timetables(&self) -> Vec<HoursView> {
-        let (now, all) = (self.now().wall, self.state().directory.staff().timetables.clone());
+    pub fn timetables(self) -> Vec<HoursView> {
+        let (now, all) = (self.ward.now().wall, self.ward.state().directory.staff().timetables.clone());
         let view = |timetable: Timetable| {
             Some(HoursView {
                 who: self.member(&timetable.member)?.name,
@@ -32,8 +32,8 @@ impl Ward {
         all.into_iter().filter_map(view).collect()
     }
 
-    pub fn has_quiet_hours_now(&self, member: &str) -> bool {
-        let (now, state) = (self.now().wall, self.state());
+    pub fn has_quiet_hours_now(self, member: &str) -> bool {
+        let (now, state) = (self.ward.now().wall, self.ward.state());
         let mut theirs =
             state.directory.staff().timetables.iter().filter(|timetable| timetable.member == member);
         theirs.any(|timetable| timetable.kind == HoursKind::Quiet && began(timetable, now).is_some())
@@ -44,7 +44,7 @@ impl Ward {
     /// # Errors
     /// [`StaffError`] names the cause.
     pub async fn set_hours(
-        &self,
+        self,
         name: &str,
         kind: HoursKind,
         hours: Option<Hours>,
@@ -76,9 +76,9 @@ impl Ward {
     }
 
     /// Acts where a shift has begun or ended, and only there: what people say in between holds until then.
-    pub(crate) async fn follow_rotas(&self) {
+    pub(crate) async fn follow_rotas(self) {
         let mut due: Vec<(String, Option<String>)> = {
-            let (now, state) = (self.now().wall, self.state());
+            let (now, state) = (self.ward.now().wall, self.ward.state());
             let due = state
                 .directory
                 .shifts(now)

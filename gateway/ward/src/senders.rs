@@ -15,11 +15,11 @@ use rand_core::Rng;
 use tokio::sync::{SetOnce, mpsc};
 
 use crate::{
-    Ward,
     admission::Seat,
     local,
     pairing::PeopleError,
     people::StayError,
+    services::InputService,
     state::sessions::{
         LeavingSession,
         roster::{End, Outbound, QUEUE, SessionHandle},
@@ -54,20 +54,20 @@ impl Seated {
     }
 }
 
-impl Ward {
+impl InputService<'_> {
     /// Begins a session; `None`: it is nobody's. Nothing is written: a disk that takes nothing keeps no values off the screens.
     pub(crate) async fn seat_sender(
-        self: &Arc<Self>,
+        self,
         device: DeviceId,
         source: &str,
     ) -> Result<Option<(Seated, Orders)>, Fault> {
-        let read = self.store.read(move |view| {
+        let read = self.ward.store.read(move |view| {
             Ok((view.client(&ClientId::Wearable(device))?, view.next_seq(device)?, view.wearers_of(device)?))
         });
         let (enrolled, next, wearers) = read.await.map_err(|error| local(&error))?;
-        let (client, now) = (ClientId::Wearable(device), self.now());
+        let (client, now) = (ClientId::Wearable(device), self.ward.now());
         let enrolled = enrolled.filter(|enrolled| {
-            enrolled.only_sends() && !self.state().sessions.is_revoked(&client, enrolled.key_id)
+            enrolled.only_sends() && !self.ward.state().sessions.is_revoked(&client, enrolled.key_id)
         });
         let Some(enrolled) = enrolled else { return Ok(None) };
         let ((queue, inbox), ended) = (mpsc::channel(QUEUE), Arc::new(SetOnce::new()));
@@ -87,21 +87,21 @@ impl Ward {
             end,
         };
         let seat = {
-            let mut state = self.state();
+            let mut state = self.ward.state();
             if state.sessions.is_stopping() || state.sessions.is_off() {
                 return Err(Fault::DeniedBusy);
             }
             state.sessions.open(&client, enrolled.key_id, handle, None, now.mono)?;
             state.devices.entry(device, now.mono).enter(false, wearers, now.mono);
             Seat {
-                ward: Arc::clone(self),
+                ward: self.ward.shared(),
                 client: client.clone(),
                 patient: enrolled.patient.clone(),
                 session,
             }
         };
-        self.refuse_if_ended_meanwhile(&client, enrolled.key_id).await?;
-        self.happened(Happening::Session {
+        self.ward.sessions().refuse_if_ended_meanwhile(&client, enrolled.key_id).await?;
+        self.ward.happened(Happening::Session {
             client: Client { id: client, patient: enrolled.patient },
             session,
             resumed: false,
@@ -109,15 +109,6 @@ impl Ward {
             source: source.into(),
         });
         Ok(Some((Seated { worn: enrolled.paired_at, next, seat }, Orders { queue: inbox, end: ended })))
-    }
-
-    /// Before one is given to somebody: the disk may not know yet that it was taken from somebody else.
-    pub(crate) async fn write_revocations(&self) -> Result<(), StoreError> {
-        let revocations = self.state().sessions.revocations();
-        for revoked in revocations {
-            self.write_revocation(revoked).await?;
-        }
-        Ok(())
     }
 }
 

@@ -11,7 +11,7 @@ use gateway_store::StoreError;
 use host::plain::local;
 use protocol::{id::PatientId, time::UnixMillis};
 
-use crate::{Ward, past::PAGE};
+use crate::{past::PAGE, services::RecordService};
 
 /// When shifts begin, by the clock on the wall.
 const BEGIN: [i8; 3] = [22, 14, 6];
@@ -75,21 +75,21 @@ fn counted(calls: &[&Called]) -> CallsView {
     }
 }
 
-impl Ward {
+impl RecordService<'_> {
     /// How often alarms called somebody in the last 7 days.
     ///
     /// # Errors
     /// The store's.
-    pub async fn shifts(&self) -> Result<ShiftsView, StoreError> {
-        self.written_soon().await;
-        let now = self.now().wall;
+    pub async fn shifts(self) -> Result<ShiftsView, StoreError> {
+        self.ward.written_soon().await;
+        let now = self.ward.now().wall;
         let first = shift(UnixMillis(now.0.saturating_sub(BACK_MS)));
         let begin = |last: &UnixMillis| Some(shift(UnixMillis(last.0.checked_sub(1)?)));
         let mut shifts: Vec<UnixMillis> =
             std::iter::successors(Some(shift(now)), begin).take_while(|begin| *begin >= first).collect();
         let (mut calls, mut before) = (Vec::<Called>::new(), u64::MAX);
         loop {
-            let page = self.store.list(move |view| view.alarms_before(before, PAGE)).await?;
+            let page = self.ward.store.list(move |view| view.alarms_before(before, PAGE)).await?;
             calls.extend(page.iter().filter_map(|episode| Called::of(&episode.alarm)));
             // Late alarms began long before they were raised, so only their history says how far back the page is.
             let is_last = !page.iter().flat_map(|episode| &episode.alarm.history).any(|(at, _)| *at >= first);
@@ -98,7 +98,7 @@ impl Ward {
         }
         calls.retain(|called| called.shift >= first);
         // Before the journal's first row there was no gateway, unless earlier rows have left the disk.
-        let began = self.store.list(|view| {
+        let began = self.ward.store.list(|view| {
             let first = view.journal_after(0, 1)?.pop().map(|first| first.time);
             Ok(if view.archived()?.n > 0 { None } else { first })
         });
@@ -108,12 +108,12 @@ impl Ward {
         Ok(self.counted(&shifts, &calls))
     }
 
-    fn counted(&self, shifts: &[UnixMillis], calls: &[Called]) -> ShiftsView {
+    fn counted(self, shifts: &[UnixMillis], calls: &[Called]) -> ShiftsView {
         let mut names: BTreeMap<PatientId, Option<String>> = BTreeMap::new();
         for patient in calls.iter().filter_map(|called| called.patient.as_ref()) {
             names.entry(patient.clone()).or_default();
         }
-        let state = self.state();
+        let state = self.ward.state();
         for (patient, person) in state.directory.people() {
             // Who wears a device and had no alarm counts, too.
             if names.contains_key(patient) || !state.devices.worn_by(patient).is_empty() {

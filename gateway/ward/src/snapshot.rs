@@ -24,7 +24,7 @@ use protocol::{
     time::Monotonic,
 };
 
-use crate::{Ward, elapsed_ms, state::broadcasts::Broadcasts};
+use crate::{elapsed_ms, services::OverviewService, state::broadcasts::Broadcasts};
 
 /// Patients who are looked at before somebody else has a turn: samples wait meanwhile.
 pub const AT_ONCE: usize = 25;
@@ -38,13 +38,13 @@ pub struct Paired {
     images: Vec<PublishedImage>,
 }
 
-impl Ward {
+impl OverviewService<'_> {
     /// Reads who is paired.
     ///
     /// # Errors
     /// The store's.
-    pub async fn paired(&self) -> Result<Paired, StoreError> {
-        let read = self.store.list(|view| {
+    pub async fn paired(self) -> Result<Paired, StoreError> {
+        let read = self.ward.store.list(|view| {
             let clients = view.clients()?.into_iter().filter(|client| client.standing == Standing::Active);
             let clients: Vec<EnrolledClient> = clients.collect();
             let mut settings = BTreeMap::new();
@@ -58,7 +58,7 @@ impl Ward {
             Ok(Paired { clients, settings, last_drill: view.last_drill()?, images })
         });
         let paired = read.await?;
-        self.learn_worn(&paired);
+        self.ward.monitoring().learn_worn(&paired);
         Ok(paired)
     }
 
@@ -66,7 +66,7 @@ impl Ward {
     ///
     /// # Errors
     /// The store's.
-    pub async fn patients(&self) -> Result<Vec<PatientView>, StoreError> {
+    pub async fn patients(self) -> Result<Vec<PatientView>, StoreError> {
         let paired = self.paired().await?;
         let all = self.all_beds(&paired);
         let mut beds: Vec<PatientView> =
@@ -84,13 +84,13 @@ impl Ward {
     ///
     /// # Errors
     /// The store's.
-    pub async fn wearables(&self) -> Result<Vec<WearableView>, StoreError> {
+    pub async fn wearables(self) -> Result<Vec<WearableView>, StoreError> {
         Ok(self.wearables_of(&self.paired().await?))
     }
 
     /// Whose beds there are, by id.
-    pub fn all_beds(&self, paired: &Paired) -> Vec<PatientId> {
-        let state = self.state();
+    pub fn all_beds(self, paired: &Paired) -> Vec<PatientId> {
+        let state = self.ward.state();
         let all = state
             .directory
             .people()
@@ -100,16 +100,16 @@ impl Ward {
     }
 
     /// Some beds to which values came since this was asked last; `wanted`: whether somebody wants to know from now on.
-    pub fn fresh_beds(&self, wanted: bool) -> Vec<PatientId> {
-        self.state().monitor.fresh_beds(wanted, AT_ONCE)
+    pub fn fresh_beds(self, wanted: bool) -> Vec<PatientId> {
+        self.ward.state().monitor.fresh_beds(wanted, AT_ONCE)
     }
 
     /// The beds of some patients; `with_samples`: with the last sample of each, which repeats what the readings say. Of many, ask for
     /// [`AT_ONCE`], so that no alarm has to wait for all of them.
-    pub fn beds_of(&self, paired: &Paired, patients: &[PatientId], with_samples: bool) -> Vec<PatientView> {
+    pub fn beds_of(self, paired: &Paired, patients: &[PatientId], with_samples: bool) -> Vec<PatientView> {
         // What is missing at this moment, and not a second ago.
-        self.look_after(patients);
-        let state = self.state();
+        self.ward.monitoring().look_after(patients);
+        let state = self.ward.state();
         let mut beds: BTreeMap<&PatientId, Vec<&EnrolledClient>> =
             patients.iter().map(|patient| (patient, Vec::new())).collect();
         for client in state.sessions.valid(&paired.clients) {
@@ -118,15 +118,15 @@ impl Ward {
             }
         }
         let bed = |(patient, clients): (&PatientId, Vec<&EnrolledClient>)| {
-            state.monitor.bed(state.context(), patient, &clients, with_samples, self.now())
+            state.monitor.bed(state.context(), patient, &clients, with_samples, self.ward.now())
         };
         beds.into_iter().map(bed).collect()
     }
 
     /// Whether patients have a computer, and their wearables, by name.
-    pub(crate) fn equipment(&self, paired: &Paired) -> BTreeMap<PatientId, (bool, Vec<String>)> {
+    pub(crate) fn equipment(self, paired: &Paired) -> BTreeMap<PatientId, (bool, Vec<String>)> {
         let mut equipment: BTreeMap<PatientId, (bool, Vec<String>)> = BTreeMap::new();
-        for client in self.state().sessions.valid(&paired.clients) {
+        for client in self.ward.state().sessions.valid(&paired.clients) {
             let (has_computer, wearables) = equipment.entry(client.patient.clone()).or_default();
             match &client.id {
                 ClientId::Patient(_) => *has_computer = true,
@@ -139,9 +139,9 @@ impl Ward {
         equipment
     }
 
-    pub fn wearables_of(&self, paired: &Paired) -> Vec<WearableView> {
-        let now = self.now().mono;
-        let state = self.state();
+    pub fn wearables_of(self, paired: &Paired) -> Vec<WearableView> {
+        let now = self.ward.now().mono;
+        let state = self.ward.state();
         let is_on_body = |client: &EnrolledClient| match client.id {
             ClientId::Wearable(id) => state.devices.capabilities(id).detects_contact,
             ClientId::Patient(_) => false,
@@ -189,24 +189,24 @@ impl Ward {
     }
 
     /// The gateway as a whole; the caller adds what the ward does not know (addresses, folder, key protection).
-    pub fn status_of(&self, paired: &Paired) -> Status {
-        let now = self.now();
-        let legacy = self.legacy_state().status(&self.state().sessions, paired, now.mono);
-        let hospital = self.hospital_status(now.mono);
-        let (storage, storage_damaged) = self.storage();
-        let storage_checking = match &*self.store.integrity().borrow() {
+    pub fn status_of(self, paired: &Paired) -> Status {
+        let now = self.ward.now();
+        let legacy = self.ward.legacy().legacy_state().status(&self.ward.state().sessions, paired, now.mono);
+        let hospital = self.ward.mqtt().hospital_status(now.mono);
+        let (storage, storage_damaged) = self.ward.storage();
+        let storage_checking = match &*self.ward.store.integrity().borrow() {
             Integrity::Checking(table) => Some(table.clone()),
             Integrity::Good | Integrity::Damaged(_) => None,
         };
-        let state = self.state();
+        let state = self.ward.state();
         let connected =
             |kind| state.sessions.roster().sessions().filter(|(client, _)| client.kind() == kind).count();
         let count =
             |kind| state.sessions.valid(&paired.clients).filter(|client| client.id.kind() == kind).count();
         Status {
-            doctor: self.identity.doctor.to_string(),
+            doctor: self.ward.identity.doctor.to_string(),
             clinic: state.directory.clinic().clone(),
-            gateway: self.identity.gateway.to_string(),
+            gateway: self.ward.identity.gateway.to_string(),
             version: env!("CARGO_PKG_VERSION").into(),
             patients_listen: String::new(),
             wearables_listen: String::new(),
@@ -221,7 +221,7 @@ impl Ward {
             coverage: state.coverage(),
             legacy,
             hospital,
-            profile: self.profile(),
+            profile: self.ward.profile(),
             mqtt: state.health.brokers(),
             central: state.health.central(),
             channels: state.health.channel_views(&state.directory, |_| false),
@@ -237,7 +237,7 @@ impl Ward {
             wearables_paired: count(ClientKind::Wearable),
             reach: Some(Broadcasts::reach(state.context(), now.mono)),
             last_drill: paired.last_drill.map(LastDrillView::from),
-            alert_key: Fingerprint::of(&self.keyring().alert_key().verifying_key()).to_string(),
+            alert_key: Fingerprint::of(&self.ward.keyring().alert_key().verifying_key()).to_string(),
             epoch: state.sessions.roster().epoch().to_string(),
             storage,
             storage_checking,
@@ -258,8 +258,8 @@ impl Ward {
             left_unrecorded: None,
             last_backup: None,
             backup: None,
-            second: self.second_view(),
-            load: Load::on_disk(self.store.longest_commit()),
+            second: self.ward.second_view(),
+            load: Load::on_disk(self.ward.store.longest_commit()),
         }
     }
 }

@@ -23,8 +23,8 @@ use protocol::{
 use thiserror::Error;
 
 use crate::{
-    Ward,
     pairing::PeopleError,
+    services::StaffService,
     state::{directory::StaffRecords, monitor::Monitor},
 };
 
@@ -91,11 +91,11 @@ impl StaffError {
     }
 }
 
-impl Ward {
+impl StaffService<'_> {
     /// Reads who works here, after every change: of two at once the later one stays.
-    pub(crate) async fn learn_staff(&self) -> Result<(), StoreError> {
-        let _alone = self.refreshing.lock().await;
-        let read = self.store.read(|view| {
+    pub(crate) async fn learn_staff(self) -> Result<(), StoreError> {
+        let _alone = self.ward.refreshing.lock().await;
+        let read = self.ward.store.read(|view| {
             Ok(StaffRecords {
                 members: view.staff()?.into_iter().map(|member| (key(&member.name), member)).collect(),
                 duties: view.duties()?,
@@ -106,29 +106,29 @@ impl Ward {
             })
         });
         let staff = read.await?;
-        let mut state = self.state();
+        let mut state = self.ward.state();
         state.directory.load_staff(staff);
-        state.change_shifts(self.now());
+        state.change_shifts(self.ward.now());
         Ok(())
     }
 
     /// Who has this name, in any case, and works here.
-    pub fn member(&self, name: &str) -> Option<Member> {
-        self.state().directory.staff().members.get(&key(name.trim())).cloned()
+    pub fn member(self, name: &str) -> Option<Member> {
+        self.ward.state().directory.staff().members.get(&key(name.trim())).cloned()
     }
 
     /// Whether somebody answers for this patient, or for the ward.
-    pub fn is_on_duty(&self, name: &str, patient: Option<&PatientId>) -> bool {
+    pub fn is_on_duty(self, name: &str, patient: Option<&PatientId>) -> bool {
         let is_so = |duty: &Duty| {
             duty.member == key(name) && (duty.patient.is_none() || duty.patient.as_ref() == patient)
         };
-        self.state().directory.staff().duties.iter().any(is_so)
+        self.ward.state().directory.staff().duties.iter().any(is_so)
     }
 
     /// What a token stands for, if it is worth something now.
-    pub fn access(&self, hash: &[u8; 32]) -> Option<Access> {
-        let now = self.now().wall;
-        let state = self.state();
+    pub fn access(self, hash: &[u8; 32]) -> Option<Access> {
+        let now = self.ward.now().wall;
+        let state = self.ward.state();
         state
             .directory
             .staff()
@@ -140,18 +140,18 @@ impl Ward {
 
     /// Who works here, by name.
     #[must_use]
-    pub fn staff(&self) -> Vec<MemberView> {
-        let state = self.state();
+    pub fn staff(self) -> Vec<MemberView> {
+        let state = self.ward.state();
         state.directory.staff().members.values().map(|member| state.directory.member_view(member)).collect()
     }
 
     /// Does a change and tells of it, on the disk in one piece; then memory follows.
     pub(crate) async fn change_staff<T: Send + 'static>(
-        &self,
+        self,
         job: impl FnOnce(&Ledger<'_>, UnixMillis) -> Result<(T, Option<Happening>), StaffError> + Send + 'static,
     ) -> Result<T, StaffError> {
-        let now = self.now().wall;
-        let changed = self.store.write(move |ledger| match job(ledger, now) {
+        let now = self.ward.now().wall;
+        let changed = self.ward.store.write(move |ledger| match job(ledger, now) {
             // So that nothing of it stays.
             Err(StaffError::Store(error)) => Err(error),
             done => {
@@ -163,7 +163,7 @@ impl Ward {
         });
         let (done, happened) = changed.await??;
         self.learn_staff().await?;
-        happened.into_iter().for_each(|happening| self.publish(happening));
+        happened.into_iter().for_each(|happening| self.ward.publish(happening));
         Ok(done)
     }
 
@@ -172,7 +172,7 @@ impl Ward {
     /// # Errors
     /// [`StaffError`].
     pub async fn add_member(
-        &self,
+        self,
         name: &str,
         role: Role,
         pin: Hash,
@@ -198,16 +198,16 @@ impl Ward {
         });
         let member = added.await?;
         if member.role.is_clinical() {
-            self.with_monitor(Monitor::release_strangers);
+            self.ward.with_monitor(Monitor::release_strangers);
         }
-        Ok(self.state().directory.member_view(&member))
+        Ok(self.ward.state().directory.member_view(&member))
     }
 
     /// Somebody has another PIN from now on.
     ///
     /// # Errors
     /// [`StaffError`].
-    pub async fn change_pin(&self, name: &str, pin: Hash, by: &By) -> Result<MemberView, StaffError> {
+    pub async fn change_pin(self, name: &str, pin: Hash, by: &By) -> Result<MemberView, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let changed = self.change_staff(move |ledger, _| {
             let member = Member { pin: Some(pin), ..known(ledger, &name)? };
@@ -216,14 +216,14 @@ impl Ward {
             Ok((member, Some(Happening::Staff { step: StaffStep::PinChanged {}, who, by })))
         });
         let member = changed.await?;
-        Ok(self.state().directory.member_view(&member))
+        Ok(self.ward.state().directory.member_view(&member))
     }
 
     /// Somebody does not work here any more. Their name stays theirs, for whoever reads the journal.
     ///
     /// # Errors
     /// [`StaffError`].
-    pub async fn remove_member(&self, name: &str, by: &By) -> Result<String, StaffError> {
+    pub async fn remove_member(self, name: &str, by: &By) -> Result<String, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let removed = self.change_staff(move |ledger, now| {
             let member = Member { pin: None, removed: Some(now), ..known(ledger, &name)? };
@@ -235,7 +235,7 @@ impl Ward {
             Ok((member.name, Some(Happening::Staff { step: StaffStep::Removed {}, who, by })))
         });
         let name = removed.await?;
-        self.with_monitor(|monitor, cx, now| monitor.release(cx, &name, now));
+        self.ward.with_monitor(|monitor, cx, now| monitor.release(cx, &name, now));
         Ok(name)
     }
 
@@ -244,7 +244,7 @@ impl Ward {
     /// # Errors
     /// [`StaffError`].
     pub async fn set_duty(
-        &self,
+        self,
         name: &str,
         on: bool,
         patient: Option<PatientId>,
@@ -271,16 +271,16 @@ impl Ward {
         });
         set.await?;
         if let Some(member) = self.member(name).filter(|_| !on) {
-            self.with_monitor(|monitor, cx, now| monitor.release(cx, &member.name, now));
+            self.ward.with_monitor(|monitor, cx, now| monitor.release(cx, &member.name, now));
         }
-        let on_duty = self.state().directory.on_duty(patient.as_ref());
+        let on_duty = self.ward.state().directory.on_duty(patient.as_ref());
         Ok(DutyView { patient: patient.map(|patient| patient.to_string()), on_duty })
     }
 
     /// The tokens of other programs, the oldest first.
     #[must_use]
-    pub fn tokens(&self) -> Vec<TokenView> {
-        self.state().directory.staff().access.iter().map(token_view).collect()
+    pub fn tokens(self) -> Vec<TokenView> {
+        self.ward.state().directory.staff().access.iter().map(token_view).collect()
     }
 
     /// Whoever has the token of this hash may ask as `role` for so long.
@@ -288,7 +288,7 @@ impl Ward {
     /// # Errors
     /// [`StaffError`].
     pub async fn create_token(
-        &self,
+        self,
         hash: [u8; 32],
         role: Role,
         valid: Duration,
@@ -315,7 +315,7 @@ impl Ward {
     ///
     /// # Errors
     /// [`StaffError`].
-    pub async fn revoke_token(&self, number: u64, by: &By) -> Result<u64, StaffError> {
+    pub async fn revoke_token(self, number: u64, by: &By) -> Result<u64, StaffError> {
         let by = by.clone();
         let revoked = self.change_staff(move |ledger, _| {
             let access = ledger.access()?.into_iter().find(|access| access.number == number);

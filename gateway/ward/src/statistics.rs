@@ -8,7 +8,7 @@ use gateway_model::{
 };
 use protocol::id::PatientId;
 
-use crate::{Ward, snapshot::AT_ONCE, state::monitor::CountedBed};
+use crate::{services::OverviewService, snapshot::AT_ONCE, state::monitor::CountedBed};
 
 /// The gateway as a whole.
 #[derive(Debug)]
@@ -25,10 +25,10 @@ pub struct Census {
     pub second_is_in_step: Option<bool>,
 }
 
-impl Ward {
-    pub fn census(&self) -> Census {
-        let (storage, _) = self.storage();
-        let state = self.state();
+impl OverviewService<'_> {
+    pub fn census(self) -> Census {
+        let (storage, _) = self.ward.storage();
+        let state = self.ward.state();
         Census {
             brokers: state.health.brokers(),
             central: state.health.central(),
@@ -39,16 +39,17 @@ impl Ward {
             unanswered: state.monitor.alarms().iter().filter(|alarm| alarm.is_unanswered()).count(),
             is_replaced: state.sessions.lives().replaced_since().is_some(),
             second_is_in_step: self
+                .ward
                 .second_view()
                 .map(|second| second.state == gateway_model::view::SecondState::InStep),
         }
     }
 
     /// All beds. The lock is held for [`AT_ONCE`] of them, and is free while the caller works on those.
-    pub fn counted_beds(&self) -> impl Iterator<Item = CountedBed> {
+    pub fn counted_beds(self) -> impl Iterator<Item = CountedBed> {
         let mut after = Bound::<PatientId>::Unbounded;
         let parts = std::iter::from_fn(move || {
-            let (state, now) = (self.state(), self.now());
+            let (state, now) = (self.ward.state(), self.ward.now());
             let patients = state.directory.people().range((after.clone(), Bound::Unbounded)).take(AT_ONCE);
             let beds: Vec<_> =
                 patients.map(|(patient, _)| state.monitor.counted(state.context(), patient, now)).collect();

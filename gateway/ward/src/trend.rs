@@ -12,7 +12,7 @@ use protocol::{
     time::UnixMillis,
 };
 
-use crate::{Ward, lock, pairing::PeopleError};
+use crate::{lock, pairing::PeopleError, services::RecordService};
 
 /// Most points that are drawn.
 pub(crate) const MOST: u64 = 2_000;
@@ -34,13 +34,13 @@ const BEHIND: usize = 800;
 const AT_ONCE: usize = 50;
 const ALL: usize = 10_000;
 
-impl Ward {
+impl RecordService<'_> {
     /// A patient's vital signs from `since` to `until`, a point for each `step`.
     ///
     /// # Errors
     /// [`PeopleError::Trend`], [`PeopleError::NoPatient`], [`PeopleError::Store`].
     pub async fn trend(
-        &self,
+        self,
         patient: &PatientId,
         since: UnixMillis,
         until: UnixMillis,
@@ -52,7 +52,7 @@ impl Ward {
         let longest = if step_ms >= KEPT_MS { LONGEST } else { LONGEST_OF_SAMPLES };
         let points = points.filter(|_| until.since(since) <= longest).ok_or(PeopleError::Trend)?;
         let id = patient.clone();
-        if !self.store.list(move |view| view.is_patient(&id)).await? {
+        if !self.ward.store.list(move |view| view.is_patient(&id)).await? {
             return Err(PeopleError::NoPatient(patient.clone()));
         }
         let count = usize::try_from(points).unwrap_or_default() + 1;
@@ -62,16 +62,16 @@ impl Ward {
         let mut to_read: BTreeSet<u64> = hours.clone().collect();
         if step_ms >= KEPT_MS {
             let id = patient.clone();
-            let known = self.store.list(move |view| {
+            let known = self.ward.store.list(move |view| {
                 let fresh = view.hours_in_no_file(&id, hours.start)?;
                 Ok((view.drawn(&id, &hours)?, view.undrawn(&id, &hours, BEHIND)?, fresh))
             });
             let (kept, undrawn, fresh) = known.await?;
             if undrawn.len() >= BEHIND {
-                *lock(&self.year_wanted) = Some(patient.clone());
+                *lock(&self.ward.year_wanted) = Some(patient.clone());
                 return Err(PeopleError::NotDrawn);
             }
-            let young = self.now().wall.0.saturating_sub(YOUNG) / HOUR;
+            let young = self.ward.now().wall.0.saturating_sub(YOUNG) / HOUR;
             let undrawn: BTreeSet<u64> = undrawn.iter().map(|undrawn| undrawn.hour).chain(fresh).collect();
             to_read.retain(|hour| *hour >= young || undrawn.contains(hour));
             for (hour, points) in kept.iter().filter(|(hour, _)| !to_read.contains(hour)) {
@@ -104,7 +104,7 @@ impl Ward {
 
     /// Gives `take` each value of a time: when it was taken, of which sign, and what.
     async fn samples_of(
-        &self,
+        self,
         patient: &PatientId,
         from: UnixMillis,
         to: UnixMillis,
@@ -113,7 +113,7 @@ impl Ward {
         let mut next = Some((to, 0));
         while let Some(until) = next {
             let id = patient.clone();
-            let read = self.store.list(move |view| view.vitals_between(&id, from, until, PAGE)).await?;
+            let read = self.ward.store.list(move |view| view.vitals_between(&id, from, until, PAGE)).await?;
             // What nobody knows the time of has no place.
             let dated = |stored: &&StoredSample| stored.sample.taken.wall.or(stored.dated).is_some();
             for stored in read.iter().filter(dated) {
@@ -130,42 +130,43 @@ impl Ward {
 
     /// Makes out how hours went whose samples are in files, the newest first; before them those of whom somebody wants to see a year.
     /// What cannot be read has its turn again the next time.
-    pub(crate) async fn draw_hours(&self) -> Result<(), StoreError> {
-        let young = self.now().wall.0.saturating_sub(YOUNG) / HOUR;
+    pub(crate) async fn draw_hours(self) -> Result<(), StoreError> {
+        let young = self.ward.now().wall.0.saturating_sub(YOUNG) / HOUR;
         let mut before = young;
         loop {
-            let wanted = lock(&self.year_wanted).take();
+            let wanted = lock(&self.ward.year_wanted).take();
             let next = match wanted {
                 Some(patient) => {
-                    self.store.list(move |view| view.undrawn(&patient, &(0..young), ALL)).await?
+                    self.ward.store.list(move |view| view.undrawn(&patient, &(0..young), ALL)).await?
                 }
                 None => {
-                    let next = self.store.list(move |view| view.undrawn_before(before)).await?;
+                    let next = self.ward.store.list(move |view| view.undrawn_before(before)).await?;
                     let Some(first) = next.first() else { return Ok(()) };
                     before = first.hour;
                     next
                 }
             };
             for some in next.chunks(AT_ONCE) {
-                let (began, mut drawn) = (self.now().mono, Vec::new());
+                let (began, mut drawn) = (self.ward.now().mono, Vec::new());
                 for undrawn in some {
                     match self.draw(undrawn).await {
                         Ok(points) => drawn.push((undrawn.clone(), points)),
                         Err(error) => tracing::warn!(%error, "an hour is not drawn yet"),
                     }
                 }
-                self.store
+                self.ward
+                    .store
                     .write(move |ledger| {
                         drawn.iter().try_for_each(|(hour, points)| ledger.draw(hour, points))
                     })
                     .await?;
                 // Half of the time is the ward's.
-                tokio::time::sleep(self.now().mono.since(began)).await;
+                tokio::time::sleep(self.ward.now().mono.since(began)).await;
             }
         }
     }
 
-    async fn draw(&self, Undrawn { patient, hour, .. }: &Undrawn) -> Result<Vec<u8>, StoreError> {
+    async fn draw(self, Undrawn { patient, hour, .. }: &Undrawn) -> Result<Vec<u8>, StoreError> {
         let since = hour * HOUR;
         let count = usize::try_from(HOUR / KEPT_MS).unwrap_or_default();
         let mut drawn = Drawn::new(since, KEPT_MS, count);

@@ -11,7 +11,7 @@ use gateway_model::{
 use gateway_store::{StoreError, upkeep::Figures};
 use protocol::{id::PatientId, time::UnixMillis};
 
-use crate::{Ward, pairing::PeopleError};
+use crate::{pairing::PeopleError, services::MaintenanceService};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(86_400);
@@ -26,19 +26,19 @@ const MOST_A_DAY: usize = 500;
 /// And more for each old device: it fills 17 a day, which are thinned once and deleted once.
 const MORE_FOR_LEGACY: usize = 40;
 
-impl Ward {
+impl MaintenanceService<'_> {
     /// Never returns.
-    pub(crate) async fn keep_store(&self) {
+    pub(crate) async fn keep_store(self) {
         let mut minute = tokio::time::interval(MINUTE);
-        let mut prune_at = self.now().mono + CLOCK_IS_SEEN;
+        let mut prune_at = self.ward.now().mono + CLOCK_IS_SEEN;
         loop {
             minute.tick().await;
-            self.wipe().await;
-            let now = self.now();
+            self.ward.records().wipe().await;
+            let now = self.ward.now();
             if let Err(error) = self.keep_up_store().await {
                 tracing::warn!(%error, "the store's housekeeping waits");
             }
-            if now.mono >= prune_at && self.state().clocks.own_error(now).is_none() {
+            if now.mono >= prune_at && self.ward.state().clocks.own_error(now).is_none() {
                 prune_at = now.mono + DAY;
                 if let Err(error) = self.prune_store(now.wall).await {
                     tracing::warn!(%error, "old samples stay for now");
@@ -49,48 +49,48 @@ impl Ward {
     }
 
     /// Makes the past fit to be drawn; never returns.
-    pub(crate) async fn keep_drawn(&self) {
+    pub(crate) async fn keep_drawn(self) {
         let mut tick = tokio::time::interval(DRAWN);
         loop {
             tick.tick().await;
-            if let Err(error) = self.draw_hours().await {
+            if let Err(error) = self.ward.records().draw_hours().await {
                 tracing::warn!(%error, "a year cannot be drawn quickly yet");
             }
         }
     }
 
-    async fn keep_up_store(&self) -> Result<(), StoreError> {
+    async fn keep_up_store(self) -> Result<(), StoreError> {
         loop {
             // It may take hours: samples that come meanwhile have their own time.
-            let began = self.now();
-            if !self.store.keep_up(began.wall, false).await? {
+            let began = self.ward.now();
+            if !self.ward.store.keep_up(began.wall, false).await? {
                 return Ok(());
             }
             // Half of the time is the ward's.
-            tokio::time::sleep(self.now().mono.since(began.mono)).await;
+            tokio::time::sleep(self.ward.now().mono.since(began.mono)).await;
         }
     }
 
-    async fn prune_store(&self, now: UnixMillis) -> Result<(), StoreError> {
-        self.store.sweep().await?;
+    async fn prune_store(self, now: UnixMillis) -> Result<(), StoreError> {
+        self.ward.store.sweep().await?;
         let mut samples = 0;
-        let most = MOST_A_DAY + MORE_FOR_LEGACY * self.watch_legacy().borrow().len();
+        let most = MOST_A_DAY + MORE_FOR_LEGACY * self.ward.legacy().watch_legacy().borrow().len();
         for _ in 0..most {
-            let Some(gone) = self.store.prune(now).await? else { break };
+            let Some(gone) = self.ward.store.prune(now).await? else { break };
             samples += gone;
             tokio::task::yield_now().await;
         }
         if samples > 0 {
-            self.happened(Happening::Pruned { samples });
+            self.ward.happened(Happening::Pruned { samples });
         }
         Ok(())
     }
 
     /// Asks the store how much it holds, for the status.
-    pub async fn measure_store(&self) {
-        let now = self.now().wall;
-        if let Ok(figures) = self.store.list(move |view| view.figures(now)).await {
-            self.state().health.set_storage(figures);
+    pub async fn measure_store(self) {
+        let now = self.ward.now().wall;
+        if let Ok(figures) = self.ward.store.list(move |view| view.figures(now)).await {
+            self.ward.state().health.set_storage(figures);
         }
     }
 
@@ -98,19 +98,19 @@ impl Ward {
     ///
     /// # Errors
     /// The store's.
-    pub async fn compact(&self) -> Result<Compacted, StoreError> {
-        let (began, now) = (self.now().mono, self.now().wall);
+    pub async fn compact(self) -> Result<Compacted, StoreError> {
+        let (began, now) = (self.ward.now().mono, self.ward.now().wall);
         let mut done = false;
-        while !done && self.now().mono.since(began) < PART {
-            done = !self.store.keep_up(now, false).await?;
+        while !done && self.ward.now().mono.since(began) < PART {
+            done = !self.ward.store.keep_up(now, false).await?;
         }
         if done {
             // Once: more come all the time.
-            self.store.keep_up(now, true).await?;
-            while self.store.keep_up(now, false).await? {}
+            self.ward.store.keep_up(now, true).await?;
+            while self.ward.store.keep_up(now, false).await? {}
         }
         self.measure_store().await;
-        let Figures { samples, bytes, to_take_over, .. } = self.state().health.storage().clone();
+        let Figures { samples, bytes, to_take_over, .. } = self.ward.state().health.storage().clone();
         Ok(Compacted { done, to_take_over, samples, store_bytes: bytes })
     }
 
@@ -118,8 +118,8 @@ impl Ward {
     ///
     /// # Errors
     /// The store's.
-    pub async fn holds(&self) -> Result<Vec<HoldView>, StoreError> {
-        let holds = self.store.list(|view| view.holds()).await?;
+    pub async fn holds(self) -> Result<Vec<HoldView>, StoreError> {
+        let holds = self.ward.store.list(|view| view.holds()).await?;
         let view = |(patient, since): (PatientId, UnixMillis)| HoldView {
             patient: patient.to_string(),
             since: rfc3339(since),
@@ -131,16 +131,16 @@ impl Ward {
     ///
     /// # Errors
     /// [`PeopleError::NoSuchClient`], [`PeopleError::Store`].
-    pub async fn hold(&self, patient: &PatientId, held: bool, by: &By) -> Result<Vec<HoldView>, PeopleError> {
-        let (id, now) = (patient.clone(), self.now().wall);
+    pub async fn hold(self, patient: &PatientId, held: bool, by: &By) -> Result<Vec<HoldView>, PeopleError> {
+        let (id, now) = (patient.clone(), self.ward.now().wall);
         let happening = Happening::Hold { patient: id.clone(), held, by: by.clone() };
         let written = happening.clone();
-        let done = self.store.write(move |ledger| {
+        let done = self.ward.store.write(move |ledger| {
             ledger.hold(&id, held, now)?;
             ledger.note(&written, now)
         });
         done.await.map_err(|error| PeopleError::of_patient(error, patient))?;
-        self.publish(happening);
+        self.ward.publish(happening);
         Ok(self.holds().await?)
     }
 }

@@ -80,8 +80,9 @@ async fn without_a_disk_alerts_are_shown_once_but_not_receipted_until_they_can_b
     assert!(said.contains("cannot store anything") && said.contains("no receipt"), "{said}");
     assert!(!patient.next_alert().await.repeated, "shown all the same");
     let reason = NoReceipt::NOT_KEPT.to_string();
-    let is_told =
-        async |ward: &gateway::ward::Ward| ward.report(id).await.unwrap().missing[0].reason == reason;
+    let is_told = async |ward: &gateway::ward::Ward| {
+        ward.broadcasts().report(id).await.unwrap().missing[0].reason == reason
+    };
     ward.until("the reason", is_told).await;
     assert_eq!(ward.stage(id).await, None);
     patient.tell(AgentCommand::Acknowledge(id)).await;

@@ -300,7 +300,7 @@ impl Ward {
     /// Waits until nobody is in session.
     pub(crate) async fn until_empty(&self) {
         let is_empty = async |ward: &gateway::ward::Ward| {
-            ward.patients().await.unwrap().iter().all(|patient| !patient.connected)
+            ward.overview().patients().await.unwrap().iter().all(|patient| !patient.connected)
         };
         self.until("the goodbye", is_empty).await;
     }
@@ -330,22 +330,22 @@ impl Ward {
             lifetime: OFFER_LIFETIME,
             by: By::program("a test"),
         };
-        self.context.ward.invite(invitation).await.unwrap().code.parse().unwrap()
+        self.context.ward.pairing().invite(invitation).await.unwrap().code.parse().unwrap()
     }
 
     pub(crate) async fn raise(&self, text: &str, cancels: Option<AlertId>) -> AlertId {
         let (text, by, expires_in) = (text.into(), By::program("a test"), Duration::from_secs(24 * 3_600));
         let request = AlertRequest { text, kind: AlertKind::Emergency, to: None, expires_in, cancels, by };
-        self.context.ward.raise_alert(request).await.unwrap()
+        self.context.ward.broadcasts().raise_alert(request).await.unwrap()
     }
 
     pub(crate) async fn drill(&self) -> DrillView {
-        self.context.ward.drill(PATIENCE, &By::program("a test")).await.unwrap()
+        self.context.ward.broadcasts().drill(PATIENCE, &By::program("a test")).await.unwrap()
     }
 
     /// What a file says that proves who received an alert, or how a drill went.
     pub(crate) async fn proof(&self, alert: &str) -> Verdict {
-        let file = self.context.ward.proof(alert).await.unwrap();
+        let file = self.context.ward.broadcasts().proof(alert).await.unwrap();
         let key = Fingerprint::of(&self.context.ward.identity().alerts.verifying_key());
         verify(&file, Some(key)).unwrap()
     }
@@ -361,18 +361,24 @@ impl Ward {
     /// From now on nobody is given time to answer an alarm.
     pub(crate) async fn answer_at_once(&self) {
         let times = Times { next_ms: 0, all_ms: 0, nobody_ms: 0, ..Times::default() };
-        self.context.ward.set_alarm_times(times, &By::program("a test")).await.unwrap();
+        self.context.ward.monitoring().set_alarm_times(times, &By::program("a test")).await.unwrap();
     }
 
     /// Somebody takes the call for help that there is.
     pub(crate) async fn take_call(&self) {
         let ward = &self.context.ward;
-        let call = ward.alarms().into_iter().find(|alarm| alarm.condition == Condition::Help).unwrap();
-        ward.take_alarm(call.alarm, &By::program("a test"), None).await.unwrap();
+        let call =
+            ward.monitoring().alarms().into_iter().find(|alarm| alarm.condition == Condition::Help).unwrap();
+        ward.monitoring().take_alarm(call.alarm, &By::program("a test"), None).await.unwrap();
     }
 
     pub(crate) async fn revoke(&self, patient: &str) {
-        self.context.ward.revoke(ClientKind::Patient, patient, &By::program("a test")).await.unwrap();
+        self.context
+            .ward
+            .pairing()
+            .revoke(ClientKind::Patient, patient, &By::program("a test"))
+            .await
+            .unwrap();
     }
 
     /// The life that a copy of this gateway began then.

@@ -18,16 +18,21 @@ impl Ward {
         system_rng().fill_bytes(&mut id);
         let (id, bytes) = (MessageId::from_bytes(id), picture.unwrap_or_default());
         for piece in bytes.chunks(1 << 20) {
-            held = self.inner().attach(&patient, id, bytes.len() as u64, held, piece.to_vec()).await.unwrap();
+            held = self
+                .inner()
+                .messaging()
+                .attach(&patient, id, bytes.len() as u64, held, piece.to_vec())
+                .await
+                .unwrap();
         }
         let name = picture.map(|_| "scan.png".to_owned());
-        self.inner().send_message(&patient, id, text, name, &By::program("a test")).await.unwrap()
+        self.inner().messaging().send_message(&patient, id, text, name, &By::program("a test")).await.unwrap()
     }
 
     /// Reads all of it.
     pub(crate) async fn messages(&self) -> Vec<MessageView> {
         let patient = "P001".parse().unwrap();
-        self.inner().messages(&patient, 200, None, &By::program("a test")).await.unwrap().messages
+        self.inner().messaging().messages(&patient, 200, None, &By::program("a test")).await.unwrap().messages
     }
 
     pub(crate) async fn texts(&self) -> Vec<String> {

@@ -16,8 +16,10 @@ impl World {
     /// Who is in session.
     fn in_session(&mut self) -> BTreeSet<String> {
         self.node.ask(async |ward| {
-            let patients = ward.patients().await.unwrap().into_iter().map(|one| (one.id, one.connected));
-            let wearables = ward.wearables().await.unwrap().into_iter().map(|one| (one.id, one.connected));
+            let patients =
+                ward.overview().patients().await.unwrap().into_iter().map(|one| (one.id, one.connected));
+            let wearables =
+                ward.overview().wearables().await.unwrap().into_iter().map(|one| (one.id, one.connected));
             patients.chain(wearables).filter(|(_, is_in)| *is_in).map(|(id, _)| id).collect()
         })
     }

@@ -21,14 +21,14 @@ use crate::{
 impl Handle<op::Alarms> for Api {
     async fn handle(&self, op::Alarms { past, patient }: op::Alarms, by: &By) -> Reply<Vec<view::AlarmView>> {
         if past.is_none() && patient.is_none() {
-            self.ward.watch_over();
-            return Ok(self.seen(by, self.ward.alarms(), |alarm| alarm.patient.as_deref()));
+            self.ward.monitoring().watch_over();
+            return Ok(self.seen(by, self.ward.monitoring().alarms(), |alarm| alarm.patient.as_deref()));
         }
         let patient = self.named_if_any(patient).await?;
         let past = past.unwrap_or(MOST_ROWS).min(MOST_ROWS);
         let past = match patient {
-            Some(_) => self.ward.past_alarms(patient, past).await,
-            None => self.ward.visible_alarms(past, |patient| self.sees(by, patient.as_str())).await,
+            Some(_) => self.ward.monitoring().past_alarms(patient, past).await,
+            None => self.ward.records().visible_alarms(past, |patient| self.sees(by, patient.as_str())).await,
         };
         let past = past.map_err(store)?;
         Ok(self.seen(by, past, |alarm| alarm.patient.as_deref()))
@@ -37,7 +37,7 @@ impl Handle<op::Alarms> for Api {
 
 impl Handle<op::Alarm> for Api {
     async fn handle(&self, op::Alarm { alarm }: op::Alarm, by: &By) -> Reply<view::EpisodeView> {
-        let episode = self.ward.alarm(alarm).await.map_err(alarms)?;
+        let episode = self.ward.monitoring().alarm(alarm).await.map_err(alarms)?;
         episode.alarm.patient.iter().try_for_each(|patient| self.must_see(by, patient))?;
         self.has_shown(episode.alarm.patient.clone().map(|id| (Shown::Alarms, Some(id))), by).await;
         Ok(episode)
@@ -46,19 +46,19 @@ impl Handle<op::Alarm> for Api {
 
 impl Handle<op::TakeAlarm> for Api {
     async fn handle(&self, op::TakeAlarm { alarm, name }: op::TakeAlarm, by: &By) -> Reply<view::AlarmView> {
-        self.ward.take_alarm(alarm, by, name.as_deref()).await.map_err(alarms)
+        self.ward.monitoring().take_alarm(alarm, by, name.as_deref()).await.map_err(alarms)
     }
 }
 
 impl Handle<op::PassAlarm> for Api {
     async fn handle(&self, op::PassAlarm { alarm, name }: op::PassAlarm, by: &By) -> Reply<view::AlarmView> {
-        self.ward.pass_alarm(alarm, by, name.as_deref()).await.map_err(alarms)
+        self.ward.monitoring().pass_alarm(alarm, by, name.as_deref()).await.map_err(alarms)
     }
 }
 
 impl Handle<op::Silence> for Api {
     async fn handle(&self, op::Silence { time_ms }: op::Silence, by: &By) -> Reply<u64> {
-        let time = self.ward.silence(Duration::from_millis(time_ms), by);
+        let time = self.ward.monitoring().silence(Duration::from_millis(time_ms), by);
         Ok(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
     }
 }
@@ -68,7 +68,9 @@ impl Handle<op::Limits> for Api {
         let op::Limits { patient, profile, own } = op;
         let patient = self.named(&patient).await?;
         let own = own.unwrap_or_default();
-        Ok(view::LimitsView::new(&self.ward.limit(&patient, profile, own, by).await.map_err(alarms)?))
+        Ok(view::LimitsView::new(
+            &self.ward.monitoring().limit(&patient, profile, own, by).await.map_err(alarms)?,
+        ))
     }
 }
 
@@ -78,7 +80,7 @@ impl Handle<op::PreviewLimits> for Api {
         for (sign, range) in &own {
             range.map_or(Ok(()), |range| range.check(*sign)).map_err(|error| alarms(error.into()))?;
         }
-        let current = self.ward.limit(&self.named(&patient).await?, None, [].into(), by).await;
+        let current = self.ward.monitoring().limit(&self.named(&patient).await?, None, [].into(), by).await;
         Ok(view::LimitsView::new(&current.map_err(alarms)?.changed(profile, &own)))
     }
 }
@@ -92,7 +94,12 @@ impl Handle<op::Rehearse> for Api {
             self.must_see(by, patient.as_str())?;
             whose.push(patient);
         }
-        let mut all = self.ward.rehearse(whose, UnixMillis(since_ms), profile, &own).await.map_err(alarms)?;
+        let mut all = self
+            .ward
+            .monitoring()
+            .rehearse(whose, UnixMillis(since_ms), profile, &own)
+            .await
+            .map_err(alarms)?;
         all.retain(|one| self.shows(&one.patient, Shown::Vitals, by));
         Ok(all)
     }
@@ -100,28 +107,28 @@ impl Handle<op::Rehearse> for Api {
 
 impl Handle<op::Shifts> for Api {
     async fn handle(&self, _: op::Shifts, by: &By) -> Reply<view::ShiftsView> {
-        let shifts = self.ward.shifts().await.map_err(store)?;
+        let shifts = self.ward.records().shifts().await.map_err(store)?;
         Ok(view::ShiftsView { beds: self.seen(by, shifts.beds, |bed| Some(&bed.patient)), ..shifts })
     }
 }
 
 impl Handle<op::AlarmTimes> for Api {
     async fn handle(&self, op::AlarmTimes { times }: op::AlarmTimes, by: &By) -> Reply<Times> {
-        let Some(times) = times else { return Ok(self.ward.alarm_times()) };
-        self.ward.set_alarm_times(times, by).await.map_err(alarms)
+        let Some(times) = times else { return Ok(self.ward.monitoring().alarm_times()) };
+        self.ward.monitoring().set_alarm_times(times, by).await.map_err(alarms)
     }
 }
 
 impl Handle<op::AlarmReminders> for Api {
     async fn handle(&self, op: op::AlarmReminders, by: &By) -> Reply<Reminders> {
         let op::AlarmReminders { reminders } = op;
-        let Some(reminders) = reminders else { return Ok(self.ward.alarm_reminders()) };
-        self.ward.set_alarm_reminders(reminders, by).await.map_err(alarms)
+        let Some(reminders) = reminders else { return Ok(self.ward.monitoring().alarm_reminders()) };
+        self.ward.monitoring().set_alarm_reminders(reminders, by).await.map_err(alarms)
     }
 }
 
 impl Handle<op::Unmonitor> for Api {
     async fn handle(&self, op::Unmonitor { patient, sign }: op::Unmonitor, by: &By) -> Reply<Vec<Sign>> {
-        self.ward.unmonitor(&self.named(&patient).await?, sign, by).await.map_err(people)
+        self.ward.monitoring().unmonitor(&self.named(&patient).await?, sign, by).await.map_err(people)
     }
 }

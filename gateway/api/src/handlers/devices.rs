@@ -29,7 +29,7 @@ use crate::{
 impl Handle<op::Wearables> for Api {
     async fn handle(&self, _: op::Wearables, _: &By) -> Reply<Vec<view::WearableView>> {
         // Not filtered: the list has ids, but no patient names or values.
-        self.ward.wearables().await.map_err(store)
+        self.ward.overview().wearables().await.map_err(store)
     }
 }
 
@@ -41,13 +41,13 @@ impl Handle<op::DeviceNames> for Api {
 
 impl Handle<op::Refusals> for Api {
     async fn handle(&self, op::Refusals { limit }: op::Refusals, _: &By) -> Reply<Vec<view::RefusalView>> {
-        Ok(self.ward.refusals(limit))
+        Ok(self.ward.sessions().refusals(limit))
     }
 }
 
 impl Handle<op::Offers> for Api {
     async fn handle(&self, op::Offers { patient }: op::Offers, by: &By) -> Reply<Vec<view::OfferView>> {
-        let mut offers = self.ward.offers().await.map_err(people)?;
+        let mut offers = self.ward.pairing().offers().await.map_err(people)?;
         offers.retain(|offer| self.may_pair(by, &offer.patient));
         if let Some(patient) = patient {
             let patient = self.named(&patient).await?;
@@ -59,7 +59,7 @@ impl Handle<op::Offers> for Api {
 
 impl Handle<op::DisconnectAll> for Api {
     async fn handle(&self, _: op::DisconnectAll, by: &By) -> Reply<usize> {
-        Ok(self.ward.disconnect_all(by))
+        Ok(self.ward.sessions().disconnect_all(by))
     }
 }
 
@@ -80,14 +80,14 @@ impl Handle<op::Pair> for Api {
             lifetime,
             by: by.clone(),
         };
-        self.ward.invite(invitation).await.map_err(people)
+        self.ward.pairing().invite(invitation).await.map_err(people)
     }
 }
 
 impl Handle<op::CancelOffer> for Api {
     async fn handle(&self, op::CancelOffer { code }: op::CancelOffer, by: &By) -> Reply<bool> {
         let code: PairingCode = code.parse().map_err(no_code)?;
-        self.ward.cancel_offer(code.selector, by).await.map_err(people)
+        self.ward.pairing().cancel_offer(code.selector, by).await.map_err(people)
     }
 }
 
@@ -95,9 +95,9 @@ impl Handle<op::Revoke> for Api {
     async fn handle(&self, op::Revoke { kind, name, lost }: op::Revoke, by: &By) -> Reply<String> {
         let kind = kind.parse().map_err(usage)?;
         let id = if lost {
-            self.ward.revoke_lost(kind, &name, by).await
+            self.ward.pairing().revoke_lost(kind, &name, by).await
         } else {
-            self.ward.revoke(kind, &name, by).await
+            self.ward.pairing().revoke(kind, &name, by).await
         };
         Ok(id.map_err(people)?.to_string())
     }
@@ -107,13 +107,13 @@ impl Handle<op::Settings> for Api {
     async fn handle(&self, op: op::Settings, by: &By) -> Reply<view::SettingsView> {
         let interval = |ms: u32| Interval::try_from(ms).map_err(usage);
         let settings = Settings::new(interval(op.sample_ms)?, interval(op.upload_ms)?).map_err(usage)?;
-        self.ward.set(&op.name, settings, by).await.map_err(wearables)
+        self.ward.devices().set(&op.name, settings, by).await.map_err(wearables)
     }
 }
 
 impl Handle<op::SetClock> for Api {
     async fn handle(&self, op::SetClock { name }: op::SetClock, by: &By) -> Reply<Vec<view::ClockSet>> {
-        self.ward.set_clock(name.as_deref(), by).await.map_err(wearables)
+        self.ward.devices().set_clock(name.as_deref(), by).await.map_err(wearables)
     }
 }
 
@@ -125,7 +125,7 @@ impl Handle<op::Waveform> for Api {
         if seconds > MAX_SECONDS {
             return Err(usage(format!("a signal is asked for for at most {MAX_SECONDS} s")));
         }
-        self.ward.ask_waveform(&name, signal, seconds, by).await.map_err(wearables)
+        self.ward.devices().ask_waveform(&name, signal, seconds, by).await.map_err(wearables)
     }
 }
 
@@ -134,25 +134,25 @@ impl Handle<op::PublishFirmware> for Api {
         let op::PublishFirmware { image, key, only } = op;
         let file = hex::decode(image).map_err(usage)?;
         let key = key.map(|key| maker_key(&key)).transpose()?;
-        self.ward.publish_firmware(&file, key.as_ref(), &only, by).await.map_err(wearables)
+        self.ward.updates().publish_firmware(&file, key.as_ref(), &only, by).await.map_err(wearables)
     }
 }
 
 impl Handle<op::Firmware> for Api {
     async fn handle(&self, _: op::Firmware, _: &By) -> Reply<Vec<view::ImageView>> {
-        self.ward.firmware().await.map_err(wearables)
+        self.ward.updates().firmware().await.map_err(wearables)
     }
 }
 
 impl Handle<op::WithdrawFirmware> for Api {
     async fn handle(&self, op::WithdrawFirmware { image }: op::WithdrawFirmware, by: &By) -> Reply<u32> {
-        self.ward.withdraw_firmware(image, by).await.map_err(wearables)
+        self.ward.updates().withdraw_firmware(image, by).await.map_err(wearables)
     }
 }
 
 impl Handle<op::Legacy> for Api {
     async fn handle(&self, _: op::Legacy, _: &By) -> Reply<view::LegacyList> {
-        self.ward.legacy_devices().await.map_err(store)
+        self.ward.legacy().legacy_devices().await.map_err(store)
     }
 }
 
@@ -166,12 +166,12 @@ impl Handle<op::LegacyAssign> for Api {
     async fn handle(&self, op: op::LegacyAssign, by: &By) -> Reply<view::LegacyDeviceView> {
         let op::LegacyAssign { name, patient } = op;
         let patient = self.named(&patient).await?;
-        self.ward.assign_legacy(&name, &patient, by).await.map_err(legacy)
+        self.ward.legacy().assign_legacy(&name, &patient, by).await.map_err(legacy)
     }
 }
 
 impl Handle<op::LegacyRemove> for Api {
     async fn handle(&self, op::LegacyRemove { name }: op::LegacyRemove, by: &By) -> Reply<String> {
-        Ok(self.ward.remove_legacy(&name, by).await.map_err(legacy)?.to_string())
+        Ok(self.ward.legacy().remove_legacy(&name, by).await.map_err(legacy)?.to_string())
     }
 }

@@ -12,7 +12,7 @@ use crate::{Api, keys::keys};
 
 impl Handle<op::Keys> for Api {
     async fn handle(&self, op::Keys { device }: op::Keys, _: &By) -> Reply<Vec<view::KeyView>> {
-        self.ward.keys(device.as_deref()).await.map_err(keys)
+        self.ward.mqtt().keys(device.as_deref()).await.map_err(keys)
     }
 }
 
@@ -50,7 +50,7 @@ impl Handle<op::KeysAssign> for Api {
     async fn handle(&self, op: op::KeysAssign, by: &By) -> Reply<Vec<view::KeyView>> {
         let op::KeysAssign { device, patient } = op;
         let patient = self.named(&patient).await?;
-        self.ward.assign_device(&device, &patient, by).await.map_err(keys)
+        self.ward.mqtt().assign_device(&device, &patient, by).await.map_err(keys)
     }
 }
 

@@ -20,14 +20,14 @@ use crate::{
 
 impl Handle<op::Alerts> for Api {
     async fn handle(&self, op::Alerts { limit }: op::Alerts, by: &By) -> Reply<Vec<view::AlertReport>> {
-        let reports = self.ward.alerts(limit).await.map_err(alerts)?;
+        let reports = self.ward.broadcasts().alerts(limit).await.map_err(alerts)?;
         Ok(reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())
     }
 }
 
 impl Handle<op::ValidAlerts> for Api {
     async fn handle(&self, _: op::ValidAlerts, by: &By) -> Reply<Vec<view::AlertReport>> {
-        let reports = self.ward.valid_alerts().await.map_err(alerts)?;
+        let reports = self.ward.broadcasts().valid_alerts().await.map_err(alerts)?;
         Ok(reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())
     }
 }
@@ -35,14 +35,14 @@ impl Handle<op::ValidAlerts> for Api {
 impl Handle<op::Proof> for Api {
     async fn handle(&self, op::Proof { alert }: op::Proof, by: &By) -> Reply<String> {
         self.must_see_all(by)?;
-        self.ward.proof(&alert).await.map_err(alerts)
+        self.ward.broadcasts().proof(&alert).await.map_err(alerts)
     }
 }
 
 impl Handle<op::Drill> for Api {
     async fn handle(&self, op::Drill { wait_ms }: op::Drill, by: &By) -> Reply<view::DrillView> {
         let wait = Duration::from_millis(wait_ms).min(LONGEST_WAIT);
-        self.ward.drill(wait, by).await.map_err(alerts)
+        self.ward.broadcasts().drill(wait, by).await.map_err(alerts)
     }
 }
 
@@ -54,7 +54,7 @@ impl Handle<op::Alert> for Api {
             Some(ids) => {
                 let mut to = BTreeSet::new();
                 for id in ids {
-                    to.insert(self.ward.named_at_once(&id).await.map_err(people)?);
+                    to.insert(self.ward.admissions().named_at_once(&id).await.map_err(people)?);
                 }
                 Some(to)
             }
@@ -65,10 +65,11 @@ impl Handle<op::Alert> for Api {
         let kind = if message { view::AlertKind::Message } else { view::AlertKind::Emergency };
         let id = self
             .ward
+            .broadcasts()
             .raise_alert(AlertRequest { text, kind, to, expires_in, cancels, by: by.clone() })
             .await
             .map_err(alerts)?;
-        let report = self.ward.await_receipts(id, Duration::from_millis(wait_ms)).await;
+        let report = self.ward.broadcasts().await_receipts(id, Duration::from_millis(wait_ms)).await;
         report.map(|report| self.seen_report(by, report)).map_err(|error| {
             let said = format!("the alert was sent, but {error}; ask later with: gateway alerts");
             Stop::new(Exit::InPart, said)
@@ -84,7 +85,7 @@ impl Handle<op::Conversations> for Api {
 
 impl Handle<op::Messages> for Api {
     async fn handle(&self, op: op::Messages, by: &By) -> Reply<view::ConversationView> {
-        Ok(self.ward.messages(&self.named(&op.patient).await?, op.last, op.before, by).await?)
+        Ok(self.ward.messaging().messages(&self.named(&op.patient).await?, op.last, op.before, by).await?)
     }
 }
 
@@ -92,32 +93,37 @@ impl Handle<op::Message> for Api {
     async fn handle(&self, op: op::Message, by: &By) -> Reply<view::MessageView> {
         let op::Message { patient, text, id, attachment, wait_ms } = op;
         let (patient, wait) = (self.named(&patient).await?, Duration::from_millis(wait_ms).min(LONGEST_WAIT));
-        let sent = self.ward.send_message(&patient, message_id(&id)?, &text, attachment, by).await?;
-        Ok(self.ward.await_delivery(&patient, sent, wait).await?)
+        let sent =
+            self.ward.messaging().send_message(&patient, message_id(&id)?, &text, attachment, by).await?;
+        Ok(self.ward.messaging().await_delivery(&patient, sent, wait).await?)
     }
 }
 
 impl Handle<op::Attach> for Api {
     async fn handle(&self, op::Attach { patient, id, size, offset, data }: op::Attach, _: &By) -> Reply<u32> {
         let patient = self.named(&patient).await?;
-        Ok(self.ward.attach(&patient, message_id(&id)?, size, offset, piece(&data)?).await?)
+        Ok(self.ward.messaging().attach(&patient, message_id(&id)?, size, offset, piece(&data)?).await?)
     }
 }
 
 impl Handle<op::Attachment> for Api {
     async fn handle(&self, op: op::Attachment, by: &By) -> Reply<view::PieceView> {
-        Ok(self.ward.attachment(&self.named(&op.patient).await?, op.message, op.offset, by).await?)
+        Ok(self
+            .ward
+            .messaging()
+            .attachment(&self.named(&op.patient).await?, op.message, op.offset, by)
+            .await?)
     }
 }
 
 impl Handle<op::Withdraw> for Api {
     async fn handle(&self, op: op::Withdraw, by: &By) -> Reply<view::MessageView> {
-        Ok(self.ward.withdraw(&self.named(&op.patient).await?, op.message, by).await?)
+        Ok(self.ward.messaging().withdraw(&self.named(&op.patient).await?, op.message, by).await?)
     }
 }
 
 impl Handle<op::NeedsNoAnswer> for Api {
     async fn handle(&self, op::NeedsNoAnswer { patient }: op::NeedsNoAnswer, by: &By) -> Reply<usize> {
-        Ok(self.ward.needs_no_answer(&self.named(&patient).await?, by).await?)
+        Ok(self.ward.messaging().needs_no_answer(&self.named(&patient).await?, by).await?)
     }
 }

@@ -20,27 +20,27 @@ use crate::{Api, errors::store};
 
 impl Handle<op::Patients> for Api {
     async fn handle(&self, _: op::Patients, by: &By) -> Reply<Vec<view::PatientView>> {
-        Ok(self.seen(by, self.ward.patients().await.map_err(store)?, |bed| Some(&bed.id)))
+        Ok(self.seen(by, self.ward.overview().patients().await.map_err(store)?, |bed| Some(&bed.id)))
     }
 }
 
 impl Handle<op::People> for Api {
     async fn handle(&self, op::People { all }: op::People, by: &By) -> Reply<Vec<view::PersonView>> {
-        Ok(self.seen(by, self.ward.people(all).await.map_err(store)?, |person| Some(&person.id)))
+        Ok(self.seen(by, self.ward.admissions().people(all).await.map_err(store)?, |person| Some(&person.id)))
     }
 }
 
 impl Handle<op::Person> for Api {
     async fn handle(&self, op::Person { patient }: op::Person, _: &By) -> Reply<view::PersonView> {
         let patient = self.named(&patient).await?;
-        self.ward.refresh(&patient).await.map_err(people)
+        self.ward.admissions().refresh(&patient).await.map_err(people)
     }
 }
 
 impl Handle<op::Admit> for Api {
     async fn handle(&self, op::Admit { patient, person }: op::Admit, by: &By) -> Reply<view::PersonView> {
         let patient = self.named_if_any(patient).await?;
-        self.ward.admit_person(patient, person, by).await.map_err(people)
+        self.ward.admissions().admit_person(patient, person, by).await.map_err(people)
     }
 }
 
@@ -48,7 +48,7 @@ impl Handle<op::EditPatient> for Api {
     async fn handle(&self, op: op::EditPatient, by: &By) -> Reply<view::PersonView> {
         let op::EditPatient { patient, person } = op;
         let patient = self.named(&patient).await?;
-        self.ward.edit_person(&patient, person, by).await.map_err(people)
+        self.ward.admissions().edit_person(&patient, person, by).await.map_err(people)
     }
 }
 
@@ -56,7 +56,7 @@ impl Handle<op::Standby> for Api {
     async fn handle(&self, op: op::Standby, by: &By) -> Reply<view::PersonView> {
         let op::Standby { patient, until_ms } = op;
         let patient = self.named(&patient).await?;
-        self.ward.standby(&patient, until_ms.map(UnixMillis), by).await.map_err(people)
+        self.ward.admissions().standby(&patient, until_ms.map(UnixMillis), by).await.map_err(people)
     }
 }
 
@@ -64,13 +64,13 @@ impl Handle<op::Discharge> for Api {
     async fn handle(&self, op::Discharge { patient }: op::Discharge, by: &By) -> Reply<view::PersonView> {
         let patient = self.named(&patient).await?;
         // It would outlast their stay, with no name or telephone number beside it.
-        if self.ward.calls_in_vain(&patient) {
+        if self.ward.monitoring().calls_in_vain(&patient) {
             let said = format!(
                 "not discharged: {patient} has called for help, and nobody has taken that call; take it first"
             );
             return Err(Stop::new(Exit::Failed, said).coded("alarm_open"));
         }
-        self.ward.discharge(&patient, by).await.map_err(people)
+        self.ward.admissions().discharge(&patient, by).await.map_err(people)
     }
 }
 
@@ -80,7 +80,7 @@ impl Handle<op::Trend> for Api {
         let patient = self.named(&patient).await?;
         let (since, until) = (UnixMillis(since_ms), UnixMillis(until_ms));
         let step = Duration::from_millis(step_ms);
-        self.ward.trend(&patient, since, until, step).await.map_err(people)
+        self.ward.records().trend(&patient, since, until, step).await.map_err(people)
     }
 }
 
@@ -89,20 +89,20 @@ impl Handle<op::Vitals> for Api {
         let op::Vitals { patient, last, before, since_ms, until_ms } = op;
         let patient = self.named(&patient).await?;
         if since_ms.is_none() && until_ms.is_none() {
-            return self.ward.vitals(&patient, before, last).await.map_err(people);
+            return self.ward.records().vitals(&patient, before, last).await.map_err(people);
         }
         let since = UnixMillis(since_ms.unwrap_or_default());
         let until = (UnixMillis(until_ms.unwrap_or(u64::MAX)), before.unwrap_or_default());
-        self.ward.vitals_between(&patient, since, until, last).await.map_err(people)
+        self.ward.records().vitals_between(&patient, since, until, last).await.map_err(people)
     }
 }
 
 impl Handle<op::News2> for Api {
     async fn handle(&self, op::News2 { patient }: op::News2, by: &By) -> Reply<Vec<view::News2View>> {
         let patient = self.named_if_any(patient).await?;
-        let mut scores = self.ward.news2(patient.as_ref()).map_err(people)?;
+        let mut scores = self.ward.observations().news2(patient.as_ref()).map_err(people)?;
         if let (Some(patient), [score]) = (&patient, &mut scores[..]) {
-            score.observed = self.ward.observed(patient).await.map_err(people)?;
+            score.observed = self.ward.observations().observed(patient).await.map_err(people)?;
         }
         Ok(self.seen(by, scores, |score| Some(&score.patient)))
     }
@@ -112,7 +112,7 @@ impl Handle<op::Observe> for Api {
     async fn handle(&self, op: op::Observe, by: &By) -> Reply<view::News2View> {
         let op::Observe { patient, observation } = op;
         let patient = self.named(&patient).await?;
-        self.ward.observe(&patient, observation, by).await.map_err(people)
+        self.ward.observations().observe(&patient, observation, by).await.map_err(people)
     }
 }
 
@@ -120,7 +120,7 @@ impl Handle<op::WithdrawObservation> for Api {
     async fn handle(&self, op: op::WithdrawObservation, by: &By) -> Reply<view::News2View> {
         let op::WithdrawObservation { patient, number } = op;
         let patient = self.named(&patient).await?;
-        self.ward.withdraw_observation(&patient, number, by).await.map_err(people)
+        self.ward.observations().withdraw_observation(&patient, number, by).await.map_err(people)
     }
 }
 
@@ -131,7 +131,7 @@ impl Handle<op::OxygenScale> for Api {
         if !matches!(scale, 1 | 2) {
             return Err(usage("NEWS2 has the oxygen scales 1 and 2"));
         }
-        self.ward.order_scale(&patient, scale == 2, by).await.map_err(people)
+        self.ward.observations().order_scale(&patient, scale == 2, by).await.map_err(people)
     }
 }
 

@@ -17,7 +17,7 @@ use crate::{
 
 impl Handle<op::Devices> for Api {
     async fn handle(&self, _: op::Devices, _: &By) -> Reply<Vec<view::DeviceView>> {
-        self.ward.devices().await.map_err(store)
+        self.ward.provisioning().devices().await.map_err(store)
     }
 }
 
@@ -79,13 +79,13 @@ impl Handle<op::Reprovision> for Api {
 
 impl Handle<op::ProvisionReset> for Api {
     async fn handle(&self, op: op::ProvisionReset, by: &By) -> Reply<view::ResetView> {
-        self.ward.reset_device(&op.device, op.confirmed, by).await.map_err(provisioning)
+        self.ward.provisioning().reset_device(&op.device, op.confirmed, by).await.map_err(provisioning)
     }
 }
 
 impl Handle<op::FactoryReset> for Api {
     async fn handle(&self, op: op::FactoryReset, by: &By) -> Reply<view::ResetView> {
-        self.ward.factory_reset(&op.device, op.confirmed, by).await.map_err(provisioning)
+        self.ward.provisioning().factory_reset(&op.device, op.confirmed, by).await.map_err(provisioning)
     }
 }
 
@@ -97,12 +97,12 @@ impl Handle<op::ImportManifest> for Api {
 
 impl Handle<op::Certificates> for Api {
     async fn handle(&self, _: op::Certificates, _: &By) -> Reply<Vec<view::CertificateView>> {
-        self.ward.certificates().await.map_err(store)
+        self.ward.provisioning().certificates().await.map_err(store)
     }
 }
 
 impl Handle<op::RotateCertificate> for Api {
     async fn handle(&self, op: op::RotateCertificate, by: &By) -> Reply<view::CertificateView> {
-        self.ward.rotate_certificate(&op.device, by).await.map_err(provisioning)
+        self.ward.provisioning().rotate_certificate(&op.device, by).await.map_err(provisioning)
     }
 }

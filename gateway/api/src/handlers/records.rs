@@ -43,19 +43,19 @@ impl Handle<op::Erase> for Api {
 
 impl Handle<op::Compact> for Api {
     async fn handle(&self, _: op::Compact, _: &By) -> Reply<view::Compacted> {
-        self.ward.compact().await.map_err(store)
+        self.ward.maintenance().compact().await.map_err(store)
     }
 }
 
 impl Handle<op::Holds> for Api {
     async fn handle(&self, _: op::Holds, _: &By) -> Reply<Vec<view::HoldView>> {
-        self.ward.holds().await.map_err(store)
+        self.ward.maintenance().holds().await.map_err(store)
     }
 }
 
 impl Handle<op::Hold> for Api {
     async fn handle(&self, op::Hold { patient, held }: op::Hold, by: &By) -> Reply<Vec<view::HoldView>> {
-        self.ward.hold(&self.named(&patient).await?, held, by).await.map_err(people)
+        self.ward.maintenance().hold(&self.named(&patient).await?, held, by).await.map_err(people)
     }
 }
 
@@ -66,19 +66,19 @@ impl Handle<op::Journal> for Api {
                 "at most {MOST_ROWS} rows at once; all of them: gateway follow --reader NAME --after 0 --once"
             )));
         }
-        self.ward.journal(last).await.map_err(store)
+        self.ward.audit().journal(last).await.map_err(store)
     }
 }
 
 impl Handle<op::RecentEvents> for Api {
     async fn handle(&self, _: op::RecentEvents, _: &By) -> Reply<Vec<view::EntryView>> {
-        self.ward.recent_events(RECENT_EVENTS, Happening::is_for_ward).await.map_err(store)
+        self.ward.records().recent_events(RECENT_EVENTS, Happening::is_for_ward).await.map_err(store)
     }
 }
 
 impl Handle<op::VerifyJournal> for Api {
     async fn handle(&self, _: op::VerifyJournal, _: &By) -> Reply<view::JournalProof> {
-        self.ward.verify_journal().await.map_err(store)
+        self.ward.audit().verify_journal().await.map_err(store)
     }
 }
 
@@ -105,7 +105,7 @@ impl Handle<op::AuditArchive> for Api {
         let op::AuditArchive { last, root, even_unread } = op;
         let mut hash = [0; 32];
         hex::decode_to_slice(root, &mut hash).map_err(|_| usage("a root has 64 hexadecimal digits"))?;
-        self.ward.archive(last, hash, even_unread, by).await.map_err(|error| {
+        self.ward.audit().archive(last, hash, even_unread, by).await.map_err(|error| {
             let code = match error {
                 ArchiveError::Store(error) => return store(error),
                 ArchiveError::Another => "another_journal",
@@ -124,6 +124,6 @@ impl Handle<op::Follow> for Api {
             return Err(usage(format!("a reader's name has 1 to {MAX_READER} bytes and no line breaks")));
         }
         let wait = Duration::from_millis(wait_ms).min(LONGEST_WAIT);
-        self.ward.follow(reader, stream, done, limit, wait).await.map_err(store)
+        self.ward.audit().follow(reader, stream, done, limit, wait).await.map_err(store)
     }
 }

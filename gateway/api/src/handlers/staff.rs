@@ -11,7 +11,7 @@ use crate::{Api, staff::staff};
 
 impl Handle<op::Staff> for Api {
     async fn handle(&self, _: op::Staff, _: &By) -> Reply<Vec<view::MemberView>> {
-        Ok(self.ward.staff())
+        Ok(self.ward.personnel().staff())
     }
 }
 
@@ -23,7 +23,7 @@ impl Handle<op::AddStaff> for Api {
 
 impl Handle<op::RemoveStaff> for Api {
     async fn handle(&self, op::RemoveStaff { name }: op::RemoveStaff, by: &By) -> Reply<String> {
-        self.ward.remove_member(&name, by).await.map_err(staff)
+        self.ward.personnel().remove_member(&name, by).await.map_err(staff)
     }
 }
 
@@ -36,7 +36,7 @@ impl Handle<op::ChangePin> for Api {
 impl Handle<op::Duty> for Api {
     async fn handle(&self, op::Duty { name, on, patient }: op::Duty, by: &By) -> Reply<view::DutyView> {
         let patient = self.named_if_any(patient).await?;
-        self.ward.set_duty(&name, on, patient, by).await.map_err(staff)
+        self.ward.personnel().set_duty(&name, on, patient, by).await.map_err(staff)
     }
 }
 
@@ -66,7 +66,7 @@ impl Handle<op::TestChannel> for Api {
 
 impl Handle<op::Hours> for Api {
     async fn handle(&self, op::Hours { kind }: op::Hours, _: &By) -> Reply<Vec<view::HoursView>> {
-        Ok(self.ward.timetables().into_iter().filter(|one| one.kind == kind).collect())
+        Ok(self.ward.personnel().timetables().into_iter().filter(|one| one.kind == kind).collect())
     }
 }
 
@@ -84,7 +84,7 @@ impl Handle<op::QuietHours> for Api {
 
 impl Handle<op::Tokens> for Api {
     async fn handle(&self, _: op::Tokens, _: &By) -> Reply<Vec<view::TokenView>> {
-        Ok(self.ward.tokens())
+        Ok(self.ward.personnel().tokens())
     }
 }
 
@@ -96,13 +96,13 @@ impl Handle<op::CreateToken> for Api {
 
 impl Handle<op::RevokeToken> for Api {
     async fn handle(&self, op::RevokeToken { number }: op::RevokeToken, by: &By) -> Reply<u64> {
-        self.ward.revoke_token(number, by).await.map_err(staff)
+        self.ward.personnel().revoke_token(number, by).await.map_err(staff)
     }
 }
 
 impl Handle<op::Access> for Api {
     async fn handle(&self, _: op::Access, by: &By) -> Reply<Vec<view::AccessView>> {
-        Ok(self.ward.access_list().into_iter().map(|one| self.told(by, one)).collect::<Vec<_>>())
+        Ok(self.ward.grants().access_list().into_iter().map(|one| self.told(by, one)).collect::<Vec<_>>())
     }
 }
 
@@ -126,6 +126,6 @@ impl Handle<op::OpenAccess> for Api {
 
 impl Handle<op::EmergencyAccess> for Api {
     async fn handle(&self, op: op::EmergencyAccess, by: &By) -> Reply<view::AccessView> {
-        Ok(self.ward.take_emergency_access(&self.named(&op.patient).await?, &op.reason, by).await?)
+        Ok(self.ward.grants().take_emergency_access(&self.named(&op.patient).await?, &op.reason, by).await?)
     }
 }

@@ -19,27 +19,27 @@ use crate::{
 
 impl Handle<op::Status> for Api {
     async fn handle(&self, _: op::Status, _: &By) -> Reply<view::Status> {
-        self.ward.measure_store().await;
-        Ok(self.status(&self.ward.paired().await.map_err(store)?))
+        self.ward.maintenance().measure_store().await;
+        Ok(self.status(&self.ward.overview().paired().await.map_err(store)?))
     }
 }
 
 impl Handle<op::Clinic> for Api {
     async fn handle(&self, op::Clinic { name, phone }: op::Clinic, by: &By) -> Reply<view::ClinicView> {
         if name.is_none() && phone.is_none() {
-            return Ok(self.ward.clinic());
+            return Ok(self.ward.admissions().clinic());
         }
-        self.ward.name_clinic(name, phone, by).await.map_err(people)
+        self.ward.admissions().name_clinic(name, phone, by).await.map_err(people)
     }
 }
 
 impl Handle<op::TakeOver> for Api {
     async fn handle(&self, _: op::TakeOver, by: &By) -> Reply<String> {
-        if self.ward.replaced_since().is_none() {
+        if self.ward.failover().replaced_since().is_none() {
             let message = "this is the gateway; no other copy has taken its place";
             return Err(Stop::new(Exit::Failed, message).coded("not_replaced"));
         }
-        self.ward.begin_life(by).await.map_err(store)
+        self.ward.failover().begin_life(by).await.map_err(store)
     }
 }
 
@@ -71,7 +71,7 @@ impl Handle<op::Second> for Api {
 
 impl Handle<op::ReplacedSince> for Api {
     async fn handle(&self, _: op::ReplacedSince, _: &By) -> Reply<Option<String>> {
-        Ok(self.ward.replaced_since().map(rfc3339))
+        Ok(self.ward.failover().replaced_since().map(rfc3339))
     }
 }
 

@@ -119,7 +119,8 @@ impl Connection {
         Entry { admitted, welcome, frame, instruction, notice }: Entry,
         now: Now,
     ) -> Result<(), Fault> {
-        let (life, client) = (self.context.ward.life(&admitted.gateway.alerts), admitted.client.clone());
+        let (life, client) =
+            (self.context.ward.failover().life(&admitted.gateway.alerts), admitted.client.clone());
         self.admitted = Some(admitted);
         self.endpoint.proceed(Next::Session(welcome.session), frame, now);
         self.endpoint.welcome(welcome.token, welcome.token_expires, now)?;

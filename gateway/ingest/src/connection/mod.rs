@@ -195,7 +195,7 @@ impl Connection {
                     Ok(bytes) => {
                         self.endpoint.handle_bytes(&bytes, self.context.ward.now());
                         if let Some(Admitted { client, session_id, .. }) = &self.admitted {
-                            self.context.ward.hear(client, *session_id, bytes.len());
+                            self.context.ward.sessions().hear(client, *session_id, bytes.len());
                         }
                     }
                     Err(error) => self.lost(&error),
@@ -250,7 +250,7 @@ impl Connection {
 
     fn note_refusal(&self, fault: &Fault) {
         let client = self.admitted.as_ref().map(|admitted| &admitted.client).or(self.claimed.as_ref());
-        self.context.ward.refused(&self.arrival.source, client, fault);
+        self.context.ward.sessions().refused(&self.arrival.source, client, fault);
     }
 
     /// Everybody is told at once that the session is over; what the client has sent is still taken care of. A login that was
@@ -269,7 +269,7 @@ impl Connection {
         let ward = Arc::clone(&self.context.ward);
         let leave = async {
             if let Some(leaving) = &leaving {
-                ward.leave(leaving, &end).await;
+                ward.sessions().leave(leaving, &end).await;
             }
         };
         let rest = async {

@@ -37,31 +37,31 @@ impl Connection {
                 Event::Status(status) => {
                     if let Some(Admitted { client: ClientId::Wearable(device), patient, .. }) = &self.admitted
                     {
-                        self.context.ward.take_status(*device, patient, status);
+                        self.context.ward.devices().take_status(*device, patient, status);
                     }
                 }
                 Event::FirmwareStatus(status) => {
                     if let Some(Admitted { client: ClientId::Wearable(device), .. }) = &self.admitted {
-                        self.context.ward.take_firmware_status(*device, *status);
+                        self.context.ward.updates().take_firmware_status(*device, *status);
                     }
                     continue;
                 }
                 Event::NoReceipt(alert, why) => {
                     if let Some(Admitted { client: ClientId::Patient(patient), .. }) = &self.admitted {
-                        self.context.ward.take_no_receipt(*alert, patient, *why);
+                        self.context.ward.broadcasts().take_no_receipt(*alert, patient, *why);
                     }
                     continue;
                 }
                 Event::Help(help) => {
                     if let Some(Admitted { client: ClientId::Patient(patient), .. }) = &self.admitted {
-                        self.context.ward.take_help(patient, *help);
+                        self.context.ward.monitoring().take_help(patient, *help);
                     }
                     continue;
                 }
                 // A signal that was asked for waits for no disk; any other is refused in its turn.
                 Event::Waveform(waveform) => {
                     if let Some(Admitted { client: ClientId::Wearable(device), .. }) = &self.admitted
-                        && self.context.ward.take_waveform(*device, waveform).is_ok()
+                        && self.context.ward.devices().take_waveform(*device, waveform).is_ok()
                     {
                         continue;
                     }
@@ -110,13 +110,13 @@ impl Connection {
             (Event::Status(status), Some(ClientId::Wearable(device)), _) => {
                 let device = *device;
                 self.start(async move {
-                    let offer = ward.firmware_offer(device, status.firmware).await?;
+                    let offer = ward.updates().firmware_offer(device, status.firmware).await?;
                     Ok(offer.map_or(Done::Noted, |offer| Done::Instruct(Instruction::Offer(offer))))
                 });
             }
             (Event::Waveform(waveform), Some(ClientId::Wearable(device)), _) => {
                 // What nobody asked for is dropped, and told of once in a session.
-                if let Err(fault) = ward.take_waveform(*device, &waveform)
+                if let Err(fault) = ward.devices().take_waveform(*device, &waveform)
                     && !std::mem::replace(&mut self.dropped, true)
                 {
                     self.note_refusal(&fault);
@@ -124,13 +124,17 @@ impl Connection {
             }
             (Event::FirmwareRequest(request), Some(ClientId::Wearable(device)), _) => {
                 let device = *device;
-                self.start(async move { Ok(Done::Instruct(ward.firmware_piece(device, request).await?)) });
+                self.start(async move {
+                    Ok(Done::Instruct(ward.updates().firmware_piece(device, request).await?))
+                });
             }
             (Event::Receipt(receipt), Some(ClientId::Patient(_)), Some(patient)) => {
                 let keys = self.keys();
                 self.start(async move {
                     let (key, gateway) = keys?;
-                    ward.take_receipt(patient, key, &gateway.alerts.verifying_key(), receipt).await?;
+                    ward.broadcasts()
+                        .take_receipt(patient, key, &gateway.alerts.verifying_key(), receipt)
+                        .await?;
                     Ok(Done::Noted)
                 });
             }
@@ -138,19 +142,21 @@ impl Connection {
                 let keys = self.keys();
                 self.start(async move {
                     let (key, gateway) = keys?;
-                    Ok(Done::Consult(Box::pin(ward.consult(patient, key, gateway, request)).await?))
+                    Ok(Done::Consult(
+                        Box::pin(ward.messaging().consult(patient, key, gateway, request)).await?,
+                    ))
                 });
             }
             (Event::Audit(body), Some(ClientId::Patient(_)), Some(patient)) => {
                 let keys = self.keys();
-                self.start(
-                    async move { Ok(Done::Audit(ward.prove(patient, &keys?.1.alerts, &body).await?)) },
-                );
+                self.start(async move {
+                    Ok(Done::Audit(ward.audit().prove(patient, &keys?.1.alerts, &body).await?))
+                });
             }
             (Event::Provision(body), Some(client), _) => {
                 let client = client.clone();
                 self.start(async move {
-                    if let Err(error) = ward.take_answer(&client, &body).await {
+                    if let Err(error) = ward.provisioning().take_answer(&client, &body).await {
                         tracing::warn!(%client, %error, "its certificate is not renewed");
                     }
                     Ok(Done::Noted)
@@ -158,7 +164,7 @@ impl Connection {
             }
             (Event::Life(life), Some(_), _) => {
                 self.start(async move {
-                    ward.hear_life(&life).await?;
+                    ward.failover().hear_life(&life).await?;
                     Ok(Done::Noted)
                 });
             }

@@ -94,7 +94,7 @@ pub(super) async fn serve(
         ward: Arc::clone(&ward),
         id,
         name,
-        known: ward.watch_legacy(),
+        known: ward.legacy().watch_legacy(),
         connections,
         second: None,
         heard: Monotonic(0),
@@ -119,7 +119,7 @@ impl Device {
             };
             let Some(connection) = next else { return };
             let Ok(_place) = free.try_acquire() else {
-                self.ward.refuse_legacy(
+                self.ward.legacy().refuse_legacy(
                     connection.ends.0,
                     Some(self.id),
                     Refusal::TooMany(self.name.clone()),
@@ -127,7 +127,7 @@ impl Device {
                 continue;
             };
             let end = self.read(connection).await;
-            self.ward.hear_legacy(self.id, &self.name, None, self.counts);
+            self.ward.legacy().hear_legacy(self.id, &self.name, None, self.counts);
             self.end_session(end);
         }
     }
@@ -138,7 +138,7 @@ impl Device {
         self.replays.connect();
         self.heard = self.ward.now().mono;
         self.take(&mut decoder, &first);
-        self.ward.hear_legacy(self.id, &self.name, Some(ends.0), self.counts);
+        self.ward.legacy().hear_legacy(self.id, &self.name, Some(ends.0), self.counts);
         self.known.mark_changed();
         loop {
             if self.known.has_changed().unwrap_or_default() {
@@ -165,7 +165,7 @@ impl Device {
                 pending().await
             };
             let lost = timeout_at(turn, reading).await.ok();
-            self.ward.hear_legacy(self.id, &self.name, Some(ends.0), self.counts);
+            self.ward.legacy().hear_legacy(self.id, &self.name, Some(ends.0), self.counts);
             if let Some(end) = self.tend_session() {
                 self.end_session(end);
                 self.known.mark_changed();
@@ -212,7 +212,11 @@ impl Device {
             self.second = self.connections.try_recv().ok().map(|second| (second, now));
         }
         if let Some((second, _)) = self.second.take_if(|(_, since)| self.heard.since(*since) >= BESIDE) {
-            self.ward.refuse_legacy(second.ends.0, Some(self.id), Refusal::Second(self.name.clone(), source));
+            self.ward.legacy().refuse_legacy(
+                second.ends.0,
+                Some(self.id),
+                Refusal::Second(self.name.clone(), source),
+            );
         }
         match now.since(self.heard) {
             silent if silent >= GIVES_WAY && self.second.is_some() => Some("the device connected anew"),
@@ -228,7 +232,7 @@ impl Device {
         if self.revoked.as_ref().is_some_and(|last| last.strong_count() == 0) {
             self.next = None;
         }
-        match self.ward.admit_legacy(self.id, &self.name, ends, self.next).await {
+        match self.ward.legacy().admit_legacy(self.id, &self.name, ends, self.next).await {
             Ok(Some((admitted, orders))) => {
                 let wave = Wave::new(admitted.connection.boot);
                 self.session = Some(Session {
@@ -260,7 +264,7 @@ impl Device {
             if let Outbound::Instruction(Instruction::Waveform(request)) = *order
                 && let Some(none) = session.wave.ask(request, now)
             {
-                self.ward.tell_waveform(self.id, &none, Some(Method::INSECURE_LINK));
+                self.ward.devices().tell_waveform(self.id, &none, Some(Method::INSECURE_LINK));
             }
         }
         let admitted = &session.admitted;
@@ -269,7 +273,11 @@ impl Device {
                 new.iter().map(|received| received.sample(admitted.connection.boot)).collect();
             self.ward.show_vitals(self.id, admitted.seated.patient(), admitted.seated.worn, &samples, true);
             if let Some(piece) = session.wave.hear(new, now) {
-                self.ward.tell_waveform(self.id, &piece, samples.last().and_then(Sample::insecure_origin));
+                self.ward.devices().tell_waveform(
+                    self.id,
+                    &piece,
+                    samples.last().and_then(Sample::insecure_origin),
+                );
             }
         }
         let is_due =
@@ -289,7 +297,7 @@ impl Device {
         }
         // It waits for the disk, and the next connection does not.
         let ward = Arc::clone(&self.ward);
-        tokio::spawn(async move { ward.leave(&session.admitted.seated.leaving(), &end).await });
+        tokio::spawn(async move { ward.sessions().leave(&session.admitted.seated.leaving(), &end).await });
     }
 }
 

@@ -78,7 +78,7 @@ impl LegacyPort {
         };
         let listener = TcpListener::bind(wanted).await.map_err(refused)?;
         let address = listener.local_addr().map_err(refused)?;
-        ward.open_legacy(address, settings.allow_sample_keys);
+        ward.legacy().open_legacy(address, settings.allow_sample_keys);
         settings.import(ward).await?;
         if settings.allow_sample_keys {
             tracing::warn!(
@@ -140,7 +140,8 @@ async fn identify(
     timeout(FIRST_BLOCK, stream.read_exact(&mut first)).await.ok()?.ok()?;
     let plain = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
     let ends = (plain(source), plain(stream.local_addr().ok()?));
-    let found = first_block(&first).ok_or(Refusal::Format).and_then(|block| ward.identify_legacy(&block));
-    let (id, name, key) = found.map_err(|why| ward.refuse_legacy(ends.0, None, why)).ok()?;
+    let found =
+        first_block(&first).ok_or(Refusal::Format).and_then(|block| ward.legacy().identify_legacy(&block));
+    let (id, name, key) = found.map_err(|why| ward.legacy().refuse_legacy(ends.0, None, why)).ok()?;
     Some((id, name, Identified { stream, ends, key, first }))
 }

@@ -47,7 +47,11 @@ pub(super) async fn save(ward: &Ward, mut queue: mpsc::Receiver<Unsaved>) {
                 continue;
             };
             if kept.replace(connection) != Some(connection) {
-                while ward.keep_legacy_connection(connection).await.is_err_and(|error| error.is_of_the_disk())
+                while ward
+                    .legacy()
+                    .keep_legacy_connection(connection)
+                    .await
+                    .is_err_and(|error| error.is_of_the_disk())
                 {
                     sleep(AGAIN).await;
                 }

@@ -51,7 +51,7 @@ impl LegacySettings {
     /// Takes keys and patients if the database never had any. Later it only tells where they differ: who was discharged since, or
     /// whose key was removed, must not come back with a restart.
     pub(super) async fn import(&self, ward: &Ward) -> Result<(), Stop> {
-        if !ward.watch_legacy().borrow().is_empty() {
+        if !ward.legacy().watch_legacy().borrow().is_empty() {
             self.tell_differences(ward).await;
             return Ok(());
         }
@@ -67,11 +67,14 @@ impl LegacySettings {
             let alike = patients
                 .values()
                 .find(|known: &&PatientId| known.as_str().eq_ignore_ascii_case(patient.as_str()));
-            let patient = ward.named(alike.unwrap_or(patient).as_str()).await.map_err(wrong)?;
+            let patient = ward.admissions().named(alike.unwrap_or(patient).as_str()).await.map_err(wrong)?;
             patients.insert(name.clone(), patient);
         }
-        let imported =
-            ward.import_legacy(keys, patients, &By::program("the settings file")).await.map_err(wrong)?;
+        let imported = ward
+            .legacy()
+            .import_legacy(keys, patients, &By::program("the settings file"))
+            .await
+            .map_err(wrong)?;
         if !imported.sample_keys.is_empty() {
             let names = imported.sample_keys.join(", ");
             tracing::warn!(
@@ -91,7 +94,7 @@ impl LegacySettings {
     async fn tell_differences(&self, ward: &Ward) {
         // The file may be gone, and is best so.
         let mut keys = self.read_keys().unwrap_or_default();
-        for known in ward.watch_legacy().borrow().values() {
+        for known in ward.legacy().watch_legacy().borrow().values() {
             if known.key.is_none() || keys.get(&known.name) == known.key.as_ref() {
                 keys.remove(&known.name);
             }
@@ -103,7 +106,7 @@ impl LegacySettings {
             );
         }
         for LegacyDeviceView { name, patient, .. } in
-            ward.legacy_devices().await.into_iter().flat_map(|list| list.devices)
+            ward.legacy().legacy_devices().await.into_iter().flat_map(|list| list.devices)
         {
             let wanted = name.parse().ok().and_then(|name| self.patients.get(&name));
             if let Some(wanted) = wanted

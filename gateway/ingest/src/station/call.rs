@@ -155,7 +155,10 @@ impl Station {
         });
         let (applicant, accepted) = match self.server_url_for(&applicant, target, address) {
             Ok(url) => {
-                self.ward.accept(applicant, target.shown.code, job.read(|job| job.plan.clone()), url).await?
+                self.ward
+                    .provisioning()
+                    .accept(applicant, target.shown.code, job.read(|job| job.plan.clone()), url)
+                    .await?
             }
             Err(error) => (applicant, Err(error)),
         };

@@ -169,7 +169,7 @@ impl Station {
         let failed = |job: &Job| job.last.granted.clone().filter(|_| job.machine.state() == State::Error);
         let Some((client, login)) = job.read(failed) else { return Ok(false) };
         self.withdraw(&job).await?;
-        let has_come = self.ward.is_paired_with(client, login).await?;
+        let has_come = self.ward.provisioning().is_paired_with(client, login).await?;
         if has_come {
             job.0.send_modify(Job::pass);
         }
@@ -187,7 +187,7 @@ impl Station {
         confirmed: bool,
         by: &By,
     ) -> Result<JobView, ProvisionError> {
-        let device = self.ward.find_device(name).await?;
+        let device = self.ward.provisioning().find_device(name).await?;
         let patient = plan.patient.get_or_insert_with(|| device.patient.clone());
         let is_computer = matches!(device.id, ClientId::Patient(_));
         if is_computer && *patient != device.patient {
@@ -203,7 +203,8 @@ impl Station {
             let moves = if *patient == device.patient {
                 ".".to_owned()
             } else {
-                let (from, wears) = (&device.patient, |patient| self.ward.devices_worn(patient));
+                let (from, wears) =
+                    (&device.patient, |patient| self.ward.provisioning().devices_worn(patient));
                 let left = (wears(from) < 2)
                     .then(|| format!(" {from} is left WITHOUT A DEVICE, and is not watched."));
                 let has = (wears(patient) > 0).then(|| {
@@ -224,7 +225,7 @@ impl Station {
         });
         self.note(&job, ProvisioningStep::ReprovisioningStarted, None).await?;
         // One that cannot be told is started by hand.
-        self.ward.order(&device.id, &Order::Show).ok();
+        self.ward.provisioning().order(&device.id, &Order::Show).ok();
         Ok(self.view(by))
     }
 
@@ -274,7 +275,7 @@ impl Station {
         self.desk().jobs.remove(&by.to_string());
         if let Some(device) = job.read(|job| job.plan.replaces.clone()) {
             // Untold, its code ends by itself.
-            self.ward.order(&device, &Order::Cancel).ok();
+            self.ward.provisioning().order(&device, &Order::Cancel).ok();
         }
         self.withdraw(&job).await?;
         self.note(&job, ProvisioningStep::ProvisioningFailed, Some(&ProvisionError::Cancelled)).await?;
@@ -287,7 +288,7 @@ impl Station {
             job.last.granted.as_ref().and(job.last.target.as_ref()).map(|target| target.shown.code)
         });
         if let Some(code) = granted {
-            self.ward.withdraw_code(code).await?;
+            self.ward.provisioning().withdraw_code(code).await?;
         }
         Ok(())
     }

@@ -22,21 +22,21 @@ const SIGNS: [(Sign, [&str; 2], usize); 4] = [
 pub(super) async fn of(ward: &Ward, life: u64, behind: Both, trouble: Option<String>) -> Picture {
     let (mut patients, mut beds) = (0, Vec::new());
     // Alarms are in memory, and go out whatever the disk does.
-    if let Ok(paired) = ward.paired().await {
-        let all = ward.all_beds(&paired);
+    if let Ok(paired) = ward.overview().paired().await {
+        let all = ward.overview().all_beds(&paired);
         patients = all.len();
         for some in all.chunks(AT_ONCE).take(MOST_BEDS / AT_ONCE) {
-            beds.extend(ward.beds_of(&paired, some, false).iter().map(bed));
+            beds.extend(ward.overview().beds_of(&paired, some, false).iter().map(bed));
             tokio::task::yield_now().await;
         }
     }
-    let alarms = ward.alarms();
+    let alarms = ward.monitoring().alarms();
     Picture {
         gateway: ward.identity().gateway,
         life,
-        is_replaced: ward.replaced_since().is_some(),
+        is_replaced: ward.failover().replaced_since().is_some(),
         clock: ward.now().wall,
-        title: ward.clinic().name,
+        title: ward.admissions().clinic().name,
         behind,
         trouble,
         patients,

@@ -75,12 +75,12 @@ pub(super) async fn listen(api: Arc<Api>, bot: Arc<Bot>, pagers: Arc<Pagers>) {
             Err(Trouble { why, wait, is_shared }) => {
                 // A second poller shows only while a poll waits: one that comes back at once would hide it.
                 (failures, waits) = (failures.saturating_add(1), is_shared);
-                ward.channel_stands(&channel, Some(why));
+                ward.notifications().channel_stands(&channel, Some(why));
                 sleep(wait.max(pause(failures, 4))).await;
                 continue;
             }
         };
-        ward.channel_stands(&channel, None);
+        ward.notifications().channel_stands(&channel, None);
         let now = ward.now().mono;
         if now.since(heard) > STALE {
             chats.pagers.all().iter().for_each(|(pager, _)| pager.told().void_buttons());
@@ -104,7 +104,7 @@ fn text<'a>(of: &'a Value, path: &str) -> &'a str {
 
 impl Chats {
     async fn poll(&self, offset: Option<i64>, waits: bool) -> Result<Vec<Value>, Trouble> {
-        if self.api.ward.replaced_since().is_some() {
+        if self.api.ward.failover().replaced_since().is_some() {
             return Err(Trouble::new("this gateway is an old copy, and leaves the bot to the other"));
         }
         if self.api.chats.bot_name.get().is_none() {
@@ -147,7 +147,10 @@ impl Chats {
             }
             ("my_chat_member", Some((reader, _))) => {
                 let trouble = (text(what, "/new_chat_member/status") == "kicked").then(|| BLOCKED.into());
-                self.api.ward.channel_stands(&called(&reader.name, ChannelKind::Telegram), trouble);
+                self.api
+                    .ward
+                    .notifications()
+                    .channel_stands(&called(&reader.name, ChannelKind::Telegram), trouble);
             }
             ("message", member) if is_private && command == "/start" && !rest.is_empty() => {
                 self.sign_in(chat, rest, member.map(|(_, by)| by)).await;
@@ -216,7 +219,7 @@ impl Chats {
         let Some((what, alarm, began, ticket)) = read() else {
             return ("Nothing was done: this is no button of the gateway.".into(), true);
         };
-        let calls = self.api.ward.calls().unwrap_or_default();
+        let calls = self.api.ward.notifications().calls().unwrap_or_default();
         let call = calls.iter().find(|call| (call.alarm.alarm, call.began.0) == (alarm, began));
         let Some(call) = call.filter(|_| by.role().is_clinical()) else {
             return ("This alarm is over.".into(), true);
@@ -298,7 +301,7 @@ async fn answer(api: &Api, command: &str, rest: &str, reader: &Reader, by: &By) 
             &ask(api, Request::Status {}, by).await?,
             &alarms(None).await?,
             &beds().await?,
-            api.ward.is_on_duty(&reader.name, None),
+            api.ward.personnel().is_on_duty(&reader.name, None),
             reader,
         ),
         "/bed" => {

@@ -104,7 +104,7 @@ impl Channel {
             Self::Ntfy(_) | Self::Mail(_) => loop {
                 let trouble = self.probe().await.err().map(|trouble| trouble.why);
                 let pause = if trouble.is_some() { PROBE_AGAIN } else { PROBE_EVERY };
-                api.ward.channel_stands(&self.called(), trouble);
+                api.ward.notifications().channel_stands(&self.called(), trouble);
                 sleep(pause).await;
             },
         }
@@ -168,7 +168,7 @@ impl Channels {
                 webhook.join(ward).await?;
             }
         }
-        for contact in ward.contacts() {
+        for contact in ward.notifications().contacts() {
             let of = contact.clone();
             let told = ward.store().read(move |view| view.told(&of)).await?;
             self.resumed.extend(Pager::new(ward, &self.servers, contact, &told));
@@ -203,12 +203,12 @@ impl Channels {
                 Some(_) = testing.join_next() => {}
                 Some(ended) = tasks.join_next() => if !ended.is_err_and(|error| error.is_cancelled()) { return },
             }
-            let (contacts, mut running) = (ward.contacts(), pagers.all());
+            let (contacts, mut running) = (ward.notifications().contacts(), pagers.all());
             running
                 .extract_if(.., |(pager, _)| !contacts.contains(&pager.contact))
                 .for_each(|(_, task)| task.abort());
             if !contacts.is_empty() {
-                calls.send_replace(ward.calls().map(Arc::from));
+                calls.send_replace(ward.notifications().calls().map(Arc::from));
             }
             for contact in contacts {
                 if running.iter().any(|(pager, _)| pager.contact == contact) {
@@ -239,7 +239,7 @@ async fn try_out(ward: Arc<Ward>, servers: Vec<Channel>, (view, answer): Trial) 
     let answered = answered.map_err(|trouble| trouble.why);
     // That a bot has a name does not say that its buttons are heard: `chat` knows that.
     if view.channel != ChannelKind::Telegram.to_string() {
-        ward.channel_stands(&view.channel, answered.clone().err());
+        ward.notifications().channel_stands(&view.channel, answered.clone().err());
     }
     answer.send(answered).ok();
 }

@@ -35,8 +35,10 @@ pub(super) struct Pager {
 impl Pager {
     /// `None`: the settings have no server for it.
     pub(super) fn new(ward: &Ward, servers: &[Channel], contact: Contact, told: &str) -> Option<Self> {
-        let (member, channel) =
-            (ward.member(&contact.member)?, servers.iter().find(|server| server.place().0 == contact.kind)?);
+        let (member, channel) = (
+            ward.personnel().member(&contact.member)?,
+            servers.iter().find(|server| server.place().0 == contact.kind)?,
+        );
         // What cannot be read is told again.
         let told = Mutex::new(serde_json::from_str(told).unwrap_or_default());
         Some(Self {
@@ -81,12 +83,12 @@ impl Pager {
                 continue;
             };
             let reader = Reader { name: self.name.clone(), names: *names, kind: *kind, now: ward.now().wall };
-            let is_quiet = ward.has_quiet_hours_now(member);
+            let is_quiet = ward.personnel().has_quiet_hours_now(member);
             let excuse = |excuse, why: &str| {
                 let alarms = self.told().excuse(excuse, &calls, &reader, is_quiet);
-                alarms
-                    .into_iter()
-                    .for_each(|alarm| ward.note_told(alarm, &self.name, *kind, Some(why.into())));
+                alarms.into_iter().for_each(|alarm| {
+                    ward.notifications().note_told(alarm, &self.name, *kind, Some(why.into()))
+                });
             };
             self.told().look(&calls, &reader);
             excuse(Excuse::Quiet, "quiet hours, and not on duty");
@@ -109,14 +111,14 @@ impl Pager {
                 continue;
             };
             let sent = self.channel.send(address, &due.note).await;
-            ward.channel_stands(
+            ward.notifications().channel_stands(
                 &called(&self.name, *kind),
                 sent.as_ref().err().map(|trouble| trouble.why.clone()),
             );
             match sent {
                 Ok(sent) => {
                     if let What::Ring { alarm, is_repeat: false, .. } = due.what {
-                        ward.note_told(alarm, &self.name, *kind, None);
+                        ward.notifications().note_told(alarm, &self.name, *kind, None);
                     }
                     self.told().confirm(due, sent.message);
                     failed = None;

@@ -121,7 +121,7 @@ impl Webhook {
             commits.mark_unchanged();
             let after = *done.borrow();
             let rows = ward.store().list(move |view| view.journal_after(after, PAGE)).await;
-            let Some(rows) = rows.ok().filter(|_| ward.replaced_since().is_none()) else {
+            let Some(rows) = rows.ok().filter(|_| ward.failover().replaced_since().is_none()) else {
                 sleep(SOON).await;
                 continue;
             };
@@ -150,10 +150,10 @@ impl Webhook {
         let mut failures = 0_u32;
         while let Err(Trouble { why, wait, .. }) = self.post(&id, &body).await {
             failures = failures.saturating_add(1);
-            ward.channel_stands(&self.called(), Some(why));
+            ward.notifications().channel_stands(&self.called(), Some(why));
             sleep(wait.max(pause(failures, LONGEST_PAUSE))).await;
         }
-        ward.channel_stands(&self.called(), None);
+        ward.notifications().channel_stands(&self.called(), None);
     }
 
     /// Beside the posting, which so never waits for a commit.

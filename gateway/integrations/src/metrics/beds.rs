@@ -40,7 +40,7 @@ pub(super) fn collect(ward: &Ward, places: &Places, page: &mut Vec<Family>) -> u
         "1 for each bed with vitals; rhythm is the finding, or why there is none.",
     );
     let mut active = 0;
-    for bed in ward.counted_beds() {
+    for bed in ward.overview().counted_beds() {
         let real = places.of(&bed.devices).and("patient", bed.patient.as_str());
         // On the series itself, so that no alert and no graph can lose it.
         let simulated = real.and("simulated", "SIMULATED");

@@ -53,7 +53,7 @@ pub(super) fn collect(ward: &Ward, places: &mut Places, page: &mut Vec<Family>) 
     loop {
         // Readings wait for this lock.
         let some: Vec<_> =
-            ward.hospital().devices.range((after, Bound::Unbounded)).take(AT_ONCE).map(copy).collect();
+            ward.mqtt().hospital().devices.range((after, Bound::Unbounded)).take(AT_ONCE).map(copy).collect();
         let Some((last, ..)) = some.last() else { break };
         after = Bound::Excluded(last.clone());
         for (name, id, last, decrypted, dropped) in some {
@@ -66,7 +66,7 @@ pub(super) fn collect(ward: &Ward, places: &mut Places, page: &mut Vec<Family>) 
         }
     }
     let (strangers, encrypted, plain) = {
-        let hospital = ward.hospital();
+        let hospital = ward.mqtt().hospital();
         (hospital.strangers.clone(), hospital.encrypted, hospital.plain)
     };
     fail(&Labels::new("device_id", UNKNOWN), strangers);

@@ -70,9 +70,9 @@ fn take(ward: &Ward, places: &mut Places) -> Scrape {
     let mut page = Vec::new();
     devices::collect(ward, places, &mut page);
     let active = beds::collect(ward, places, &mut page);
-    let census = ward.census();
+    let census = ward.overview().census();
     collect(&census, &mut page);
-    let latencies = ward.hospital().latencies.clone();
+    let latencies = ward.mqtt().hospital().latencies.clone();
     let metrics: String = page.into_iter().map(|family| family.lines).chain([latencies.text()]).collect();
 
     let causes: Vec<_> =

@@ -37,7 +37,7 @@ pub(super) fn client_id(own: &[u8], purpose: &str) -> String {
 }
 
 pub(super) fn refuse_if_replaced(ward: &Ward) -> Result<(), Trouble> {
-    match ward.replaced_since() {
+    match ward.failover().replaced_since() {
         Some(_) => Err(Trouble::Local("this gateway is an old copy, and publishes and reads nothing".into())),
         None => Ok(()),
     }

@@ -133,9 +133,9 @@ impl<'a> Session<'a> {
             return Ok(());
         }
         let ward = &self.bridge.ward;
-        let read = self.link.during(ward.paired()).await?;
+        let read = self.link.during(ward.overview().paired()).await?;
         let (Some(paired), Some(tree)) = (self.readable(read), &mut self.tree) else { return Ok(()) };
-        let all = ward.all_beds(&paired);
+        let all = ward.overview().all_beds(&paired);
         let gone: Vec<PatientId> =
             tree.beds.iter().filter(|bed| all.binary_search(bed).is_err()).cloned().collect();
         for patient in gone {
@@ -146,7 +146,7 @@ impl<'a> Session<'a> {
         tree.beds.extend(all.iter().cloned());
         for some in all.chunks(AT_ONCE) {
             let now = ward.now().wall;
-            for bed in ward.beds_of(&paired, some, false) {
+            for bed in ward.overview().beds_of(&paired, some, false) {
                 tree.bed(&mut self.link, &bed, now);
                 if self.link.is_full() {
                     self.link.confirm().await?;

@@ -146,7 +146,7 @@ impl Brokers {
     /// # Errors
     /// If a key file cannot be imported.
     pub async fn import_keys(&self, ward: &Ward) -> Result<(), Stop> {
-        let is_first = ward.hospital().devices.is_empty();
+        let is_first = ward.mqtt().hospital().devices.is_empty();
         let mut all = keyfile::Keys::new();
         for path in self.subscriptions.iter().flat_map(|subscription| &subscription.keys) {
             let keys = match file::read_text(path, keyfile::MAX_FILE).map(Zeroizing::new) {
@@ -160,8 +160,10 @@ impl Brokers {
                 all.extend(keys.map_err(|why| {
                     Stop::new(Exit::Configuration, format!("[[mqtt]] keys: {path}: {why}"))
                 })?);
-            } else if let Some(name) =
-                keys.unwrap_or_default().keys().find(|name| !ward.hospital().devices.contains_key(name))
+            } else if let Some(name) = keys
+                .unwrap_or_default()
+                .keys()
+                .find(|name| !ward.mqtt().hospital().devices.contains_key(name))
             {
                 tracing::warn!(
                     "[[mqtt]] keys counts at the first start only, and has more now ({name}); to take them: gateway keys import {path}"
@@ -169,7 +171,7 @@ impl Brokers {
             }
         }
         if !all.is_empty() {
-            let imported = ward.import_keys(all, &By::program("the settings file")).await;
+            let imported = ward.mqtt().import_keys(all, &By::program("the settings file")).await;
             imported.map_err(|why| Stop::new(Exit::Configuration, format!("[[mqtt]] keys: {why}")))?;
         }
         Ok(())

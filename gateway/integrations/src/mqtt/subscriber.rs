@@ -58,7 +58,7 @@ impl Subscriber {
         Subscription { login, filter, source, .. }: Subscription,
         secret: &[u8],
     ) -> Self {
-        ward.open_hospital();
+        ward.mqtt().open_hospital();
         let place = ward.report_health(|health| health.add_broker(&source.url, &filter));
         // Without the broker's address: what waits there is found under a corrected one.
         let [id, preview_id] =
@@ -100,7 +100,7 @@ impl Subscriber {
                 self.ward.report_health(|health| health.set_broker(self.place, true, None));
             }
             let messages = messages(&batch);
-            let mut taking = pin!(self.ward.take_messages(&messages, &self.source));
+            let mut taking = pin!(self.ward.mqtt().take_messages(&messages, &self.source));
             let mut alive = Ok(());
             let taken = loop {
                 if let Ok(taken) = timeout(STANDS, &mut taking).await {
@@ -146,7 +146,7 @@ impl Subscriber {
         let mut link = self.call(Delivery::Passing).await?;
         loop {
             let (batch, _) = self.gather(&mut link).await?;
-            self.ward.preview_messages(&messages(&batch), &self.source).await;
+            self.ward.mqtt().preview_messages(&messages(&batch), &self.source).await;
         }
     }
 

@@ -8,18 +8,18 @@ use protocol::{alert::Alert, id::AlertId};
 use tokio::sync::broadcast::error::RecvError;
 
 use super::AlertError;
-use crate::{Ward, state::broadcasts::report::History};
+use crate::{services::BroadcastService, state::broadcasts::report::History};
 
-impl Ward {
+impl BroadcastService<'_> {
     /// Waits until every recipient's device has opened the alert, at most `wait`, and reports.
     ///
     /// # Errors
     /// [`AlertError::NoSuchAlert`], [`AlertError::Store`].
-    pub async fn await_receipts(&self, id: AlertId, wait: Duration) -> Result<AlertReport, AlertError> {
-        let mut events = self.subscribe();
+    pub async fn await_receipts(self, id: AlertId, wait: Duration) -> Result<AlertReport, AlertError> {
+        let mut events = self.ward.subscribe();
         let complete = async {
             loop {
-                if self.state().broadcasts.is_complete(id) {
+                if self.ward.state().broadcasts.is_complete(id) {
                     return;
                 }
                 // Whatever happened, a receipt may have been among it.
@@ -37,14 +37,14 @@ impl Ward {
     ///
     /// # Errors
     /// [`AlertError::NoSuchAlert`], [`AlertError::Store`].
-    pub async fn report(&self, id: AlertId) -> Result<AlertReport, AlertError> {
+    pub async fn report(self, id: AlertId) -> Result<AlertReport, AlertError> {
         if let Some(unwritten) = self.unwritten(id) {
             return Ok(self.tell(unwritten));
         }
         // First: what is written down meanwhile would be in neither.
-        let late = self.state().broadcasts.pending().receipts_of(id);
+        let late = self.ward.state().broadcasts.pending().receipts_of(id);
         let found =
-            self.store.read(move |view| view.alert(id)?.map(|alert| history(view, alert)).transpose());
+            self.ward.store.read(move |view| view.alert(id)?.map(|alert| history(view, alert)).transpose());
         let mut history = found.await?.ok_or(AlertError::NoSuchAlert(id))?;
         late.complete(id, &mut history.progress);
         Ok(self.tell(history))
@@ -54,7 +54,7 @@ impl Ward {
     ///
     /// # Errors
     /// [`AlertError::Store`].
-    pub async fn alerts(&self, limit: u32) -> Result<Vec<AlertReport>, AlertError> {
+    pub async fn alerts(self, limit: u32) -> Result<Vec<AlertReport>, AlertError> {
         let mut reports = self.reports(move |view| view.alerts(limit)).await?;
         reports.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
         Ok(reports)
@@ -64,26 +64,26 @@ impl Ward {
     ///
     /// # Errors
     /// [`AlertError`] names the cause.
-    pub async fn valid_alerts(&self) -> Result<Vec<AlertReport>, AlertError> {
-        let now = self.now().wall;
+    pub async fn valid_alerts(self) -> Result<Vec<AlertReport>, AlertError> {
+        let now = self.ward.now().wall;
         self.reports(move |view| view.valid_alerts(now)).await
     }
 
     /// The alerts that are not stored yet, then the selected ones.
     async fn reports(
-        &self,
+        self,
         select: impl FnOnce(&View<'_>) -> Result<Vec<Alert>, StoreError> + Send + 'static,
     ) -> Result<Vec<AlertReport>, AlertError> {
         let unwritten: Vec<AlertId> =
-            self.state().broadcasts.pending().alerts().map(|raised| raised.alert.id()).collect();
+            self.ward.state().broadcasts.pending().alerts().map(|raised| raised.alert.id()).collect();
         let unwritten = unwritten.into_iter().filter_map(|id| self.unwritten(id));
         let mut reports: Vec<AlertReport> = unwritten.map(|history| self.tell(history)).collect();
         let known: BTreeSet<String> = reports.iter().map(|report| report.alert.clone()).collect();
         // One by one: other lists come between, and no two alerts' recipients are held at once.
-        let stored = self.store.list(select).await?.into_iter();
+        let stored = self.ward.store.list(select).await?.into_iter();
         for alert in stored.filter(|alert| !known.contains(&alert.id().to_string())) {
-            let (id, late) = (alert.id(), self.state().broadcasts.pending().receipts_of(alert.id()));
-            let mut history = self.store.list(move |view| history(view, alert)).await?;
+            let (id, late) = (alert.id(), self.ward.state().broadcasts.pending().receipts_of(alert.id()));
+            let mut history = self.ward.store.list(move |view| history(view, alert)).await?;
             late.complete(id, &mut history.progress);
             reports.push(self.tell(history));
         }
@@ -91,15 +91,15 @@ impl Ward {
     }
 
     /// An alert that the store does not know yet.
-    fn unwritten(&self, id: AlertId) -> Option<History> {
-        let state = self.state();
+    fn unwritten(self, id: AlertId) -> Option<History> {
+        let state = self.ward.state();
         let alert = Alert::clone(&state.broadcasts.pending().alert(id)?.alert);
         Some(History { alert, progress: state.broadcasts.pending().progress(id)?, cancelled_by: None })
     }
 
-    fn tell(&self, history: History) -> AlertReport {
-        let state = self.state();
-        state.broadcasts.report(state.context(), history, self.now())
+    fn tell(self, history: History) -> AlertReport {
+        let state = self.ward.state();
+        state.broadcasts.report(state.context(), history, self.ward.now())
     }
 }
 

@@ -22,7 +22,7 @@ use protocol::{
 use thiserror::Error;
 
 pub(crate) use self::reading::message_view;
-use crate::{Ward, pairing::PeopleError, state::sessions::roster::Outbound};
+use crate::{pairing::PeopleError, services::MessagingService, state::sessions::roster::Outbound};
 
 /// Why nothing was done in a conversation.
 #[derive(Debug, Error)]
@@ -77,26 +77,26 @@ fn told(patient: &PatientId, step: ConsultationStep, by: Option<&By>) -> Happeni
     Happening::Consultation { patient: patient.clone(), step, by: by.cloned() }
 }
 
-impl Ward {
+impl MessagingService<'_> {
     /// At the start.
-    pub(crate) async fn learn_what_waits(&self) -> Result<(), StoreError> {
+    pub(crate) async fn learn_what_waits(self) -> Result<(), StoreError> {
         self.learn_what_waits_of(None).await
     }
 
     /// Of two at once the later one stays.
-    async fn learn_what_waits_of(&self, patient: Option<&PatientId>) -> Result<(), StoreError> {
-        let (_alone, of) = (self.refreshing.lock().await, patient.cloned());
+    async fn learn_what_waits_of(self, patient: Option<&PatientId>) -> Result<(), StoreError> {
+        let (_alone, of) = (self.ward.refreshing.lock().await, patient.cloned());
         let beds: Vec<PatientId> = patient.map_or_else(
-            || self.state().directory.people().keys().cloned().collect(),
+            || self.ward.state().directory.people().keys().cloned().collect(),
             |one| vec![one.clone()],
         );
-        let read = self.store.read(move |view| {
+        let read = self.ward.store.read(move |view| {
             // A damaged entry holds up neither the start nor a question; its conversation tells of it.
             let last = |whose| (view.last_unread(&whose).ok().flatten(), whose);
             Ok((view.open_questions(of.as_ref())?, beds.into_iter().map(last).collect::<Vec<_>>()))
         });
         let (open, last) = read.await?;
-        let (now, mut state) = (self.now(), self.state());
+        let (now, mut state) = (self.ward.now(), self.ward.state());
         for (written, whose) in last {
             state.messaging.learn_unread(&whose, written);
         }
@@ -106,14 +106,14 @@ impl Ward {
 
     /// Does a change and journals it in one commit; then the ward and the patient's program hear of it.
     pub(crate) async fn change_conversation<T: Send + 'static>(
-        &self,
+        self,
         patient: &PatientId,
         job: impl FnOnce(&Ledger<'_>, &PatientId, UnixMillis) -> Result<(T, Vec<Happening>), StoreError>
         + Send
         + 'static,
     ) -> Result<T, StoreError> {
-        let (id, now) = (patient.clone(), self.now().wall);
-        let changed = self.store.write(move |ledger| {
+        let (id, now) = (patient.clone(), self.ward.now().wall);
+        let changed = self.ward.store.write(move |ledger| {
             let (done, happened) = job(ledger, &id, now)?;
             happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
             Ok((done, happened))
@@ -128,10 +128,10 @@ impl Ward {
         // What the patient's program did itself is no news to it.
         let is_news =
             happened.iter().any(|happening| !matches!(happening, Happening::Consultation { by: None, .. }));
-        happened.into_iter().for_each(|happening| self.publish(happening));
-        self.look_after(std::slice::from_ref(patient));
+        happened.into_iter().for_each(|happening| self.ward.publish(happening));
+        self.ward.monitoring().look_after(std::slice::from_ref(patient));
         if is_news {
-            self.state().sessions.roster().send(&ClientId::Patient(patient.clone()), Outbound::News);
+            self.ward.state().sessions.roster().send(&ClientId::Patient(patient.clone()), Outbound::News);
             self.send_notice(patient).await;
         }
         Ok(done)

@@ -12,7 +12,7 @@ use protocol::{
     time::UnixMillis,
 };
 
-use crate::Ward;
+use crate::services::MessagingService;
 
 /// Such a program refuses what is older than 30 days.
 const LIFE: Duration = Duration::from_secs(28 * 24 * 3_600);
@@ -42,16 +42,16 @@ fn text(Content { author, body, .. }: &Content) -> String {
     }
 }
 
-impl Ward {
+impl MessagingService<'_> {
     /// Sends the next one, if the patient's program is such a one.
-    pub(crate) async fn send_notice(&self, patient: &PatientId) {
-        if self.state().context().computer(patient) != Computer::CannotAnswer {
+    pub(crate) async fn send_notice(self, patient: &PatientId) {
+        if self.ward.state().context().computer(patient) != Computer::CannotAnswer {
             return;
         }
         let (id, since) =
-            (patient.clone(), UnixMillis(self.now().wall.0.saturating_sub((UnixMillis(0) + LIFE).0)));
+            (patient.clone(), UnixMillis(self.ward.now().wall.0.saturating_sub((UnixMillis(0) + LIFE).0)));
         // What cannot be read now goes with the next message or login.
-        let Ok(Some(message)) = self.store.read(move |view| view.undelivered_message(&id, since)).await
+        let Ok(Some(message)) = self.ward.store.read(move |view| view.undelivered_message(&id, since)).await
         else {
             return;
         };
@@ -66,16 +66,16 @@ impl Ward {
             cancels: None,
             text: text(content),
         };
-        if let Ok(alert) = draft.sign(self.keyring().alert_key()) {
-            self.state().sessions.roster().direct(patient, &Arc::new(alert));
+        if let Ok(alert) = draft.sign(self.ward.keyring().alert_key()) {
+            self.ward.state().sessions.roster().direct(patient, &Arc::new(alert));
         }
     }
 
     /// A receipt of an alert that is not on record may be that of a notice.
-    pub(crate) async fn take_notice_receipt(&self, patient: &PatientId, alert: AlertId, stage: Stage) {
+    pub(crate) async fn take_notice_receipt(self, patient: &PatientId, alert: AlertId, stage: Stage) {
         let id = patient.clone();
         let marked = async {
-            let unread = self.store.read(move |view| view.unread_messages(&id, false)).await?;
+            let unread = self.ward.store.read(move |view| view.unread_messages(&id, false)).await?;
             let Some((number, _)) = unread.into_iter().find(|(_, id)| alert_id(*id, alert.made()) == alert)
             else {
                 return Ok(());

@@ -22,20 +22,20 @@ use protocol::{
 };
 
 use super::{ConsultError, told};
-use crate::{Ward, pairing::PeopleError};
+use crate::{pairing::PeopleError, services::MessagingService};
 
 /// Messages that are shown at once.
 const MOST: u32 = 200;
 /// A message that was written longer than this before it came says so.
 const LATE: Duration = Duration::from_secs(300);
 
-impl Ward {
+impl MessagingService<'_> {
     /// The conversations with these patients, without their messages; those that wait longest first, then the latest.
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn conversations(&self, patients: Vec<PatientId>) -> Result<Vec<ConversationView>, StoreError> {
-        let read = self.store.list(move |view| {
+    pub async fn conversations(self, patients: Vec<PatientId>) -> Result<Vec<ConversationView>, StoreError> {
+        let read = self.ward.store.list(move |view| {
             let with_id = |patient: PatientId| Ok((heading(view, &patient)?, patient));
             patients.into_iter().map(with_id).collect::<Result<Vec<_>, StoreError>>()
         });
@@ -48,14 +48,14 @@ impl Ward {
     }
 
     /// Who is here, and who has left with a question open.
-    pub fn correspondents(&self) -> Vec<PatientId> {
-        let state = self.state();
+    pub fn correspondents(self) -> Vec<PatientId> {
+        let state = self.ward.state();
         let left = state.messaging.waiting().filter(|patient| !state.directory.contains(patient));
         state.directory.people().keys().chain(left).cloned().collect()
     }
 
-    fn as_it_stands(&self, heading: ConversationView, patient: &PatientId) -> ConversationView {
-        let state = self.state();
+    fn as_it_stands(self, heading: ConversationView, patient: &PatientId) -> ConversationView {
+        let state = self.ward.state();
         let question_since = state.messaging.waits_since(patient).map(rfc3339);
         ConversationView { computer: state.context().computer(patient), question_since, ..heading }
     }
@@ -65,14 +65,14 @@ impl Ward {
     /// # Errors
     /// [`ConsultError::People`].
     pub async fn messages(
-        &self,
+        self,
         patient: &PatientId,
         last: u32,
         before: Option<u64>,
         by: &By,
     ) -> Result<ConversationView, ConsultError> {
-        let (id, computer) = (patient.clone(), self.state().context().computer(patient));
-        let read = self.store.list(move |view| {
+        let (id, computer) = (patient.clone(), self.ward.state().context().computer(patient));
+        let read = self.ward.store.list(move |view| {
             let messages = view.messages_before(&id, before.unwrap_or(u64::MAX), last.min(MOST))?;
             let range = messages
                 .last()
@@ -86,10 +86,10 @@ impl Ward {
         }
         if let Some(range @ [first, last]) = range {
             self.show(patient, ConsultationStep::Read { first: Some(first), last }, Some(range), by).await?;
-            self.state().messaging.mark_seen(by, patient, last);
+            self.ward.state().messaging.mark_seen(by, patient, last);
         }
         let ([first, last], id) = (range.unwrap_or([1, 0]), patient.clone());
-        let read = self.store.list(move |view| {
+        let read = self.ward.store.list(move |view| {
             let messages =
                 view.messages_before(&id, last + 1, u32::try_from(last + 1 - first).unwrap_or(MOST))?;
             let views = messages
@@ -103,12 +103,12 @@ impl Ward {
     }
 
     pub(super) async fn message_view(
-        &self,
+        self,
         patient: &PatientId,
         number: u64,
     ) -> Result<MessageView, ConsultError> {
-        let (id, computer) = (patient.clone(), self.state().context().computer(patient));
-        let read = self.store.read(move |view| {
+        let (id, computer) = (patient.clone(), self.ward.state().context().computer(patient));
+        let read = self.ward.store.read(move |view| {
             view.message(&id, number)?.map_or(Ok(None), |message| message_view(view, &id, &message, computer))
         });
         read.await?.ok_or_else(|| ConsultError::NoMessage(patient.clone(), number))
@@ -119,14 +119,14 @@ impl Ward {
     /// # Errors
     /// [`ConsultError`].
     pub async fn attachment(
-        &self,
+        self,
         patient: &PatientId,
         number: u64,
         offset: u32,
         by: &By,
     ) -> Result<PieceView, ConsultError> {
         let id = patient.clone();
-        let read = self.store.list(move |view| {
+        let read = self.ward.store.list(move |view| {
             let Some(message) = view.message(&id, number)?.filter(|message| message.withdrawn.is_none())
             else {
                 return Ok(None);
@@ -145,14 +145,14 @@ impl Ward {
     /// Journals that somebody is shown something, and marks these messages as read. A full disk keeps no question from a doctor: the
     /// journal then gets it later, and the messages stay unread.
     async fn show(
-        &self,
+        self,
         patient: &PatientId,
         step: ConsultationStep,
         read: Option<[u64; 2]>,
         by: &By,
     ) -> Result<(), StoreError> {
-        let (happening, now) = (told(patient, step, Some(by)), self.now().mono);
-        if self.state().messaging.was_just_shown(&happening, now) {
+        let (happening, now) = (told(patient, step, Some(by)), self.ward.now().mono);
+        if self.ward.state().messaging.was_just_shown(&happening, now) {
             return Ok(());
         }
         let (noted, who) = (happening.clone(), by.to_string());
@@ -161,10 +161,10 @@ impl Ward {
             Ok(((), vec![noted]))
         });
         match marked.await {
-            Err(error) if error.is_of_the_disk() => self.happened(happening.clone()),
+            Err(error) if error.is_of_the_disk() => self.ward.happened(happening.clone()),
             marked => marked?,
         }
-        self.state().messaging.record_shown(happening, now);
+        self.ward.state().messaging.record_shown(happening, now);
         Ok(())
     }
 }

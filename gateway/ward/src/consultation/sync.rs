@@ -20,7 +20,7 @@ use protocol::{
 };
 
 use super::told;
-use crate::{Ward, local};
+use crate::{local, services::MessagingService};
 
 /// What a patient may send within a day: no computer fills the clinic's disk.
 const DAY: Duration = Duration::from_secs(24 * 3_600);
@@ -29,13 +29,13 @@ const MOST_BYTES: u64 = 10 * MAX_FILE as u64;
 
 type Computer = [u8; 32];
 
-impl Ward {
+impl MessagingService<'_> {
     /// Answers the computer that has this receipt key, and knows the gateway by these keys.
     ///
     /// # Errors
     /// What ends its session: an entry that is not signed for this conversation, a damaged store.
     pub async fn consult(
-        &self,
+        self,
         patient: PatientId,
         key: VerifyingKey,
         gateway: Arc<GatewayIdentity>,
@@ -50,7 +50,7 @@ impl Ward {
                 };
                 // It may have been written, or lost by a restore, before the keys changed.
                 let entry = verify(gateway.alerts.verifying_key()).or_else(|fault| {
-                    self.keyring().verifiers().into_iter().find_map(|key| verify(key).ok()).ok_or(fault)
+                    self.ward.keyring().verifiers().into_iter().find_map(|key| verify(key).ok()).ok_or(fault)
                 })?;
                 self.change_conversation(&patient, move |ledger, patient, now| {
                     post(ledger, patient, &entry, &computer, now)
@@ -59,14 +59,14 @@ impl Ward {
             }
             Request::Put(chunk) => self.put(patient, chunk).await,
             Request::Get(message, offset) => {
-                self.store.list(move |view| get(view, &patient, &computer, message, offset)).await
+                self.ward.store.list(move |view| get(view, &patient, &computer, message, offset)).await
             }
         };
         reply.or_else(|error| if error.is_of_the_disk() { Ok(Reply::Busy) } else { Err(local(&error)) })
     }
 
     async fn sync(
-        &self,
+        self,
         patient: PatientId,
         computer: Computer,
         gateway: Arc<GatewayIdentity>,
@@ -74,7 +74,7 @@ impl Ward {
         read: u64,
     ) -> Result<Reply, StoreError> {
         let (id, read) = (patient.clone(), read.min(cursor.number));
-        let paged = self.store.list(move |view| {
+        let paged = self.ward.store.list(move |view| {
             let page = page(view, &id, &computer, &gateway.alerts, cursor)?;
             let marks = Marks { computer: &computer, first: 1, delivered: cursor.number, read };
             Ok((!page.is_rewound && view.lacks_marks(&id, marks)?, page))
@@ -88,7 +88,7 @@ impl Ward {
 
     /// From the number `first` on, a computer has all up to `delivered`, and the patient has seen all up to `read`.
     pub(crate) async fn mark(
-        &self,
+        self,
         patient: &PatientId,
         computer: Vec<u8>,
         first: u64,
@@ -107,13 +107,13 @@ impl Ward {
     }
 
     async fn put(
-        &self,
+        self,
         patient: PatientId,
         Chunk { message: id, offset, bytes }: Chunk,
     ) -> Result<Reply, StoreError> {
         // The whole file is judged before its last chunk is kept, and beside the thread that vitals wait for.
         let whose = patient.clone();
-        let judged = self.store.list(move |view| {
+        let judged = self.ward.store.list(move |view| {
             let upload = wanted(view, &whose, id)?.filter(|upload| upload.takes(offset, bytes.0.len()));
             let last = upload.filter(|upload| (upload.size - upload.held) as usize == bytes.0.len());
             let Some((upload, message)) = last.zip(view.message_of_id(&whose, id)?) else {

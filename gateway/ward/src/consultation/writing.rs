@@ -14,30 +14,30 @@ use protocol::{
 };
 
 use super::{ConsultError, told};
-use crate::{Ward, pairing::PeopleError, senders::random};
+use crate::{pairing::PeopleError, senders::random, services::MessagingService};
 
 /// A computer's user tells a patient nothing.
 fn author(by: &By) -> Author {
     Author::Staff(if by.is_member() { by.to_string() } else { String::new() })
 }
 
-impl Ward {
+impl MessagingService<'_> {
     pub(crate) fn sign(
-        &self,
+        self,
         patient: &PatientId,
         id: MessageId,
         body: Body,
         by: &By,
     ) -> Result<Entry, ConsultError> {
         let (content, keyring) =
-            (Content { id, time: self.now().wall, author: author(by), body }, self.keyring());
+            (Content { id, time: self.ward.now().wall, author: author(by), body }, self.ward.keyring());
         let key = keyring.alert_key();
         content.sign(&key.verifying_key(), patient, key).map_err(|_| ConsultError::Text)
     }
 
-    async fn must_be_here(&self, patient: &PatientId) -> Result<(), ConsultError> {
+    async fn must_be_here(self, patient: &PatientId) -> Result<(), ConsultError> {
         let id = patient.clone();
-        let person = self.store.read(move |view| view.person(&id)).await?;
+        let person = self.ward.store.read(move |view| view.person(&id)).await?;
         let here = person.filter(|person| person.discharged.is_none());
         Ok(here.map(drop).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?)
     }
@@ -47,7 +47,7 @@ impl Ward {
     /// # Errors
     /// [`ConsultError`].
     pub async fn attach(
-        &self,
+        self,
         patient: &PatientId,
         id: MessageId,
         size: u64,
@@ -80,7 +80,7 @@ impl Ward {
     /// # Errors
     /// [`ConsultError`]; then nothing was sent.
     pub async fn send_message(
-        &self,
+        self,
         patient: &PatientId,
         id: MessageId,
         text: &str,
@@ -93,7 +93,7 @@ impl Ward {
             None => None,
         };
         let entry = self.sign(patient, id, Body::Text { text: text.trim().into(), attachment }, by)?;
-        let (seen, by) = (self.state().messaging.seen_by(by, patient), by.clone());
+        let (seen, by) = (self.ward.state().messaging.seen_by(by, patient), by.clone());
         let sent = self.change_conversation(patient, move |ledger, patient, now| {
             if let Some(known) = ledger.message_of_id(patient, id)? {
                 let (said, again) = (known.entry.content(), entry.content());
@@ -108,12 +108,12 @@ impl Ward {
     }
 
     async fn attached(
-        &self,
+        self,
         patient: PatientId,
         id: MessageId,
         name: String,
     ) -> Result<Attachment, ConsultError> {
-        let read = self.store.list(move |view| {
+        let read = self.ward.store.list(move |view| {
             let Some(upload) = view.upload(&patient, id)?.filter(|upload| upload.is_whole()) else {
                 return Ok(None);
             };
@@ -127,18 +127,20 @@ impl Ward {
     /// # Errors
     /// [`ConsultError`].
     pub async fn await_delivery(
-        &self,
+        self,
         patient: &PatientId,
         number: u64,
         wait: Duration,
     ) -> Result<MessageView, ConsultError> {
-        let delivered = self.next_happening(|happening| {
+        let delivered = self.ward.next_happening(|happening| {
             matches!(happening, Happening::Consultation { patient: whose, step: ConsultationStep::Delivered { last }, .. }
                 if whose == patient && *last >= number)
         });
         let message = self.message_view(patient, number).await?;
-        let is_there =
-            matches!(self.state().context().computer(patient), Computer::Connected | Computer::CannotAnswer);
+        let is_there = matches!(
+            self.ward.state().context().computer(patient),
+            Computer::Connected | Computer::CannotAnswer
+        );
         if message.state != MessageState::Waiting || !is_there {
             return Ok(message);
         }
@@ -151,13 +153,13 @@ impl Ward {
     /// # Errors
     /// [`ConsultError`].
     pub async fn withdraw(
-        &self,
+        self,
         patient: &PatientId,
         number: u64,
         by: &By,
     ) -> Result<MessageView, ConsultError> {
         let whose = patient.clone();
-        let message = self.store.read(move |view| view.message(&whose, number)).await?;
+        let message = self.ward.store.read(move |view| view.message(&whose, number)).await?;
         let message = message.ok_or_else(|| ConsultError::NoMessage(patient.clone(), number))?;
         let Content { id, author: wrote, body, .. } = message.entry.content();
         if *wrote != author(by) || !matches!(body, Body::Text { .. }) {
@@ -180,15 +182,15 @@ impl Ward {
     ///
     /// # Errors
     /// [`ConsultError`].
-    pub async fn needs_no_answer(&self, patient: &PatientId, by: &By) -> Result<usize, ConsultError> {
-        let (seen, by) = (self.state().messaging.seen_by(by, patient), by.clone());
+    pub async fn needs_no_answer(self, patient: &PatientId, by: &By) -> Result<usize, ConsultError> {
+        let (seen, by) = (self.ward.state().messaging.seen_by(by, patient), by.clone());
         let settled = self.change_conversation(patient, move |ledger, patient, _| {
             let count = ledger.answer(patient, 0, seen)?;
             let happened = (count > 0).then(|| told(patient, ConsultationStep::NeedsNoAnswer {}, Some(&by)));
             Ok((count, happened.into_iter().collect()))
         });
         match settled.await? {
-            0 if self.state().messaging.waits_since(patient).is_some() => {
+            0 if self.ward.state().messaging.waits_since(patient).is_some() => {
                 Err(ConsultError::Unread(patient.clone()))
             }
             count => Ok(count),

@@ -12,7 +12,7 @@ use hospital::Refusal;
 use protocol::{id::WearableName, time::Monotonic};
 
 use super::Hospital;
-use crate::Ward;
+use crate::services::MqttService;
 
 const TOLD_AGAIN: Duration = Duration::from_secs(60);
 /// Devices that a row names.
@@ -69,16 +69,16 @@ impl Hospital {
     }
 }
 
-impl Ward {
-    pub(crate) fn tell_drops(&self) {
-        let (now, is_last) = (self.now().mono, self.state().sessions.is_stopping());
+impl MqttService<'_> {
+    pub(crate) fn tell_drops(self) {
+        let (now, is_last) = (self.ward.now().mono, self.ward.state().sessions.is_stopping());
         for (reason, dropped) in &mut self.hospital().drops.0 {
             if dropped.untold.0 > 0
                 && (is_last || dropped.told.is_none_or(|told| now.since(told) >= TOLD_AGAIN))
             {
                 dropped.told = Some(now);
                 let (count, devices) = mem::take(&mut dropped.untold);
-                self.happened(Happening::Dropped {
+                self.ward.happened(Happening::Dropped {
                     reason: *reason,
                     count,
                     devices: devices.into_iter().collect(),

@@ -17,7 +17,7 @@ use protocol::{
 use tokio::time::sleep;
 
 use super::{Device, Hospital, Message, Source, opening::Opened, seating::Session};
-use crate::{Ward, local};
+use crate::{local, services::MqttService};
 
 /// Enough for the samples of all devices to share a commit.
 const TOGETHER: Duration = Duration::from_millis(2);
@@ -35,23 +35,19 @@ struct Unsaved {
 
 type ByDevice = BTreeMap<(DeviceId, WearableName), Unsaved>;
 
-impl Ward {
+impl MqttService<'_> {
     /// When this returns, each is on the disk or counted as dropped, and may be acknowledged. It waits for as long as the disk takes
     /// nothing, and must not be given up. Gives the median age of the readings, which one slow clock does not move.
     ///
     /// # Errors
     /// None may be acknowledged: the gateway stops, or the store fails.
-    pub async fn take_messages(
-        self: &Arc<Self>,
-        messages: &[Message<'_>],
-        source: &Source,
-    ) -> Result<Duration, Fault> {
+    pub async fn take_messages(self, messages: &[Message<'_>], source: &Source) -> Result<Duration, Fault> {
         let opened: Vec<Opened> =
             messages.iter().filter_map(|message| self.open_and_count(message)).collect();
         let mut ages: Vec<Duration> = opened.iter().map(Opened::age).collect();
         ages.sort_unstable();
         let Some(&median) = ages.get(ages.len() / 2) else { return Ok(Duration::ZERO) };
-        let _alone = self.taking.lock().await;
+        let _alone = self.ward.taking.lock().await;
         while let Err(error) = self.greet(&opened).await {
             if !error.is_of_the_disk() {
                 return Err(local(&error));
@@ -67,7 +63,7 @@ impl Ward {
                 Ok(()) => {}
                 Err(Refusal::Replay) if opened.is_repeat => {}
                 Err(Refusal::NoPatient) if damaged.contains(&opened.bed.device) => {
-                    hospital.drop_message(Some(opened.bed.device), Refusal::NotStored, self.now().mono);
+                    hospital.drop_message(Some(opened.bed.device), Refusal::NotStored, self.ward.now().mono);
                 }
                 // Its session ended just now; the broker gives it again.
                 Err(Refusal::NoPatient)
@@ -75,22 +71,22 @@ impl Ward {
                 {
                     is_whole = false;
                 }
-                Err(why) => hospital.drop_message(Some(opened.bed.device), why, self.now().mono),
+                Err(why) => hospital.drop_message(Some(opened.bed.device), why, self.ward.now().mono),
             }
         }
         let saved = unsaved.into_iter().map(|((id, name), unsaved)| self.save_readings(id, name, unsaved));
         if join_all(saved).await.contains(&false) {
             // What failed because the whole store has ended is not one device's fault.
-            self.store.write(|_| Ok(())).await.map_err(|error| local(&error))?;
+            self.ward.store.write(|_| Ok(())).await.map_err(|error| local(&error))?;
         }
         if is_whole { Ok(median) } else { Err(Fault::DeniedBusy) }
     }
 
     /// Shows and judges what waits behind others at the broker. Nothing is stored or counted: that comes with its turn.
-    pub async fn preview_messages(self: &Arc<Self>, messages: &[Message<'_>], source: &Source) {
+    pub async fn preview_messages(self, messages: &[Message<'_>], source: &Source) {
         let open = |message: &Message<'_>| {
             let (bed, hospital) = (Bed::of(message.topic)?, self.hospital());
-            hospital.open(message, &bed, hospital.unwrap(message, &bed).ok()?, self.profile()).ok()
+            hospital.open(message, &bed, hospital.unwrap(message, &bed).ok()?, self.ward.profile()).ok()
         };
         let opened: Vec<Opened> = messages.iter().filter_map(open).collect();
         self.seat_devices(&opened, source).await.ok();
@@ -107,30 +103,30 @@ impl Ward {
         }
     }
 
-    fn open_and_count(&self, message: &Message<'_>) -> Option<Opened> {
-        let (bed, began, mut hospital) = (Bed::of(message.topic), self.clock.elapsed(), self.hospital());
+    fn open_and_count(self, message: &Message<'_>) -> Option<Opened> {
+        let (bed, began, mut hospital) = (Bed::of(message.topic), self.ward.clock.elapsed(), self.hospital());
         let opened = bed.as_ref().ok_or(Refusal::Malformed).and_then(|bed| {
             let envelope = hospital.unwrap(message, bed)?;
             match envelope.content {
                 Content::Sealed(_) => hospital.encrypted += 1,
                 Content::Plain(_) => hospital.plain += 1,
             }
-            hospital.open(message, bed, envelope, self.profile())
+            hospital.open(message, bed, envelope, self.ward.profile())
         });
         match opened {
             Ok(Opened { mark: Some(_), .. }) => {
-                hospital.latencies.decryption.observe(self.clock.elapsed() - began);
+                hospital.latencies.decryption.observe(self.ward.clock.elapsed() - began);
             }
             Ok(_) => {}
             Err(Refusal::Replay) if message.is_repeat => {}
-            Err(why) => hospital.drop_message(bed.map(|bed| bed.device), why, self.now().mono),
+            Err(why) => hospital.drop_message(bed.map(|bed| bed.device), why, self.ward.now().mono),
         }
         opened.ok()
     }
 
     /// The session in which a reading is taken. Since it was opened, its key may have been revoked or its twin taken.
     fn session_for<'a>(
-        &self,
+        self,
         hospital: &'a mut Hospital,
         opened: &Opened,
     ) -> Result<(&'a mut Device, &'a mut Session), Refusal> {
@@ -140,19 +136,20 @@ impl Ward {
         let device = device.ok_or(Refusal::Revoked)?;
         let session = hospital.sessions.get_mut(&opened.bed.device).filter(|session| session.is_open());
         let is_made_up = |session: &Session| self.is_made_up(&device.stored, session.seated.patient());
-        if opened.vitals.simulated && self.is_production() && !session.as_deref().is_some_and(is_made_up) {
+        if opened.vitals.simulated && self.ward.is_production() && !session.as_deref().is_some_and(is_made_up)
+        {
             return Err(Refusal::Simulated);
         }
         Ok((device, session.ok_or(Refusal::NoPatient)?))
     }
 
     fn take_reading(
-        &self,
+        self,
         hospital: &mut Hospital,
         opened: &Opened,
         unsaved: &mut ByDevice,
     ) -> Result<(), Refusal> {
-        let began = self.clock.elapsed();
+        let began = self.ward.clock.elapsed();
         let (device, session) = self.session_for(hospital, opened)?;
         let score = score::of(&opened.vitals.values);
         let sample = self.sample(device, session, opened, score);
@@ -161,7 +158,11 @@ impl Ward {
         (heard.next, heard.key) = (Some(Seq(sample.seq.0 + 1)), opened.mark.map(|(key, _)| key));
         heard.taken += 1;
         heard.decrypted += u64::from(opened.mark.is_some());
-        log(opened, score, self.profile().map_or(session.is_new, |profile| profile == Profile::Development));
+        log(
+            opened,
+            score,
+            self.ward.profile().map_or(session.is_new, |profile| profile == Profile::Development),
+        );
 
         let unsaved = unsaved.entry((device.stored.id, device.stored.name.clone())).or_default();
         unsaved.begins_session |= mem::take(&mut session.is_new);
@@ -174,17 +175,17 @@ impl Ward {
             hospital.latencies.receive.observe(opened.arrived.since(sent));
             unsaved.sent.push(sent);
         }
-        hospital.latencies.processing.observe(self.clock.elapsed() - began);
+        hospital.latencies.processing.observe(self.ward.clock.elapsed() - began);
         Ok(())
     }
 
-    fn sample(&self, device: &Device, session: &Session, opened: &Opened, score: Option<Score>) -> Sample {
+    fn sample(self, device: &Device, session: &Session, opened: &Opened, score: Option<Score>) -> Sample {
         let method = if opened.is_protected() { Method::MONITOR } else { Method::INSECURE_LINK };
         Sample {
             seq: device.heard.next.unwrap_or(session.seated.next),
             boot: session.boot,
             taken: SampleTime {
-                since_boot_ms: self.now().mono.0,
+                since_boot_ms: self.ward.now().mono.0,
                 wall: Some(opened.taken_beside(session.previewed)),
             },
             simulated: opened.vitals.simulated,
@@ -192,11 +193,11 @@ impl Ward {
         }
     }
 
-    fn show_reading(&self, device: &mut Device, session: &mut Session, opened: &Opened, sample: &Sample) {
+    fn show_reading(self, device: &mut Device, session: &mut Session, opened: &Opened, sample: &Sample) {
         device.heard.last = Some((opened.bed.clone(), opened.arrived));
-        session.heard = self.now().mono;
+        session.heard = self.ward.now().mono;
         (session.is_late, session.is_undated) = (opened.age() > session.limit, opened.dated().is_none());
-        self.show_vitals(
+        self.ward.show_vitals(
             device.stored.id,
             session.seated.patient(),
             session.seated.worn,
@@ -207,14 +208,15 @@ impl Ward {
 
     /// Whether they are stored.
     async fn save_readings(
-        &self,
+        self,
         id: DeviceId,
         name: WearableName,
         Unsaved { samples, marks, sent, begins_session }: Unsaved,
     ) -> bool {
         // A chain would only prove what this gateway says itself.
         let batch = |samples: &[Sample]| VitalsBatch { previous: [0; 32], samples: samples.to_vec() };
-        let (batches, now) = (Arc::new(samples.chunks(MAX_SAMPLES).map(batch).collect()), self.now().wall);
+        let (batches, now) =
+            (Arc::new(samples.chunks(MAX_SAMPLES).map(batch).collect()), self.ward.now().wall);
         let with_them = move |ledger: &Ledger<'_>| {
             if begins_session {
                 ledger.seen(&ClientId::Wearable(id), None, now)?;
@@ -222,12 +224,12 @@ impl Ward {
             marks.iter().try_for_each(|marks| ledger.keep_marks(marks))
         };
         let stored = loop {
-            match self.store_vitals(id, Arc::clone(&batches), TOGETHER, with_them.clone()).await {
+            match self.ward.store_vitals(id, Arc::clone(&batches), TOGETHER, with_them.clone()).await {
                 Ok(None) => sleep(AGAIN).await,
                 stored => break stored,
             }
         };
-        let (now, mut hospital) = (self.now(), self.hospital());
+        let (now, mut hospital) = (self.ward.now(), self.hospital());
         match &stored {
             Ok(_) => {
                 sent.iter().for_each(|sent| hospital.latencies.end_to_end.observe(now.wall.since(*sent)));

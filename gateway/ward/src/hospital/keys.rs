@@ -22,7 +22,7 @@ use protocol::{
 use thiserror::Error;
 
 use super::Device;
-use crate::{Ward, pairing::PeopleError, senders::random};
+use crate::{pairing::PeopleError, senders::random, services::MqttService};
 
 /// For how long the old key is taken after a rotation, unless somebody says otherwise; and at most.
 pub const GRACE: Duration = Duration::from_secs(600);
@@ -81,14 +81,15 @@ impl From<StoreError> for KeyError {
     }
 }
 
-impl Ward {
+impl MqttService<'_> {
     /// All keys of devices, or one; never their secrets.
     ///
     /// # Errors
     /// [`KeyError`] names the cause.
-    pub async fn keys(&self, only: Option<&str>) -> Result<Vec<KeyView>, KeyError> {
-        let (paired, now) = (self.paired().await?, self.now().wall);
+    pub async fn keys(self, only: Option<&str>) -> Result<Vec<KeyView>, KeyError> {
+        let (paired, now) = (self.ward.overview().paired().await?, self.ward.now().wall);
         let wearers: BTreeMap<_, _> = self
+            .ward
             .state()
             .sessions
             .valid(&paired.clients)
@@ -96,7 +97,7 @@ impl Ward {
             .collect();
         let view = |device: &Device| device.view(wearers.get(&ClientId::Wearable(device.stored.id)), now);
         let mut all: Vec<KeyView> = self.hospital().devices.values().map(view).collect();
-        all.extend(self.legacy_devices().await?.devices.into_iter().map(KeyView::from));
+        all.extend(self.ward.legacy().legacy_devices().await?.devices.into_iter().map(KeyView::from));
         // 2 before 10.
         all.sort_by_cached_key(|key| {
             (key.device.trim_end_matches(char::is_numeric).to_owned(), key.device.len())
@@ -109,7 +110,7 @@ impl Ward {
     ///
     /// # Errors
     /// [`KeyError`] names the cause.
-    pub async fn change_keys(&self, typed: &[String], change: KeyChange, by: &By) -> Result<Keys, KeyError> {
+    pub async fn change_keys(self, typed: &[String], change: KeyChange, by: &By) -> Result<Keys, KeyError> {
         if !(1..=MOST).contains(&typed.len()) {
             return Err(KeyError::Count);
         }
@@ -119,7 +120,7 @@ impl Ward {
             KeyChange::Rotate { grace } if !grace.is_zero() => {
                 let name = self.keyed_device(typed)?.name;
                 let view =
-                    self.hospital().devices.get(&name).map(|device| device.view(None, self.now().wall));
+                    self.hospital().devices.get(&name).map(|device| device.view(None, self.ward.now().wall));
                 if view.is_some_and(|key| key.uses_old_key && key.grace_until.is_some()) {
                     Err(KeyError::InGrace(name))
                 } else {
@@ -129,8 +130,8 @@ impl Ward {
             _ => self.keyed_device(typed).map(|device| device.name),
         };
         let names: Vec<WearableName> = typed.iter().map(name).collect::<Result<_, _>>()?;
-        let (wanted, by, now) = (names.clone(), by.clone(), self.now().wall);
-        let changed = self.store.write(move |ledger| {
+        let (wanted, by, now) = (names.clone(), by.clone(), self.ward.now().wall);
+        let changed = self.ward.store.write(move |ledger| {
             let mut known = BTreeMap::new();
             for name in wanted {
                 let device = ledger.hospital_device(&name)?;
@@ -154,7 +155,7 @@ impl Ward {
         });
         let happened = changed.await??;
         let devices = self.learn_devices(names).await?;
-        happened.into_iter().for_each(|happening| self.publish(happening));
+        happened.into_iter().for_each(|happening| self.ward.publish(happening));
         Ok(devices.into_iter().map(|device| (device.name.clone(), device.entry())).collect())
     }
 
@@ -162,19 +163,19 @@ impl Ward {
     ///
     /// # Errors
     /// [`KeyError`] names the cause.
-    pub async fn import_keys(&self, keys: Keys, by: &By) -> Result<KeyImportView, KeyError> {
+    pub async fn import_keys(self, keys: Keys, by: &By) -> Result<KeyImportView, KeyError> {
         let mut holders = BTreeMap::new();
         for (name, entry) in &keys {
             new_name(name.as_str())?;
             if let Some(other) = holders.insert(entry.key.expose(), name) {
                 return Err(KeyError::Shared(name.clone(), other.clone()));
             }
-            if entry.is_active && entry.key.is_sample() && self.is_production() {
+            if entry.is_active && entry.key.is_sample() && self.ward.is_production() {
                 return Err(KeyError::Sample(name.clone()));
             }
         }
-        let (names, by, now) = (keys.keys().cloned().collect(), by.clone(), self.now().wall);
-        let imported = self.store.write(move |ledger| {
+        let (names, by, now) = (keys.keys().cloned().collect(), by.clone(), self.ward.now().wall);
+        let imported = self.ward.store.write(move |ledger| {
             for (name, entry) in &keys {
                 if let Some(other) = ledger.holder_of(&entry.key)?.filter(|holder| holder != name) {
                     return Ok(Err(KeyError::Shared(name.clone(), other)));
@@ -187,7 +188,7 @@ impl Ward {
         });
         let (view, happened) = imported.await??;
         self.learn_devices(names).await?;
-        happened.into_iter().for_each(|happening| self.publish(happening));
+        happened.into_iter().for_each(|happening| self.ward.publish(happening));
         Ok(view)
     }
 
@@ -195,7 +196,7 @@ impl Ward {
     ///
     /// # Errors
     /// [`KeyError`] names the cause.
-    pub async fn export_keys(&self, typed: &[String], by: &By) -> Result<Keys, KeyError> {
+    pub async fn export_keys(self, typed: &[String], by: &By) -> Result<Keys, KeyError> {
         let devices: Vec<HospitalDevice> = match typed {
             [] => self.hospital().devices.values().map(|device| device.stored.clone()).collect(),
             some => some.iter().map(|typed| self.keyed_device(typed)).collect::<Result<_, _>>()?,
@@ -206,21 +207,22 @@ impl Ward {
             device: device.clone(),
             by: by.clone(),
         };
-        let (happened, now) = (keys.keys().map(told).collect::<Vec<_>>(), self.now().wall);
-        let noted = self.store.write(move |ledger| {
+        let (happened, now) = (keys.keys().map(told).collect::<Vec<_>>(), self.ward.now().wall);
+        let noted = self.ward.store.write(move |ledger| {
             happened.iter().try_for_each(|happening| ledger.note(happening, now))?;
             Ok(happened)
         });
-        noted.await?.into_iter().for_each(|happening| self.publish(happening));
+        noted.await?.into_iter().for_each(|happening| self.ward.publish(happening));
         Ok(keys)
     }
 
-    pub(super) fn keyed_device(&self, typed: &str) -> Result<HospitalDevice, KeyError> {
+    pub(super) fn keyed_device(self, typed: &str) -> Result<HospitalDevice, KeyError> {
         let unknown = || KeyError::Unknown(quoted(typed));
         let name: WearableName = typed.trim().parse().map_err(|_| unknown())?;
         let found = self.hospital().devices.get(&name).map(|device| device.stored.clone());
         found.ok_or_else(|| {
-            let is_pico = self.watch_legacy().borrow().values().any(|device| device.name == name);
+            let is_pico =
+                self.ward.legacy().watch_legacy().borrow().values().any(|device| device.name == name);
             if is_pico { KeyError::Pico(name) } else { unknown() }
         })
     }

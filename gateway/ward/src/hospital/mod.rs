@@ -30,7 +30,7 @@ use protocol::{
 
 pub use self::keys::{GRACE, KeyChange, KeyError};
 use self::{drops::Drops, latencies::Latencies, seating::Session};
-use crate::{Ward, state::devices::capabilities::MQTT_MONITOR};
+use crate::{services::MqttService, state::devices::capabilities::MQTT_MONITOR};
 
 /// Of a device that is silent for so long, only the last mark is kept.
 const FORGOTTEN: Duration = Duration::from_secs(24 * 3_600);
@@ -113,24 +113,24 @@ impl Hospital {
     }
 }
 
-impl Ward {
-    pub fn hospital(&self) -> MutexGuard<'_, Hospital> {
-        self.hospital.lock().unwrap_or_else(PoisonError::into_inner)
+impl<'a> MqttService<'a> {
+    pub fn hospital(self) -> MutexGuard<'a, Hospital> {
+        self.ward.hospital.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// At the start.
-    pub(crate) async fn learn_hospital(&self) -> Result<(), StoreError> {
+    pub(crate) async fn learn_hospital(self) -> Result<(), StoreError> {
         let (devices, windows) =
-            self.store.read(|view| Ok((view.hospital_devices()?, view.replay_windows()?))).await?;
+            self.ward.store.read(|view| Ok((view.hospital_devices()?, view.replay_windows()?))).await?;
         self.hospital().windows = windows;
         self.know_devices(devices);
         Ok(())
     }
 
     /// After a change; of two at once the later one stays.
-    async fn learn_devices(&self, names: Vec<WearableName>) -> Result<Vec<HospitalDevice>, StoreError> {
-        let _alone = self.seating.lock().await;
-        let read = self.store.read(move |view| {
+    async fn learn_devices(self, names: Vec<WearableName>) -> Result<Vec<HospitalDevice>, StoreError> {
+        let _alone = self.ward.seating.lock().await;
+        let read = self.ward.store.read(move |view| {
             names.iter().filter_map(|name| view.hospital_device(name).transpose()).collect()
         });
         let devices: Vec<_> = read.await?;
@@ -138,19 +138,19 @@ impl Ward {
         Ok(devices)
     }
 
-    fn know_devices(&self, devices: Vec<HospitalDevice>) {
-        self.state().devices.register(devices.iter().map(|device| device.id), MQTT_MONITOR);
+    fn know_devices(self, devices: Vec<HospitalDevice>) {
+        self.ward.state().devices.register(devices.iter().map(|device| device.id), MQTT_MONITOR);
         let mut hospital = self.hospital();
         devices.into_iter().for_each(|device| hospital.learn(device));
     }
 
     /// The settings name a broker to read from.
-    pub fn open_hospital(&self) {
+    pub fn open_hospital(self) {
         self.hospital().is_subscribed = true;
     }
 
     /// Ends sessions, tells what was dropped, and forgets what may be; never returns.
-    pub async fn keep_hospital(self: std::sync::Arc<Self>) {
+    pub async fn keep_hospital(self) {
         let often = async {
             loop {
                 self.end_hospital_sessions();
@@ -167,20 +167,21 @@ impl Ward {
         tokio::join!(often, seldom);
     }
 
-    pub(crate) async fn forget_marks(&self) {
-        let _alone = self.taking.lock().await;
-        let marks = self.hospital().forget(self.now().wall);
+    pub(crate) async fn forget_marks(self) {
+        let _alone = self.ward.taking.lock().await;
+        let marks = self.hospital().forget(self.ward.now().wall);
         // What stays on the disk is forgotten after the next start.
-        self.store
+        self.ward
+            .store
             .write(move |ledger| marks.iter().try_for_each(|marks| ledger.keep_marks(marks)))
             .await
             .ok();
     }
 
     /// `None`: the gateway has nothing to do with any.
-    pub(crate) fn hospital_status(&self, now: Monotonic) -> Option<HospitalStatus> {
+    pub(crate) fn hospital_status(self, now: Monotonic) -> Option<HospitalStatus> {
         let hospital = self.hospital();
-        let is_storing = *self.store.health().borrow() == StoreHealth::Ok;
+        let is_storing = *self.ward.store.health().borrow() == StoreHealth::Ok;
         let keys = hospital.devices.values().filter(|device| device.stored.revoked.is_none()).count();
         let those = |is_so: fn(&Session) -> bool| {
             hospital

@@ -1,7 +1,7 @@
 //! Whose a hospital's device is, and its session, which lasts while it sends. Its first message gives it the patient of its topic; after
 //! that only a person gives it one, so that nobody who was discharged comes back by a device that was left on.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use gateway_model::{
     actor::By,
@@ -17,8 +17,8 @@ use protocol::{
 
 use super::{Hospital, Source, keys::KeyError, opening::Opened};
 use crate::{
-    Ward,
     senders::{Orders, Seated, give, random},
+    services::MqttService,
     state::sessions::{SessionEnd, roster::End},
 };
 
@@ -131,17 +131,17 @@ impl Greeting {
     }
 }
 
-impl Ward {
+impl MqttService<'_> {
     /// Devices that are heard for the first time get their patients, who are entered without a name if they were never here.
-    pub(super) async fn greet(&self, opened: &[Opened]) -> Result<(), StoreError> {
+    pub(super) async fn greet(self, opened: &[Opened]) -> Result<(), StoreError> {
         let greetings: BTreeMap<_, _> =
             opened.iter().rev().filter_map(|opened| self.hospital().greeting(opened)).collect();
         if greetings.is_empty() {
             return Ok(());
         }
         let (names, now, is_production) =
-            (greetings.keys().cloned().collect(), self.now().wall, self.is_production());
-        let kept = self.store.write(move |ledger| {
+            (greetings.keys().cloned().collect(), self.ward.now().wall, self.ward.is_production());
+        let kept = self.ward.store.write(move |ledger| {
             let mut happened = Vec::new();
             for (name, greeting) in greetings {
                 let device = ledger.hospital_device(&name)?.ok_or(StoreError::UnknownClient)?;
@@ -151,20 +151,20 @@ impl Ward {
         });
         for happening in kept.await? {
             match &happening {
-                Happening::Patient { patient, .. } => drop(self.refresh(patient).await),
+                Happening::Patient { patient, .. } => drop(self.ward.admissions().refresh(patient).await),
                 Happening::Key { step: KeyStep::Assigned { patient }, device, .. } => {
                     self.hand_over(device, patient);
                 }
                 _ => {}
             }
-            self.publish(happening);
+            self.ward.publish(happening);
         }
         self.learn_devices(names).await.map(drop)
     }
 
-    fn hand_over(&self, name: &WearableName, patient: &PatientId) {
+    fn hand_over(self, name: &WearableName, patient: &PatientId) {
         let Some(id) = self.hospital().devices.get(name).map(|device| device.stored.id) else { return };
-        self.with_alarms(|state, now| state.put_on(patient, id, Some(name.to_string()), now));
+        self.ward.with_alarms(|state, now| state.put_on(patient, id, Some(name.to_string()), now));
     }
 
     /// Gives a device that is nobody's to a patient, whatever its topic says.
@@ -172,17 +172,18 @@ impl Ward {
     /// # Errors
     /// [`KeyError`] names the cause.
     pub async fn assign_device(
-        &self,
+        self,
         name: &str,
         patient: &PatientId,
         by: &By,
     ) -> Result<Vec<KeyView>, KeyError> {
         let HospitalDevice { id, name, .. } = self.keyed_device(name)?;
-        self.write_revocations().await?;
+        self.ward.pairing().write_revocations().await?;
         let step = KeyStep::Assigned { patient: patient.clone() };
         let assigned = Happening::Key { step, device: name.clone(), by: by.clone() };
-        let (called, to, noted, now) = (name.clone(), patient.clone(), assigned.clone(), self.now().wall);
-        let given = self.store.write(move |ledger| {
+        let (called, to, noted, now) =
+            (name.clone(), patient.clone(), assigned.clone(), self.ward.now().wall);
+        let given = self.ward.store.write(move |ledger| {
             let given = give(ledger, id, &called, to, &noted, now)?;
             if let (Ok(true), Some(device)) = (&given, ledger.hospital_device(&called)?) {
                 ledger.keep_hospital_device(&HospitalDevice { is_made_up: false, ..device })?;
@@ -192,7 +193,7 @@ impl Ward {
         if given.await?? {
             self.learn_devices(vec![name.clone()]).await?;
             self.hand_over(&name, patient);
-            self.publish(assigned);
+            self.ward.publish(assigned);
         }
         self.keys(Some(name.as_str())).await
     }
@@ -200,11 +201,11 @@ impl Ward {
     /// Begins the sessions of those that are a patient's, as many as can be. Nothing is written. Gives those whose rows are damaged:
     /// waiting for them would hold up all others.
     pub(super) async fn seat_devices(
-        self: &Arc<Self>,
+        self,
         opened: &[Opened],
         source: &Source,
     ) -> Result<Vec<WearableName>, Fault> {
-        let _alone = self.seating.lock().await;
+        let _alone = self.ward.seating.lock().await;
         let absent: BTreeMap<_, _> = {
             let hospital = self.hospital();
             let names = opened.iter().map(|opened| &opened.bed.device);
@@ -220,22 +221,22 @@ impl Ward {
         }
         let (mut all, mut damaged) = (Ok(()), Vec::new());
         for (name, id) in absent {
-            let (seated, orders) = match self.seat_sender(id, &source.url).await {
+            let (seated, orders) = match self.ward.inputs().seat_sender(id, &source.url).await {
                 Ok(Some(session)) => session,
                 Ok(None) | Err(Fault::DeniedUnknown) => {
                     self.hospital().devices.entry(name.clone()).and_modify(|device| device.is_nobodys = true);
                     continue;
                 }
                 Err(fault) => {
-                    match self.store.read(move |view| view.next_seq(id)).await {
+                    match self.ward.store.read(move |view| view.next_seq(id)).await {
                         Err(StoreError::Damaged(_)) => damaged.push(name.clone()),
                         _ => all = Err(fault),
                     }
                     continue;
                 }
             };
-            let now = self.now().mono;
-            self.state().devices.entry(id, now).expected = source.cadence;
+            let now = self.ward.now().mono;
+            self.ward.state().devices.entry(id, now).expected = source.cadence;
             let session = Session {
                 boot: BootId(u64::from_le_bytes(random())),
                 seated,
@@ -253,8 +254,8 @@ impl Ward {
     }
 
     /// Those that the ward has ended, and those of devices that have fallen silent.
-    pub(crate) fn end_hospital_sessions(self: &Arc<Self>) {
-        let now = self.now().mono;
+    pub(crate) fn end_hospital_sessions(self) {
+        let now = self.ward.now().mono;
         let is_over = |_: &WearableName, session: &mut Session| {
             // It can be told nothing.
             while session.orders.queue.try_recv().is_ok() {}
@@ -268,14 +269,14 @@ impl Ward {
                 }
             };
             // It waits for the disk, and the next message does not.
-            let ward = Arc::clone(self);
-            tokio::spawn(async move { ward.leave(&seated.leaving(), &end).await });
+            let ward = self.ward.shared();
+            tokio::spawn(async move { ward.sessions().leave(&seated.leaving(), &end).await });
         }
     }
 
     /// Whether nobody is behind a bed: a simulator brought it about, nobody has named it, and nothing else belongs to it.
-    pub(super) fn is_made_up(&self, device: &HospitalDevice, patient: &PatientId) -> bool {
-        let state = self.state();
+    pub(super) fn is_made_up(self, device: &HospitalDevice, patient: &PatientId) -> bool {
+        let state = self.ward.state();
         device.is_made_up
             && state.directory.get(patient).is_none_or(|person| person.details.name.is_none())
             && state.devices.worn_by(patient).len() <= 1

@@ -26,12 +26,12 @@ use tokio::sync::watch;
 
 pub use self::session::{LegacySession, Refusal};
 use crate::{
-    Ward,
     devices::name_of,
     lock,
     pairing::PeopleError,
     people::StayError,
     senders::{give, random},
+    services::LegacyService,
     snapshot::Paired,
     state::{devices::capabilities::LEGACY, monitor::COMING_BACK, sessions::Sessions},
 };
@@ -161,25 +161,25 @@ impl From<StoreError> for LegacyError {
     }
 }
 
-impl Ward {
-    pub(crate) fn legacy_state(&self) -> MutexGuard<'_, Legacy> {
-        lock(&self.legacy)
+impl<'a> LegacyService<'a> {
+    pub(crate) fn legacy_state(self) -> MutexGuard<'a, Legacy> {
+        lock(&self.ward.legacy)
     }
 
     /// Their port is open.
-    pub fn open_legacy(&self, listen: SocketAddr, allows_sample_keys: bool) {
+    pub fn open_legacy(self, listen: SocketAddr, allows_sample_keys: bool) {
         let legacy = &mut self.legacy_state();
         (legacy.listen, legacy.allows_sample_keys) = (Some(listen), allows_sample_keys);
     }
 
-    pub fn watch_legacy(&self) -> watch::Receiver<Known> {
+    pub fn watch_legacy(self) -> watch::Receiver<Known> {
         self.legacy_state().known.subscribe()
     }
 
-    pub(crate) async fn learn_legacy(&self) -> Result<(), StoreError> {
-        let _alone = self.refreshing.lock().await;
-        let devices = self.store.read(|view| view.legacy_devices()).await?;
-        self.state().devices.register(devices.iter().map(|device| device.id), LEGACY);
+    pub(crate) async fn learn_legacy(self) -> Result<(), StoreError> {
+        let _alone = self.ward.refreshing.lock().await;
+        let devices = self.ward.store.read(|view| view.legacy_devices()).await?;
+        self.ward.state().devices.register(devices.iter().map(|device| device.id), LEGACY);
         let known = Arc::new(devices.into_iter().map(|device| (device.id, device)).collect());
         self.legacy_state().known.send_replace(known);
         Ok(())
@@ -187,10 +187,10 @@ impl Ward {
 
     /// # Errors
     /// If the store fails.
-    pub async fn legacy_devices(&self) -> Result<LegacyList, StoreError> {
-        let paired = self.paired().await?;
-        let (legacy, state) = (self.legacy_state(), self.state());
-        let status = legacy.status(&state.sessions, &paired, self.now().mono).unwrap_or_default();
+    pub async fn legacy_devices(self) -> Result<LegacyList, StoreError> {
+        let paired = self.ward.overview().paired().await?;
+        let (legacy, state) = (self.legacy_state(), self.ward.state());
+        let status = legacy.status(&state.sessions, &paired, self.ward.now().mono).unwrap_or_default();
         let wearers: BTreeMap<_, _> =
             state.sessions.valid(&paired.clients).map(|client| (&client.id, &client.patient)).collect();
         let view =
@@ -207,13 +207,13 @@ impl Ward {
     /// # Errors
     /// [`LegacyError`] names the cause.
     pub async fn import_legacy(
-        &self,
+        self,
         keys: BTreeMap<WearableName, Key>,
         patients: BTreeMap<WearableName, PatientId>,
         by: &By,
     ) -> Result<ImportView, LegacyError> {
-        let (now, by, allowed) = (self.now().wall, by.clone(), self.legacy_state().allows_sample_keys);
-        let imported = self.store.write(move |ledger| {
+        let (now, by, allowed) = (self.ward.now().wall, by.clone(), self.legacy_state().allows_sample_keys);
+        let imported = self.ward.store.write(move |ledger| {
             let mut all: BTreeMap<_, _> =
                 ledger.legacy_devices()?.into_iter().map(|device| (device.name.clone(), device)).collect();
             let (mut view, mut new) = (ImportView::default(), Vec::new());
@@ -265,11 +265,11 @@ impl Ward {
         self.learn_legacy().await?;
         for happening in happened {
             if let Happening::Patient { patient, .. } = &happening {
-                self.refresh(patient).await?;
+                self.ward.admissions().refresh(patient).await?;
             }
-            self.publish(happening);
+            self.ward.publish(happening);
         }
-        self.paired().await?;
+        self.ward.overview().paired().await?;
         Ok(view)
     }
 
@@ -278,20 +278,21 @@ impl Ward {
     /// # Errors
     /// [`LegacyError`] names the cause.
     pub async fn assign_legacy(
-        &self,
+        self,
         name: &str,
         patient: &PatientId,
         by: &By,
     ) -> Result<LegacyDeviceView, LegacyError> {
         let device = self.find_legacy(name)?;
-        self.write_revocations().await?;
+        self.ward.pairing().write_revocations().await?;
         let assigned = assigned(&device, patient, by);
-        let (given, to, told, now) = (device.clone(), patient.clone(), assigned.clone(), self.now().wall);
-        if self.store.write(move |ledger| give(ledger, given.id, &given.name, to, &told, now)).await?? {
-            self.with_alarms(|state, now| {
+        let (given, to, told, now) =
+            (device.clone(), patient.clone(), assigned.clone(), self.ward.now().wall);
+        if self.ward.store.write(move |ledger| give(ledger, given.id, &given.name, to, &told, now)).await?? {
+            self.ward.with_alarms(|state, now| {
                 state.put_on(patient, device.id, Some(device.name.to_string()), now);
             });
-            self.publish(assigned);
+            self.ward.publish(assigned);
             self.legacy_state().known.send_modify(|_| ());
         }
         Ok(self.legacy_state().view(&device, Some(patient)))
@@ -301,11 +302,11 @@ impl Ward {
     ///
     /// # Errors
     /// [`LegacyError`] names the cause.
-    pub async fn remove_legacy(&self, name: &str, by: &By) -> Result<WearableName, LegacyError> {
+    pub async fn remove_legacy(self, name: &str, by: &By) -> Result<WearableName, LegacyError> {
         let device = LegacyDevice { key: None, ..self.find_legacy(name)? };
-        let (name, client, now) = (device.name.clone(), ClientId::Wearable(device.id), self.now().wall);
+        let (name, client, now) = (device.name.clone(), ClientId::Wearable(device.id), self.ward.now().wall);
         let removed = Happening::Legacy { step: LegacyStep::Removed { by: by.clone() }, name: name.clone() };
-        let written = self.store.write(move |ledger| {
+        let written = self.ward.store.write(move |ledger| {
             if let Some(worn) = ledger.client(&client)? {
                 return Ok(Err(PeopleError::Worn(device.name, worn.patient)));
             }
@@ -315,12 +316,12 @@ impl Ward {
         });
         let removed = written.await??;
         self.learn_legacy().await?;
-        self.publish(removed);
+        self.ward.publish(removed);
         Ok(name)
     }
 
     /// By its name; in other capitals, if that is only one.
-    fn find_legacy(&self, typed: &str) -> Result<LegacyDevice, LegacyError> {
+    fn find_legacy(self, typed: &str) -> Result<LegacyDevice, LegacyError> {
         let (known, typed) = (Arc::clone(&self.watch_legacy().borrow()), typed.trim());
         let is_alike =
             |device: &&LegacyDevice| device.key.is_some() && device.name.as_str().eq_ignore_ascii_case(typed);

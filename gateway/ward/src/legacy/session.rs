@@ -18,8 +18,8 @@ use thiserror::Error;
 
 use super::Counts;
 use crate::{
-    Ward,
     senders::{Orders, Seated, random},
+    services::LegacyService,
 };
 
 /// A device never learns that something is wrong, and goes on. The journal hears the same of it so often.
@@ -51,12 +51,12 @@ pub struct LegacySession {
     pub seated: Seated,
 }
 
-impl Ward {
+impl LegacyService<'_> {
     /// Whose record begins with this block: each key decrypts it once.
     ///
     /// # Errors
     /// [`Refusal`] names the cause.
-    pub fn identify_legacy(&self, first: &Block) -> Result<(DeviceId, WearableName, Key), Refusal> {
+    pub fn identify_legacy(self, first: &Block) -> Result<(DeviceId, WearableName, Key), Refusal> {
         let known = Arc::clone(&self.watch_legacy().borrow());
         let mut keys = known.values().filter_map(|device| Some((device, device.key.as_ref()?)));
         let (device, key) = keys.find(|(_, key)| key.opens(first)).ok_or(Refusal::UnknownKey)?;
@@ -67,11 +67,11 @@ impl Ward {
     }
 
     /// `device`: whose key it had, if that was taken.
-    pub fn refuse_legacy(&self, source: SocketAddr, device: Option<DeviceId>, why: Refusal) {
-        let (now, reason, client) = (self.now(), why.to_string(), device.map(ClientId::Wearable));
+    pub fn refuse_legacy(self, source: SocketAddr, device: Option<DeviceId>, why: Refusal) {
+        let (now, reason, client) = (self.ward.now(), why.to_string(), device.map(ClientId::Wearable));
         {
             if let (Refusal::Second(..), Some(device)) = (&why, device) {
-                self.state().devices.entry(device, now.mono).copies.refuse(now.mono);
+                self.ward.state().devices.entry(device, now.mono).copies.refuse(now.mono);
             }
             let refused = &mut self.legacy_state().refused;
             match refused
@@ -92,18 +92,23 @@ impl Ward {
             };
             refused.push((now.mono, source.ip(), why, view));
         }
-        self.refused_because(&source.to_string(), client.as_ref(), &Fault::DeniedUnknown, reason);
+        self.ward.sessions().refused_because(
+            &source.to_string(),
+            client.as_ref(),
+            &Fault::DeniedUnknown,
+            reason,
+        );
     }
 
     /// How a device stands: from where it is connected, if it is, and what came.
     pub fn hear_legacy(
-        &self,
+        self,
         device: DeviceId,
         name: &WearableName,
         source: Option<SocketAddr>,
         counts: Counts,
     ) {
-        let now = self.now().mono;
+        let now = self.ward.now().mono;
         let bad = {
             let legacy = &mut *self.legacy_state();
             let heard = legacy.heard.entry(device).or_default();
@@ -117,7 +122,7 @@ impl Ward {
                 heard.refused_before_good = counts.refused;
             }
             if counts.replayed > heard.counts.replayed {
-                self.state().devices.entry(device, now).replayed_at = Some(now);
+                self.ward.state().devices.entry(device, now).replayed_at = Some(now);
             }
             let is_told = counts.refused > heard.counts.refused && is_due(&mut heard.bad_told, now);
             let before = std::mem::replace(&mut heard.source, source);
@@ -126,7 +131,7 @@ impl Ward {
         };
         if let Some((why, source)) = bad {
             let reason = format!("a record of {name}: {why}; `gateway legacy list` counts them");
-            self.refused_because(
+            self.ward.sessions().refused_because(
                 &source.to_string(),
                 Some(&ClientId::Wearable(device)),
                 &Fault::PeerLimit("record"),
@@ -141,17 +146,20 @@ impl Ward {
     /// # Errors
     /// [`Fault`] names the cause.
     pub async fn admit_legacy(
-        self: &Arc<Self>,
+        self,
         device: DeviceId,
         name: &WearableName,
         (source, server): (SocketAddr, SocketAddr),
         next: Option<Seq>,
     ) -> Result<Option<(LegacySession, Orders)>, Fault> {
-        let Some((seated, orders)) = self.seat_sender(device, &source.to_string()).await? else {
-            if is_due(&mut self.legacy_state().heard.entry(device).or_default().waiting_told, self.now().mono)
-            {
+        let Some((seated, orders)) = self.ward.inputs().seat_sender(device, &source.to_string()).await?
+        else {
+            if is_due(
+                &mut self.legacy_state().heard.entry(device).or_default().waiting_told,
+                self.ward.now().mono,
+            ) {
                 let step = LegacyStep::Waiting { source: source.to_string() };
-                self.happened(Happening::Legacy { step, name: name.clone() });
+                self.ward.happened(Happening::Legacy { step, name: name.clone() });
             }
             return Ok(None);
         };
@@ -165,9 +173,9 @@ impl Ward {
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn keep_legacy_connection(&self, connection: LegacyConnection) -> Result<(), StoreError> {
-        let now = self.now().wall;
-        let kept = self.store.write(move |ledger| {
+    pub async fn keep_legacy_connection(self, connection: LegacyConnection) -> Result<(), StoreError> {
+        let now = self.ward.now().wall;
+        let kept = self.ward.store.write(move |ledger| {
             ledger.seen(&ClientId::Wearable(connection.device), None, now)?;
             ledger.keep_legacy_connection(&connection)
         });

@@ -30,11 +30,13 @@ use self::{
     audit::Audit,
     broadcasts::Broadcasts,
     clocks::Clocks,
+    context::Context,
     devices::Devices,
     directory::Directory,
     health::Health,
     journal::JournalQueue,
     messaging::Messaging,
+    monitor::Monitor,
     refusals::Refusals,
     sessions::{
         Absence, Sessions,
@@ -42,11 +44,7 @@ use self::{
     },
     trials::Trials,
 };
-use crate::state::{
-    context::Context,
-    monitor::{Monitor, StoredAlarms},
-    sessions::Revoked,
-};
+use crate::state::{monitor::StoredAlarms, sessions::Revoked};
 
 #[derive(Debug)]
 pub(crate) struct State {

@@ -72,7 +72,7 @@ impl Bed {
 
     /// Accepts every alarm that is calling.
     pub(super) fn accept_calls(&self) {
-        for call in self.ward.alarms().iter().filter(|alarm| alarm.call.is_some()) {
+        for call in self.ward.monitoring().alarms().iter().filter(|alarm| alarm.call.is_some()) {
             self.ward
                 .with_monitor(|monitor, cx, now| monitor.accept(cx, call.alarm, "Nurse A", now))
                 .unwrap();
@@ -118,16 +118,16 @@ async fn nobody_is_called_to_a_bed_on_standby_and_a_standby_ends() {
     bed.hear(BODY, &[NO_BEAT]).await;
     bed.accept_calls();
     let until = ward.now().wall + Duration::from_secs(3_600);
-    ward.standby(&patient, Some(until), &by()).await.unwrap();
+    ward.admissions().standby(&patient, Some(until), &by()).await.unwrap();
     let seen = bed.hear(BODY, &[NO_BEAT]).await;
     assert!(seen.needs.is_empty() && seen.standby_until.is_some(), "{seen:?}");
-    ward.standby(&patient, None, &by()).await.unwrap();
+    ward.admissions().standby(&patient, None, &by()).await.unwrap();
     assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF]).await), [], "what was before is dealt with");
     bed.ward = restarted(&ward).await;
     assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF]).await), [], "also after a start");
     assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
     for end in [ward.now().wall, ward.now().wall + Duration::from_secs(30 * 86_400)] {
-        assert_eq!(ward.standby(&patient, Some(end), &by()).await.unwrap_err().code(), "usage");
+        assert_eq!(ward.admissions().standby(&patient, Some(end), &by()).await.unwrap_err().code(), "usage");
     }
     // It was set while the clock was a year ahead.
     let ahead = Some(ward.now().wall + Duration::from_secs(366 * 86_400));
@@ -145,7 +145,7 @@ async fn nobody_is_called_to_a_bed_on_standby_and_a_standby_ends() {
 async fn an_alarm_whose_device_was_taken_away_ends() {
     let mut bed = Bed::new().await;
     assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
-    bed.ward.revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
+    bed.ward.pairing().revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
     assert_eq!(alarms(&beds(&bed.ward).await[0]), []);
 }
 
@@ -181,8 +181,8 @@ fn found(bed: &PatientView) -> Vec<(Condition, Priority, State)> {
 }
 
 pub(super) async fn works(ward: &Ward, name: &str) {
-    ward.add_member(name, Role::Nurse, Hash("a hash".into()), false, &by()).await.unwrap();
-    ward.set_duty(name, true, None, &by()).await.unwrap();
+    ward.personnel().add_member(name, Role::Nurse, Hash("a hash".into()), false, &by()).await.unwrap();
+    ward.personnel().set_duty(name, true, None, &by()).await.unwrap();
 }
 
 #[tokio::test]
@@ -193,7 +193,7 @@ async fn a_fast_heart_is_an_alarm_after_its_while_and_asks_for_an_ecg() {
         assert_eq!(found(&seen).len(), usize::from(second >= 10), "after {second} s");
         bed.wait(1);
     }
-    let alarm = bed.ward.alarms().remove(0);
+    let alarm = bed.ward.monitoring().alarms().remove(0);
     assert_eq!(
         (alarm.condition, alarm.priority, &*alarm.text),
         (Condition::TooHigh(Sign::HeartRate), Priority::Medium, "HR 130 > 120")
@@ -209,7 +209,7 @@ async fn a_patient_without_monitoring_is_an_alarm_of_low_and_then_of_high_priori
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
     let lost = LeavingSession { client: DEVICE, patient: id("P001"), session: bed.session.session_id };
-    bed.ward.leave(&lost, &SessionEnd::Lost("cable".into())).await;
+    bed.ward.sessions().leave(&lost, &SessionEnd::Lost("cable".into())).await;
     assert!(found(&beds(&bed.ward).await[0]).is_empty(), "a link may break for a moment");
     bed.wait(5);
     let no_data = |priority| [(Condition::NoData, priority, State::On)];
@@ -231,17 +231,17 @@ async fn a_new_device_that_restarts_before_its_first_upload_is_not_missed_since_
         bed.wait(360);
         bed.hear(BODY, &[(HEART, Ok(70))]).await;
         if is_revoked_first {
-            bed.ward.revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
+            bed.ward.pairing().revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
         }
         let next = proved(&bed.ward, pair(&bed.ward, "JKM-NPQ-RS3").await).await;
-        let next = bed.ward.admit(next, here(2)).await.unwrap().0;
-        bed.ward.take_status(
+        let next = bed.ward.sessions().admit(next, here(2)).await.unwrap().0;
+        bed.ward.devices().take_status(
             BODY,
             &id("P001"),
             &status(Cadence { sample_ms: 30_000, upload_ms: 60_000 }, None),
         );
         let lost = LeavingSession { client: DEVICE, patient: id("P001"), session: next.session_id };
-        bed.ward.leave(&lost, &SessionEnd::Lost("an update".into())).await;
+        bed.ward.sessions().leave(&lost, &SessionEnd::Lost("an update".into())).await;
         bed.wait(10);
         assert_eq!(found(&beds(&bed.ward).await[0]), [], "nothing is due yet");
         // It never comes back.
@@ -256,10 +256,10 @@ async fn a_new_device_that_restarts_before_its_first_upload_is_not_missed_since_
 async fn who_is_left_with_a_silent_device_is_missed_from_then_on() {
     let mut bed = Bed::new().await;
     let spare = pair_as(&bed.ward, "JKM-NPQ-RS3", "P001", ClientId::Wearable(DRAWER)).await;
-    let _spare = bed.ward.admit(proved(&bed.ward, spare).await, here(2)).await.unwrap();
+    let _spare = bed.ward.sessions().admit(proved(&bed.ward, spare).await, here(2)).await.unwrap();
     bed.wait(360);
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
-    bed.ward.revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
+    bed.ward.pairing().revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
     for (wait, priority) in [(10, Priority::Low), (120, Priority::High)] {
         bed.wait(wait);
         assert_eq!(found(&beds(&bed.ward).await[0]), [(Condition::NoData, priority, State::On)]);
@@ -273,24 +273,24 @@ async fn an_alarm_goes_from_one_to_the_next_until_a_person_has_it_and_a_restart_
         works(&bed.ward, name).await;
     }
     bed.hear(BODY, &[NO_BEAT]).await;
-    let with = |ward: &Ward| ward.alarms()[0].call.clone().unwrap();
+    let with = |ward: &Ward| ward.monitoring().alarms()[0].call.clone().unwrap();
     let asked = |who: &str| Standing::Asked { who: who.into() };
     assert_eq!(with(&bed.ward), asked("Ann"));
-    bed.ward.pass_alarm(1, &by(), Some("ann")).await.unwrap();
+    bed.ward.monitoring().pass_alarm(1, &by(), Some("ann")).await.unwrap();
     assert_eq!(with(&bed.ward), asked("Bob"));
     // Who is not asked has to show who they are; without a name nobody has it.
-    let refused = bed.ward.take_alarm(1, &by(), Some("Ann")).await.unwrap_err();
+    let refused = bed.ward.monitoring().take_alarm(1, &by(), Some("Ann")).await.unwrap_err();
     assert_eq!((refused.code(), AlarmError::Nameless.code()), ("pin_needed", "nameless"));
-    assert_eq!(bed.ward.take_alarm(1, &by(), None).await.unwrap_err().code(), "nameless");
-    bed.ward.take_alarm(1, &by(), Some("bob")).await.unwrap();
+    assert_eq!(bed.ward.monitoring().take_alarm(1, &by(), None).await.unwrap_err().code(), "nameless");
+    bed.ward.monitoring().take_alarm(1, &by(), Some("bob")).await.unwrap();
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     // No device is back yet.
-    bed.ward.watch_over();
+    bed.ward.monitoring().watch_over();
     assert_eq!(with(&bed.ward), Standing::Taken { by: "Bob".into() });
-    assert_eq!(bed.ward.take_alarm(1, &by(), Some("Ann")).await.unwrap_err().code(), "taken");
+    assert_eq!(bed.ward.monitoring().take_alarm(1, &by(), Some("Ann")).await.unwrap_err().code(), "taken");
     // Bob goes home, and it is Ann's turn again.
-    bed.ward.set_duty("Bob", false, None, &by()).await.unwrap();
+    bed.ward.personnel().set_duty("Bob", false, None, &by()).await.unwrap();
     assert_eq!(with(&bed.ward), asked("Ann"));
     let steps = noted(&bed.ward, |happening| matches!(happening, Happening::Alarm { .. })).await;
     let who: Vec<&str> = steps.iter().filter_map(|said| said.strip_prefix("P001: ")).collect();
@@ -325,20 +325,20 @@ async fn alarms_go_on_while_the_disk_takes_nothing_and_are_written_afterwards() 
     let mut bed = Bed::new().await;
     let held = hold_disk(&bed.ward).await;
     bed.hear(BODY, &[NO_BEAT]).await;
-    let taken = bed.ward.take_alarm(1, &by(), None).await.unwrap();
+    let taken = bed.ward.monitoring().take_alarm(1, &by(), None).await.unwrap();
     assert_eq!((taken.state, taken.owner.as_deref()), (State::Ack, Some("a test")));
     drop(held);
     bed.ward.write_journal().await.unwrap();
-    let kept = bed.ward.past_alarms(Some(id("P001")), 9).await.unwrap();
+    let kept = bed.ward.monitoring().past_alarms(Some(id("P001")), 9).await.unwrap();
     assert_eq!(kept[0].owner.as_deref(), Some("a test"));
-    assert_eq!(bed.ward.alarm(1).await.unwrap().history.len(), 3);
+    assert_eq!(bed.ward.monitoring().alarm(1).await.unwrap().history.len(), 3);
 }
 
 #[tokio::test]
 async fn a_battery_that_is_nearly_empty_is_an_alarm_until_it_is_charged() {
     let bed = Bed::new().await;
     for (percent, expected) in [(21, ""), (20, "battery 20 %"), (22, "battery 22 %"), (24, "")] {
-        bed.ward.take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(percent)));
+        bed.ward.devices().take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(percent)));
         let seen = beds(&bed.ward).await.remove(0);
         let said: Vec<&str> = seen.needs.iter().map(|need| &*need.text).collect();
         assert_eq!(said.concat(), expected, "{percent} %");
@@ -359,7 +359,7 @@ async fn a_heart_that_stood_still_across_a_restart_may_have_done_so_for_less_lon
             bed.hear(BODY, &[(HEART, Ok(70))]).await;
         }
         bed.ward.write_journal().await.unwrap();
-        let origin = bed.ward.alarm(1).await.unwrap().alarm.origin;
+        let origin = bed.ward.monitoring().alarm(1).await.unwrap().alarm.origin;
         assert_eq!(origin.is_some_and(|origin| origin.starts_with("perhaps shorter")), is_restarted);
     }
 }
@@ -369,13 +369,13 @@ async fn a_restart_charges_no_battery() {
     let mut bed = Bed::new().await;
     let is_low =
         async |ward: &Ward| found(&beds(ward).await[0]).iter().any(|(what, ..)| *what == Condition::Battery);
-    bed.ward.take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(8)));
+    bed.ward.devices().take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(8)));
     assert!(is_low(&bed.ward).await);
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
-    bed.ward.watch_over();
+    bed.ward.monitoring().watch_over();
     assert!(is_low(&bed.ward).await);
-    bed.ward.take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(90)));
+    bed.ward.devices().take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(90)));
     assert!(!is_low(&bed.ward).await);
 }
 
@@ -396,7 +396,7 @@ async fn an_oximeter_alone_that_finds_no_pulse_calls_somebody_and_not_only_while
 async fn a_pulse_of_minutes_ago_hides_no_heart_that_stops_now() {
     let mut bed = Bed::new().await;
     let cadence = Cadence { sample_ms: 300_000, upload_ms: 300_000 };
-    bed.ward.take_status(DRAWER, &id("P001"), &status(cadence, None));
+    bed.ward.devices().take_status(DRAWER, &id("P001"), &status(cadence, None));
     bed.hear(DRAWER, &[(HEART, Ok(70)), (PULSE, Ok(70))]).await;
     bed.wait(60);
     assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
@@ -409,7 +409,7 @@ async fn who_has_an_alarm_about_a_value_has_it_after_a_restart_and_a_device_that
         bed.hear(BODY, &[(HEART, Ok(130))]).await;
         bed.wait(1);
     }
-    bed.ward.take_alarm(1, &by(), None).await.unwrap();
+    bed.ward.monitoring().take_alarm(1, &by(), None).await.unwrap();
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     let seen = bed.hear(BODY, &[(HEART, Ok(130))]).await;
@@ -458,7 +458,7 @@ async fn a_dead_sensor_is_an_alarm_within_seconds_and_one_that_is_not_built_in_i
         bed.ward.write_journal().await.unwrap();
         bed.ward = restarted(&bed.ward).await;
         bed.wait(1);
-        bed.ward.look_after(&[id("P001")]);
+        bed.ward.monitoring().look_after(&[id("P001")]);
         assert_eq!(bed.hear(BODY, &after).await.needs.len(), alarms, "after a restart");
         // One that is not built in keeps no alarm going.
         let is_well = before.contains(&ecg) || alarms == 0;
@@ -472,11 +472,11 @@ async fn a_device_that_breaks_beside_another_is_named_whichever_is_shown() {
     for [first, second] in [[BODY, DRAWER], [DRAWER, BODY]] {
         let mut bed = Bed::new().await;
         let spare = pair_as(&bed.ward, "JKM-NPQ-RS3", "P001", ClientId::Wearable(DRAWER)).await;
-        let _spare = bed.ward.admit(proved(&bed.ward, spare).await, here(2)).await.unwrap();
+        let _spare = bed.ward.sessions().admit(proved(&bed.ward, spare).await, here(2)).await.unwrap();
         for (device, reading) in [(first, Ok(97)), (second, Ok(97)), (second, Err(Reason::NO_SIGNAL))] {
             bed.hear(device, &[ecg, (oxygen, reading)]).await;
         }
-        let all = bed.ward.wearables().await.unwrap().into_iter();
+        let all = bed.ward.overview().wearables().await.unwrap().into_iter();
         let broken: Vec<String> = all.filter(|one| one.has_dead_sensor).map(|one| one.id).collect();
         assert_eq!(broken, [second.to_string()]);
     }
@@ -492,7 +492,11 @@ async fn a_fast_heart_that_stops_does_not_go_on_reading_as_fast() {
         }
     }
     works(&bed.ward, "Ann").await;
-    bed.ward.take_alarm(bed.ward.alarms()[0].alarm, &by(), Some("Ann")).await.unwrap();
+    bed.ward
+        .monitoring()
+        .take_alarm(bed.ward.monitoring().alarms()[0].alarm, &by(), Some("Ann"))
+        .await
+        .unwrap();
     let needs = bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await.needs;
     let texts: Vec<&str> = needs.iter().take(2).map(|need| &*need.text).collect();
     assert_eq!(texts, ["NO HEARTBEAT", "HR 130 > 120 (last value, none now)"]);
@@ -503,7 +507,7 @@ async fn whoever_comes_back_from_a_standby_was_not_forgotten_there() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
     let until = bed.ward.now().wall + Duration::from_secs(3_600);
-    bed.ward.standby(&id("P001"), Some(until), &by()).await.unwrap();
+    bed.ward.admissions().standby(&id("P001"), Some(until), &by()).await.unwrap();
     bed.wait(3_590);
     assert!(found(&beds(&bed.ward).await[0]).is_empty());
     bed.wait(20);
@@ -514,9 +518,13 @@ async fn whoever_comes_back_from_a_standby_was_not_forgotten_there() {
 async fn what_root_had_taken_goes_to_the_first_who_work_here() {
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[NO_BEAT]).await;
-    bed.ward.take_alarm(1, &by(), None).await.unwrap();
+    bed.ward.monitoring().take_alarm(1, &by(), None).await.unwrap();
     works(&bed.ward, "Ann").await;
-    assert_eq!(bed.ward.alarms()[0].call, Some(Standing::Everybody {}), "she was not on duty yet");
+    assert_eq!(
+        bed.ward.monitoring().alarms()[0].call,
+        Some(Standing::Everybody {}),
+        "she was not on duty yet"
+    );
 }
 
 #[tokio::test]
@@ -525,10 +533,10 @@ async fn a_discharge_raises_no_alarm_whenever_the_ward_looks_meanwhile() {
     bed.wait(600);
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
     let (ward, patient, by) = (&bed.ward, id("P001"), by());
-    let mut discharge = std::pin::pin!(ward.discharge(&patient, &by));
+    let mut discharge = std::pin::pin!(ward.admissions().discharge(&patient, &by));
     let looked_at = std::future::poll_fn(|context| {
         let polled = discharge.as_mut().poll(context);
-        ward.watch_over();
+        ward.monitoring().watch_over();
         polled
     });
     looked_at.await.unwrap();
@@ -540,13 +548,14 @@ async fn the_handover_has_who_has_not_confirmed_an_emergency_and_the_alarms_of_w
     let mut bed = Bed::new().await;
     bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await;
     let (ward, by) = (&bed.ward, By::program("a test"));
-    ward.discharge(&id("P001"), &by).await.unwrap();
+    ward.admissions().discharge(&id("P001"), &by).await.unwrap();
     ward.write_journal().await.unwrap();
     let other = enter(ward, "B").await.id;
     let own = [(Sign::SpO2, Some("82..".parse().unwrap()))];
-    ward.limit(&id(&other), None, own.into(), &by).await.unwrap();
+    ward.monitoring().limit(&id(&other), None, own.into(), &by).await.unwrap();
     let (kind, expires_in) = (view::AlertKind::Emergency, Duration::from_secs(60));
-    ward.raise_alert(AlertRequest { kind, text: "Fire".into(), to: None, expires_in, cancels: None, by })
+    ward.broadcasts()
+        .raise_alert(AlertRequest { kind, text: "Fire".into(), to: None, expires_in, cancels: None, by })
         .await
         .unwrap();
     let page = async |sees: bool| {

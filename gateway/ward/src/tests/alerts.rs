@@ -23,19 +23,19 @@ async fn an_alert_does_not_wait_for_the_disk_and_is_recorded_once_when_that_work
         by: By::program("a test"),
     };
     let held = hold_disk(&ward).await;
-    let fire = ward.raise_alert(request("Fire", None)).await.unwrap();
-    let over = ward.raise_alert(request("It is out", Some(fire))).await.unwrap();
-    let reports = ward.alerts(10).await.unwrap();
+    let fire = ward.broadcasts().raise_alert(request("Fire", None)).await.unwrap();
+    let over = ward.broadcasts().raise_alert(request("It is out", Some(fire))).await.unwrap();
+    let reports = ward.broadcasts().alerts(10).await.unwrap();
     assert_eq!(reports.len(), 2);
     assert!(reports.iter().all(|report| !report.recorded), "{reports:?}");
     assert_eq!(reports[1].cancelled_by, Some(over.to_string()));
     assert_ne!(ward.unrecorded(), Left::default());
 
     drop(held);
-    ward.write_late().await;
+    ward.broadcasts().write_late().await;
     assert_eq!(ward.unrecorded(), Left::default());
-    ward.write_late().await;
-    let reports = ward.alerts(10).await.unwrap();
+    ward.broadcasts().write_late().await;
+    let reports = ward.broadcasts().alerts(10).await.unwrap();
     let said: Vec<_> = reports.iter().map(|report| (report.text.as_str(), report.recorded)).collect();
     assert_eq!(said, [("It is out", true), ("Fire", true)]);
     assert_eq!(noted(&ward, |h| matches!(h, Happening::Alert { .. })).await.len(), 2);
@@ -93,8 +93,8 @@ async fn a_receipt_that_is_written_late_while_the_report_is_read_is_in_it() {
     paired.await.unwrap();
     let (text, expires_in, by) = ("Fire".into(), Duration::from_secs(60), By::program("a test"));
     let request = AlertRequest { kind: AlertKind::Emergency, text, to: None, expires_in, cancels: None, by };
-    let id = ward.raise_alert(request).await.unwrap();
-    ward.write_late().await;
+    let id = ward.broadcasts().raise_alert(request).await.unwrap();
+    ward.broadcasts().write_late().await;
     let alert = ward.store.read(move |view| view.alert(id)).await.unwrap().unwrap();
     let receipt =
         Receipt::sign(&alert, Stage::Decrypted, now, &patient, &ward.identity().alerts.verifying_key(), &key);
@@ -106,11 +106,11 @@ async fn a_receipt_that_is_written_late_while_the_report_is_read_is_in_it() {
     // The store answers the report before the receipt is written, and the report goes on after that.
     let (hold, held) = std::sync::mpsc::channel::<()>();
     let mut busy = Box::pin(ward.store.read(move |_| Ok(held.recv().is_err())));
-    let mut report = Box::pin(ward.report(id));
+    let mut report = Box::pin(ward.broadcasts().report(id));
     assert!((&mut busy).now_or_never().is_none() && (&mut report).now_or_never().is_none());
     drop(hold);
     ward.store.read(|_| Ok(())).await.unwrap();
-    ward.write_late().await;
+    ward.broadcasts().write_late().await;
     assert_eq!(ward.unrecorded(), Left::default());
     assert_eq!(report.await.unwrap().decrypted, 1);
 }

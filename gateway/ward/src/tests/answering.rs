@@ -18,14 +18,17 @@ async fn stopped() -> Bed {
 #[tokio::test]
 async fn when_all_are_asked_somebody_off_duty_needs_a_pin_and_all_who_had_it_are_named() {
     let bed = stopped().await;
-    bed.ward.take_alarm(1, &by(), Some("Ann")).await.unwrap();
-    bed.ward.set_duty("Ann", false, None, &by()).await.unwrap();
-    bed.ward.pass_alarm(1, &by(), Some("Bob")).await.unwrap();
-    assert_eq!(bed.ward.alarms()[0].with().unwrap(), "asking everybody");
-    assert_eq!(bed.ward.take_alarm(1, &by(), Some("Ann")).await.unwrap_err().code(), "pin_needed");
-    bed.ward.take_alarm(1, &by(), Some("Bob")).await.unwrap();
+    bed.ward.monitoring().take_alarm(1, &by(), Some("Ann")).await.unwrap();
+    bed.ward.personnel().set_duty("Ann", false, None, &by()).await.unwrap();
+    bed.ward.monitoring().pass_alarm(1, &by(), Some("Bob")).await.unwrap();
+    assert_eq!(bed.ward.monitoring().alarms()[0].with().unwrap(), "asking everybody");
+    assert_eq!(
+        bed.ward.monitoring().take_alarm(1, &by(), Some("Ann")).await.unwrap_err().code(),
+        "pin_needed"
+    );
+    bed.ward.monitoring().take_alarm(1, &by(), Some("Bob")).await.unwrap();
     bed.ward.write_journal().await.unwrap();
-    assert_eq!(bed.ward.alarm(1).await.unwrap().takers().unwrap().0, ["Ann", "Bob"]);
+    assert_eq!(bed.ward.monitoring().alarm(1).await.unwrap().takers().unwrap().0, ["Ann", "Bob"]);
 }
 
 #[tokio::test]
@@ -36,10 +39,10 @@ async fn a_heart_stood_still_until_it_beat_again_however_late_somebody_saw_that(
         bed.hear(BODY, &[(KnownQuantity::HEART_RATE, Ok(70))]).await;
     }
     bed.ward.write_journal().await.unwrap();
-    let unseen = bed.ward.alarm(1).await.unwrap().alarm;
-    bed.ward.take_alarm(1, &by(), Some("Bob")).await.unwrap();
+    let unseen = bed.ward.monitoring().alarm(1).await.unwrap().alarm;
+    bed.ward.monitoring().take_alarm(1, &by(), Some("Bob")).await.unwrap();
     bed.ward.write_journal().await.unwrap();
-    let seen = bed.ward.alarm(1).await.unwrap().alarm;
+    let seen = bed.ward.monitoring().alarm(1).await.unwrap().alarm;
     assert!(unseen.ended.is_none() && seen.ended.is_some());
     assert!(seen.for_ms == unseen.for_ms && (10_000..30_000).contains(&seen.for_ms), "{seen:?}");
 }

@@ -35,7 +35,8 @@ async fn says(ward: &Ward, signed_for: &str, body: Body) -> Result<Reply, Fault>
     let key = SigningKey::from_secret(&Secret::new([2; 32]));
     let content = Content { id: new_id(), time: UnixMillis(0), author: Author::Patient, body };
     let entry = content.sign(&ward.identity.alerts.verifying_key(), &id(signed_for), &key).unwrap();
-    ward.consult(id("P001"), key.verifying_key(), Arc::clone(&ward.identity), Request::Post((&entry).into()))
+    ward.messaging()
+        .consult(id("P001"), key.verifying_key(), Arc::clone(&ward.identity), Request::Post((&entry).into()))
         .await
 }
 
@@ -46,12 +47,12 @@ async fn asks(ward: &Ward) -> MessageId {
 }
 
 async fn answers(ward: &Ward) -> u64 {
-    ward.send_message(&id("P001"), new_id(), "Yes", None, &nurse("Ann")).await.unwrap()
+    ward.messaging().send_message(&id("P001"), new_id(), "Yes", None, &nurse("Ann")).await.unwrap()
 }
 
 /// Whether the bed says that a question waits, and whether that is an alarm.
 async fn waits(ward: &Ward) -> [bool; 2] {
-    let bed = ward.patients().await.unwrap().remove(0);
+    let bed = ward.overview().patients().await.unwrap().remove(0);
     let alarm = bed.needs.iter().find(|alarm| alarm.condition == Condition::Question);
     assert!(alarm.is_none_or(|alarm| alarm.priority == Priority::Low));
     [bed.question_since.is_some(), alarm.is_some()]
@@ -65,26 +66,33 @@ async fn a_question_waits_over_a_restart_and_a_standby_and_is_an_alarm_until_som
     assert_eq!(waits(&bed.ward).await, [true, false]);
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
-    bed.ward.standby(&patient, Some(bed.ward.now().wall + Duration::from_secs(HOUR)), &by()).await.unwrap();
+    bed.ward
+        .admissions()
+        .standby(&patient, Some(bed.ward.now().wall + Duration::from_secs(HOUR)), &by())
+        .await
+        .unwrap();
     bed.wait(60);
-    bed.ward.messages(&patient, 9, None, &by()).await.unwrap();
+    bed.ward.messaging().messages(&patient, 9, None, &by()).await.unwrap();
     answers(&bed.ward).await;
-    bed.ward.messages(&patient, 9, None, &nurse("Ann")).await.unwrap();
-    bed.ward.watch_over();
+    bed.ward.messaging().messages(&patient, 9, None, &nurse("Ann")).await.unwrap();
+    bed.ward.monitoring().watch_over();
     assert_eq!(waits(&bed.ward).await, [true, true], "reading is no answer, nor is writing without it");
     let answer = answers(&bed.ward).await;
     assert_eq!(waits(&bed.ward).await, [false, false]);
-    assert!(matches!(bed.ward.withdraw(&patient, answer, &nurse("Bob")).await, Err(ConsultError::NotOwn(_))));
-    assert_eq!(bed.ward.withdraw(&patient, answer, &nurse("Ann")).await.unwrap().text, None);
+    assert!(matches!(
+        bed.ward.messaging().withdraw(&patient, answer, &nurse("Bob")).await,
+        Err(ConsultError::NotOwn(_))
+    ));
+    assert_eq!(bed.ward.messaging().withdraw(&patient, answer, &nurse("Ann")).await.unwrap().text, None);
     assert_eq!(waits(&bed.ward).await, [true, true], "nor is one that was withdrawn");
-    assert_eq!(bed.ward.needs_no_answer(&patient, &by()).await.unwrap(), 1);
+    assert_eq!(bed.ward.messaging().needs_no_answer(&patient, &by()).await.unwrap(), 1);
     assert_eq!(waits(&bed.ward).await, [false, false]);
 }
 
 #[tokio::test]
 async fn a_bed_tells_of_the_clinics_last_message_until_its_patient_has_read_it() {
     let (mut bed, patient) = (Bed::new().await, id("P001"));
-    let unread = async |ward: &Ward| ward.patients().await.unwrap().remove(0).last_unread;
+    let unread = async |ward: &Ward| ward.overview().patients().await.unwrap().remove(0).last_unread;
     let first = answers(&bed.ward).await;
     let earlier = unread(&bed.ward).await;
     bed.wait(60);
@@ -92,9 +100,9 @@ async fn a_bed_tells_of_the_clinics_last_message_until_its_patient_has_read_it()
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     assert!(earlier.is_some() && unread(&bed.ward).await > earlier, "an old one hides no new one");
-    bed.ward.withdraw(&patient, second, &nurse("Ann")).await.unwrap();
+    bed.ward.messaging().withdraw(&patient, second, &nurse("Ann")).await.unwrap();
     assert_eq!(unread(&bed.ward).await, earlier);
-    bed.ward.mark(&patient, vec![1], first, first, first).await.unwrap();
+    bed.ward.messaging().mark(&patient, vec![1], first, first, first).await.unwrap();
     assert_eq!(unread(&bed.ward).await, None, "a withdrawal is nothing to read");
 }
 
@@ -102,10 +110,11 @@ async fn a_bed_tells_of_the_clinics_last_message_until_its_patient_has_read_it()
 async fn who_is_admitted_again_after_a_restart_still_has_their_unread_message() {
     let (mut bed, patient) = (Bed::new().await, id("P001"));
     answers(&bed.ward).await;
-    bed.ward.discharge(&patient, &by()).await.unwrap();
+    bed.ward.admissions().discharge(&patient, &by()).await.unwrap();
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     bed.ward
+        .admissions()
         .admit_person(
             Some(patient.clone()),
             gateway_model::person::Details { name: Some("A".into()), ..Default::default() },
@@ -121,11 +130,18 @@ async fn a_message_that_crosses_a_question_does_not_answer_it() {
     let bed = Bed::new().await;
     let question = asks(&bed.ward).await;
     answers(&bed.ward).await;
-    assert!(matches!(bed.ward.needs_no_answer(&id("P001"), &by()).await, Err(ConsultError::Unread(_))));
+    assert!(matches!(
+        bed.ward.messaging().needs_no_answer(&id("P001"), &by()).await,
+        Err(ConsultError::Unread(_))
+    ));
     assert_eq!(waits(&bed.ward).await, [true, false]);
     says(&bed.ward, "P001", Body::Withdrawal(question)).await.unwrap();
-    bed.ward.send_message(&id("P001"), new_id(), "take\n\u{202e}51 mg", None, &by()).await.unwrap();
-    let shown = bed.ward.messages(&id("P001"), 1, None, &by()).await.unwrap();
+    bed.ward
+        .messaging()
+        .send_message(&id("P001"), new_id(), "take\n\u{202e}51 mg", None, &by())
+        .await
+        .unwrap();
+    let shown = bed.ward.messaging().messages(&id("P001"), 1, None, &by()).await.unwrap();
     assert_eq!(shown.messages[0].text.as_deref(), Some("take\n51 mg"), "no page shows a dose reversed");
     assert_eq!(waits(&bed.ward).await, [false, false]);
     let anothers = says(&bed.ward, "P002", Body::Text { text: "x".into(), attachment: None }).await;
@@ -136,10 +152,12 @@ async fn a_message_that_crosses_a_question_does_not_answer_it() {
 async fn a_file_and_its_message_can_be_sent_again_and_are_there_once() {
     let (bed, patient, message) = (Bed::new().await, id("P001"), new_id());
     let (size, ward) = (CHUNK + 5, &bed.ward);
-    let attach =
-        |offset, bytes: u32| ward.attach(&patient, message, size.into(), offset, vec![b'a'; bytes as usize]);
-    let send =
-        async |text, name: &str| ward.send_message(&patient, message, text, Some(name.into()), &by()).await;
+    let attach = |offset, bytes: u32| {
+        ward.messaging().attach(&patient, message, size.into(), offset, vec![b'a'; bytes as usize])
+    };
+    let send = async |text, name: &str| {
+        ward.messaging().send_message(&patient, message, text, Some(name.into()), &by()).await
+    };
     assert!(matches!(attach(0, 7).await, Err(ConsultError::Upload)), "no chunk, and not the rest");
     assert_eq!([attach(0, CHUNK).await.unwrap(), attach(0, CHUNK).await.unwrap()], [CHUNK; 2]);
     assert!(matches!(send("", "a.txt").await, Err(ConsultError::Upload)));
@@ -149,12 +167,13 @@ async fn a_file_and_its_message_can_be_sent_again_and_are_there_once() {
     assert!(matches!(send("edited", "a.txt").await, Err(ConsultError::Id)));
 
     let forgotten = new_id();
-    ward.attach(&patient, forgotten, 1, 0, vec![b'a']).await.unwrap();
+    ward.messaging().attach(&patient, forgotten, 1, 0, vec![b'a']).await.unwrap();
     bed.wait(25 * HOUR);
     ward.each_minute().await;
-    let late = ward.send_message(&patient, forgotten, "", Some("a.txt".into()), &by()).await;
+    let late = ward.messaging().send_message(&patient, forgotten, "", Some("a.txt".into()), &by()).await;
     assert!(
-        matches!(late, Err(ConsultError::Upload)) && ward.attachment(&patient, 1, 0, &by()).await.is_ok()
+        matches!(late, Err(ConsultError::Upload))
+            && ward.messaging().attachment(&patient, 1, 0, &by()).await.is_ok()
     );
 }
 
@@ -165,20 +184,23 @@ async fn access_ends_after_an_emergency_and_with_the_job_and_no_revocation_lets_
         works(&bed.ward, name).await;
     }
     // Without a wearable nothing is an alarm, however long it takes.
-    bed.ward.revoke(ClientKind::Wearable, &DEVICE.to_string(), &by()).await.unwrap();
-    let ties = |bed: &Bed| [&ann, &bob].map(|who| bed.ward.tie(who, &patient));
+    bed.ward.pairing().revoke(ClientKind::Wearable, &DEVICE.to_string(), &by()).await.unwrap();
+    let ties = |bed: &Bed| [&ann, &bob].map(|who| bed.ward.grants().tie(who, &patient));
     assert_eq!(ties(&bed), [Tie::Ward; 2]);
-    bed.ward.grant("ann", &patient, true, &by()).await.unwrap();
-    assert!(matches!(bed.ward.take_emergency_access(&patient, " x ", &bob).await, Err(ConsultError::Reason)));
-    bed.ward.take_emergency_access(&patient, "found on the floor", &bob).await.unwrap();
+    bed.ward.grants().grant("ann", &patient, true, &by()).await.unwrap();
+    assert!(matches!(
+        bed.ward.grants().take_emergency_access(&patient, " x ", &bob).await,
+        Err(ConsultError::Reason)
+    ));
+    bed.ward.grants().take_emergency_access(&patient, "found on the floor", &bob).await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     assert_eq!(ties(&bed), [Tie::Given, Tie::Emergency]);
-    assert!(matches!(bed.ward.withdraw(&patient, 1, &bob).await, Err(ConsultError::NotOwn(1))));
+    assert!(matches!(bed.ward.messaging().withdraw(&patient, 1, &bob).await, Err(ConsultError::NotOwn(1))));
     bed.wait(HOUR);
     assert_eq!(ties(&bed), [Tie::Given, Tie::None]);
-    bed.ward.remove_member("Ann", &by()).await.unwrap();
+    bed.ward.personnel().remove_member("Ann", &by()).await.unwrap();
     assert_eq!(ties(&bed), [Tie::None; 2]);
-    bed.ward.open_access(&patient, &by()).await.unwrap();
+    bed.ward.grants().open_access(&patient, &by()).await.unwrap();
     assert_eq!(ties(&bed), [Tie::Ward; 2]);
 }
 
@@ -188,10 +210,12 @@ async fn all_are_told_of_a_question_that_nobody_on_duty_may_read() {
     for name in ["Ann", "Bob"] {
         works(&bed.ward, name).await;
     }
-    let worries = async || bed.ward.status_of(&bed.ward.paired().await.unwrap()).all_worries().concat();
-    bed.ward.grant("Ann", &patient, true, &by()).await.unwrap();
+    let worries = async || {
+        bed.ward.overview().status_of(&bed.ward.overview().paired().await.unwrap()).all_worries().concat()
+    };
+    bed.ward.grants().grant("Ann", &patient, true, &by()).await.unwrap();
     asks(&bed.ward).await;
     assert_eq!(worries().await, "");
-    bed.ward.set_duty("Ann", false, None, &by()).await.unwrap();
+    bed.ward.personnel().set_duty("Ann", false, None, &by()).await.unwrap();
     assert!(worries().await.starts_with("P001: a question or an alarm waits"));
 }

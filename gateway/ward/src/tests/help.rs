@@ -13,25 +13,25 @@ use crate::fixtures::{by, restarted};
 const CALL: (KnownQuantity, Result<i32, protocol::reading::Reason>) = (KnownQuantity::CALL_FOR_HELP, Ok(1));
 
 fn call(bed: &Bed, seconds_ago: u64) {
-    bed.ward.take_help(&id("P001"), Help { is_needed: true, ms_ago: seconds_ago * 1_000 });
+    bed.ward.monitoring().take_help(&id("P001"), Help { is_needed: true, ms_ago: seconds_ago * 1_000 });
 }
 
 fn take_back(bed: &Bed) {
     bed.wait(2);
-    bed.ward.take_help(&id("P001"), Help { is_needed: false, ms_ago: 0 });
+    bed.ward.monitoring().take_help(&id("P001"), Help { is_needed: false, ms_ago: 0 });
 }
 
 /// The call that there is: its number, how urgent it is, and how it stands.
 fn found(bed: &Bed) -> Option<(u64, Priority, State)> {
-    bed.ward.watch_over();
-    let alarms = bed.ward.alarms();
+    bed.ward.monitoring().watch_over();
+    let alarms = bed.ward.monitoring().alarms();
     let call = alarms.iter().find(|alarm| alarm.condition == Condition::Help)?;
     Some((call.alarm, call.priority, call.state))
 }
 
 async fn take(bed: &Bed, name: &str) {
     let number = found(bed).unwrap().0;
-    bed.ward.take_alarm(number, &by(), Some(name)).await.unwrap();
+    bed.ward.monitoring().take_alarm(number, &by(), Some(name)).await.unwrap();
 }
 
 #[tokio::test]
@@ -39,8 +39,14 @@ async fn a_stopped_heart_stands_before_older_alarms_of_its_priority() {
     let mut bed = Bed::new().await;
     call(&bed, 0);
     bed.hear(BODY, &[(HEART, Err(protocol::reading::Reason::NO_BEAT))]).await;
-    let first: Vec<_> =
-        bed.ward.alarms().iter().take(2).map(|alarm| (alarm.condition, alarm.priority)).collect();
+    let first: Vec<_> = bed
+        .ward
+        .monitoring()
+        .alarms()
+        .iter()
+        .take(2)
+        .map(|alarm| (alarm.condition, alarm.priority))
+        .collect();
     assert_eq!(first, [(Condition::NoHeartbeat, Priority::High), (Condition::Help, Priority::High)]);
 }
 
@@ -48,12 +54,12 @@ async fn a_stopped_heart_stands_before_older_alarms_of_its_priority() {
 async fn no_standby_hides_a_call_for_help_and_no_device_ends_it() {
     let mut bed = Bed::new().await;
     let until = bed.ward.now().wall + Duration::from_secs(3_600);
-    bed.ward.standby(&id("P001"), Some(until), &by()).await.unwrap();
+    bed.ward.admissions().standby(&id("P001"), Some(until), &by()).await.unwrap();
     call(&bed, 0);
     assert_eq!(found(&bed), Some((1, Priority::High, State::On)));
-    assert_eq!(bed.ward.alarms()[0].text, "CALLS FOR HELP");
+    assert_eq!(bed.ward.monitoring().alarms()[0].text, "CALLS FOR HELP");
     let until = bed.ward.now().wall + Duration::from_secs(7_200);
-    bed.ward.standby(&id("P001"), Some(until), &by()).await.unwrap();
+    bed.ward.admissions().standby(&id("P001"), Some(until), &by()).await.unwrap();
     bed.ward.with_alarms(|state, now| state.take_off(&id("P001"), BODY, None, now));
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
     assert_eq!(found(&bed), Some((1, Priority::High, State::On)));
@@ -74,7 +80,7 @@ async fn a_call_is_one_however_often_it_is_said_and_who_waits_in_vain_calls_othe
         works(&bed.ward, name).await;
     }
     call(&bed, 0);
-    let with = |bed: &Bed| bed.ward.alarms()[0].call.clone().unwrap();
+    let with = |bed: &Bed| bed.ward.monitoring().alarms()[0].call.clone().unwrap();
     let taken = || Standing::Taken { by: "Ann".into() };
     take(&bed, "Ann").await;
     bed.wait(50);
@@ -121,7 +127,7 @@ async fn a_call_on_a_wearable_is_heard_once_also_when_it_comes_late() {
     };
     show(&bed, &late);
     assert!(found(&bed).is_some());
-    assert!(bed.ward.alarms()[0].for_ms >= 600_000, "{:?}", bed.ward.alarms());
+    assert!(bed.ward.monitoring().alarms()[0].for_ms >= 600_000, "{:?}", bed.ward.monitoring().alarms());
     take(&bed, "Ann").await;
     take_back(&bed);
     show(&bed, &late);
@@ -146,7 +152,7 @@ async fn what_is_taken_back_late_ends_no_newer_call() {
     let bed = Bed::new().await;
     let take_back = |seconds: u64| {
         let help = Help { is_needed: false, ms_ago: seconds * 1_000 };
-        bed.ward.take_help(&id("P001"), help);
+        bed.ward.monitoring().take_help(&id("P001"), help);
     };
     // Made and taken back while there was no connection; the wearable called later and comes first, or last.
     call(&bed, 60);
@@ -166,8 +172,8 @@ async fn an_alarm_has_the_telephone_number_of_who_calls_or_has_no_room() {
     for (room, of_the_heart) in [("", Some("030 1234")), ("12", None)] {
         let change =
             serde_json::from_value(serde_json::json!({ "room": room, "phone": "030 1234" })).unwrap();
-        bed.ward.edit_person(&id("P001"), change, &by()).await.unwrap();
-        let alarms = bed.ward.alarms();
+        bed.ward.admissions().edit_person(&id("P001"), change, &by()).await.unwrap();
+        let alarms = bed.ward.monitoring().alarms();
         let phones: Vec<_> = alarms.iter().take(2).map(|alarm| alarm.phone.as_deref()).collect();
         assert_eq!(phones, [of_the_heart, Some("030 1234")]);
     }

@@ -14,7 +14,7 @@ async fn a_device_whose_rows_are_damaged_keeps_no_other_from_being_stored() {
     let folder = tempfile::tempdir().unwrap();
     let beds = ["a", "b"].map(|patient| Bed::new("h", "w", patient).unwrap());
     let (before, names) = (ward(folder.path()), ["h_a".into(), "h_b".into()]);
-    let keys = before.change_keys(&names, KeyChange::Provision, &By::program("a test")).await.unwrap();
+    let keys = before.mqtt().change_keys(&names, KeyChange::Provision, &By::program("a test")).await.unwrap();
     let send = async |ward: &Arc<Ward>| {
         let arrived = ward.now().wall;
         let vitals = Vitals { values: [Some(70.0); 11], time: Some(arrived), ..Vitals::default() };
@@ -32,10 +32,10 @@ async fn a_device_whose_rows_are_damaged_keeps_no_other_from_being_stored() {
             is_repeat: false,
             arrived,
         });
-        ward.take_messages(&messages, &Source { url: "mqtt".into(), cadence: Cadence::UNTOLD }).await
+        ward.mqtt().take_messages(&messages, &Source { url: "mqtt".into(), cadence: Cadence::UNTOLD }).await
     };
     send(&before).await.unwrap();
-    let damaged = before.hospital().devices[&beds[0].device].stored.id;
+    let damaged = before.mqtt().hospital().devices[&beds[0].device].stored.id;
     before.store.clone().close().await;
     assert!(send(&before).await.is_err(), "what a closed store did not take stays with the broker");
 
@@ -49,24 +49,27 @@ async fn a_device_whose_rows_are_damaged_keeps_no_other_from_being_stored() {
     let after = ward(folder.path());
     after.take_over(&Left::default()).await.unwrap();
     send(&after).await.unwrap();
-    assert_eq!(after.vitals(&beds[1].patient, None, 9).await.unwrap().len(), 2);
-    assert_eq!(after.keys(Some("h_a")).await.unwrap()[0].dropped, [(Refusal::NotStored, 1)].into());
+    assert_eq!(after.records().vitals(&beds[1].patient, None, 9).await.unwrap().len(), 2);
+    assert_eq!(after.mqtt().keys(Some("h_a")).await.unwrap()[0].dropped, [(Refusal::NotStored, 1)].into());
 }
 
 #[tokio::test]
 async fn a_new_device_does_not_bring_back_the_erased_patient_of_its_topic() {
     let folder = tempfile::tempdir().unwrap();
     let (ward, bed, by) = (ward(folder.path()), Bed::new("h", "w", "a").unwrap(), By::program("a test"));
-    let keys = ward.change_keys(&["h_a".into()], KeyChange::Provision, &by).await.unwrap();
+    let keys = ward.mqtt().change_keys(&["h_a".into()], KeyChange::Provision, &by).await.unwrap();
     let (patient, arrived) = (bed.patient.clone(), ward.now().wall);
     ward.store.write(move |ledger| ledger.erase(&patient, arrived)).await.unwrap();
     let vitals = Vitals { values: [Some(70.0); 11], time: Some(arrived), ..Vitals::default() };
     let content = Content::Sealed(Sealed::new(&vitals, &keys[&bed.device].key, [1; 16]));
     let (topic, payload) = (bed.topic(), Envelope { content, sent: None }.write(&bed, Duration::ZERO));
     let message = Message { topic: topic.as_bytes(), payload: payload.as_bytes(), is_repeat: false, arrived };
-    ward.take_messages(&[message], &Source { url: "mqtt".into(), cadence: Cadence::UNTOLD }).await.unwrap();
+    ward.mqtt()
+        .take_messages(&[message], &Source { url: "mqtt".into(), cadence: Cadence::UNTOLD })
+        .await
+        .unwrap();
     assert_eq!(
-        (ward.people(true).await.unwrap().len(), ward.store.read(|view| view.samples()).await),
+        (ward.admissions().people(true).await.unwrap().len(), ward.store.read(|view| view.samples()).await),
         (0, Ok(0))
     );
 }

@@ -16,13 +16,17 @@ const FEVER: Condition = Condition::TooHigh(Sign::Temperature);
 async fn with_box(patient: &str) -> Bed {
     let bed = Bed::new().await;
     let (name, key) = (|| "box".parse().unwrap(), pico::Key::new([1; 16], [2; 16]));
-    bed.ward.import_legacy([(name(), key)].into(), [(name(), id(patient))].into(), &by()).await.unwrap();
+    bed.ward
+        .legacy()
+        .import_legacy([(name(), key)].into(), [(name(), id(patient))].into(), &by())
+        .await
+        .unwrap();
     bed
 }
 
 /// For so many seconds the box sends this temperature, in tenths, and once a second 37 °C; what stands then.
 async fn hear(bed: &mut Bed, patient: &str, seconds: u32, tenths: i32, is_replayed: bool) -> Vec<Condition> {
-    let device = *bed.ward.watch_legacy().borrow().keys().next().unwrap();
+    let device = *bed.ward.legacy().watch_legacy().borrow().keys().next().unwrap();
     for _ in 0..seconds {
         bed.wait(1);
         for mantissa in [370].into_iter().chain([tenths; 18]) {

@@ -7,12 +7,12 @@ use crate::fixtures::{admitted, here, pair, proved, restarted, started};
 async fn a_gateway_that_is_shown_a_later_life_serves_nobody_until_a_person_says_that_it_is_the_right_one() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    assert_eq!(ward.life(&ward.identity().alerts), Life::default());
+    assert_eq!(ward.failover().life(&ward.identity().alerts), Life::default());
     let device = admitted(&ward, "ABC-DEF-GH2").await;
     let forged = Life::sign(UnixMillis(9), &SigningKey::from_secret(&Secret::new([9; 32])));
-    assert_eq!(ward.hear_life(&forged).await, Err(Fault::DeniedProof("signature of LIFE")));
+    assert_eq!(ward.failover().hear_life(&forged).await, Err(Fault::DeniedProof("signature of LIFE")));
     assert_eq!(
-        (ward.replaced_since(), device.end.get().copied()),
+        (ward.failover().replaced_since(), device.end.get().copied()),
         (None, None),
         "anybody can claim a number"
     );
@@ -21,27 +21,31 @@ async fn a_gateway_that_is_shown_a_later_life_serves_nobody_until_a_person_says_
     let client = pair(&ward, "BCD-EFG-HJ3").await;
     let on_its_way = proved(&ward, client).await;
     for _ in 0..2 {
-        ward.hear_life(&later).await.unwrap();
+        ward.failover().hear_life(&later).await.unwrap();
     }
     assert_eq!(
         device.end.get().copied(),
         Some(End::Farewell(Farewell::Shutdown)),
         "it comes back, to the other one"
     );
-    assert_eq!(ward.admit(on_its_way, here(2)).await.err(), Some(Fault::DeniedBusy));
+    assert_eq!(ward.sessions().admit(on_its_way, here(2)).await.err(), Some(Fault::DeniedBusy));
     let is_about_lives =
         |happening: &Happening| matches!(happening, Happening::Replaced { .. } | Happening::TookOver { .. });
     let said = noted(&ward, is_about_lives).await;
     assert!(said.len() == 1 && said[0].contains("since 1970-01-01T00:00:00.009Z"), "{said:?}");
 
     let ward = restarted(&ward).await;
-    assert_eq!(ward.replaced_since(), Some(UnixMillis(9)), "it is written down");
-    ward.begin_life(&By::program("a test")).await.unwrap();
+    assert_eq!(ward.failover().replaced_since(), Some(UnixMillis(9)), "it is written down");
+    ward.failover().begin_life(&By::program("a test")).await.unwrap();
     assert_eq!(noted(&ward, is_about_lives).await.len(), 2);
     for ward in [&ward, &restarted(&ward).await] {
-        let own = ward.life(&ward.identity().alerts).verify(&ward.identity().alerts.verifying_key()).unwrap();
-        assert!(own > UnixMillis(9) && ward.replaced_since().is_none());
-        ward.hear_life(&later).await.unwrap();
-        assert_eq!(ward.replaced_since(), None, "an earlier one");
+        let own = ward
+            .failover()
+            .life(&ward.identity().alerts)
+            .verify(&ward.identity().alerts.verifying_key())
+            .unwrap();
+        assert!(own > UnixMillis(9) && ward.failover().replaced_since().is_none());
+        ward.failover().hear_life(&later).await.unwrap();
+        assert_eq!(ward.failover().replaced_since(), None, "an earlier one");
     }
 }

@@ -10,15 +10,15 @@ async fn a_login_overtaken_by_its_own_replacement_is_refused() {
     let old = pair(&ward, "ABC-DEF-GH2").await;
     let secret = *old.login.to_secret().expose();
     let first = proved(&ward, old).await;
-    let _first = ward.admit(first, here(1)).await.unwrap();
+    let _first = ward.sessions().admit(first, here(1)).await.unwrap();
 
     let again = LoginKey::from_secret(ClientKind::Wearable, secret).unwrap();
     let overtaken = proved(&ward, ClientIdentity { id: DEVICE, login: again, receipts: None }).await;
     let new = pair(&ward, "BCD-EFG-HJ3").await;
     let replacing = proved(&ward, new).await;
-    let (current, _) = ward.admit(replacing, here(3)).await.unwrap();
+    let (current, _) = ward.sessions().admit(replacing, here(3)).await.unwrap();
 
-    assert_eq!(ward.admit(overtaken, here(2)).await.err(), Some(Fault::DeniedUnknown));
+    assert_eq!(ward.sessions().admit(overtaken, here(2)).await.err(), Some(Fault::DeniedUnknown));
     let session = ward.state().sessions.get(&DEVICE).unwrap().session;
     assert_eq!(session, current.session_id, "the new one is not displaced");
 }
@@ -30,11 +30,11 @@ async fn a_login_overtaken_by_its_revocation_is_refused() {
     let first = pair(&ward, "ABC-DEF-GH2").await;
     let secret = *first.login.to_secret().expose();
     let established = proved(&ward, first).await;
-    let _first = ward.admit(established, here(1)).await.unwrap();
+    let _first = ward.sessions().admit(established, here(1)).await.unwrap();
     let again = LoginKey::from_secret(ClientKind::Wearable, secret).unwrap();
     let overtaken = proved(&ward, ClientIdentity { id: DEVICE, login: again, receipts: None }).await;
-    ward.revoke(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test")).await.unwrap();
-    assert_eq!(ward.admit(overtaken, here(2)).await.err(), Some(Fault::DeniedUnknown));
+    ward.pairing().revoke(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test")).await.unwrap();
+    assert_eq!(ward.sessions().admit(overtaken, here(2)).await.err(), Some(Fault::DeniedUnknown));
     assert!(ward.state().sessions.get(&DEVICE).is_none());
 }
 
@@ -44,9 +44,9 @@ async fn no_session_stays_behind_when_its_connection_is_dropped() {
     let ward = ward(folder.path());
     let mut events = ward.subscribe();
     let admitted = admitted(&ward, "ABC-DEF-GH2").await;
-    assert!(ward.state().sessions.get(&DEVICE).is_some() && !ward.is_empty());
+    assert!(ward.state().sessions.get(&DEVICE).is_some() && !ward.sessions().is_empty());
     drop(admitted);
-    assert!(ward.state().sessions.get(&DEVICE).is_none() && ward.is_empty());
+    assert!(ward.state().sessions.get(&DEVICE).is_none() && ward.sessions().is_empty());
     assert_eq!(
         told(&mut events, |event| matches!(event, WardEvent::Happened(Happening::Disconnected { .. }))),
         1
@@ -62,7 +62,7 @@ async fn a_login_whose_client_gave_it_up_while_the_disk_was_busy_takes_no_effect
     let disk = hold_disk(&ward).await;
     tokio::select! {
         biased;
-        _ = ward.admit(established, here(1)) => panic!("the disk is busy"),
+        _ = ward.sessions().admit(established, here(1)) => panic!("the disk is busy"),
         () = tokio::task::yield_now() => {}
     }
     drop(disk);
@@ -81,17 +81,20 @@ async fn a_revocation_holds_before_the_disk_has_it() {
         login: LoginKey::from_secret(ClientKind::Wearable, secret).unwrap(),
         receipts: None,
     };
-    let session = ward.admit(proved(&ward, stolen).await, here(1)).await.unwrap();
+    let session = ward.sessions().admit(proved(&ward, stolen).await, here(1)).await.unwrap();
     let held = hold_disk(&ward).await;
-    let said = ward.revoke(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test")).await;
+    let said = ward.pairing().revoke(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test")).await;
     assert!(matches!(said, Err(PeopleError::NotRecorded(_))), "{said:?}");
     assert_eq!(session.0.end.get().copied(), Some(End::Farewell(Farewell::Revoked)));
-    let refused = ward.admit(proved(&ward, again()).await, here(2)).await.err();
+    let refused = ward.sessions().admit(proved(&ward, again()).await, here(2)).await.err();
     assert_eq!(refused, Some(Fault::DeniedUnknown));
 
     drop(held);
-    ward.write_late().await;
-    assert!(ward.find(ClientKind::Wearable, &DEVICE.to_string()).await.is_err(), "it is on the disk");
+    ward.broadcasts().write_late().await;
+    assert!(
+        ward.pairing().find(ClientKind::Wearable, &DEVICE.to_string()).await.is_err(),
+        "it is on the disk"
+    );
     assert_eq!(
         noted(&ward, |h| matches!(h, Happening::Pairing { step: Step::Revoked { .. }, .. })).await.len(),
         1
@@ -103,11 +106,11 @@ async fn a_device_is_recorded_as_lost_by_the_next_start_if_the_disk_did_not_take
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let _session = admitted(&ward, "ABC-DEF-GH2").await;
-    let key = ward.find(ClientKind::Wearable, &DEVICE.to_string()).await.unwrap().key_id;
+    let key = ward.pairing().find(ClientKind::Wearable, &DEVICE.to_string()).await.unwrap().key_id;
     let left = Left { revoked: vec![key], lost: vec![key], ..Left::default() };
     ward.take_over(&left).await.unwrap();
     assert_eq!(ward.unrecorded().lost, [key]);
-    ward.write_late().await;
+    ward.broadcasts().write_late().await;
     let is_lost =
         |h: &Happening| matches!(h, Happening::Pairing { step: Step::Revoked { lost: true, .. }, .. });
     assert_eq!(noted(&ward, is_lost).await.len(), 1);
@@ -125,16 +128,16 @@ async fn a_disk_that_stalls_keeps_nobody_out_who_is_paired_and_voids_old_tokens_
         receipts: None,
     };
     let first = proved(&ward, client).await;
-    let (_first, welcome) = ward.admit(first, here(1)).await.unwrap();
+    let (_first, welcome) = ward.sessions().admit(first, here(1)).await.unwrap();
     let token = token_hash(&welcome.token);
-    assert!(ward.token(token).await.unwrap().is_some());
+    assert!(ward.sessions().token(token).await.unwrap().is_some());
     let (resuming, full) = (proved(&ward, again()).await, proved(&ward, again()).await);
 
     let held = hold_disk(&ward).await;
-    let resumed = ward.admit(resuming, Arrival { token: Some(token), ..here(2) }).await;
+    let resumed = ward.sessions().admit(resuming, Arrival { token: Some(token), ..here(2) }).await;
     assert_eq!(resumed.err(), Some(Fault::DeniedToken), "it goes on with a full login");
-    assert!(ward.token(token).await.unwrap().is_none(), "though the disk still has it");
-    let (second, _) = ward.admit(full, here(2)).await.unwrap();
+    assert!(ward.sessions().token(token).await.unwrap().is_none(), "though the disk still has it");
+    let (second, _) = ward.sessions().admit(full, here(2)).await.unwrap();
     assert!(ward.state().sessions.get(&second.client).is_some());
     drop(held);
 }
@@ -146,21 +149,24 @@ async fn a_client_that_may_have_taken_new_keys_is_not_resumed_with_the_old_ones(
     let client = pair(&ward, "ABC-DEF-GH2").await;
     let secret = *client.login.to_secret().expose();
     let login = LoginKey::from_secret(ClientKind::Wearable, secret).unwrap();
-    let (mut first, welcome) = ward.admit(proved(&ward, client).await, here(1)).await.unwrap();
+    let (mut first, welcome) = ward.sessions().admit(proved(&ward, client).await, here(1)).await.unwrap();
     let login_key = [gateway_model::arguments::KeyName::Login];
     let while_backing_up = async {
-        ward.learn_keys().await.unwrap();
-        ward.hand_over_keys();
+        ward.keys().learn_keys().await.unwrap();
+        ward.keys().hand_over_keys();
         first.queue.try_recv().is_ok()
     };
-    assert!(!ward.rotate_own_keys(&login_key, &By::program("a test"), while_backing_up).await.unwrap());
-    ward.hand_over_keys();
-    ward.hand_over_keys();
+    assert!(
+        !ward.keys().rotate_own_keys(&login_key, &By::program("a test"), while_backing_up).await.unwrap()
+    );
+    ward.keys().hand_over_keys();
+    ward.keys().hand_over_keys();
     assert!(
         matches!(first.queue.try_recv().as_deref(), Ok(Outbound::Keys(_))) && first.queue.is_empty(),
         "once"
     );
     let resuming = proved(&ward, ClientIdentity { id: DEVICE, login, receipts: None }).await;
-    let resumed = ward.admit(resuming, Arrival { token: Some(token_hash(&welcome.token)), ..here(2) }).await;
+    let resumed =
+        ward.sessions().admit(resuming, Arrival { token: Some(token_hash(&welcome.token)), ..here(2) }).await;
     assert_eq!(resumed.err(), Some(Fault::DeniedToken));
 }

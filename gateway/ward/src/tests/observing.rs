@@ -41,7 +41,7 @@ fn at_the_bed() -> Observation {
 }
 
 async fn observe(ward: &Ward, observation: Observation) -> News2View {
-    ward.observe(&id("P001"), observation, &By::program("Nurse A")).await.unwrap()
+    ward.observations().observe(&id("P001"), observation, &By::program("Nurse A")).await.unwrap()
 }
 
 #[tokio::test]
@@ -49,7 +49,7 @@ async fn a_score_that_rises_while_every_value_is_within_its_limits_calls_somebod
     let mut bed = Bed::new().await;
     let seen = bed.hear(BODY, &WELL).await;
     assert!(seen.news2.is_none(), "nobody has observed anything");
-    let score = bed.ward.news2(Some(&id("P001"))).unwrap().remove(0);
+    let score = bed.ward.observations().news2(Some(&id("P001"))).unwrap().remove(0);
     assert_eq!(
         (score.total, &*score.missing),
         (None, &[Part::Oxygen, Part::Systolic, Part::Consciousness, Part::Temperature][..])
@@ -149,14 +149,14 @@ async fn the_second_oxygen_scale_is_an_order_with_a_name() {
     bed.hear(BODY, &[(KnownQuantity::SPO2, Ok(90))]).await;
     let oxygen = |score: News2View| (score.scale, score.parts[1].points, score.ordered_by);
     let (patient, by) = (id("P001"), By::program("Doctor B"));
-    assert_eq!(oxygen(bed.ward.news2(Some(&patient)).unwrap().remove(0)), (1, Some(3), None));
-    let ordered = bed.ward.order_scale(&patient, true, &by).await.unwrap();
+    assert_eq!(oxygen(bed.ward.observations().news2(Some(&patient)).unwrap().remove(0)), (1, Some(3), None));
+    let ordered = bed.ward.observations().order_scale(&patient, true, &by).await.unwrap();
     assert_eq!(oxygen(ordered), (2, Some(0), Some("Doctor B".into())));
     bed.ward = restarted(&bed.ward).await;
-    assert_eq!(bed.ward.news2(Some(&patient)).unwrap()[0].scale, 2);
+    assert_eq!(bed.ward.observations().news2(Some(&patient)).unwrap()[0].scale, 2);
     let said = noted(&bed.ward, |happening| matches!(happening, Happening::OxygenScale { .. })).await;
     assert_eq!(said, ["P001's oxygen is judged by scale 2 of NEWS2, by order of Doctor B"]);
-    assert_eq!(oxygen(bed.ward.order_scale(&patient, false, &by).await.unwrap()).0, 1);
+    assert_eq!(oxygen(bed.ward.observations().order_scale(&patient, false, &by).await.unwrap()).0, 1);
 }
 
 /// The whole score and what is shown, of somebody who is well but for this.
@@ -255,7 +255,7 @@ async fn breaths_that_a_nurse_found_worse_than_the_device_still_count_after_a_re
             bed.wait(seconds);
         }
         bed.ward = restarted(&bed.ward).await;
-        let score = bed.ward.news2(Some(&id("P001"))).unwrap().remove(0);
+        let score = bed.ward.observations().news2(Some(&id("P001"))).unwrap().remove(0);
         let breaths = score.parts.iter().find(|part| part.part == Part::Respiration).unwrap();
         assert_eq!(breaths.points.unwrap_or_default(), points, "{counted:?}");
         assert!(!score.due.contains(&Part::Respiration), "the device has had its turn since");
@@ -269,7 +269,7 @@ async fn a_high_score_is_an_alarm_again_as_soon_as_a_standby_is_over() {
     observe(&bed.ward, at_the_bed()).await;
     bed.accept_calls();
     let (until, by) = (bed.ward.now().wall + Duration::from_secs(20), By::program("Nurse A"));
-    bed.ward.standby(&id("P001"), Some(until), &by).await.unwrap();
+    bed.ward.admissions().standby(&id("P001"), Some(until), &by).await.unwrap();
     assert_eq!(bed.hear(BODY, &ILL).await.needs, []);
     bed.wait(21);
     assert_eq!(bed.hear(BODY, &ILL).await.needs[0].text, "NEWS2 7: critical care NOW");
@@ -293,26 +293,27 @@ async fn an_observation_of_the_wrong_patient_is_withdrawn_and_counts_no_more_als
         ..Observation::default()
     };
     assert_eq!(observe(&bed.ward, collapsed).await.total, Some(9));
-    let numbers: Vec<u64> = bed.ward.observed(&patient).await.unwrap().iter().map(|one| one.number).collect();
+    let numbers: Vec<u64> =
+        bed.ward.observations().observed(&patient).await.unwrap().iter().map(|one| one.number).collect();
 
-    let after = bed.ward.withdraw_observation(&patient, numbers[0], &by).await.unwrap();
+    let after = bed.ward.observations().withdraw_observation(&patient, numbers[0], &by).await.unwrap();
     assert_eq!(after.total, Some(1));
     bed.accept_calls();
     assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
-    let kept = bed.ward.observed(&patient).await.unwrap();
+    let kept = bed.ward.observations().observed(&patient).await.unwrap();
     assert_eq!(
         kept.iter().map(|one| one.withdrawn_by.clone()).collect::<Vec<_>>(),
         [Some(by.to_string()), None]
     );
     for number in [numbers[0], 99] {
-        let refused = bed.ward.withdraw_observation(&patient, number, &by).await.unwrap_err();
+        let refused = bed.ward.observations().withdraw_observation(&patient, number, &by).await.unwrap_err();
         assert!(refused.to_string().contains("no such observation"), "{refused}");
     }
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     assert_eq!(bed.hear(BODY, &WELL).await.news2.unwrap().total, Some(1));
 
-    bed.ward.withdraw_observation(&patient, numbers[1], &by).await.unwrap();
+    bed.ward.observations().withdraw_observation(&patient, numbers[1], &by).await.unwrap();
     assert!(bed.hear(BODY, &WELL).await.news2.is_none(), "as if nobody had observed anything");
 }
 
@@ -340,8 +341,8 @@ async fn a_fever_that_somebody_measured_stands_at_the_bed_until_it_is_measured_a
 async fn mistake(bed: &mut Bed, observation: Observation) -> News2View {
     bed.wait(1);
     observe(&bed.ward, observation).await;
-    let number = bed.ward.observed(&id("P001")).await.unwrap()[0].number;
-    bed.ward.withdraw_observation(&id("P001"), number, &By::program("Nurse B")).await.unwrap()
+    let number = bed.ward.observations().observed(&id("P001")).await.unwrap()[0].number;
+    bed.ward.observations().withdraw_observation(&id("P001"), number, &By::program("Nurse B")).await.unwrap()
 }
 
 #[tokio::test]
@@ -418,12 +419,13 @@ async fn what_a_withdrawn_observation_caused_does_not_read_as_true_afterwards() 
     }
     let told = async || {
         bed.ward.write_journal().await.unwrap();
-        let totals: Vec<_> = bed.ward.observed(&patient).await.unwrap().iter().map(|one| one.total).collect();
-        let alarms = bed.ward.past_alarms(Some(patient.clone()), 9).await.unwrap();
+        let totals: Vec<_> =
+            bed.ward.observations().observed(&patient).await.unwrap().iter().map(|one| one.total).collect();
+        let alarms = bed.ward.monitoring().past_alarms(Some(patient.clone()), 9).await.unwrap();
         (totals, alarms.into_iter().find(|alarm| alarm.condition == Condition::Score).unwrap().origin)
     };
     assert_eq!(told().await, (vec![Some(1), Some(6), Some(6)], None));
-    bed.ward.withdraw_observation(&patient, 1, &By::program("Nurse B")).await.unwrap();
+    bed.ward.observations().withdraw_observation(&patient, 1, &By::program("Nurse B")).await.unwrap();
     assert_eq!(told().await, (vec![Some(1), None, Some(6)], Some("after a mistaken observation".into())));
 }
 
@@ -454,7 +456,7 @@ async fn a_mistake_leaves_neither_its_urgency_nor_its_deadline_and_takes_no_true
         "of devices alone"
     );
     bed.ward.write_journal().await.unwrap();
-    assert_eq!(bed.ward.alarm(1).await.unwrap().alarm.origin, None);
+    assert_eq!(bed.ward.monitoring().alarm(1).await.unwrap().alarm.origin, None);
 }
 
 #[tokio::test]
@@ -468,7 +470,7 @@ async fn a_mistake_from_before_a_restart_takes_its_alarm_with_it() {
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     assert!(has_alarm_after(&mut bed, &WELL, 0).await);
-    bed.ward.withdraw_observation(&id("P001"), 1, &By::program("Nurse B")).await.unwrap();
+    bed.ward.observations().withdraw_observation(&id("P001"), 1, &By::program("Nurse B")).await.unwrap();
     bed.accept_calls();
     assert_eq!(bed.hear(BODY, &WELL).await.needs, []);
 }

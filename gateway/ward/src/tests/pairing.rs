@@ -35,7 +35,7 @@ async fn of_settings_that_two_people_make_at_once_the_device_is_told_last_what_i
             .map(|seconds| {
                 let ward = Arc::clone(&ward);
                 tokio::spawn(async move {
-                    ward.set(&DEVICE.to_string(), every(seconds), &By::program("a test")).await
+                    ward.devices().set(&DEVICE.to_string(), every(seconds), &By::program("a test")).await
                 })
             })
             .collect();
@@ -60,10 +60,10 @@ async fn a_wearable_that_is_paired_anew_begins_with_the_default_intervals() {
     let ClientId::Wearable(id) = DEVICE else { unreachable!() };
     let _first = admitted(&ward, "ABC-DEF-GH2").await;
     let default = Ok(Some(Instruction::Settings(Settings::LIVE)));
-    assert_eq!(ward.standing_instruction(id).await, default, "another gateway may have set it");
-    ward.set(&DEVICE.to_string(), every(300), &By::program("a test")).await.unwrap();
+    assert_eq!(ward.devices().standing_instruction(id).await, default, "another gateway may have set it");
+    ward.devices().set(&DEVICE.to_string(), every(300), &By::program("a test")).await.unwrap();
     let _next = admitted(&ward, "BCD-EFG-HJ3").await;
-    assert_eq!(ward.standing_instruction(id).await, default, "the device may have kept the others");
+    assert_eq!(ward.devices().standing_instruction(id).await, default, "the device may have kept the others");
     assert_eq!(
         noted(&ward, |h| matches!(h, Happening::Settings { .. })).await,
         [
@@ -81,21 +81,21 @@ async fn a_wearable_has_the_intervals_of_the_one_that_it_replaces_and_of_no_othe
     // What it begins with; then it is slowed.
     let comes = async |n: u8| {
         let client = pair_as(&ward, &format!("AB{n}-DEF-GH2"), "P001", ClientId::Wearable(device(n))).await;
-        ward.admit(proved(&ward, client).await, here(1)).await.unwrap();
+        ward.sessions().admit(proved(&ward, client).await, here(1)).await.unwrap();
         let told = ward.store.read(move |view| view.settings(device(n))).await.unwrap().unwrap();
-        ward.set(&device(n).to_string(), every(60), &by).await.unwrap();
+        ward.devices().set(&device(n).to_string(), every(60), &by).await.unwrap();
         told
     };
     comes(2).await;
-    ward.revoke(ClientKind::Wearable, &device(2).to_string(), &by).await.unwrap();
+    ward.pairing().revoke(ClientKind::Wearable, &device(2).to_string(), &by).await.unwrap();
     assert_eq!(comes(3).await, every(60));
-    ward.set(&device(3).to_string(), every(300), &by).await.unwrap();
+    ward.devices().set(&device(3).to_string(), every(300), &by).await.unwrap();
     let again = pair_as(&ward, "BCD-EFG-HJ3", "P001", ClientId::Wearable(device(3))).await;
-    ward.admit(proved(&ward, again).await, here(2)).await.unwrap();
+    ward.sessions().admit(proved(&ward, again).await, here(2)).await.unwrap();
     let told = ward.store.read(move |view| view.settings(device(3))).await.unwrap();
     assert_eq!(told, Some(Settings::LIVE), "paired again, it replaces only itself");
     assert_eq!(comes(4).await, Settings::LIVE, "beside another, it replaces none");
-    ward.discharge(&people::id("P001"), &by).await.unwrap();
+    ward.admissions().discharge(&people::id("P001"), &by).await.unwrap();
     assert_eq!(comes(5).await, Settings::LIVE, "of another stay");
 }
 
@@ -108,7 +108,7 @@ async fn who_is_paired_and_offline_is_not_called_unpaired_when_old_keys_knock() 
     drop(admitted(&ward, "BCD-EFG-HJ3").await);
     let ward = restarted(&ward).await;
     for client in [computer("P001"), DEVICE, computer("P002")] {
-        ward.refused("here", Some(&client), &Fault::DeniedKey);
+        ward.sessions().refused("here", Some(&client), &Fault::DeniedKey);
     }
     let now = ward.now().mono;
     let named = ward.state().refusals.not_paired(now);
@@ -145,15 +145,15 @@ async fn an_offer_is_audited_with_its_network_but_no_passphrase_and_its_end_only
         lifetime: OFFER_LIFETIME,
         by: By::program("a test"),
     };
-    ward.invite(invitation).await.unwrap();
+    ward.pairing().invite(invitation).await.unwrap();
     let said = "a code for P001's device is open, with the network Ward 7, by a test";
     assert_eq!(
         noted(&ward, |h| matches!(h, Happening::Pairing { step: Step::Offered { .. }, .. })).await,
         [said]
     );
     let selector = Selector::from_bytes(*b"BCD").unwrap();
-    assert!(ward.cancel_offer(selector, &By::program("a test")).await.unwrap());
-    assert!(!ward.cancel_offer(selector, &By::program("a test")).await.unwrap());
+    assert!(ward.pairing().cancel_offer(selector, &By::program("a test")).await.unwrap());
+    assert!(!ward.pairing().cancel_offer(selector, &By::program("a test")).await.unwrap());
     let cancelled = |h: &Happening| matches!(h, Happening::Pairing { step: Step::Cancelled { .. }, .. });
     assert_eq!(noted(&ward, cancelled).await, ["the code for P001's device was taken back, by a test"]);
 }

@@ -57,7 +57,7 @@ async fn messages_do_not_push_an_emergency_out_of_the_handover() {
     {
         let expires_in = Duration::from_secs(60);
         let request = AlertRequest { kind, text: text.into(), to: None, expires_in, cancels: None, by: by() };
-        clinic.ward.raise_alert(request).await.unwrap();
+        clinic.ward.broadcasts().raise_alert(request).await.unwrap();
     }
     assert!(handover(&clinic.ward).await.contains(": Fire</h2>"));
 }
@@ -68,7 +68,7 @@ async fn the_handover_says_when_observations_are_cut() {
     for (count, is_cut) in [(99, false), (2, true)] {
         for _ in 0..count {
             let observation = Observation { pulse: Some(70.0), ..Observation::default() };
-            clinic.ward.observe(&id("P001"), observation, &by()).await.unwrap();
+            clinic.ward.observations().observe(&id("P001"), observation, &by()).await.unwrap();
         }
         assert_eq!(handover(&clinic.ward).await.contains("Only the last 100 are shown."), is_cut);
     }
@@ -78,16 +78,16 @@ async fn the_handover_says_when_observations_are_cut() {
 async fn hidden_patients_do_not_use_up_the_list_of_past_alarms() {
     let clinic = arrest_and(600, "P002", Priority::Low).await;
     clinic.ward.write_journal().await.unwrap();
-    let own = clinic.ward.visible_alarms(15, |patient| *patient == id("P001")).await.unwrap();
+    let own = clinic.ward.records().visible_alarms(15, |patient| *patient == id("P001")).await.unwrap();
     assert_eq!(Vec::from_iter(own.iter().map(|alarm| alarm.alarm)), [1]);
-    assert_eq!(clinic.ward.visible_alarms(15, |_| true).await.unwrap().len(), 15);
+    assert_eq!(clinic.ward.records().visible_alarms(15, |_| true).await.unwrap().len(), 15);
 }
 
 #[tokio::test]
 async fn late_alarms_count_in_the_shift_that_was_called() {
     let clinic = arrest_and(600, "P001", Priority::High).await;
     clinic.ward.write_journal().await.unwrap();
-    let calls = clinic.ward.shifts().await.unwrap().shifts.remove(0).calls;
+    let calls = clinic.ward.records().shifts().await.unwrap().shifts.remove(0).calls;
     assert_eq!((calls.alarms, calls.unanswered, calls.taken_after_ms), (601, 0, Some(7_000)));
 }
 
@@ -96,7 +96,7 @@ async fn technical_events_do_not_push_an_alarm_out_of_the_feed() {
     let ward = &arrest_and(0, "P001", Priority::Low).await.ward;
     (0..600).for_each(|_| ward.happened(Happening::KeyRotated {}));
     ward.write_journal().await.unwrap();
-    let events = ward.recent_events(2, Happening::is_for_ward).await.unwrap();
+    let events = ward.records().recent_events(2, Happening::is_for_ward).await.unwrap();
     assert_eq!(events.len(), 2);
     assert!(events.iter().all(|event| matches!(event.happening, Happening::Alarm { .. })), "{events:?}");
 }

@@ -55,9 +55,9 @@ async fn calling_alarms_and_numbers_survive_a_crash_even_if_low_alarms_overflow(
     pending.save(&ward).unwrap();
     let after = crash(&ward, &data_dir).await;
     assert!(calls(&after).len() == 2_000 && calls(&after) == calls(&ward));
-    assert!(after.alarms().len() < 12_000, "the test must overflow the file");
+    assert!(after.monitoring().alarms().len() < 12_000, "the test must overflow the file");
     raise(&after, 1, Priority::High);
-    assert_eq!(after.alarms().iter().map(|alarm| alarm.alarm).max(), Some(12_001));
+    assert_eq!(after.monitoring().alarms().iter().map(|alarm| alarm.alarm).max(), Some(12_001));
 }
 
 #[tokio::test]
@@ -68,7 +68,7 @@ async fn a_stale_copy_does_not_undo_what_the_database_stored_later() {
     pending.save(&ward).unwrap();
     accept(&ward, 1);
     ward.write_journal().await.unwrap();
-    assert_eq!(crash(&ward, &data_dir).await.alarms()[0].owner.as_deref(), Some("Ann"));
+    assert_eq!(crash(&ward, &data_dir).await.monitoring().alarms()[0].owner.as_deref(), Some("Ann"));
 }
 
 #[tokio::test]
@@ -78,5 +78,5 @@ async fn a_copy_from_before_a_failover_is_ignored() {
     raise(&ward, 1, Priority::High);
     pending.save(&ward).unwrap();
     ward.store.write(|ledger| ledger.begin_life(UnixMillis(5))).await.unwrap();
-    assert!(crash(&ward, &data_dir).await.alarms().is_empty());
+    assert!(crash(&ward, &data_dir).await.monitoring().alarms().is_empty());
 }

@@ -12,12 +12,12 @@ use crate::fixtures::{admitted, by, hold_disk, offer, restarted, started};
 
 pub(super) async fn enter(ward: &Ward, name: &str) -> PersonView {
     let details = Details { name: Some(name.into()), ..Details::default() };
-    ward.admit_person(None, details, &by()).await.unwrap()
+    ward.admissions().admit_person(None, details, &by()).await.unwrap()
 }
 
 pub(super) async fn beds(ward: &Ward) -> Vec<PatientView> {
-    let paired = ward.paired().await.unwrap();
-    ward.beds_of(&paired, &ward.all_beds(&paired), false)
+    let paired = ward.overview().paired().await.unwrap();
+    ward.overview().beds_of(&paired, &ward.overview().all_beds(&paired), false)
 }
 
 pub(super) fn id(text: &str) -> PatientId {
@@ -25,8 +25,8 @@ pub(super) fn id(text: &str) -> PatientId {
 }
 
 async fn alert(ward: &Ward, text: &str, to: Option<&str>) -> view::AlertReport {
-    let id = ward.raise_alert(request(text, to)).await.unwrap();
-    ward.report(id).await.unwrap()
+    let id = ward.broadcasts().raise_alert(request(text, to)).await.unwrap();
+    ward.broadcasts().report(id).await.unwrap()
 }
 
 fn request(text: &str, to: Option<&str>) -> AlertRequest {
@@ -45,14 +45,14 @@ async fn a_patient_is_found_in_any_case_and_ids_that_differ_by_capitals_alone_st
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     assert_eq!([enter(&ward, "A").await.id, enter(&ward, "B").await.id], ["P001", "P002"]);
-    let found = async |typed: &str| ward.named(typed).await.map(|id| id.to_string());
+    let found = async |typed: &str| ward.admissions().named(typed).await.map(|id| id.to_string());
     assert_eq!(found(" p001 ").await.unwrap(), "P001");
     assert_eq!(found("p009").await.unwrap(), "p009", "a new one stays as it is");
     // An earlier version let both in.
     let twin = Person::new("p002".parse().unwrap(), ward.now().wall);
     ward.store.write(move |ledger| ledger.keep_person(&twin)).await.unwrap();
     let ward = restarted(&ward).await;
-    let found = async |typed: &str| ward.named(typed).await.map(|id| id.to_string());
+    let found = async |typed: &str| ward.admissions().named(typed).await.map(|id| id.to_string());
     assert_eq!([found("P002").await.unwrap(), found("p002").await.unwrap()], ["P002", "p002"]);
     enter(&ward, "C").await;
     let upper = Person::new("Px".parse().unwrap(), ward.now().wall);
@@ -68,13 +68,13 @@ async fn an_id_never_becomes_somebody_else_s() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     let first = enter(&ward, "Patient A").await;
-    let id = ward.named(&first.id).await.unwrap();
+    let id = ward.admissions().named(&first.id).await.unwrap();
     let again = async |name: &str| {
         let details = Details { name: Some(name.into()), ..Details::default() };
-        ward.admit_person(Some(id.clone()), details, &by()).await
+        ward.admissions().admit_person(Some(id.clone()), details, &by()).await
     };
     assert_eq!(again("Patient A").await.unwrap_err().code(), "id_taken", "is here");
-    ward.discharge(&id, &by()).await.unwrap();
+    ward.admissions().discharge(&id, &by()).await.unwrap();
     assert!(again("Patient B").await.unwrap_err().to_string().contains("was Patient A"));
     assert_eq!(enter(&ward, "Patient B").await.id, "P002");
     assert_eq!(again("patient a").await.unwrap().discharged, None, "comes back");
@@ -86,13 +86,13 @@ async fn what_is_told_of_patients_names_ids_alone() {
     let ward = started(folder.path()).await;
     let mut events = ward.subscribe();
     let person = enter(&ward, "Secret").await;
-    let id = ward.named(&person.id).await.unwrap();
+    let id = ward.admissions().named(&person.id).await.unwrap();
     let details =
         || Details { name: Some("Secret Too".into()), room: Some("Secret 12".into()), ..Details::default() };
-    ward.edit_person(&id, details(), &by()).await.unwrap();
-    ward.name_clinic(Some("Secret Clinic".into()), None, &by()).await.unwrap();
-    ward.standby(&id, Some(ward.now().wall + Duration::from_secs(60)), &by()).await.unwrap();
-    ward.discharge(&id, &by()).await.unwrap();
+    ward.admissions().edit_person(&id, details(), &by()).await.unwrap();
+    ward.admissions().name_clinic(Some("Secret Clinic".into()), None, &by()).await.unwrap();
+    ward.admissions().standby(&id, Some(ward.now().wall + Duration::from_secs(60)), &by()).await.unwrap();
+    ward.admissions().discharge(&id, &by()).await.unwrap();
     let told: Vec<String> = std::iter::from_fn(|| events.try_recv().ok())
         .map(|event| serde_json::to_string(&event).unwrap())
         .collect();
@@ -127,12 +127,12 @@ async fn a_discharge_frees_the_bed_and_shuts_the_wearable_out() {
     let session = admitted(&ward, "ABC-DEF-GH2").await;
     let beds = || async { beds(&ward).await.len() };
     assert_eq!((person.id.as_str(), beds().await), ("P001", 1));
-    let id = ward.named("p001").await.unwrap();
-    ward.discharge(&id, &by()).await.unwrap();
+    let id = ward.admissions().named("p001").await.unwrap();
+    ward.admissions().discharge(&id, &by()).await.unwrap();
     assert!(session.end.initialized());
     assert_eq!(beds().await, 0);
-    assert_eq!(ward.discharge(&id, &by()).await.unwrap_err().code(), "discharged");
-    assert!(ward.people(true).await.unwrap()[0].discharged.is_some(), "but known still");
+    assert_eq!(ward.admissions().discharge(&id, &by()).await.unwrap_err().code(), "discharged");
+    assert!(ward.admissions().people(true).await.unwrap()[0].discharged.is_some(), "but known still");
 }
 
 #[tokio::test]
@@ -142,10 +142,10 @@ async fn an_emergency_can_be_called_off_though_somebody_was_discharged_since() {
     enter(&ward, "A").await;
     enter(&ward, "B").await;
     let fire = alert(&ward, "Fire", None).await.alert.parse().unwrap();
-    ward.discharge(&id("P002"), &by()).await.unwrap();
+    ward.admissions().discharge(&id("P002"), &by()).await.unwrap();
     let request = AlertRequest { cancels: Some(fire), ..request("All clear", None) };
-    let off = ward.raise_alert(request).await.unwrap();
-    assert_eq!(ward.report(off).await.unwrap().no_computer, ["P001"]);
+    let off = ward.broadcasts().raise_alert(request).await.unwrap();
+    assert_eq!(ward.broadcasts().report(off).await.unwrap().no_computer, ["P001"]);
     // Whoever gets a first computer now has not seen what is called off.
     pair_computer(&ward, "P001").await;
     let now = ward.now().wall;
@@ -185,15 +185,15 @@ async fn who_is_admitted_while_an_emergency_waits_for_the_disk_gets_it() {
     enter(&ward, "A").await;
     let held = hold_disk(&ward).await;
     let fire = async {
-        let fire = ward.raise_alert(request("Fire", None)).await.unwrap();
+        let fire = ward.broadcasts().raise_alert(request("Fire", None)).await.unwrap();
         drop(held);
         fire
     };
     // Asked for first, so it is done first when the disk goes on.
     let (comes, fire) = tokio::join!(enter(&ward, "B"), fire);
     assert_eq!(comes.id, "P002");
-    ward.write_late().await;
-    assert_eq!(ward.report(fire).await.unwrap().no_computer, ["P001", "P002"]);
+    ward.broadcasts().write_late().await;
+    assert_eq!(ward.broadcasts().report(fire).await.unwrap().no_computer, ["P001", "P002"]);
 }
 
 #[tokio::test]
@@ -204,7 +204,7 @@ async fn an_exact_id_never_means_somebody_whose_id_has_other_capitals() {
     let now = ward.now().wall;
     let twin = Person { discharged: Some(now), ..Person::new(id("p001"), now) };
     ward.store.write(move |ledger| ledger.keep_person(&twin)).await.unwrap();
-    assert_eq!(ward.named("p001").await.unwrap(), id("p001"));
+    assert_eq!(ward.admissions().named("p001").await.unwrap(), id("p001"));
 }
 
 #[tokio::test]
@@ -212,7 +212,7 @@ async fn a_code_for_somebody_who_left_is_refused_until_they_are_admitted_again()
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     enter(&ward, "Patient A").await;
-    ward.discharge(&id("P001"), &by()).await.unwrap();
+    ward.admissions().discharge(&id("P001"), &by()).await.unwrap();
     let invite = || Invitation {
         kind: ClientKind::Wearable,
         patient: id("P001"),
@@ -222,10 +222,10 @@ async fn a_code_for_somebody_who_left_is_refused_until_they_are_admitted_again()
         lifetime: OFFER_LIFETIME,
         by: by(),
     };
-    assert_eq!(ward.invite(invite()).await.unwrap_err().code(), "discharged");
+    assert_eq!(ward.pairing().invite(invite()).await.unwrap_err().code(), "discharged");
     let details = Details { name: Some("Patient A".into()), ..Details::default() };
-    ward.admit_person(Some(id("P001")), details, &by()).await.unwrap();
-    ward.invite(invite()).await.unwrap();
+    ward.admissions().admit_person(Some(id("P001")), details, &by()).await.unwrap();
+    ward.pairing().invite(invite()).await.unwrap();
 }
 
 #[tokio::test]
@@ -247,16 +247,19 @@ async fn an_edit_beside_a_discharge_leaves_no_ghost() {
     enter(&ward, "A").await;
     let edit = || Details { room: Some("2".into()), ..Details::default() };
     let (patient, by) = (id("P001"), by());
-    let (gone, edited) = tokio::join!(ward.discharge(&patient, &by), ward.edit_person(&patient, edit(), &by));
+    let (gone, edited) = tokio::join!(
+        ward.admissions().discharge(&patient, &by),
+        ward.admissions().edit_person(&patient, edit(), &by)
+    );
     assert!(gone.is_ok() && edited.is_ok());
     assert!(beds(&ward).await.is_empty());
     let (name, phone) = tokio::join!(
-        ward.name_clinic(Some("Clinic".into()), None, &by),
-        ward.name_clinic(None, Some("030".into()), &by)
+        ward.admissions().name_clinic(Some("Clinic".into()), None, &by),
+        ward.admissions().name_clinic(None, Some("030".into()), &by)
     );
     assert!(name.is_ok() && phone.is_ok());
     assert_eq!(
-        (ward.clinic().name.as_deref(), ward.clinic().phone.as_deref()),
+        (ward.admissions().clinic().name.as_deref(), ward.admissions().clinic().phone.as_deref()),
         (Some("Clinic"), Some("030"))
     );
 }

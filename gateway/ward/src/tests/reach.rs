@@ -38,7 +38,7 @@ async fn enter(ward: &Ward, id: &str, session: u8, takes_probes: bool, now: Mono
     let patient: PatientId = id.parse().unwrap();
     if !ward.state().directory.contains(&patient) {
         let details = Details { name: Some("A".into()), ..Details::default() };
-        ward.admit_person(Some(patient.clone()), details, &By::program("a test")).await.unwrap();
+        ward.admissions().admit_person(Some(patient.clone()), details, &By::program("a test")).await.unwrap();
     }
     let (client, rng) = (ClientId::Patient(patient.clone()), &mut system_rng());
     ward.state().sessions.roster_mut().enter(client, handle, Secret::generate(rng), now, rng).unwrap();
@@ -70,7 +70,7 @@ async fn who_has_not_answered_for_two_rounds_is_not_reached_and_an_older_program
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let at = |seconds: u64| Monotonic(1_000_000 + seconds * 1_000);
-    let ask = |seconds| ward.probe(Now { wall: UnixMillis(0), mono: at(seconds) });
+    let ask = |seconds| ward.broadcasts().probe(Now { wall: UnixMillis(0), mono: at(seconds) });
     let mut good = enter(&ward, "P001", 1, true, at(0)).await;
     let mut silent = enter(&ward, "P002", 2, true, at(0)).await;
     let mut old = enter(&ward, "P003", 3, false, at(0)).await;
@@ -91,7 +91,7 @@ async fn who_has_not_answered_for_two_rounds_is_not_reached_and_an_older_program
     assert!(again.answer(&ward, &probe, at(41)));
     assert_eq!(counts(&ward, at(41)), (3, 1, 1));
     let probe = ask(51).unwrap();
-    ward.take_no_receipt(probe.id(), &again.patient, NoReceipt::NOT_KEPT);
+    ward.broadcasts().take_no_receipt(probe.id(), &again.patient, NoReceipt::NOT_KEPT);
     assert_eq!(counts(&ward, at(51)), (3, 0, 2), "its disk is full now");
 }
 
@@ -102,9 +102,9 @@ async fn a_drill_ends_when_all_have_answered_and_names_who_has_not() {
     let now = ward.now().mono;
     let mut good = enter(&ward, "P001", 1, true, now).await;
     let _full = enter(&ward, "P002", 2, true, now).await;
-    let (probe, answered) = ward.begin_drill(ward.now()).unwrap();
+    let (probe, answered) = ward.broadcasts().begin_drill(ward.now()).unwrap();
     assert!(good.was_asked() && good.answer(&ward, &probe, now));
-    ward.take_no_receipt(probe.id(), &"P002".parse().unwrap(), NoReceipt::NOT_KEPT);
+    ward.broadcasts().take_no_receipt(probe.id(), &"P002".parse().unwrap(), NoReceipt::NOT_KEPT);
     answered.notified().await;
     let Drill { receipts, cannot_keep, .. } = ward.state().broadcasts.end_drill(probe.id()).unwrap();
     assert!(receipts.keys().map(PatientId::as_str).eq(["P001"]));

@@ -18,7 +18,7 @@ async fn a_shift_change_does_not_wait_for_the_disk() {
     clinic.accept("Ann");
     let _held = hold_disk(&clinic.ward).await;
     clinic.wait_without_disk(1);
-    assert_eq!(clinic.ward.alarms()[0].call, Some(Standing::Asked { who: "Bob".into() }));
+    assert_eq!(clinic.ward.monitoring().alarms()[0].call, Some(Standing::Asked { who: "Bob".into() }));
     clinic.wait_without_disk(8 * 3_600);
     assert!(clinic.coverage().none_on_duty);
 }
@@ -27,7 +27,8 @@ async fn a_shift_change_does_not_wait_for_the_disk() {
 async fn status_warns_of_settings_that_leave_no_one_to_call() {
     let clinic = Clinic::new().await;
     let ward = &clinic.ward;
-    let warnings = async || ward.status_of(&ward.paired().await.unwrap()).all_worries().concat();
+    let warnings =
+        async || ward.overview().status_of(&ward.overview().paired().await.unwrap()).all_worries().concat();
     clinic.hire("Ann").await;
     assert_eq!(warnings().await, "");
     clinic.set_hours("Ann", HoursKind::Rota, "6-14").await;
@@ -36,6 +37,6 @@ async fn status_warns_of_settings_that_leave_no_one_to_call() {
         assert!(warnings().await.contains(part), "{part}");
     }
     alarms::works(ward, "Bob").await;
-    ward.add_contact("Bob", (ChannelKind::Ntfy, "topic".into()), false, &by()).await.unwrap();
+    ward.notifications().add_contact("Bob", (ChannelKind::Ntfy, "topic".into()), false, &by()).await.unwrap();
     assert_eq!(warnings().await, "");
 }

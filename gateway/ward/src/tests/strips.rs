@@ -16,7 +16,7 @@ use crate::fixtures::{admitted, here, pair_for, proved, restarted};
 const ANALYSED: Said = (KnownQuantity::RHYTHM, Ok(0));
 
 fn is_asked(bed: &mut Bed) -> bool {
-    bed.ward.watch_over();
+    bed.ward.monitoring().watch_over();
     std::iter::from_fn(|| bed.session.queue.try_recv().ok()).any(|said| {
         matches!(*said, Outbound::Instruction(Instruction::Waveform(asked)) if asked.signal == Signal::ECG_STRIPS)
     })
@@ -55,7 +55,7 @@ fn strip(bed: &Bed, began_ago: u64) -> Vec<Waveform> {
 
 async fn deliver(bed: &mut Bed, strip: &[Waveform]) {
     assert!(is_asked(bed));
-    strip.iter().try_for_each(|batch| bed.ward.take_waveform(BODY, batch)).unwrap();
+    strip.iter().try_for_each(|batch| bed.ward.devices().take_waveform(BODY, batch)).unwrap();
     bed.wait(3);
     assert!((0..3).all(|_| !is_asked(bed)), "a request would confirm a strip that is not stored");
     bed.ward.write_journal().await.unwrap();
@@ -63,7 +63,7 @@ async fn deliver(bed: &mut Bed, strip: &[Waveform]) {
 
 async fn ecg(bed: &Bed, alarm: u64) -> Option<EcgView> {
     bed.ward.write_journal().await.unwrap();
-    bed.ward.alarm(alarm).await.unwrap().ecg
+    bed.ward.monitoring().alarm(alarm).await.unwrap().ecg
 }
 
 #[tokio::test]
@@ -71,13 +71,13 @@ async fn only_a_device_with_rhythm_analysis_is_asked_and_its_strip_is_bounded() 
     let mut bed = Bed::new().await;
     let strip = strip(&bed, 30);
     bed.hear(BODY, &[(HEART, Ok(70))]).await;
-    assert!(!is_asked(&mut bed) && bed.ward.take_waveform(BODY, &strip[0]).is_err());
+    assert!(!is_asked(&mut bed) && bed.ward.devices().take_waveform(BODY, &strip[0]).is_err());
     bed.hear(BODY, &[ANALYSED]).await;
     assert!(is_asked(&mut bed));
-    bed.ward.take_waveform(BODY, &strip[30]).unwrap();
+    bed.ward.devices().take_waveform(BODY, &strip[30]).unwrap();
     bed.wait(5);
     assert!(!is_asked(&mut bed), "it keeps no strips");
-    assert_eq!((0..99).filter(|_| bed.ward.take_waveform(BODY, &strip[0]).is_ok()).count(), 64);
+    assert_eq!((0..99).filter(|_| bed.ward.devices().take_waveform(BODY, &strip[0]).is_ok()).count(), 64);
 }
 
 #[tokio::test]
@@ -106,7 +106,7 @@ async fn a_strip_is_never_attached_to_the_alarm_of_another_wearer() {
     bed.wait(100);
     let former = episode(&mut bed, "P001", 0);
     let established = proved(&bed.ward, pair_for(&bed.ward, "BBC-DEF-GH2", "P002").await).await;
-    bed.session = bed.ward.admit(established, here(2)).await.unwrap().0;
+    bed.session = bed.ward.sessions().admit(established, here(2)).await.unwrap().0;
     let [before, across] = [35, 10].map(|ago| strip(&bed, ago));
     bed.wait(30);
     let present = episode(&mut bed, "P002", 0);
@@ -126,7 +126,7 @@ async fn an_alarm_gets_the_strip_of_its_escalation() {
             bed.hear(BODY, &[(KnownQuantity::SPO2, Ok(spo2)), ANALYSED]).await;
         }
     }
-    let (alarm, strip) = (bed.ward.alarms()[0].alarm, strip(&bed, 30));
+    let (alarm, strip) = (bed.ward.monitoring().alarms()[0].alarm, strip(&bed, 30));
     deliver(&mut bed, &strip).await;
     assert_eq!(ecg(&bed, alarm).await.unwrap().samples.len(), 3_000);
 }

@@ -19,7 +19,7 @@ async fn a_bed_stays_while_a_wearable_sends_for_it_though_the_patient_s_computer
     };
     let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
     ward.take_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
-    let beds = ward.patients().await.unwrap();
+    let beds = ward.overview().patients().await.unwrap();
     assert_eq!((beds.len(), beds[0].has_computer, beds[0].readings[0].current), (1, false, true));
     assert_eq!(beds[0].without, None, "one is current");
 }
@@ -30,7 +30,10 @@ async fn a_sample_without_a_time_of_a_device_that_was_lost_is_in_no_record_until
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
     let _before = admitted(&ward, "ABC-DEF-GH2").await;
-    ward.revoke_lost(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test")).await.unwrap();
+    ward.pairing()
+        .revoke_lost(ClientKind::Wearable, &DEVICE.to_string(), &By::program("a test"))
+        .await
+        .unwrap();
     let _found = [admitted(&ward, "BCD-EFG-HJ3").await, admitted(&ward, "CDE-FGH-JK4").await];
     for (seq, hours, unworn) in [(1, 1, 1), (2, 25, 0)] {
         let taken = SampleTime { since_boot_ms: seq, wall: None };
@@ -63,7 +66,7 @@ async fn a_gateway_that_has_just_started_deletes_nothing_by_a_clock_that_nobody_
         }
     };
     tokio::select! {
-        () = ward.keep_store() => unreachable!("it never returns"),
+        () = ward.maintenance().keep_store() => unreachable!("it never returns"),
         () = measured => {}
     }
     assert_eq!(ward.state().health.storage().samples, 1);
@@ -88,7 +91,7 @@ async fn compacting_ends_though_samples_keep_coming() {
     };
     let compacted = tokio::select! {
         () = come => unreachable!("they keep coming"),
-        compacted = ward.compact() => compacted.unwrap(),
+        compacted = ward.maintenance().compact() => compacted.unwrap(),
     };
     assert!(compacted.done);
     assert!(std::fs::read_dir(folder.path().join("samples")).unwrap().count() <= 2);
@@ -122,12 +125,12 @@ async fn a_long_past_is_read_in_parts_and_never_all_at_once() {
     let patient = "P001".parse().unwrap();
     let (mut parts, mut before) = (Vec::new(), None);
     while parts.len() < 3 {
-        let part = ward.vitals(&patient, before, 3).await.unwrap();
+        let part = ward.records().vitals(&patient, before, 3).await.unwrap();
         before = part.last().unwrap().cursor;
         parts.push(part.iter().map(|sample| sample.seq).collect::<Vec<_>>());
     }
     assert_eq!(parts, [&[8, 7, 6][..], &[5, 4, 3], &[2, 1]]);
-    assert!(matches!(ward.vitals(&patient, None, 100_000).await, Err(PeopleError::TooMany)));
+    assert!(matches!(ward.records().vitals(&patient, None, 100_000).await, Err(PeopleError::TooMany)));
 }
 
 #[tokio::test]
@@ -138,7 +141,7 @@ async fn samples_that_are_late_or_discarded_are_told_and_audited_once_for_each_b
     let _first = admitted(&ward, "ABC-DEF-GH2").await;
     let handed_on = ward.now().wall;
     let next = pair_for(&ward, "BCD-EFG-HJ3", "P002").await;
-    ward.admit(proved(&ward, next).await, here(1)).await.unwrap();
+    ward.sessions().admit(proved(&ward, next).await, here(1)).await.unwrap();
     let sample = |seq, wall, since_boot_ms| Sample {
         seq: Seq(seq),
         boot: BootId(1),
@@ -168,7 +171,7 @@ async fn samples_that_are_late_or_discarded_are_told_and_audited_once_for_each_b
     );
     let late = |event: &WardEvent| matches!(event, WardEvent::Happened(Happening::LateSamples { patient, count: 1, .. }) if patient.as_str() == "P001");
     assert_eq!(told(&mut events, late), 2, "the one that was counted anew, too");
-    assert!(ward.refusals(9)[0].reason.contains("numbers began again"));
+    assert!(ward.sessions().refusals(9)[0].reason.contains("numbers began again"));
 }
 
 #[tokio::test]
@@ -187,7 +190,7 @@ async fn a_batch_that_does_not_follow_the_one_before_is_told() {
     }
     let is_told = |event: &WardEvent| matches!(event, WardEvent::Happened(Happening::BrokenChain { .. }));
     assert_eq!(told(&mut events, is_told), 1, "once, however often it is sent");
-    let [listed] = &ward.refusals(9)[..] else { panic!("whoever makes the device is told, too") };
+    let [listed] = &ward.sessions().refusals(9)[..] else { panic!("whoever makes the device is told, too") };
     assert!(listed.reason.contains("hash") && listed.client == DEVICE.to_string(), "{listed:?}");
     assert_eq!(noted(&ward, is_about_samples).await.len(), 1);
 }
@@ -220,21 +223,22 @@ async fn a_year_is_drawn_from_what_the_store_keeps_of_each_hour_and_a_late_sampl
     };
     let heart = async |step: u64| {
         let (since, until) = (UnixMillis(began), UnixMillis(began + 3 * HOUR));
-        let trend = ward.trend(&patient, since, until, Duration::from_millis(step)).await.unwrap();
+        let trend = ward.records().trend(&patient, since, until, Duration::from_millis(step)).await.unwrap();
         trend.signs[0].points.clone()
     };
     for first in (1..180).step_by(50) {
         keep(first..180.min(first + 50), |seq| 60 + i32::try_from(seq % 50).unwrap()).await;
     }
     let read = heart(600_000).await;
-    ward.draw_hours().await.unwrap();
+    ward.records().draw_hours().await.unwrap();
     assert_eq!(heart(600_000).await, read, "as it is read from samples");
     assert_eq!(read[..3], [Some((61.0, 69.0)), Some((70.0, 79.0)), Some((80.0, 89.0))]);
     keep(180..181, |_| 200).await;
     assert_eq!(heart(600_000).await[0], Some((61.0, 200.0)), "it came late, and is there at once");
-    ward.draw_hours().await.unwrap();
+    ward.records().draw_hours().await.unwrap();
     assert_eq!(heart(600_000).await[0], Some((61.0, 200.0)));
     let year = ward
+        .records()
         .trend(&patient, UnixMillis(began - 365 * 24 * HOUR), ward.now().wall, Duration::from_hours(12))
         .await;
     assert_eq!(year.unwrap().signs[0].points.iter().flatten().count(), 1);

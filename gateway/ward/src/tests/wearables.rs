@@ -19,13 +19,13 @@ async fn a_flood_of_updates_is_told_once_a_second_with_the_last_in_any_case() {
     let of = |received| move |event: &WardEvent| matches!(event, WardEvent::Happened(Happening::Firmware { update, .. }) if update.received == received);
     let begin = ward.now().mono;
     for received in 1..=1_000 {
-        ward.take_firmware_status(device, update(received));
-        ward.tell_updates(begin).await;
+        ward.updates().take_firmware_status(device, update(received));
+        ward.updates().tell_updates(begin).await;
     }
     assert_eq!(told(&mut events, |_| true), 1);
-    ward.tell_updates(begin + Duration::from_secs(1)).await;
+    ward.updates().tell_updates(begin + Duration::from_secs(1)).await;
     assert_eq!(told(&mut events, of(1_000)), 1);
-    ward.tell_updates(begin + Duration::from_secs(9)).await;
+    ward.updates().tell_updates(begin + Duration::from_secs(9)).await;
     assert_eq!(told(&mut events, |_| true), 0);
 }
 
@@ -36,10 +36,10 @@ async fn a_wearable_that_says_nothing_after_its_login_is_told_to_be_overdue() {
     let _device = admitted(&ward, "ABC-DEF-GH2").await;
     let mut events = ward.subscribe();
     let overdue = |event: &WardEvent| matches!(event, WardEvent::Happened(Happening::Overdue { .. }));
-    ward.find_overdue(ward.now().mono);
+    ward.devices().find_overdue(ward.now().mono);
     assert_eq!(told(&mut events, overdue), 0);
     for _ in 0..2 {
-        ward.find_overdue(ward.now().mono + Duration::from_secs(13));
+        ward.devices().find_overdue(ward.now().mono + Duration::from_secs(13));
     }
     assert_eq!(told(&mut events, overdue), 1, "once");
 }
@@ -52,9 +52,9 @@ async fn how_an_update_ended_is_audited_once_however_often_the_device_says_so() 
     let mut now = ward.now().mono;
     let mut tell = async |state, refusal| {
         let update = FirmwareStatus { state, version: 2, received: 0, length: 9, refusal };
-        ward.take_firmware_status(device, update);
+        ward.updates().take_firmware_status(device, update);
         now = now + Duration::from_secs(1);
-        ward.tell_updates(now).await;
+        ward.updates().tell_updates(now).await;
     };
     for _ in 0..3 {
         tell(UpdateState::RECEIVING, None).await;
@@ -76,9 +76,9 @@ async fn an_end_that_could_not_be_audited_is_told_and_audited_later() {
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
     let mut events = ward.subscribe();
     let update = |state, version| FirmwareStatus { state, version, received: 0, length: 9, refusal: None };
-    ward.take_firmware_status(device, update(UpdateState::ROLLED_BACK, 2));
-    ward.take_firmware_status(device, update(UpdateState::RECEIVING, 3));
-    ward.tell_updates(ward.now().mono).await;
+    ward.updates().take_firmware_status(device, update(UpdateState::ROLLED_BACK, 2));
+    ward.updates().take_firmware_status(device, update(UpdateState::RECEIVING, 3));
+    ward.updates().tell_updates(ward.now().mono).await;
     assert_eq!(
         noted(&ward, |h| matches!(h, Happening::Firmware { .. })).await,
         ["W1: firmware 2 rolled back"]
@@ -89,8 +89,8 @@ async fn an_end_that_could_not_be_audited_is_told_and_audited_later() {
         "both, in one tick"
     );
     ward.store.clone().close().await;
-    ward.take_firmware_status(device, update(UpdateState::CONFIRMED, 3));
-    ward.tell_updates(ward.now().mono + Duration::from_secs(2)).await;
+    ward.updates().take_firmware_status(device, update(UpdateState::CONFIRMED, 3));
+    ward.updates().tell_updates(ward.now().mono + Duration::from_secs(2)).await;
     assert_eq!(told(&mut events, |_| true), 0);
     let again = ward.state().devices.entry(device, Monotonic(0)).update.poll_news(Monotonic(u64::MAX));
     assert_eq!(again, [update(UpdateState::CONFIRMED, 3)]);
@@ -102,7 +102,7 @@ async fn a_signal_is_audited_as_asked_for_only_if_the_device_was_asked() {
     let ward = ward(folder.path());
     let device = admitted(&ward, "ABC-DEF-GH2").await;
     let ask = async |seconds| {
-        ward.ask_waveform(&DEVICE.to_string(), Signal::ECG, seconds, &By::program("a test")).await
+        ward.devices().ask_waveform(&DEVICE.to_string(), Signal::ECG, seconds, &By::program("a test")).await
     };
     ask(10).await.unwrap();
     ask(0).await.unwrap();
@@ -110,7 +110,7 @@ async fn a_signal_is_audited_as_asked_for_only_if_the_device_was_asked() {
         ask(10).await.unwrap();
     }
     let leaving = LeavingSession { client: DEVICE, patient: device.patient, session: device.session_id };
-    ward.leave(&leaving, &SessionEnd::Lost("gone".into())).await;
+    ward.sessions().leave(&leaving, &SessionEnd::Lost("gone".into())).await;
     ask(10).await.unwrap_err();
     assert_eq!(
         noted(&ward, |h| matches!(h, Happening::WaveformAsked { .. })).await,
@@ -154,11 +154,12 @@ async fn an_image_that_found_the_battery_low_is_offered_again_while_the_device_i
         firmware: Firmware { name: String::new(), version: 1, hardware: hardware.clone() },
         update: Some(refused),
     };
-    ward.take_status(id, &"P001".parse().unwrap(), &status);
-    assert_eq!(ward.firmware_offer(id, status.firmware).await, Ok(None));
+    ward.devices().take_status(id, &"P001".parse().unwrap(), &status);
+    assert_eq!(ward.updates().firmware_offer(id, status.firmware).await, Ok(None));
     let maker = SigningKey::generate(&mut system_rng());
     let header = Header::sign(&[1, 2, 3], &hardware, 2, &maker).unwrap();
-    ward.publish_firmware(&[&header.bytes()[..], &[1, 2, 3]].concat(), None, &[], &By::program("a test"))
+    ward.updates()
+        .publish_firmware(&[&header.bytes()[..], &[1, 2, 3]].concat(), None, &[], &By::program("a test"))
         .await
         .unwrap();
     let mut offers = || {
@@ -167,9 +168,9 @@ async fn an_image_that_found_the_battery_low_is_offered_again_while_the_device_i
     };
     assert_eq!(offers(), 1, "when it is published");
     let now = ward.now().mono;
-    ward.offer_again(now + Duration::from_secs(590)).await;
+    ward.updates().offer_again(now + Duration::from_secs(590)).await;
     assert_eq!(offers(), 0);
-    ward.offer_again(now + Duration::from_secs(601)).await;
+    ward.updates().offer_again(now + Duration::from_secs(601)).await;
     assert_eq!(offers(), 1);
 }
 
@@ -182,7 +183,7 @@ async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_f
     let mut sessions = Vec::new();
     for (device, code) in [(named, "ABC-DEF-GH2"), (other, "JKM-NPQ-RS3")] {
         let client = pair_as(&ward, code, "P001", ClientId::Wearable(device)).await;
-        sessions.push(ward.admit(proved(&ward, client).await, here(1)).await.unwrap().0);
+        sessions.push(ward.sessions().admit(proved(&ward, client).await, here(1)).await.unwrap().0);
         let status = DeviceStatus {
             cadence: Settings::LIVE.cadence(),
             battery: None,
@@ -192,7 +193,7 @@ async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_f
             firmware: runs.clone(),
             update: None,
         };
-        ward.take_status(device, &"P001".parse().unwrap(), &status);
+        ward.devices().take_status(device, &"P001".parse().unwrap(), &status);
     }
     let mut offers = || -> Vec<usize> {
         let is_offer = |said: &Outbound| matches!(said, Outbound::Instruction(Instruction::Offer(_)));
@@ -205,10 +206,11 @@ async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_f
     let publish = async |body: &[u8], only: &[&str]| {
         let header = Header::sign(body, &runs.hardware, 2, &maker).unwrap();
         let only: Vec<String> = only.iter().map(ToString::to_string).collect();
-        ward.publish_firmware(&[&header.bytes()[..], body].concat(), None, &only, &by).await
+        ward.updates().publish_firmware(&[&header.bytes()[..], body].concat(), None, &only, &by).await
     };
-    let is_offered =
-        async |ward: &Ward, device| ward.firmware_offer(device, runs.clone()).await.unwrap().is_some();
+    let is_offered = async |ward: &Ward, device| {
+        ward.updates().firmware_offer(device, runs.clone()).await.unwrap().is_some()
+    };
 
     publish(b"new", &["0707", "nobody"]).await.unwrap_err();
     let image = publish(b"new", &["0707"]).await.unwrap().image;
@@ -216,26 +218,32 @@ async fn an_image_that_is_tried_on_some_reaches_no_other_until_it_is_published_f
     assert_eq!([is_offered(&ward, named).await, is_offered(&ward, other).await], [true, false]);
     for (device, wanted) in [(named, &b"ew"[..]), (other, b"")] {
         let request = protocol::firmware::FirmwareRequest { image, offset: 1, length: 9 };
-        let Ok(Instruction::Chunk(piece)) = ward.firmware_piece(device, request).await else { panic!() };
+        let Ok(Instruction::Chunk(piece)) = ward.updates().firmware_piece(device, request).await else {
+            panic!()
+        };
         assert_eq!(piece.bytes, wanted);
     }
     publish(b"another of that version", &[]).await.unwrap_err();
     assert_eq!(ward.store.list(|view| view.firmware()).await.unwrap(), [], "no later start knows it");
-    ward.withdraw_firmware(image, &by).await.unwrap();
+    ward.updates().withdraw_firmware(image, &by).await.unwrap();
     assert!(!is_offered(&ward, named).await);
 
     let newer = Header::sign(b"bad", &runs.hardware, 5, &maker).unwrap();
-    let newer = ward.publish_firmware(&[&newer.bytes()[..], b"bad"].concat(), None, &[], &by).await.unwrap();
+    let newer = ward
+        .updates()
+        .publish_firmware(&[&newer.bytes()[..], b"bad"].concat(), None, &[], &by)
+        .await
+        .unwrap();
     offers();
     assert_eq!(publish(b"new", &["0707"]).await.unwrap().behind, Some(newer.image));
     assert_eq!(offers(), [0, 0]);
-    ward.withdraw_firmware(newer.image, &by).await.unwrap();
+    ward.updates().withdraw_firmware(newer.image, &by).await.unwrap();
     assert_eq!(offers(), [1, 0], "what waited behind it");
     assert_eq!(publish(b"new", &["0808"]).await.unwrap().only.len(), 2, "a few more");
     offers();
     publish(b"new", &[]).await.unwrap();
     assert_eq!(offers(), [1, 1]);
-    assert_eq!(ward.firmware().await.unwrap().len(), 1);
+    assert_eq!(ward.updates().firmware().await.unwrap().len(), 1);
     assert!(publish(b"new", &["0707"]).await.unwrap_err().to_string().contains("offered to all already"));
     let said = noted(&ward, |h| matches!(h, Happening::FirmwarePublished { .. })).await;
     assert!(said[0].contains("is published to W1 only"), "{said:?}");
@@ -248,21 +256,21 @@ async fn a_wearable_is_kept_live_while_its_patients_limits_are_narrower() {
     let mut device = admitted(&ward, "ABC-DEF-GH2").await;
     let ClientId::Wearable(id) = DEVICE else { unreachable!() };
     let (by, patient) = (By::program("a test"), "P001".parse().unwrap());
-    ward.paired().await.unwrap();
+    ward.overview().paired().await.unwrap();
     let mut sent = || match *device.queue.try_recv().ok()? {
         Outbound::Instruction(Instruction::Settings(settings)) => Some(settings),
         _ => None,
     };
-    assert!(!ward.set(&DEVICE.to_string(), every(300), &by).await.unwrap().kept_live);
+    assert!(!ward.devices().set(&DEVICE.to_string(), every(300), &by).await.unwrap().kept_live);
     assert_eq!(sent(), Some(every(300)));
     for (range, expected) in [("60..100", Settings::LIVE), ("40..130", every(300))] {
         let own = [(::alarms::Sign::HeartRate, Some(range.parse().unwrap()))];
-        ward.limit(&patient, None, own.into(), &by).await.unwrap();
-        ward.follow_limits().await;
-        ward.follow_limits().await;
+        ward.monitoring().limit(&patient, None, own.into(), &by).await.unwrap();
+        ward.devices().follow_limits().await;
+        ward.devices().follow_limits().await;
         assert_eq!([sent(), sent()], [Some(expected), None]);
-        assert_eq!(ward.standing_instruction(id).await, Ok(Some(Instruction::Settings(expected))));
-        let set = ward.set(&DEVICE.to_string(), every(300), &by).await.unwrap();
+        assert_eq!(ward.devices().standing_instruction(id).await, Ok(Some(Instruction::Settings(expected))));
+        let set = ward.devices().set(&DEVICE.to_string(), every(300), &by).await.unwrap();
         assert_eq!((sent(), set.kept_live), (Some(expected), expected == Settings::LIVE));
     }
 }

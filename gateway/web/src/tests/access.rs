@@ -49,11 +49,11 @@ async fn divided_ward(folder: &Path) -> (Arc<Api>, String) {
         at_socket(&api, &json!({ "name": name, "pin": "4071" }), reason).await.unwrap();
     }
     // P005 has had an alarm, which is over.
-    api.ward.take_help(&"P005".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
+    api.ward.monitoring().take_help(&"P005".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
     do_it(&api, json!({ "verb": "take_alarm", "alarm": 1, "name": "nurse" })).await;
     do_it(&api, json!({ "verb": "discharge", "patient": "P005" })).await;
     do_it(&api, json!({ "verb": "admit", "patient": "P005", "person": { "name": "NAME5" } })).await;
-    api.ward.take_help(&"P004".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
+    api.ward.monitoring().take_help(&"P004".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
     api.ward.write_journal().await.unwrap();
     (api, token["token"].as_str().unwrap().into())
 }

@@ -303,11 +303,15 @@ async fn an_unaccepted_alarm_keeps_ringing_under_any_rota_and_quiet_hours() {
             let case = format!("seed {seed}, after {age} s");
             let is_in = |(first, count): (u64, u64)| ((start + age) / 3_600 + 24 - first) % 24 < count;
             let is_covered = nurses.iter().any(|nurse| is_in(nurse.rota));
-            let (calls, now) = (clinic.ward.calls().unwrap(), clinic.ward.now().wall);
+            let (calls, now) = (clinic.ward.notifications().calls().unwrap(), clinic.ward.now().wall);
             for Nurse { name, rota, quiet, phone, rang } in &mut nurses {
                 let reader = Reader { name: (*name).into(), now, ..ann(true) };
-                let count =
-                    rings(phone, &calls, &reader, clinic.ward.has_quiet_hours_now(&name.to_lowercase()));
+                let count = rings(
+                    phone,
+                    &calls,
+                    &reader,
+                    clinic.ward.personnel().has_quiet_hours_now(&name.to_lowercase()),
+                );
                 let sleeps = !is_high && is_covered && age < 300 && is_in(*quiet) && !is_in(*rota);
                 let is_overdue = rang.is_none_or(|rang| age - rang >= interval);
                 if age >= accepted || sleeps || age > 300 && !is_overdue {

@@ -10,8 +10,8 @@ use protocol::{
     time::Now,
 };
 
-use super::{LastSeen, monitoring::Monitoring};
-use crate::state::{context::Context, monitor::Monitor};
+use super::{LastSeen, Monitor, monitoring::Monitoring};
+use crate::state::context::Context;
 
 impl Monitor {
     /// Makes a change and evaluates the patient's values again. The alarms that this would end are interrupted instead.

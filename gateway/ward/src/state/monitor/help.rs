@@ -11,7 +11,8 @@ use protocol::{
     vitals::{KnownQuantity, Sample},
 };
 
-use crate::state::{context::Context, monitor::Monitor};
+use super::Monitor;
+use crate::state::context::Context;
 
 /// Whoever has taken a call may need so long to come. Who presses again meanwhile calls nobody else.
 const ON_THE_WAY: Duration = Duration::from_secs(60);

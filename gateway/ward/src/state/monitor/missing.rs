@@ -12,11 +12,11 @@ use protocol::{
     vitals::KnownQuantity,
 };
 
-use super::LastSeen;
+use super::{LastSeen, Monitor};
 use crate::state::{
     context::Context,
     devices::{Worn, device::Device},
-    monitor::{Monitor, beds},
+    monitor::beds,
     sessions::Absence,
 };
 

@@ -35,7 +35,7 @@ pub(crate) use self::{
     missing::COMING_BACK,
     monitoring::{Monitoring, StoredAlarms},
 };
-use crate::state::context::Context;
+use super::context::Context;
 
 /// When each of these last applied to a patient.
 #[derive(Debug, Default)]

@@ -16,8 +16,8 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{help::Answered, spot::Spots};
-use crate::state::{context::Context, monitor::Monitor};
+use super::{Monitor, help::Answered, spot::Spots};
+use crate::state::context::Context;
 
 /// Standby periods that are remembered for evaluating a backlog.
 const STANDBYS: usize = 16;

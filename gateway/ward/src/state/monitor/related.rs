@@ -9,7 +9,8 @@ use protocol::{
     time::{Now, UnixMillis},
 };
 
-use crate::state::{context::Context, monitor::Monitor};
+use super::Monitor;
+use crate::state::context::Context;
 
 /// Alarms or calls that begin within this many milliseconds belong to one event.
 const ONE_EVENT_MS: u64 = 30_000;

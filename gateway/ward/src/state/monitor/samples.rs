@@ -12,8 +12,8 @@ use protocol::{
     vitals::Sample,
 };
 
-use super::LastSeen;
-use crate::state::{context::Context, devices::device::Device, monitor::Monitor};
+use super::{LastSeen, Monitor};
+use crate::state::{context::Context, devices::device::Device};
 
 /// Firmware sends at once from 4 NEWS2 points of its own. With this many from observations, a lower device score
 /// reaches the alarm threshold of 5.

@@ -16,8 +16,11 @@ use protocol::{
     vitals::{KnownQuantity, Quantity},
 };
 
-use super::chart::{Assessed, Chart, Known};
-use crate::state::{context::Context, monitor::Monitor};
+use super::{
+    Monitor,
+    chart::{Assessed, Chart, Known},
+};
+use crate::state::context::Context;
 
 /// From this share of oxygen on, in percent, it is more than the 21 of air.
 const ENRICHED: f64 = 21.5;

@@ -17,7 +17,8 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::state::{context::Context, monitor::Monitor};
+use super::Monitor;
+use crate::state::context::Context;
 
 /// A spot reading counts for NEWS2 and for new limits for this long. After that it counts as the last known value.
 const SCORED_FOR: Duration = Duration::from_secs(4 * 3_600);

@@ -17,13 +17,8 @@ use protocol::{
     vitals::KnownQuantity,
 };
 
-use super::beds::Newest;
-use crate::state::{
-    context::Context,
-    devices::Worn,
-    monitor::{Monitor, beds},
-    sessions::Absence,
-};
+use super::{Monitor, beds::Newest};
+use crate::state::{context::Context, devices::Worn, monitor::beds, sessions::Absence};
 
 /// The signs that say something to a patient.
 const SIGNS: [KnownQuantity; 5] = [

@@ -1,4 +1,4 @@
-//! How a session ends, as the ward and its watchers see it. What follows from it is decided in [`Ward::leave`](super::Ward::leave).
+//! How a session ends.
 
 use std::fmt;
 

@@ -28,7 +28,8 @@ async fn a_stopped_heart_is_an_alarm_until_it_beats_for_a_while_and_a_pulse_spea
         assert_eq!(alarms(&seen).len(), left, "{wait}");
         assert_eq!(seen.needs[0].text == "NO HEARTBEAT (beats again, not sure yet)", left == 1);
     }
-    let over = bed.ward.alarms().into_iter().find(|alarm| alarm.state == State::Latched).unwrap();
+    let over =
+        bed.ward.monitoring().alarms().into_iter().find(|alarm| alarm.state == State::Latched).unwrap();
     assert_eq!((&*over.text, over.plain_text()), ("the heart beats again: go soon", "NO HEARTBEAT"));
     assert_eq!(
         noted(&bed.ward, |happening| {
@@ -70,7 +71,7 @@ async fn no_second_device_hides_a_stopped_heart() {
     // A pulse that another one measured a while ago says nothing of now.
     let mut bed = Bed::new().await;
     let cadence = Cadence { sample_ms: 300_000, upload_ms: 300_000 };
-    bed.ward.take_status(DRAWER, &id("P001"), &status(cadence, None));
+    bed.ward.devices().take_status(DRAWER, &id("P001"), &status(cadence, None));
     let old = bed.sample(60, &[(PULSE, Ok(70))]);
     bed.ward.show_vitals(DRAWER, &id("P001"), UnixMillis(0), &[old], true);
     assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);

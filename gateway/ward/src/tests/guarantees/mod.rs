@@ -125,12 +125,12 @@ impl Scene {
                 Some(backlog) => backlog.push(sample),
                 None => self.upload(&[sample]),
             }
-            self.ward.watch_over();
+            self.ward.monitoring().watch_over();
         }
     }
 
     fn upload_every(&self, seconds: u32) {
-        self.ward.take_status(
+        self.ward.devices().take_status(
             BODY,
             &id("P001"),
             &status(Cadence { sample_ms: 1_000, upload_ms: seconds * 1_000 }, None),
@@ -146,13 +146,13 @@ impl Scene {
         let backlog = self.backlog.take().unwrap();
         self.upload(&backlog[backlog.len() - usize::from(newest_first)..]);
         self.upload(&backlog);
-        self.ward.watch_over();
+        self.ward.monitoring().watch_over();
         backlog
     }
 
     async fn restart(&mut self) {
         self.ward.write_journal().await.unwrap();
-        self.ward.save_monitoring().await.unwrap();
+        self.ward.monitoring().save_monitoring().await.unwrap();
         self.crash().await;
     }
 
@@ -164,7 +164,7 @@ impl Scene {
     }
 
     fn alarms(&self) -> Vec<Value> {
-        self.ward.alarms().iter().map(|alarm| serde_json::to_value(alarm).unwrap()).collect()
+        self.ward.monitoring().alarms().iter().map(|alarm| serde_json::to_value(alarm).unwrap()).collect()
     }
 
     /// The alarms that are calling a person.
@@ -197,21 +197,29 @@ impl Scene {
     }
 
     async fn observe(&self, observation: Value) {
-        self.ward.observe(&id("P001"), serde_json::from_value(observation).unwrap(), &by()).await.unwrap();
+        self.ward
+            .observations()
+            .observe(&id("P001"), serde_json::from_value(observation).unwrap(), &by())
+            .await
+            .unwrap();
     }
 
     async fn limit(&self, limits: Value) {
-        self.ward.limit(&id("P001"), None, serde_json::from_value(limits).unwrap(), &by()).await.unwrap();
+        self.ward
+            .monitoring()
+            .limit(&id("P001"), None, serde_json::from_value(limits).unwrap(), &by())
+            .await
+            .unwrap();
     }
 
     async fn standby(&self, seconds: Option<u64>) {
         let until = seconds.map(|seconds| self.ward.now().wall + Duration::from_secs(seconds));
-        self.ward.standby(&id("P001"), until, &by()).await.unwrap();
+        self.ward.admissions().standby(&id("P001"), until, &by()).await.unwrap();
     }
 
     async fn make_child(&self) {
         let details = serde_json::from_str(r#"{"born": "2020-01-01"}"#).unwrap();
-        self.ward.edit_person(&id("P001"), details, &by()).await.unwrap();
+        self.ward.admissions().edit_person(&id("P001"), details, &by()).await.unwrap();
     }
 
     async fn bed(&self) -> Value {

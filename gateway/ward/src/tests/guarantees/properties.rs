@@ -315,12 +315,12 @@ async fn administration_never_ends_an_unseen_alarm() {
                 0 => scene.standby(Some(7_200)).await,
                 1 => scene.standby(None).await,
                 2 => scene.limit(json!({"sp_o2": "58..", "heart_rate": "off", "temperature": "off"})).await,
-                3 => drop(scene.ward.revoke(ClientKind::Wearable, "0707", &by()).await.unwrap()),
+                3 => drop(scene.ward.pairing().revoke(ClientKind::Wearable, "0707", &by()).await.unwrap()),
                 4 => scene.make_child().await,
-                5 => drop(scene.ward.order_scale(&patient, true, &by()).await.unwrap()),
-                6 => drop(scene.ward.withdraw_observation(&patient, 1, &by()).await.unwrap()),
-                7 => drop(scene.ward.set_duty("A", false, None, &by()).await.unwrap()),
-                _ => drop(scene.ward.discharge(&patient, &by()).await.unwrap()),
+                5 => drop(scene.ward.observations().order_scale(&patient, true, &by()).await.unwrap()),
+                6 => drop(scene.ward.observations().withdraw_observation(&patient, 1, &by()).await.unwrap()),
+                7 => drop(scene.ward.personnel().set_duty("A", false, None, &by()).await.unwrap()),
+                _ => drop(scene.ward.admissions().discharge(&patient, &by()).await.unwrap()),
             }
             dice.maybe_restart(&mut scene).await;
             scene.run(dice.seconds(1..=70), &[]);

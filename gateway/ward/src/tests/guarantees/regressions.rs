@@ -16,7 +16,7 @@ async fn extreme_bradycardia_is_urgent_and_scored() {
         let call = scene.call();
         assert_eq!([&call["text"], &call["priority"]], [&format!("HR {rate} < 50"), "high"]);
         assert_eq!(call["origin"], "extreme value: check the patient, then the sensor");
-        assert_eq!(scene.ward.news2(Some(&id("P001"))).unwrap()[0].shown, 3);
+        assert_eq!(scene.ward.observations().news2(Some(&id("P001"))).unwrap()[0].shown, 3);
     }
 }
 
@@ -114,7 +114,7 @@ async fn cuff_pressure_of_60_over_30_calls_and_is_scored() {
     scene.send(3, &cuff(60, 30));
     assert_eq!(scene.call()["text"], "MAP 40 < 60");
     scene.run(720, &normal());
-    assert_eq!(scene.ward.news2(Some(&id("P001"))).unwrap()[0].shown, 3);
+    assert_eq!(scene.ward.observations().news2(Some(&id("P001"))).unwrap()[0].shown, 3);
     scene.send(0, &cuff(120, 80));
     assert_eq!(scene.call()["state"], "latched");
 }
@@ -270,7 +270,7 @@ async fn backlog_of_a_reassigned_device_alarms_for_its_earlier_wearer() {
     scene.run(10, &arrest());
     scene.run(20, &normal());
     let next = proved(&scene.ward, pair_for(&scene.ward, "JKM-NPQ-RS3", "P002").await).await;
-    let (session, _) = scene.ward.admit(next, here(2)).await.unwrap();
+    let (session, _) = scene.ward.sessions().admit(next, here(2)).await.unwrap();
     let batch = VitalsBatch { previous: [0; 32], samples: scene.backlog.take().unwrap() };
     scene.ward.show_vitals(BODY, &session.patient, session.paired, &batch.samples, false);
     let before_write = scene.call();
@@ -287,8 +287,16 @@ async fn backlog_that_extends_an_alarm_keeps_its_identity_on_phones() {
     scene.run(90, &with(SPO2, 70));
     let backlog = scene.backlog.take().unwrap();
     scene.run(7, &with(SPO2, 70));
-    let identity =
-        || scene.ward.calls().unwrap().iter().map(|call| (call.alarm.alarm, call.began)).collect::<Vec<_>>();
+    let identity = || {
+        scene
+            .ward
+            .notifications()
+            .calls()
+            .unwrap()
+            .iter()
+            .map(|call| (call.alarm.alarm, call.began))
+            .collect::<Vec<_>>()
+    };
     let before = identity();
     scene.upload(&backlog);
     assert_eq!(identity(), before);
@@ -333,7 +341,9 @@ async fn one_call_names_and_accepts_a_whole_set() {
         }
         scene.run(10, &[]);
         assert_eq!(scene.call()["priority"], "high");
-        let [phoned] = &scene.ward.calls().unwrap()[..] else { panic!("{:?}", scene.alarms()) };
+        let [phoned] = &scene.ward.notifications().calls().unwrap()[..] else {
+            panic!("{:?}", scene.alarms())
+        };
         assert!(phoned.alarm.text.contains("HR 160") && phoned.alarm.text.contains("SpO2 70"), "{phoned:?}");
         let low_oxygen = scene.alarms().into_iter().find(|alarm| alarm["sign"] == "SpO2").unwrap();
         assert_eq!(low_oxygen["priority"], "high");
@@ -364,11 +374,11 @@ async fn worse_reading_calls_without_cancelling_the_earlier_call() {
         scene.send(0, &[reading]);
         scene.run(wait, &[]);
     }
-    assert_eq!(scene.ward.calls().unwrap().len(), 2);
-    let accepted = scene.ward.take_alarm(2, &by(), Some("A")).await.unwrap();
+    assert_eq!(scene.ward.notifications().calls().unwrap().len(), 2);
+    let accepted = scene.ward.monitoring().take_alarm(2, &by(), Some("A")).await.unwrap();
     assert!(accepted.text.ends_with("; TEMP 40 > 38.5 (last value, none now)"), "{accepted:?}");
     scene.assert_quiet();
-    scene.ward.pass_alarm(2, &by(), Some("A")).await.unwrap();
+    scene.ward.monitoring().pass_alarm(2, &by(), Some("A")).await.unwrap();
     assert!(scene.alarms().iter().all(|alarm| alarm["owner"].is_null()));
 }
 
@@ -395,7 +405,7 @@ async fn oximeter_that_sent_a_series_is_a_spot_device_again_once_unmonitored() {
     scene.run(5, &[SPO2.measured(97, 0)]);
     scene.run(150, &[]);
     assert_eq!(scene.call()["condition"], "no_data");
-    scene.ward.unmonitor(&id("P001"), ::alarms::Sign::SpO2, &by()).await.unwrap();
+    scene.ward.monitoring().unmonitor(&id("P001"), ::alarms::Sign::SpO2, &by()).await.unwrap();
     scene.run(1, &[SPO2.measured(97, 0)]);
     scene.run(300, &[]);
     assert!(scene.alarms().is_empty(), "{:?}", scene.alarms());
@@ -422,7 +432,7 @@ async fn acknowledged_backlog_keeps_its_alarm_and_one_journal_row() {
             scene.restart().await
         }
         assert_eq!(scene.call()["condition"], "no_heartbeat");
-        let rows = scene.ward.journal(100).await.unwrap().into_iter().map(|row| json!(row));
+        let rows = scene.ward.audit().journal(100).await.unwrap().into_iter().map(|row| json!(row));
         assert_eq!(
             rows.filter(|row| row["condition"] == "no_heartbeat" && row["step"] == "began").count(),
             1

@@ -80,7 +80,7 @@ async fn episode_is_one_call_whatever_the_link_and_the_staff_do() {
         match dice.between(0, 2) {
             0 => scene.standby(Some(3_600)).await,
             1 => scene.limit(json!({"heart_rate": "off"})).await,
-            _ => drop(scene.ward.revoke(ClientKind::Wearable, "0707", &by()).await.unwrap()),
+            _ => drop(scene.ward.pairing().revoke(ClientKind::Wearable, "0707", &by()).await.unwrap()),
         }
         scene.run(5, &[]);
         assert!(scene.calls().iter().any(|call| call["condition"] == condition), "{:?}", scene.alarms());
@@ -150,7 +150,7 @@ async fn unreadable_ecg_escalates_despite_a_good_pulse_until_it_is_unmonitored()
         scene.assert_quiet();
         scene.run(10, &unreadable(reason));
         assert_eq!(scene.call()["condition"], "cannot_analyse_ecg");
-        scene.ward.unmonitor(&id("P001"), ::alarms::Sign::HeartRate, &by()).await.unwrap();
+        scene.ward.monitoring().unmonitor(&id("P001"), ::alarms::Sign::HeartRate, &by()).await.unwrap();
         scene.run(310, &unreadable(reason));
         scene.assert_quiet();
         scene.run(5, &sinus());

@@ -8,8 +8,11 @@ use super::*;
 async fn reminder_times_are_validated_and_survive_a_restart() {
     let mut scene = Scene::new().await;
     let after = |remind_high_ms| Reminders { remind_high_ms, ..Reminders::default() };
-    assert_eq!(scene.ward.set_alarm_reminders(after(0), &by()).await.unwrap_err().code(), "usage");
-    scene.ward.set_alarm_reminders(after(60_000), &by()).await.unwrap();
+    assert_eq!(
+        scene.ward.monitoring().set_alarm_reminders(after(0), &by()).await.unwrap_err().code(),
+        "usage"
+    );
+    scene.ward.monitoring().set_alarm_reminders(after(60_000), &by()).await.unwrap();
     scene.run(6, &with(SPO2, 78));
     scene.accept("A");
     scene.restart().await;
@@ -25,7 +28,7 @@ async fn unmonitored_sign_is_quiet_until_it_is_measured_again() {
     );
     scene.run(260, &off);
     assert_eq!(scene.call()["condition"], "spo2_lost");
-    scene.ward.unmonitor(&id("P001"), Sign::SpO2, &by()).await.unwrap();
+    scene.ward.monitoring().unmonitor(&id("P001"), Sign::SpO2, &by()).await.unwrap();
     scene.restart().await;
     scene.run(600, &off);
     assert!(scene.alarms().is_empty(), "{:?}", scene.alarms());

@@ -1,0 +1,302 @@
+//! Firmware images: publishing, offering and serving them, and the progress of updates.
+
+use std::collections::BTreeSet;
+
+use crypto::identity::VerifyingKey;
+use gateway_model::{
+    actor::By,
+    event::rfc3339,
+    journal::Happening,
+    view::{ImageView, UpdateView, wearables::PublishedImage},
+};
+use gateway_store::StoreError;
+use protocol::{
+    error::Fault,
+    firmware::{Firmware, FirmwareChunk, FirmwareOffer, FirmwareRequest, FirmwareStatus},
+    id::{ClientId, DeviceId},
+    image,
+    image::Header,
+    message::Instruction,
+    time::Monotonic,
+};
+
+use crate::{
+    local,
+    pairing::PeopleError,
+    services::UpdateService,
+    state::{
+        State,
+        devices::{device::Device, update::is_end},
+        trials::Trial,
+    },
+    wearables::WearableError,
+};
+
+impl UpdateService<'_> {
+    /// What a wearable that runs this may be offered.
+    ///
+    /// # Errors
+    /// [`Fault::LocalStorage`].
+    pub async fn firmware_offer(
+        self,
+        device: DeviceId,
+        runs: Firmware,
+    ) -> Result<Option<FirmwareOffer>, Fault> {
+        let tried = self
+            .ward
+            .state()
+            .trials
+            .newest_for(device, &runs)
+            .map(|trial| (trial.image.version, trial.offer()));
+        let (above, tried) = tried.map_or((runs.version, None), |(version, offer)| (version, Some(offer)));
+        let newer = self.ward.store.read(move |view| view.firmware_for(&runs.hardware, above)).await;
+        Ok(newer.map_err(|error| local(&error))?.or(tried))
+    }
+
+    /// How far a wearable is with an image.
+    pub fn take_firmware_status(self, device: DeviceId, update: FirmwareStatus) {
+        let now = self.ward.now().mono;
+        self.ward.state().devices.entry(device, now).update.hear(Some(update), now);
+    }
+
+    /// Tells of updates what is due; how one ended is written down first.
+    pub(crate) async fn tell_updates(self, now: Monotonic) {
+        let mut news: Vec<(DeviceId, Vec<FirmwareStatus>)> = {
+            let mut state = self.ward.state();
+            let news = |(id, device): (&DeviceId, &mut Device)| (*id, device.update.poll_news(now));
+            state.devices.iter_mut().map(news).filter(|(_, news)| !news.is_empty()).collect()
+        };
+        let ends = |(device, news): &(DeviceId, Vec<FirmwareStatus>)| -> Vec<(DeviceId, Happening)> {
+            let ends = news.iter().filter(|update| is_end(update));
+            ends.map(|update| (*device, updated(*device, *update))).collect()
+        };
+        let ends: Vec<(DeviceId, Happening)> = news.iter().flat_map(ends).collect();
+        if !ends.is_empty() {
+            let now = self.ward.now().wall;
+            let noted = self.ward.store.write(move |ledger| {
+                let mut ends = ends.iter();
+                ends.try_for_each(|(device, end)| ledger.note_update(*device, end, now))
+            });
+            if let Err(error) = noted.await {
+                tracing::warn!(%error, "the ends of updates could not be noted; they will be");
+                news.retain(|(_, news)| !news.iter().any(is_end));
+            }
+        }
+        for (device, news) in news {
+            self.ward.state().devices.entry(device, now).update.told(&news);
+            for update in news {
+                self.ward.publish(updated(device, update));
+            }
+        }
+    }
+
+    /// Offers images again to those in session that could not take them at their time.
+    pub(crate) async fn offer_again(self, now: Monotonic) {
+        let due: Vec<(DeviceId, Firmware)> = {
+            let mut state = self.ward.state();
+            let State { sessions, devices, .. } = &mut *state;
+            let due = |(id, device): (&DeviceId, &mut Device)| {
+                sessions.get(&ClientId::Wearable(*id))?;
+                device.update.poll_offer(now).then(|| Some((*id, device.firmware()?.clone())))?
+            };
+            devices.iter_mut().filter_map(due).collect()
+        };
+        self.offer(due).await;
+    }
+
+    /// Offers each the newest that there is for it.
+    async fn offer(self, devices: Vec<(DeviceId, Firmware)>) {
+        for (device, runs) in devices {
+            match self.firmware_offer(device, runs).await {
+                Ok(Some(offer)) => drop(self.ward.devices().instruct(device, Instruction::Offer(offer))),
+                Ok(None) => {}
+                Err(error) => tracing::warn!(%error, "an image could not be offered again"),
+            }
+        }
+    }
+
+    /// A piece of an image that may be offered to the wearable; an empty one of any other.
+    ///
+    /// # Errors
+    /// [`Fault::LocalStorage`].
+    pub async fn firmware_piece(
+        self,
+        device: DeviceId,
+        request: FirmwareRequest,
+    ) -> Result<Instruction, Fault> {
+        let runs = self.ward.state().devices.get(&device).and_then(Device::firmware).cloned();
+        let tried = runs.as_ref().and_then(|runs| self.ward.state().trials.piece(device, runs, request));
+        let bytes = match (tried, runs) {
+            (Some(piece), _) => Ok(piece),
+            (None, Some(runs)) => {
+                self.ward
+                    .store
+                    .read(move |view| view.firmware_piece(&runs.hardware, runs.version, request))
+                    .await
+            }
+            (None, None) => Ok(Vec::new()),
+        };
+        let FirmwareRequest { image, offset, .. } = request;
+        Ok(Instruction::Chunk(FirmwareChunk { image, offset, bytes: bytes.map_err(|error| local(&error))? }))
+    }
+
+    /// Publishes an image: kept, then offered to the wearables that it fits and whose version is lower. If `only` names some, it
+    /// is offered to them alone, beside those named for it before, until the gateway ends. Without the maker's key only its form and
+    /// its digest are judged; each device judges the signature.
+    ///
+    /// # Errors
+    /// [`WearableError::Image`], [`WearableError::ForAll`], [`WearableError::People`].
+    pub async fn publish_firmware(
+        self,
+        file: &[u8],
+        maker: Option<&VerifyingKey>,
+        only: &[String],
+        by: &By,
+    ) -> Result<ImageView, WearableError> {
+        let (header, body) = image::split(file).map_err(WearableError::Image)?;
+        header.check_body(body).map_err(WearableError::Image)?;
+        maker.map_or(Ok(()), |key| header.verify(key)).map_err(WearableError::Image)?;
+        let mut named = BTreeSet::new();
+        for name in only {
+            let device = self.ward.devices().wearable(name).await?;
+            if self.ward.state().devices.only_sends(device) {
+                return Err(PeopleError::OnlySends(name.clone()).into());
+            }
+            named.insert(device);
+        }
+        let _in_order = self.ward.setting.lock().await;
+        if self.ward.state().trials.have_another(&header) {
+            return Err(StoreError::SameVersion.into());
+        }
+        let (published, told) =
+            self.keep_image(header.clone(), body.to_vec(), maker.is_some(), &named, by).await?;
+        self.ward.publish(told);
+        let fitting: Vec<(DeviceId, Firmware)> = {
+            let mut state = self.ward.state();
+            let before = state.trials.take(&header);
+            if !named.is_empty() {
+                named.extend(before.into_iter().flat_map(|trial| trial.only));
+                state.trials.begin(Trial {
+                    image: published.clone(),
+                    header,
+                    body: body.to_vec(),
+                    only: named.clone(),
+                });
+            }
+            let runs =
+                state.devices.iter().filter_map(|(id, device)| Some((*id, device.firmware()?.clone())));
+            runs.filter(|(_, runs)| runs.hardware == published.hardware && runs.version < published.version)
+                .collect()
+        };
+        let (hardware, version) = (published.hardware.clone(), published.version);
+        let for_all = self.ward.store.read(move |view| view.firmware_for(&hardware, version - 1)).await?;
+        let kept = self.ward.store.list(|view| view.firmware()).await?;
+        let state = self.ward.state();
+        for (device, runs) in fitting {
+            let tried = state.trials.newest_for(device, &runs).filter(|trial| trial.image.version >= version);
+            let offer = if named.is_empty() {
+                for_all.clone().filter(|_| tried.is_none())
+            } else {
+                tried.map(Trial::offer).filter(|_| for_all.is_none())
+            };
+            // Whom a newer image is offered has heard of that.
+            if let Some(offer) = offer.filter(|offer| offer.image == published.image) {
+                state.sessions.instruct(device, Instruction::Offer(offer));
+            }
+        }
+        Ok(image_view(&published, &named, &kept))
+    }
+
+    /// Writes down that an image is published. Of one that is only tried the store keeps nothing but that its number is taken.
+    async fn keep_image(
+        self,
+        header: Header,
+        body: Vec<u8>,
+        verified: bool,
+        only: &BTreeSet<DeviceId>,
+        by: &By,
+    ) -> Result<(PublishedImage, Happening), WearableError> {
+        let (now, by, only) = (self.ward.now().wall, by.clone(), only.iter().copied().collect::<Vec<_>>());
+        if !only.is_empty() {
+            let is_it = |kept: &PublishedImage| {
+                kept.hardware.as_str() == header.hardware() && kept.version == header.version()
+            };
+            if let Some(kept) = self.ward.store.list(|view| view.firmware()).await?.into_iter().find(is_it) {
+                return Err(WearableError::ForAll(kept.image));
+            }
+        }
+        let kept = self.ward.store.write(move |ledger| {
+            let published = ledger.publish_firmware(&header, &body, verified, now)?;
+            let PublishedImage { image, version, hardware, .. } = published.clone();
+            if !only.is_empty() {
+                ledger.withdraw_firmware(image)?;
+            }
+            let told = Happening::FirmwarePublished { image, hardware, version, verified, only, by };
+            ledger.note(&told, now)?;
+            Ok((published, told))
+        });
+        Ok(kept.await?)
+    }
+
+    /// The published images, then those that are tried.
+    ///
+    /// # Errors
+    /// [`WearableError::People`].
+    pub async fn firmware(self) -> Result<Vec<ImageView>, WearableError> {
+        let kept = self.ward.store.list(|view| view.firmware()).await?;
+        let for_all = kept.iter().map(|image| image_view(image, &BTreeSet::new(), &kept));
+        Ok(for_all
+            .chain(self.ward.state().trials.iter().map(|trial| image_view(&trial.image, &trial.only, &kept)))
+            .collect())
+    }
+
+    /// Offers an image no more. A device that is fetching it is told at its next piece.
+    ///
+    /// # Errors
+    /// [`WearableError::NoSuchImage`], [`WearableError::People`].
+    pub async fn withdraw_firmware(self, image: u32, by: &By) -> Result<u32, WearableError> {
+        let now = self.ward.now().wall;
+        let told = Happening::FirmwareWithdrawn { image, by: by.clone() };
+        let noted = told.clone();
+        let gone =
+            self.firmware().await?.into_iter().find(|known| known.image == image && known.behind.is_none());
+        let was_tried = self.ward.state().trials.withdraw(image);
+        let withdrawn = self.ward.store.write(move |ledger| {
+            let is_gone = was_tried || ledger.withdraw_firmware(image)?;
+            if is_gone { ledger.note(&noted, now).map(|()| true) } else { Ok(false) }
+        });
+        if !withdrawn.await? {
+            return Err(WearableError::NoSuchImage(image));
+        }
+        self.ward.publish(told);
+        // An older one may have waited behind it.
+        let was_offered = |(id, device): (&DeviceId, &Device)| {
+            let (runs, gone) = (device.firmware()?, gone.as_ref()?);
+            let is_for_it = gone.only.is_empty() || gone.only.contains(&id.to_string());
+            (is_for_it && runs.hardware.as_str() == gone.hardware && runs.version < gone.version)
+                .then(|| (*id, runs.clone()))
+        };
+        let devices = self.ward.state().devices.iter().filter_map(was_offered).collect();
+        self.offer(devices).await;
+        Ok(image)
+    }
+}
+
+fn updated(device: DeviceId, update: FirmwareStatus) -> Happening {
+    Happening::Firmware { device, update: UpdateView::new(update) }
+}
+
+fn image_view(image: &PublishedImage, only: &BTreeSet<DeviceId>, for_all: &[PublishedImage]) -> ImageView {
+    let newer =
+        for_all.iter().filter(|other| other.hardware == image.hardware && other.version > image.version);
+    ImageView {
+        behind: newer.max_by_key(|other| other.version).map(|other| other.image),
+        image: image.image,
+        hardware: image.hardware.to_string(),
+        version: image.version,
+        length: image.length,
+        verified: image.verified,
+        published: rfc3339(image.published),
+        only: only.iter().map(ToString::to_string).collect(),
+    }
+}

@@ -1,0 +1,176 @@
+//! Start-up, periodic work and shutdown.
+
+use std::time::Duration;
+
+use gateway_model::{actor::By, event::rfc3339, journal::Happening, text::replaced};
+use gateway_store::{clients::EnrolledClient, unrecorded::Left};
+use host::entropy::system_rng;
+use protocol::message::Farewell;
+use tokio::time::MissedTickBehavior;
+
+use crate::{
+    TICK, Ward,
+    pairing::PeopleError,
+    state::{State, sessions::Revoked},
+};
+
+/// How often a patient's screen receives their own vitals.
+const OWN_VITALS_INTERVAL: Duration = Duration::from_secs(5);
+
+impl Ward {
+    /// Takes over what the last run could not record, and which life of the gateway this is. Who was revoked then is so from the first
+    /// login on, and nobody is let in if this is an old copy.
+    ///
+    /// # Errors
+    /// [`PeopleError::Store`].
+    pub async fn take_over(&self, left: &Left) -> Result<(), PeopleError> {
+        let clients =
+            if left.revoked.is_empty() { Vec::new() } else { self.store.read(|view| view.clients()).await? };
+        let lives = self.store.read(|view| view.lives()).await?;
+        self.keys().learn_keys().await?;
+        self.admissions().learn_people().await?;
+        self.personnel().learn_staff().await?;
+        self.messaging().learn_what_waits().await?;
+        self.legacy().learn_legacy().await?;
+        self.mqtt().learn_hospital().await?;
+        self.broadcasts().learn_paired().await;
+        // What still counts of an observation depends on what the patient wears.
+        self.overview().paired().await?;
+        self.observations().learn_observed().await?;
+        self.state().sessions.set_lives(lives);
+        // With whom they are depends on who is here.
+        self.monitoring().learn_alarms().await?;
+        if let Some(since) = lives.replaced_since() {
+            tracing::error!("{}", replaced(&rfc3339(since)));
+        }
+        let at = self.now().wall;
+        let mut state = self.state();
+        state.broadcasts.set_lost_alerts(left.unrecorded.alerts > 0);
+        for client in clients.into_iter().filter(|client| left.revoked.contains(&client.key_id)) {
+            let EnrolledClient { id: client, patient, key_id: key, .. } = client;
+            state.sessions.revoke(Revoked {
+                client,
+                patient,
+                key,
+                by: None,
+                at,
+                is_lost: left.lost.contains(&key),
+            });
+        }
+        Ok(())
+    }
+
+    /// Keeps grace periods, resends and rekeys going, and writes down what is due, until dropped; never returns.
+    pub async fn run(&self) {
+        tokio::join!(
+            self.keep_time(),
+            self.keep_books(),
+            self.keep_journal(),
+            self.audit().keep_tree(),
+            self.maintenance().keep_store(),
+            self.maintenance().keep_drawn()
+        );
+    }
+
+    /// Waits for nothing but the clock: a disk that is slow must not keep anybody in the group.
+    async fn keep_time(&self) {
+        let mut tick = tokio::time::interval(TICK);
+        let mut second = tokio::time::interval(Duration::from_secs(1));
+        second.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut own = tokio::time::interval(OWN_VITALS_INTERVAL);
+        own.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                _ = tick.tick() => self.tick(),
+                _ = second.tick() => {
+                    self.state().change_shifts(self.now());
+                    self.monitoring().watch_over_in_slices().await;
+                    self.keys().hand_over_keys();
+                }
+                _ = own.tick() => self.monitoring().tell_own_vitals(),
+            }
+        }
+    }
+
+    async fn keep_books(&self) {
+        let mut tick = tokio::time::interval(TICK);
+        let mut second = tokio::time::interval(Duration::from_secs(1));
+        // The first at once.
+        let mut minute = tokio::time::interval(Duration::from_secs(60));
+        let (mut health, mut integrity) = (self.store.health(), self.store.integrity());
+        loop {
+            tokio::select! {
+                _ = tick.tick() => self.updates().tell_updates(self.now().mono).await,
+                _ = second.tick() => {
+                    self.broadcasts().write_late().await;
+                    self.grants().write_emergencies().await;
+                    self.personnel().follow_rotas().await;
+                    self.devices().follow_limits().await;
+                    self.monitoring().save_monitoring().await.ok();
+                }
+                _ = minute.tick() => self.each_minute().await,
+                Ok(()) = health.changed() => {
+                    let health = *health.borrow_and_update();
+                    tracing::warn!(?health, "storage");
+                    self.tell_storage();
+                }
+                Ok(()) = integrity.changed() => {
+                    if integrity.borrow_and_update().is_damaged() {
+                        self.tell_storage();
+                    }
+                }
+            }
+        }
+    }
+
+    fn tell_storage(&self) {
+        let (health, damaged) = self.storage();
+        self.happened(Happening::Storage { health, damaged });
+    }
+
+    pub(crate) async fn each_minute(&self) {
+        let now = self.now();
+        self.broadcasts().learn_paired().await;
+        if let Err(error) = self.overview().paired().await {
+            tracing::warn!(%error, "who wears what could not be read");
+        }
+        let count = self.state().refusals.take_untold();
+        if count > 0 {
+            self.happened(Happening::MoreRefused { count });
+        }
+        self.updates().offer_again(now.mono).await;
+        if let Err(error) = self.keys().learn_keys().await {
+            tracing::warn!(%error, "which keys clients still have could not be read");
+        }
+        if let Err(error) = self.provisioning().tend_certificates().await {
+            tracing::warn!(%error, "certificates could not be looked after");
+        }
+        if let Err(error) = self.store.write(move |ledger| ledger.give_up_drafts(now.wall)).await {
+            tracing::warn!(%error, "files that were never sent could not be deleted");
+        }
+        let closed = self.store.write(move |ledger| ledger.close_expired_offers(now.wall)).await;
+        if let Err(error) = closed {
+            tracing::warn!(%error, "expired offers could not be closed");
+        }
+    }
+
+    fn tick(&self) {
+        let now = self.now();
+        let mut state = self.state();
+        state.clocks.watch(now);
+        let State { sessions, broadcasts, .. } = &mut *state;
+        sessions.roster_mut().tick(now.mono, &mut system_rng());
+        broadcasts.resend_due(sessions.roster(), now);
+        drop(state);
+        self.broadcasts().probe(now);
+        self.devices().find_overdue(now.mono);
+    }
+
+    /// Ends all sessions because this program ends; clients reconnect by themselves.
+    pub fn shut_down(&self, by: Option<By>) -> usize {
+        self.happened(Happening::Stopping { by });
+        self.state().sessions.stop();
+        self.mqtt().tell_drops();
+        self.state().sessions.roster_mut().end_all(Farewell::Shutdown, |_| true)
+    }
+}

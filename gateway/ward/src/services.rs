@@ -1,0 +1,67 @@
+//! The ward's operations by area. A service is a borrowed handle without state of its own: `ward.admissions().discharge(..)`.
+
+use crate::Ward;
+
+macro_rules! services {
+    ($($(#[$doc:meta])+ $accessor:ident: $service:ident,)*) => {$(
+        $(#[$doc])+
+        #[derive(Debug, Clone, Copy)]
+        pub struct $service<'a> {
+            pub(crate) ward: &'a Ward,
+        }
+
+        impl Ward {
+            $(#[$doc])+
+            pub const fn $accessor(&self) -> $service<'_> {
+                $service { ward: self }
+            }
+        }
+    )*};
+}
+
+services! {
+    /// Admission, standby and discharge of patients, and their details.
+    admissions: PatientService,
+    /// Staff, duties, rotas and tokens.
+    personnel: StaffService,
+    /// Which staff may see which patients.
+    grants: AccessService,
+    /// Where staff are notified of alarms.
+    notifications: NotificationService,
+    /// Logins, and the checks on connected clients.
+    sessions: SessionService,
+    /// Pairing codes and revocation.
+    pairing: PairingService,
+    /// Provisioned devices and their certificates.
+    provisioning: ProvisioningService,
+    /// A wearable's status, intervals, clock and waveforms.
+    devices: DeviceService,
+    /// Firmware updates.
+    updates: UpdateService,
+    /// Rotation of the gateway's own keys.
+    keys: KeyService,
+    /// Sources of readings that have no login.
+    inputs: InputService,
+    /// Legacy devices.
+    legacy: LegacyService,
+    /// MQTT monitors.
+    mqtt: MqttService,
+    /// Alarms, their limits and the responses of staff.
+    monitoring: MonitoringService,
+    /// Typed observations and NEWS2.
+    observations: ObservationService,
+    /// Alerts to patients, receipts and drills.
+    broadcasts: BroadcastService,
+    /// Conversations with patients.
+    messaging: MessagingService,
+    /// The current beds, wearables, status and statistics.
+    overview: OverviewService,
+    /// Past samples and alarms, trends, export and erasure.
+    records: RecordService,
+    /// Reading, proving and archiving the journal.
+    audit: AuditService,
+    /// Compaction and retention.
+    maintenance: MaintenanceService,
+    /// Which copy of the gateway is the primary.
+    failover: FailoverService,
+}
