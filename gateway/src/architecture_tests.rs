@@ -5,6 +5,7 @@ use std::{fs, path::Path};
 /// Folders, and what no file in them names.
 const UNKNOWN: &[(&[&str], &[&str])] = &[
     (&["gateway/web/src"], &["Ward"]),
+    (&["gateway/ward/src/state"], &["Ward", "services", "Store", "Ledger", "View", "Clock"]),
     (
         &[
             "crypto/src",
@@ -66,7 +67,7 @@ fn named(code: &str) -> Vec<&str> {
 }
 
 #[test]
-fn pure_crates_do_no_io_and_the_web_server_uses_only_the_api() {
+fn layers_do_not_import_what_is_forbidden_to_them() {
     let mut found = Vec::new();
     for (folders, unknown) in UNKNOWN {
         for (path, code) in folders.iter().flat_map(|folder| sources(folder)) {

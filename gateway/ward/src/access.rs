@@ -22,8 +22,8 @@ use protocol::{
 
 use crate::{
     consultation::ConsultError,
+    inputs::random,
     pairing::PeopleError,
-    senders::random,
     services::AccessService,
     staff::{StaffError, known},
     state::directory::{Taken, Tie},

@@ -28,6 +28,7 @@ pub mod health;
 pub mod hospital;
 pub mod identity;
 mod incarnations;
+pub mod inputs;
 mod journal;
 mod keyring;
 mod keys;
@@ -44,7 +45,6 @@ mod proving;
 pub mod provisioning;
 mod rota;
 pub mod search;
-pub mod senders;
 pub mod services;
 mod shifts;
 pub mod snapshot;
@@ -81,7 +81,7 @@ use tokio::sync::broadcast;
 pub use self::{
     admission::{Admitted, Arrival, Welcome},
     state::{
-        devices::update::OFFER_AGAIN,
+        devices::{capabilities::Capabilities, update::OFFER_AGAIN},
         directory::{Tie, is_child},
         health::{Health, called},
         monitor::{BATTERY_LOW, Calling, CountedBed, Value},

@@ -1,27 +1,22 @@
 //! The task of one old device: reads its connection, one at a time, shows what comes, and hands it on to be stored. A connection lasts
 //! whatever becomes of its records and its patient, since the old simulator does not dial again.
 
-use std::{
-    future::pending,
-    net::SocketAddr,
-    num::NonZeroU32,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{future::pending, net::SocketAddr, num::NonZeroU32, sync::Arc, time::Duration};
 
+use gateway_store::legacy::LegacyConnection;
 use gateway_ward::{
-    End, Outbound, SessionEnd, Ward,
-    legacy::{Counts, Known, LegacySession, Refusal},
-    senders::Orders,
+    Outbound, SessionEnd, Ward,
+    inputs::{Feed, Report},
+    legacy::{Counts, Known, Refusal},
 };
 use governor::{Quota, RateLimiter};
 use pico::{Decoder, Encoding, Replays, record::BadRecord};
 use protocol::{
-    id::{DeviceId, Seq, WearableName},
-    message::{Farewell, Instruction},
+    id::{DeviceId, WearableName},
+    message::Instruction,
     reading::Method,
     time::Monotonic,
-    vitals::{MAX_SAMPLES, Sample, SampleTime},
+    vitals::{MAX_SAMPLES, Sample},
 };
 use tokio::{
     io::AsyncReadExt,
@@ -35,7 +30,7 @@ use super::{
     wave::Wave,
 };
 
-/// For so long records are gathered before they are shown and judged.
+/// For so long records are gathered for the waveform and the counters.
 const TURN: Duration = Duration::from_millis(200);
 /// And for so long before they are stored: each batch costs the disk a row.
 const BATCH_MS: u64 = 1_000;
@@ -65,19 +60,15 @@ struct Device {
     replays: Replays,
     counts: Counts,
     session: Option<Session>,
-    /// The number of the next sample, where the store may not know it.
-    next: Option<Seq>,
-    /// The last session, if the device was taken from its patient.
-    revoked: Option<Weak<LegacySession>>,
     saving: mpsc::Sender<Unsaved>,
 }
 
 struct Session {
-    admitted: Arc<LegacySession>,
-    orders: Orders,
+    feed: Feed,
+    connection: LegacyConnection,
     wave: Wave,
     unsaved: Vec<Received>,
-    /// How many of these are shown.
+    /// How many of these the waveform has.
     shown: usize,
 }
 
@@ -101,8 +92,6 @@ pub(super) async fn serve(
         replays: Replays::default(),
         counts: Counts::default(),
         session: None,
-        next: None,
-        revoked: None,
         saving,
     };
     tokio::join!(Box::pin(device.run(&free)), saving::save(&ward, unsaved));
@@ -192,9 +181,12 @@ impl Device {
             self.counts.records += 1;
             self.counts.replayed += u64::from(is_replayed);
             if let Some(session) = &mut self.session {
-                let seq = self.next.unwrap_or(session.admitted.connection.first);
-                self.next = Some(Seq(seq.0 + 1));
-                let at = SampleTime { since_boot_ms: now.mono.0, wall: Some(now.wall) };
+                let report = Report {
+                    taken: now.wall,
+                    simulated: encoding == Encoding::Simulator,
+                    quantities: record.quantities(is_replayed),
+                };
+                let Sample { seq, taken: at, .. } = session.feed.submit(report);
                 session.unsaved.push(Received { seq, at, record, encoding, is_replayed });
             }
         }
@@ -228,21 +220,13 @@ impl Device {
         if self.session.is_some() {
             return;
         }
-        // The store does not take what came last before a revocation. The next patient shall not be told that it is missing.
-        if self.revoked.as_ref().is_some_and(|last| last.strong_count() == 0) {
-            self.next = None;
-        }
-        match self.ward.legacy().admit_legacy(self.id, &self.name, ends, self.next).await {
-            Ok(Some((admitted, orders))) => {
-                let wave = Wave::new(admitted.connection.boot);
-                self.session = Some(Session {
-                    admitted: Arc::new(admitted),
-                    orders,
-                    wave,
-                    unsaved: Vec::new(),
-                    shown: 0,
-                });
-                self.revoked = None;
+        match self.ward.legacy().admit_legacy(self.id, &self.name, ends.0).await {
+            Ok(Some(feed)) => {
+                let (boot, (source, server)) = (feed.boot(), ends);
+                let connection =
+                    LegacyConnection { device: self.id, boot, first: feed.next_seq(), source, server };
+                self.session =
+                    Some(Session { feed, connection, wave: Wave::new(boot), unsaved: Vec::new(), shown: 0 });
             }
             Ok(None) => {}
             // Again in the next turn.
@@ -250,34 +234,23 @@ impl Device {
         }
     }
 
-    /// Shows what came in this turn, and hands on what is due; why the ward has ended the session, if it has.
+    /// Publishes the waveform, and hands on what is due; why the ward has ended the session, if it has.
     fn tend_session(&mut self) -> Option<SessionEnd> {
         let (session, now) = (self.session.as_mut()?, self.ward.now().mono);
-        match session.orders.end.get().copied() {
-            Some(End::Farewell(farewell)) => return Some(SessionEnd::ByWard(farewell)),
-            Some(End::NotReading) => {
-                return Some(SessionEnd::Lost("it was asked for too much at once".into()));
-            }
-            None => {}
+        if let Some(end) = session.feed.ended() {
+            return Some(end);
         }
-        while let Ok(order) = session.orders.queue.try_recv() {
-            if let Outbound::Instruction(Instruction::Waveform(request)) = *order
+        while let Some(order) = session.feed.next_request() {
+            if let Outbound::Instruction(Instruction::Waveform(request)) = order
                 && let Some(none) = session.wave.ask(request, now)
             {
                 self.ward.devices().tell_waveform(self.id, &none, Some(Method::INSECURE_LINK));
             }
         }
-        let admitted = &session.admitted;
         for new in session.unsaved.get(session.shown..).unwrap_or_default().chunks(MAX_SAMPLES) {
-            let samples: Vec<Sample> =
-                new.iter().map(|received| received.sample(admitted.connection.boot)).collect();
-            self.ward.show_vitals(self.id, admitted.seated.patient(), admitted.seated.worn, &samples, true);
             if let Some(piece) = session.wave.hear(new, now) {
-                self.ward.devices().tell_waveform(
-                    self.id,
-                    &piece,
-                    samples.last().and_then(Sample::insecure_origin),
-                );
+                let origin = new.last().and_then(|last| last.sample(session.feed.boot()).insecure_origin());
+                self.ward.devices().tell_waveform(self.id, &piece, origin);
             }
         }
         let is_due =
@@ -292,12 +265,7 @@ impl Device {
     fn end_session(&mut self, end: SessionEnd) {
         let Some(mut session) = self.session.take() else { return };
         session.save(&self.saving);
-        if matches!(end, SessionEnd::ByWard(Farewell::Revoked)) {
-            self.revoked = Some(Arc::downgrade(&session.admitted));
-        }
-        // It waits for the disk, and the next connection does not.
-        let ward = Arc::clone(&self.ward);
-        tokio::spawn(async move { ward.sessions().leave(&session.admitted.seated.leaving(), &end).await });
+        session.feed.close(end);
     }
 }
 
@@ -305,7 +273,7 @@ impl Session {
     fn save(&mut self, saving: &mpsc::Sender<Unsaved>) {
         if !self.unsaved.is_empty() {
             // Without room they are lost, and the store tells the gap in their numbers.
-            saving.try_send((Arc::clone(&self.admitted), std::mem::take(&mut self.unsaved))).ok();
+            saving.try_send((self.feed.clone(), self.connection, std::mem::take(&mut self.unsaved))).ok();
         }
     }
 }

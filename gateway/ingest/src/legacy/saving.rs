@@ -1,21 +1,22 @@
 //! Records on their way to the disk. An old device keeps nothing and sends nothing again, so what the disk does not take waits here.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use gateway_ward::{Ward, legacy::LegacySession};
+use gateway_store::{Ledger, legacy::LegacyConnection};
+use gateway_ward::{Ward, inputs::Feed};
 use pico::{Encoding, Record};
 use protocol::{
-    id::{BootId, Seq},
-    vitals::{MAX_SAMPLES, Sample, SampleTime, VitalsBatch},
+    id::{BootId, ClientId, Seq},
+    vitals::{Sample, SampleTime},
 };
-use tokio::{sync::mpsc, time::sleep};
+use tokio::sync::mpsc;
 
 /// Seconds of a device's records that may wait: some 2 KiB each. What comes beyond them is shown and judged, and told as a gap.
 pub(super) const WAITING: usize = 300;
 /// So many of them go into one commit.
 pub(super) const AT_ONCE: usize = 8;
-/// How soon a disk that takes nothing is tried again.
-const AGAIN: Duration = Duration::from_secs(1);
+/// How long records may wait to share a commit with other devices.
+const DELAY: Duration = Duration::from_millis(250);
 
 /// A record as it came: a tenth of the memory of its sample.
 #[derive(Debug, Clone, Copy)]
@@ -36,37 +37,27 @@ impl Received {
 }
 
 /// What came in a session in about a second.
-pub(super) type Unsaved = (Arc<LegacySession>, Vec<Received>);
+pub(super) type Unsaved = (Feed, LegacyConnection, Vec<Received>);
 
 /// Stores what comes of one device, in order.
 pub(super) async fn save(ward: &Ward, mut queue: mpsc::Receiver<Unsaved>) {
     let (mut unsaved, mut kept) = (Vec::new(), None);
     while queue.recv_many(&mut unsaved, AT_ONCE).await > 0 {
-        for of_session in unsaved.chunk_by(|one, next| Arc::ptr_eq(&one.0, &next.0)) {
-            let Some(connection) = of_session.first().map(|(session, _)| session.connection) else {
-                continue;
-            };
-            if kept.replace(connection) != Some(connection) {
-                while ward
-                    .legacy()
-                    .keep_legacy_connection(connection)
-                    .await
-                    .is_err_and(|error| error.is_of_the_disk())
-                {
-                    sleep(AGAIN).await;
+        for of_session in unsaved.chunk_by(|one, next| one.1 == next.1) {
+            let Some(&(ref feed, connection, _)) = of_session.first() else { continue };
+            let records = of_session.iter().flat_map(|(.., records)| records);
+            let samples: Vec<_> = records.map(|received| received.sample(connection.boot)).collect();
+            let (is_new, now) = (kept != Some(connection), ward.now().wall);
+            let save_connection = move |ledger: &Ledger<'_>| {
+                if is_new {
+                    ledger.seen(&ClientId::Wearable(connection.device), None, now)?;
+                    ledger.keep_legacy_connection(&connection)?;
                 }
-            }
-            let batch = |records: &[Received]| {
-                let samples = records.iter().map(|received| received.sample(connection.boot)).collect();
-                // A chain would only prove what this gateway says itself.
-                VitalsBatch { previous: [0; 32], samples }
+                Ok(())
             };
-            let batches = Arc::new(
-                of_session.iter().flat_map(|(_, records)| records.chunks(MAX_SAMPLES)).map(batch).collect(),
-            );
-            // An error: the device was taken from its patient meanwhile, or the store has said why it fails.
-            while ward.take_vitals(connection.device, Arc::clone(&batches)).await == Ok(None) {
-                sleep(AGAIN).await;
+            // It fails if the device was unassigned meanwhile, or for a reason that the store has logged.
+            if feed.store(&samples, DELAY, save_connection).await.is_ok() {
+                kept = Some(connection);
             }
         }
         unsaved.clear();

@@ -14,7 +14,7 @@ use protocol::{
 };
 
 use super::{ConsultError, told};
-use crate::{pairing::PeopleError, senders::random, services::MessagingService};
+use crate::{inputs::random, pairing::PeopleError, services::MessagingService};
 
 /// A computer's user tells a patient nothing.
 fn author(by: &By) -> Author {

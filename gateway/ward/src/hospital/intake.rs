@@ -1,7 +1,7 @@
 //! Readings of a hospital's devices become samples: scored, shown and judged at once, and stored in one commit with their marks. So
 //! what a broker gives again after a crash is stored once.
 
-use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, mem, time::Duration};
 
 use futures_util::future::join_all;
 use gateway_model::settings::Profile;
@@ -9,24 +9,26 @@ use gateway_store::{Ledger, hospital::Marks};
 use hospital::{Bed, Refusal, envelope::Content, score, score::Score};
 use protocol::{
     error::Fault,
-    id::{ClientId, DeviceId, Seq, WearableName},
+    id::{ClientId, DeviceId, WearableName},
     reading::Method,
     time::UnixMillis,
-    vitals::{MAX_SAMPLES, Sample, SampleTime, VitalsBatch},
+    vitals::Sample,
 };
 use tokio::time::sleep;
 
 use super::{Device, Hospital, Message, Source, opening::Opened, seating::Session};
-use crate::{local, services::MqttService};
+use crate::{
+    inputs::{Feed, RETRY, Report},
+    local,
+    services::MqttService,
+};
 
 /// Enough for the samples of all devices to share a commit.
 const TOGETHER: Duration = Duration::from_millis(2);
-/// How soon a disk that takes nothing is tried again.
-const AGAIN: Duration = Duration::from_secs(1);
 
 /// What came of one device.
-#[derive(Default)]
 struct Unsaved {
+    feed: Feed,
     samples: Vec<Sample>,
     marks: Vec<Marks>,
     sent: Vec<UnixMillis>,
@@ -52,7 +54,7 @@ impl MqttService<'_> {
             if !error.is_of_the_disk() {
                 return Err(local(&error));
             }
-            sleep(AGAIN).await;
+            sleep(RETRY).await;
         }
         let damaged = self.seat_devices(&opened, source).await?;
         let mut unsaved = ByDevice::new();
@@ -97,8 +99,8 @@ impl MqttService<'_> {
             let was_set_right = |last| last > opened.arrived && opened.dated().is_some();
             if session.previewed.is_none_or(|(last, _)| time > last || was_set_right(last)) {
                 session.previewed = Some((time, opened.arrived));
-                let sample = self.sample(device, session, opened, score::of(&opened.vitals.values));
-                self.show_reading(device, session, opened, &sample);
+                let report = self.report(device, session, opened, score::of(&opened.vitals.values));
+                session.feed.preview(report);
             }
         }
     }
@@ -135,7 +137,7 @@ impl MqttService<'_> {
             hospital.devices.get_mut(&opened.bed.device).filter(|device| device.stored.revoked.is_none());
         let device = device.ok_or(Refusal::Revoked)?;
         let session = hospital.sessions.get_mut(&opened.bed.device).filter(|session| session.is_open());
-        let is_made_up = |session: &Session| self.is_made_up(&device.stored, session.seated.patient());
+        let is_made_up = |session: &Session| self.is_made_up(&device.stored, session.feed.patient());
         if opened.vitals.simulated && self.ward.is_production() && !session.as_deref().is_some_and(is_made_up)
         {
             return Err(Refusal::Simulated);
@@ -152,10 +154,10 @@ impl MqttService<'_> {
         let began = self.ward.clock.elapsed();
         let (device, session) = self.session_for(hospital, opened)?;
         let score = score::of(&opened.vitals.values);
-        let sample = self.sample(device, session, opened, score);
-        self.show_reading(device, session, opened, &sample);
+        let report = self.report(device, session, opened, score);
+        let sample = session.feed.submit(report);
         let heard = &mut device.heard;
-        (heard.next, heard.key) = (Some(Seq(sample.seq.0 + 1)), opened.mark.map(|(key, _)| key));
+        heard.key = opened.mark.map(|(key, _)| key);
         heard.taken += 1;
         heard.decrypted += u64::from(opened.mark.is_some());
         log(
@@ -164,7 +166,14 @@ impl MqttService<'_> {
             self.ward.profile().map_or(session.is_new, |profile| profile == Profile::Development),
         );
 
-        let unsaved = unsaved.entry((device.stored.id, device.stored.name.clone())).or_default();
+        let unsaved =
+            unsaved.entry((device.stored.id, device.stored.name.clone())).or_insert_with(|| Unsaved {
+                feed: session.feed.clone(),
+                samples: Vec::new(),
+                marks: Vec::new(),
+                sent: Vec::new(),
+                begins_session: false,
+            });
         unsaved.begins_session |= mem::take(&mut session.is_new);
         unsaved.samples.push(sample);
         unsaved.marks.extend(opened.mark.map(|(key, mark)| {
@@ -179,31 +188,23 @@ impl MqttService<'_> {
         Ok(())
     }
 
-    fn sample(self, device: &Device, session: &Session, opened: &Opened, score: Option<Score>) -> Sample {
-        let method = if opened.is_protected() { Method::MONITOR } else { Method::INSECURE_LINK };
-        Sample {
-            seq: device.heard.next.unwrap_or(session.seated.next),
-            boot: session.boot,
-            taken: SampleTime {
-                since_boot_ms: self.ward.now().mono.0,
-                wall: Some(opened.taken_beside(session.previewed)),
-            },
-            simulated: opened.vitals.simulated,
-            quantities: opened.vitals.quantities(method, score),
-        }
-    }
-
-    fn show_reading(self, device: &mut Device, session: &mut Session, opened: &Opened, sample: &Sample) {
+    /// Converts a message, and records that its device was heard.
+    fn report(
+        self,
+        device: &mut Device,
+        session: &mut Session,
+        opened: &Opened,
+        score: Option<Score>,
+    ) -> Report {
         device.heard.last = Some((opened.bed.clone(), opened.arrived));
         session.heard = self.ward.now().mono;
         (session.is_late, session.is_undated) = (opened.age() > session.limit, opened.dated().is_none());
-        self.ward.show_vitals(
-            device.stored.id,
-            session.seated.patient(),
-            session.seated.worn,
-            std::slice::from_ref(sample),
-            false,
-        );
+        let method = if opened.is_protected() { Method::MONITOR } else { Method::INSECURE_LINK };
+        Report {
+            taken: opened.taken_beside(session.previewed),
+            simulated: opened.vitals.simulated,
+            quantities: opened.vitals.quantities(method, score),
+        }
     }
 
     /// Whether they are stored.
@@ -211,40 +212,27 @@ impl MqttService<'_> {
         self,
         id: DeviceId,
         name: WearableName,
-        Unsaved { samples, marks, sent, begins_session }: Unsaved,
+        Unsaved { feed, samples, marks, sent, begins_session }: Unsaved,
     ) -> bool {
-        // A chain would only prove what this gateway says itself.
-        let batch = |samples: &[Sample]| VitalsBatch { previous: [0; 32], samples: samples.to_vec() };
-        let (batches, now) =
-            (Arc::new(samples.chunks(MAX_SAMPLES).map(batch).collect()), self.ward.now().wall);
+        let now = self.ward.now().wall;
         let with_them = move |ledger: &Ledger<'_>| {
             if begins_session {
                 ledger.seen(&ClientId::Wearable(id), None, now)?;
             }
             marks.iter().try_for_each(|marks| ledger.keep_marks(marks))
         };
-        let stored = loop {
-            match self.ward.store_vitals(id, Arc::clone(&batches), TOGETHER, with_them.clone()).await {
-                Ok(None) => sleep(AGAIN).await,
-                stored => break stored,
-            }
-        };
+        let stored = feed.store(&samples, TOGETHER, with_them).await;
         let (now, mut hospital) = (self.ward.now(), self.hospital());
         match &stored {
             Ok(_) => {
                 sent.iter().for_each(|sent| hospital.latencies.end_to_end.observe(now.wall.since(*sent)));
             }
-            Err(Fault::DeniedUnknown) => {
-                // It was taken from its patient meanwhile. The next one shall not be told that these are missing.
-                hospital.devices.entry(name.clone()).and_modify(|device| device.heard.next = None);
-                samples
-                    .iter()
-                    .for_each(|_| hospital.drop_message(Some(name.clone()), Refusal::NoPatient, now.mono));
-            }
             // Waiting for one device's damaged rows would hold up all others.
-            Err(_) => samples
-                .iter()
-                .for_each(|_| hospital.drop_message(Some(name.clone()), Refusal::NotStored, now.mono)),
+            Err(fault) => {
+                let why =
+                    if *fault == Fault::DeniedUnknown { Refusal::NoPatient } else { Refusal::NotStored };
+                samples.iter().for_each(|_| hospital.drop_message(Some(name.clone()), why, now.mono));
+            }
         }
         stored.is_ok()
     }

@@ -22,7 +22,7 @@ use protocol::{
 use thiserror::Error;
 
 use super::Device;
-use crate::{pairing::PeopleError, senders::random, services::MqttService};
+use crate::{inputs::random, pairing::PeopleError, services::MqttService};
 
 /// For how long the old key is taken after a rotation, unless somebody says otherwise; and at most.
 pub const GRACE: Duration = Duration::from_secs(600);

@@ -24,7 +24,7 @@ use gateway_store::{
 use hospital::{Bed, Refusal, replay::Window};
 use protocol::{
     cadence::Cadence,
-    id::{Seq, WearableName},
+    id::WearableName,
     time::{Monotonic, UnixMillis},
 };
 
@@ -88,8 +88,6 @@ pub struct Heard {
     pub dropped: BTreeMap<Refusal, u64>,
     /// The key of the last.
     key: Option<KeyNumber>,
-    /// The number of its next sample, which the store may not know yet.
-    next: Option<Seq>,
 }
 
 impl Hospital {
@@ -139,7 +137,7 @@ impl<'a> MqttService<'a> {
     }
 
     fn know_devices(self, devices: Vec<HospitalDevice>) {
-        self.ward.state().devices.register(devices.iter().map(|device| device.id), MQTT_MONITOR);
+        self.ward.inputs().register(devices.iter().map(|device| device.id), MQTT_MONITOR);
         let mut hospital = self.hospital();
         devices.into_iter().for_each(|device| hospital.learn(device));
     }

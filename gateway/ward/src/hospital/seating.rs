@@ -11,15 +11,15 @@ use gateway_model::{
 use gateway_store::{Ledger, StoreError, hospital::HospitalDevice};
 use protocol::{
     error::Fault,
-    id::{BootId, KeyId, PatientId, WearableName},
+    id::{KeyId, PatientId, WearableName},
     time::{Monotonic, UnixMillis},
 };
 
 use super::{Hospital, Source, keys::KeyError, opening::Opened};
 use crate::{
-    senders::{Orders, Seated, give, random},
+    inputs::{Feed, random},
     services::MqttService,
-    state::sessions::{SessionEnd, roster::End},
+    state::sessions::SessionEnd,
 };
 
 /// A device is away when its values have been too old for so long.
@@ -27,9 +27,7 @@ const SILENCE: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(super) struct Session {
-    pub(super) seated: Seated,
-    orders: Orders,
-    pub(super) boot: BootId,
+    pub(super) feed: Feed,
     /// When its last message came, and how old its values may grow.
     pub(super) heard: Monotonic,
     pub(super) limit: Duration,
@@ -44,7 +42,7 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) fn is_open(&self) -> bool {
-        self.orders.end.get().is_none()
+        self.feed.ended().is_none()
     }
 }
 
@@ -178,23 +176,17 @@ impl MqttService<'_> {
         by: &By,
     ) -> Result<Vec<KeyView>, KeyError> {
         let HospitalDevice { id, name, .. } = self.keyed_device(name)?;
-        self.ward.pairing().write_revocations().await?;
         let step = KeyStep::Assigned { patient: patient.clone() };
         let assigned = Happening::Key { step, device: name.clone(), by: by.clone() };
-        let (called, to, noted, now) =
-            (name.clone(), patient.clone(), assigned.clone(), self.ward.now().wall);
-        let given = self.ward.store.write(move |ledger| {
-            let given = give(ledger, id, &called, to, &noted, now)?;
-            if let (Ok(true), Some(device)) = (&given, ledger.hospital_device(&called)?) {
-                ledger.keep_hospital_device(&HospitalDevice { is_made_up: false, ..device })?;
-            }
-            Ok(given)
-        });
-        if given.await?? {
-            self.learn_devices(vec![name.clone()]).await?;
-            self.hand_over(&name, patient);
-            self.ward.publish(assigned);
-        }
+        let called = name.clone();
+        let mark_as_real = move |ledger: &Ledger<'_>| {
+            let device = ledger.hospital_device(&called)?;
+            device.map_or(Ok(()), |device| {
+                ledger.keep_hospital_device(&HospitalDevice { is_made_up: false, ..device })
+            })
+        };
+        self.ward.inputs().assign(id, &name, patient, assigned, mark_as_real).await?;
+        self.learn_devices(vec![name.clone()]).await?;
         self.keys(Some(name.as_str())).await
     }
 
@@ -221,7 +213,7 @@ impl MqttService<'_> {
         }
         let (mut all, mut damaged) = (Ok(()), Vec::new());
         for (name, id) in absent {
-            let (seated, orders) = match self.ward.inputs().seat_sender(id, &source.url).await {
+            let feed = match self.ward.inputs().attach(id, &source.url, source.cadence).await {
                 Ok(Some(session)) => session,
                 Ok(None) | Err(Fault::DeniedUnknown) => {
                     self.hospital().devices.entry(name.clone()).and_modify(|device| device.is_nobodys = true);
@@ -236,11 +228,8 @@ impl MqttService<'_> {
                 }
             };
             let now = self.ward.now().mono;
-            self.ward.state().devices.entry(id, now).expected = source.cadence;
             let session = Session {
-                boot: BootId(u64::from_le_bytes(random())),
-                seated,
-                orders,
+                feed,
                 heard: now,
                 limit: source.cadence.age_limit(),
                 is_late: false,
@@ -258,19 +247,14 @@ impl MqttService<'_> {
         let now = self.ward.now().mono;
         let is_over = |_: &WearableName, session: &mut Session| {
             // It can be told nothing.
-            while session.orders.queue.try_recv().is_ok() {}
+            while session.feed.next_request().is_some() {}
             !session.is_open() || now.since(session.heard) > session.limit + SILENCE
         };
-        for (_, Session { seated, orders, .. }) in self.hospital().sessions.extract_if(.., is_over) {
-            let end = match orders.end.get().copied() {
-                Some(End::Farewell(farewell)) => SessionEnd::ByWard(farewell),
-                Some(End::NotReading) | None => {
-                    SessionEnd::Lost("nothing of it comes through the broker".into())
-                }
-            };
-            // It waits for the disk, and the next message does not.
-            let ward = self.ward.shared();
-            tokio::spawn(async move { ward.sessions().leave(&seated.leaving(), &end).await });
+        for (_, Session { feed, .. }) in self.hospital().sessions.extract_if(.., is_over) {
+            let end = feed
+                .ended()
+                .unwrap_or_else(|| SessionEnd::Lost("nothing of it comes through the broker".into()));
+            feed.close(end);
         }
     }
 

@@ -24,13 +24,13 @@ use protocol::{
 use thiserror::Error;
 use tokio::sync::watch;
 
-pub use self::session::{LegacySession, Refusal};
+pub use self::session::Refusal;
 use crate::{
     devices::name_of,
+    inputs::random,
     lock,
     pairing::PeopleError,
     people::StayError,
-    senders::{give, random},
     services::LegacyService,
     snapshot::Paired,
     state::{devices::capabilities::LEGACY, monitor::COMING_BACK, sessions::Sessions},
@@ -179,7 +179,7 @@ impl<'a> LegacyService<'a> {
     pub(crate) async fn learn_legacy(self) -> Result<(), StoreError> {
         let _alone = self.ward.refreshing.lock().await;
         let devices = self.ward.store.read(|view| view.legacy_devices()).await?;
-        self.ward.state().devices.register(devices.iter().map(|device| device.id), LEGACY);
+        self.ward.inputs().register(devices.iter().map(|device| device.id), LEGACY);
         let known = Arc::new(devices.into_iter().map(|device| (device.id, device)).collect());
         self.legacy_state().known.send_replace(known);
         Ok(())
@@ -284,17 +284,11 @@ impl<'a> LegacyService<'a> {
         by: &By,
     ) -> Result<LegacyDeviceView, LegacyError> {
         let device = self.find_legacy(name)?;
-        self.ward.pairing().write_revocations().await?;
-        let assigned = assigned(&device, patient, by);
-        let (given, to, told, now) =
-            (device.clone(), patient.clone(), assigned.clone(), self.ward.now().wall);
-        if self.ward.store.write(move |ledger| give(ledger, given.id, &given.name, to, &told, now)).await?? {
-            self.ward.with_alarms(|state, now| {
-                state.put_on(patient, device.id, Some(device.name.to_string()), now);
-            });
-            self.ward.publish(assigned);
-            self.legacy_state().known.send_modify(|_| ());
-        }
+        self.ward
+            .inputs()
+            .assign(device.id, &device.name, patient, assigned(&device, patient, by), |_| Ok(()))
+            .await?;
+        self.legacy_state().known.send_modify(|_| ());
         Ok(self.legacy_state().view(&device, Some(patient)))
     }
 

@@ -7,20 +7,17 @@ use gateway_model::{
     journal::{Happening, LegacyStep},
     view::{RefusalView, SAMPLE_KEY_ADVICE},
 };
-use gateway_store::{StoreError, legacy::LegacyConnection};
 use pico::{Block, Key};
 use protocol::{
+    cadence::Cadence,
     error::Fault,
-    id::{BootId, ClientId, DeviceId, Seq, WearableName},
+    id::{ClientId, DeviceId, WearableName},
     time::Monotonic,
 };
 use thiserror::Error;
 
 use super::Counts;
-use crate::{
-    senders::{Orders, Seated, random},
-    services::LegacyService,
-};
+use crate::{inputs::Feed, services::LegacyService};
 
 /// A device never learns that something is wrong, and goes on. The journal hears the same of it so often.
 const TOLD_AGAIN: Duration = Duration::from_secs(300);
@@ -42,13 +39,6 @@ pub enum Refusal {
     Second(WearableName, SocketAddr),
     #[error("{0} is one device more than [legacy] max_connections allows")]
     TooMany(WearableName),
-}
-
-/// A device's connection while it is one patient's.
-#[derive(Debug)]
-pub struct LegacySession {
-    pub connection: LegacyConnection,
-    pub seated: Seated,
 }
 
 impl LegacyService<'_> {
@@ -140,8 +130,7 @@ impl LegacyService<'_> {
         }
     }
 
-    /// Begins the session of a device that is connected; `None`: it is nobody's. Its samples are numbered from `next`, or after those
-    /// that are stored.
+    /// Begins the session of a device that is connected; `None`: it is unassigned.
     ///
     /// # Errors
     /// [`Fault`] names the cause.
@@ -149,10 +138,9 @@ impl LegacyService<'_> {
         self,
         device: DeviceId,
         name: &WearableName,
-        (source, server): (SocketAddr, SocketAddr),
-        next: Option<Seq>,
-    ) -> Result<Option<(LegacySession, Orders)>, Fault> {
-        let Some((seated, orders)) = self.ward.inputs().seat_sender(device, &source.to_string()).await?
+        source: SocketAddr,
+    ) -> Result<Option<Feed>, Fault> {
+        let Some(feed) = self.ward.inputs().attach(device, &source.to_string(), Cadence::UNTOLD).await?
         else {
             if is_due(
                 &mut self.legacy_state().heard.entry(device).or_default().waiting_told,
@@ -164,22 +152,7 @@ impl LegacyService<'_> {
             return Ok(None);
         };
         self.legacy_state().heard.entry(device).or_default().waiting_told = None;
-        let (boot, first) = (BootId(u64::from_le_bytes(random())), next.unwrap_or(seated.next));
-        let connection = LegacyConnection { device, boot, first, source, server };
-        Ok(Some((LegacySession { connection, seated }, orders)))
-    }
-
-    /// Keeps where samples come from, before the first of them.
-    ///
-    /// # Errors
-    /// If the store fails.
-    pub async fn keep_legacy_connection(self, connection: LegacyConnection) -> Result<(), StoreError> {
-        let now = self.ward.now().wall;
-        let kept = self.ward.store.write(move |ledger| {
-            ledger.seen(&ClientId::Wearable(connection.device), None, now)?;
-            ledger.keep_legacy_connection(&connection)
-        });
-        kept.await
+        Ok(Some(feed))
     }
 }
 

@@ -249,3 +249,6 @@ impl State {
         self.sessions.roster().send(&ClientId::Patient(patient.clone()), state);
     }
 }
+
+#[cfg(test)]
+mod tests;

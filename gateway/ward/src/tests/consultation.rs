@@ -15,7 +15,7 @@ use super::{
 use crate::{
     consultation::ConsultError,
     fixtures::{DEVICE, by, restarted},
-    senders::random,
+    inputs::random,
     state::directory::Tie,
 };
 

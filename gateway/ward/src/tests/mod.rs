@@ -7,6 +7,7 @@ mod consultation;
 mod guarantees;
 mod help;
 mod hospital;
+mod inputs;
 mod legacy;
 mod lives;
 mod logins;

@@ -4,7 +4,7 @@ use ::alarms::{Condition, Finding, Priority};
 use host::datadir::DataDir;
 
 use super::{people::id, *};
-use crate::{fixtures::started, pending::Pending, senders};
+use crate::{fixtures::started, pending::Pending};
 
 async fn start(folder: &Path) -> (Arc<Ward>, DataDir, Pending) {
     let (ward, data_dir) = (started(folder).await, DataDir::open(&folder.join("data")).unwrap());
@@ -23,9 +23,11 @@ async fn crash(ward: &Ward, data_dir: &DataDir) -> Arc<Ward> {
 fn raise(ward: &Ward, count: usize, priority: Priority) {
     ward.with_alarms(|state, now| {
         for _ in 0..count {
-            let patient = id(&format!("P{}", hex::encode(senders::random::<6>())));
-            let found =
-                Finding { device: Some(DeviceId::from_bytes(senders::random())), ..Finding::of(priority) };
+            let patient = id(&format!("P{}", hex::encode(crate::inputs::random::<6>())));
+            let found = Finding {
+                device: Some(DeviceId::from_bytes(crate::inputs::random())),
+                ..Finding::of(priority)
+            };
             state.monitor.alarms_mut().find(Some(&patient), Condition::Help, Some(found), now);
         }
     });

@@ -1,21 +1,21 @@
 //! What monitoring may assume about a source of readings. Rules test these capabilities, never the kind of device.
 
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Capabilities {
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Capabilities {
     /// It measures the heart or breathing, so its readings show that it is on a patient.
-    pub(crate) detects_contact: bool,
+    pub detects_contact: bool,
     /// It measures blood pressure and oxygen supply.
-    pub(crate) reports_pressure: bool,
+    pub reports_pressure: bool,
     /// A reading counts as a spot reading until a series follows.
-    pub(crate) may_send_spots: bool,
+    pub may_send_spots: bool,
     /// It rejects artefacts itself, so an extreme value needs no note of doubt.
-    pub(crate) validates_values: bool,
+    pub validates_values: bool,
     /// Its readings can always be forged.
-    pub(crate) has_insecure_link: bool,
-    pub(crate) sends_waveforms: bool,
+    pub has_insecure_link: bool,
+    pub sends_waveforms: bool,
     /// It has a login, and accepts settings and requests.
-    pub(crate) accepts_commands: bool,
-    pub(crate) uses_broker: bool,
+    pub accepts_commands: bool,
+    pub uses_broker: bool,
 }
 
 pub(crate) const WEARABLE: Capabilities = Capabilities {

@@ -1,12 +1,14 @@
 //! A wearable as the ward knows it since this start: what it told of itself, when its samples came, which signals somebody asked
 //! for. A value; it knows no session, no store and no watcher.
 
+use std::sync::{Arc, atomic::AtomicU64};
+
 use gateway_model::view::{StatusView, UpdateView};
 use gateway_store::wearers::Wearers;
 use protocol::{
     cadence::Cadence,
     firmware::Firmware,
-    id::BootId,
+    id::{BootId, KeyId, Seq},
     rhythm::Rhythm,
     status::{Battery, DeviceStatus},
     time::{Monotonic, Now, UnixMillis},
@@ -42,6 +44,8 @@ pub(crate) struct Device {
     rhythm_boot: Option<BootId>,
     pub(crate) uptime: Uptime,
     pub(crate) wearers: Wearers,
+    /// For a source that does not number its samples: its assignment, and the next number.
+    numbering: Option<(KeyId, Arc<AtomicU64>)>,
     /// From when on its last samples wait for the disk longer than they should, unless they are stored by then.
     pub(crate) late_from: Option<Monotonic>,
     pub(crate) copies: Copies,
@@ -64,6 +68,7 @@ impl Device {
             rhythm_boot: None,
             uptime: Uptime::new(),
             wearers: Wearers::default(),
+            numbering: None,
             late_from: None,
             copies: Copies::default(),
             update: Update::default(),
@@ -80,6 +85,16 @@ impl Device {
         self.uptime.enter();
         self.waveforms = Waveforms::default();
         self.strips = Transfer::default();
+    }
+
+    /// The counter for a new session. It continues, so that lost samples leave a gap. After a reassignment it restarts from the
+    /// `stored` number, unless writes are pending: samples that were refused for the previous patient are not missing for this one.
+    pub(crate) fn counter(&mut self, assignment: KeyId, stored: Seq) -> Arc<AtomicU64> {
+        let known =
+            self.numbering.take().filter(|(known, next)| *known == assignment || Arc::strong_count(next) > 1);
+        let next = known.map_or_else(|| Arc::new(stored.0.into()), |(_, next)| next);
+        self.numbering = Some((assignment, Arc::clone(&next)));
+        next
     }
 
     /// Its samples came; `is_live`: one that it had just taken, ahead of what waits.

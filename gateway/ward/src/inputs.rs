@@ -1,0 +1,267 @@
+//! The interface for sources of readings that have no login. An adapter authenticates and decodes; its [`Feed`] numbers, shows,
+//! evaluates and stores.
+
+use std::{
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use gateway_model::journal::{Client, Happening};
+use gateway_store::{Ledger, StoreError};
+use host::entropy::system_rng;
+use protocol::{
+    cadence::Cadence,
+    error::Fault,
+    id::{BootId, ClientId, DeviceId, KeyId, PatientId, Seq, SessionId, WearableName},
+    time::UnixMillis,
+    vitals::{MAX_SAMPLES, Quantity, Sample, SampleTime, VitalsBatch},
+};
+use rand_core::Rng;
+use tokio::sync::{SetOnce, mpsc};
+
+use crate::{
+    admission::Seat,
+    local,
+    pairing::PeopleError,
+    people::StayError,
+    services::InputService,
+    state::{
+        devices::capabilities::Capabilities,
+        sessions::{
+            LeavingSession, SessionEnd,
+            roster::{End, Outbound, QUEUE, SessionHandle},
+        },
+    },
+};
+
+/// The delay before a failed write is repeated.
+pub(crate) const RETRY: Duration = Duration::from_secs(1);
+
+/// Values that were measured together.
+#[derive(Debug)]
+pub struct Report {
+    pub taken: UnixMillis,
+    pub simulated: bool,
+    pub quantities: Vec<Quantity>,
+}
+
+/// A source's session for one patient. A gateway that stops waits until all clones are dropped.
+#[derive(Debug, Clone)]
+pub struct Feed {
+    seat: Arc<Seat>,
+    device: DeviceId,
+    boot: BootId,
+    assigned: UnixMillis,
+    next: Arc<AtomicU64>,
+    inbox: Arc<Mutex<mpsc::Receiver<Box<Outbound>>>>,
+    end: Arc<SetOnce<End>>,
+}
+
+impl Feed {
+    pub fn patient(&self) -> &PatientId {
+        &self.seat.patient
+    }
+
+    /// Identifies this session in its samples.
+    pub const fn boot(&self) -> BootId {
+        self.boot
+    }
+
+    pub fn next_seq(&self) -> Seq {
+        Seq(self.next.load(Ordering::Relaxed))
+    }
+
+    /// Shows and evaluates a report at once. Pass the sample to [`Self::store`]; one that is not stored is journalled as a gap.
+    #[must_use]
+    pub fn submit(&self, report: Report) -> Sample {
+        self.show(Seq(self.next.fetch_add(1, Ordering::Relaxed)), report)
+    }
+
+    /// Shows and evaluates a report that will be submitted later, after a backlog.
+    pub fn preview(&self, report: Report) {
+        self.show(self.next_seq(), report);
+    }
+
+    fn show(&self, seq: Seq, Report { taken, simulated, quantities }: Report) -> Sample {
+        let ward = &self.seat.ward;
+        let taken = SampleTime { since_boot_ms: ward.now().mono.0, wall: Some(taken) };
+        let sample = Sample { seq, boot: self.boot, taken, simulated, quantities };
+        if self.ended().is_none() {
+            ward.show_vitals(
+                self.device,
+                self.patient(),
+                self.assigned,
+                std::slice::from_ref(&sample),
+                false,
+            );
+        }
+        sample
+    }
+
+    /// Stores samples in one transaction with the adapter's own rows, retrying while the disk is full. They wait up to `delay` to share
+    /// a commit. Acknowledge them to the source only after this returns.
+    ///
+    /// # Errors
+    /// [`Fault::DeniedUnknown`] if the source has been unassigned; [`Fault::LocalStorage`] if its rows are damaged.
+    pub async fn store(
+        &self,
+        samples: &[Sample],
+        delay: Duration,
+        own_rows: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Clone + Send + 'static,
+    ) -> Result<(), Fault> {
+        // A hash chain would only prove what this gateway says itself.
+        let batch = |samples: &[Sample]| VitalsBatch { previous: [0; 32], samples: samples.into() };
+        let batches = Arc::new(samples.chunks(MAX_SAMPLES).map(batch).collect());
+        while self
+            .seat
+            .ward
+            .store_vitals(self.device, Arc::clone(&batches), delay, own_rows.clone())
+            .await?
+            .is_none()
+        {
+            tokio::time::sleep(RETRY).await;
+        }
+        Ok(())
+    }
+
+    /// The ward's next request to the source. Call it regularly: a full queue ends the session.
+    pub fn next_request(&self) -> Option<Outbound> {
+        crate::lock(&self.inbox).try_recv().ok().map(|request| *request)
+    }
+
+    /// Why the ward has ended the session, if it has.
+    pub fn ended(&self) -> Option<SessionEnd> {
+        Some(match self.end.get()? {
+            End::Farewell(farewell) => SessionEnd::ByWard(*farewell),
+            End::NotReading => SessionEnd::Lost("it was asked for too much at once".into()),
+        })
+    }
+
+    /// Ends the session without waiting for the disk.
+    pub fn close(self, reason: SessionEnd) {
+        let seat = self.seat;
+        let session = LeavingSession {
+            client: seat.client.clone(),
+            patient: seat.patient.clone(),
+            session: seat.session,
+        };
+        tokio::spawn(async move { seat.ward.sessions().leave(&session, &reason).await });
+    }
+}
+
+impl InputService<'_> {
+    /// Declares what these sources can do. Do it for stored sources before the ward loads its alarms.
+    pub fn register(self, devices: impl IntoIterator<Item = DeviceId>, capabilities: Capabilities) {
+        self.ward.state().devices.register(devices, capabilities);
+    }
+
+    /// Assigns a source to a patient, in one transaction with `event` and the adapter's own rows. Does nothing if it is theirs already.
+    ///
+    /// # Errors
+    /// If the patient is not admitted, or the source is another patient's.
+    pub async fn assign(
+        self,
+        device: DeviceId,
+        name: &WearableName,
+        patient: &PatientId,
+        event: Happening,
+        own_rows: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
+    ) -> Result<(), PeopleError> {
+        self.ward.pairing().write_revocations().await?;
+        let (called, to, now) = (name.clone(), patient.clone(), self.ward.now().wall);
+        let assigned = self.ward.store.write(move |ledger| {
+            let wearer = ledger.client(&ClientId::Wearable(device))?.map(|client| client.patient);
+            Ok(match (ledger.person(&to)?, wearer) {
+                (None, _) => Err(PeopleError::NoPatient(to)),
+                (Some(person), _) if person.discharged.is_some() => Err(StayError::Gone { id: to }.into()),
+                (_, Some(wearer)) if wearer == to => Ok(None),
+                (_, Some(wearer)) => Err(PeopleError::Worn(called, wearer)),
+                (_, None) => {
+                    ledger.bind_sender(device, &called, KeyId::from_bytes(random()), &to, now)?;
+                    ledger.note(&event, now)?;
+                    own_rows(ledger)?;
+                    Ok(Some(event))
+                }
+            })
+        });
+        if let Some(event) = assigned.await?? {
+            self.ward.with_alarms(|state, now| state.put_on(patient, device, Some(name.to_string()), now));
+            self.ward.publish(event);
+        }
+        Ok(())
+    }
+
+    /// Opens a session for a source that sends at this cadence, or returns `None` if it is unassigned. `source` is its address.
+    /// Nothing is written, so a full disk keeps no values off the screens.
+    ///
+    /// # Errors
+    /// If the gateway is stopping or superseded, or the store cannot be read.
+    pub async fn attach(
+        self,
+        device: DeviceId,
+        source: &str,
+        cadence: Cadence,
+    ) -> Result<Option<Feed>, Fault> {
+        let read = self.ward.store.read(move |view| {
+            Ok((view.client(&ClientId::Wearable(device))?, view.next_seq(device)?, view.wearers_of(device)?))
+        });
+        let (enrolled, next, wearers) = read.await.map_err(|error| local(&error))?;
+        let (client, now) = (ClientId::Wearable(device), self.ward.now());
+        let enrolled = enrolled.filter(|enrolled| {
+            enrolled.only_sends() && !self.ward.state().sessions.is_revoked(&client, enrolled.key_id)
+        });
+        let Some(enrolled) = enrolled else { return Ok(None) };
+        let ((queue, inbox), ended) = (mpsc::channel(QUEUE), Arc::new(SetOnce::new()));
+        let end = Arc::clone(&ended);
+        let session = SessionId::from_bytes(random());
+        let handle = SessionHandle {
+            session,
+            since: now.wall,
+            order: (enrolled.paired_at, now.mono),
+            source: source.into(),
+            post_quantum: false,
+            takes_probes: false,
+            asked: None,
+            trusts: None,
+            has_next_keys: false,
+            queue,
+            end,
+        };
+        let (seat, next) = {
+            let mut state = self.ward.state();
+            if state.sessions.is_stopping() || state.sessions.is_off() {
+                return Err(Fault::DeniedBusy);
+            }
+            state.sessions.open(&client, enrolled.key_id, handle, None, now.mono)?;
+            let known = state.devices.entry(device, now.mono);
+            known.enter(false, wearers, now.mono);
+            known.expected = cadence;
+            let seat = Seat {
+                ward: self.ward.shared(),
+                client: client.clone(),
+                patient: enrolled.patient.clone(),
+                session,
+            };
+            (Arc::new(seat), known.counter(enrolled.key_id, next))
+        };
+        self.ward.sessions().refuse_if_ended_meanwhile(&client, enrolled.key_id).await?;
+        self.ward.happened(Happening::Session {
+            client: Client { id: client, patient: enrolled.patient },
+            session,
+            resumed: false,
+            post_quantum: false,
+            source: source.into(),
+        });
+        let (boot, inbox) = (BootId(u64::from_le_bytes(random())), Arc::new(inbox.into()));
+        Ok(Some(Feed { seat, device, boot, assigned: enrolled.paired_at, next, inbox, end: ended }))
+    }
+}
+
+pub(crate) fn random<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    system_rng().fill_bytes(&mut bytes);
+    bytes
+}

@@ -1,0 +1,67 @@
+//! An input that uses only the public interface, as "Add an input" in `docs/architecture.md` describes.
+
+use gateway_model::journal::KeyStep;
+use protocol::cadence::Cadence;
+
+use super::{
+    people::{beds, enter, id},
+    *,
+};
+use crate::{
+    fixtures::{by, started},
+    inputs::{Feed, Report},
+};
+
+const CUFF: DeviceId = DeviceId::from_bytes([9; 16]);
+
+async fn attach(ward: &Ward, patient: &str) -> Feed {
+    let (inputs, name) = (ward.inputs(), "cuff".parse().unwrap());
+    inputs.register(
+        [CUFF],
+        Capabilities { reports_pressure: true, may_send_spots: true, ..Capabilities::default() },
+    );
+    let event = Happening::Key {
+        step: KeyStep::Assigned { patient: id(patient) },
+        device: Clone::clone(&name),
+        by: by(),
+    };
+    inputs.assign(CUFF, &name, &id(patient), event, |_| Ok(())).await.unwrap();
+    inputs.attach(CUFF, "test", Cadence::UNTOLD).await.unwrap().unwrap()
+}
+
+fn shock(ward: &Ward) -> Report {
+    Report {
+        taken: ward.now().wall,
+        simulated: true,
+        quantities: vec![KnownQuantity::SYSTOLIC.measured(55, 0)],
+    }
+}
+
+#[tokio::test]
+async fn new_input_alarms_before_its_sample_is_stored() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = started(folder.path()).await;
+    enter(&ward, "A").await;
+    let feed = attach(&ward, "P001").await;
+    let sample = feed.submit(shock(&ward));
+    assert_eq!(beds(&ward).await[0].needs[0].priority, ::alarms::Priority::High);
+    feed.store(&[sample], Duration::ZERO, |_| Ok(())).await.unwrap();
+    assert_eq!(ward.records().vitals(&id("P001"), None, 9).await.unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn numbers_continue_after_a_reconnect_but_skip_nothing_for_the_next_patient() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = started(folder.path()).await;
+    enter(&ward, "A").await;
+    enter(&ward, "B").await;
+    let first = attach(&ward, "P001").await.submit(shock(&ward)).seq;
+    let feed = attach(&ward, "P001").await;
+    assert_eq!(feed.next_seq().0, first.0 + 1);
+    ward.pairing().revoke(ClientKind::Wearable, "cuff", &by()).await.unwrap();
+    let late = feed.submit(shock(&ward));
+    assert!(beds(&ward).await[0].readings.is_empty());
+    assert_eq!(feed.store(&[late], Duration::ZERO, |_| Ok(())).await, Err(Fault::DeniedUnknown));
+    drop(feed);
+    assert_eq!(attach(&ward, "P002").await.next_seq(), first);
+}
