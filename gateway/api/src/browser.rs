@@ -14,6 +14,7 @@ use gateway_model::{
     actor::{By, Via},
     event::WardEvent,
     limits::network_of,
+    messages::Language,
     permission::Right,
     request::Request,
     view::PagesView,
@@ -360,7 +361,9 @@ impl Api {
         );
         self.allow(&Request::Handover { since_ms: since.0, german }, &by).await?;
         let sees = |patient: &str| self.shows(patient, gateway_model::journal::Shown::Handover, &by);
-        handover::page(&self.ward, sees, since, german, Style::Linked).await.map_err(people)
+        handover::page(&self.ward, sees, since, Language::german_if(german), Style::Linked)
+            .await
+            .map_err(people)
     }
 
     /// Whose gateway it is.

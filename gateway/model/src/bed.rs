@@ -114,6 +114,8 @@ pub struct Number {
     pub is_beyond: bool,
     /// Why the device has no value.
     pub why_not: Option<String>,
+    /// The quantity that it comes from.
+    pub source: Option<String>,
 }
 
 impl Number {
@@ -135,6 +137,11 @@ impl Number {
             is_plausible: measured.is_none_or(|measured| measured.plausible),
             is_insecure: shown.is_some_and(QuantityView::is_insecure),
             is_beyond: false,
+            source: if is_vf {
+                Some(KnownQuantity::RHYTHM.name.into())
+            } else {
+                shown.map(|shown| shown.name.clone())
+            },
             why_not: if is_vf { Some(VF) } else { shown.and_then(QuantityView::why_not) }.map(str::to_owned),
         }
     }
@@ -406,6 +413,24 @@ impl<'a> Bed<'a> {
     }
 }
 
+/// Marks the readings that [`Bed::number`] shows, so that the browser shows the same.
+pub fn resolve_tiles(patient: &mut PatientView) {
+    for sign in Sign::ALL {
+        let number = Bed::new(patient, Duration::ZERO).number(sign);
+        let marks = [(number.is_pulse && number.value.is_some(), "*"), (number.is_beyond, "!")]
+            .map(|(is_set, mark)| if is_set { mark } else { "" });
+        let mark = if number.is_plausible { marks.concat() } else { "?".into() };
+        let text = number.value.clone().unwrap_or_else(|| number.placeholder().into());
+        let source = patient
+            .readings
+            .iter_mut()
+            .find(|reading| reading.current && number.source.as_ref() == Some(&reading.quantity.name));
+        if let Some(reading) = source {
+            reading.tile = Some(view::Tile { sign: sign.judged(), text, mark });
+        }
+    }
+}
+
 /// Names the high and medium alarms before a change that stops monitoring. `later`: the age of this list.
 pub fn alarm_warnings(alarms: &[AlarmView], later: Duration) -> Vec<String> {
     let urgent = || alarms.iter().filter(|alarm| alarm.priority > Priority::Low);
@@ -416,32 +441,6 @@ pub fn alarm_warnings(alarms: &[AlarmView], later: Duration) -> Vec<String> {
         .map(|alarm| format!("ALARM at this moment: {}", Word::of(alarm, later).whole()))
         .chain(latch)
         .collect()
-}
-
-/// What is open at a discharge besides [`alarm_warnings`], the most urgent first.
-pub fn still_open(id: &str, bed: Option<&Bed<'_>>, alerts: &[AlertReport], now: UnixMillis) -> Vec<String> {
-    let mut open: Vec<String> = Vec::new();
-    let since = bed.and_then(|bed| bed.patient.question_since.as_deref());
-    open.extend(
-        since.map(|since| format!("Their message of {} is NOT ANSWERED.", time::shortly(since, now))),
-    );
-    let unread = bed.and_then(|bed| bed.patient.last_unread.as_deref());
-    open.extend(
-        unread.map(|since| {
-            format!("They have not read the clinic's message of {}.", time::shortly(since, now))
-        }),
-    );
-    for alert in alerts
-        .iter()
-        .filter(|alert| alert.cancels.is_none() && alert.awaited(now).any(|(whose, _)| whose == id))
-    {
-        let what = if alert.kind == AlertKind::Emergency { "EMERGENCY" } else { "announcement" };
-        open.push(format!("They have not read the {what} {}", text::quoted(&alert.text)));
-    }
-    let needs = bed.iter().flat_map(|bed| &bed.patient.needs);
-    let low = needs.filter(|need| need.priority == Priority::Low && need.condition != Condition::Question);
-    open.extend(low.map(|need| format!("To be looked at: {}", harmless(&need.text))));
-    open
 }
 
 /// Whether the pulse is shown in the place of a heart rate that is not known. A heart that does not beat is.
@@ -481,4 +480,33 @@ pub fn place(patients: &mut [PatientView]) {
         let room = patient.room.as_deref().map(harmless).filter(|room| !room.is_empty());
         (room.is_none(), room.map(|room| pieces(&room)), pieces(&text::bare(patient)), pieces(&patient.id))
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pulse_replaces_an_unknown_heart_rate_but_not_an_arrest() {
+        for (reason, rhythm, expected) in [
+            (Reason::LEAD_OFF, None, "pulse rate: 72*"),
+            (Reason::NO_BEAT, None, "heart rate: --"),
+            (Reason::MOTION, Some(Rhythm::VENTRICULAR_FIBRILLATION), "rhythm: VF"),
+        ] {
+            let mut quantities = vec![
+                KnownQuantity::HEART_RATE.reading(Err(reason)),
+                KnownQuantity::PULSE_RATE.measured(72, 0),
+            ];
+            quantities.extend(rhythm.map(Rhythm::quantity));
+            let mut patient = crate::fixtures::analysed(&quantities);
+            resolve_tiles(&mut patient);
+            let shown = patient.readings.iter().filter_map(|reading| {
+                reading
+                    .tile
+                    .as_ref()
+                    .map(|tile| format!("{}: {}{}", reading.quantity.name, tile.text, tile.mark))
+            });
+            assert_eq!(shown.collect::<Vec<_>>(), [expected]);
+        }
+    }
 }

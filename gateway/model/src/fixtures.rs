@@ -79,6 +79,7 @@ pub fn sample(seq: u64, now: Now) -> SampleView {
 /// The bed of a patient whose newest sample this is; its device measures and sends once a second.
 pub fn measured(bed: PatientView, sample: SampleView) -> PatientView {
     let reading = |quantity: &QuantityView| Reading {
+        tile: None,
         device: sample.device.clone(),
         seq: sample.seq,
         quantity: quantity.clone(),
@@ -309,7 +310,10 @@ pub fn report(recipients: usize, missing: &[&str]) -> AlertReport {
         decrypted: recipients - missing.len(),
         acknowledged: 1,
         read: Vec::new(),
-        missing: missing.iter().map(|id| Missing { patient: (*id).into(), reason: reason.clone() }).collect(),
+        missing: missing
+            .iter()
+            .map(|id| Missing { patient: (*id).into(), reason: reason.clone(), cause: None })
+            .collect(),
         kind: AlertKind::Emergency,
         unread: Vec::new(),
         no_computer: Vec::new(),

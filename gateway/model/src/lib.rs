@@ -6,6 +6,7 @@ pub mod backtest;
 pub mod bed;
 pub mod certificate;
 pub mod control;
+pub mod discharge;
 pub mod errors;
 pub mod event;
 #[cfg(any(test, feature = "test-support"))]
@@ -14,6 +15,7 @@ pub mod hours;
 pub mod journal;
 pub mod limits;
 pub mod load;
+pub mod messages;
 pub mod news2;
 pub mod observation;
 pub mod permission;

@@ -9,6 +9,8 @@ use jiff::{
 };
 use protocol::time::UnixMillis;
 
+use crate::messages::Language;
+
 /// The time of an RFC 3339 text.
 pub fn parsed(text: &str) -> Option<UnixMillis> {
     let timestamp: Timestamp = text.parse().ok()?;
@@ -31,19 +33,22 @@ pub fn shortly(text: &str, now: UnixMillis) -> String {
 
 /// `14:03:22`, or `20 Nov 14:03` if that is not today.
 pub fn moment(time: UnixMillis, now: UnixMillis) -> String {
-    moment_in(time, now, false)
+    moment_in(time, now, Language::English)
 }
 
 /// How a day is written, for `strftime`: `20 Nov`, in German `20.11.`.
-pub const fn day(german: bool) -> &'static str {
-    if german { "%-d.%-m." } else { "%-d %b" }
+pub const fn day(language: Language) -> &'static str {
+    match language {
+        Language::English => "%-d %b",
+        Language::German => "%-d.%-m.",
+    }
 }
 
 /// Like [`moment`], in somebody's language.
-pub fn moment_in(time: UnixMillis, now: UnixMillis, german: bool) -> String {
+pub fn moment_in(time: UnixMillis, now: UnixMillis, language: Language) -> String {
     match (local(time), local(now)) {
         (Some(then), Some(today)) if then.date() != today.date() => {
-            then.strftime(&format!("{} %H:%M", day(german))).to_string()
+            then.strftime(&format!("{} %H:%M", day(language))).to_string()
         }
         _ => clock(time),
     }

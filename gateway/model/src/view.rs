@@ -27,8 +27,10 @@ use std::{fmt, path::Path};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    alarms::{AlarmCourse, AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView},
-    alerts::{AlertKind, AlertReport, Missing},
+    alarms::{
+        Advice, AlarmCourse, AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView,
+    },
+    alerts::{AlertKind, AlertReport, Missing, UnreadCause},
     backup::{BackupView, CopyProgress, RecoveryKeyView},
     central::CentralStatus,
     channels::{AddedChannel, ChannelKind, ChannelTest, ChannelView, Coverage, HoursKind, HoursView},
@@ -43,7 +45,7 @@ pub use self::{
     news2::{News2View, ObservedView, PartView, Trend},
     pages::PagesView,
     patients::{
-        ClinicView, MonitoringView, OwnLimit, PatientView, PersonView, Reading, SignTrend, SpotView,
+        ClinicView, MonitoringView, OwnLimit, PatientView, PersonView, Reading, SignTrend, SpotView, Tile,
         TrendView, Without,
     },
     provisioning::{CertificateView, DeviceView, JobView, ManifestView, Offered, ResetView},

@@ -4,6 +4,7 @@ use std::{error::Error, ops::Range};
 
 use alarms::Priority;
 use gateway_model::{
+    messages::Language,
     time,
     view::{AlarmView, SignTrend, TrendView},
 };
@@ -82,14 +83,14 @@ pub fn draw(
     time: Range<u64>,
     size: (u32, u32),
     light: bool,
-    german: bool,
+    language: Language,
 ) -> Result<String, String> {
     let mut drawn = String::new();
     {
         let area = SVGBackend::with_string(&mut drawn, size).into_drawing_area();
         let panels = area.split_evenly((trend.signs.len().max(1), 1));
         let (ticks, are_days) = ticks(&time, size.0);
-        let ticks = (ticks, if are_days { time::day(german) } else { CLOCK });
+        let ticks = (ticks, if are_days { time::day(language) } else { CLOCK });
         for (at, (panel, sign)) in panels.iter().zip(&trend.signs).enumerate() {
             let is_last = at + 1 == trend.signs.len();
             let chart = Chart { trend, sign, alarms, time: &time, ticks: &ticks, light, is_last };
@@ -277,8 +278,10 @@ mod tests {
         let points = vec![Some((70.0, 80.0)); 7];
         let sign = SignTrend { name: "heart rate".into(), unit: "/min".into(), origin: None, points };
         let trend = TrendView { since_ms, step_ms: DAY, damaged: false, signs: vec![sign] };
-        let drawn =
-            |german| draw(&trend, &[], since_ms..since_ms + 7 * DAY, (900, 300), true, german).unwrap();
+        let drawn = |german| {
+            draw(&trend, &[], since_ms..since_ms + 7 * DAY, (900, 300), true, Language::german_if(german))
+                .unwrap()
+        };
         assert!(
             drawn(false).contains("14 Dec") && drawn(true).contains("14.12.") && !drawn(true).contains("Dec")
         );

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use alarms::{Condition, Step};
 use gateway_model::{
+    messages::Language,
     time,
     view::{
         AlarmView, AlertReport, EpisodeView, LimitsView, ObservedView, PatientView, PersonView, StepView,
@@ -24,9 +25,9 @@ const SIZE: (u32, u32) = (900, 360);
 const GAP: Duration = Duration::from_secs(600);
 
 /// A trend with the words that are drawn into it in somebody's language.
-pub fn translated(mut trend: TrendView, german: bool) -> TrendView {
+pub fn translated(mut trend: TrendView, language: Language) -> TrendView {
     for origin in trend.signs.iter_mut().filter_map(|sign| sign.origin.as_mut()) {
-        *origin = Says { german }.origin(origin);
+        *origin = Says { language }.origin(origin);
     }
     trend
 }
@@ -68,7 +69,7 @@ pub enum Style {
     Within,
 }
 
-/// The translations and the stylesheet that printed pages share with the web interface.
+/// The stylesheet that printed pages share with the web interface.
 #[derive(Debug, rust_embed::Embed)]
 #[folder = "files"]
 pub struct SharedFiles;
@@ -91,17 +92,17 @@ pub fn write(
     emergencies: &[AlertReport],
     clinic: &str,
     shift: Range<UnixMillis>,
-    german: bool,
+    language: Language,
     style: Style,
 ) -> String {
     beds.sort_by_cached_key(|bed| (place(&bed.patient), gateway_model::bed::pieces(&bed.patient.id)));
-    let (says, until) = (Says { german }, shift.end);
+    let (says, until) = (Says { language }, shift.end);
     let time = [shift.start, until].map(|end| time::exactly(&gateway_model::event::rfc3339(end))).join(" – ");
     let is_simulated = beds.iter().flat_map(|bed| &bed.patient.readings).any(|reading| reading.simulated)
         || left.iter().any(|left| left.is_simulated);
     let page = html! {
         (DOCTYPE)
-        html lang=(if says.german { "de" } else { "en" }) {
+        html lang=(says.language.code()) {
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width";
@@ -148,7 +149,7 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
     let drawn = match trend {
         Ok(trend) if trend.signs.is_empty() => html! { p { (says.t("nothing_measured")) } },
         Ok(trend) => {
-            let drawn = chart::draw(trend, &views, trend.since_ms..until.0, SIZE, true, says.german);
+            let drawn = chart::draw(trend, &views, trend.since_ms..until.0, SIZE, true, says.language);
             let gaps = gaps(trend, *since, until);
             html! {
                 @if trend.damaged { p class="urgent" { (says.t("chart.damaged")) } }
@@ -198,7 +199,17 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
 fn emergency(report: &AlertReport, beds: &[Bed], says: Says, until: UnixMillis) -> Markup {
     let awaited: BTreeMap<&str, &str> = report.awaited(until).collect();
     let said = |Bed { patient, phone, .. }: &Bed| {
-        let why = says.why(awaited.get(patient.id.as_str())?, until);
+        let reason = awaited.get(patient.id.as_str())?;
+        let cause = report
+            .unread
+            .iter()
+            .find(|missing| missing.patient == patient.id)
+            .and_then(|missing| missing.cause.as_ref());
+        let why = says.why(
+            cause.map_or(reason, |cause| &cause.code),
+            cause.and_then(|cause| cause.since.as_deref()),
+            until,
+        );
         let phone = phone.as_ref().map(|phone| format!("; {} {phone}", says.t("person.phone")));
         let who = says.who(&patient.id, patient.name.as_deref(), patient.room.as_deref());
         Some(format!("{who}: {why}{}", phone.unwrap_or_default()))

@@ -6,7 +6,8 @@ use alarms::Sign;
 use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
-    bed::{Bed, still_open},
+    bed::Bed,
+    discharge,
     person::Details,
     request::Request,
     time,
@@ -227,30 +228,10 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
 async fn consequences(common: &Common, person: &PersonView) -> Result<String, Stop> {
     let wearables: Vec<WearableView> = common.ask(&Request::Wearables {}).await?;
     let beds: Vec<PatientView> = common.ask(&Request::Patients {}).await?;
-    let bed = beds.iter().find(|bed| bed.id == person.id).map(|bed| Bed::new(bed, Duration::ZERO));
-    let mut lines =
-        still_open(&person.id, bed.as_ref(), &last_alerts(common).await, host::Clock::start().now().wall);
-    lines.push(format!("Discharge {}?", who(person)));
-    let mut question = lines.join("\n");
-    if person.has_computer {
-        question += " Their computer gets no messages any more.";
-    }
-    let worn = || wearables.iter().filter(|wearable| wearable.patient == person.id);
-    for wearable in worn() {
-        let name = wearable.name_or_id();
-        question += &format!(" {name} may be given to somebody else.");
-        // How many wait, it tells only now and then.
-        let is_live = wearable.connected
-            && !wearable.overdue
-            && super::wearables::cadence_of(wearable).upload_ms <= 1_000;
-        if !is_live && !wearable.only_sends() {
-            question += " What it has not sent yet will be stored only if it is paired here again.";
-        }
-    }
-    if !worn().all(WearableView::only_sends) {
-        question += &format!(" {}", gateway_model::text::NEXT_WEARER);
-    }
-    Ok(question)
+    let (bed, now) = (beds.iter().find(|bed| bed.id == person.id), host::Clock::start().now().wall);
+    let all = discharge::consequences(&person.id, bed, &wearables, &last_alerts(common).await, now);
+    let lines: String = all.iter().map(|message| message.in_english(now) + "\n").collect();
+    Ok(format!("{lines}Discharge {}?", who(person)))
 }
 
 async fn show(common: &Common, patient: &str) -> Result<(), Stop> {

@@ -133,7 +133,7 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
         said += "  (times at which the receipts came: later than the reading if a computer was not connected, or sent its own again after a restore)\n";
     }
     let label = if verdict.drill { "not reached" } else { "not read" };
-    for Missing { patient, reason } in &verdict.missing {
+    for Missing { patient, reason, .. } in &verdict.missing {
         said += &format!("  {label}: {patient}  {}\n", time::localised(reason, now));
     }
     if verdict.wrong.is_empty() {
@@ -169,7 +169,7 @@ fn drilled(view: &DrillView, called: &Called) -> String {
     }
     said.push('\n');
     let now = Clock::start().now().wall;
-    for Missing { patient, reason } in &view.missing {
+    for Missing { patient, reason, .. } in &view.missing {
         said += &format!("  NOT REACHED: {}  {}\n", called.of(patient), time::localised(reason, now));
     }
     if !view.recorded {

@@ -136,15 +136,15 @@ test("an alarm's course is translated and claims no recovery that was not seen",
   await open("/", { locale: "de", timezoneId: "UTC" });
   await page.locator("nav").waitFor();
   const heart = { condition: "no_heartbeat", state: "on", text: "", what: "NO HEARTBEAT", since: "2020-03-04T12:00:00Z" };
-  const low = { ...heart, condition: "heart_rate_low", sign: "HR", what: "HR 28 < 50 (3 times)", count: 3 };
+  const low = { ...heart, condition: "heart_rate_low", sign: "HR", figures: "HR 28 < 50", count: 3 };
   for (const [alarm, text] of [
-    [{ ...heart, state: "latched", latch: "late", lasted_ms: 25_000 }, "KEIN HERZSCHLAG um 4. März 2020 12:00 für 25 s, verspätet gemeldet: nach dem Patienten sehen"],
-    [{ ...heart, state: "latched", latch: "undated" }, "KEIN HERZSCHLAG, verspätet gemeldet, Zeit unbekannt: nach dem Patienten sehen"],
+    [{ ...heart, state: "latched", latch: "late", advice: "check", lasted_ms: 25_000 }, "KEIN HERZSCHLAG um 4. März 2020 12:00 für 25 s, verspätet gemeldet: nach dem Patienten sehen"],
+    [{ ...heart, state: "latched", latch: "undated", advice: "check" }, "KEIN HERZSCHLAG, verspätet gemeldet, Zeit unbekannt: nach dem Patienten sehen"],
     [{ ...heart, reminder: true, text: "reminder: NO HEARTBEAT" }, "Erinnerung: KEIN HERZSCHLAG"],
-    [{ ...low, settling: true }, "HR 28 < 50 (3-mal), vorerst behoben"],
-    [{ ...low, text: `${low.what} (last value, none now)` }, "HR 28 < 50 (3-mal) (letzter Wert, jetzt keiner)"],
+    [{ ...low, advice: "settling" }, "HR 28 < 50 (3-mal), vorerst behoben"],
+    [{ ...low, advice: "unmeasured" }, "HR 28 < 50 (3-mal) (letzter Wert, jetzt keiner)"],
     [{ ...heart, condition: "ventricular_tachycardia", value: 180 }, "Kammertachykardie 180 /min"],
-    [{ ...heart, condition: "ventricular_fibrillation", state: "latched" }, "KAMMERFLIMMERN beendet: nach dem Patienten sehen"],
+    [{ ...heart, condition: "ventricular_fibrillation", advice: "ended" }, "KAMMERFLIMMERN beendet: nach dem Patienten sehen"],
     [{ ...heart, condition: "computer_lost" }, "Computer aus"],
   ]) assert.equal(await page.evaluate(async (one) => (await import("/files/bed.js")).said(one), alarm), text);
 });
@@ -161,6 +161,7 @@ test("a rhythm is shown by name, and only while it is current", async () => {
     [{ status: "no_analysis" }, 61_000, ["--", "keine Rhythmusanalyse"]],
   ]) {
     const readings = quantities.map((quantity) => ({ quantity, age_ms, current: true, limit_ms: 60_000 }));
+    if (rhythm === vf) readings[1].tile = { sign: "heart_rate", text: "VF", mark: "" };
     assert.deepEqual(await page.evaluate(async (sent) => {
       const [{ number, SIGNS }, { showMonitoring }, { now }] = await Promise.all(["bed", "monitoring", "live"].map((name) => import(`/files/${name}.js`)));
       const [bed, notes] = [{ ...sent, told: now() }, document.createElement("p")];

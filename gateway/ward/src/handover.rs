@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gateway_model::{
+    messages::Language,
     news2::Part,
     time,
     view::{AlertKind, AlertReport, LimitsView, ObservedView},
@@ -24,7 +25,7 @@ pub async fn page(
     ward: &Ward,
     is_seen: impl Fn(&str) -> bool,
     since: UnixMillis,
-    german: bool,
+    language: Language,
     style: Style,
 ) -> Result<String, PeopleError> {
     let until = ward.now().wall;
@@ -40,7 +41,7 @@ pub async fn page(
         let Ok(id) = patient.id.parse() else { continue };
         // What cannot be read of one must not keep back what is to be said of the others.
         let trend =
-            ward.records().trend(&id, since, until, step).await.map(|trend| translated(trend, german));
+            ward.records().trend(&id, since, until, step).await.map(|trend| translated(trend, language));
         let person = ward.admissions().known(&id);
         let admitted = person.as_ref().map_or(since, |person| person.admitted);
         let observed = ward.observations().observed(&id).await;
@@ -89,7 +90,7 @@ pub async fn page(
     let emergencies: Vec<AlertReport> = alerts.iter().filter(is_emergency).cloned().collect();
     let clinic = ward.admissions().clinic().name.unwrap_or_else(|| ward.identity().doctor.to_string());
     let written = tokio::task::spawn_blocking(move || {
-        write(beds, &left, &emergencies, &clinic, since..until, german, style)
+        write(beds, &left, &emergencies, &clinic, since..until, language, style)
     });
     Ok(written.await.map_err(|_| StoreError::Closed)?)
 }

@@ -64,7 +64,7 @@ impl BroadcastService<'_> {
         let report = self.report(id).await?;
         let mut why: BTreeMap<String, String> = BTreeMap::new();
         let without = report.no_computer.into_iter().map(|patient| (patient, "has no computer".to_owned()));
-        let because = |Missing { patient, reason }| (patient, reason);
+        let because = |Missing { patient, reason, .. }| (patient, reason);
         why.extend(without);
         why.extend(report.missing.into_iter().map(because));
         why.extend(report.unread.into_iter().map(because));
@@ -197,7 +197,7 @@ impl BroadcastService<'_> {
             reached: drill.receipts.len(),
             missing: missing
                 .into_iter()
-                .map(|(patient, reason)| Missing { patient: patient.to_string(), reason })
+                .map(|(patient, reason)| Missing { patient: patient.to_string(), reason, cause: None })
                 .collect(),
             p50_ms: latencies.p50,
             p99_ms: latencies.p99,

@@ -120,7 +120,10 @@ impl OverviewService<'_> {
         let bed = |(patient, clients): (&PatientId, Vec<&EnrolledClient>)| {
             state.monitor.bed(state.context(), patient, &clients, with_samples, self.ward.now())
         };
-        beds.into_iter().map(bed).collect()
+        let mut beds: Vec<_> = beds.into_iter().map(bed).collect();
+        drop(state);
+        beds.iter_mut().for_each(gateway_model::bed::resolve_tiles);
+        beds
     }
 
     /// Whether patients have a computer, and their wearables, by name.

@@ -31,13 +31,9 @@ const isUrgent = ({ owner, priority }) => priority === "high" || (priority === "
 /** The clinical term for "no heartbeat". That alarm stays open when asystole turns into fibrillation, so the bed decides. @param {Alarm} alarm */
 const term = ({ condition, patient }) => condition === "no_heartbeat" && live.patients.get(patient ?? "")?.rhythm?.finding === "asystole" && t("finding.asystole");
 
-/** Whether a vital sign is missing now. @param {Alarm | undefined} alarm */
-const isLoss = (alarm) => alarm && alarm.state !== "latched" && (alarm.sign ? alarm.condition.endsWith("_lost") : alarm.condition === "cannot_analyse_ecg");
-
-/** Marks the sign of such an alarm as no longer monitored. @param {Alarm} alarm */
+/** Marks an alarm's missing sign as no longer monitored. @param {Alarm} alarm */
 function unmonitor(alarm) {
-  const name = alarm.condition.replace(/_lost$/, "");
-  const sign = { spo2: "sp_o2", etco2: "end_tidal_co2", cannot_analyse_ecg: "heart_rate" }[name] ?? name;
+  const sign = alarm.missing_sign;
   return request(t("unmonitor.sure", { sign: alarm.sign ?? "HR", who: place(alarm) }), [], t("unmonitor"),
     () => ask("unmonitor", { patient: alarm.patient, sign }), t("unmonitor.hint") + (sign === "heart_rate" ? ` ${t("unmonitor.rhythm")}` : ""));
 }
@@ -77,7 +73,7 @@ export function needsList(list) {
         const hold = (held) => {
           take.hold(held?.owner ? undefined : held);
           pass.hold(held?.owner && held.call ? held : undefined);
-          stop.hold(isLoss(held) && may("limits") ? held : undefined);
+          stop.hold(held?.missing_sign && may("limits") ? held : undefined);
         };
         line = { element: h("li", {}, text, " ", take.button, pass.button, stop.button), text, hold };
         lines.set(key, line);

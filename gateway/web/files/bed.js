@@ -6,14 +6,14 @@ import { duration, isKnown, moment, t } from "./words.js";
 /** @import { Alarm, Patient, Priority, Reading } from "./types.js" */
 
 /**
- * The vital signs in the order of the screens; each with the quantities that are shown as it.
- * @type {{sign: string, limit: string, label: string, unit: string, digits: number, quantities: string[]}[]}
+ * The vital signs in the order of the screens.
+ * @type {{sign: string, limit: string, label: string, unit: string}[]}
  */
 export const SIGNS = [
-  { sign: "hr", limit: "heart_rate", label: "HR", unit: "/min", digits: 0, quantities: ["heart rate", "pulse rate"] },
-  { sign: "spo2", limit: "sp_o2", label: "SpO₂", unit: "%", digits: 0, quantities: ["SpO2"] },
-  { sign: "resp", limit: "respiration", label: "RESP", unit: "/min", digits: 0, quantities: ["respiration"] },
-  { sign: "temp", limit: "temperature", label: "TEMP", unit: "°C", digits: 1, quantities: ["body temperature", "skin temperature"] },
+  { sign: "hr", limit: "heart_rate", label: "HR", unit: "/min" },
+  { sign: "spo2", limit: "sp_o2", label: "SpO₂", unit: "%" },
+  { sign: "resp", limit: "respiration", label: "RESP", unit: "/min" },
+  { sign: "temp", limit: "temperature", label: "TEMP", unit: "°C" },
 ];
 
 /** @param {Patient} bed @param {Reading} reading */
@@ -42,28 +42,17 @@ export function rhythmOf(bed) {
   return holds ? bed.rhythm : { status: "stale", finding: null, rate: null };
 }
 
-/** What is shown for a sign without a value. @param {Patient} bed @param {string} limit @param {string | undefined} given */
-function placeholder(bed, limit, given) {
-  const finding = rhythmOf(bed)?.finding;
-  if (limit === "heart_rate" && finding === "ventricular fibrillation") return { text: "VF", why: findingName(finding) };
-  return { text: "--", why: hasOnlyTemperature(bed) && current(bed).length > 0 ? t("not_measured") : reason(given) };
-}
-
 /**
- * A vital sign: its value and over which insecure link it came, or why there is none. A pulse stands in for a heart rate that is not known, but not for a heart that does not beat.
+ * A vital sign: its value and over which insecure link it came, or why there is none. The gateway chooses the reading.
  * @param {Patient} bed
  * @param {(typeof SIGNS)[number]} sign
  */
-export function number(bed, { quantities, digits, limit }) {
+export function number(bed, { limit }) {
   const found = current(bed);
-  const of = (/** @type {string} */ name) => found.find((reading) => reading.quantity.name === name)?.quantity;
-  const [first, second] = quantities.map(of);
-  const isMissing = !first || (first.value === undefined && first.reason !== "no beat");
-  const shown = isMissing && second?.value !== undefined ? second : first ?? second;
-  if (shown?.value === undefined) return { ...placeholder(bed, limit, shown?.reason), mark: "", isSkin: false };
-  const isPulse = shown === second && quantities[1] === "pulse rate";
-  const isBeyond = bed.beyond?.includes(limit);
-  return { text: shown.value.toFixed(digits), why: link(found.find(({ quantity }) => quantity === shown)?.origin), mark: shown.plausible === false ? "?" : (isPulse ? "*" : "") + (isBeyond ? "!" : ""), isSkin: shown.name === "skin temperature" };
+  const { tile, quantity, origin } = found.find((reading) => reading.tile?.sign === limit) ?? {};
+  const missing = hasOnlyTemperature(bed) && found.length > 0 ? t("not_measured") : reason(quantity?.reason);
+  const why = quantity?.label ? findingName(quantity.label) : quantity?.value === undefined ? missing : link(origin);
+  return { text: tile?.text ?? "--", mark: tile?.mark ?? "", why, isSkin: quantity?.name === "skin temperature" && quantity.value !== undefined };
 }
 
 /** Whether an alarm's condition is present now. @param {Alarm} alarm */
@@ -94,7 +83,7 @@ export const hasOnlyTemperature = (bed) => bed.readings.length > 0 && bed.readin
 
 /** The wearable that has a bed's ECG and pulse. @param {Patient | undefined} bed */
 export const heartDevice = (bed) => bed?.readings.find(({ quantity, origin, device }) =>
-  !origin && /heart|pulse/.test(quantity.name) && !wearables.some(({ id, brokered }) => brokered && id === device))?.device;
+  !origin && ["heart rate", "pulse rate"].includes(quantity.name) && !wearables.some(({ id, brokered }) => brokered && id === device))?.device;
 
 /** Whether a patient has only a hospital's devices, which send no signals. @param {string} id */
 export function hasNoSignals(id) {
@@ -148,12 +137,11 @@ function scored({ value: points = 0, risk = "", priority, worst = 0, better }) {
 }
 
 /** What an alarm tells of, with its values. Numbers and limits are the same in all languages. @param {Alarm} alarm */
-function plainly({ condition, text, what = text, sign: label = "", value, worst, count }) {
+function plainly({ condition, text, what = text, sign: label = "", value, worst, count, figures }) {
   if (condition === "news2") return `NEWS2 ${worst ?? value}`;
   if (condition === "no_data" && count) return t("alarm.unstable");
   const key = `alarm.${label ? condition.split("_").at(-1) : condition}`;
-  // The comparison in `what` is followed by the alarm's course in English.
-  return isKnown(key) ? t(key, { sign: label, number: value ?? "", rate: perMinute(value) }) : what.match(/\S+ \S+ [<>] [\d.]+/)?.[0] ?? what;
+  return isKnown(key) ? t(key, { sign: label, number: value ?? "", rate: perMinute(value) }) : figures ?? what;
 }
 
 /** ` at 14:03 for 25 s, reported late`, ` (3 times)`, or nothing. @param {Alarm} alarm */
@@ -162,27 +150,13 @@ function course({ since, lasted_ms, count, latch, latched_by }) {
     count && ` (${t("course.count", { count })})`, latch && `, ${word(`latch.${latch}`, latch)}`, latched_by && ` ${t("course.by", { name: latched_by })}`].filter(Boolean).join("");
 }
 
-/** The key of the advice or doubt that goes with an alarm, if any. @param {Alarm} alarm */
-function advice({ latch, state, condition, settling, text, what }) {
-  if (latch) return "alarm.check";
-  // The end of an arrhythmia is no recovery: fibrillation can end in asystole.
-  if (ARRHYTHMIAS.includes(condition) && (state === "latched" || settling)) return "alarm.ended";
-  if (state === "latched") return condition === "help" ? "alarm.help.back" : "alarm.latched";
-  if (condition === "news2") return "";
-  if (settling) return "alarm.settling";
-  // The gateway appends a doubt in parentheses.
-  if (!text.startsWith(`${what} (`)) return "";
-  if (ARRHYTHMIAS.includes(condition)) return "alarm.earlier";
-  return condition === "no_heartbeat" ? "alarm.beats" : "alarm.unmeasured";
-}
-
 /** @param {Alarm} alarm */
 const hasWorst = ({ condition }) => /_(low|high)$/.test(condition) || ARRHYTHMIAS.includes(condition);
 
 /** The same with what is to be done, or how sure it is. @param {Alarm} alarm */
 export function said(alarm) {
   const text = (alarm.condition === "news2" && alarm.state !== "latched" ? scored(alarm) : plainly(alarm)) + course(alarm);
-  const key = advice(alarm);
+  const key = alarm.advice && `alarm.${alarm.advice}`;
   return (alarm.reminder ? `${t("alarm.reminder")}: ` : "") + (key ? t(key, { text }) : text) + whence(alarm.origin);
 }
 

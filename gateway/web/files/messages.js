@@ -9,7 +9,7 @@ import { counted, isKnown, moment, t } from "./words.js";
 
 /**
  * @typedef {{alert: string, text: string, kind: "emergency" | "message", created: string, expires: string, recipients: number, addressed?: number, acknowledged: number, read: string[],
- * unread: {patient: string, reason: string}[], no_computer: string[], cancels: string | null, cancelled_by: string | null, recorded: boolean}} Report
+ * unread: {patient: string, cause: {code: string, since: string | null}}[], no_computer: string[], cancels: string | null, cancelled_by: string | null, recorded: boolean}} Report
  */
 
 const HOUR = 3_600_000;
@@ -48,9 +48,8 @@ function showQuestions(place) {
     h("li", {}, h("time", {}, moment(since)), h("a", { href: `/bed/${encodeURIComponent(id)}` }, who))))]);
 }
 
-/** Why somebody has not read it, such as `computer off since 2026-12-21T22:00:00Z`. @param {string} reason */
-function why(reason) {
-  const [, said = reason, since] = reason.match(/^(.*?)(?: since (\S+))?$/) ?? [];
+/** Why a patient has not read an alert. @param {Report["unread"][number]["cause"]} cause */
+function why({ code: said, since }) {
   return (isKnown(`unread.${said}`) ? t(`unread.${said}`) : said) + (since ? ` ${t("since_then", { time: moment(since) })}` : "");
 }
 
@@ -95,7 +94,7 @@ export function messages(main) {
   /** @param {Report} report */
   function waiting({ unread, no_computer: none }) {
     const places = [...live.patients.keys()];
-    const all = [...unread.map(({ patient, reason }) => ({ id: patient, reason: why(reason) })), ...none.map((id) => ({ id, reason: t("computer.none") }))];
+    const all = [...unread.map(({ patient, cause }) => ({ id: patient, reason: why(cause) })), ...none.map((id) => ({ id, reason: t("computer.none") }))];
     all.sort((a, b) => places.indexOf(a.id) - places.indexOf(b.id));
     const names = all.map(({ id, reason }) => `${live.whoIs(id)} (${[reason, phones.get(id)].filter(Boolean).join(", ")})`);
     return names.length > 0 && h("small", {}, t("not_yet", { names: names.join("; ") }));

@@ -106,21 +106,19 @@ export async function pairing(patient, kind) {
 /** Discharges somebody after naming all that is open for them; whether it was done. @param {string} id */
 export async function discharge(id) {
   const bed = live.patients.get(id);
-  /** @type {import("./messages.js").Report[]} */
-  const sent = await ask("valid_alerts", {}).catch(() => []);
-  const unread = sent.filter((one) => !one.cancels && !one.cancelled_by && Date.parse(one.expires) > Date.now()
-    && (one.no_computer.includes(id) || one.unread.some(({ patient }) => patient === id)));
-  const open = [...(bed?.question_since ? [t("discharge.question", { time: moment(bed.question_since) })] : []),
-    ...(bed?.last_unread ? [t("unread.last", { time: moment(bed.last_unread) })] : []),
-    ...unread.map(({ kind, text }) => `${t("not_read")}: ${kind === "emergency" ? `${t("emergency")} ` : ""}"${text}"`),
-    ...(bed?.needs ?? []).filter(({ priority, condition }) => priority === "low" && condition !== "question").map((alarm) => said(alarm))];
-  const hasWearable = live.wearables.some(({ patient, origin, brokered }) => patient === id && !origin && !brokered);
+  /** @type {{code: string, arguments: Record<string, string>}[]} */
+  const messages = await ask("preview_discharge", { patient: id }).catch(() => [{ code: "discharge.hint", arguments: {} }]);
+  const lines = messages.map(({ code, arguments: values }) => {
+    const alarm = bed?.needs.find((need) => String(need.alarm) === values["alarm"]);
+    return t(code, { ...values, time: moment(values["time"]), ...(alarm && { text: said(alarm) }) });
+  });
+  const effects = lines.splice(messages.findIndex(({ code }) => code === "discharge.hint"));
   return request(t("discharge.sure", { who: live.nameOf(id) }), [], t("discharge"), async () => {
     const who = live.nameOf(id);
     await ask("discharge", { patient: id });
     notice(t("discharge.done", { who }));
   },
-    withAlarm(id, t("discharge.hint") + (hasWearable ? ` ${t("discharge.wearable")}` : ""), open));
+    withAlarm(id, effects.join(" "), lines));
 }
 
 /** @param {HTMLElement} main */

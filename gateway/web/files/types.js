@@ -19,6 +19,7 @@
  * @typedef {object} Reading
  * @property {string} device
  * @property {Quantity} quantity
+ * @property {{sign: string, text: string, mark: string}} [tile] set if the bed shows this reading for a vital sign
  * @property {number} age_ms
  * @property {boolean} current
  * @property {number | null} limit_ms
@@ -51,6 +52,9 @@
  * @property {string} [ended]
  * @property {number} [count] how often its condition has occurred, if more than once
  * @property {boolean} [settling] its condition is absent at the moment
+ * @property {string} [figures] the value against its limit
+ * @property {string} [advice]
+ * @property {string} [missing_sign]
  * @property {boolean} [reminder] it was accepted, and calls again
  * @property {string} [latch] why it is latched although no recovery was seen
  * @property {string} [latched_by]

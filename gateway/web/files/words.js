@@ -1,6 +1,6 @@
-// What the page says, in the language of whoever reads it. All of it stands in words.json, each with its English and its German.
+// Messages in the reader's language, from the catalogue that the gateway also uses.
 
-/** @type {Record<string, [string, string]>} */
+/** @type {Record<string, string>} */
 let words = {};
 const LANGUAGES = ["en", "de"];
 
@@ -9,7 +9,7 @@ export const language = LANGUAGES.find((known) => known === localStorage.getItem
   ?? LANGUAGES.find((known) => navigator.language.startsWith(known)) ?? "en";
 
 export async function loadWords() {
-  words = await (await fetch("/files/words.json")).json();
+  words = await (await fetch(`/files/${language}.json`)).json();
   document.documentElement.lang = language;
 }
 
@@ -30,7 +30,7 @@ export function isKnown(key) {
  * @param {Record<string, string | number>} [values]
  */
 export function t(key, values = {}) {
-  const said = words[key]?.[LANGUAGES.indexOf(language)] ?? key;
+  const said = words[key] ?? key;
   return said.replace(/\{(\w+)\}/g, (whole, name) => String(values[name] ?? whole));
 }
 

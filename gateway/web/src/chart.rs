@@ -8,7 +8,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use gateway_api::Api;
-use gateway_model::{request::Request, view::AlarmView};
+use gateway_model::{messages::Language, request::Request, view::AlarmView};
 use gateway_reports::{chart::draw, handover::translated};
 use host::exit::{Exit, Stop};
 use serde::Deserialize;
@@ -59,10 +59,10 @@ pub(crate) async fn chart(
     let alarms = Request::Alarms { past: Some(ALARMS), patient: Some(patient) };
     let alarms = api.carry_out_for(alarms, &mut visitor.session, source).await?;
     let broken = |error: serde_json::Error| Stop::new(Exit::Failed, error.to_string());
-    let trend = translated(serde_json::from_value(trend).map_err(broken)?, german);
+    let trend = translated(serde_json::from_value(trend).map_err(broken)?, Language::german_if(german));
     let alarms: Vec<AlarmView> = serde_json::from_value(alarms).map_err(broken)?;
     let drawn = tokio::task::spawn_blocking(move || {
-        draw(&trend, &alarms, since..until, (width, height), light, german)
+        draw(&trend, &alarms, since..until, (width, height), light, Language::german_if(german))
     });
     let drawn = drawn.await.map_err(|error| error.to_string()).and_then(|drawn| drawn);
     let drawn =

@@ -8,6 +8,7 @@ use axum::{
     response::{Html, IntoResponse, Response},
 };
 use gateway_api::Api;
+use gateway_model::messages::Language;
 use gateway_reports::handover::SharedFiles;
 use maud::{DOCTYPE, html};
 use rust_embed::Embed;
@@ -42,6 +43,15 @@ pub(crate) async fn page() -> Html<String> {
 }
 
 pub(crate) async fn file(Path(name): Path<String>, headers: HeaderMap) -> Response {
+    if let Some(language) =
+        Language::ALL.iter().find(|language| name.strip_suffix(".json") == Some(language.code()))
+    {
+        return (
+            [(header::CACHE_CONTROL, "no-cache"), (header::CONTENT_TYPE, "application/json")],
+            language.catalogue(),
+        )
+            .into_response();
+    }
     let Some(file) = Files::get(&name).or_else(|| SharedFiles::get(&name)) else {
         return StatusCode::NOT_FOUND.into_response();
     };
@@ -50,7 +60,6 @@ pub(crate) async fn file(Path(name): Path<String>, headers: HeaderMap) -> Respon
         "js" => "text/javascript; charset=utf-8",
         "css" => "text/css; charset=utf-8",
         "svg" => "image/svg+xml",
-        "json" => "application/json",
         _ => "application/octet-stream",
     };
     // Whoever has it asks only whether it is still so: a new gateway may come with another one.

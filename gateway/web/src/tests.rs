@@ -121,7 +121,7 @@ async fn every_route_answers_whom_the_table_of_rights_names_and_nobody_else() {
     ] {
         assert_eq!(stranger.get(path).await, StatusCode::UNAUTHORIZED, "{path}");
     }
-    for path in ["/", "/bed/P001", "/trust", "/authority.crt", "/files/main.js", "/files/words.json"] {
+    for path in ["/", "/bed/P001", "/trust", "/authority.crt", "/files/main.js", "/files/de.json"] {
         let (status, headers, _) = stranger.send(Method::GET, path, "", HERE, "").await;
         assert_eq!(status, StatusCode::OK, "{path}");
         assert!(
@@ -226,13 +226,12 @@ async fn the_network_is_let_in_also_after_a_restart_and_no_address_keeps_the_gat
 }
 
 #[test]
-fn the_page_knows_the_six_errors_by_their_codes_which_are_their_first_words() {
+fn catalogue_has_the_six_provisioning_errors() {
     use Failure::{Certificate, CodeExpired, CodeInvalid, Configuration, ConnectionTest, Network};
-    let words: Value =
-        serde_json::from_slice(&handover::SharedFiles::get("words.json").unwrap().data).unwrap();
+
     for failure in [CodeExpired, CodeInvalid, Configuration, ConnectionTest, Certificate, Network] {
-        let said = failure.to_string();
-        assert_eq!(said.split(':').next().unwrap().to_lowercase().replace(' ', "_"), failure.code());
-        assert_eq!(words[format!("provision.refused.{}", failure.code())][0], said);
+        let known =
+            gateway_model::messages::Language::English.get(&format!("provision.refused.{}", failure.code()));
+        assert_eq!(known.unwrap(), failure.to_string());
     }
 }

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use gateway_model::{
     actor::By,
+    discharge,
     errors::usage,
     event::SampleView,
     journal::Shown,
+    messages::{Language, Message},
     request::{Handle, operations as op},
     view,
 };
@@ -57,6 +59,22 @@ impl Handle<op::Standby> for Api {
         let op::Standby { patient, until_ms } = op;
         let patient = self.named(&patient).await?;
         self.ward.admissions().standby(&patient, until_ms.map(UnixMillis), by).await.map_err(people)
+    }
+}
+
+impl Handle<op::PreviewDischarge> for Api {
+    async fn handle(&self, op: op::PreviewDischarge, _: &By) -> Reply<Vec<Message>> {
+        let (patient, overview) = (self.named(&op.patient).await?, self.ward.overview());
+        let paired = overview.paired().await.map_err(store)?;
+        let alerts = self.ward.broadcasts().valid_alerts().await.unwrap_or_default();
+        let bed = overview.beds_of(&paired, std::slice::from_ref(&patient), false).pop();
+        Ok(discharge::consequences(
+            patient.as_str(),
+            bed.as_ref(),
+            &overview.wearables_of(&paired),
+            &alerts,
+            self.ward.now().wall,
+        ))
     }
 }
 
@@ -138,7 +156,13 @@ impl Handle<op::OxygenScale> for Api {
 impl Handle<op::Handover> for Api {
     async fn handle(&self, op::Handover { since_ms, german }: op::Handover, by: &By) -> Reply<String> {
         let sees = |patient: &str| self.shows(patient, Shown::Handover, by);
-        let page = handover::page(&self.ward, sees, UnixMillis(since_ms), german, Style::Within);
+        let page = handover::page(
+            &self.ward,
+            sees,
+            UnixMillis(since_ms),
+            Language::german_if(german),
+            Style::Within,
+        );
         page.await.map_err(people)
     }
 }

@@ -1,13 +1,7 @@
 //! Questions before something happens that others notice: what is asked, with its consequences, and what a `y` does.
 
 use crossterm::event::{KeyCode, KeyEvent};
-use gateway_model::{
-    bed::{alarm_warnings, still_open},
-    text,
-    text::Tone,
-    time,
-    view::PatientView,
-};
+use gateway_model::{bed::alarm_warnings, discharge, text, text::Tone, time, view::PatientView};
 use protocol::time::Now;
 
 use super::{Act, PAGE, asked, is_letter, moved, talk};
@@ -155,15 +149,15 @@ pub(crate) fn wording(question: &Question, state: &State, now: Now) -> (String, 
             ),
         ),
         Question::Discharge { patient } => {
-            let bed = state.patient(patient).map(|patient| state.bed(patient, now));
             let mut lines = with_alarm(state, patient, now, &[]);
-            lines.extend(still_open(patient, bed.as_ref(), &state.messages, now.wall));
-            lines.extend([
-                "Nobody watches over them any more, and the bed leaves this screen.".into(),
-                "Their computer and devices can no longer connect. What was measured is kept.".into(),
-            ]);
-            let has_wearable = state.wearables_of(patient).any(|worn| !worn.only_sends());
-            lines.extend(has_wearable.then(|| text::NEXT_WEARER.into()));
+            let all = discharge::consequences(
+                patient,
+                state.patient(patient),
+                state.wearables_of(patient),
+                &state.messages,
+                now.wall,
+            );
+            lines.extend(all.iter().map(|message| message.in_english(now.wall)));
             (format!("Discharge {}? y/N", state.names.get(patient)), lines)
         }
         Question::Standby { patient, until } => (

@@ -141,7 +141,7 @@ fn standby_and_discharge_are_asked_about() {
     assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::Standby { patient: "P002".into(), until }));
     keys(&mut state, "d");
     let (title, text) = question(&state);
-    assert!(title == "Discharge Ben Carr? y/N" && text.contains("Nobody watches"), "{title} {text}");
+    assert!(title == "Discharge Ben Carr? y/N" && text.contains("Monitoring ends"), "{title} {text}");
     assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::Discharge { patient: "P002".into() }));
 }
 

@@ -26,6 +26,7 @@ pub fn pressure<'a>(of: impl Fn(&str) -> Option<&'a QuantityView>) -> Number {
     let values = both.map(|quantity| Some(quantity?.measured()?.value));
     let said = values.map(|value| value.map_or_else(|| "--".into(), |value| format!("{:.0}", value.round())));
     Number {
+        source: None,
         value: values.iter().any(Option::is_some).then(|| said.join("/")),
         is_pulse: false,
         is_skin: false,

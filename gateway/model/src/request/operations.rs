@@ -1052,4 +1052,9 @@ operations! {
     } -> () {
         permission: Right::See, scope: Ward, audit: Handler, exposure: Local, example: {},
     }
+    /// Lists what is still open for a patient, and what a discharge would do.
+    PreviewDischarge { patient: String } -> Vec<crate::messages::Message> {
+        permission: Right::See, scope: Patient(patient), audit: Read(Shown::Details), exposure: Browser,
+        example: { "patient": "P001" },
+    }
 }

@@ -17,6 +17,7 @@ use super::{patients::Without, per_minute};
 use crate::{
     actor::Role,
     event::rfc3339,
+    messages::Language,
     news2::{Risk, Total},
     person::{Details, Person},
     time,
@@ -112,6 +113,42 @@ pub struct AlarmCourse {
     /// How long a single late episode lasted, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lasted_ms: Option<u64>,
+    /// The value against its limit, or the score: `HR 28 < 50`. It is the same in all languages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub figures: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advice: Option<Advice>,
+    /// The missing sign, which `unmonitor` can stop.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing_sign: Option<Sign>,
+}
+
+/// The advice or doubt that goes with an open alarm. Its message is `alarm.NAME` in the catalogue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Advice {
+    Check,
+    Ended,
+    Withdrawn,
+    Latched,
+    Settling,
+    Beats,
+    Earlier,
+    Unmeasured,
+}
+
+impl Advice {
+    pub fn of(alarm: &AlarmView) -> Option<Self> {
+        match (alarm.condition, alarm.state) {
+            _ if alarm.course.latch.is_some() => Some(Self::Check),
+            (Condition::Rhythm(_), _) if !alarm.is_ongoing() => Some(Self::Ended),
+            (Condition::Help, State::Latched) => Some(Self::Withdrawn),
+            (_, State::Latched) => Some(Self::Latched),
+            (Condition::Score, _) => None,
+            _ => alarm.course.settling.then_some(Self::Settling),
+        }
+    }
 }
 
 impl AlarmCourse {
@@ -126,6 +163,17 @@ impl AlarmCourse {
             latch: alarm.latch,
             latched_by: alarm.interrupted_by().map(str::to_owned),
             lasted_ms: lasted.filter(|lasted| is_late_episode && *lasted >= 1_000),
+            figures: matches!(
+                alarm.condition,
+                Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Score
+            )
+            .then(|| what(alarm, None, None)),
+            advice: None,
+            missing_sign: match alarm.condition {
+                _ if alarm.gone.is_some() => None,
+                Condition::SignLost(sign) => Some(sign),
+                other => (other == Condition::CannotAnalyse).then_some(Sign::HeartRate),
+            },
         }
     }
 
@@ -316,7 +364,7 @@ impl AlarmView {
         let is_far = |details: &&Details| alarm.condition == Condition::Help || details.room.is_none();
         let phone =
             details.filter(|_| call.is_some()).filter(is_far).and_then(|details| details.phone.clone());
-        Self {
+        let mut view = Self {
             phone,
             alarm: alarm.number,
             patient: alarm.patient.as_ref().map(ToString::to_string),
@@ -339,7 +387,17 @@ impl AlarmView {
             better: alarm.better.is_some(),
             ended: None,
             course,
-        }
+        };
+        view.course.advice = Advice::of(&view);
+        view
+    }
+
+    /// Adds a doubt to its text.
+    pub fn qualify(&mut self, doubt: Advice) {
+        let code = format!("alarm.{}", serde_json::json!(doubt).as_str().unwrap_or_default());
+        let text = Language::English.get(&code).unwrap_or("{text}").replace("{text}", &self.text);
+        self.what = Some(std::mem::replace(&mut self.text, text));
+        self.course.advice.get_or_insert(doubt);
     }
 
     /// What people are told, `later` after the gateway said it.

@@ -98,4 +98,15 @@ pub struct Missing {
     pub patient: String,
     /// Why, as far as is known.
     pub reason: String,
+    /// The parts of `reason`, for an unread alert.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<UnreadCause>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct UnreadCause {
+    /// Its message is `unread.CODE` in the catalogue, if it is translated.
+    pub code: String,
+    /// RFC 3339.
+    pub since: Option<String>,
 }

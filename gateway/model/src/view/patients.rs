@@ -160,6 +160,20 @@ pub struct Reading {
     /// `insecure link` or `insecure link, replayed`; absent: the link protected it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
+    /// Set if a bed shows this reading for one of its four vital signs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tile: Option<Tile>,
+}
+
+/// How a vital sign is shown while its reading is current.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[non_exhaustive]
+pub struct Tile {
+    pub sign: alarms::Sign,
+    /// The rounded value, `VF` or `--`.
+    pub text: String,
+    /// `?` for a doubtful value; otherwise `*` for a pulse in place of the heart rate, and `!` beyond a limit.
+    pub mark: String,
 }
 
 /// Why a bed has no current vitals.

@@ -1,10 +1,11 @@
 //! The handover's sentences, made of the pages' words in English or German.
 
-use std::{collections::BTreeMap, sync::LazyLock, time::Duration};
+use std::time::Duration;
 
 use alarms::{Condition, Latch, State};
 use gateway_model::{
     bed::Sign,
+    messages::Language,
     news2::Consciousness,
     observation::Observation,
     time,
@@ -12,30 +13,19 @@ use gateway_model::{
 };
 use protocol::time::{Readable, UnixMillis};
 
-use crate::handover::SharedFiles;
-
-/// What the pages say, by key: in English and in German.
-static WORDS: LazyLock<BTreeMap<String, [String; 2]>> = LazyLock::new(|| {
-    let words = SharedFiles::get("words.json").map(|file| file.data).unwrap_or_default();
-    serde_json::from_slice(&words).unwrap_or_default()
-});
-
 /// Says things in somebody's language.
 #[derive(Clone, Copy)]
 pub(super) struct Says {
-    pub(super) german: bool,
+    pub(super) language: Language,
 }
 
 impl Says {
-    pub(super) fn t<'a>(self, key: &'a str) -> &'a str
-    where
-        'static: 'a,
-    {
-        WORDS.get(key).map_or(key, |[english, german]| if self.german { german } else { english })
+    pub(super) fn t(self, key: &str) -> &str {
+        self.language.get(key).unwrap_or(key)
     }
 
     pub(super) fn moment(self, time: &str, now: UnixMillis) -> String {
-        time::parsed(time).map_or_else(String::new, |time| time::moment_in(time, now, self.german))
+        time::parsed(time).map_or_else(String::new, |time| time::moment_in(time, now, self.language))
     }
 
     /// `Anna Berg, room 12`.
@@ -48,7 +38,7 @@ impl Says {
     /// would be wrong by the time that the page is read.
     pub(super) fn numbers(self, bed: &gateway_model::bed::Bed<'_>, now: UnixMillis) -> Option<String> {
         let taken = UnixMillis(now.0.saturating_sub(u64::try_from(bed.age()?.as_millis()).ok()?));
-        let taken = self.t("measured.at").replace("{time}", &time::moment_in(taken, now, self.german));
+        let taken = self.t("measured.at").replace("{time}", &time::moment_in(taken, now, self.language));
         let said = |sign: Sign| {
             let number = bed.number(sign);
             let Some(value) = &number.value else {
@@ -132,11 +122,9 @@ impl Says {
     }
 
     /// Why somebody has not read an alert: `computer off since 14:03:22`.
-    pub(super) fn why(self, reason: &str, now: UnixMillis) -> String {
-        let (said, since) =
-            reason.split_once(" since ").map_or((reason, None), |(said, since)| (said, Some(since)));
+    pub(super) fn why(self, said: &str, since: Option<&str>, now: UnixMillis) -> String {
         let key = format!("unread.{said}");
-        let said = if WORDS.contains_key(&key) { self.t(&key) } else { said };
+        let said = self.language.get(&key).unwrap_or(said);
         let since = since
             .map(|since| format!(" {}", self.t("since_then").replace("{time}", &self.moment(since, now))));
         format!("{said}{}", since.unwrap_or_default())
@@ -182,9 +170,9 @@ impl Says {
             Condition::NoData if alarm.course.count.is_some() => "alarm.unstable".into(),
             other => format!("alarm.{other}"),
         };
-        if !WORDS.contains_key(&key) {
+        if self.language.get(&key).is_none() {
             // Numbers and limits are the same in all languages.
-            return alarm.plain_text().trim_start_matches("reminder: ").replace(&alarm.course.suffix(), "");
+            return alarm.course.figures.as_deref().unwrap_or_else(|| alarm.plain_text()).into();
         }
         self.t(&key)
             .replace("{sign}", alarm.condition.sign().map_or("", alarms::Sign::label))
@@ -212,23 +200,15 @@ impl Says {
     /// An open alarm, with its advice or doubt.
     pub(super) fn need(self, need: &AlarmView, now: UnixMillis) -> String {
         let text = self.alarm(need);
-        let with = |key| self.t(key).replace("{text}", &text);
-        let has_doubt = need.text.strip_prefix(need.plain_text()).is_some_and(|rest| rest.starts_with(" ("));
-        let text = match (need.course.latch, need.condition) {
-            (Some(Latch::Undated), _) => with("alarm.check"),
-            (Some(_), _) => format!(
-                "{} {}",
-                self.t("course.at").replace("{time}", &self.moment(&need.since, now)),
-                with("alarm.check")
-            ),
-            (_, Condition::Rhythm(_)) if !need.is_ongoing() => with("alarm.ended"),
-            _ if need.state == State::Latched => format!("{text} ({})", self.t("over")),
-            _ if need.course.settling => with("alarm.settling"),
-            (_, Condition::NoHeartbeat) if has_doubt => with("alarm.beats"),
-            (_, Condition::Rhythm(_)) if has_doubt => with("alarm.earlier"),
-            _ if has_doubt => with("alarm.unmeasured"),
-            _ => text,
-        };
+        let mut text = need
+            .course
+            .advice
+            .map(|advice| self.named("alarm", advice).replace("{text}", &text))
+            .unwrap_or(text);
+        if need.course.latch.is_some_and(|latch| latch != Latch::Undated) {
+            text =
+                format!("{} {text}", self.t("course.at").replace("{time}", &self.moment(&need.since, now)));
+        }
         if need.course.reminder { format!("{}: {text}", self.t("alarm.reminder")) } else { text }
     }
 
@@ -267,6 +247,7 @@ mod tests {
     #[test]
     fn numbers_stand_with_their_time_and_those_that_are_too_old_do_not() {
         let reading = |name, text, current| Reading {
+            tile: None,
             device: String::new(),
             seq: 1,
             quantity: fixtures::quantity(name, text, ""),
@@ -283,7 +264,7 @@ mod tests {
         ];
         let patient = PatientView { readings, ..fixtures::patient("P001") };
         assert_eq!(
-            Says { german: true }
+            Says { language: Language::German }
                 .numbers(&gateway_model::bed::Bed::new(&patient, Duration::ZERO), UnixMillis(15_000))
                 .unwrap(),
             format!(
@@ -295,7 +276,7 @@ mod tests {
 
     #[test]
     fn every_condition_and_rhythm_is_translated() {
-        let says = Says { german: true };
+        let says = Says { language: Language::German };
         for condition in Condition::all() {
             let is_numeric =
                 matches!(condition, Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Score);
@@ -308,7 +289,7 @@ mod tests {
         for rhythm in protocol::rhythm::Rhythm::ALL {
             let view = RhythmView::of(&[rhythm.quantity()]);
             assert!(!says.rhythm(&view).contains(&rhythm.to_string()), "{rhythm}");
-            assert_eq!(Says { german: false }.rhythm(&view), view.to_string());
+            assert_eq!(Says { language: Language::English }.rhythm(&view), view.to_string());
         }
     }
 
@@ -328,9 +309,13 @@ mod tests {
                 "KAMMERFLIMMERN beendet: nach dem Patienten sehen",
             ),
         ] {
-            let course: AlarmCourse = serde_json::from_str(course).unwrap();
-            let alarm = fixtures::need(condition.parse().unwrap(), &format!("HR 28 < 50{}", course.suffix()));
-            let german = Says { german: true }.need(&AlarmView { course, ..alarm }, UnixMillis(0));
+            let mut alarm = AlarmView {
+                course: serde_json::from_str(course).unwrap(),
+                ..fixtures::need(condition.parse().unwrap(), "English")
+            };
+            alarm.course.figures = Some("HR 28 < 50".into());
+            alarm.course.advice = gateway_model::view::Advice::of(&alarm);
+            let german = Says { language: Language::German }.need(&alarm, UnixMillis(0));
             assert!(german.ends_with(text), "{german}");
         }
     }

@@ -250,7 +250,7 @@ fn verdict(head: Head, alert: &Alert, found: Vec<Option<Found>>, gateway_key: St
                         }
                         .into()
                     });
-                    missing.push(Missing { patient: line.patient, reason });
+                    missing.push(Missing { patient: line.patient, reason, cause: None });
                 }
             }
             Err(reason) => wrong.push(because(patient, reason)),

@@ -11,6 +11,7 @@ use std::{
 use alarms::Priority;
 use gateway_model::{
     event::rfc3339,
+    messages::Language,
     time::exactly,
     view::{AlarmView, AttachmentView},
 };
@@ -171,7 +172,7 @@ impl<W: Write> Paper<W> {
                 @let height = 30 + 85 * u32::try_from(trend.signs.len()).unwrap_or_default();
                 @if !trend.signs.is_empty() {
                     figure {
-                        (PreEscaped(chart::draw(&trend, &self.alarms, period.clone(), (720, height), true, false).unwrap_or_default()))
+                        (PreEscaped(chart::draw(&trend, &self.alarms, period.clone(), (720, height), true, Language::English).unwrap_or_default()))
                         figcaption { (said(period.start)) " to " (said(period.end)) ". A band in a line's colour: lowest to highest. Shaded from top to bottom: an alarm. Empty: no value. Observations are not drawn." }
                     }
                 }

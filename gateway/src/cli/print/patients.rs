@@ -247,6 +247,7 @@ mod tests {
             cursor: None,
         };
         let reading = |quantity: &QuantityView| Reading {
+            tile: None,
             device: String::new(),
             seq: 1,
             quantity: quantity.clone(),

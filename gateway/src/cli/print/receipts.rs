@@ -60,7 +60,7 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
     // An older gateway knows only whose computer has not got it.
     let unread = if report.unread.is_empty() { &report.missing } else { &report.unread };
     // Nobody must be told of what was called off.
-    for Missing { patient, reason } in unread.iter().filter(|_| report.cancelled_by.is_none()) {
+    for Missing { patient, reason, .. } in unread.iter().filter(|_| report.cancelled_by.is_none()) {
         text += &format!("  not read: {}  {}\n", called.of(patient), time::localised(reason, now));
     }
     for patient in &report.no_computer {

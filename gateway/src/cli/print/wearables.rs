@@ -265,6 +265,7 @@ mod tests {
 
     fn reading(device: &str, age_ms: u64) -> Reading {
         Reading {
+            tile: None,
             device: device.into(),
             seq: 1,
             quantity: quantity("heart rate", "72", "/min"),

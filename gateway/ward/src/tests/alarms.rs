@@ -561,7 +561,7 @@ async fn the_handover_has_who_has_not_confirmed_an_emergency_and_the_alarms_of_w
     let page = async |sees: bool| {
         let since = UnixMillis(ward.now().wall.0 - 3_600_000);
         let style = gateway_reports::handover::Style::Linked;
-        handover::page(ward, |_| sees, since, false, style).await.unwrap()
+        handover::page(ward, |_| sees, since, Language::English, style).await.unwrap()
     };
     let written = page(true).await;
     let (here, left) = written.split_once("Discharged during this time").unwrap();

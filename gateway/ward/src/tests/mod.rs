@@ -30,6 +30,7 @@ use gateway_model::{
     actor::By,
     event,
     journal::{Entry, Step},
+    messages::Language,
     person::Person,
 };
 use gateway_store::{Ledger, offers::Offer};

@@ -232,7 +232,7 @@ async fn the_handover_has_what_was_observed_last_of_each_sign_however_overdue_it
     observe(&bed.ward, Observation { pulse: Some(80.0), ..Observation::default() }).await;
     let (since, style) =
         (UnixMillis(bed.ward.now().wall.0 - 3_600_000), gateway_reports::handover::Style::Linked);
-    let page = handover::page(&bed.ward, |_| true, since, false, style).await.unwrap();
+    let page = handover::page(&bed.ward, |_| true, since, Language::English, style).await.unwrap();
     for said in [
         "NEWS2: 4 by what is known",
         "OVERDUE, and counted as last observed: air or oxygen, systolic blood pressure, consciousness, body temperature.",
@@ -275,7 +275,7 @@ async fn a_high_score_is_an_alarm_again_as_soon_as_a_standby_is_over() {
     assert_eq!(bed.hear(BODY, &ILL).await.needs[0].text, "NEWS2 7: critical care NOW");
     let (since, style) = (UnixMillis(until.0 - 3_600_000), gateway_reports::handover::Style::Linked);
     bed.ward.write_journal().await.unwrap();
-    let page = handover::page(&bed.ward, |_| true, since, false, style).await.unwrap();
+    let page = handover::page(&bed.ward, |_| true, since, Language::English, style).await.unwrap();
     assert_eq!(page.matches(", ended by a standby</td>").count(), 1, "{page}");
 }
 

@@ -2,7 +2,7 @@
 
 use gateway_model::{
     event::rfc3339,
-    view::{AlertKind, AlertReport, Missing},
+    view::{AlertKind, AlertReport, Missing, UnreadCause},
 };
 use gateway_store::alerts::{AlertProgress, RecipientProgress};
 use protocol::{
@@ -43,6 +43,7 @@ impl Broadcasts {
         let is_here = |recipient: &&RecipientProgress| cx.directory.contains(&recipient.patient);
         let without = without.into_iter().filter(is_here).filter(|_| is_valid);
         let missing = |recipient: &&RecipientProgress| Missing {
+            cause: None,
             patient: recipient.patient.to_string(),
             reason: if cancelled_by.is_some() {
                 "called off before it was delivered".into()
@@ -61,12 +62,22 @@ impl Broadcasts {
                 )
             },
         };
-        let unread = |recipient: &&RecipientProgress| Missing {
-            patient: recipient.patient.to_string(),
-            reason: match cancelled_by {
-                Some(_) => "called off".into(),
-                None => self.why_unread(cx, &alert, recipient),
-            },
+        let unread = |recipient: &&RecipientProgress| {
+            let code = if cancelled_by.is_some() {
+                "called off".into()
+            } else {
+                self.why_unread(cx, &alert, recipient)
+            };
+            let is_off = cancelled_by.is_none()
+                && recipient.is_paired
+                && cx.sessions.get(&ClientId::Patient(recipient.patient.clone())).is_none();
+            let since = recipient.last_seen.filter(|_| is_off).map(rfc3339);
+            let reason = since.as_ref().map_or_else(|| code.clone(), |since| format!("{code} since {since}"));
+            Missing {
+                patient: recipient.patient.to_string(),
+                reason,
+                cause: Some(UnreadCause { code, since }),
+            }
         };
         let latencies = self.deliveries.latencies(alert.id());
         let read = recipients.iter().filter(|recipient| recipient.acknowledged.is_some());
@@ -112,7 +123,6 @@ impl Broadcasts {
             return "has no computer any more".into();
         }
         let is_on = cx.sessions.get(&ClientId::Patient(patient.clone())).is_some();
-        let since = last_seen.map_or_else(String::new, |seen| format!(" since {}", rfc3339(seen)));
         // What calls another one off waits as a message does.
         let takes_the_screen = alert.priority() == Priority::High && alert.cancels().is_none();
         let is_out = cx.sessions.absence(patient) > Some(Absence::LinkLost);
@@ -126,11 +136,11 @@ impl Broadcasts {
                 Some(why) => why.to_string(),
                 None => "on its way".into(),
             },
-            (false, _) if is_out => format!("signed out{since}"),
-            (false, Some(_)) if takes_the_screen => format!("was on the screen, computer off{since}"),
-            (false, Some(_)) => format!("arrived, not opened; computer off{since}"),
+            (false, _) if is_out => "signed out".into(),
+            (false, Some(_)) if takes_the_screen => "was on the screen, computer off".into(),
+            (false, Some(_)) => "arrived, not opened; computer off".into(),
             (false, None) if last_seen.is_none() => "computer was never on".into(),
-            (false, None) => format!("computer off{since}"),
+            (false, None) => "computer off".into(),
         }
     }
 }

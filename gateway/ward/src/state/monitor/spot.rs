@@ -223,6 +223,7 @@ impl Monitor {
             readings.retain(|reading| !is_same(reading));
             let method = spot.quantity.reading.map_or(Method::DIRECT, |measured| measured.method);
             readings.push(Reading {
+                tile: None,
                 device: spot.device.to_string(),
                 seq: spot.seq,
                 quantity,

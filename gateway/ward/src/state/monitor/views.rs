@@ -5,7 +5,7 @@ use std::time::Duration;
 use alarms::{Alarm, Condition, Priority, Sign, State as AlarmState, Step};
 use gateway_model::{
     event::{QuantityView, rfc3339},
-    view::{AlarmView, PatientView, Reading, RhythmView, Without},
+    view::{Advice, AlarmView, PatientView, Reading, RhythmView, Without},
 };
 use gateway_store::{alarms::Episode, clients::EnrolledClient};
 use protocol::{
@@ -144,7 +144,8 @@ impl Monitor {
             || self.alarm_view(cx, alarm, now),
             |ended| {
                 let person = alarm.patient.as_ref().and_then(|patient| cx.directory.get(patient));
-                let view = AlarmView::new(alarm, person, None, ended.since(alarm.began.wall), None, None);
+                let mut view = AlarmView::new(alarm, person, None, ended.since(alarm.began.wall), None, None);
+                (view.course.advice, view.course.missing_sign) = (None, None);
                 AlarmView {
                     state: AlarmState::Off,
                     // Nothing is to be done about it any more.
@@ -223,8 +224,7 @@ impl Monitor {
         if alarm.condition == Condition::NoHeartbeat
             && watch.is_some_and(|watch| watch.is_recovering(now.mono))
         {
-            let text = format!("{} (beats again, not sure yet)", view.text);
-            view.what = Some(std::mem::replace(&mut view.text, text));
+            view.qualify(Advice::Beats);
         }
         // Else a heart that has stopped since reads as one that is a little fast.
         if let Condition::TooLow(sign) | Condition::TooHigh(sign) = alarm.condition
@@ -232,15 +232,13 @@ impl Monitor {
             && !sign.is_pressure()
             && !watch.is_some_and(|watch| watch.is_measured(sign, now.mono))
         {
-            let text = format!("{} (last value, none now)", view.text);
-            view.what = Some(std::mem::replace(&mut view.text, text));
+            view.qualify(Advice::Unmeasured);
         }
         if let Condition::Rhythm(kind) = alarm.condition
             && alarm.is_ongoing()
             && !watch.is_some_and(|watch| watch.is_tracked(kind, now.mono))
         {
-            let text = format!("{} (earlier finding)", view.text);
-            view.what = Some(std::mem::replace(&mut view.text, text));
+            view.qualify(Advice::Earlier);
         }
         AlarmView { origin: self.origin_of(cx, alarm), ..view }
     }
@@ -291,6 +289,7 @@ impl Monitor {
 
 fn reading_view(beds::Reading { from, quantity }: &beds::Reading<'_>, now: Monotonic) -> Reading {
     Reading {
+        tile: None,
         device: from.device.to_string(),
         seq: from.sample.seq.0,
         quantity: QuantityView::new(quantity),
