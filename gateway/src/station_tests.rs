@@ -129,7 +129,7 @@ impl Bench {
     }
 
     async fn refusal(&self, target: Target, plan: Option<Plan>) -> &'static str {
-        self.station.provision(target, plan, &by()).await.unwrap_err().code()
+        self.station.provision(target, plan, &by()).await.unwrap_err().kind().as_str()
     }
 
     /// The database as an auditor opens it.
@@ -191,7 +191,7 @@ async fn a_code_is_taken_only_after_a_start_and_within_the_gateways_own_time() {
         "pairing_code_expired",
         "the device would go on for 5 minutes"
     );
-    assert_eq!(bench.station.retry(&by()).await.unwrap_err().code(), "not_now");
+    assert_eq!(bench.station.retry(&by()).await.unwrap_err().kind().as_str(), "not_now");
     assert_eq!(bench.ward().admissions().people(true).await.unwrap().len(), 0, "no bed is left behind");
 }
 
@@ -208,7 +208,7 @@ async fn of_fifty_technicians_who_use_one_code_at_once_one_gets_the_device() {
                     .provision(target, new_bed(), &By::program(&format!("t{n}")))
                     .await
                     .err()
-                    .map(|error| error.code())
+                    .map(|error| error.kind().as_str())
             }
         })
         .collect();
@@ -299,7 +299,7 @@ async fn re_provisioning_needs_a_confirmation_takes_that_device_alone_and_revoke
     bench.ahead.0.store(0, Ordering::SeqCst);
     assert_eq!(bench.refusal(scanned(&device).await, new_bed()).await, "already_paired");
     assert_eq!(
-        bench.station.reprovision("w1", Plan::default(), false, &by()).await.unwrap_err().code(),
+        bench.station.reprovision("w1", Plan::default(), false, &by()).await.unwrap_err().kind().as_str(),
         "unconfirmed"
     );
     assert_eq!(
@@ -425,7 +425,7 @@ async fn no_device_goes_to_a_patient_who_was_named_for_another_one() {
     bench.station.start(whose("P001"), &by()).await.unwrap();
     assert_eq!(bench.refusal(scanned(&first).await, None).await, "unknown");
     assert_eq!(
-        bench.station.start(whose("P002"), &by()).await.unwrap_err().code(),
+        bench.station.start(whose("P002"), &by()).await.unwrap_err().kind().as_str(),
         "not_now",
         "in another window"
     );

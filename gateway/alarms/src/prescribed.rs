@@ -7,12 +7,19 @@ use super::{Level, Limits, Profile, Range, Sign};
 
 /// Limits outside the range that can be set.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{sign} limits lie between {least} and {most}, for example {example}; \"off\" is none")]
+#[error("{}, for example {example}; \"off\" is none", self.bounds())]
 pub struct Senseless {
     sign: &'static str,
     least: i32,
     most: i32,
     example: &'static str,
+}
+
+impl Senseless {
+    /// The message without its example, which is in the command line's syntax.
+    pub fn bounds(&self) -> String {
+        format!("{} limits lie between {} and {}", self.sign, self.least, self.most)
+    }
 }
 
 /// Why a limit needs a confirmation.

@@ -3,16 +3,17 @@
 
 use gateway_model::{
     actor::{By, Role},
+    errors::ErrorCode,
     journal::{AccessStep, Happening},
     permission::Right,
     request::Request,
     view::{AccessView, AlertReport},
 };
 use gateway_ward::Tie;
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 use protocol::id::PatientId;
 
-use crate::{Api, staff::staff, value};
+use crate::{Api, value};
 
 /// What somebody may have of a patient, as far as their role has the right to it at all.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,7 +98,7 @@ impl Api {
         let said = format!(
             "not done: this may name patients who were not given to {by}. Ask for it on the gateway's machine, without --as"
         );
-        Err(Stop::new(Exit::Failed, said).coded("no_access"))
+        Err(ErrorCode::NoAccess.error(said))
     }
 
     /// Looks into the matrix for a request about a patient.
@@ -135,12 +136,12 @@ impl Api {
         }
         if right == Right::Alarms && !by.is_member() {
             let said = "this patient was given to somebody: show with your PIN who you are";
-            return Err(Stop::new(Exit::Failed, said).coded("pin_needed"));
+            return Err(ErrorCode::PinNeeded.error(said));
         }
         if matches!(right, Right::Consult | Right::Give) && !by.is_member() {
             let said =
                 format!("not done: this needs the name and PIN of a member of the staff, and {by} is none");
-            return Err(Stop::new(Exit::Failed, said).coded("not_allowed"));
+            return Err(ErrorCode::NotAllowed.error(said));
         }
         Err(no_access(by, patient.as_str()))
     }
@@ -167,13 +168,13 @@ impl Api {
         let access = match whom {
             // A doctor who shares a patient of the ward does not lock themselves out by that.
             Some((name, true)) if is_sharing => {
-                self.ward.grants().grant(name, &patient, true, by).await.map_err(staff)?;
+                self.ward.grants().grant(name, &patient, true, by).await?;
                 self.ward.grants().grant(&by.to_string(), &patient, true, by).await
             }
             Some((name, is_given)) => self.ward.grants().grant(name, &patient, is_given, by).await,
             None => self.ward.grants().open_access(&patient, by).await,
         };
-        Ok(self.told(by, access.map_err(staff)?))
+        Ok(self.told(by, access?))
     }
 
     /// Journals that somebody asked in vain for a conversation or a record, or to give access.
@@ -196,5 +197,5 @@ fn no_access(by: &By, patient: &str) -> Stop {
     if by.is_member() && by.role().is_clinical() {
         said += &format!(". If it cannot wait: gateway access emergency {patient} --reason \"WHY\"");
     }
-    Stop::new(Exit::Failed, said).coded("no_access")
+    ErrorCode::NoAccess.error(said)
 }

@@ -5,7 +5,7 @@ use gateway_reports::audit;
 use host::exit::Stop;
 use serde_json::Value;
 
-use crate::{Api, errors::store};
+use crate::Api;
 
 impl Api {
     /// Journals what [`Request::shows`] said, once it was answered.
@@ -36,7 +36,7 @@ impl Api {
 
     pub(crate) async fn read_audit(&self, request: Request) -> Result<Value, Stop> {
         let ward = &self.ward;
-        audit::answer(request, ward.store(), ward.identity().gateway, ward.now().wall).await.map_err(store)
+        Ok(audit::answer(request, ward.store(), ward.identity().gateway, ward.now().wall).await?)
     }
 }
 

@@ -12,6 +12,7 @@ use std::{
 use crypto::{identity::SigningKey, sha256};
 use gateway_model::{
     actor::{By, Via},
+    errors::ErrorCode,
     event::WardEvent,
     limits::network_of,
     messages::Language,
@@ -21,13 +22,9 @@ use gateway_model::{
 };
 use gateway_reports::handover::Style;
 use gateway_store::staff::Member;
-use gateway_ward::{errors::people, handover};
+use gateway_ward::handover;
 use hmac::{Hmac, KeyInit, Mac};
-use host::{
-    command_line::parse_address,
-    entropy::system_rng,
-    exit::{Exit, Stop},
-};
+use host::{command_line::parse_address, entropy::system_rng, exit::Stop};
 use protocol::{
     id::{DoctorId, GatewayId},
     time::{Monotonic, Now, UnixMillis},
@@ -42,10 +39,7 @@ use tokio::{
 };
 use zeroize::Zeroizing;
 
-use crate::{
-    Api,
-    login::{Source, refused},
-};
+use crate::{Api, login::Source};
 
 /// A page that is open comes back long before this; who closed it signs in again.
 const REMEMBERED: Duration = Duration::from_secs(12 * 3_600);
@@ -212,10 +206,8 @@ impl Api {
                 let found = locked(&self.browsers.links).remove(&link_hash(link));
                 let owner = found.filter(|(_, until)| *until > self.ward.now().mono);
                 let (person, _) = owner.ok_or_else(|| {
-                    refused(
-                        "link_used",
-                        "this link was used or is too old; for another one type: gateway web",
-                    )
+                    ErrorCode::LinkUsed
+                        .error("this link was used or is too old; for another one type: gateway web")
                 })?;
                 Who::Owner(person)
             }
@@ -310,9 +302,9 @@ impl Api {
         source: IpAddr,
     ) -> Result<Value, Stop> {
         let by = self.visitor(session, source);
-        let by = by.ok_or_else(|| refused("signed_out", "you are not signed in any more"))?;
+        let by = by.ok_or_else(|| ErrorCode::SignedOut.error("you are not signed in any more"))?;
         if !request.is_for_browsers() {
-            return Err(refused("not_here", "this is only done on the gateway's own machine"));
+            return Err(ErrorCode::NotHere.error("this is only done on the gateway's own machine"));
         }
         let (is_change, now) = (!request.is_for_any_time(), self.ward.now().wall);
         let is_alone = matches!(session.who, Who::Owner(_)) && self.ward.personnel().staff().is_empty();
@@ -324,10 +316,10 @@ impl Api {
         if is_change && session.is_program && request.right() != Right::Keys {
             let said =
                 "over HTTPS a token reads, and looks after keys; for this add a login with name and pin";
-            return Err(refused("show_again", said));
+            return Err(ErrorCode::ShowAgain.error(said));
         }
         if is_change && !is_attended && !is_alone && !session.is_program {
-            return Err(refused("show_again", "this screen was left alone for a while: who are you?"));
+            return Err(ErrorCode::ShowAgain.error("this screen was left alone for a while: who are you?"));
         }
         // Who is called says so by name, whoever signed in there; and who stands there now may be somebody else.
         let names_another = matches!(&request, Request::TakeAlarm { name: Some(name), .. } | Request::PassAlarm { name: Some(name), .. } if *name != by.to_string());
@@ -355,15 +347,13 @@ impl Api {
         german: bool,
     ) -> Result<String, Stop> {
         let by = self.visitor(session, source);
-        let by = by.ok_or_else(|| refused("signed_out", "you are not signed in any more"))?;
+        let by = by.ok_or_else(|| ErrorCode::SignedOut.error("you are not signed in any more"))?;
         let since = UnixMillis(
             self.ward.now().wall.0.saturating_sub(u64::try_from(time.as_millis()).unwrap_or_default()),
         );
         self.allow(&Request::Handover { since_ms: since.0, german }, &by).await?;
         let sees = |patient: &str| self.shows(patient, gateway_model::journal::Shown::Handover, &by);
-        handover::page(&self.ward, sees, since, Language::german_if(german), Style::Linked)
-            .await
-            .map_err(people)
+        Ok(handover::page(&self.ward, sees, since, Language::german_if(german), Style::Linked).await?)
     }
 
     /// Whose gateway it is.
@@ -417,11 +407,12 @@ impl Api {
         network: Option<bool>,
         by: &By,
     ) -> Result<PagesView, Stop> {
-        let off =
-            || refused("web_off", "browsers are not served; start the gateway with --web 127.0.0.1:8443");
+        let off = || {
+            ErrorCode::WebOff.error("browsers are not served; start the gateway with --web 127.0.0.1:8443")
+        };
         self.served().borrow().listen.ok_or_else(off)?;
         if let Some(network) = network {
-            self.ward.admissions().let_network_in(network, by).await.map_err(people)?;
+            self.ward.admissions().let_network_in(network, by).await?;
             let mut served = self.served().subscribe();
             self.served().send_modify(|served| served.wants_network = network);
             let is_done =
@@ -429,7 +420,7 @@ impl Api {
             let waited = timeout(OPENING, served.wait_for(is_done)).await;
             if waited.is_err() {
                 let said = "the address for browsers did not change; the gateway's messages say why";
-                return Err(Stop::new(Exit::Failed, said).coded("web_address"));
+                return Err(ErrorCode::WebAddress.error(said));
             }
         }
         let served = self.served().borrow().clone();

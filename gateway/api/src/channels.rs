@@ -9,7 +9,7 @@ use std::{
 use crypto::sha256;
 use gateway_model::{
     actor::{By, Via},
-    errors::usage,
+    errors::{ErrorCode, usage},
     event::rfc3339,
     hours::Hours,
     journal::{ChannelStep, Happening},
@@ -23,7 +23,7 @@ use protocol::time::{Monotonic, UnixMillis};
 use rand_core::Rng;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::{Api, login::refused, staff::staff};
+use crate::Api;
 
 /// For how long a code signs a chat in.
 const CODE_LIFE: Duration = Duration::from_secs(600);
@@ -87,8 +87,7 @@ impl Api {
         self.ward
             .notifications()
             .add_contact(&name, (ChannelKind::Telegram, chat.to_string()), code.names, &by)
-            .await
-            .map_err(staff)?;
+            .await?;
         Ok(Some(by))
     }
 
@@ -99,7 +98,7 @@ impl Api {
     /// The member whose channels somebody wants to change, if they may.
     fn own(&self, name: &str, by: &By) -> Result<Member, Stop> {
         let member =
-            self.ward.personnel().member(name).ok_or_else(|| staff(StaffError::Unknown(name.into())))?;
+            self.ward.personnel().member(name).ok_or_else(|| Stop::from(StaffError::Unknown(name.into())))?;
         if is_for(by, &member.name) { Ok(member) } else { Err(not_theirs(&member.name)) }
     }
 
@@ -136,29 +135,24 @@ impl Api {
             let said = format!(
                 "the settings file has no [{kind}]; add it as docs/phones.md shows, and start the gateway again"
             );
-            return Err(refused("not_set_up", said));
+            return Err(ErrorCode::NotSetUp.error(said));
         };
         if let Some(address) = &added.address {
             added.link =
                 server.address.filter(|_| kind == ChannelKind::Ntfy).map(|at| format!("{at}/{address}"));
-            self.ward
-                .notifications()
-                .add_contact(&who, (kind, address.clone()), names, by)
-                .await
-                .map_err(staff)?;
+            self.ward.notifications().add_contact(&who, (kind, address.clone()), names, by).await?;
             return Ok(added);
         }
         if let Some(trouble) = server.trouble {
-            return Err(refused(
-                "down",
-                format!("no code was made, as the bot would not hear it: {trouble}"),
-            ));
+            return Err(
+                ErrorCode::Down.error(format!("no code was made, as the bot would not hear it: {trouble}"))
+            );
         }
         let (letters, now) = (drawn::<12>(), self.ward.now());
         let code = [..4, ..8, ..12].map(|to| letters.get(to.end - 4..to.end).unwrap_or_default()).join("-");
         let offered =
             Happening::Channel { channel: called(&who, kind), step: ChannelStep::Offered { by: by.clone() } };
-        self.ward.note_now(offered).await.map_err(crate::errors::store)?;
+        self.ward.note_now(offered).await?;
         self.chats.codes().insert(who, Code { hash: code_hash(&code), made: now.mono, member_since, names });
         added.link = self.chats.bot_name.get().map(|bot| format!("https://t.me/{bot}?start={code}"));
         Ok(AddedChannel { code: Some(code), expires: Some(rfc3339(now.wall + CODE_LIFE)), ..added })
@@ -172,10 +166,10 @@ impl Api {
     ) -> Result<String, Stop> {
         let who = self.own(name, by)?.name;
         let had_code = kind == ChannelKind::Telegram && self.chats.codes().remove(&who).is_some();
-        if self.ward.notifications().remove_contact(&who, kind, by).await.map_err(staff)? || had_code {
+        if self.ward.notifications().remove_contact(&who, kind, by).await? || had_code {
             return Ok(called(&who, kind));
         }
-        Err(refused("unknown", format!("{who} has no {kind}; gateway channel list says what there is")))
+        Err(ErrorCode::Unknown.error(format!("{who} has no {kind}; gateway channel list says what there is")))
     }
 
     /// Tries all channels of a member, or a server of the settings.
@@ -189,17 +183,15 @@ impl Api {
             let said = format!(
                 "there is no channel of {name}; a chat counts once it has sent its code. gateway channel lists all"
             );
-            return Err(refused("unknown", said));
+            return Err(ErrorCode::Unknown.error(said));
         }
         let mut tests = Vec::new();
         for view in views {
             match &view.who {
                 Some(who) if !is_for(by, who) => return Err(not_theirs(who)),
                 None if !by.role().may(Right::Maintain, Whose::Other) => {
-                    return Err(refused(
-                        "not_allowed",
-                        "not done: a server is tested by a doctor, technician or administrator",
-                    ));
+                    return Err(ErrorCode::NotAllowed
+                        .error("not done: a server is tested by a doctor, technician or administrator"));
                 }
                 _ => {}
             }
@@ -236,11 +228,7 @@ impl Api {
             self.own(name, by)?;
         }
         let hours = (!typed.trim().eq_ignore_ascii_case("off")).then(|| typed.parse::<Hours>());
-        self.ward
-            .personnel()
-            .set_hours(name, kind, hours.transpose().map_err(usage)?, by)
-            .await
-            .map_err(staff)?;
+        self.ward.personnel().set_hours(name, kind, hours.transpose().map_err(usage)?, by).await?;
         Ok(self
             .ward
             .personnel()
@@ -256,10 +244,8 @@ fn is_for(by: &By, name: &str) -> bool {
 }
 
 fn not_theirs(name: &str) -> Stop {
-    refused(
-        "not_allowed",
-        format!("not done: this may only be done by {name} (--as {name:?}) or an administrator"),
-    )
+    ErrorCode::NotAllowed
+        .error(format!("not done: this may only be done by {name} (--as {name:?}) or an administrator"))
 }
 
 fn drawn<const N: usize>() -> String {

@@ -5,13 +5,13 @@ use gateway_model::{actor::By, arguments::PIECE, errors::usage, view::Conversati
 use host::exit::Stop;
 use protocol::id::MessageId;
 
-use crate::{Api, errors::store};
+use crate::Api;
 
 impl Api {
     pub(crate) async fn conversations(&self, by: &By) -> Result<Vec<ConversationView>, Stop> {
         let mut patients = self.ward.messaging().correspondents();
         patients.retain(|patient| self.may(by, patient).conversation);
-        self.ward.messaging().conversations(patients).await.map_err(store)
+        Ok(self.ward.messaging().conversations(patients).await?)
     }
 }
 

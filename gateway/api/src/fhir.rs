@@ -6,7 +6,7 @@ use gateway_reports::fhir::{
     query::{Found, Query},
 };
 use gateway_store::StoreError;
-use gateway_ward::{errors::people, pairing::PeopleError, search};
+use gateway_ward::{pairing::PeopleError, search};
 use host::exit::Stop;
 use serde_json::Value;
 
@@ -30,7 +30,7 @@ impl Api {
         if !query.page.as_deref().is_none_or(is_page) {
             return Err(usage("_page is not of this search; follow the link called next as it is"));
         }
-        let (store, failed) = (self.ward.store(), |error: StoreError| people(error.into()));
+        let (store, failed) = (self.ward.store(), |error: StoreError| Stop::from(PeopleError::from(error)));
         let patient = match patient {
             Some(patient) => Some(self.named(&patient).await?),
             None => None,
@@ -39,7 +39,7 @@ impl Api {
         if let Some(patient) = patient.clone().filter(|_| kind != Kind::AuditEvent) {
             let id = patient.clone();
             let known = store.list(move |view| view.refuse_if_erased(&id).and_then(|()| view.person(&id)));
-            known.await.map_err(failed)?.ok_or_else(|| people(PeopleError::NoPatient(patient)))?;
+            known.await.map_err(failed)?.ok_or_else(|| Stop::from(PeopleError::NoPatient(patient)))?;
         }
         if query.span.is_empty() || query.count == 0 {
             return Ok(Found::default());

@@ -6,12 +6,9 @@ use gateway_model::{
     actor::By,
     view::{KeyImportView, KeyView},
 };
-use gateway_ward::{
-    errors::people,
-    hospital::{GRACE, KeyChange, KeyError},
-};
+use gateway_ward::hospital::{GRACE, KeyChange, KeyError};
 use hospital::{keyfile, keyfile::Keys};
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -37,35 +34,19 @@ impl Api {
     }
 
     pub(crate) async fn revoke_keys(&self, devices: &[String], by: &By) -> Result<Vec<KeyView>, Stop> {
-        let revoked = self.ward.mqtt().change_keys(devices, KeyChange::Revoke, by).await.map_err(keys)?;
-        let mut all = self.ward.mqtt().keys(None).await.map_err(keys)?;
+        let revoked = self.ward.mqtt().change_keys(devices, KeyChange::Revoke, by).await?;
+        let mut all = self.ward.mqtt().keys(None).await?;
         all.retain(|key| key.device.parse().is_ok_and(|name| revoked.contains_key(&name)));
         Ok(all)
     }
 
     pub(crate) async fn import_keys(&self, text: String, by: &By) -> Result<KeyImportView, Stop> {
-        let read = keyfile::parse(&Zeroizing::new(text)).map_err(|error| keys(error.into()))?;
-        self.ward.mqtt().import_keys(read, by).await.map_err(keys)
+        let read = keyfile::parse(&Zeroizing::new(text)).map_err(KeyError::from)?;
+        Ok(self.ward.mqtt().import_keys(read, by).await?)
     }
 }
 
 /// Secrets are answered as a `device_keys.json`.
 fn file(done: Result<Keys, KeyError>) -> Result<Value, Stop> {
-    Ok(serde_json::from_str(&keyfile::write(&done.map_err(keys)?)).unwrap_or_default())
-}
-
-pub(crate) fn keys(error: KeyError) -> Stop {
-    use KeyError as E;
-    let (exit, code) = match error {
-        E::People(error) => return people(error),
-        E::File(_) | E::Name(_) | E::Count | E::Grace | E::Shared(..) | E::Sample(_) => {
-            (Exit::Usage, "usage")
-        }
-        E::Unknown(_) => (Exit::Failed, "unknown"),
-        E::Pico(_) => (Exit::Failed, "not_supported"),
-        E::Exists(_) => (Exit::Failed, "has_key"),
-        E::InGrace(_) => (Exit::Failed, "in_grace"),
-        E::Revoked(_) => (Exit::Failed, "revoked"),
-    };
-    Stop::new(exit, error.to_string()).coded(code)
+    Ok(serde_json::from_str(&keyfile::write(&done?)).unwrap_or_default())
 }

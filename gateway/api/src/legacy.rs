@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use gateway_model::{actor::By, view::ImportView};
-use gateway_ward::{errors::people, legacy::LegacyError};
-use host::exit::{Exit, Stop};
+use gateway_ward::legacy::LegacyError;
 use protocol::id::DeviceId;
 use zeroize::Zeroizing;
 
@@ -20,13 +19,4 @@ impl Api {
         let keys = pico::key::parse_file(&Zeroizing::new(file))?;
         self.ward.legacy().import_legacy(keys, BTreeMap::new(), by).await
     }
-}
-
-pub(crate) fn legacy(error: LegacyError) -> Stop {
-    let (exit, code) = match error {
-        LegacyError::People(error) => return people(error),
-        LegacyError::Keys(_) | LegacyError::SameKey(..) => (Exit::Usage, "usage"),
-        LegacyError::Unknown(_) => (Exit::Failed, "unknown"),
-    };
-    Stop::new(exit, error.to_string()).coded(code)
 }

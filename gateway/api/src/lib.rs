@@ -6,7 +6,6 @@ mod audit;
 mod browser;
 pub mod channels;
 mod consultation;
-mod errors;
 mod fhir;
 #[cfg(any(test, feature = "test-support"))]
 pub mod fixtures;
@@ -31,11 +30,16 @@ use std::{sync::Arc, time::Duration};
 use crypto::identity::VerifyingKey;
 use gateway_ingest::station::Station;
 use gateway_model::{
-    actor::By, errors::usage, event::rfc3339, limits::Limits, request::Request, settings::Facts,
+    actor::By,
+    errors::{ErrorCode, usage},
+    event::rfc3339,
+    limits::Limits,
+    request::Request,
+    settings::Facts,
     text::replaced,
 };
 use gateway_replication::backup::Backup;
-use gateway_ward::{Ward, errors::people};
+use gateway_ward::Ward;
 use host::{
     Boxed,
     exit::{Exit, Stop},
@@ -119,7 +123,7 @@ impl Api {
     }
 
     async fn named(&self, typed: &str) -> Result<PatientId, Stop> {
-        self.ward.admissions().named(typed).await.map_err(people)
+        Ok(self.ward.admissions().named(typed).await?)
     }
 
     async fn named_if_any(&self, typed: Option<String>) -> Result<Option<PatientId>, Stop> {
@@ -147,16 +151,14 @@ impl Api {
         }
         if self.facts.is_only_shown && !request.right().only_reads() {
             let said = "this is a backup that is only looked at; nothing can be changed in it";
-            return Err(Stop::new(Exit::Failed, said).coded("only_shown"));
+            return Err(ErrorCode::OnlyShown.error(said));
         }
         // Whatever an old copy would change or send, nobody would see it.
         if let Some(since) = self.ward.failover().replaced_since()
             && request.right().is_lost_in_an_old_copy()
             && !matches!(request, Request::Offers { .. } | Request::Tokens {})
         {
-            return Err(
-                Stop::new(Exit::Failed, format!("not done: {}", replaced(&rfc3339(since)))).coded("old_copy")
-            );
+            return Err(ErrorCode::OldCopy.error(format!("not done: {}", replaced(&rfc3339(since)))));
         }
         let shown = request.shows(by, self.ward.now().wall);
         let answer = request.dispatch(self, by).await?;

@@ -11,14 +11,12 @@ use crypto::sha256;
 use gateway_model::{
     actor::{By, Via, via},
     control::Login,
+    errors::ErrorCode,
     journal::{Happening, StaffStep},
     pin,
 };
 use gateway_store::staff::{Access, Member, key};
-use host::{
-    entropy::system_rng,
-    exit::{Exit, Stop},
-};
+use host::{entropy::system_rng, exit::Stop};
 use protocol::time::{Monotonic, Readable};
 use rand_core::Rng;
 use tokio::{net::unix::UCred, task::spawn_blocking};
@@ -145,7 +143,7 @@ impl Api {
         let hash = token_hash(token.trim());
         let access = self.ward.personnel().access(&hash).ok_or_else(|| {
             let said = "this token has expired, was taken back, or is mistyped; make another one with: gateway token create --role ROLE --expires 30d";
-            refused("token_expired", said)
+            ErrorCode::TokenExpired.error(said)
         })?;
         Ok((access, hash))
     }
@@ -174,7 +172,7 @@ impl Api {
             // A stranger's browser is not told who works here.
             None if matches!(source, Source::User(_)) => {
                 let said = format!("nobody here is called {name}; gateway staff lists who works here");
-                return Err(refused("no_such_staff", said));
+                return Err(ErrorCode::NoSuchStaff.error(said));
             }
             member => member,
         };
@@ -191,7 +189,7 @@ impl Api {
                     "this is not the PIN of {name} (tries left: {left}, then it is locked here for {}). Try again, or have an administrator make a new one: gateway staff pin {name:?}",
                     Readable(LOCKED)
                 );
-                Err(refused("wrong_pin", said))
+                Err(ErrorCode::WrongPin.error(said))
             }
         }
     }
@@ -202,11 +200,7 @@ fn locked(name: &str, left: Duration) -> Stop {
         "too many wrong PINs for {name} from here; wait {}, or have an administrator make a new one: gateway staff pin {name:?}",
         Readable(left)
     );
-    refused("locked", said)
-}
-
-pub(crate) fn refused(code: &'static str, said: impl Into<String>) -> Stop {
-    Stop::new(Exit::Failed, said).coded(code)
+    ErrorCode::Locked.error(said)
 }
 
 /// A new token, and what is kept of it.

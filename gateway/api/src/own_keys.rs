@@ -3,18 +3,19 @@
 use gateway_model::{
     actor::By,
     arguments::KeyName,
+    errors::ErrorCode,
     event::rfc3339,
     view::{OwnKeyView, RotationView},
 };
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 
-use crate::{Api, LONGEST_WAIT, errors::store};
+use crate::{Api, LONGEST_WAIT};
 
 impl Api {
     pub(crate) async fn own_keys(&self) -> Result<Vec<OwnKeyView>, Stop> {
-        let mut all = self.ward.keys().own_keys().await.map_err(store)?;
+        let mut all = self.ward.keys().own_keys().await?;
         let read = self.ward.store().read(|view| Ok((view.backup()?, view.own_keys()?)));
-        let (backup, kept) = read.await.map_err(store)?;
+        let (backup, kept) = read.await?;
         let recovery_made = backup.map(|backup| backup.key_made).filter(|made| made.0 > 0).map(rfc3339);
         let authority = self.served().borrow().authority.clone();
         let noted = |name, note: &str| {
@@ -54,10 +55,9 @@ impl Api {
                 "no key was changed, because a gateway that came back from a backup without it would be a stranger to its clients. \
                  Now {trouble}. Mend that, or add --without-backup"
             );
-            return Err(Stop::new(Exit::Failed, said).coded("backup_folder"));
+            return Err(ErrorCode::BackupFolder.error(said));
         }
-        let mut not_backed_up =
-            self.ward.keys().rotate_own_keys(names, by, back_up()).await.map_err(store)?;
+        let mut not_backed_up = self.ward.keys().rotate_own_keys(names, by, back_up()).await?;
         if is_pinned && without_backup && self.backup.ask().is_ok() {
             not_backed_up = Some("it was not waited for".into());
         }

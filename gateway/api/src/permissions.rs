@@ -2,10 +2,11 @@
 
 use gateway_model::{
     actor::{By, Role},
+    errors::ErrorCode,
     permission::Whose,
     request::{Request, Scope},
 };
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 
 use crate::Api;
 
@@ -23,7 +24,7 @@ impl Api {
             let who = Role::OF_STAFF.iter().filter(|role| role.may(right, Whose::Own));
             let who = who.map(ToString::to_string).collect::<Vec<_>>().join(" or ");
             let said = format!("not done: {by} has the role {role}, and this may only be done by: {who}");
-            return Err(Stop::new(Exit::Failed, said).coded("not_allowed"));
+            return Err(ErrorCode::NotAllowed.error(said));
         }
         let patient = match request.policy().scope {
             Scope::Ward => None,
@@ -51,7 +52,7 @@ impl Api {
             "That needs a nurse's name and PIN, or the role doctor".into()
         };
         let said = format!("not done: {by} is not on duty for {whose}. {next}");
-        Err(Stop::new(Exit::Failed, said).coded("not_allowed"))
+        Err(ErrorCode::NotAllowed.error(said))
     }
 }
 

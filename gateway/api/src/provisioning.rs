@@ -4,14 +4,11 @@ use gateway_ingest::station::Target;
 use gateway_model::{
     actor::By,
     arguments::Assignment,
-    errors::usage,
+    errors::{ErrorCode, usage},
     settings::Profile,
     view::{JobView, ManifestView},
 };
-use gateway_ward::{
-    errors::people,
-    provisioning::{Plan, ProvisionError},
-};
+use gateway_ward::provisioning::Plan;
 use host::exit::{Exit, Stop};
 use protocol::pairing::network::NetworkCredentials;
 use provision::{
@@ -32,9 +29,7 @@ impl Api {
 
     pub(crate) async fn plan(&self, Assignment { patient, network }: Assignment) -> Result<Plan, Stop> {
         let patient = match patient {
-            Some(typed) => {
-                Some(self.ward.provisioning().patient_to_provision(&typed).await.map_err(provisioning)?)
-            }
+            Some(typed) => Some(self.ward.provisioning().patient_to_provision(&typed).await?),
             None => None,
         };
         let network = network.map(|(ssid, passphrase)| NetworkCredentials::new(ssid, passphrase.into()));
@@ -51,13 +46,13 @@ impl Api {
             Some(assignment) => Some(self.plan(assignment).await?),
             None => None,
         };
-        self.station.provision(target, plan, by).await.map_err(provisioning)
+        Ok(self.station.provision(target, plan, by).await?)
     }
 
     pub(crate) fn scanned(&self, scan: Result<Scan, BadScan>, by: &By) -> Result<Target, Stop> {
         match scan {
             Ok(scan) => Ok(scan.into()),
-            Err(BadScan::Forged) => Err(provisioning(self.station.forged(by))),
+            Err(BadScan::Forged) => Err(self.station.forged(by).into()),
             Err(other) => Err(usage(other)),
         }
     }
@@ -73,7 +68,7 @@ impl Api {
         let verified = given.is_some();
         let maker = given.map_or_else(|| Manifest::claimed_maker(file.as_bytes()), Ok).map_err(refused)?;
         let manifest = Manifest::verify(file.as_bytes(), &maker).map_err(refused)?;
-        self.ward.provisioning().import_manifest(manifest, verified, by).await.map_err(provisioning)
+        Ok(self.ward.provisioning().import_manifest(manifest, verified, by).await?)
     }
 
     pub(crate) async fn simulate(&self, by: &By) -> Result<JobView, Stop> {
@@ -81,7 +76,7 @@ impl Api {
         else {
             let said =
                 "provisioning is simulated only by a gateway that was started with --profile development";
-            return Err(Stop::new(Exit::Failed, said).coded("not_development"));
+            return Err(ErrorCode::NotDevelopment.error(said));
         };
         simulate(by).await.map_err(|error| Stop::new(Exit::Failed, format!("{error:#}")))
     }
@@ -98,12 +93,4 @@ pub(crate) fn typed(code: &str, address: Option<&str>, serial: Option<String>) -
         .transpose()
         .map_err(|_| usage("a device's address looks like 192.0.2.7:40123"))?;
     Ok(Target { shown, address, serial })
-}
-
-pub(crate) fn provisioning(error: ProvisionError) -> Stop {
-    let exit = if matches!(error, ProvisionError::PerhapsNotErased) { Exit::InPart } else { Exit::Failed };
-    match error {
-        ProvisionError::People(error) => people(error),
-        other => Stop::new(exit, other.to_string()).coded(other.code()),
-    }
 }

@@ -6,16 +6,18 @@ use std::{
     time::Duration,
 };
 
-use gateway_model::{actor::By, errors::usage};
+use gateway_model::{
+    actor::By,
+    errors::{ErrorCode, usage},
+};
 use gateway_reports::record::Part;
 use gateway_store::StoreError;
 use gateway_ward::{
     erasure::ErasureView,
-    errors::people,
     export::{Export, Wanted},
     pairing::PeopleError,
 };
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 use protocol::time::UnixMillis;
 
 use crate::Api;
@@ -60,9 +62,9 @@ fn not_begun(error: PeopleError) -> Stop {
     match &error {
         PeopleError::Store(cause @ (StoreError::Full | StoreError::Reserved)) => {
             let said = format!("not done: the journal must note an export before it begins, and {cause}");
-            Stop::new(Exit::Failed, said).coded(error.code())
+            ErrorCode::Storage.error(said)
         }
-        _ => people(error),
+        _ => Stop::from(error),
     }
 }
 
@@ -93,10 +95,9 @@ impl Api {
         };
         let found = self.exports.lock().all.extract_if(number..=number, is_theirs).next();
         let Some((_, (_, mut export))) = found else {
-            return Err(Stop::new(Exit::Failed, "this export cannot go on; begin it again").coded("unknown"));
+            return Err(ErrorCode::Unknown.error("this export cannot go on; begin it again"));
         };
-        let part =
-            self.ward.records().export_more(&mut export).await.map_err(|error| people(error.into()))?;
+        let part = self.ward.records().export_more(&mut export).await.map_err(PeopleError::from)?;
         Ok(self.exports.go_on(export, by, part))
     }
 

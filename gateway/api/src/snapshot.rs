@@ -196,7 +196,7 @@ impl Api {
             (backup.last.clone(), (!self.facts.is_temporary).then_some(backup));
         status.load.count(&self.limits);
         status.web_trouble.clone_from(&self.served().borrow().trouble);
-        status.worries = status.all_worries();
+        status.resolve_warnings();
         status
     }
 }

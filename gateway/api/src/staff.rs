@@ -8,7 +8,6 @@ use gateway_model::{
     pin::{Hash, Pin},
     view::{MemberView, TokenView},
 };
-use gateway_ward::staff::StaffError;
 use host::exit::{Exit, Stop};
 use tokio::task::spawn_blocking;
 
@@ -25,7 +24,7 @@ impl Api {
     ) -> Result<MemberView, Stop> {
         let role = role.parse().map_err(usage)?;
         let (hash, pin) = hashed(pin).await?;
-        let member = self.ward.personnel().add_member(name, role, hash, again, by).await.map_err(staff)?;
+        let member = self.ward.personnel().add_member(name, role, hash, again, by).await?;
         Ok(MemberView { pin, ..member })
     }
 
@@ -36,7 +35,7 @@ impl Api {
         by: &By,
     ) -> Result<MemberView, Stop> {
         let (hash, pin) = hashed(pin).await?;
-        let member = self.ward.personnel().change_pin(name, hash, by).await.map_err(staff)?;
+        let member = self.ward.personnel().change_pin(name, hash, by).await?;
         self.tries.lock().await.forgive(&member.name);
         Ok(MemberView { pin, ..member })
     }
@@ -50,7 +49,7 @@ impl Api {
     ) -> Result<TokenView, Stop> {
         let (role, valid) = (Role::of_token(role).map_err(usage)?, Duration::from_millis(valid_ms));
         let (token, hash) = if role == Role::Scorer { self.new_scorer(valid)? } else { new_token() };
-        let view = self.ward.personnel().create_token(hash, role, valid, label, by).await.map_err(staff)?;
+        let view = self.ward.personnel().create_token(hash, role, valid, label, by).await?;
         Ok(TokenView { token: Some(token), ..view })
     }
 }
@@ -65,11 +64,4 @@ async fn hashed(typed: Option<String>) -> Result<(Hash, Option<String>), Stop> {
         Ok(Some(hash)) => Ok((hash, told)),
         _ => Err(Stop::new(Exit::Failed, "no PIN could be made; try again")),
     }
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
-pub(crate) fn staff(error: StaffError) -> Stop {
-    let code = error.code();
-    let exit = if code == "usage" { Exit::Usage } else { Exit::Failed };
-    Stop::new(exit, error.to_string()).coded(code)
 }

@@ -72,8 +72,7 @@ impl Names {
 
     /// The same, but a command at its end keeps its ids: it is to be typed.
     pub(crate) fn in_prose(&self, said: &str) -> String {
-        let command = [": gateway ", "; gateway "].iter().filter_map(|begins| said.find(begins)).min();
-        let (prose, command) = said.split_at(command.unwrap_or(said.len()));
+        let (prose, command) = gateway_model::errors::split_command(said);
         self.in_sentence(prose, |id| self.get(id).into()) + command
     }
 }

@@ -18,7 +18,7 @@ use protocol::{
 use crate::{
     event::{NO_BEAT, QuantityView},
     text, time, view,
-    view::{AlarmView, AlertKind, AlertReport, PatientView, VF, Without},
+    view::{AlarmView, PatientView, VF, Without},
 };
 
 /// Said of a bed that has nothing but an old device.

@@ -349,6 +349,7 @@ pub fn status() -> Status {
         patients_address: None,
         wearables_address: None,
         worries: Vec::new(),
+        ward_warnings: Vec::new(),
         coverage: Default::default(),
         web: None,
         web_trouble: None,

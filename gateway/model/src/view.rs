@@ -224,6 +224,9 @@ pub struct Status {
     /// What a person should know of it, a sentence for each.
     #[serde(default)]
     pub worries: Vec<String>,
+    /// Those for the top of the ward's page.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ward_warnings: Vec<WardWarning>,
     /// Certificates in use that end within 30 days, or have ended.
     #[serde(default)]
     pub certificates_ending: usize,
@@ -348,7 +351,28 @@ pub struct Status {
     pub load: Load,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[non_exhaustive]
+pub struct WardWarning {
+    pub text: String,
+    /// Whether the remedy is a command on the gateway's machine.
+    pub needs_terminal: bool,
+}
+
 impl Status {
+    /// Fills in `worries` and `ward_warnings` from the other fields.
+    pub fn resolve_warnings(&mut self) {
+        self.worries = self.all_worries();
+        // The ward's page has a button for this one.
+        let unassigned = self.legacy.as_ref().and_then(LegacyStatus::unassigned);
+        let warning = |text: &String| WardWarning {
+            text: text.clone(),
+            needs_terminal: !crate::errors::split_command(text).1.is_empty(),
+        };
+        self.ward_warnings =
+            self.worries.iter().filter(|text| unassigned.as_ref() != Some(text)).map(warning).collect();
+    }
+
     /// The command that starts this gateway again.
     #[must_use]
     pub fn start_command(&self) -> String {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use gateway_model::{
     actor::By,
+    errors::ErrorCode,
     event::rfc3339,
     journal::{Happening, SecondStep},
     text::replaced,
@@ -49,8 +50,7 @@ async fn dismiss(ward: &Ward, second: &Partner) -> bool {
 }
 
 fn refuse_if_replaced(ward: &Ward) -> Result<(), Stop> {
-    let refusal =
-        |since| Stop::new(Exit::Failed, format!("not done: {}", replaced(&rfc3339(since)))).coded("old_copy");
+    let refusal = |since| ErrorCode::OldCopy.error(format!("not done: {}", replaced(&rfc3339(since))));
     ward.failover().replaced_since().map(refusal).map_or(Ok(()), Err)
 }
 
@@ -77,13 +77,13 @@ pub async fn add(
     {
         let said =
             format!("{} is the second machine, and in step; first: gateway second remove", second.address);
-        return Err(Stop::new(Exit::Failed, said).coded("has_second"));
+        return Err(ErrorCode::HasSecond.error(said));
     }
     let secret = match visit(ward, &address, code.to_string().into_bytes().into(), true).await {
         Ok(Met { secret: Some(secret), .. }) => secret,
         Err(Ended::Trouble(why)) => {
             let said = format!("{address} was not added: {why}");
-            return Err(Stop::new(Exit::Failed, said).coded("second_refused"));
+            return Err(ErrorCode::SecondRefused.error(said));
         }
         Ok(_) | Err(Ended::HoldOn | Ended::Lives(_)) => {
             return Err(usage(format!("{address} is a gateway itself")));
@@ -116,7 +116,7 @@ pub async fn remove(ward: &Ward, primary: &Primary, by: &By) -> Result<bool, Sto
         ledger.forget_partner(Role::Former).map(|()| was_there)
     });
     if !forgotten.await.map_err(|error| Stop::new(Exit::Failed, error.to_string()))? {
-        return Err(Stop::new(Exit::Failed, "this gateway has no second machine").coded("no_second"));
+        return Err(ErrorCode::NoSecond.error("this gateway has no second machine"));
     }
     primary.former_is_forgotten.notify_one();
     Ok(true)

@@ -1,6 +1,7 @@
 //! The sheet that a patient takes home: a code, and all that they need to know. `gateway invite` writes the same.
 
 use gateway_model::{
+    errors::ErrorCode,
     time,
     view::{OfferView, Status},
 };
@@ -26,7 +27,7 @@ pub fn address<'a>(status: &'a Status, patient: &str) -> Result<&'a str, Stop> {
              For a program on this machine: gateway pair {patient}",
             status.doctor
         );
-        Stop::new(Exit::Failed, said).coded("not_reachable")
+        ErrorCode::NotReachable.error(said)
     })
 }
 

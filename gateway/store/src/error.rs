@@ -164,3 +164,9 @@ impl From<rusqlite_migration::Error> for StoreError {
         }
     }
 }
+
+impl From<StoreError> for host::exit::Stop {
+    fn from(error: StoreError) -> Self {
+        gateway_model::errors::ErrorCode::Storage.error(format!("not done: {error}"))
+    }
+}

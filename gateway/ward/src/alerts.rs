@@ -7,7 +7,7 @@ mod report;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use crypto::identity::VerifyingKey;
-use gateway_model::{actor::By, journal::Happening, view::AlertKind};
+use gateway_model::{actor::By, errors::ErrorCode, journal::Happening, view::AlertKind};
 use gateway_store::{Ledger, StoreError, alerts::ReceiptOutcome};
 use host::entropy::system_rng;
 use protocol::{
@@ -81,11 +81,17 @@ pub enum AlertError {
 impl AlertError {
     /// The cause in a word, for programs.
     pub const fn code(&self) -> &'static str {
+        self.kind().as_str()
+    }
+
+    pub(crate) const fn kind(&self) -> ErrorCode {
         match self {
-            Self::Text => "usage",
-            Self::Unknown(_) | Self::NoSuchAlert(_) | Self::NotFound(_) | Self::Several(_) => "unknown",
-            Self::Store(_) | Self::NotRecorded => "storage",
-            Self::Seal => "internal",
+            Self::Text => ErrorCode::Usage,
+            Self::Unknown(_) | Self::NoSuchAlert(_) | Self::NotFound(_) | Self::Several(_) => {
+                ErrorCode::Unknown
+            }
+            Self::Store(_) | Self::NotRecorded => ErrorCode::Storage,
+            Self::Seal => ErrorCode::Internal,
         }
     }
 }

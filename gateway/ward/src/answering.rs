@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use alarms::{Limits, NotTaken, Profile, Range, Reminders, Senseless, Sign, Standing, Times};
 use gateway_model::{
     actor::By,
+    errors::ErrorCode,
     event::rfc3339,
     journal::Happening,
     view::{AlarmList, AlarmView, EpisodeView, StepView},
@@ -49,13 +50,17 @@ impl AlarmError {
     /// The cause in a word, for programs.
     #[must_use]
     pub const fn code(&self) -> &'static str {
+        self.kind().as_str()
+    }
+
+    pub(crate) const fn kind(&self) -> ErrorCode {
         match self {
-            Self::NotTaken(NotTaken::Over(_)) => "over",
-            Self::NotTaken(NotTaken::Taken { .. }) => "taken",
-            Self::Nameless => "nameless",
-            Self::NotAsked(_) => "pin_needed",
-            Self::Times | Self::Reminders | Self::Senseless(_) => "usage",
-            Self::People(error) => error.code(),
+            Self::NotTaken(NotTaken::Over(_)) => ErrorCode::Over,
+            Self::NotTaken(NotTaken::Taken { .. }) => ErrorCode::Taken,
+            Self::Nameless => ErrorCode::Nameless,
+            Self::NotAsked(_) => ErrorCode::PinNeeded,
+            Self::Times | Self::Reminders | Self::Senseless(_) => ErrorCode::Usage,
+            Self::People(error) => error.kind(),
         }
     }
 }

@@ -1,47 +1,119 @@
 //! Converts the ward's errors to those that the API returns.
 
-use gateway_model::errors::usage;
+use gateway_model::errors::{ErrorCode, usage, without_command};
 use host::exit::{Exit, Stop};
 
-use crate::{consultation::ConsultError, erasure::EraseError, pairing::PeopleError};
+use crate::{
+    alerts::AlertError, answering::AlarmError, consultation::ConsultError, erasure::EraseError,
+    hospital::KeyError, legacy::LegacyError, pairing::PeopleError, provisioning::ProvisionError,
+    staff::StaffError, wearables::WearableError,
+};
 
 impl From<ConsultError> for Stop {
     fn from(error: ConsultError) -> Self {
         let code = match error {
-            ConsultError::People(error) => return people(error),
+            ConsultError::People(error) => return error.into(),
             ConsultError::Text | ConsultError::File(_) | ConsultError::Id | ConsultError::Reason => {
-                return usage(error);
+                ErrorCode::Usage
             }
-            ConsultError::NoMessage(..) | ConsultError::NoFile(..) => "unknown",
-            ConsultError::Upload => "file_incomplete",
-            ConsultError::NoRoom => "storage",
-            ConsultError::NotOwn(_) => "not_own",
-            ConsultError::Unread(_) => "unread",
-            ConsultError::HasAccess(..) => "has_access",
+            ConsultError::NoMessage(..) | ConsultError::NoFile(..) => ErrorCode::Unknown,
+            ConsultError::Upload => ErrorCode::FileIncomplete,
+            ConsultError::NoRoom => ErrorCode::Storage,
+            ConsultError::NotOwn(_) => ErrorCode::NotOwn,
+            ConsultError::Unread(_) => ErrorCode::Unread,
+            ConsultError::HasAccess(..) => ErrorCode::HasAccess,
         };
-        Self::new(Exit::Failed, error.to_string()).coded(code)
+        code.error(error.to_string())
     }
-}
-
-pub fn people(error: PeopleError) -> Stop {
-    let code = error.code();
-    match error {
-        _ if code == "usage" => Stop::new(Exit::Usage, error.to_string()),
-        PeopleError::NotRecorded(_) => Stop::new(Exit::InPart, error.to_string()),
-        PeopleError::Store(cause) => Stop::new(Exit::Failed, format!("not done: {cause}")),
-        other => Stop::new(Exit::Failed, other.to_string()),
-    }
-    .coded(code)
 }
 
 impl From<EraseError> for Stop {
     fn from(error: EraseError) -> Self {
         let code = match error {
-            EraseError::People(error) => return people(error),
-            EraseError::Here(_) => "not_discharged",
-            EraseError::OnHold(_) => "on_hold",
-            EraseError::Alarm(_) => "alarm_open",
+            EraseError::People(error) => return error.into(),
+            EraseError::Here(_) => ErrorCode::NotDischarged,
+            EraseError::OnHold(_) => ErrorCode::OnHold,
+            EraseError::Alarm(_) => ErrorCode::AlarmOpen,
         };
-        Self::new(Exit::Failed, format!("not erased: {error}")).coded(code)
+        code.error(format!("not erased: {error}"))
+    }
+}
+
+impl From<PeopleError> for Stop {
+    fn from(error: PeopleError) -> Self {
+        match error {
+            PeopleError::Store(ref cause) => error.kind().error(format!("not done: {cause}")),
+            _ => error.kind().error(error.to_string()),
+        }
+    }
+}
+
+impl From<WearableError> for Stop {
+    fn from(error: WearableError) -> Self {
+        match error {
+            WearableError::People(error) => error.into(),
+            WearableError::Image(_) => error.kind().error(format!("not published: {error}")),
+            _ => error.kind().error(error.to_string()),
+        }
+    }
+}
+
+impl From<AlarmError> for Stop {
+    fn from(error: AlarmError) -> Self {
+        match error {
+            AlarmError::People(error) => error.into(),
+            AlarmError::Senseless(ref limits) => usage(limits).with_summary(limits.bounds()),
+            _ => error.kind().error(error.to_string()),
+        }
+    }
+}
+
+impl From<AlertError> for Stop {
+    fn from(error: AlertError) -> Self {
+        error.kind().error(error.to_string())
+    }
+}
+
+impl From<StaffError> for Stop {
+    fn from(error: StaffError) -> Self {
+        error.kind().error(error.to_string())
+    }
+}
+
+impl From<ProvisionError> for Stop {
+    fn from(error: ProvisionError) -> Self {
+        let (code, text) = (error.kind(), error.to_string());
+        match error {
+            ProvisionError::People(error) => error.into(),
+            ProvisionError::PerhapsNotErased => Self::new(Exit::InPart, text).coded(code.as_str()),
+            _ => code.error(&text).with_summary(without_command(&text)),
+        }
+    }
+}
+
+impl From<LegacyError> for Stop {
+    fn from(error: LegacyError) -> Self {
+        let code = match error {
+            LegacyError::People(error) => return error.into(),
+            LegacyError::Keys(_) | LegacyError::SameKey(..) => ErrorCode::Usage,
+            LegacyError::Unknown(_) => ErrorCode::Unknown,
+        };
+        code.error(error.to_string())
+    }
+}
+
+impl From<KeyError> for Stop {
+    fn from(error: KeyError) -> Self {
+        use KeyError as E;
+        let code = match error {
+            E::People(error) => return error.into(),
+            E::File(_) | E::Name(_) | E::Count | E::Grace | E::Shared(..) | E::Sample(_) => ErrorCode::Usage,
+            E::Unknown(_) => ErrorCode::Unknown,
+            E::Pico(_) => ErrorCode::NotSupported,
+            E::Exists(_) => ErrorCode::HasKey,
+            E::InGrace(_) => ErrorCode::InGrace,
+            E::Revoked(_) => ErrorCode::Revoked,
+        };
+        code.error(error.to_string())
     }
 }

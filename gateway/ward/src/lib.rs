@@ -18,7 +18,7 @@ pub mod consultation;
 pub mod devices;
 mod ecg;
 pub mod erasure;
-pub mod errors;
+mod errors;
 pub mod export;
 mod firmware;
 #[cfg(any(test, feature = "test-support"))]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use gateway_model::{
     actor::By,
+    errors::ErrorCode,
     event::rfc3339,
     journal::{Happening, Step},
     observation::BadObservation,
@@ -151,24 +152,28 @@ pub enum PeopleError {
 impl PeopleError {
     /// The cause in a word, for programs.
     pub const fn code(&self) -> &'static str {
+        self.kind().as_str()
+    }
+
+    pub(crate) const fn kind(&self) -> ErrorCode {
         match self {
-            Self::AlreadyPaired { .. } | Self::Worn(..) => "already_paired",
-            Self::SelectorTaken => "code_taken",
-            Self::NoPatient(_) | Self::NoSuchClient { .. } => "unknown",
-            Self::OnlySends(_) => "not_supported",
-            Self::NotDrawn => "not_yet",
+            Self::AlreadyPaired { .. } | Self::Worn(..) => ErrorCode::AlreadyPaired,
+            Self::SelectorTaken => ErrorCode::CodeTaken,
+            Self::NoPatient(_) | Self::NoSuchClient { .. } => ErrorCode::Unknown,
+            Self::OnlySends(_) => ErrorCode::NotSupported,
+            Self::NotDrawn => ErrorCode::NotYet,
             Self::Id(_)
             | Self::Trend
             | Self::Observation(_)
             | Self::Rehearsal
-            | Self::Stay(StayError::Unfit(_) | StayError::Standby | StayError::Nameless) => "usage",
-            Self::Stay(StayError::Here { .. } | StayError::SomebodyElse { .. }) => "id_taken",
-            Self::Stay(StayError::Gone { .. }) => "discharged",
-            Self::Ambiguous { .. } | Self::Capitals { .. } => "ambiguous",
-            Self::TooMany => "too_many",
-            Self::NotRecorded(_) => "not_recorded",
-            Self::Store(StoreError::Erased(_)) => "erased",
-            Self::Store(_) => "storage",
+            | Self::Stay(StayError::Unfit(_) | StayError::Standby | StayError::Nameless) => ErrorCode::Usage,
+            Self::Stay(StayError::Here { .. } | StayError::SomebodyElse { .. }) => ErrorCode::IdTaken,
+            Self::Stay(StayError::Gone { .. }) => ErrorCode::Discharged,
+            Self::Ambiguous { .. } | Self::Capitals { .. } => ErrorCode::Ambiguous,
+            Self::TooMany => ErrorCode::TooMany,
+            Self::NotRecorded(_) => ErrorCode::NotRecorded,
+            Self::Store(StoreError::Erased(_)) => ErrorCode::Erased,
+            Self::Store(_) => ErrorCode::Storage,
         }
     }
 

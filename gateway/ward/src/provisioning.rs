@@ -3,6 +3,7 @@
 
 use gateway_model::{
     actor::By,
+    errors::ErrorCode,
     journal::{Happening, Provisioning, ProvisioningStep},
     view::ManifestView,
 };
@@ -111,27 +112,33 @@ pub enum ProvisionError {
 
 impl ProvisionError {
     /// The cause in a word, for programs.
-    pub const fn code(&self) -> &'static str {
+    pub const fn kind(&self) -> ErrorCode {
         match self {
-            Self::Failed(failure) => failure.code(),
-            Self::NotFound | Self::NotSought => Failure::CodeInvalid.code(),
-            Self::NotNow(_) | Self::Started(_) | Self::NothingToRetry => "not_now",
-            Self::NotStarted => "not_started",
-            Self::Cancelled => "cancelled",
-            Self::Locked => "locked",
-            Self::Unconfirmed(_) => "unconfirmed",
-            Self::Paired { .. } => "already_paired",
-            Self::OtherDevice { .. } | Self::Claims(_) | Self::ComputerStays | Self::Manifest(..) => {
-                "other_device"
+            Self::NotFound | Self::NotSought | Self::Failed(Failure::CodeInvalid) => {
+                ErrorCode::InvalidPairingCode
             }
-            Self::OnlyHere => "not_reachable",
-            Self::NoDevice(_) | Self::NoneToErase(_) => "unknown",
-            Self::NoCertificate => "no_certificate",
-            Self::NotConnected => "not_connected",
-            Self::TakesNoOrders => "too_old",
-            Self::NoAnswer | Self::PerhapsNotErased => "no_answer",
-            Self::People(error) => error.code(),
-            Self::Store(_) => "storage",
+            Self::Failed(Failure::CodeExpired) => ErrorCode::PairingCodeExpired,
+            Self::Failed(Failure::Configuration) => ErrorCode::ConfigurationValidationFailed,
+            Self::Failed(Failure::ConnectionTest) => ErrorCode::ConnectionTestFailed,
+            Self::Failed(Failure::Certificate) => ErrorCode::CertificateValidationFailed,
+            Self::Failed(Failure::Network) => ErrorCode::NetworkError,
+            Self::NotNow(_) | Self::Started(_) | Self::NothingToRetry => ErrorCode::NotNow,
+            Self::NotStarted => ErrorCode::NotStarted,
+            Self::Cancelled => ErrorCode::Cancelled,
+            Self::Locked => ErrorCode::Locked,
+            Self::Unconfirmed(_) => ErrorCode::Unconfirmed,
+            Self::Paired { .. } => ErrorCode::AlreadyPaired,
+            Self::OtherDevice { .. } | Self::Claims(_) | Self::ComputerStays | Self::Manifest(..) => {
+                ErrorCode::OtherDevice
+            }
+            Self::OnlyHere => ErrorCode::NotReachable,
+            Self::NoDevice(_) | Self::NoneToErase(_) => ErrorCode::Unknown,
+            Self::NoCertificate => ErrorCode::NoCertificate,
+            Self::NotConnected => ErrorCode::NotConnected,
+            Self::TakesNoOrders => ErrorCode::TooOld,
+            Self::NoAnswer | Self::PerhapsNotErased => ErrorCode::NoAnswer,
+            Self::People(error) => error.kind(),
+            Self::Store(_) => ErrorCode::Storage,
         }
     }
 }

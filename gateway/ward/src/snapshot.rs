@@ -216,6 +216,7 @@ impl OverviewService<'_> {
             patients_address: None,
             wearables_address: None,
             worries: Vec::new(),
+            ward_warnings: Vec::new(),
             certificates_ending: state.sessions.certificates_ending(),
             unattended: state.directory.unattended(|patient| {
                 state.messaging.waits_since(patient).is_some()

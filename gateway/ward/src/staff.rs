@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use gateway_model::{
     actor::{By, Role},
+    errors::ErrorCode,
     event::rfc3339,
     journal::{Happening, StaffStep},
     person,
@@ -79,14 +80,18 @@ pub enum StaffError {
 impl StaffError {
     /// The cause in a word, for programs.
     pub const fn code(&self) -> &'static str {
+        self.kind().as_str()
+    }
+
+    pub(crate) const fn kind(&self) -> ErrorCode {
         match self {
-            Self::Unknown(_) => "no_such_staff",
-            Self::Here(_) | Self::Former(_) => "name_taken",
-            Self::NotClinical { .. } => "not_clinical",
-            Self::Taken(_) | Self::Nameless | Self::Unfit(_) | Self::Life => "usage",
-            Self::People(error) => error.code(),
-            Self::NoToken(_) => "unknown",
-            Self::Store(_) => "storage",
+            Self::Unknown(_) => ErrorCode::NoSuchStaff,
+            Self::Here(_) | Self::Former(_) => ErrorCode::NameTaken,
+            Self::NotClinical { .. } => ErrorCode::NotClinical,
+            Self::Taken(_) | Self::Nameless | Self::Unfit(_) | Self::Life => ErrorCode::Usage,
+            Self::People(error) => error.kind(),
+            Self::NoToken(_) => ErrorCode::Unknown,
+            Self::Store(_) => ErrorCode::Storage,
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use gateway_model::{
     actor::By,
+    errors::ErrorCode,
     event::{WardEvent, rfc3339},
     journal::Happening,
     text::own_clock,
@@ -60,13 +61,17 @@ pub enum WearableError {
 impl WearableError {
     /// The cause in a word, for programs.
     pub const fn code(&self) -> &'static str {
+        self.kind().as_str()
+    }
+
+    pub(crate) const fn kind(&self) -> ErrorCode {
         match self {
-            Self::People(error) => error.code(),
-            Self::NotConnected(_) => "not_connected",
-            Self::KeepsItsTime(..) => "not_supported",
-            Self::OwnClock(_) => "own_clock",
-            Self::Image(_) | Self::ForAll(_) => "bad_image",
-            Self::NoSuchImage(_) => "unknown",
+            Self::People(error) => error.kind(),
+            Self::NotConnected(_) => ErrorCode::NotConnected,
+            Self::KeepsItsTime(..) => ErrorCode::NotSupported,
+            Self::OwnClock(_) => ErrorCode::OwnClock,
+            Self::Image(_) | Self::ForAll(_) => ErrorCode::BadImage,
+            Self::NoSuchImage(_) => ErrorCode::Unknown,
         }
     }
 }

@@ -7,13 +7,12 @@ const LONGEST = 90_000;
 
 /** The gateway did not do it. */
 export class Refused extends Error {
-  /** @param {string} code @param {string} said */
-  constructor(code, said) {
-    // What to type in a terminal helps nobody here, and what was typed wrongly is known.
-    const plain = said.replace(/[;:,.] [^;:]*\bgateway [a-z][\w-]+.*$/s, ".").slice(0, 300);
-    super(isKnown(`refused.${code}`) ? t(`refused.${code}`) : localised(plain));
+  /** @param {string} code @param {string} said @param {string} [summary] without advice for the command line */
+  constructor(code, said, summary = said) {
+    super(isKnown(`refused.${code}`) ? t(`refused.${code}`) : localised(summary.slice(0, 300)));
     this.code = code;
     this.said = said;
+    this.summary = summary;
   }
 }
 
@@ -51,7 +50,7 @@ export async function call(path, body) {
   } catch {
     answer = { code: "failed", error: text };
   }
-  if (!response.ok) throw new Refused(answer?.code ?? "failed", answer?.error ?? response.statusText);
+  if (!response.ok) throw new Refused(answer?.code ?? "failed", answer?.error ?? response.statusText, answer?.summary);
   return answer;
 }
 

@@ -30,10 +30,7 @@ function changes(rules, values) {
 /** Saves limits, risky ones after a confirmation. @param {string} patient @param {Changes} own */
 async function save(patient, own) {
   /** @type {{limits: Rules}} */
-  const { limits } = await ask("preview_limits", { patient, own }).catch((error) => {
-    // The example after the allowed bounds is in the command line's syntax.
-    throw new Error(error.message.split(", for example")[0]);
-  });
+  const { limits } = await ask("preview_limits", { patient, own });
   const risks = Object.entries(limits).filter(([sign, { risk }]) => risk && sign in own)
     .flatMap(([sign, { range, risk }]) => [h("strong", {}, `${t(`limit.${sign}`)}: ${inWords(range)}. `), t(`limits.risk.${risk}`), h("br")]);
   const send = () => ask("limits", { patient, own });

@@ -12,10 +12,10 @@ import { isKnown, language, t } from "./words.js";
 
 /** @import { Device, Job } from "./types.js" */
 
-/** A refusal in the reader's language, where the page has it. One of the six errors begins with its code in words. @param {string} said */
-function reason(said, code = said.replace(/:.*/s, "").toLowerCase().replaceAll(" ", "_")) {
+/** A refusal in the reader's language, where the page has it. @param {{code: string, summary: string}} error */
+function reason({ code, summary }) {
   const key = `provision.refused.${code}`;
-  return language !== "en" && isKnown(key) ? t(key) : live.named(said.replace(/: gateway provision .*/s, "."));
+  return language !== "en" && isKnown(key) ? t(key) : live.named(summary);
 }
 
 /** The beds to choose from. @returns {[string, string][]} */
@@ -100,8 +100,8 @@ export function provisioning(main) {
     asked.delete(action);
     listed.again();
     if (!(done instanceof Error)) return done;
-    const { code, said } = done instanceof Refused ? done : { code: "failed", said: done.message };
-    if (code !== "cancelled" && said !== job?.error) say(trouble, reason(said, code));
+    const error = done instanceof Refused ? done : new Refused("failed", done.message);
+    if (error.code !== "cancelled" && error.said !== job?.error) say(trouble, reason(error));
     return undefined;
   }
 
@@ -152,7 +152,7 @@ export function provisioning(main) {
     const others = (devices ?? []).filter((other) => other.patient === patient && other.kind === "wearable" && other.state === "Provisioned" && other.name !== device);
     const wears = others.length > 0 && ` ${t("provision.wears", { names: others.map(called).join(", ") })}`;
     refill(whose, [state, device, who, wears], () => (state === "NotProvisioned" ? [] : [device && `${device} → `, state === "Provisioned" ? h("a", { href: `/bed/${patient}` }, who) : who, wears]));
-    say(message, isStale ? "" : error ? reason(error) : t(`state.${state}.said`, { attempts }));
+    say(message, isStale ? "" : error ? reason({ code: job?.error_code ?? "", summary: job?.error_summary ?? error }) : t(`state.${state}.said`, { attempts }));
     message.classList.toggle("trouble", Boolean(error));
   }
 

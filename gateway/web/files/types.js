@@ -137,6 +137,8 @@
 
 /**
  * @typedef {object} Job
+ * @property {string} [error_code]
+ * @property {string} [error_summary]
  * @property {string} state
  * @property {string | null} patient
  * @property {string | null} device

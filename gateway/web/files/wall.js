@@ -26,16 +26,14 @@ const chosen = () => JSON.parse(localStorage.getItem("waves") ?? "[]");
 /** That somebody waits, until an alarm says so. @param {Patient} bed */
 const question = (bed) => (bed.question_since && !bed.needs.some(({ condition }) => condition === "question") ? t("question.waits") : "");
 
-/** What is typed at the gateway is not for everybody who reads of it. @param {string} worry */
-const forWhom = (worry) => /: gateway [a-z]/.test(worry) && !may("backup") && `${t("worries.tell")} `;
-
 /** What is wrong with the gateway itself: nobody on a ward goes and looks. @param {HTMLElement} place */
 function showWorries(place) {
-  // An old device that is nobody's has a line of its own, with a button.
-  const all = /** @type {string[]} */ (live.status?.worries ?? []).filter((worry) => !worry.includes("gateway legacy assign")).map(live.named);
+  /** @type {{text: string, needs_terminal: boolean}[]} */
+  const warnings = live.status?.ward_warnings ?? [];
+  const all = warnings.map(({ text, needs_terminal }) => (needs_terminal && !may("backup") ? `${t("worries.tell")} ` : "") + live.named(text));
   if (live.calls.staff[me.name] === "nurse" && !live.calls.on_duty.includes(me.name)) all.unshift(t("duty.not"));
   place.hidden = all.length === 0;
-  refill(place, all, () => [...all.slice(0, WORRIES).map((worry) => h("li", {}, forWhom(worry), worry)),
+  refill(place, all, () => [...all.slice(0, WORRIES).map((worry) => h("li", {}, worry)),
     all.length > WORRIES && h("li", {}, h("a", { href: "/gateway" }, t("worries.more", { count: all.length - WORRIES })))]);
 }
 

@@ -9,10 +9,10 @@ use axum::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_api::Api;
-use gateway_model::{request::Request, view::PieceView};
+use gateway_model::{errors::usage, request::Request, view::PieceView};
 use serde::Deserialize;
 
-use crate::request::{Refusal, Visitor, wrong};
+use crate::request::{Refusal, Visitor};
 
 /// Whose, and the number of its message.
 #[derive(Debug, Deserialize)]
@@ -29,11 +29,11 @@ pub(crate) async fn attachment(
 ) -> Result<Response, Refusal> {
     let mut bytes = Vec::new();
     let file = loop {
-        let offset = u32::try_from(bytes.len()).map_err(|error| wrong(&error))?;
+        let offset = u32::try_from(bytes.len()).map_err(usage)?;
         let request = Request::Attachment { patient: patient.clone(), message, offset };
         let piece = api.carry_out_for(request, &mut visitor.session, visitor.ends.source).await?;
-        let PieceView { of, data } = serde_json::from_value(piece).map_err(|error| wrong(&error))?;
-        STANDARD.decode_vec(&data, &mut bytes).map_err(|error| wrong(&error))?;
+        let PieceView { of, data } = serde_json::from_value(piece).map_err(usage)?;
+        STANDARD.decode_vec(&data, &mut bytes).map_err(usage)?;
         if bytes.len() >= of.size as usize || data.is_empty() {
             break of;
         }

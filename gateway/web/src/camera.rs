@@ -10,6 +10,7 @@ use axum::{
 };
 use gateway_api::Api;
 use gateway_model::{
+    errors::{ErrorCode, usage},
     request::Request,
     view::{JobView, Offered},
 };
@@ -23,7 +24,7 @@ use tokio::{
 
 use crate::{
     PATIENCE,
-    request::{Refusal, Visitor, wrong},
+    request::{Refusal, Visitor},
 };
 
 /// Pixels from edge to edge of a picture, which is square.
@@ -50,7 +51,7 @@ async fn look(
             .await?;
     if !serde_json::from_value::<JobView>(job).is_ok_and(|job| job.actions.contains(&Offered::Scan)) {
         let said = "pictures are read only for a technician who waits for a code; start provisioning first";
-        return Err(Stop::new(Exit::Failed, said).coded("not_started").into());
+        return Err(ErrorCode::NotStarted.error(said).into());
     }
     let grey = timeout(PATIENCE, to_bytes(body, LARGEST * LARGEST))
         .await
@@ -62,7 +63,7 @@ async fn look(
         let said = format!(
             "send a square picture of {SMALLEST} to {LARGEST} pixels a side, a byte of grey for each"
         );
-        return Err(wrong(&said).into());
+        return Err(usage(said).into());
     }
     let turn = turn.lock_owned().await;
     let (tell, texts) = oneshot::channel();

@@ -8,7 +8,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use gateway_api::Api;
-use gateway_model::{messages::Language, request::Request, view::AlarmView};
+use gateway_model::{errors::usage, messages::Language, request::Request, view::AlarmView};
 use gateway_reports::{chart::draw, handover::translated};
 use host::exit::{Exit, Stop};
 use serde::Deserialize;
@@ -42,9 +42,9 @@ pub(crate) async fn chart(
     Query(wanted): Query<Wanted>,
 ) -> Result<Response, Refusal> {
     let Wanted { patient, since, until, width, height, light, german } = wanted;
-    let wrong = |said: &str| Stop::new(Exit::Usage, said).coded("usage");
+
     if since >= until || !(200..=4_000).contains(&width) || !(80..=4_000).contains(&height) {
-        return Err(wrong("a chart has a time, and a size of 200 x 80 to 4000 x 4000").into());
+        return Err(usage("a chart has a time, and a size of 200 x 80 to 4000 x 4000").into());
     }
     let source = visitor.ends.source;
     let step_ms = ((until - since) / POINTS).max(1_000);

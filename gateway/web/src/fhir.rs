@@ -25,7 +25,7 @@ use tokio::time::timeout;
 
 use crate::{
     PATIENCE,
-    request::{Refusal, Visitor, wrong},
+    request::{Refusal, Visitor},
 };
 
 const JSON: &str = "application/fhir+json; charset=utf-8";
@@ -190,5 +190,5 @@ fn words<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = &'a str
 
 #[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
 fn usage(error: impl ToString) -> Failure {
-    Refusal(wrong(&error)).into()
+    Refusal(gateway_model::errors::usage(error)).into()
 }

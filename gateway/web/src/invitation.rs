@@ -8,6 +8,7 @@ use axum::{
 };
 use gateway_api::Api;
 use gateway_model::{
+    errors::usage,
     request::Request,
     view::{OfferView, Status},
 };
@@ -18,7 +19,7 @@ use gateway_reports::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::request::{Refusal, Visitor, wrong};
+use crate::request::{Refusal, Visitor};
 
 /// Whose. The code is in no address: a browser would remember it.
 #[derive(Debug, Deserialize)]
@@ -38,10 +39,10 @@ pub(crate) async fn invitation(
         api.carry_out_for(Request::Offers { patient: Some(patient.clone()) }, session, source).await?;
     let status = api.carry_out_for(Request::Status {}, session, source).await?;
     let (offers, status): (Vec<OfferView>, Status) =
-        serde_json::from_value(json!([offers, status])).map_err(|error| wrong(&error))?;
+        serde_json::from_value(json!([offers, status])).map_err(usage)?;
     let offer = offers.iter().rfind(|offer| offer.kind == "patient");
     let offer =
-        offer.ok_or_else(|| wrong(&"no code is open for this patient's computer; invite them again"))?;
+        offer.ok_or_else(|| usage("no code is open for this patient's computer; invite them again"))?;
     // A technician pairs also those whose names are not for them.
     let person = api.carry_out_for(Request::Person { patient }, session, source).await.unwrap_or_default();
     let name = person.get("name").and_then(Value::as_str).unwrap_or(&offer.patient);

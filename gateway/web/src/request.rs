@@ -14,7 +14,12 @@ use axum::{
     response::{AppendHeaders, IntoResponse, Response},
 };
 use gateway_api::{Api, Entry, Session};
-use gateway_model::{actor::By, request::Request, view::EntryView};
+use gateway_model::{
+    actor::By,
+    errors::{ErrorCode, summary, usage},
+    request::Request,
+    view::EntryView,
+};
 use host::exit::{Exit, Stop};
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
@@ -67,7 +72,7 @@ impl FromRequestParts<Arc<Api>> for Visitor {
 }
 
 pub(crate) fn signed_out() -> Refusal {
-    Refusal(Stop::new(Exit::Failed, "sign in first").coded("signed_out"))
+    Refusal(ErrorCode::SignedOut.error("sign in first"))
 }
 
 /// The token of `Authorization: Bearer`.
@@ -89,7 +94,8 @@ impl From<Stop> for Refusal {
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         let (status, code) = self.coded();
-        (status, Json(json!({ "code": code, "error": self.0.to_string() }))).into_response()
+        (status, Json(json!({ "code": code, "error": self.0.to_string(), "summary": summary(&self.0) })))
+            .into_response()
     }
 }
 
@@ -97,18 +103,9 @@ impl Refusal {
     pub(crate) fn coded(&self) -> (StatusCode, &str) {
         let Self(stop) = self;
         let code = stop.code().unwrap_or("failed");
-        let status = match code {
-            "signed_out" | "show_again" | "wrong_pin" | "token_expired" | "link_used" => {
-                StatusCode::UNAUTHORIZED
-            }
-            "locked" => StatusCode::TOO_MANY_REQUESTS,
-            "not_allowed" | "no_access" | "not_here" | "only_shown" | "old_copy" => StatusCode::FORBIDDEN,
-            "unknown" | "no_such_staff" => StatusCode::NOT_FOUND,
-            "storage" => StatusCode::SERVICE_UNAVAILABLE,
-            _ if Stop::exit_of(stop) == Exit::Usage => StatusCode::BAD_REQUEST,
-            _ => StatusCode::CONFLICT,
-        };
-        (status, code)
+        let fallback = if Stop::exit_of(stop) == Exit::Usage { 400 } else { 409 };
+        let status = ErrorCode::of(stop).map_or(fallback, ErrorCode::http_status);
+        (StatusCode::from_u16(status).unwrap_or(StatusCode::CONFLICT), code)
     }
 }
 
@@ -135,19 +132,14 @@ async fn to_its_end<T: Send + 'static>(
     tokio::spawn(work).await.map_err(|error| Stop::new(Exit::Failed, error.to_string()))?
 }
 
-pub(crate) fn wrong(error: &impl ToString) -> Stop {
-    Stop::new(Exit::Usage, error.to_string()).coded("usage")
-}
-
 pub(crate) async fn enter(
     State(api): State<Arc<Api>>,
     axum::Extension(ends): axum::Extension<Ends>,
     body: Body,
 ) -> Result<Response, Refusal> {
     // Nobody knows yet who that is: they get little room, and little time.
-    let body = timeout(PATIENCE, to_bytes(body, LONGEST_ENTRY)).await.map_err(|late| wrong(&late))?;
-    let entry: Entry =
-        serde_json::from_slice(&body.map_err(|error| wrong(&error))?).map_err(|error| wrong(&error))?;
+    let body = timeout(PATIENCE, to_bytes(body, LONGEST_ENTRY)).await.map_err(usage)?;
+    let entry: Entry = serde_json::from_slice(&body.map_err(usage)?).map_err(usage)?;
     let (own, source) = (Arc::clone(&api), ends.source);
     let session = to_its_end(async move { own.enter(&entry, source).await }).await?;
     let visitor = Visitor { session, ends };
@@ -187,7 +179,7 @@ pub(crate) async fn pair(State(api): State<Arc<Api>>, mut request: axum::extract
         // A stranger's body is not read.
         let visitor: Visitor = request.extract_parts_with_state(&api).await?;
         let fields = request.extract::<Json<Map<String, Value>>, _>().await;
-        let Json(mut fields) = fields.map_err(|error| wrong(&error.body_text()))?;
+        let Json(mut fields) = fields.map_err(|error| usage(error.body_text()))?;
         // All that a QR code says may be sent as it is: its token holds these, too.
         for repeated in ["deviceSerial", "ipAddress", "expiresAt", "firmwareVersion"] {
             fields.remove(repeated);
@@ -216,14 +208,14 @@ async fn carry_out(
 ) -> Result<(Value, Session), Refusal> {
     // Somebody else may do something once on a screen where another one is signed in.
     let login = fields.remove("login").map(serde_json::from_value::<Entry>).transpose();
-    let login = login.map_err(|error| wrong(&error))?;
+    let login = login.map_err(usage)?;
     fields.insert("verb".into(), verb.into());
     if let Some(wait) =
         fields.get_mut("wait_ms").filter(|wait| wait.as_u64().is_some_and(|ms| ms > LONGEST_WAIT_MS))
     {
         *wait = LONGEST_WAIT_MS.into();
     }
-    let request: Request = serde_json::from_value(Value::Object(fields)).map_err(|error| wrong(&error))?;
+    let request: Request = serde_json::from_value(Value::Object(fields)).map_err(usage)?;
     let is_journal = matches!(request, Request::Journal { .. });
     let (own, source) = (Arc::clone(api), visitor.ends.source);
     let asked = async move {

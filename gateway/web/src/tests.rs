@@ -19,7 +19,6 @@ use gateway_model::{
     permission::Whose,
     request::{Description, Request as Asked, describe},
 };
-use gateway_reports::handover;
 use gateway_ward::identity::new_identity;
 use provision::failure::Failure;
 use serde_json::{Value, json};

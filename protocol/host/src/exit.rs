@@ -68,6 +68,7 @@ pub struct Stop {
     exit: Exit,
     message: String,
     code: Option<Cow<'static, str>>,
+    summary: Option<Box<str>>,
 }
 
 impl fmt::Display for Stop {
@@ -80,13 +81,25 @@ impl Stop {
     /// Ends with `exit` and says `message`, which tells what to do next.
     #[must_use]
     pub fn new(exit: Exit, message: impl Into<String>) -> Self {
-        Self { exit, message: message.into(), code: None }
+        Self { exit, message: message.into(), code: None, summary: None }
     }
 
     /// Names the cause for programs, in a word that never changes.
     #[must_use]
     pub fn coded(self, code: impl Into<Cow<'static, str>>) -> Self {
         Self { code: Some(code.into()), ..self }
+    }
+
+    /// Adds a version of the message for readers who have no terminal.
+    #[must_use]
+    pub fn with_summary(self, summary: String) -> Self {
+        Self { summary: Some(summary.into()), ..self }
+    }
+
+    /// The text of [`Self::with_summary`].
+    #[must_use]
+    pub fn summary(&self) -> Option<&str> {
+        self.summary.as_deref()
     }
 
     /// The cause in a word, if it has one.

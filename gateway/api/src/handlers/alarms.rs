@@ -9,14 +9,11 @@ use gateway_model::{
     request::{Handle, operations as op},
     view,
 };
-use gateway_ward::errors::people;
+use gateway_ward::answering::AlarmError;
 use protocol::time::UnixMillis;
 
 use super::Reply;
-use crate::{
-    Api, MOST_ROWS,
-    errors::{alarms, store},
-};
+use crate::{Api, MOST_ROWS};
 
 impl Handle<op::Alarms> for Api {
     async fn handle(&self, op::Alarms { past, patient }: op::Alarms, by: &By) -> Reply<Vec<view::AlarmView>> {
@@ -30,14 +27,14 @@ impl Handle<op::Alarms> for Api {
             Some(_) => self.ward.monitoring().past_alarms(patient, past).await,
             None => self.ward.records().visible_alarms(past, |patient| self.sees(by, patient.as_str())).await,
         };
-        let past = past.map_err(store)?;
+        let past = past?;
         Ok(self.seen(by, past, |alarm| alarm.patient.as_deref()))
     }
 }
 
 impl Handle<op::Alarm> for Api {
     async fn handle(&self, op::Alarm { alarm }: op::Alarm, by: &By) -> Reply<view::EpisodeView> {
-        let episode = self.ward.monitoring().alarm(alarm).await.map_err(alarms)?;
+        let episode = self.ward.monitoring().alarm(alarm).await?;
         episode.alarm.patient.iter().try_for_each(|patient| self.must_see(by, patient))?;
         self.has_shown(episode.alarm.patient.clone().map(|id| (Shown::Alarms, Some(id))), by).await;
         Ok(episode)
@@ -46,13 +43,13 @@ impl Handle<op::Alarm> for Api {
 
 impl Handle<op::TakeAlarm> for Api {
     async fn handle(&self, op::TakeAlarm { alarm, name }: op::TakeAlarm, by: &By) -> Reply<view::AlarmView> {
-        self.ward.monitoring().take_alarm(alarm, by, name.as_deref()).await.map_err(alarms)
+        Ok(self.ward.monitoring().take_alarm(alarm, by, name.as_deref()).await?)
     }
 }
 
 impl Handle<op::PassAlarm> for Api {
     async fn handle(&self, op::PassAlarm { alarm, name }: op::PassAlarm, by: &By) -> Reply<view::AlarmView> {
-        self.ward.monitoring().pass_alarm(alarm, by, name.as_deref()).await.map_err(alarms)
+        Ok(self.ward.monitoring().pass_alarm(alarm, by, name.as_deref()).await?)
     }
 }
 
@@ -68,9 +65,7 @@ impl Handle<op::Limits> for Api {
         let op::Limits { patient, profile, own } = op;
         let patient = self.named(&patient).await?;
         let own = own.unwrap_or_default();
-        Ok(view::LimitsView::new(
-            &self.ward.monitoring().limit(&patient, profile, own, by).await.map_err(alarms)?,
-        ))
+        Ok(view::LimitsView::new(&self.ward.monitoring().limit(&patient, profile, own, by).await?))
     }
 }
 
@@ -78,10 +73,10 @@ impl Handle<op::PreviewLimits> for Api {
     async fn handle(&self, op: op::PreviewLimits, by: &By) -> Reply<view::LimitsView> {
         let op::PreviewLimits { patient, profile, own } = op;
         for (sign, range) in &own {
-            range.map_or(Ok(()), |range| range.check(*sign)).map_err(|error| alarms(error.into()))?;
+            range.map_or(Ok(()), |range| range.check(*sign)).map_err(AlarmError::from)?;
         }
         let current = self.ward.monitoring().limit(&self.named(&patient).await?, None, [].into(), by).await;
-        Ok(view::LimitsView::new(&current.map_err(alarms)?.changed(profile, &own)))
+        Ok(view::LimitsView::new(&current?.changed(profile, &own)))
     }
 }
 
@@ -94,12 +89,7 @@ impl Handle<op::Rehearse> for Api {
             self.must_see(by, patient.as_str())?;
             whose.push(patient);
         }
-        let mut all = self
-            .ward
-            .monitoring()
-            .rehearse(whose, UnixMillis(since_ms), profile, &own)
-            .await
-            .map_err(alarms)?;
+        let mut all = self.ward.monitoring().rehearse(whose, UnixMillis(since_ms), profile, &own).await?;
         all.retain(|one| self.shows(&one.patient, Shown::Vitals, by));
         Ok(all)
     }
@@ -107,7 +97,7 @@ impl Handle<op::Rehearse> for Api {
 
 impl Handle<op::Shifts> for Api {
     async fn handle(&self, _: op::Shifts, by: &By) -> Reply<view::ShiftsView> {
-        let shifts = self.ward.records().shifts().await.map_err(store)?;
+        let shifts = self.ward.records().shifts().await?;
         Ok(view::ShiftsView { beds: self.seen(by, shifts.beds, |bed| Some(&bed.patient)), ..shifts })
     }
 }
@@ -115,7 +105,7 @@ impl Handle<op::Shifts> for Api {
 impl Handle<op::AlarmTimes> for Api {
     async fn handle(&self, op::AlarmTimes { times }: op::AlarmTimes, by: &By) -> Reply<Times> {
         let Some(times) = times else { return Ok(self.ward.monitoring().alarm_times()) };
-        self.ward.monitoring().set_alarm_times(times, by).await.map_err(alarms)
+        Ok(self.ward.monitoring().set_alarm_times(times, by).await?)
     }
 }
 
@@ -123,12 +113,12 @@ impl Handle<op::AlarmReminders> for Api {
     async fn handle(&self, op: op::AlarmReminders, by: &By) -> Reply<Reminders> {
         let op::AlarmReminders { reminders } = op;
         let Some(reminders) = reminders else { return Ok(self.ward.monitoring().alarm_reminders()) };
-        self.ward.monitoring().set_alarm_reminders(reminders, by).await.map_err(alarms)
+        Ok(self.ward.monitoring().set_alarm_reminders(reminders, by).await?)
     }
 }
 
 impl Handle<op::Unmonitor> for Api {
     async fn handle(&self, op::Unmonitor { patient, sign }: op::Unmonitor, by: &By) -> Reply<Vec<Sign>> {
-        self.ward.monitoring().unmonitor(&self.named(&patient).await?, sign, by).await.map_err(people)
+        Ok(self.ward.monitoring().unmonitor(&self.named(&patient).await?, sign, by).await?)
     }
 }

@@ -8,10 +8,7 @@ use gateway_model::{
     request::{Handle, operations as op},
     view,
 };
-use gateway_ward::{
-    errors::people,
-    pairing::{Invitation, LONGEST_OFFER, OFFER_LIFETIME},
-};
+use gateway_ward::pairing::{Invitation, LONGEST_OFFER, OFFER_LIFETIME};
 use protocol::{
     cadence::{Interval, Settings},
     pairing::{code::PairingCode, network::NetworkCredentials},
@@ -19,23 +16,18 @@ use protocol::{
 };
 
 use super::Reply;
-use crate::{
-    Api,
-    errors::{store, wearables},
-    legacy::legacy,
-    maker_key,
-};
+use crate::{Api, maker_key};
 
 impl Handle<op::Wearables> for Api {
     async fn handle(&self, _: op::Wearables, _: &By) -> Reply<Vec<view::WearableView>> {
         // Not filtered: the list has ids, but no patient names or values.
-        self.ward.overview().wearables().await.map_err(store)
+        Ok(self.ward.overview().wearables().await?)
     }
 }
 
 impl Handle<op::DeviceNames> for Api {
     async fn handle(&self, _: op::DeviceNames, _: &By) -> Reply<BTreeMap<String, String>> {
-        self.ward.store().list(|view| view.device_names()).await.map_err(store)
+        Ok(self.ward.store().list(|view| view.device_names()).await?)
     }
 }
 
@@ -47,7 +39,7 @@ impl Handle<op::Refusals> for Api {
 
 impl Handle<op::Offers> for Api {
     async fn handle(&self, op::Offers { patient }: op::Offers, by: &By) -> Reply<Vec<view::OfferView>> {
-        let mut offers = self.ward.pairing().offers().await.map_err(people)?;
+        let mut offers = self.ward.pairing().offers().await?;
         offers.retain(|offer| self.may_pair(by, &offer.patient));
         if let Some(patient) = patient {
             let patient = self.named(&patient).await?;
@@ -80,14 +72,14 @@ impl Handle<op::Pair> for Api {
             lifetime,
             by: by.clone(),
         };
-        self.ward.pairing().invite(invitation).await.map_err(people)
+        Ok(self.ward.pairing().invite(invitation).await?)
     }
 }
 
 impl Handle<op::CancelOffer> for Api {
     async fn handle(&self, op::CancelOffer { code }: op::CancelOffer, by: &By) -> Reply<bool> {
         let code: PairingCode = code.parse().map_err(no_code)?;
-        self.ward.pairing().cancel_offer(code.selector, by).await.map_err(people)
+        Ok(self.ward.pairing().cancel_offer(code.selector, by).await?)
     }
 }
 
@@ -99,7 +91,7 @@ impl Handle<op::Revoke> for Api {
         } else {
             self.ward.pairing().revoke(kind, &name, by).await
         };
-        Ok(id.map_err(people)?.to_string())
+        Ok(id?.to_string())
     }
 }
 
@@ -107,13 +99,13 @@ impl Handle<op::Settings> for Api {
     async fn handle(&self, op: op::Settings, by: &By) -> Reply<view::SettingsView> {
         let interval = |ms: u32| Interval::try_from(ms).map_err(usage);
         let settings = Settings::new(interval(op.sample_ms)?, interval(op.upload_ms)?).map_err(usage)?;
-        self.ward.devices().set(&op.name, settings, by).await.map_err(wearables)
+        Ok(self.ward.devices().set(&op.name, settings, by).await?)
     }
 }
 
 impl Handle<op::SetClock> for Api {
     async fn handle(&self, op::SetClock { name }: op::SetClock, by: &By) -> Reply<Vec<view::ClockSet>> {
-        self.ward.devices().set_clock(name.as_deref(), by).await.map_err(wearables)
+        Ok(self.ward.devices().set_clock(name.as_deref(), by).await?)
     }
 }
 
@@ -125,7 +117,7 @@ impl Handle<op::Waveform> for Api {
         if seconds > MAX_SECONDS {
             return Err(usage(format!("a signal is asked for for at most {MAX_SECONDS} s")));
         }
-        self.ward.devices().ask_waveform(&name, signal, seconds, by).await.map_err(wearables)
+        Ok(self.ward.devices().ask_waveform(&name, signal, seconds, by).await?)
     }
 }
 
@@ -134,31 +126,31 @@ impl Handle<op::PublishFirmware> for Api {
         let op::PublishFirmware { image, key, only } = op;
         let file = hex::decode(image).map_err(usage)?;
         let key = key.map(|key| maker_key(&key)).transpose()?;
-        self.ward.updates().publish_firmware(&file, key.as_ref(), &only, by).await.map_err(wearables)
+        Ok(self.ward.updates().publish_firmware(&file, key.as_ref(), &only, by).await?)
     }
 }
 
 impl Handle<op::Firmware> for Api {
     async fn handle(&self, _: op::Firmware, _: &By) -> Reply<Vec<view::ImageView>> {
-        self.ward.updates().firmware().await.map_err(wearables)
+        Ok(self.ward.updates().firmware().await?)
     }
 }
 
 impl Handle<op::WithdrawFirmware> for Api {
     async fn handle(&self, op::WithdrawFirmware { image }: op::WithdrawFirmware, by: &By) -> Reply<u32> {
-        self.ward.updates().withdraw_firmware(image, by).await.map_err(wearables)
+        Ok(self.ward.updates().withdraw_firmware(image, by).await?)
     }
 }
 
 impl Handle<op::Legacy> for Api {
     async fn handle(&self, _: op::Legacy, _: &By) -> Reply<view::LegacyList> {
-        self.ward.legacy().legacy_devices().await.map_err(store)
+        Ok(self.ward.legacy().legacy_devices().await?)
     }
 }
 
 impl Handle<op::LegacyImport> for Api {
     async fn handle(&self, op::LegacyImport { keys }: op::LegacyImport, by: &By) -> Reply<view::ImportView> {
-        self.import_legacy(keys, by).await.map_err(legacy)
+        Ok(self.import_legacy(keys, by).await?)
     }
 }
 
@@ -166,12 +158,12 @@ impl Handle<op::LegacyAssign> for Api {
     async fn handle(&self, op: op::LegacyAssign, by: &By) -> Reply<view::LegacyDeviceView> {
         let op::LegacyAssign { name, patient } = op;
         let patient = self.named(&patient).await?;
-        self.ward.legacy().assign_legacy(&name, &patient, by).await.map_err(legacy)
+        Ok(self.ward.legacy().assign_legacy(&name, &patient, by).await?)
     }
 }
 
 impl Handle<op::LegacyRemove> for Api {
     async fn handle(&self, op::LegacyRemove { name }: op::LegacyRemove, by: &By) -> Reply<String> {
-        Ok(self.ward.legacy().remove_legacy(&name, by).await.map_err(legacy)?.to_string())
+        Ok(self.ward.legacy().remove_legacy(&name, by).await?.to_string())
     }
 }

@@ -8,11 +8,11 @@ use gateway_model::{
 use serde_json::Value;
 
 use super::Reply;
-use crate::{Api, keys::keys};
+use crate::Api;
 
 impl Handle<op::Keys> for Api {
     async fn handle(&self, op::Keys { device }: op::Keys, _: &By) -> Reply<Vec<view::KeyView>> {
-        self.ward.mqtt().keys(device.as_deref()).await.map_err(keys)
+        Ok(self.ward.mqtt().keys(device.as_deref()).await?)
     }
 }
 
@@ -50,7 +50,7 @@ impl Handle<op::KeysAssign> for Api {
     async fn handle(&self, op: op::KeysAssign, by: &By) -> Reply<Vec<view::KeyView>> {
         let op::KeysAssign { device, patient } = op;
         let patient = self.named(&patient).await?;
-        self.ward.mqtt().assign_device(&device, &patient, by).await.map_err(keys)
+        Ok(self.ward.mqtt().assign_device(&device, &patient, by).await?)
     }
 }
 

@@ -8,26 +8,25 @@ use gateway_model::{
     request::{Handle, operations as op},
     view,
 };
-use gateway_ward::{alerts::AlertRequest, errors::people};
+use gateway_ward::alerts::AlertRequest;
 use host::exit::{Exit, Stop};
 
 use super::Reply;
 use crate::{
     Api, LONGEST_WAIT,
     consultation::{message_id, piece},
-    errors::alerts,
 };
 
 impl Handle<op::Alerts> for Api {
     async fn handle(&self, op::Alerts { limit }: op::Alerts, by: &By) -> Reply<Vec<view::AlertReport>> {
-        let reports = self.ward.broadcasts().alerts(limit).await.map_err(alerts)?;
+        let reports = self.ward.broadcasts().alerts(limit).await?;
         Ok(reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())
     }
 }
 
 impl Handle<op::ValidAlerts> for Api {
     async fn handle(&self, _: op::ValidAlerts, by: &By) -> Reply<Vec<view::AlertReport>> {
-        let reports = self.ward.broadcasts().valid_alerts().await.map_err(alerts)?;
+        let reports = self.ward.broadcasts().valid_alerts().await?;
         Ok(reports.into_iter().map(|report| self.seen_report(by, report)).collect::<Vec<_>>())
     }
 }
@@ -35,14 +34,14 @@ impl Handle<op::ValidAlerts> for Api {
 impl Handle<op::Proof> for Api {
     async fn handle(&self, op::Proof { alert }: op::Proof, by: &By) -> Reply<String> {
         self.must_see_all(by)?;
-        self.ward.broadcasts().proof(&alert).await.map_err(alerts)
+        Ok(self.ward.broadcasts().proof(&alert).await?)
     }
 }
 
 impl Handle<op::Drill> for Api {
     async fn handle(&self, op::Drill { wait_ms }: op::Drill, by: &By) -> Reply<view::DrillView> {
         let wait = Duration::from_millis(wait_ms).min(LONGEST_WAIT);
-        self.ward.broadcasts().drill(wait, by).await.map_err(alerts)
+        Ok(self.ward.broadcasts().drill(wait, by).await?)
     }
 }
 
@@ -54,7 +53,7 @@ impl Handle<op::Alert> for Api {
             Some(ids) => {
                 let mut to = BTreeSet::new();
                 for id in ids {
-                    to.insert(self.ward.admissions().named_at_once(&id).await.map_err(people)?);
+                    to.insert(self.ward.admissions().named_at_once(&id).await?);
                 }
                 Some(to)
             }
@@ -67,8 +66,7 @@ impl Handle<op::Alert> for Api {
             .ward
             .broadcasts()
             .raise_alert(AlertRequest { text, kind, to, expires_in, cancels, by: by.clone() })
-            .await
-            .map_err(alerts)?;
+            .await?;
         let report = self.ward.broadcasts().await_receipts(id, Duration::from_millis(wait_ms)).await;
         report.map(|report| self.seen_report(by, report)).map_err(|error| {
             let said = format!("the alert was sent, but {error}; ask later with: gateway alerts");

@@ -5,7 +5,7 @@ use std::time::Duration;
 use gateway_model::{
     actor::By,
     discharge,
-    errors::usage,
+    errors::{ErrorCode, usage},
     event::SampleView,
     journal::Shown,
     messages::{Language, Message},
@@ -13,36 +13,36 @@ use gateway_model::{
     view,
 };
 use gateway_reports::handover::Style;
-use gateway_ward::{errors::people, handover};
-use host::exit::{Exit, Stop};
+use gateway_ward::handover;
+use host::exit::Stop;
 use protocol::time::UnixMillis;
 
 use super::Reply;
-use crate::{Api, errors::store};
+use crate::Api;
 
 impl Handle<op::Patients> for Api {
     async fn handle(&self, _: op::Patients, by: &By) -> Reply<Vec<view::PatientView>> {
-        Ok(self.seen(by, self.ward.overview().patients().await.map_err(store)?, |bed| Some(&bed.id)))
+        Ok(self.seen(by, self.ward.overview().patients().await?, |bed| Some(&bed.id)))
     }
 }
 
 impl Handle<op::People> for Api {
     async fn handle(&self, op::People { all }: op::People, by: &By) -> Reply<Vec<view::PersonView>> {
-        Ok(self.seen(by, self.ward.admissions().people(all).await.map_err(store)?, |person| Some(&person.id)))
+        Ok(self.seen(by, self.ward.admissions().people(all).await?, |person| Some(&person.id)))
     }
 }
 
 impl Handle<op::Person> for Api {
     async fn handle(&self, op::Person { patient }: op::Person, _: &By) -> Reply<view::PersonView> {
         let patient = self.named(&patient).await?;
-        self.ward.admissions().refresh(&patient).await.map_err(people)
+        Ok(self.ward.admissions().refresh(&patient).await?)
     }
 }
 
 impl Handle<op::Admit> for Api {
     async fn handle(&self, op::Admit { patient, person }: op::Admit, by: &By) -> Reply<view::PersonView> {
         let patient = self.named_if_any(patient).await?;
-        self.ward.admissions().admit_person(patient, person, by).await.map_err(people)
+        Ok(self.ward.admissions().admit_person(patient, person, by).await?)
     }
 }
 
@@ -50,7 +50,7 @@ impl Handle<op::EditPatient> for Api {
     async fn handle(&self, op: op::EditPatient, by: &By) -> Reply<view::PersonView> {
         let op::EditPatient { patient, person } = op;
         let patient = self.named(&patient).await?;
-        self.ward.admissions().edit_person(&patient, person, by).await.map_err(people)
+        Ok(self.ward.admissions().edit_person(&patient, person, by).await?)
     }
 }
 
@@ -58,14 +58,14 @@ impl Handle<op::Standby> for Api {
     async fn handle(&self, op: op::Standby, by: &By) -> Reply<view::PersonView> {
         let op::Standby { patient, until_ms } = op;
         let patient = self.named(&patient).await?;
-        self.ward.admissions().standby(&patient, until_ms.map(UnixMillis), by).await.map_err(people)
+        Ok(self.ward.admissions().standby(&patient, until_ms.map(UnixMillis), by).await?)
     }
 }
 
 impl Handle<op::PreviewDischarge> for Api {
     async fn handle(&self, op: op::PreviewDischarge, _: &By) -> Reply<Vec<Message>> {
         let (patient, overview) = (self.named(&op.patient).await?, self.ward.overview());
-        let paired = overview.paired().await.map_err(store)?;
+        let paired = overview.paired().await?;
         let alerts = self.ward.broadcasts().valid_alerts().await.unwrap_or_default();
         let bed = overview.beds_of(&paired, std::slice::from_ref(&patient), false).pop();
         Ok(discharge::consequences(
@@ -86,9 +86,9 @@ impl Handle<op::Discharge> for Api {
             let said = format!(
                 "not discharged: {patient} has called for help, and nobody has taken that call; take it first"
             );
-            return Err(Stop::new(Exit::Failed, said).coded("alarm_open"));
+            return Err(ErrorCode::AlarmOpen.error(said));
         }
-        self.ward.admissions().discharge(&patient, by).await.map_err(people)
+        Ok(self.ward.admissions().discharge(&patient, by).await?)
     }
 }
 
@@ -98,7 +98,7 @@ impl Handle<op::Trend> for Api {
         let patient = self.named(&patient).await?;
         let (since, until) = (UnixMillis(since_ms), UnixMillis(until_ms));
         let step = Duration::from_millis(step_ms);
-        self.ward.records().trend(&patient, since, until, step).await.map_err(people)
+        Ok(self.ward.records().trend(&patient, since, until, step).await?)
     }
 }
 
@@ -107,20 +107,20 @@ impl Handle<op::Vitals> for Api {
         let op::Vitals { patient, last, before, since_ms, until_ms } = op;
         let patient = self.named(&patient).await?;
         if since_ms.is_none() && until_ms.is_none() {
-            return self.ward.records().vitals(&patient, before, last).await.map_err(people);
+            return self.ward.records().vitals(&patient, before, last).await.map_err(Stop::from);
         }
         let since = UnixMillis(since_ms.unwrap_or_default());
         let until = (UnixMillis(until_ms.unwrap_or(u64::MAX)), before.unwrap_or_default());
-        self.ward.records().vitals_between(&patient, since, until, last).await.map_err(people)
+        Ok(self.ward.records().vitals_between(&patient, since, until, last).await?)
     }
 }
 
 impl Handle<op::News2> for Api {
     async fn handle(&self, op::News2 { patient }: op::News2, by: &By) -> Reply<Vec<view::News2View>> {
         let patient = self.named_if_any(patient).await?;
-        let mut scores = self.ward.observations().news2(patient.as_ref()).map_err(people)?;
+        let mut scores = self.ward.observations().news2(patient.as_ref())?;
         if let (Some(patient), [score]) = (&patient, &mut scores[..]) {
-            score.observed = self.ward.observations().observed(patient).await.map_err(people)?;
+            score.observed = self.ward.observations().observed(patient).await?;
         }
         Ok(self.seen(by, scores, |score| Some(&score.patient)))
     }
@@ -130,7 +130,7 @@ impl Handle<op::Observe> for Api {
     async fn handle(&self, op: op::Observe, by: &By) -> Reply<view::News2View> {
         let op::Observe { patient, observation } = op;
         let patient = self.named(&patient).await?;
-        self.ward.observations().observe(&patient, observation, by).await.map_err(people)
+        Ok(self.ward.observations().observe(&patient, observation, by).await?)
     }
 }
 
@@ -138,7 +138,7 @@ impl Handle<op::WithdrawObservation> for Api {
     async fn handle(&self, op: op::WithdrawObservation, by: &By) -> Reply<view::News2View> {
         let op::WithdrawObservation { patient, number } = op;
         let patient = self.named(&patient).await?;
-        self.ward.observations().withdraw_observation(&patient, number, by).await.map_err(people)
+        Ok(self.ward.observations().withdraw_observation(&patient, number, by).await?)
     }
 }
 
@@ -149,7 +149,7 @@ impl Handle<op::OxygenScale> for Api {
         if !matches!(scale, 1 | 2) {
             return Err(usage("NEWS2 has the oxygen scales 1 and 2"));
         }
-        self.ward.observations().order_scale(&patient, scale == 2, by).await.map_err(people)
+        Ok(self.ward.observations().order_scale(&patient, scale == 2, by).await?)
     }
 }
 
@@ -163,6 +163,6 @@ impl Handle<op::Handover> for Api {
             Language::german_if(german),
             Style::Within,
         );
-        page.await.map_err(people)
+        Ok(page.await?)
     }
 }

@@ -9,15 +9,11 @@ use gateway_model::{
 use provision::token::Scan;
 
 use super::Reply;
-use crate::{
-    Api,
-    errors::store,
-    provisioning::{provisioning, typed},
-};
+use crate::{Api, provisioning::typed};
 
 impl Handle<op::Devices> for Api {
     async fn handle(&self, _: op::Devices, _: &By) -> Reply<Vec<view::DeviceView>> {
-        self.ward.provisioning().devices().await.map_err(store)
+        Ok(self.ward.provisioning().devices().await?)
     }
 }
 
@@ -29,7 +25,7 @@ impl Handle<op::Provisioning> for Api {
 
 impl Handle<op::ProvisionStart> for Api {
     async fn handle(&self, op: op::ProvisionStart, by: &By) -> Reply<view::JobView> {
-        self.station.start(self.plan(op.assignment).await?, by).await.map_err(provisioning)
+        Ok(self.station.start(self.plan(op.assignment).await?, by).await?)
     }
 }
 
@@ -54,13 +50,13 @@ impl Handle<op::ProvisionEnter> for Api {
 
 impl Handle<op::ProvisionRetry> for Api {
     async fn handle(&self, _: op::ProvisionRetry, by: &By) -> Reply<view::JobView> {
-        self.station.retry(by).await.map_err(provisioning)
+        Ok(self.station.retry(by).await?)
     }
 }
 
 impl Handle<op::ProvisionCancel> for Api {
     async fn handle(&self, _: op::ProvisionCancel, by: &By) -> Reply<view::JobView> {
-        self.station.cancel(by).await.map_err(provisioning)
+        Ok(self.station.cancel(by).await?)
     }
 }
 
@@ -73,19 +69,19 @@ impl Handle<op::ProvisionSimulate> for Api {
 impl Handle<op::Reprovision> for Api {
     async fn handle(&self, op: op::Reprovision, by: &By) -> Reply<view::JobView> {
         let plan = self.plan(op.assignment).await?;
-        self.station.reprovision(&op.device, plan, op.confirmed, by).await.map_err(provisioning)
+        Ok(self.station.reprovision(&op.device, plan, op.confirmed, by).await?)
     }
 }
 
 impl Handle<op::ProvisionReset> for Api {
     async fn handle(&self, op: op::ProvisionReset, by: &By) -> Reply<view::ResetView> {
-        self.ward.provisioning().reset_device(&op.device, op.confirmed, by).await.map_err(provisioning)
+        Ok(self.ward.provisioning().reset_device(&op.device, op.confirmed, by).await?)
     }
 }
 
 impl Handle<op::FactoryReset> for Api {
     async fn handle(&self, op: op::FactoryReset, by: &By) -> Reply<view::ResetView> {
-        self.ward.provisioning().factory_reset(&op.device, op.confirmed, by).await.map_err(provisioning)
+        Ok(self.ward.provisioning().factory_reset(&op.device, op.confirmed, by).await?)
     }
 }
 
@@ -97,12 +93,12 @@ impl Handle<op::ImportManifest> for Api {
 
 impl Handle<op::Certificates> for Api {
     async fn handle(&self, _: op::Certificates, _: &By) -> Reply<Vec<view::CertificateView>> {
-        self.ward.provisioning().certificates().await.map_err(store)
+        Ok(self.ward.provisioning().certificates().await?)
     }
 }
 
 impl Handle<op::RotateCertificate> for Api {
     async fn handle(&self, op: op::RotateCertificate, by: &By) -> Reply<view::CertificateView> {
-        self.ward.provisioning().rotate_certificate(&op.device, by).await.map_err(provisioning)
+        Ok(self.ward.provisioning().rotate_certificate(&op.device, by).await?)
     }
 }

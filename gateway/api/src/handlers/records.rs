@@ -5,17 +5,17 @@ use std::time::Duration;
 use gateway_model::{
     actor::By,
     arguments::RECENT_EVENTS,
-    errors::usage,
+    errors::{ErrorCode, usage},
     journal::Happening,
     request::{Handle, Request, operations as op},
     view,
 };
-use gateway_ward::{audit::ArchiveError, errors::people};
-use host::exit::{Exit, Stop};
+use gateway_ward::audit::ArchiveError;
+use host::exit::Stop;
 use serde_json::Value;
 
 use super::Reply;
-use crate::{Api, LONGEST_WAIT, MAX_READER, MOST_ROWS, errors::store, value};
+use crate::{Api, LONGEST_WAIT, MAX_READER, MOST_ROWS, value};
 
 impl Handle<op::Export> for Api {
     async fn handle(&self, op: op::Export, by: &By) -> Reply<Value> {
@@ -43,19 +43,19 @@ impl Handle<op::Erase> for Api {
 
 impl Handle<op::Compact> for Api {
     async fn handle(&self, _: op::Compact, _: &By) -> Reply<view::Compacted> {
-        self.ward.maintenance().compact().await.map_err(store)
+        Ok(self.ward.maintenance().compact().await?)
     }
 }
 
 impl Handle<op::Holds> for Api {
     async fn handle(&self, _: op::Holds, _: &By) -> Reply<Vec<view::HoldView>> {
-        self.ward.maintenance().holds().await.map_err(store)
+        Ok(self.ward.maintenance().holds().await?)
     }
 }
 
 impl Handle<op::Hold> for Api {
     async fn handle(&self, op::Hold { patient, held }: op::Hold, by: &By) -> Reply<Vec<view::HoldView>> {
-        self.ward.maintenance().hold(&self.named(&patient).await?, held, by).await.map_err(people)
+        Ok(self.ward.maintenance().hold(&self.named(&patient).await?, held, by).await?)
     }
 }
 
@@ -66,19 +66,19 @@ impl Handle<op::Journal> for Api {
                 "at most {MOST_ROWS} rows at once; all of them: gateway follow --reader NAME --after 0 --once"
             )));
         }
-        self.ward.audit().journal(last).await.map_err(store)
+        Ok(self.ward.audit().journal(last).await?)
     }
 }
 
 impl Handle<op::RecentEvents> for Api {
     async fn handle(&self, _: op::RecentEvents, _: &By) -> Reply<Vec<view::EntryView>> {
-        self.ward.records().recent_events(RECENT_EVENTS, Happening::is_for_ward).await.map_err(store)
+        Ok(self.ward.records().recent_events(RECENT_EVENTS, Happening::is_for_ward).await?)
     }
 }
 
 impl Handle<op::VerifyJournal> for Api {
     async fn handle(&self, _: op::VerifyJournal, _: &By) -> Reply<view::JournalProof> {
-        self.ward.audit().verify_journal().await.map_err(store)
+        Ok(self.ward.audit().verify_journal().await?)
     }
 }
 
@@ -107,11 +107,11 @@ impl Handle<op::AuditArchive> for Api {
         hex::decode_to_slice(root, &mut hash).map_err(|_| usage("a root has 64 hexadecimal digits"))?;
         self.ward.audit().archive(last, hash, even_unread, by).await.map_err(|error| {
             let code = match error {
-                ArchiveError::Store(error) => return store(error),
-                ArchiveError::Another => "another_journal",
-                ArchiveError::Unread(_) => "unread",
+                ArchiveError::Store(error) => return Stop::from(error),
+                ArchiveError::Another => ErrorCode::AnotherJournal,
+                ArchiveError::Unread(_) => ErrorCode::Unread,
             };
-            Stop::new(Exit::Failed, format!("no row was removed: {error}")).coded(code)
+            code.error(format!("no row was removed: {error}"))
         })
     }
 }
@@ -124,6 +124,6 @@ impl Handle<op::Follow> for Api {
             return Err(usage(format!("a reader's name has 1 to {MAX_READER} bytes and no line breaks")));
         }
         let wait = Duration::from_millis(wait_ms).min(LONGEST_WAIT);
-        self.ward.audit().follow(reader, stream, done, limit, wait).await.map_err(store)
+        Ok(self.ward.audit().follow(reader, stream, done, limit, wait).await?)
     }
 }

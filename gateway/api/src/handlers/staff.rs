@@ -7,7 +7,7 @@ use gateway_model::{
 };
 
 use super::Reply;
-use crate::{Api, staff::staff};
+use crate::Api;
 
 impl Handle<op::Staff> for Api {
     async fn handle(&self, _: op::Staff, _: &By) -> Reply<Vec<view::MemberView>> {
@@ -23,7 +23,7 @@ impl Handle<op::AddStaff> for Api {
 
 impl Handle<op::RemoveStaff> for Api {
     async fn handle(&self, op::RemoveStaff { name }: op::RemoveStaff, by: &By) -> Reply<String> {
-        self.ward.personnel().remove_member(&name, by).await.map_err(staff)
+        Ok(self.ward.personnel().remove_member(&name, by).await?)
     }
 }
 
@@ -36,7 +36,7 @@ impl Handle<op::ChangePin> for Api {
 impl Handle<op::Duty> for Api {
     async fn handle(&self, op::Duty { name, on, patient }: op::Duty, by: &By) -> Reply<view::DutyView> {
         let patient = self.named_if_any(patient).await?;
-        self.ward.personnel().set_duty(&name, on, patient, by).await.map_err(staff)
+        Ok(self.ward.personnel().set_duty(&name, on, patient, by).await?)
     }
 }
 
@@ -96,7 +96,7 @@ impl Handle<op::CreateToken> for Api {
 
 impl Handle<op::RevokeToken> for Api {
     async fn handle(&self, op::RevokeToken { number }: op::RevokeToken, by: &By) -> Reply<u64> {
-        self.ward.personnel().revoke_token(number, by).await.map_err(staff)
+        Ok(self.ward.personnel().revoke_token(number, by).await?)
     }
 }
 

@@ -4,23 +4,20 @@ use std::time::Duration;
 
 use gateway_model::{
     actor::By,
+    errors::ErrorCode,
     event::rfc3339,
     request::{Handle, operations as op},
     view,
 };
-use gateway_ward::errors::people;
-use host::exit::{Exit, Stop};
+use host::exit::Stop;
 
 use super::Reply;
-use crate::{
-    Api, LONGEST_WAIT,
-    errors::{backup, store},
-};
+use crate::{Api, LONGEST_WAIT};
 
 impl Handle<op::Status> for Api {
     async fn handle(&self, _: op::Status, _: &By) -> Reply<view::Status> {
         self.ward.maintenance().measure_store().await;
-        Ok(self.status(&self.ward.overview().paired().await.map_err(store)?))
+        Ok(self.status(&self.ward.overview().paired().await?))
     }
 }
 
@@ -29,7 +26,7 @@ impl Handle<op::Clinic> for Api {
         if name.is_none() && phone.is_none() {
             return Ok(self.ward.admissions().clinic());
         }
-        self.ward.admissions().name_clinic(name, phone, by).await.map_err(people)
+        Ok(self.ward.admissions().name_clinic(name, phone, by).await?)
     }
 }
 
@@ -37,9 +34,9 @@ impl Handle<op::TakeOver> for Api {
     async fn handle(&self, _: op::TakeOver, by: &By) -> Reply<String> {
         if self.ward.failover().replaced_since().is_none() {
             let message = "this is the gateway; no other copy has taken its place";
-            return Err(Stop::new(Exit::Failed, message).coded("not_replaced"));
+            return Err(ErrorCode::NotReplaced.error(message));
         }
-        self.ward.failover().begin_life(by).await.map_err(store)
+        Ok(self.ward.failover().begin_life(by).await?)
     }
 }
 
@@ -58,8 +55,8 @@ impl Handle<op::Backup> for Api {
 
 impl Handle<op::BackUp> for Api {
     async fn handle(&self, op::BackUp { folder }: op::BackUp, by: &By) -> Reply<u64> {
-        let Some(folder) = folder else { return self.backup.ask().map_err(backup) };
-        self.backup.set_up(folder.into(), by).await.map_err(backup)
+        let Some(folder) = folder else { return self.backup.ask().map_err(Stop::from) };
+        Ok(self.backup.set_up(folder.into(), by).await?)
     }
 }
 
@@ -89,13 +86,13 @@ impl Handle<op::RemoveSecond> for Api {
 
 impl Handle<op::RecoveryKey> for Api {
     async fn handle(&self, op: op::RecoveryKey, by: &By) -> Reply<view::RecoveryKeyView> {
-        self.backup.recovery_key(op.new, by).await.map_err(backup)
+        Ok(self.backup.recovery_key(op.new, by).await?)
     }
 }
 
 impl Handle<op::ForgetRecoveryKey> for Api {
     async fn handle(&self, _: op::ForgetRecoveryKey, _: &By) -> Reply<()> {
-        self.backup.forget_recovery_key().await.map_err(backup)
+        Ok(self.backup.forget_recovery_key().await?)
     }
 }
 

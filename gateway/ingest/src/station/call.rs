@@ -61,7 +61,7 @@ impl Station {
             self.ward.happened(job.read(|job| job.happening(Done::ProvisioningFailed, Some(&error))));
         }
         job.change(|job| {
-            job.last.error = Some(error.to_string());
+            job.last.error = Some((error.kind(), error.to_string()));
             match (&error, &mut job.last.target) {
                 // Another try would cost the device another guess.
                 (ProvisionError::Failed(Failure::CodeExpired | Failure::CodeInvalid), target) => {

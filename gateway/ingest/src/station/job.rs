@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use crypto::{Secret, purpose::MacKey};
 use gateway_model::{
     actor::By,
+    errors::{ErrorCode, without_command},
     journal::{Happening, Provisioning, ProvisioningStep},
     view::{JobView, Offered},
 };
@@ -55,7 +56,7 @@ pub(super) struct Last {
     pub(super) configuration: Option<SignedConfiguration>,
     /// The pending binding.
     pub(super) granted: Option<(ClientId, KeyId)>,
-    pub(super) error: Option<String>,
+    pub(super) error: Option<(ErrorCode, String)>,
     pub(super) took_ms: Option<u64>,
 }
 
@@ -133,13 +134,16 @@ impl Job {
             (Offered::Cancel, machine.allows(Input::Cancel)),
             (Offered::Simulate, can_simulate && machine.allows(Input::Start)),
         ];
+        let error = last.error.as_ref().filter(|_| machine.state() == State::Error);
         JobView {
             state: machine.state(),
             patient: last.patient.as_ref().or(self.plan.patient.as_ref()).map(ToString::to_string),
             device: last.name.clone(),
             remaining_s: if takes_code { self.until.0.saturating_sub(now.0).div_ceil(1_000) } else { 0 },
             attempts: last.attempts,
-            error: last.error.clone().filter(|_| machine.state() == State::Error),
+            error: error.map(|(_, text)| text.clone()),
+            error_code: error.map(|(code, _)| code.as_str().into()),
+            error_summary: error.map(|(_, text)| without_command(text)),
             took_ms: last.took_ms,
             configuration: last.took_ms.and(last.configuration.as_ref()).map(SignedConfiguration::to_json),
             actions: actions

@@ -25,7 +25,18 @@ pub struct LegacyStatus {
     pub refused: Vec<RefusalView>,
 }
 
+fn more(count: usize) -> String {
+    if count > 1 { format!(" (and {} more)", count - 1) } else { String::new() }
+}
+
 impl LegacyStatus {
+    pub(super) fn unassigned(&self) -> Option<String> {
+        self.waiting.first().map(|name| {
+            let more = more(self.waiting.len());
+            format!("{name}{more} sends and is no patient's, so nothing of it is kept: gateway legacy assign {name} PATIENT")
+        })
+    }
+
     /// What a person should know: a sentence for each.
     #[must_use]
     pub fn worries(&self) -> Vec<String> {
@@ -35,12 +46,8 @@ impl LegacyStatus {
                     .into(),
             ];
         }
-        let more =
-            |count: usize| if count > 1 { format!(" (and {} more)", count - 1) } else { String::new() };
-        let waiting = self.waiting.first().map(|name| {
-            let more = more(self.waiting.len());
-            format!("{name}{more} sends and is no patient's, so nothing of it is kept: gateway legacy assign {name} PATIENT")
-        });
+
+        let waiting = self.unassigned();
         let unheard = self.unheard.first().map(|name| {
             format!(
                 "{name}{} is a patient's and has not sent yet: is it switched on?",

@@ -169,7 +169,7 @@ pub struct Reading {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[non_exhaustive]
 pub struct Tile {
-    pub sign: alarms::Sign,
+    pub sign: Sign,
     /// The rounded value, `VF` or `--`.
     pub text: String,
     /// `?` for a doubtful value; otherwise `*` for a pulse in place of the heart rate, and `!` beyond a limit.

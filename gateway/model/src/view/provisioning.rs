@@ -37,6 +37,11 @@ pub struct JobView {
     pub attempts: u8,
     /// Why it failed, and what to do.
     pub error: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_code: Option<String>,
+    /// The error without advice for the command line.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_summary: Option<String>,
     /// Milliseconds from the scan to the device's login.
     pub took_ms: Option<u64>,
     /// What the device was given.

@@ -20,6 +20,7 @@ use std::{
 
 use gateway_model::{
     actor::By,
+    errors::ErrorCode,
     event::rfc3339,
     journal::{BackupStep, Happening},
     view::{BackupView, CopyProgress, RecoveryKeyView},
@@ -30,7 +31,7 @@ use gateway_store::{
     recovery::RecoveryKey,
 };
 use gateway_ward::Ward;
-use host::entropy::system_rng;
+use host::{entropy::system_rng, exit::Stop};
 use protocol::time::{Monotonic, UnixMillis};
 use thiserror::Error;
 use tokio::{
@@ -118,12 +119,22 @@ impl BackupError {
     /// The cause in a word, for programs.
     #[must_use]
     pub const fn code(&self) -> &'static str {
+        self.kind().as_str()
+    }
+
+    const fn kind(&self) -> ErrorCode {
         match self {
-            Self::Trouble(_) => "backup_folder",
-            Self::Store(_) => "storage",
-            Self::NotSetUp => "no_backup",
-            Self::KeyForgotten => "key_forgotten",
+            Self::Trouble(_) => ErrorCode::BackupFolder,
+            Self::Store(_) => ErrorCode::Storage,
+            Self::NotSetUp => ErrorCode::NoBackup,
+            Self::KeyForgotten => ErrorCode::KeyForgotten,
         }
+    }
+}
+
+impl From<BackupError> for Stop {
+    fn from(error: BackupError) -> Self {
+        error.kind().error(error.to_string())
     }
 }
 
