@@ -6,69 +6,67 @@ use gateway_reports::fhir::{
     query::{Found, Query},
 };
 use gateway_store::StoreError;
-use gateway_ward::{pairing::PeopleError, search};
+use gateway_ward::pairing::PeopleError;
 use host::exit::Stop;
 use serde_json::Value;
 
 use crate::Api;
 
-impl Api {
-    /// Only `patient` says whose resources are read, whatever the parameters say.
-    pub(crate) async fn fhir(
-        &self,
-        kind: Kind,
-        patient: Option<String>,
-        parameters: &[(String, String)],
-        by: &By,
-    ) -> Result<Found, Stop> {
-        let query = Query::read(kind, parameters).map_err(usage)?;
-        let is_page = |page: &str| match kind {
-            Kind::Observation | Kind::Communication => Place::read(page).is_some(),
-            Kind::AuditEvent => page.parse::<u64>().is_ok(),
-            Kind::Patient | Kind::Device => true,
-        };
-        if !query.page.as_deref().is_none_or(is_page) {
-            return Err(usage("_page is not of this search; follow the link called next as it is"));
-        }
-        let (store, failed) = (self.ward.store(), |error: StoreError| Stop::from(PeopleError::from(error)));
-        let patient = match patient {
-            Some(patient) => Some(self.named(&patient).await?),
-            None => None,
-        };
-        // The journal goes on naming who was erased.
-        if let Some(patient) = patient.clone().filter(|_| kind != Kind::AuditEvent) {
-            let id = patient.clone();
-            let known = store.list(move |view| view.refuse_if_erased(&id).and_then(|()| view.person(&id)));
-            known.await.map_err(failed)?.ok_or_else(|| Stop::from(PeopleError::NoPatient(patient)))?;
-        }
-        if query.span.is_empty() || query.count == 0 {
-            return Ok(Found::default());
-        }
-        let (asked, doctor) = (query.clone(), self.doctor().to_string());
-        let found = match (kind, patient) {
-            (Kind::Patient | Kind::Device, patient) => {
-                let list = if kind == Kind::Patient { search::patients } else { search::devices };
-                let listed = store.list(move |view| list(view, patient.as_ref(), &asked)).await;
-                listed.map(|listed| listed.seen(&query, |whose| self.may_copy(by, whose)))
-            }
-            (Kind::AuditEvent, patient) => {
-                self.ward.written_soon().await;
-                store.list(move |view| search::audit_events(view, patient.as_ref(), &asked, &doctor)).await
-            }
-            (Kind::Observation, Some(patient)) => {
-                store.list(move |view| search::observations(view, &patient, &asked)).await
-            }
-            (Kind::Communication, Some(patient)) => {
-                store.list(move |view| search::communications(view, &patient, &asked)).await
-            }
-            (_, None) => return Err(usage(format!("say whose: {kind:?}?patient=P001"))),
-        };
-        let found = found.map_err(failed)?;
-        // A list has the name and birth date of each.
-        for one in found.resources.iter().filter(|_| kind == Kind::Patient) {
-            let id = one.pointer("/identifier/0/value").and_then(Value::as_str);
-            self.shows(id.unwrap_or_default(), Shown::Details, by);
-        }
-        Ok(found)
+/// Only `patient` says whose resources are read, whatever the parameters say.
+pub(crate) async fn search(
+    api: &Api,
+    kind: Kind,
+    patient: Option<String>,
+    parameters: &[(String, String)],
+    by: &By,
+) -> Result<Found, Stop> {
+    let query = Query::read(kind, parameters).map_err(usage)?;
+    let is_page = |page: &str| match kind {
+        Kind::Observation | Kind::Communication => Place::read(page).is_some(),
+        Kind::AuditEvent => page.parse::<u64>().is_ok(),
+        Kind::Patient | Kind::Device => true,
+    };
+    if !query.page.as_deref().is_none_or(is_page) {
+        return Err(usage("_page is not of this search; follow the link called next as it is"));
     }
+    let (store, failed) = (api.ward.store(), |error: StoreError| Stop::from(PeopleError::from(error)));
+    let patient = match patient {
+        Some(patient) => Some(api.named(&patient).await?),
+        None => None,
+    };
+    // The journal goes on naming who was erased.
+    if let Some(patient) = patient.clone().filter(|_| kind != Kind::AuditEvent) {
+        let id = patient.clone();
+        let known = store.list(move |view| view.refuse_if_erased(&id).and_then(|()| view.person(&id)));
+        known.await.map_err(failed)?.ok_or_else(|| Stop::from(PeopleError::NoPatient(patient)))?;
+    }
+    if query.span.is_empty() || query.count == 0 {
+        return Ok(Found::default());
+    }
+    let (asked, doctor) = (query.clone(), api.doctor().to_string());
+    let found = match (kind, patient) {
+        (Kind::Patient | Kind::Device, patient) => {
+            let list = if kind == Kind::Patient { search::patients } else { search::devices };
+            let listed = store.list(move |view| list(view, patient.as_ref(), &asked)).await;
+            listed.map(|listed| listed.seen(&query, |whose| api.may_copy(by, whose)))
+        }
+        (Kind::AuditEvent, patient) => {
+            api.ward.written_soon().await;
+            store.list(move |view| search::audit_events(view, patient.as_ref(), &asked, &doctor)).await
+        }
+        (Kind::Observation, Some(patient)) => {
+            store.list(move |view| search::observations(view, &patient, &asked)).await
+        }
+        (Kind::Communication, Some(patient)) => {
+            store.list(move |view| search::communications(view, &patient, &asked)).await
+        }
+        (_, None) => return Err(usage(format!("say whose: {kind:?}?patient=P001"))),
+    };
+    let found = found.map_err(failed)?;
+    // A list has the name and birth date of each.
+    for one in found.resources.iter().filter(|_| kind == Kind::Patient) {
+        let id = one.pointer("/identifier/0/value").and_then(Value::as_str);
+        api.shows(id.unwrap_or_default(), Shown::Details, by);
+    }
+    Ok(found)
 }

@@ -5,25 +5,19 @@ mod access;
 mod audit;
 mod browser;
 pub mod channels;
-mod consultation;
 mod fhir;
 #[cfg(any(test, feature = "test-support"))]
 pub mod fixtures;
 mod handlers;
 mod jwt;
-mod keys;
-mod legacy;
 mod login;
-mod own_keys;
 mod permissions;
 mod provisioning;
 mod record;
 pub mod scorers;
 mod snapshot;
 pub mod socket;
-mod staff;
 mod viewer;
-mod web_settings;
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,6 +25,7 @@ use crypto::identity::VerifyingKey;
 use gateway_ingest::station::Station;
 use gateway_model::{
     actor::By,
+    certificate::Certificates,
     errors::{ErrorCode, usage},
     event::rfc3339,
     limits::Limits,
@@ -39,12 +34,13 @@ use gateway_model::{
     text::replaced,
 };
 use gateway_replication::backup::Backup;
+use gateway_store::StoreError;
 use gateway_ward::Ward;
 use host::{
     Boxed,
     exit::{Exit, Stop},
 };
-use protocol::id::PatientId;
+use protocol::id::{DeviceId, PatientId};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -165,6 +161,31 @@ impl Api {
         self.has_shown(shown, by).await;
         Ok(answer)
     }
+
+    /// Whether this is the UUID of an old device.
+    pub fn is_old_device(&self, id: &str) -> bool {
+        id.parse::<DeviceId>().is_ok_and(|id| self.ward.legacy().watch_legacy().borrow().contains_key(&id))
+    }
+
+    /// Whether other machines may connect, if an administrator has decided that.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub async fn is_web_on_network(&self) -> Result<Option<bool>, StoreError> {
+        self.ward.store().read(|view| view.is_on_network()).await
+    }
+
+    /// # Errors
+    /// If the store fails.
+    pub async fn web_certificates(&self) -> Result<Option<Certificates>, StoreError> {
+        self.ward.store().read(|view| view.certificates()).await
+    }
+
+    /// # Errors
+    /// If the store fails.
+    pub async fn save_web_certificates(&self, certificates: Certificates) -> Result<(), StoreError> {
+        self.ward.store().write(move |ledger| ledger.save_certificates(&certificates)).await
+    }
 }
 
 fn value(from: &impl Serialize) -> Result<Value, Stop> {
@@ -180,5 +201,6 @@ fn maker_key(text: &str) -> Result<VerifyingKey, Stop> {
 
 #[cfg(test)]
 mod snapshot_tests;
+
 #[cfg(test)]
 mod tests;

@@ -8,12 +8,16 @@ use gateway_model::{
     request::{Handle, operations as op},
     view,
 };
-use gateway_ward::pairing::{Invitation, LONGEST_OFFER, OFFER_LIFETIME};
+use gateway_ward::{
+    legacy::LegacyError,
+    pairing::{Invitation, LONGEST_OFFER, OFFER_LIFETIME},
+};
 use protocol::{
     cadence::{Interval, Settings},
     pairing::{code::PairingCode, network::NetworkCredentials},
     waveform::{MAX_SECONDS, Signal},
 };
+use zeroize::Zeroizing;
 
 use super::Reply;
 use crate::{Api, maker_key};
@@ -150,7 +154,8 @@ impl Handle<op::Legacy> for Api {
 
 impl Handle<op::LegacyImport> for Api {
     async fn handle(&self, op::LegacyImport { keys }: op::LegacyImport, by: &By) -> Reply<view::ImportView> {
-        Ok(self.import_legacy(keys, by).await?)
+        let keys = pico::key::parse_file(&Zeroizing::new(keys)).map_err(LegacyError::from)?;
+        Ok(self.ward.legacy().import_legacy(keys, BTreeMap::new(), by).await?)
     }
 }
 

@@ -1,14 +1,24 @@
 //! Keys of MQTT monitors and of the gateway.
 
+use std::time::Duration;
+
 use gateway_model::{
     actor::By,
+    arguments::KeyName,
+    errors::ErrorCode,
+    event::rfc3339,
     request::{Handle, operations as op},
     view,
+    view::{OwnKeyView, RotationView},
 };
+use gateway_ward::hospital::{GRACE, KeyChange, KeyError};
+use hospital::{keyfile, keyfile::Keys};
+use host::exit::Stop;
 use serde_json::Value;
+use zeroize::Zeroizing;
 
 use super::Reply;
-use crate::Api;
+use crate::{Api, LONGEST_WAIT};
 
 impl Handle<op::Keys> for Api {
     async fn handle(&self, op::Keys { device }: op::Keys, _: &By) -> Reply<Vec<view::KeyView>> {
@@ -18,31 +28,36 @@ impl Handle<op::Keys> for Api {
 
 impl Handle<op::KeysProvision> for Api {
     async fn handle(&self, op::KeysProvision { devices }: op::KeysProvision, by: &By) -> Reply<Value> {
-        self.provision_keys(&devices, by).await
+        file(self.ward.mqtt().change_keys(&devices, KeyChange::Provision, by).await)
     }
 }
 
 impl Handle<op::KeysRotate> for Api {
     async fn handle(&self, op::KeysRotate { devices, grace_ms }: op::KeysRotate, by: &By) -> Reply<Value> {
-        self.rotate_keys(&devices, grace_ms, by).await
+        let grace = grace_ms.map_or(GRACE, Duration::from_millis);
+        file(self.ward.mqtt().change_keys(&devices, KeyChange::Rotate { grace }, by).await)
     }
 }
 
 impl Handle<op::KeysRevoke> for Api {
     async fn handle(&self, op::KeysRevoke { devices }: op::KeysRevoke, by: &By) -> Reply<Vec<view::KeyView>> {
-        self.revoke_keys(&devices, by).await
+        let revoked = self.ward.mqtt().change_keys(&devices, KeyChange::Revoke, by).await?;
+        let mut all = self.ward.mqtt().keys(None).await?;
+        all.retain(|key| key.device.parse().is_ok_and(|name| revoked.contains_key(&name)));
+        Ok(all)
     }
 }
 
 impl Handle<op::KeysImport> for Api {
     async fn handle(&self, op::KeysImport { keys }: op::KeysImport, by: &By) -> Reply<view::KeyImportView> {
-        self.import_keys(keys, by).await
+        let read = keyfile::parse(&Zeroizing::new(keys)).map_err(KeyError::from)?;
+        Ok(self.ward.mqtt().import_keys(read, by).await?)
     }
 }
 
 impl Handle<op::KeysExport> for Api {
     async fn handle(&self, op::KeysExport { devices }: op::KeysExport, by: &By) -> Reply<Value> {
-        self.export_keys(&devices, by).await
+        file(self.ward.mqtt().export_keys(&devices, by).await)
     }
 }
 
@@ -55,13 +70,71 @@ impl Handle<op::KeysAssign> for Api {
 }
 
 impl Handle<op::OwnKeys> for Api {
-    async fn handle(&self, _: op::OwnKeys, _: &By) -> Reply<Vec<view::OwnKeyView>> {
-        self.own_keys().await
+    async fn handle(&self, _: op::OwnKeys, _: &By) -> Reply<Vec<OwnKeyView>> {
+        let mut all = self.ward.keys().own_keys().await?;
+        let read = self.ward.store().read(|view| Ok((view.backup()?, view.own_keys()?)));
+        let (backup, kept) = read.await?;
+        let recovery_made = backup.map(|backup| backup.key_made).filter(|made| made.0 > 0).map(rfc3339);
+        let authority = self.served().borrow().authority.clone();
+        let noted = |name, note: &str| {
+            let made = kept.iter().rfind(|key| key.name.as_str() == name).and_then(|key| key.made);
+            OwnKeyView { made: made.map(rfc3339), note: Some(note.into()), ..OwnKeyView::named(name) }
+        };
+        all.extend([
+            OwnKeyView {
+                fingerprint: (!authority.is_empty())
+                    .then(|| gateway_model::certificate::fingerprint(&authority)),
+                ..noted("web", "vouches for the pages; gateway web shows it")
+            },
+            noted("group", "seals broadcasts; also changes by itself"),
+            noted("samples", "seal files of samples; one for each patient"),
+            noted("database", self.facts.key_protection),
+            OwnKeyView { made: recovery_made, ..noted("recovery", "on paper; opens the backup") },
+        ]);
+        Ok(all)
     }
 }
 
 impl Handle<op::RotateOwnKeys> for Api {
-    async fn handle(&self, op: op::RotateOwnKeys, by: &By) -> Reply<view::RotationView> {
-        self.rotate_own_keys(&op.keys, op.without_backup, by).await
+    async fn handle(&self, op: op::RotateOwnKeys, by: &By) -> Reply<RotationView> {
+        let (names, without_backup) = (&op.keys, op.without_backup);
+        if names.is_empty() || names.contains(&KeyName::Database) {
+            return Err(gateway_model::errors::usage(
+                "name keys that change while the gateway runs; `gateway keys list` lists them",
+            ));
+        }
+        let is_pinned =
+            names.iter().any(|name| !matches!(name, KeyName::Web | KeyName::Group | KeyName::Samples));
+        let back_up = async || if is_pinned && !without_backup { back_up_now(self).await } else { None };
+        if let Some(trouble) = back_up().await {
+            let said = format!(
+                "no key was changed, because a gateway that came back from a backup without it would be a stranger to its clients. \
+                 Now {trouble}. Mend that, or add --without-backup"
+            );
+            return Err(ErrorCode::BackupFolder.error(said));
+        }
+        let mut not_backed_up = self.ward.keys().rotate_own_keys(names, by, back_up()).await?;
+        if is_pinned && without_backup && self.backup.ask().is_ok() {
+            not_backed_up = Some("it was not waited for".into());
+        }
+        if names.contains(&KeyName::Web) {
+            self.served().send_modify(|served| served.authority.clear());
+            let mut served = self.served().subscribe();
+            let is_shown = served.wait_for(|served| served.listen.is_none() || !served.authority.is_empty());
+            tokio::time::timeout(LONGEST_WAIT, is_shown).await.ok();
+        }
+        Ok(RotationView { not_backed_up })
     }
+}
+
+/// Secrets are answered as a `device_keys.json`.
+fn file(done: Result<Keys, KeyError>) -> Result<Value, Stop> {
+    Ok(serde_json::from_str(&keyfile::write(&done?)).unwrap_or_default())
+}
+
+/// Why the backup does not have what is so now; `None`: it has, or none is set up.
+async fn back_up_now(api: &Api) -> Option<String> {
+    let copy = api.backup.ask().ok()?;
+    let backup = api.backup.wait(copy, LONGEST_WAIT).await;
+    backup.trouble.or_else(|| (backup.copies < copy).then(|| "the backup is still copying".into()))
 }

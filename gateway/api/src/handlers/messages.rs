@@ -2,20 +2,20 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{
     actor::By,
+    arguments::PIECE,
     errors::usage,
     request::{Handle, operations as op},
     view,
 };
 use gateway_ward::alerts::AlertRequest;
 use host::exit::{Exit, Stop};
+use protocol::id::MessageId;
 
 use super::Reply;
-use crate::{
-    Api, LONGEST_WAIT,
-    consultation::{message_id, piece},
-};
+use crate::{Api, LONGEST_WAIT};
 
 impl Handle<op::Alerts> for Api {
     async fn handle(&self, op::Alerts { limit }: op::Alerts, by: &By) -> Reply<Vec<view::AlertReport>> {
@@ -77,7 +77,9 @@ impl Handle<op::Alert> for Api {
 
 impl Handle<op::Conversations> for Api {
     async fn handle(&self, _: op::Conversations, by: &By) -> Reply<Vec<view::ConversationView>> {
-        self.conversations(by).await
+        let mut patients = self.ward.messaging().correspondents();
+        patients.retain(|patient| self.may(by, patient).conversation);
+        Ok(self.ward.messaging().conversations(patients).await?)
     }
 }
 
@@ -124,4 +126,13 @@ impl Handle<op::NeedsNoAnswer> for Api {
     async fn handle(&self, op::NeedsNoAnswer { patient }: op::NeedsNoAnswer, by: &By) -> Reply<usize> {
         Ok(self.ward.messaging().needs_no_answer(&self.named(&patient).await?, by).await?)
     }
+}
+
+fn message_id(text: &str) -> Result<MessageId, Stop> {
+    text.parse().map_err(|_| usage("the id of a message is a random UUID"))
+}
+
+fn piece(data: &str) -> Result<Vec<u8>, Stop> {
+    let piece = STANDARD.decode(data).ok().filter(|piece| piece.len() <= PIECE as usize);
+    piece.ok_or_else(|| usage("a piece of a file is at most 1 MiB, in base64"))
 }

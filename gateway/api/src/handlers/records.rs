@@ -31,7 +31,7 @@ impl Handle<op::ExportMore> for Api {
 
 impl Handle<op::Fhir> for Api {
     async fn handle(&self, op::Fhir { kind, patient, parameters }: op::Fhir, by: &By) -> Reply<Value> {
-        value(&self.fhir(kind, patient, &parameters, by).await?)
+        value(&crate::fhir::search(self, kind, patient, &parameters, by).await?)
     }
 }
 

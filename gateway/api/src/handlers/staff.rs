@@ -1,23 +1,34 @@
 //! Staff, duty, tokens, access to patients and notification channels.
 
+use std::time::Duration;
+
 use gateway_model::{
-    actor::By,
+    actor::{By, Role},
+    errors::usage,
+    pin::{Hash, Pin},
     request::{Handle, operations as op},
     view,
+    view::{MemberView, TokenView},
 };
+use host::exit::{Exit, Stop};
+use tokio::task::spawn_blocking;
 
 use super::Reply;
-use crate::Api;
+use crate::{Api, login::new_token};
 
 impl Handle<op::Staff> for Api {
-    async fn handle(&self, _: op::Staff, _: &By) -> Reply<Vec<view::MemberView>> {
+    async fn handle(&self, _: op::Staff, _: &By) -> Reply<Vec<MemberView>> {
         Ok(self.ward.personnel().staff())
     }
 }
 
 impl Handle<op::AddStaff> for Api {
-    async fn handle(&self, op: op::AddStaff, by: &By) -> Reply<view::MemberView> {
-        self.add_staff(&op.name, &op.role, op.pin, op.again, by).await
+    async fn handle(&self, op: op::AddStaff, by: &By) -> Reply<MemberView> {
+        let op::AddStaff { name, role, pin, again } = op;
+        let role = role.parse().map_err(usage)?;
+        let (hash, pin) = hashed(pin).await?;
+        let member = self.ward.personnel().add_member(&name, role, hash, again, by).await?;
+        Ok(MemberView { pin, ..member })
     }
 }
 
@@ -28,8 +39,11 @@ impl Handle<op::RemoveStaff> for Api {
 }
 
 impl Handle<op::ChangePin> for Api {
-    async fn handle(&self, op::ChangePin { name, pin }: op::ChangePin, by: &By) -> Reply<view::MemberView> {
-        self.change_pin(&name, pin, by).await
+    async fn handle(&self, op::ChangePin { name, pin }: op::ChangePin, by: &By) -> Reply<MemberView> {
+        let (hash, pin) = hashed(pin).await?;
+        let member = self.ward.personnel().change_pin(&name, hash, by).await?;
+        self.tries.lock().await.forgive(&member.name);
+        Ok(MemberView { pin, ..member })
     }
 }
 
@@ -83,14 +97,18 @@ impl Handle<op::QuietHours> for Api {
 }
 
 impl Handle<op::Tokens> for Api {
-    async fn handle(&self, _: op::Tokens, _: &By) -> Reply<Vec<view::TokenView>> {
+    async fn handle(&self, _: op::Tokens, _: &By) -> Reply<Vec<TokenView>> {
         Ok(self.ward.personnel().tokens())
     }
 }
 
 impl Handle<op::CreateToken> for Api {
-    async fn handle(&self, op: op::CreateToken, by: &By) -> Reply<view::TokenView> {
-        self.create_token(&op.role, op.valid_ms, op.label, by).await
+    async fn handle(&self, op: op::CreateToken, by: &By) -> Reply<TokenView> {
+        let op::CreateToken { role, valid_ms, label } = op;
+        let (role, valid) = (Role::of_token(&role).map_err(usage)?, Duration::from_millis(valid_ms));
+        let (token, hash) = if role == Role::Scorer { self.new_scorer(valid)? } else { new_token() };
+        let view = self.ward.personnel().create_token(hash, role, valid, label, by).await?;
+        Ok(TokenView { token: Some(token), ..view })
     }
 }
 
@@ -127,5 +145,17 @@ impl Handle<op::OpenAccess> for Api {
 impl Handle<op::EmergencyAccess> for Api {
     async fn handle(&self, op: op::EmergencyAccess, by: &By) -> Reply<view::AccessView> {
         Ok(self.ward.grants().take_emergency_access(&self.named(&op.patient).await?, &op.reason, by).await?)
+    }
+}
+
+/// What is kept of a PIN, and the PIN itself if it was made up.
+async fn hashed(typed: Option<String>) -> Result<(Hash, Option<String>), Stop> {
+    let chosen = typed.map(|typed| typed.parse::<Pin>()).transpose().map_err(usage)?;
+    let made_up = chosen.is_none().then(Pin::made_up);
+    let told = made_up.as_ref().map(|pin| pin.expose().to_owned());
+    let hash = spawn_blocking(move || chosen.or(made_up).map(|pin| pin.hash())).await;
+    match hash {
+        Ok(Some(hash)) => Ok((hash, told)),
+        _ => Err(Stop::new(Exit::Failed, "no PIN could be made; try again")),
     }
 }
